@@ -1,7 +1,7 @@
 const { balance, PlacementTable } = require('../../packages/placement/dist')
 const { encodeClusterMap } = require('../../packages/protocol/dist')
 const { Conductor } = require('../../packages/server/dist/members/conductor')
-const { workerOf } = require('../../packages/server/dist/members/conductor-rows')
+const { workerOf } = require('../../packages/server/dist/members/row-moves')
 const { planChange } = require('../../packages/server/dist/members/plan')
 const { foundCluster } = require('../../packages/server/dist/topology/found-cluster')
 const { encodeFounder } = require('../../packages/server/dist/topology/founding-core')

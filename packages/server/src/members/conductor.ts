@@ -5,10 +5,10 @@ import type {
   MoveReport,
   ReplicaRow,
 } from '@cassiopeia/protocol'
-import { ConductorCourses } from './conductor-courses'
-import { ConductorNodes } from './conductor-nodes'
-import { ConductorQueues } from './conductor-queues'
-import { type Course, leadsToGoal, nextHolders } from './conductor-rows'
+import { MisplacedRows } from './misplaced-rows'
+import { MoveQueues } from './move-queues'
+import { NodeLiveness } from './node-liveness'
+import { leadsToGoal, nextHolders, type RowDifference } from './row-moves'
 
 export interface ConductorFacts {
   /** Whether the node with this seat answers. */
@@ -72,13 +72,13 @@ const OPENED_MAX = 256
  * Rejected: progress in the memory of the leader, because the next leader would have to begin
  * again. A change for each report, because every node receives every change.
  *
- * Pure. `ConductorCourses` knows the stage of each row, `ConductorQueues` chooses the rows to open.
+ * Pure. `MisplacedRows` knows the stage of each row, `MoveQueues` chooses the rows to open.
  */
 export class Conductor {
   private readonly rowsMovingMax: number
   private readonly silenceMaxMs: number
-  private readonly courses = new ConductorCourses()
-  private readonly queues = new ConductorQueues()
+  private readonly misplaced = new MisplacedRows()
+  private readonly queues = new MoveQueues()
   private hasNewReports = false
   /** By seat, then by partition: the version of the row that the node has reported. */
   private readonly reports = new Map<number, Map<number, number>>()
@@ -109,14 +109,14 @@ export class Conductor {
   next(map: ClusterMap, facts: ConductorFacts): MapChange | undefined {
     const isReport = this.hasNewReports
     this.hasNewReports = false
-    this.courses.follow(map)
+    this.misplaced.follow(map)
     this.forgetReports(map)
-    const nodes = new ConductorNodes(map, facts)
+    const nodes = new NodeLiveness(map, facts)
     const rows = this.advance(map, nodes)
     rows.push(...this.mend(map, nodes))
     rows.push(...this.open(map, nodes, rows))
     if (rows.length === 0) return this.finish(map, facts)
-    if (isReport && rows.length < this.courses.moving.size * REPORTED_MIN) return undefined
+    if (isReport && rows.length < this.misplaced.moving.size * REPORTED_MIN) return undefined
     return { epoch: map.epoch, rows }
   }
 
@@ -125,11 +125,11 @@ export class Conductor {
     this.reports.clear()
   }
 
-  private advance(map: ClusterMap, nodes: ConductorNodes): ChangedRow[] {
+  private advance(map: ClusterMap, nodes: NodeLiveness): ChangedRow[] {
     const rows: ChangedRow[] = []
-    for (const [partition, course] of this.courses.moving) {
-      if (this.courses.mending.has(partition)) continue
-      const next = this.stepOf(course, nodes, this.isReported(map, partition, course.row))
+    for (const [partition, difference] of this.misplaced.moving) {
+      if (this.misplaced.mending.has(partition)) continue
+      const next = this.stepOf(difference, nodes, this.isReported(map, partition, difference.row))
       if (next !== undefined) rows.push([partition, next])
     }
     return rows
@@ -137,18 +137,18 @@ export class Conductor {
 
   /** The next stage of a row that moves; undefined if it stays in its present one. */
   private stepOf(
-    course: Course,
-    nodes: ConductorNodes,
+    difference: RowDifference,
+    nodes: NodeLiveness,
     isReported: boolean,
   ): ReplicaRow | undefined {
-    const { holders, factor, move } = course.row
+    const { holders, factor, move } = difference.row
     const { stage, joiner } = move!
     const back = { holders, factor }
-    if (!leadsToGoal(course)) return back
-    const stalledMs = nodes.stalledMs(course.row)
+    if (!leadsToGoal(difference)) return back
+    const stalledMs = nodes.stalledMs(difference.row)
     if (stalledMs === 0) {
       if (!isReported) return undefined
-      if (stage === 'joining') return { holders: nextHolders(course.row), factor: move!.factor }
+      if (stage === 'joining') return { holders: nextHolders(difference.row), factor: move!.factor }
       return { holders, factor, move: { ...move!, stage: 'joining' } }
     }
     // The copied data is still useful if the node comes back soon. After this time other rows need
@@ -159,35 +159,31 @@ export class Conductor {
   }
 
   /** Corrects rows that need no move, or have lost too many holders for one. */
-  private mend(map: ClusterMap, nodes: ConductorNodes): ChangedRow[] {
+  private mend(map: ClusterMap, nodes: NodeLiveness): ChangedRow[] {
     const rows: ChangedRow[] = []
-    for (const [partition, course] of this.courses.mending) {
+    for (const [partition, difference] of this.misplaced.mending) {
       if (rows.length >= this.rowsMovingMax) break
-      const { row, missing, surplus } = course
+      const { row, missing, surplus } = difference
       const hasArrived = row.move === undefined && missing.length === 0 && surplus.length === 0
       // The holders are right, and only the factor changes: there are fewer nodes than either
       // factor asks for.
       const next = hasArrived
         ? { holders: row.holders, factor: map.replicationFactor }
-        : remainsOf(course, nodes)
+        : remainsOf(difference, nodes)
       if (next !== undefined) rows.push([partition, next])
     }
     return rows
   }
 
   /** Begins to move rows, many in one change, because every node receives each change. */
-  private open(
-    map: ClusterMap,
-    nodes: ConductorNodes,
-    changed: readonly ChangedRow[],
-  ): ChangedRow[] {
-    const { moving, waiting } = this.courses
+  private open(map: ClusterMap, nodes: NodeLiveness, changed: readonly ChangedRow[]): ChangedRow[] {
+    const { moving, waiting } = this.misplaced
     const settled = changed.filter(([partition, { move }]) => !move && moving.has(partition)).length
     const free = this.rowsMovingMax - moving.size + settled
     if (waiting.size === 0 || free <= 0) return []
     // A quarter of the slots is kept for rows that lack a replica, however long the others take.
     const quarter = Math.floor(this.rowsMovingMax / 4)
-    const moves = this.queues.pick(this.courses, nodes, {
+    const moves = this.queues.pick(this.misplaced, nodes, {
       rows: Math.min(free, OPENED_MAX),
       wholeRows: free < 2 * quarter ? 0 : Math.min(free - quarter, OPENED_MAX),
       factor: map.replicationFactor,
@@ -202,7 +198,7 @@ export class Conductor {
   private finish(map: ClusterMap, facts: ConductorFacts): MapChange | undefined {
     const mayLeave = ({ id, phase }: ClusterMember) => {
       const seat = map.seats.indexOf(id)
-      return phase === 'draining' && !this.courses.isInUse(seat) && facts.isVoter?.(seat) !== true
+      return phase === 'draining' && !this.misplaced.isInUse(seat) && facts.isVoter?.(seat) !== true
     }
     const members = map.members.filter((member) => !mayLeave(member))
     const hasArrived = map.rows.size === 0 && members.every(({ phase }) => phase !== 'draining')
@@ -226,7 +222,7 @@ export class Conductor {
   private forgetReports(map: ClusterMap): void {
     for (const reported of this.reports.values()) {
       for (const [partition, version] of reported) {
-        const isMoving = this.courses.moving.has(partition)
+        const isMoving = this.misplaced.moving.has(partition)
         const oldest = isMoving ? map.versions[partition]! : map.epoch + 1
         if (version < oldest || partition >= map.versions.length) reported.delete(partition)
       }
@@ -241,7 +237,7 @@ export class Conductor {
  *
  * @returns undefined while no node can take the partition over.
  */
-function remainsOf({ row, missing }: Course, nodes: ConductorNodes): ReplicaRow | undefined {
+function remainsOf({ row, missing }: RowDifference, nodes: NodeLiveness): ReplicaRow | undefined {
   const { holders, move } = row
   const known = move?.stage === 'joining' ? [...holders, move.joiner] : holders
   const left = known.filter((seat) => nodes.isMember(seat))

@@ -1,6 +1,6 @@
 import type { ClusterMap } from '@cassiopeia/protocol'
 import { allRows } from '../topology/map-change'
-import { isLost } from './conductor-rows'
+import { isLost } from './row-moves'
 
 export interface LossFacts {
   /** Ids of members that are about to be removed although they are dead. */

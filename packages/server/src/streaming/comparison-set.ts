@@ -1,5 +1,5 @@
 import { replicaBits } from '@cassiopeia/protocol'
-import { type MovingRow, majoritiesOf, replicasOf } from '../members/conductor-rows'
+import { type MovingRow, majoritiesOf, replicasOf } from '../members/row-moves'
 
 /**
  * Chooses the nodes that compare a row before its next holders count:

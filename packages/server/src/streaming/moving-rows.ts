@@ -1,5 +1,5 @@
 import type { ReplicaRow } from '@cassiopeia/protocol'
-import { workerOf } from '../members/conductor-rows'
+import { workerOf } from '../members/row-moves'
 import type { ClusterView, Row } from '../topology/cluster-view'
 
 /**

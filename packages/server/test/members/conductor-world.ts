@@ -8,7 +8,7 @@ import {
   type ReplicaRow,
 } from '@cassiopeia/protocol'
 import { Conductor, type ConductorFacts, type ConductorOptions } from '../../src/members/conductor'
-import { courseOf, nextHolders, workerOf } from '../../src/members/conductor-rows'
+import { differenceOf, nextHolders, workerOf } from '../../src/members/row-moves'
 import { allRows, applyChange, GoalRows } from '../../src/topology/map-change'
 
 /** A cluster in which only the map is real: nodes are silent or not, and work is done by saying so. */
@@ -121,7 +121,7 @@ export class ConductorWorld implements ConductorFacts {
     const goal = new GoalRows(this.map.placement, this.map.replicationFactor, this.map.seats)
     let sum = 0
     for (const [partition, row] of this.map.rows) {
-      const { missing, surplus } = courseOf(row, goal.rowOf(partition).holders)
+      const { missing, surplus } = differenceOf(row, goal.rowOf(partition).holders)
       sum += Math.max(missing.length, surplus.length)
     }
     return sum

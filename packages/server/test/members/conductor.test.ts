@@ -1,7 +1,7 @@
 import type { ClusterMap, MembersWish } from '@cassiopeia/protocol'
 import type { ConductorOptions } from '../../src/members/conductor'
-import { isLost, nextHolders, workerOf } from '../../src/members/conductor-rows'
 import { cancelChange, planChange } from '../../src/members/plan'
+import { isLost, nextHolders, workerOf } from '../../src/members/row-moves'
 import { ConductorWorld } from './conductor-world'
 import { factsOf, joined, makeMap, makeMember } from './support'
 

@@ -6,7 +6,7 @@ import {
   type ReplicaRow,
   type RowMove,
 } from '@cassiopeia/protocol'
-import { nextHolders } from '../../src/members/conductor-rows'
+import { nextHolders } from '../../src/members/row-moves'
 import type { RepairPeer } from '../../src/repair/repair-peer'
 import { RepairSession } from '../../src/repair/repair-session'
 import { comparisonSet } from '../../src/streaming/comparison-set'

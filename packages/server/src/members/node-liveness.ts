@@ -1,9 +1,9 @@
 import { type ClusterMap, type ReplicaRow, replicaBits } from '@cassiopeia/protocol'
 import type { ConductorFacts } from './conductor'
-import { majoritiesOf, replicasOf } from './conductor-rows'
+import { majoritiesOf, replicasOf } from './row-moves'
 
 /** Which nodes answer, looked up once for each decision. */
-export class ConductorNodes {
+export class NodeLiveness {
   /**
    * By seat: for how many milliseconds the node has been silent. 0: it answers. Infinity: it is no
    * longer a member.

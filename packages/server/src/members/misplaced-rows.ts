@@ -1,19 +1,19 @@
 import type { ClusterMap } from '@cassiopeia/protocol'
 import { GoalRows } from '../topology/map-change'
-import { type Course, courseOf, isLost } from './conductor-rows'
+import { differenceOf, isLost, type RowDifference } from './row-moves'
 
 /** The rows of a cluster map that do not match its placement, updated from one map to the next. */
-export class ConductorCourses {
+export class MisplacedRows {
   /** By partition: rows with a move under way. */
-  readonly moving = new Map<number, Course>()
+  readonly moving = new Map<number, RowDifference>()
   /** Rows that need a move and have none yet. */
-  readonly waiting = new Map<number, Course>()
+  readonly waiting = new Map<number, RowDifference>()
   /**
    * Rows that can be corrected without a move: they match the placement already, or have lost too
    * many holders for a move. Some are moving.
    */
-  readonly mending = new Map<number, Course>()
-  /** Rises whenever all courses are computed anew. */
+  readonly mending = new Map<number, RowDifference>()
+  /** Rises whenever all differences are computed anew. */
   goalsSeen = 0
   /** By seat: the number of these rows that the node holds or joins. */
   private uses: number[] = []
@@ -42,7 +42,7 @@ export class ConductorCourses {
     return this.uses[seat]! > 0 || this.goal!.table.memberIds.includes(this.map!.seats[seat]!)
   }
 
-  /** Partitions whose courses have changed since the last call. */
+  /** Partitions whose differences have changed since the last call. */
   takeChanged(): readonly number[] {
     const { changed } = this
     this.changed = []
@@ -66,21 +66,22 @@ export class ConductorCourses {
     const { moving, waiting, mending } = this
     const old = moving.get(partition) ?? waiting.get(partition) ?? mending.get(partition)
     if (old !== undefined) this.count(old, -1)
-    for (const courses of [moving, waiting, mending]) courses.delete(partition)
+    for (const rows of [moving, waiting, mending]) rows.delete(partition)
     const row = map.rows.get(partition)
     if (row === undefined) return
-    const course = courseOf(row, goal.rowOf(partition).holders)
-    this.count(course, 1)
+    const difference = differenceOf(row, goal.rowOf(partition).holders)
+    this.count(difference, 1)
     const isResting = row.move === undefined
-    const hasArrived = isResting && course.missing.length === 0 && course.surplus.length === 0
+    const hasArrived =
+      isResting && difference.missing.length === 0 && difference.surplus.length === 0
     const isMending = hasArrived || isLost(row, (seat) => !this.isMember[seat])
-    if (isMending) mending.set(partition, course)
-    if (!isResting) moving.set(partition, course)
-    else if (!isMending) waiting.set(partition, course)
+    if (isMending) mending.set(partition, difference)
+    if (!isResting) moving.set(partition, difference)
+    else if (!isMending) waiting.set(partition, difference)
     this.changed.push(partition)
   }
 
-  private count({ row: { holders, move } }: Course, by: number): void {
+  private count({ row: { holders, move } }: RowDifference, by: number): void {
     for (const seat of holders) this.uses[seat]! += by
     if (move !== undefined && move.joiner >= 0) this.uses[move.joiner]! += by
   }

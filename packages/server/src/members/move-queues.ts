@@ -1,7 +1,7 @@
 import type { RowMove } from '@cassiopeia/protocol'
-import type { ConductorCourses } from './conductor-courses'
-import type { ConductorNodes } from './conductor-nodes'
-import { type Course, moveOf } from './conductor-rows'
+import type { MisplacedRows } from './misplaced-rows'
+import type { NodeLiveness } from './node-liveness'
+import { moveOf, type RowDifference } from './row-moves'
 
 /**
  * The number of rows that are compared for each choice. The one whose holders are least busy moves
@@ -30,15 +30,15 @@ export interface PickLimits {
  * Rows are queued by the number of live replicas that they lack, and by the joining node. There may
  * be tens of thousands, so the queues are kept until a node falls silent or comes back.
  */
-export class ConductorQueues {
+export class MoveQueues {
   private groups: Map<number, Queue>[] = []
   /** By seat: how many rows were queued for the node. */
   private planned: number[] = []
   private madeFor = ''
 
-  pick(courses: ConductorCourses, nodes: ConductorNodes, limits: PickLimits): Map<number, RowMove> {
-    const { moving, waiting } = courses
-    this.arrange(courses, nodes)
+  pick(misplaced: MisplacedRows, nodes: NodeLiveness, limits: PickLimits): Map<number, RowMove> {
+    const { moving, waiting } = misplaced
+    this.arrange(misplaced, nodes)
     const loads = new Loads(nodes.silences.length)
     for (const { row } of moving.values()) loads.add(row.holders, row.move!.joiner)
     const picked = new Map<number, RowMove>()
@@ -57,15 +57,15 @@ export class ConductorQueues {
           queues.delete(joiner)
           continue
         }
-        const course = waiting.get(partition)!
-        const leaver = leaverOf(course, nodes)
-        const move = moveOf(course, { joiner, leaver, factor: limits.factor })
-        if (nodes.stalledMs({ ...course.row, move }) > 0) {
+        const difference = waiting.get(partition)!
+        const leaver = leaverOf(difference, nodes)
+        const move = moveOf(difference, { joiner, leaver, factor: limits.factor })
+        if (nodes.stalledMs({ ...difference.row, move }) > 0) {
           stalled += 1
           continue
         }
         picked.set(partition, move)
-        loads.add(course.row.holders, joiner)
+        loads.add(difference.row.holders, joiner)
       }
       // The change with the chosen rows may never be committed, so they stay in the queue.
       for (const queue of this.groups[lost]!.values()) queue.putBack()
@@ -73,26 +73,26 @@ export class ConductorQueues {
     return picked
   }
 
-  private arrange(courses: ConductorCourses, nodes: ConductorNodes): void {
+  private arrange(misplaced: MisplacedRows, nodes: NodeLiveness): void {
     const live = nodes.silences.map((silence) => (silence === 0 ? 1 : 0))
-    const madeFor = `${courses.goalsSeen} ${live.join('')}`
-    const changed = courses.takeChanged()
+    const madeFor = `${misplaced.goalsSeen} ${live.join('')}`
+    const changed = misplaced.takeChanged()
     if (madeFor === this.madeFor) {
-      for (const partition of changed) this.queue(courses, nodes, partition)
+      for (const partition of changed) this.queue(misplaced, nodes, partition)
       return
     }
     this.madeFor = madeFor
     this.groups = []
     this.planned = live.map(() => 0)
-    for (const partition of courses.waiting.keys()) this.queue(courses, nodes, partition)
+    for (const partition of misplaced.waiting.keys()) this.queue(misplaced, nodes, partition)
   }
 
-  private queue({ waiting }: ConductorCourses, nodes: ConductorNodes, partition: number): void {
-    const course = waiting.get(partition)
-    if (course === undefined) return
-    const { row, missing, wanted } = course
+  private queue({ waiting }: MisplacedRows, nodes: NodeLiveness, partition: number): void {
+    const difference = waiting.get(partition)
+    if (difference === undefined) return
+    const { row, missing, wanted } = difference
     let joiner = -1
-    if (!hasTooMany(course)) {
+    if (!hasTooMany(difference)) {
       joiner = leastOf(missing, this.planned, (seat) => nodes.isLive(seat))
       if (joiner < 0) return
       this.planned[joiner]! += 1
@@ -172,20 +172,20 @@ class Loads {
  * A surplus replica is removed before another one is added: that costs nothing, and its node may be
  * dead.
  */
-function hasTooMany({ missing, surplus }: Course): boolean {
+function hasTooMany({ missing, surplus }: RowDifference): boolean {
   return surplus.length > missing.length
 }
 
-function canJoin(course: Course | undefined, joiner: number): boolean {
-  if (course === undefined) return false
-  return hasTooMany(course) ? joiner < 0 : course.missing.includes(joiner)
+function canJoin(difference: RowDifference | undefined, joiner: number): boolean {
+  if (difference === undefined) return false
+  return hasTooMany(difference) ? joiner < 0 : difference.missing.includes(joiner)
 }
 
 /**
  * Chooses removed nodes first, then silent ones (the longest silence first), then nodes that are
  * being drained.
  */
-function leaverOf({ surplus }: Course, nodes: ConductorNodes): number {
+function leaverOf({ surplus }: RowDifference, nodes: NodeLiveness): number {
   const rank = (seat: number) => nodes.silences[seat]! || (nodes.isDraining[seat] ? 0 : -1)
   return surplus.reduce((best, seat) => (best < 0 || rank(seat) > rank(best) ? seat : best), -1)
 }

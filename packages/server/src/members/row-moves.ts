@@ -50,7 +50,7 @@ export function isLost(row: ReplicaRow, isGone: (seat: number) => boolean): bool
 }
 
 /** A partition's row, compared with the holders that the placement gives it. */
-export interface Course {
+export interface RowDifference {
   readonly row: ReplicaRow
   /** Seats that should hold the partition and do not. */
   readonly missing: readonly number[]
@@ -60,7 +60,7 @@ export interface Course {
   readonly wanted: number
 }
 
-export function courseOf(row: ReplicaRow, wanted: readonly number[]): Course {
+export function differenceOf(row: ReplicaRow, wanted: readonly number[]): RowDifference {
   return {
     row,
     missing: wanted.filter((seat) => !row.holders.includes(seat)),
@@ -73,7 +73,7 @@ export function courseOf(row: ReplicaRow, wanted: readonly number[]): Course {
  * Whether a row's move brings it nearer to the placement. Also true for a move that takes out a
  * damaged replica, which comes back afterwards.
  */
-export function leadsToGoal({ row, missing, surplus }: Course): boolean {
+export function leadsToGoal({ row, missing, surplus }: RowDifference): boolean {
   const { joiner, leaver, factor } = row.move!
   const isForDamage = joiner < 0 && factor === row.holders.length - 1 && missing.length === 0
   if (isForDamage && surplus.length === 0) return true
@@ -92,7 +92,7 @@ export function leadsToGoal({ row, missing, surplus }: Course): boolean {
  * @param factor The replication factor of the placement.
  */
 export function moveOf(
-  { row, surplus, wanted }: Course,
+  { row, surplus, wanted }: RowDifference,
   { joiner, leaver, factor }: Omit<RowMove, 'stage'>,
 ): RowMove {
   const count = row.holders.length + (joiner < 0 ? 0 : 1) - (surplus.includes(leaver) ? 1 : 0)
