@@ -11,9 +11,9 @@ import { describeLosses, lossesOf } from './losses'
 import { planFigures } from './plan-figures'
 import { holdingsOf } from './plan-holdings'
 import { readWish } from './plan-input'
+import { namesFormerMembers, plannedMembers } from './plan-members'
 import { refuse } from './plan-names'
 import { refuseFullDisks, refuseLoss, refuseTooFew } from './plan-refusals'
-import { namesFormerMembers, wishedMembers } from './plan-wish'
 
 /** What the planner knows of the nodes besides their map. */
 export interface PlanFacts {
@@ -41,7 +41,7 @@ type Sharing = Pick<MapGoal, 'members' | 'replicationFactor'>
  * to do instead. CASSIO_INVALID when `wish` is malformed.
  */
 export function planChange(map: ClusterMap, wish: MembersWish, facts: PlanFacts): PlannedChange {
-  const { members, dead, heirs } = wishedMembers(map, readWish(wish), facts)
+  const { members, dead, heirs } = plannedMembers(map, readWish(wish), facts)
   const { replicationFactor = map.replicationFactor } = wish
   refuseTooFew(map, { members, replicationFactor })
   const losses = lossesOf(map, { dead, isLive: (seat) => facts.isLive(seat) })

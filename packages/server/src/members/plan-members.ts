@@ -3,7 +3,7 @@ import type { ClusterMap, ClusterMember, MembersWish } from '@cassiopeia/protoco
 import type { PlanFacts } from './plan'
 import { findMember, refuse } from './plan-names'
 
-export interface WishedMembers {
+export interface PlannedMembers {
   readonly members: readonly ClusterMember[]
   /** Ids of removed members. */
   readonly dead: ReadonlySet<string>
@@ -17,11 +17,11 @@ export interface WishedMembers {
  * The members after the requested change. @throws CassioError CASSIO_REFUSED if the change is
  * impossible.
  */
-export function wishedMembers(
+export function plannedMembers(
   map: ClusterMap,
   wish: MembersWish,
   facts: Pick<PlanFacts, 'isLive'>,
-): WishedMembers {
+): PlannedMembers {
   const members = new Map(map.members.map((member) => [member.id, member]))
   const dead = new Set<string>()
   const heirs = new Map<string, string>()
