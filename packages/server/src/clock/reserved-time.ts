@@ -26,7 +26,7 @@ const CRC_AT = 12
  */
 export class ReservedTime {
   private entries: DiskFile | undefined
-  private room = 0
+  private entriesLeft = 0
   private beginning: Promise<void> | undefined
 
   private constructor(
@@ -53,20 +53,20 @@ export class ReservedTime {
   async extend(ms: number): Promise<void> {
     await this.beginning
     const { entries } = this
-    if (entries === undefined || this.room === 0) {
+    if (entries === undefined || this.entriesLeft === 0) {
       await this.replace(ms)
       // The new file is needed only at the next call, so this one does not wait for it.
       this.beginning = this.begin()
       this.beginning.catch(() => {})
       return
     }
-    this.room -= 1
+    this.entriesLeft -= 1
     try {
       entries.appendSync([encodeEntry(ms)])
     } catch (error) {
       // A part of the entry may be on disk. An entry behind it would not be found, so the file is
       // not used any more.
-      this.room = 0
+      this.entriesLeft = 0
       throw error
     }
     await syncFile(entries)
@@ -114,7 +114,7 @@ export class ReservedTime {
         throw error
       }
       this.entries = file
-      this.room = ENTRIES
+      this.entriesLeft = ENTRIES
     } catch (error) {
       if (!isDiskFull(error)) throw error
       // The record needs the disk space that is left.

@@ -60,7 +60,7 @@ export class Stamper {
    * The last reservation could not be written, because the disk is full. It is tried again and
    * again.
    */
-  private lacksRoom = false
+  private isDiskFull = false
   /** The wall clock's time minus the monotonic clock's, at the last comparison. */
   private offsetMs: number
   /** The same, when the wall clock was last known to be right. */
@@ -143,7 +143,7 @@ export class Stamper {
   refusal(): CassioError | undefined {
     this.look()
     const refusal = this.clockRefusal()
-    if (refusal !== undefined || !this.lacksRoom) return refusal
+    if (refusal !== undefined || !this.isDiskFull) return refusal
     return new CassioError('CASSIO_DISK_FULL', 'the disk has no room left, not even for deletes')
   }
 
@@ -351,10 +351,10 @@ export class Stamper {
     this.writing = this.grant(dueMs)
     try {
       await this.writing
-      this.lacksRoom = false
+      this.isDiskFull = false
     } catch (error) {
       if (isDiskFull((error as Error).cause)) {
-        this.lacksRoom = true
+        this.isDiskFull = true
         this.writing = undefined
         // Writes that wait for a stamp are refused now.
         this.release()

@@ -19,7 +19,7 @@ import { isTransactionRecord } from '../transactions/transaction-record'
 const NO_KEY = Buffer.alloc(0)
 
 /** The limits for a page of a scan. */
-export interface PageRoom {
+export interface PageLimits {
   readonly cells: number
   readonly bytes: number
 }
@@ -35,7 +35,7 @@ export function mergePages(
   from: ScanPlace,
   frontier: PackedPage['until'],
   wallMs: number,
-  room: PageRoom,
+  limits: PageLimits,
   page: CellPacker,
   /** Whether parts of files are wanted. Replicas of earlier versions always send them. */
   withFiles = false,
@@ -53,9 +53,9 @@ export function mergePages(
     const plain = isSerial(buffer, at) ? withoutRecord(buffer, at) : undefined
     // Whether a locked cell is deleted or expired is visible only now.
     if (plain && (isTombstone(plain, 0) || isExpired(plain, 0, wallMs))) continue
-    const isFull = page.count >= room.cells
+    const isFull = page.count >= limits.cells
     // A page with a single cell may have any size.
-    const isOver = page.count > 0 && page.bytes + packedSize(buffer, at, false) > room.bytes
+    const isOver = page.count > 0 && page.bytes + packedSize(buffer, at, false) > limits.bytes
     if (isFull || isOver) return here()
     if (plain === undefined) page.add(buffer, at, false)
     else page.add(plain, 0, false)

@@ -40,7 +40,7 @@ import type { TransportPorts } from '../transport/transport-ports'
 import { type FoundValue, foundIn, type KeyAct, versionIn } from './found-value'
 import { RequestRoom } from './request-room'
 import { TransactionKeys } from './transaction-keys'
-import { ValueRoom } from './value-room'
+import { ValueBudget } from './value-budget'
 
 export interface UpdateOptions {
   readonly level?: ConsistencyCode
@@ -99,7 +99,7 @@ export class Keyspace {
   /** Limits the changes in progress. */
   readonly room: RequestRoom
   /** Limits the memory of values that were read and not sent yet. */
-  readonly values: ValueRoom
+  readonly values: ValueBudget
   /** Called with each key that a transaction has changed. */
   onChanged: (key: Buffer) => void = () => {}
   private readonly maxValueBytes: number
@@ -110,7 +110,7 @@ export class Keyspace {
     this.maxValueBytes = settings.maxValueBytes
     const bytesMax = Math.min(CHANGE_BYTES_MAX, settings.operationsMax * SMALLEST_BYTES)
     this.room = new RequestRoom(bytesMax, timers, () => time.refresh())
-    this.values = new ValueRoom(outputRoom, timers)
+    this.values = new ValueBudget(outputRoom, timers)
   }
 
   /**

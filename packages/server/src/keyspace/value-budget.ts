@@ -16,7 +16,7 @@ const PART = 8
  * memory for answers. The size of a value is known only after the read. So each read reserves as
  * much as the latest reads have needed.
  */
-export class ValueRoom implements OutputHolder {
+export class ValueBudget implements OutputHolder {
   /** There is no client behind this that could be slow to read. */
   readonly connection = { bufferedBytes: 0, sentBytes: 0 }
   private readonly share: OutputShare
