@@ -55,7 +55,7 @@ import { counts, entryOf } from './entries'
 import { promisesAbout } from './moved-promises'
 import type { PartitionDigests } from './partition-digests'
 import { presentRoots } from './present-roots'
-import type { ProofNews } from './proof-news'
+import type { ProofNotifier } from './proof-notifier'
 import type { RepairPeer } from './repair-peer'
 import type { RepairState } from './repair-state'
 
@@ -69,7 +69,7 @@ export interface LocalRepairParts {
   readonly local: LocalReplica
   readonly state: RepairState
   readonly digests: PartitionDigests
-  readonly news: Pick<ProofNews, 'moved'>
+  readonly notifier: Pick<ProofNotifier, 'moved'>
   readonly stamper: Stamper
   readonly counters: Counters
   readonly partitionBits: number
@@ -247,9 +247,9 @@ export class LocalRepairPeer implements RepairPeer {
    * Notifies the store once the proofs are durable. If the save fails, the next proof tries again.
    */
   private tellStore(): void {
-    const { state, news } = this.parts
+    const { state, notifier } = this.parts
     state.save().then(
-      () => news.moved(),
+      () => notifier.moved(),
       () => {},
     )
   }

@@ -11,7 +11,7 @@ import type { PeerCalls } from '../transport/peer-calls'
 import { AntiEntropy } from './anti-entropy'
 import { LocalRepairPeer } from './local-repair-peer'
 import { PartitionDigests } from './partition-digests'
-import { ProofNews } from './proof-news'
+import { ProofNotifier } from './proof-notifier'
 import { REPAIR } from './repair-calls'
 import type { Participant } from './repair-session'
 import type { RepairState } from './repair-state'
@@ -20,7 +20,7 @@ import type { RepairState } from './repair-state'
  * The store looks for tombstones to purge once in this time, or in the interval of repair if that
  * is shorter.
  */
-const NEWS_MS_MAX = 60_000
+const NOTIFY_MS_MAX = 60_000
 
 export interface RepairServiceParts {
   readonly settings: NodeSettings
@@ -44,20 +44,20 @@ export class RepairService {
   private readonly own: LocalRepairPeer
   private view: ClusterView | undefined
   private readonly antiEntropy: AntiEntropy
-  private readonly news: ProofNews
+  private readonly notifier: ProofNotifier
 
   constructor(readonly parts: RepairServiceParts) {
     const { settings, identity, store, local, state, stamper, counters, ports } = parts
     const { clock } = ports
     this.state = state
-    const newsMs = Math.min(settings.repairIntervalMs, NEWS_MS_MAX)
-    this.news = new ProofNews(() => store.proofsMoved(), newsMs, ports.timers)
+    const notifyMs = Math.min(settings.repairIntervalMs, NOTIFY_MS_MAX)
+    this.notifier = new ProofNotifier(() => store.proofsMoved(), notifyMs, ports.timers)
     this.own = new LocalRepairPeer({
       store,
       local,
       state,
       digests: new PartitionDigests(store, local.fences, ports.buggify),
-      news: this.news,
+      notifier: this.notifier,
       stamper,
       counters,
       partitionBits: settings.partitionBits,
@@ -153,7 +153,7 @@ export class RepairService {
   }
 
   close(): Promise<void> {
-    this.news.close()
+    this.notifier.close()
     return this.antiEntropy.close()
   }
 }

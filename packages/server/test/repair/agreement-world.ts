@@ -77,7 +77,7 @@ class Replica {
       local: this.local,
       state,
       digests: new PartitionDigests(store, fences),
-      news: { moved: () => {} },
+      notifier: { moved: () => {} },
       stamper: {
         isTooFarAhead: () => false,
         mayClose: () => true,

@@ -36,7 +36,7 @@ test('repair: stamps are ahead, and a replica of an earlier version judges expir
       local: new LocalReplica(store, fences, new Counters(), undefined),
       state: { save: async () => {}, verify: () => false } as never,
       digests: new PartitionDigests(store, fences),
-      news: { moved: () => {} },
+      notifier: { moved: () => {} },
       stamper: { isTooFarAhead: () => false, mayClose: () => true, observe: () => {} } as never,
       counters: new Counters(),
       partitionBits: MODEL_BITS,

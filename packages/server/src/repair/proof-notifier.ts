@@ -4,7 +4,7 @@ import type { Timer, Timers } from '@cassiopeia/env'
  * Notifies the store that more is proven: immediately the first time, then at most once in an
  * interval. Each time the store searches the delete log for tombstones that it may purge.
  */
-export class ProofNews {
+export class ProofNotifier {
   private timer: Timer | undefined
   private again = false
   private closed = false
