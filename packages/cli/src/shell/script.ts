@@ -21,8 +21,8 @@ export async function runScript(session: Session, io: Io, stop: AbortSignal): Pr
   try {
     for await (const line of readLines(io.input, { otherwise: BYTES_ARE })) {
       const text = textOf(line, io)
-      const place = { line: line.number, end }
-      const outcome = text === undefined ? 'failed' : await session.runLine(text, stop, place)
+      const script = { line: line.number, end }
+      const outcome = text === undefined ? 'failed' : await session.runLine(text, stop, script)
       if (outcome === 'failed') failed += 1
       if (outcome === 'quit' || end.aborted) break
     }

@@ -14,7 +14,7 @@ import { ShellSyntaxError, splitWords, type Word } from './parse'
 
 export type LineOutcome = 'done' | 'failed' | 'quit'
 
-export interface ScriptPlace {
+export interface ScriptLine {
   /** The first line is 1. */
   readonly line: number
   /** Aborted when the script must not continue. */
@@ -59,7 +59,7 @@ export class Session {
    *
    * @param script The line's place in a script; undefined if a user typed it.
    */
-  async runLine(line: string, stop: AbortSignal, script?: ScriptPlace): Promise<LineOutcome> {
+  async runLine(line: string, stop: AbortSignal, script?: ScriptLine): Promise<LineOutcome> {
     const fromMs = this.options.monotonicMs()
     let input: VerbInput | undefined
     let outcome: LineOutcome = 'done'

@@ -3,7 +3,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import type { TextEncoding } from './to-utf8'
 
 /** The source of a piece of text, for error messages. */
-export interface TextPlace {
+export interface TextLocation {
   /** Such as `line 3` or `the value`. */
   readonly what: string
   readonly encoding: TextEncoding
@@ -22,19 +22,19 @@ export interface TextPlace {
  * @throws CassioError CASSIO_INVALID when they are in an unexpected encoding or not text at all, as
  *   decoding would then change them.
  */
-export function checkedText(bytes: Buffer, place: TextPlace): string {
+export function checkedText(bytes: Buffer, location: TextLocation): string {
   const text = bytes.toString('utf8')
   const zeroAt = text.indexOf('\0')
-  const isForeign = zeroAt !== -1 && (!place.mayHaveZeros || looksLikeUtf16(bytes))
+  const isForeign = zeroAt !== -1 && (!location.mayHaveZeros || looksLikeUtf16(bytes))
   if (isUtf8(bytes)) {
-    if (isForeign) throw hasZero(zeroAt, place)
+    if (isForeign) throw hasZero(zeroAt, location)
     return text
   }
   // UTF-16 with non-ASCII letters is not valid UTF-8 either. Without this check the message would
   // suggest Windows-1252.
-  throw isForeign && place.encoding === 'UTF-8'
-    ? hasZero(zeroAt, place)
-    : notUtf8(bytes, text, place)
+  throw isForeign && location.encoding === 'UTF-8'
+    ? hasZero(zeroAt, location)
+    : notUtf8(bytes, text, location)
 }
 
 /** In UTF-16 most European letters have a zero byte next to them. */
@@ -43,11 +43,11 @@ function looksLikeUtf16(bytes: Buffer): boolean {
   return bytes.length >= 4 && bytes.length % 2 === 0 && (hasZeros(0) || hasZeros(1))
 }
 
-function notUtf8(bytes: Buffer, text: string, place: TextPlace): CassioError {
+function notUtf8(bytes: Buffer, text: string, location: TextLocation): CassioError {
   const { at, character } = firstDamage(bytes, text)
-  const where = `${place.what} is not ${place.encoding}: at character ${character + 1}`
-  if (place.encoding === 'UTF-16') {
-    return refuse(`${where} it is damaged`, 'Save the text again, as UTF-8', place)
+  const where = `${location.what} is not ${location.encoding}: at character ${character + 1}`
+  if (location.encoding === 'UTF-16') {
+    return refuse(`${where} it is damaged`, 'Save the text again, as UTF-8', location)
   }
   const byte = bytes[at]!
   const meant = new TextDecoder('windows-1252').decode(Buffer.from([byte]))
@@ -55,20 +55,20 @@ function notUtf8(bytes: Buffer, text: string, place: TextPlace): CassioError {
   return refuse(
     `${where} there is the byte ${byte.toString(16)}${guess}`,
     'Save the text as UTF-8, or convert it with iconv -f WINDOWS-1252 -t UTF-8',
-    place,
+    location,
   )
 }
 
-function hasZero(at: number, place: TextPlace): CassioError {
+function hasZero(at: number, location: TextLocation): CassioError {
   return refuse(
-    `${place.what} has a zero byte at character ${at + 1}: it is not text, or it is UTF-16 without a ` +
+    `${location.what} has a zero byte at character ${at + 1}: it is not text, or it is UTF-16 without a ` +
       'byte-order mark',
     'Save the text as UTF-8',
-    place,
+    location,
   )
 }
 
-function refuse(message: string, todo: string, { otherwise }: TextPlace): CassioError {
+function refuse(message: string, todo: string, { otherwise }: TextLocation): CassioError {
   const advice = `${todo}${otherwise === undefined ? '' : `; ${otherwise}`}.`
   return new CassioError('CASSIO_INVALID', message, { advice })
 }

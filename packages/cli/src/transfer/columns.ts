@@ -11,7 +11,7 @@ export class Columns {
   ) {}
 
   /** @throws CassioError CASSIO_INVALID for two columns with the same name. */
-  static of(cells: readonly string[], place: string, oddities: Oddities): Columns {
+  static of(cells: readonly string[], location: string, oddities: Oddities): Columns {
     const names = cells.map((name) => name.trim())
     if (cells.length > 1 && cells.slice(1).every((name) => /^ +\S/.test(name))) {
       oddities.add(SPACES_BEFORE)
@@ -21,7 +21,7 @@ export class Columns {
     const twice = names.find((name, i) => name !== '' && names.indexOf(name) !== i)
     if (twice === undefined) return new Columns(names, oddities)
     throw invalid(
-      `${place} has two columns named ${JSON.stringify(twice)}`,
+      `${location} has two columns named ${JSON.stringify(twice)}`,
       'Give each column a different name.',
     )
   }
@@ -32,22 +32,22 @@ export class Columns {
    *
    * @throws CassioError CASSIO_INVALID for a cell without a column.
    */
-  row(cells: readonly string[], place: string): Record<string, string> {
+  row(cells: readonly string[], location: string): Record<string, string> {
     const { names } = this
     const surplus = cells.slice(names.length).find((cell) => cell !== '')
     if (surplus !== undefined) {
       throw invalid(
-        `${place} has ${cells.length} values for ${names.length} columns; ${short(surplus)} has no column`,
+        `${location} has ${cells.length} values for ${names.length} columns; ${short(surplus)} has no column`,
         'Put quotes around values that contain separators, check --separator, and ' +
           'remove any lines above the column names.',
       )
     }
-    if (cells.length < names.length) this.oddities.shortRow(place)
+    if (cells.length < names.length) this.oddities.shortRow(location)
     const row: [name: string, cell: string][] = []
     for (let i = 0; i < names.length; i += 1) {
       const cell = cells[i] ?? ''
       if (names[i] !== '') row.push([names[i]!, cell])
-      else if (cell !== '') row.push(this.unnamed(cell, i, place))
+      else if (cell !== '') row.push(this.unnamed(cell, i, location))
     }
     return Object.fromEntries(row)
   }
@@ -56,10 +56,10 @@ export class Columns {
    * A column without name and values is ignored. One with values is usually the first, which
    * numbers the rows.
    */
-  private unnamed(cell: string, i: number, place: string): [name: string, cell: string] {
+  private unnamed(cell: string, i: number, location: string): [name: string, cell: string] {
     if (this.names.indexOf('') === this.names.lastIndexOf('')) return ['', cell]
     throw invalid(
-      `${place}: ${short(cell)} is in column ${i + 1}, which has no name`,
+      `${location}: ${short(cell)} is in column ${i + 1}, which has no name`,
       'Name the column in the first row, or remove it.',
     )
   }

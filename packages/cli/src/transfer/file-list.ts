@@ -37,18 +37,18 @@ export async function readFileList(folder: string): Promise<readonly ListedFile[
   // The cluster had no files.
   if (input.totalBytes === 0) return files
   for await (const batch of readRecords(input.chunks, reading)) {
-    for (const { key, value, place } of batch) files.push(listed(String(key), value, place()))
+    for (const { key, value, location } of batch) files.push(listed(String(key), value, location()))
   }
   return files
 }
 
-function listed(key: string, value: unknown, place: string): ListedFile {
+function listed(key: string, value: unknown, location: string): ListedFile {
   const { type = '', name = '', references = 1 } = value as Partial<ListedFile>
   const isText = typeof type === 'string' && typeof name === 'string'
   const isCount = Number.isSafeInteger(references) && references > 0
   if (/^[0-9a-f]{64}$/.test(key) && isText && isCount) return { key, type, name, references }
   throw invalid(
-    `${place} of ${LIST_NAME} does not describe a file: ${short({ key, ...(value as object) })}`,
+    `${location} of ${LIST_NAME} does not describe a file: ${short({ key, ...(value as object) })}`,
   )
 }
 

@@ -5,20 +5,20 @@ interface Found {
   readonly first: string
 }
 
-/** Counts input that was read as it is but may be a mistake, and remembers its first place. */
+/** Counts input that was read as it is but may be a mistake, and remembers its first location. */
 export class Oddities {
   private spacedKeys: Found | undefined
   private shortRows: Found | undefined
   private readonly others = new Set<string>()
 
-  /** A key that begins or ends with a space. @param place Such as `line 3`. */
-  spacedKey(key: string, place: string): void {
-    this.spacedKeys = counted(this.spacedKeys, () => `${place}, ${short(key)}`)
+  /** A key that begins or ends with a space. @param location Such as `line 3`. */
+  spacedKey(key: string, location: string): void {
+    this.spacedKeys = counted(this.spacedKeys, () => `${location}, ${short(key)}`)
   }
 
   /** A row without its last cells. */
-  shortRow(place: string): void {
-    this.shortRows = counted(this.shortRows, () => place)
+  shortRow(location: string): void {
+    this.shortRows = counted(this.shortRows, () => location)
   }
 
   /** @param remark A whole sentence, reported once however often it is added. */

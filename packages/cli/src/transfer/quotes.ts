@@ -13,7 +13,7 @@ export function withoutStrayQuotes(
   cells: readonly string[],
   raw: string,
   separator: string,
-  place: string,
+  location: string,
 ): readonly string[] {
   const isStray = cells.map((cell) => cell.trimStart().startsWith('"') && !isQuoted(cell, raw))
   if (!isStray.includes(true)) return cells
@@ -21,14 +21,14 @@ export function withoutStrayQuotes(
     if (!isStray[i]) {
       // The cell may be the end of the one before, as in `"5" nail, 7" pipe"`.
       if (!cell.endsWith('"') || isQuoted(cell, raw)) return cell
-      throw unclear(place)
+      throw unclear(location)
     }
     const whole = cell.trimEnd()
-    if (whole.length < 2 || !whole.startsWith('"') || !whole.endsWith('"')) throw unclear(place)
+    if (whole.length < 2 || !whole.startsWith('"') || !whole.endsWith('"')) throw unclear(location)
     const inner = whole.slice(1, -1)
     // Only spaces follow the last quote.
     if (isQuoted(inner, raw)) return inner
-    if (inner.includes(separator) || /[\r\n]/.test(inner)) throw unclear(place)
+    if (inner.includes(separator) || /[\r\n]/.test(inner)) throw unclear(location)
     return inner
   })
 }
@@ -38,9 +38,9 @@ function isQuoted(cell: string, raw: string): boolean {
   return raw.includes(`"${cell.replaceAll('"', '""')}"`)
 }
 
-function unclear(place: string): Error {
+function unclear(location: string): Error {
   return invalid(
-    `${place} has quotes inside a quoted value, or a space before the opening quote`,
+    `${location} has quotes inside a quoted value, or a space before the opening quote`,
     'Double the quotes inside values. --trim ignores spaces around values.',
   )
 }

@@ -90,14 +90,14 @@ async function* readRows(
   let isExported = false
   let batch: TransferRecord[] = []
   for await (const record of rows) {
-    const place = () => `line ${record.line}`
+    const location = () => `line ${record.line}`
     if (record.cells.every((cell) => cell.trim() === '')) continue
     const hasQuotes = record.cells.some((cell) => cell.trimStart().startsWith('"'))
     const cells = hasQuotes
-      ? withoutStrayQuotes(record.cells, record.raw, separator, place())
+      ? withoutStrayQuotes(record.cells, record.raw, separator, location())
       : record.cells
     if (columns === undefined) {
-      columns = Columns.of(cells, place(), oddities)
+      columns = Columns.of(cells, location(), oddities)
       isExported = isExportedTable(columns.names)
       isFirst = false
       continue
@@ -105,11 +105,11 @@ async function* readRows(
     // --columns was given, but the table has a row of names, too.
     if (isFirst && isAlike(cells, columns.names)) continue
     isFirst = false
-    const row = columns.row(cells, place())
+    const row = columns.row(cells, location())
     const entry = isExported
-      ? entryOfExportedRow(row, reading, place())
-      : entryOfRow(row, reading, place())
-    batch.push({ ...entry, place })
+      ? entryOfExportedRow(row, reading, location())
+      : entryOfRow(row, reading, location())
+    batch.push({ ...entry, location })
     if (batch.length < BATCH_ROWS) continue
     yield batch
     batch = []

@@ -73,10 +73,10 @@ function isJson(line: Buffer): boolean {
 }
 
 function readLine(text: string, line: number): TransferRecord {
-  const place = () => `line ${line}`
+  const location = () => `line ${line}`
   try {
     const entry = readEntryLine(JSON.parse(text) as Record<string, unknown>)
-    return { ...entry, place }
+    return { ...entry, location }
   } catch (error) {
     if (error instanceof CassioError) throw error
     throw invalid(`line ${line}: ${(error as Error).message}`, 'Correct the line, or remove it.')

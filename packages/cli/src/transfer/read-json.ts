@@ -27,13 +27,13 @@ export async function* readJson(
   parser.onValue = ({ value, key }) => {
     count += 1
     sinceBytes = 0
-    const place = placeOf(count, kind === 'object' ? key : undefined)
+    const location = locationOf(count, kind === 'object' ? key : undefined)
     const member = { key: String(key), value: value as unknown }
     const entry =
       kind === 'object'
-        ? entryOfMember(member, shape, place())
-        : entryOfElement(rowOf(value, place()), shape, place())
-    batch.push({ ...entry, place })
+        ? entryOfMember(member, shape, location())
+        : entryOfElement(rowOf(value, location()), shape, location())
+    batch.push({ ...entry, location })
   }
   tokenizer.onToken = parser.write.bind(parser)
   parser.onEnd = () => {}
@@ -91,19 +91,19 @@ function makeTokenizer(kind: 'array' | 'object' | 'lines') {
   return new ExactTokenizer(kind === 'lines' ? { separator: '' } : {})
 }
 
-function placeOf(count: number, key: unknown): () => string {
+function locationOf(count: number, key: unknown): () => string {
   return () => (key === undefined ? `element ${count}` : `element ${count}, ${short(key)},`)
 }
 
 /** Recognises the output of our own commands and of `GET /v1/keys` by its field names. */
-function entryOfElement(row: Row, shape: RowShape, place: string): TransferEntry {
-  return entryOfLine(row, shape, place) ?? entryOfRow(row, shape, place)
+function entryOfElement(row: Row, shape: RowShape, location: string): TransferEntry {
+  return entryOfLine(row, shape, location) ?? entryOfRow(row, shape, location)
 }
 
-function rowOf(value: unknown, place: string): Row {
+function rowOf(value: unknown, location: string): Row {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Row
   throw invalid(
-    `${place} is not an object: ${short(value)}`,
+    `${location} is not an object: ${short(value)}`,
     'Each element needs fields for the key and the value.',
   )
 }
@@ -111,13 +111,13 @@ function rowOf(value: unknown, place: string): Row {
 function entryOfMember(
   { key, value }: { key: string; value: unknown },
   shape: RowShape,
-  place: string,
+  location: string,
 ) {
-  if (shape.valueColumn === undefined) return { key, value: typedValue(value, shape.as, place) }
+  if (shape.valueColumn === undefined) return { key, value: typedValue(value, shape.as, location) }
   const { value: picked } = entryOfRow(
-    { ...rowOf(value, place), '': key },
+    { ...rowOf(value, location), '': key },
     { ...shape, keyColumn: '' },
-    place,
+    location,
   )
   return { key, value: picked }
 }

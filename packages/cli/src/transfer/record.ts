@@ -1,9 +1,9 @@
 import type { TransferEntry } from './lines'
 
-/** An entry and its place in the source, for error messages. */
+/** An entry and its location in the source, for error messages. */
 export interface TransferRecord extends TransferEntry {
   /** Such as `line 3` or `element 7`. */
-  readonly place: () => string
+  readonly location: () => string
 }
 
 /** The entries of a source in order, in batches. */

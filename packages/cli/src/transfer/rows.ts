@@ -23,18 +23,18 @@ export type Row = Readonly<Record<string, unknown>>
  * Turns a row into an entry. Its value is the content of the value's column, or else the whole row
  * without the key. In a table with only the columns `key` and `value` no option is needed. Pure.
  *
- * @param place The row's place, for errors.
- * @throws CassioError CASSIO_INVALID naming the place, the value and what to do.
+ * @param location The row's location, for errors.
+ * @throws CassioError CASSIO_INVALID naming the location, the value and what to do.
  */
-export function entryOfRow(row: Row, shape: RowShape, place: string): TransferEntry {
+export function entryOfRow(row: Row, shape: RowShape, location: string): TransferEntry {
   const names = Object.keys(row)
-  const keyColumn = columnOf(row, shape.keyColumn ?? 'key', '--key', place)
+  const keyColumn = columnOf(row, shape.keyColumn ?? 'key', '--key', location)
   const isPair = names.length === 2 && shape.keyColumn === undefined
   const valueName = shape.valueColumn ?? (isPair ? names.find(isNamedValue) : undefined)
-  const key = keyOf(row[keyColumn], keyColumn, shape, place)
+  const key = keyOf(row[keyColumn], keyColumn, shape, location)
   if (valueName !== undefined) {
-    const value = row[columnOf(row, valueName, '--value', place)]
-    return { key, value: typedValue(shape.trim ? trimmed(value) : value, shape.as, place) }
+    const value = row[columnOf(row, valueName, '--value', location)]
+    return { key, value: typedValue(shape.trim ? trimmed(value) : value, shape.as, location) }
   }
   const { [keyColumn]: _, ...rest } = row
   if (!shape.trim) return { key, value: rest }
@@ -51,7 +51,11 @@ const STAMP = /^\d+-\d+-[0-9a-f]{16}$/
  *
  * @throws CassioError CASSIO_INVALID for a key that was listed without its value.
  */
-export function entryOfLine(row: Row, shape: RowShape, place: string): TransferEntry | undefined {
+export function entryOfLine(
+  row: Row,
+  shape: RowShape,
+  location: string,
+): TransferEntry | undefined {
   const { key, value, expiresAtMs, stamp } = row
   const isPlain = shape.keyColumn === undefined && shape.valueColumn === undefined
   if (!isPlain || key === undefined) return undefined
@@ -60,11 +64,11 @@ export function entryOfLine(row: Row, shape: RowShape, place: string): TransferE
   if (stamp !== undefined && !STAMP.test(String(stamp))) return undefined
   if (value === undefined) {
     if (stamp === undefined) return undefined
-    throw invalid(`${place} has a key without its value`, 'List the keys with their values.')
+    throw invalid(`${location} has a key without its value`, 'List the keys with their values.')
   }
   return {
-    key: keyOf(key, 'key', shape, place),
-    value: typedValue(notationOrPlain(value), shape.as, place),
+    key: keyOf(key, 'key', shape, location),
+    value: typedValue(notationOrPlain(value), shape.as, location),
     expiresAtMs: expiresAtMs as number | undefined,
     stamp: stamp as string | undefined,
   }
@@ -75,12 +79,12 @@ function trimmed(value: unknown): unknown {
 }
 
 /** @throws CassioError CASSIO_INVALID when a text does not have the requested type. */
-export function typedValue(value: unknown, as: ValueType | undefined, place: string): unknown {
+export function typedValue(value: unknown, as: ValueType | undefined, location: string): unknown {
   if (as === undefined || typeof value !== 'string') return value
   try {
     return readValue(value, as)
   } catch (error) {
-    throw invalid(`${place}: ${short(value)}: ${(error as Error).message}`)
+    throw invalid(`${location}: ${short(value)}: ${(error as Error).message}`)
   }
 }
 
@@ -92,7 +96,7 @@ function isNamedValue(name: string): boolean {
  * Finds a column, ignoring upper and lower case if that is unambiguous.
  * @returns its name as in the file.
  */
-function columnOf(row: Row, column: string, flag: string, place: string): string {
+function columnOf(row: Row, column: string, flag: string, location: string): string {
   if (Object.hasOwn(row, column)) return column
   const names = Object.keys(row)
   const alike = names.filter((name) => name.toLowerCase() === column.toLowerCase())
@@ -100,7 +104,7 @@ function columnOf(row: Row, column: string, flag: string, place: string): string
   const quoted = names.map((name) => JSON.stringify(name))
   const found = names.length > 12 ? [...quoted.slice(0, 12), '…'] : quoted
   throw invalid(
-    `${place} has no ${JSON.stringify(column)}; it has ${found.join(', ') || 'nothing'}`,
+    `${location} has no ${JSON.stringify(column)}; it has ${found.join(', ') || 'nothing'}`,
     `Name the right one with ${flag} NAME. In a table the column names come from the first row, or from --columns.`,
   )
 }
@@ -113,20 +117,20 @@ export function keyOf(
   value: unknown,
   column: string,
   { trim, oddities }: RowShape,
-  place: string,
+  location: string,
 ): string | Buffer {
   if (typeof value === 'number' || typeof value === 'bigint') return String(value)
   if (typeof value === 'string') {
     const bare = value.trim()
     const key = trim ? bare : value
-    if (bare !== value && !trim) oddities.spacedKey(value, place)
+    if (bare !== value && !trim) oddities.spacedKey(value, location)
     if (key !== '') return key
   }
   if (isBytes(value)) return readKeyNotation(value)
   const what =
     typeof value === 'string' ? 'is empty' : `is ${short(value)}, neither text nor a number`
   throw invalid(
-    `${place}: the key, ${JSON.stringify(column)}, ${what}`,
+    `${location}: the key, ${JSON.stringify(column)}, ${what}`,
     'Add a key, or remove the row.',
   )
 }

@@ -50,7 +50,7 @@ export interface ImportTotals {
 }
 
 export interface ImportResult extends ImportTotals {
-  /** The place of the first repeated entry, such as `line 4, "7"`. */
+  /** The location of the first repeated entry, such as `line 4, "7"`. */
   readonly firstRepeated: string | undefined
 }
 
@@ -167,10 +167,10 @@ class ImportRun {
 
   private readonly mark = (): ImportMark => this.sums!.markAt(this.flights.doneUpTo)
 
-  private refuse(place: string): never {
+  private refuse(location: string): never {
     this.isChanged = true
     throw invalid(
-      `the file was changed before ${place}, in the part that was already imported`,
+      `the file was changed before ${location}, in the part that was already imported`,
       'Start again without --resume.',
     )
   }
@@ -183,7 +183,7 @@ class ImportRun {
     const value = packedValue(record)
     sums?.add(key, value, record.expiresAtMs)
     const isSkipped = skip !== undefined && number <= skip.done
-    if (number === skip?.done && !sums!.agreesWith(skip)) this.refuse(record.place())
+    if (number === skip?.done && !sums!.agreesWith(skip)) this.refuse(record.location())
     if (!isSkipped && this.isExpired(record)) {
       totals.expired += 1
       this.flights.skip(number)
@@ -192,7 +192,7 @@ class ImportRun {
     const isRepeated = this.seen !== undefined && this.seen.add(key) === undefined
     if (isRepeated) {
       totals.repeated += 1
-      this.firstRepeated ??= `${record.place()}, ${short(String(record.key))}`
+      this.firstRepeated ??= `${record.location()}, ${short(String(record.key))}`
     }
     if (isSkipped) {
       if (!isRepeated) totals.skipped += 1
@@ -289,9 +289,9 @@ function partial(
   return new CassioError(code, message, { applied: 'unknown', causes, advice }, { cause: error })
 }
 
-/** Adds the entry's place in the file to an error. */
-function explained(error: unknown, { place }: TransferRecord): unknown {
-  const message = `${place()}: ${(error as Error).message}`
+/** Adds the entry's location in the file to an error. */
+function explained(error: unknown, { location }: TransferRecord): unknown {
+  const message = `${location()}: ${(error as Error).message}`
   if (!(error instanceof CassioError)) return new CassioError('CASSIO_INVALID', message)
   const { code, applied, causes } = error
   const advice = code === 'CASSIO_STAMP_OLD' ? STAMP_ADVICE : error.advice

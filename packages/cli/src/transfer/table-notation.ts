@@ -143,12 +143,12 @@ export function isExportedTable(names: readonly string[]): boolean {
 /**
  * Reads a row of a table with the column `$types`.
  *
- * @throws CassioError CASSIO_INVALID naming the place and the cell.
+ * @throws CassioError CASSIO_INVALID naming the location and the cell.
  */
 export function entryOfExportedRow(
   row: Readonly<Record<string, string>>,
   shape: RowShape,
-  place: string,
+  location: string,
 ): TransferEntry {
   const { [TYPES]: types = '', [EXPIRES]: expires = '', ...cells } = row
   const listed =
@@ -157,13 +157,13 @@ export function entryOfExportedRow(
     Object.entries(cells).flatMap(([name, cell]) => {
       const isMissing = cell === '' && (listed !== undefined || name === MIXED_VALUE)
       if (isMissing) return []
-      return [[name, listed?.has(name) ? jsonOf(cell, name, place) : textOf(cell)]]
+      return [[name, listed?.has(name) ? jsonOf(cell, name, location) : textOf(cell)]]
     }),
   )
   const isPair = Object.keys(cells).every((name) => name === KEY || name === VALUE)
   const { key, value } = isNamed(shape)
-    ? entryOfRow(parts, shape, place)
-    : { key: keyOf(parts[KEY], KEY, shape, place), value: wholeValue(parts, isPair) }
+    ? entryOfRow(parts, shape, location)
+    : { key: keyOf(parts[KEY], KEY, shape, location), value: wholeValue(parts, isPair) }
   try {
     return {
       key,
@@ -172,7 +172,7 @@ export function entryOfExportedRow(
     }
   } catch (error) {
     if (!(error instanceof RangeError)) throw error
-    throw invalid(`${place}: ${error.message}`, 'Correct the cell, or remove the row.')
+    throw invalid(`${location}: ${error.message}`, 'Correct the cell, or remove the row.')
   }
 }
 
@@ -191,7 +191,7 @@ function textOf(cell: string): string {
   return cell.startsWith("'") ? cell.slice(1) : cell
 }
 
-function jsonOf(cell: string, name: string, place: string): unknown {
+function jsonOf(cell: string, name: string, location: string): unknown {
   if (DATE.test(cell)) return { $date: cell }
   // Excel writes TRUE for true, and 1,5 for 1.5 in many countries.
   const isWord = /^(?:true|false|null)$/i.test(cell)
@@ -203,7 +203,7 @@ function jsonOf(cell: string, name: string, place: string): unknown {
     return JSON.parse(json)
   } catch {
     throw invalid(
-      `${place}: ${short(cell)} in the column ${short(name)} should be JSON according to ${TYPES}, but is not`,
+      `${location}: ${short(cell)} in the column ${short(name)} should be JSON according to ${TYPES}, but is not`,
       `Correct it. To import it as text, remove ${short(name)} from the list in ${TYPES}.`,
     )
   }

@@ -79,8 +79,8 @@ class TextChecker {
       const newline = text.indexOf(NEWLINE, from)
       const to = newline === -1 ? text.length : newline
       const { encoding } = this.source
-      const place = { what: `line ${this.line}`, encoding, otherwise: OTHERWISE }
-      checkedText(text.subarray(from, to), { ...place, mayHaveZeros: false })
+      const location = { what: `line ${this.line}`, encoding, otherwise: OTHERWISE }
+      checkedText(text.subarray(from, to), { ...location, mayHaveZeros: false })
       this.line += 1
       from = to + 1
     }

@@ -112,9 +112,9 @@ export function copiedKeysPath(
   prefix: string,
   environment: Readonly<Record<string, string | undefined>>,
 ): string {
-  const place = createHash('sha256')
+  const hash = createHash('sha256')
     .update(JSON.stringify([clusterId, prefix]))
     .digest('hex')
-  const name = `${host.replace(/[^\w.-]/g, '_')}-${port}-${database}-${place.slice(0, 8)}.keys`
+  const name = `${host.replace(/[^\w.-]/g, '_')}-${port}-${database}-${hash.slice(0, 8)}.keys`
   return join(environment.HOME || homedir(), '.cassio_import', name)
 }
