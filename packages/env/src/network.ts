@@ -93,4 +93,22 @@ export interface Connection {
   readonly remote: string
   /** The host of this side as the peer sees it, unless something in between changes the address. */
   readonly local: string
+  /** Set on an encrypted connection, before it delivers anything. */
+  readonly channel?: Channel | undefined
+}
+
+/** What TLS has established about a connection. */
+export interface Channel {
+  /** 32 bytes that only the two ends of this connection know (RFC 9266). */
+  readonly binding: Buffer
+  /** The certificate that the other side has presented, if any. */
+  readonly certificate: PeerCertificate | undefined
+}
+
+export interface PeerCertificate {
+  /** Whether it is valid now, and signed by a CA that this side was told to trust. */
+  readonly isTrusted: boolean
+  /** Its SHA-256, as 64 hexadecimal digits in lower case. */
+  readonly fingerprint: string
+  readonly commonName: string
 }

@@ -20,6 +20,9 @@ export const ERROR_CODES = Object.freeze({
     'A later holder of the lock has written the key; take the lock again, and read the key again.',
   CASSIO_UNAUTHORIZED:
     'Both sides need the same shared secret, or none: --secret-file, CASSIO_SECRET.',
+  CASSIO_FORBIDDEN:
+    'The user or token lacks this permission; `cassio users` lists grants, `cassio grant` adds one.',
+  CASSIO_TLS_REQUIRED: 'The node accepts only encrypted connections; connect with TLS.',
   CASSIO_PROTOCOL:
     'The peer speaks another protocol or sent damaged bytes; check port and version.',
   CASSIO_CONNECTION: 'No node could be reached; check the addresses and that the nodes run.',

@@ -57,6 +57,8 @@ export interface NodeOptions {
   readonly weight?: number | undefined
   /** The secret that nodes and clients share. */
   readonly secret?: string | undefined
+  /** Further secrets that this node accepts but does not use, while the secret is being changed. */
+  readonly secretsAlso?: readonly string[] | undefined
   /**
    * When a write counts as durable: see docs/STORAGE.md. 'group', 'periodic', 'none'; default
    * 'group'.
@@ -254,6 +256,11 @@ export const NODE_OPTIONS: OptionTable<NodeOptions> = Object.freeze({
   datacenter: { type: 'text', default: 'dc1', doc: 'Name of the datacenter.' },
   weight: integer(1, 1, 64, "This node's share of the data, relative to the other nodes."),
   secret: { type: 'text', optional: true, doc: 'The secret that nodes and clients share.' },
+  secretsAlso: {
+    type: 'texts',
+    default: [],
+    doc: 'Further secrets that are accepted but not used, while the secret is being changed.',
+  },
   sync: {
     type: 'choice',
     default: 'group',
