@@ -1,3 +1,4 @@
+import { sleep } from '@cassiopeia/env'
 import {
   CassioError,
   cellKind,
@@ -110,7 +111,7 @@ export class AtomicCalls {
   rest(attempt: number): Promise<void> {
     const { timers, random } = this.caller.session.ports
     const ms = random.unit() * Math.min(2 ** attempt, REST_MS_MAX)
-    return new Promise((resolve) => timers.after(ms, resolve))
+    return sleep(timers, ms)
   }
 
   async outcome(operation: string, options: CallOptions): Promise<OperationOutcome> {

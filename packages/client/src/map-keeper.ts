@@ -1,4 +1,4 @@
-import type { Ports, Timer } from '@cassiopeia/env'
+import { type Ports, sleep, type Timer } from '@cassiopeia/env'
 import { CassioError, formatDuration, MessageType } from '@cassiopeia/protocol'
 import { AnswerShape, protocolError } from './answers'
 import { ClusterView } from './cluster-view'
@@ -62,7 +62,7 @@ export class MapKeeper {
         const leftMs = deadlineMs - this.ports.clock.monotonicMs()
         if (leftMs <= pauseMs) throw notFormed(error, timeoutMs)
       }
-      await this.sleep(pauseMs)
+      await sleep(this.ports.timers, pauseMs)
     }
   }
 
@@ -117,12 +117,6 @@ export class MapKeeper {
     const current = this.dispatcher.view
     const isOurs = current === undefined || view.map.clusterId === current.map.clusterId
     if (isOurs && view.epoch > (current?.epoch ?? 0)) this.dispatcher.install(view)
-  }
-
-  private sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.ports.timers.after(delayMs, resolve)
-    })
   }
 }
 

@@ -127,12 +127,12 @@ export function attemptLife(
  * @param unit A random number in [0, 1).
  */
 export function pauseLength(round: number, unit: number): number {
-  const longest = Math.min(PAUSE_MAX_MS, PAUSE_MIN_MS * 2 ** Math.min(round, 16))
-  return longest / 2 + (longest / 2) * unit
+  return backoffLength(round + 1, PAUSE_MIN_MS, PAUSE_MAX_MS, unit)
 }
 
 /**
- * How long to wait before the next attempt to connect.
+ * How long to wait before the next attempt. The time doubles with each failure, and its upper half
+ * is random.
  * @param failures Failed attempts in a row, at least 1.
  * @param unit A random number in [0, 1).
  */

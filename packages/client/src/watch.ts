@@ -1,3 +1,4 @@
+import { sleep } from '@cassiopeia/env'
 import {
   CassioError,
   CELL_STAMP_AT,
@@ -233,7 +234,7 @@ export class Watch<T = unknown, K = string> implements AsyncIterableIterator<Wat
       const isFinal = !isOlder && FINAL.has((failure as CassioError).code)
       this.node = undefined
       if (isFinal || clock.monotonicMs() >= untilMs) throw failure
-      await new Promise<void>((resolve) => timers.after(PAUSE_MS, resolve))
+      await sleep(timers, PAUSE_MS)
     }
   }
 

@@ -1,3 +1,4 @@
+import { sleep } from '@cassiopeia/env'
 import type { Asked, Decide, FileStore, FoundRecord } from '@cassiopeia/files'
 import type { CassioClient } from '../client'
 import type { ClientPorts } from '../options'
@@ -38,9 +39,7 @@ export class ClientFileStore implements FileStore {
 
   async pause(ms: number): Promise<void> {
     this.signal?.throwIfAborted()
-    await new Promise<void>((resolve) => {
-      this.session.ports.timers.after(ms, resolve)
-    })
+    await sleep(this.session.ports.timers, ms)
     this.signal?.throwIfAborted()
   }
 

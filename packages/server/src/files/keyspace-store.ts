@@ -1,3 +1,4 @@
+import { sleep } from '@cassiopeia/env'
 import type { Asked, Decide, FileStore, FoundRecord } from '@cassiopeia/files'
 import {
   type ConsistencyCode,
@@ -36,9 +37,7 @@ export class KeyspaceStore implements FileStore {
   }
 
   pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.node.transport.timers.after(ms, resolve)
-    })
+    return sleep(this.node.transport.timers, ms)
   }
 
   async read(key: Buffer, asked: Asked): Promise<Buffer | undefined> {

@@ -1,4 +1,4 @@
-import type { Random, Timers } from '@cassiopeia/env'
+import { type Random, sleep, type Timers } from '@cassiopeia/env'
 import {
   CassioError,
   isLocked,
@@ -77,7 +77,7 @@ export class SerialCoordinator {
   private readonly roundPorts: RoundPorts = {
     wallMs: () => this.parts.wallMs(),
     ballot: () => this.ballot(),
-    patience: () => new Promise((go) => this.parts.timers.after(PATIENCE_MS, go)),
+    patience: () => sleep(this.parts.timers, PATIENCE_MS),
   }
   private readonly lastCells = new LastCells()
   private readonly histories = new Histories()

@@ -1,4 +1,4 @@
-import type { Logger, Random, Timer, Timers } from '@cassiopeia/env'
+import { type Logger, type Random, Rest, type Timers } from '@cassiopeia/env'
 import { Backoff } from '../transport/backoff'
 
 /** What to do after a step: continue immediately, continue after a pause, or wait for `wake`. */
@@ -27,11 +27,13 @@ export class WorkLoop {
   private isWoken = false
   private closed = false
   private complained = ''
-  /** Ends the current pause. `wake` does so too, but not for the pause after a failure. */
-  private rest: { isFailure: boolean; end(): void } | undefined
+  private readonly rest: Rest
+  /** Whether the latest pause follows a failure. `wake` does not end such a pause. */
+  private isBackingOff = false
 
   constructor(private readonly parts: WorkLoopParts) {
     this.backoff = new Backoff(BACKOFF_MIN_MS, BACKOFF_MAX_MS, parts.random)
+    this.rest = new Rest(parts.timers)
   }
 
   /** Call this when there is new work. */
@@ -39,13 +41,13 @@ export class WorkLoop {
     if (this.closed) return
     this.isWoken = true
     if (this.running === undefined) this.running = this.run()
-    else if (this.rest?.isFailure === false) this.rest.end()
+    else if (!this.isBackingOff) this.rest.wake()
   }
 
   /** Resolves when the current step has ended. */
   async close(): Promise<void> {
     this.closed = true
-    this.rest?.end()
+    this.rest.wake()
     await this.running
   }
 
@@ -80,14 +82,7 @@ export class WorkLoop {
 
   private sleep(ms: number, isFailure: boolean): Promise<void> {
     if (this.closed) return Promise.resolve()
-    return new Promise((resolve) => {
-      const end = (): void => {
-        timer.cancel()
-        this.rest = undefined
-        resolve()
-      }
-      const timer: Timer = this.parts.timers.after(ms, end)
-      this.rest = { isFailure, end }
-    })
+    this.isBackingOff = isFailure
+    return this.rest.sleep(ms)
   }
 }

@@ -1,4 +1,4 @@
-import type { Timers } from '@cassiopeia/env'
+import { sleep } from '@cassiopeia/env'
 import type { CassioError, MembersAnswer, MembersParams, MembersWish } from '@cassiopeia/protocol'
 import type { NodeOptions } from '../common/options'
 import type { Node } from '../node/node'
@@ -100,9 +100,6 @@ export class MemberChanges {
   }
 
   private pause(): Promise<void> {
-    const timers: Timers = this.anyNode().timers
-    return new Promise((resolve) => {
-      timers.after(LOOK_EVERY_MS, resolve)
-    })
+    return sleep(this.anyNode().timers, LOOK_EVERY_MS)
   }
 }
