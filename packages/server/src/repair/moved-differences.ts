@@ -1,3 +1,4 @@
+import { forEachLimited } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { DIGEST_BYTES } from '@cassiopeia/storage'
 import type { Participant } from './repair-session'
@@ -43,15 +44,13 @@ export class MovedDifferences<Work extends Compared> {
     for (let from = 0; from < works.length; from += TOGETHER_MAX) {
       groups.push(works.slice(from, from + TOGETHER_MAX))
     }
-    const compareNext = async (): Promise<void> => {
-      for (let next = groups.shift(); next !== undefined; next = groups.shift()) {
-        let suspects = next
-        for (let round = 0; round < ROUNDS && suspects.length > 0; round += 1) {
-          suspects = await this.compare(suspects, differing)
-        }
+    const errors = await forEachLimited(groups.values(), GROUPS_MAX, async (group) => {
+      let suspects = group
+      for (let round = 0; round < ROUNDS && suspects.length > 0; round += 1) {
+        suspects = await this.compare(suspects, differing)
       }
-    }
-    await Promise.all(Array.from({ length: GROUPS_MAX }, compareNext))
+    })
+    if (errors.length > 0) throw errors[0]
     return differing
   }
 

@@ -1,3 +1,4 @@
+import { forEachLimited } from '@cassiopeia/env'
 import {
   CassioError,
   CELL_STAMP_AT,
@@ -250,13 +251,9 @@ export class RepairSession {
 
   /** Makes differing partitions equal. @returns the partitions to compare again. */
   private async copyAll(differing: ReadonlyMap<Work, readonly Participant[]>): Promise<Work[]> {
-    const waiting = [...differing]
-    const copyNext = async (): Promise<void> => {
-      for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-        await this.copyOne(...next)
-      }
-    }
-    await Promise.all(Array.from({ length: COPIES_MAX }, copyNext))
+    const waiting = [...differing].reverse().values()
+    const errors = await forEachLimited(waiting, COPIES_MAX, (next) => this.copyOne(...next))
+    if (errors.length > 0) throw errors[0]
     return [...differing.keys()].filter((work) => !this.isBlocked(work))
   }
 
