@@ -14,6 +14,7 @@ import {
   type VerifiedState,
 } from '@cassiopeia/protocol'
 import { EXPIRY_MARGIN_MS } from '@cassiopeia/storage'
+import { isBusyWith } from '../common/busy'
 import type { Counters } from '../common/counters'
 import type { ClusterView } from '../topology/cluster-view'
 import { Leadership, type Led } from '../topology/leadership'
@@ -39,11 +40,10 @@ const RETRY_MS = 5_000
 /** The node looks for due partitions at least this often. */
 const IDLE_MS_MAX = 1_000
 /**
- * A node is busy if it has more requests in flight than this, has read and written more cells since
- * the last look (2,500 per second), or its event loop is this late. The next session waits until
- * the node has not been busy for `REST_MS`, because requests come in bursts with pauses in between.
+ * Besides `isBusyWith`, a node is busy if it has read and written more cells than this since the
+ * last look (2,500 per second), or if its event loop is this late. The next session waits until the
+ * node has not been busy for `REST_MS`, because requests come in bursts with pauses in between.
  */
-const BUSY_OPERATIONS = 32
 const BUSY_CELLS = 125
 const BUSY_LATE_MS = 2
 const LOOK_EVERY_MS = 50
@@ -454,7 +454,7 @@ export class AntiEntropy {
       await this.sleep(lookMs)
       const cells = served() - before
       const isBusy =
-        operations() > BUSY_OPERATIONS || cells > BUSY_CELLS || clock.monotonicMs() - dueMs > lateMs
+        isBusyWith(operations()) || cells > BUSY_CELLS || clock.monotonicMs() - dueMs > lateMs
       if (isBusy) busyMs = clock.monotonicMs()
       isIdle = cells === 0 && operations() === 0
     }

@@ -1,4 +1,5 @@
 import type { MoveReport } from '@cassiopeia/protocol'
+import { isBusyWith } from '../common/busy'
 import type { ClusterView } from '../topology/cluster-view'
 import type { MoverPorts } from './mover-ports'
 import { leadsMove, MovingRows } from './moving-rows'
@@ -14,8 +15,6 @@ const COPIES_MAX = 3
 const COMPARISONS_MAX = 2
 /** Reports are repeated after this time, and work that waits for another node is tried again. */
 const LATER_MS = 1_000
-/** With more client requests in flight than this, the node counts as busy. */
-const BUSY_OPERATIONS = 32
 
 /**
  * Moves this node's partitions. Every step follows from the cluster map, in which the `Conductor`
@@ -57,7 +56,7 @@ export class Mover {
 
   constructor(private readonly ports: MoverPorts) {
     const { local, state, clock, timers, bytesPerSecondMax, operations } = ports
-    const isBusy = () => operations() > BUSY_OPERATIONS
+    const isBusy = () => isBusyWith(operations())
     const hasJoined = (partition: number) => state.hasJoined(partition)
     this.rows = new MovingRows({ closed: local.closed, hasJoined })
     this.pace = new Pace(bytesPerSecondMax, isBusy, clock, timers)
