@@ -322,11 +322,11 @@ export class ReadCore {
   private findWinner(): void {
     this.winner = -1
     this.disagreed = false
-    let voters = 0
+    let votes = 0
     for (let replica = 0; replica < this.replicas; replica += 1) {
       if (!this.hasVoted(replica)) continue
-      voters += 1
-      if (voters > 1 && !this.agreesWithWinner(replica)) this.disagreed = true
+      votes += 1
+      if (votes > 1 && !this.agreesWithWinner(replica)) this.disagreed = true
       if (this.beatsWinner(replica)) this.winner = replica
     }
   }
