@@ -5,8 +5,8 @@ import { makeNodeProgram } from './node-command'
 import { usageHint } from './usage-error'
 
 /**
- * `cassio node` alone. It has a bundle of its own, because Node keeps the source text of the whole
- * bundle in memory for as long as the node runs.
+ * The entry point for `cassio node`, without the other commands. It has a bundle of its own,
+ * because Node keeps the source text of the whole bundle in memory for as long as the node runs.
  */
 const COMMAND_LINE: CommandLine = { makeProgram: makeNodeProgram, hintFor: usageHint }
 

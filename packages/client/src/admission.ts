@@ -29,8 +29,8 @@ export class Admission {
   private mapCalls = 0
   private readonly window: ByteWindow<Operation>
   /**
-   * For atomic operations. They have a window of their own, so that reads continue while atomic
-   * operations wait for a majority.
+   * Atomic operations have a window of their own, so that reads continue while they wait for a
+   * majority.
    */
   private readonly atomicWindow: ByteWindow<Operation>
   private readonly operations: Set<Operation> | undefined

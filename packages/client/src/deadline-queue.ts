@@ -24,8 +24,8 @@ export const NOT_SLEEPING: Sleeper = Object.freeze({
  * tick.
  *
  * Hundreds of thousands of calls may begin in a second, but seldom are thousands in flight. A timer
- * wheel would keep each call until its slot comes up, tens of milliseconds later, and so long that
- * it leaves the garbage collector's young generation. Here a finished call is removed at once, and
+ * wheel would keep each call until its slot comes up, tens of milliseconds later. By then the call
+ * has left the garbage collector's young generation. Here a finished call is removed at once, and
  * looking at the others costs a nanosecond each.
  *
  * Pure: it has no timer, but says when `collect` should be called.

@@ -90,7 +90,7 @@ export class Operation implements Sleeper, Weighed, RoutableRequest<PoolNode> {
   /** Send no request before this time. */
   resumeMs = 0
   waiting: WaitingFor | 'nothing' = 'nothing'
-  /** For writes: a time before the first attempt can have got its stamp. */
+  /** A lower bound for the time at which the first attempt of a write was stamped. */
   sinceMs = 0
   /** Whether some node has applied this write, or may still do so. */
   mayBeApplied = false

@@ -8,7 +8,7 @@ export interface Routable {
   readonly isReady: boolean
   /** How many requests were given to it and not yet answered. */
   readonly inFlight: number
-  /** Whether it has sent something lately, if it had a reason to. */
+  /** False if the node owes an answer and has sent nothing lately. */
   isResponsive(nowMs: number): boolean
   /** Whether a message of this size still fits in its send buffer. */
   canBuffer(bytes: number): boolean
@@ -28,9 +28,10 @@ export interface RoutableRequest<T> {
 }
 
 /**
- * Chooses the best replica, or the best of all nodes if no replica is without fault. A responsive
- * node is better than a silent one, then one that has not failed this request, then the one with
- * the fewest requests in flight. Every node can coordinate, but a replica saves a hop.
+ * Chooses the best replica, or the best of all nodes if every replica is unavailable, silent or has
+ * failed this request. The criteria, in order: the node is responsive; it has not failed this
+ * request; it has the fewest requests in flight. Every node can coordinate, but a replica saves a
+ * hop.
  * @param turn A number that rises with each request, so that equally good nodes take turns.
  * @returns undefined when no node is ready, has space in its send buffer and may be asked.
  */

@@ -27,7 +27,7 @@ export class Session {
   private readonly abandoned = new Set<Promise<void>>()
   private hasFailed = false
   private readonly aborter = new AbortController()
-  /** For waits that last longer than a single call. */
+  /** Watches the abort signals of waits that last longer than a single call. */
   readonly aborts = new AbortWatch<() => void>((end) => end())
 
   constructor(private readonly settings: ClientSettings) {

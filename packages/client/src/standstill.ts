@@ -9,8 +9,8 @@ const PASSING: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['CASSIO_TIMEOUT', 'C
 
 /**
  * Calls `run` again when it fails because the process stood still. After a process was stopped, or
- * its machine was suspended, the deadlines of its calls are over although no node was silent. For
- * waits that may last long.
+ * its machine was suspended, the deadlines of its calls have passed although no node was silent.
+ * Use this for long waits.
  * @param mayRepeat Whether `run` may be repeated after this error. Default: if it had no effect.
  * @throws as `run` does.
  */

@@ -16,7 +16,7 @@ export interface Ports {
   readonly network: Network
   readonly workers: Workers
   readonly logger: Logger
-  /** For status reports. Nothing depends on it, and it may be absent. */
+  /** Measures the process for status reports. It is optional. */
   readonly usage?: Usage
   /**
    * Whether to take a rare but correct path here and now, such as a buffer of one byte or a late

@@ -4,7 +4,7 @@ export interface Usage {
   readonly archBits: number
   /** Milliseconds of processor time that all threads of this process have used since its start. */
   processorMs(): { readonly user: number; readonly system: number }
-  /** For how many milliseconds the event loop of this thread was busy. */
+  /** The time in milliseconds that the event loop of this thread has been busy. */
   loopActiveMs(): number
   /** How much physical memory the process uses. */
   residentBytes(): number

@@ -19,7 +19,7 @@ const PATIENCE_MS = 30_000
 /** Bounds the attempts even if the wall clock jumps back. */
 const ATTEMPTS_MAX = 32
 
-/** Whether so many replicas have full disks that the others are too few. */
+/** Whether a write has failed because too few replicas have free disk space. */
 export function isDiskFull(error: unknown): error is CassioError {
   if (!(error instanceof CassioError)) return false
   const { code, causes, received = 0, required = 0 } = error

@@ -121,7 +121,7 @@ function loadsOf(table: PlacementTable, assignment: Uint16Array): Uint32Array {
   }
   const loads = new Uint32Array(memberCount)
   const replicas = Math.min(replicationFactor, memberCount)
-  // For each member the last partition in which it was found, plus one.
+  // Indexed by member: the last partition in which it was found, plus one.
   const seenIn = new Uint32Array(memberCount)
   for (let partition = 0; partition < partitionCount; partition++) {
     for (let slot = 0; slot < replicationFactor; slot++) {

@@ -91,7 +91,7 @@ export interface ClusterMap {
   readonly removed: readonly RemovedMember[]
   /** Partitions whose replicas are not, or not yet, where the placement table puts them. */
   readonly rows: ReadonlyMap<number, ReplicaRow>
-  /** For each partition the epoch in which its replicas last changed. */
+  /** Indexed by partition: the epoch in which its replicas last changed. */
   readonly versions: Uint32Array
   /** The goal before the current change; absent once all partitions have arrived. */
   readonly before?: MapGoal

@@ -33,8 +33,8 @@ export function rightsOf(secret: string, given: string, nowMs: number): Rights |
 const TOKEN = /^(cassio1\.([rw])\.([0-9a-z]{1,9}))\.([\w-]{43})$/
 
 /**
- * A short name derived from the secret. It distinguishes several clusters on one machine in a
- * browser.
+ * A short name derived from the secret. A browser uses it to distinguish clusters that run on the
+ * same machine.
  */
 export function secretName(secret: string): string {
   return proofOf(secret, 'name').slice(0, 8)

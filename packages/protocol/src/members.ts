@@ -127,7 +127,7 @@ export interface MoveFencesParams {
 
 export interface MoveFences {
   /**
-   * For each partition the stamp up to which it accepts no writes and hints: see
+   * The fence of each partition: the stamp up to which it accepts no writes and hints. See
    * `RepairBegun.provenMs`.
    */
   readonly fencesMs: readonly number[]

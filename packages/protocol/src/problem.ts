@@ -12,7 +12,7 @@ export type ProblemKind =
 
 /** A problem that an operator should fix, as one node sees it. */
 export interface Problem {
-  /** For programs: alerts and the metric `cassiopeia_problem_seconds` use it. */
+  /** A name for programs to match. Alerts and the metric `cassiopeia_problem_seconds` use it. */
   readonly kind: ProblemKind
   /** The address of the node with the problem; empty if it concerns the whole cluster. */
   readonly node: string

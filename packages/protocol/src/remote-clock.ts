@@ -9,8 +9,8 @@ const WINDOW_MS = 5_000
  * from it are slightly too early, and the other process recognises a late request as late wherever
  * it was held up.
  *
- * Of several readings the fastest one is the most exact. A reading that waited in the socket of a
- * stopped or busy process must not make every request seem late.
+ * The fastest reading is the most exact one. A reading that waited in the socket of a stopped or
+ * busy process must not make every request seem late.
  */
 export class RemoteClock {
   /**

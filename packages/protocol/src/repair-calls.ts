@@ -54,7 +54,7 @@ export interface RepairBegin extends RepairCall {
 export interface RepairBegun {
   /** The node's generation. Fences that are not durable yet are lost when it restarts. */
   readonly generation: number
-  /** For each partition the time up to which this node knows it to be proven. */
+  /** The time up to which each partition is proven, as far as this node knows. */
   readonly provenMs: readonly number[]
 }
 
@@ -73,7 +73,7 @@ interface RepairLimits {
 export interface RepairDigests extends RepairCall, RepairLimits {
   readonly partitions: readonly number[]
   /**
-   * For each partition the time up to which it is proven. The receiver adopts it, and leaves out
+   * The time up to which each partition is proven. The receiver adopts it, and leaves out
    * tombstones up to there.
    */
   readonly provenMs: readonly number[]

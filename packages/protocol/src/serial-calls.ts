@@ -93,6 +93,8 @@ export interface SerialAnswer {
   readonly found?: GivenValue
   /** The sum after an increment, in decimal digits. */
   readonly number?: string
-  /** For the command 'outcome': what became of the earlier operation. Absent means 'done'. */
+  /**
+   * The answer to the command 'outcome': what became of the earlier operation. Absent means 'done'.
+   */
   readonly outcome?: 'none' | 'unknown'
 }

@@ -76,7 +76,7 @@ export class StoredItems {
     return this.width === 2 ? this.view.getUint16(at) : this.view.getUint32(at)
   }
 
-  /** The offset of an item in `bytes`. For `count`: the end of the last one. */
+  /** The offset of an item in `bytes`. The index `count` gives the end of the last item. */
   startOf(index: number): number {
     const start = index === 0 ? this.dataAt : this.dataAt + this.endOf(index - 1)
     if (start > this.bytes.length) throw itemsFault('item ends behind the value')

@@ -104,8 +104,8 @@ function textOrBytes(bytes: Buffer): string | Buffer {
  */
 export function encodeText(text: string, what: 'key' | 'value'): Buffer {
   const bytes = Buffer.from(text, 'utf8')
-  // As many bytes as characters: the text is ASCII. A lone surrogate is replaced by EF BF BD, so
-  // only a text that contains this needs the full comparison.
+  // The text is ASCII if it has as many bytes as characters. A lone surrogate is replaced by EF BF
+  // BD, so only a text that contains this needs the full comparison.
   if (bytes.length === text.length) return bytes
   if (bytes.includes('\ufffd') && bytes.toString('utf8') !== text) {
     throw new TypeError(`the ${what} has a lone surrogate, which UTF-8 cannot carry`)

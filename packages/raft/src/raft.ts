@@ -52,7 +52,7 @@ export class Raft<Command, Data> {
   private vote: NodeId | null
   private outdated: boolean
   private commitIndex: number
-  /** The last entry that the owner has got. */
+  /** The index of the last entry that was delivered to the owner. */
   private delivered: number
 
   private knownLeader: NodeId | undefined
@@ -85,7 +85,7 @@ export class Raft<Command, Data> {
     this.delivered = saved.snapshot.index
   }
 
-  /** `outdated`: see the effect of this name. */
+  /** A node is `outdated` if its disk has lost what it had confirmed. It no longer takes part. */
   get role(): 'leader' | 'candidate' | 'follower' | 'outdated' {
     if (this.outdated) return 'outdated'
     if (this.leadership !== undefined) return 'leader'
@@ -97,8 +97,8 @@ export class Raft<Command, Data> {
   }
 
   /**
-   * The node that seems to lead. Only a commit proves it, because another one may have been elected
-   * since.
+   * The last known leader. Another node may have been elected since: only a commit proves that a
+   * node still leads.
    */
   get leader(): NodeId | undefined {
     return this.knownLeader
@@ -254,8 +254,9 @@ export class Raft<Command, Data> {
   private onRequestVote(message: Received<Command, Data, 'requestVote'>): void {
     const { from, trial, wanted, lastIndex, lastTerm } = message
     // While this node gets messages from a leader, no candidate can depose that leader, not even a
-    // removed node (§6). A node that has just started waits as long, because it cannot know whether
-    // there is a leader. If its disk has forgotten something, others tell it within that time.
+    // removed node (§6). A node that has just started also refuses votes for an election timeout,
+    // because it cannot know whether there is a leader. If its disk has lost something, other nodes
+    // report that within this time.
     const isFree = this.leadership === undefined && this.election.isQuiet
     if (isFree && !trial && wanted > this.currentTerm) this.follow(wanted)
     const isOpen = trial
@@ -424,7 +425,7 @@ export class Raft<Command, Data> {
     this.changed = true
   }
 
-  /** Another node reports that this node, in this life, lacks something that it had once saved. */
+  /** Another node reports that this node has started from an older state than it once saved. */
   private onOutdated({ ofLife, seen }: Received<Command, Data, 'outdated'>): void {
     if (ofLife !== this.life || seen <= this.born) return
     this.follow(this.currentTerm)

@@ -60,7 +60,7 @@ export function renderError(thrown: unknown, style: Style, line?: number): strin
     const reason = message.startsWith(`${node}: `) ? message.slice(node.length + 2) : message
     lines.push(`  ${node}: ${code}: ${renderMessage(reason)}`)
   }
-  // For calls that are not writes, the advice says how to find out.
+  // Calls other than writes have their own advice, which says how to check the outcome.
   const isWrite = error.stamp !== undefined || error.advice === ERROR_CODES[error.code]
   if (error.applied === 'unknown' && isWrite) {
     const repeat =

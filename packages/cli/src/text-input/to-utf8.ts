@@ -64,7 +64,7 @@ function isHighSurrogate(unit: number): boolean {
   return unit >= 0xd800 && unit < 0xdc00
 }
 
-/** A single surrogate cannot be encoded in UTF-8. */
+/** Encodes text as UTF-8. A lone surrogate has no encoding, and becomes `DAMAGE`. */
 function utf8OrDamage(text: string): Buffer {
   const pieces = text.split(/\p{Surrogate}/u)
   if (pieces.length === 1) return Buffer.from(text, 'utf8')

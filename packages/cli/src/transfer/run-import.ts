@@ -202,7 +202,7 @@ class ImportRun {
     const id = keyId(key)
     const last = this.latest === undefined ? record : this.latest.get(id)
     if (last === undefined) {
-      // This value, or a later one, was written in place of an earlier entry.
+      // The batch's last value for this key was already written, when the key first occurred.
       this.flights.skip(number)
       return undefined
     }

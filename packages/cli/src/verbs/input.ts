@@ -43,7 +43,7 @@ export function optionUsage({ name, value, many }: VerbOption): string {
 /** The value of an option: `true` for a switch, several values where these are allowed. */
 export type OptionValue = Data | true | readonly Data[]
 
-/** For each switch, the number of operands before it, each time it was given. */
+/** Maps a switch to its occurrences, each given as the number of operands before it. */
 export type SwitchPlaces = ReadonlyMap<string, readonly number[]>
 
 /**

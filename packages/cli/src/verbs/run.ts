@@ -44,8 +44,8 @@ export const TIMEOUT_MS_MAX = 600_000
  * Runs one verb. When `stop` is aborted this ends immediately, even if the work itself ignores the
  * signal.
  *
- * @param end Aborted with `stop`, and also when the output is lost, as nobody reads the remaining
- *   answers then.
+ * @param end Aborted with `stop`, and also when the output is lost, because the remaining answers
+ *   cannot be printed then.
  * @throws CassioError
  */
 export async function runVerb(

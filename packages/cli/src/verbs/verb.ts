@@ -26,10 +26,7 @@ export interface Verb {
   readonly surplus?: string
   /** Whether the verb has the option `--consistency`. */
   readonly takesConsistency: boolean
-  /**
-   * Whether the verb changes data. If so, it is completed even when nobody reads its output any
-   * more.
-   */
+  /** Whether the verb changes data. If so, it is completed even after its output was closed. */
   readonly isWrite?: boolean
   /**
    * Whether the verb has to clean up after an interruption. It then ends by itself soon, and is not

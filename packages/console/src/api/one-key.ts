@@ -8,7 +8,7 @@ export interface KeyValue {
   /** How it is stored, by the names in docs/HTTP.md. */
   readonly kind: string
   readonly form: ValueForm
-  /** For reading and editing: text, indented JSON, or bytes in Base64. */
+  /** The value as it is shown and edited: text, indented JSON, or bytes in Base64. */
   readonly text: string
   readonly bytes: number
   /**

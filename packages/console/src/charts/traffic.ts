@@ -40,7 +40,7 @@ export interface Moment {
   readonly atMs: number
   /** The sum over all members, per second; null if no member could be compared. */
   readonly rates: Rates | null
-  /** Of the slowest member, as percentiles of several members cannot be added up. */
+  /** The slowest member's value, because percentiles of several members cannot be added up. */
   readonly readP99Ms: number | null
   readonly writeP99Ms: number | null
 }

@@ -9,8 +9,8 @@ import { formatTime, plural, stampMs } from '../format'
 import { ProblemNote, sentence } from '../parts/problem-note'
 
 /**
- * Hundreds of changes may arrive in a second. Showing each at once would keep the page busy, and
- * nobody reads that fast.
+ * Hundreds of changes may arrive in a second. Showing each immediately would keep the page busy,
+ * and be too fast to read.
  */
 const SHOWN_EVERY_MS = 250
 

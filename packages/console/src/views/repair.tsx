@@ -93,7 +93,7 @@ function Run({ run }: { readonly run: RepairProgress }) {
 }
 
 interface Reason {
-  /** As given for one of the partitions. */
+  /** The text that was reported for one of the partitions. */
   readonly reason: string
   readonly nodes: string[]
 }

@@ -3,7 +3,7 @@ import type { Timer, Timers } from '../timers'
 
 /** The longest delay that setTimeout accepts. It turns a longer one into 1 ms. */
 const delayMaxMs = 2 ** 31 - 1
-/** For delays from here on it is better to fire a millisecond late than to wake up twice. */
+/** Timers of at least this length get an extra millisecond, so that the process wakes only once. */
 const delayLongMs = 100
 
 export class NodeTimers implements Timers {

@@ -48,7 +48,7 @@ function outputAt(destination: string | LineOutput, render: (json: string) => st
   return destination === 'stderr' ? standardError(render) : new LogFile(destination, UNBOUNDED)
 }
 
-/** For files whose size the user manages. */
+/** No limits: the user manages the size of the file. */
 const UNBOUNDED: LogBounds = Object.freeze({ bytesMax: Number.POSITIVE_INFINITY, partsMax: 0 })
 
 function standardError(render: (json: string) => string): LineOutput {

@@ -42,8 +42,9 @@ export interface BeatTimes {
 export const BEAT_TIMES: BeatTimes = Object.freeze({ beatMs: 1_000, silenceMs: 10_000 })
 
 /**
- * The text of signs with a system lock. Earlier versions know only the first one, and write it
- * before they own the lock. Both have the same length, so that one overwrites the other completely.
+ * The text of signs with a system lock. Earlier versions know only `LOCKED_OWNER`, and write it
+ * even before they own the lock. Both have the same length, so that one overwrites the other
+ * completely.
  */
 const LOCKED_OWNER = 'flock\n'
 const LOCKED_ASKER = 'asker\n'
@@ -65,7 +66,7 @@ export function signId(name: string): string | undefined {
   return name.startsWith(SIGN) ? name.slice(SIGN.length) : undefined
 }
 
-/** Whether the process of a sign is known to be dead without waiting. */
+/** Whether the process of a sign is certainly dead. Does not wait to see if its counter rises. */
 export async function isAbandoned(directory: string, id: string): Promise<boolean> {
   const path = signPath(directory, id)
   const text = await contents(path)

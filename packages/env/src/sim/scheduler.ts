@@ -30,7 +30,7 @@ export interface ScheduleOptions {
    * its end.
    */
   readonly owner?: Incarnation | undefined
-  /** For events of the world itself: the process that the trace should name. */
+  /** The process that the trace names if the event belongs to the world itself. */
   readonly about?: Incarnation | undefined
   readonly detail?: number | undefined
   /** Events with the same time and the same tie run in the order in which they were scheduled. */

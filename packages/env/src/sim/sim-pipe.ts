@@ -36,9 +36,7 @@ export class SimPipe {
     private readonly arrive: (packet: Packet) => void,
   ) {}
 
-  /**
-   * @param inOrder False for a packet that arrives late or a second time, regardless of later ones.
-   */
+  /** @param inOrder False for a delayed or duplicated packet, which later packets may overtake. */
   send(packet: Packet, extraMs = 0, inOrder = true): void {
     const length = packet.type === 'data' ? packet.bytes.length : 0
     const detail = packet.type === 'data' ? packet.hash ^ length : 0

@@ -33,7 +33,7 @@ export class StandstillWatch {
     return () => this.listeners.delete(listener)
   }
 
-  /** The world has stopped, or has got a new event since. */
+  /** Call this when the world stops, and when an event is added to a stopped world. */
   begin(): void {
     if (this.timer !== undefined || this.listeners.size === 0) return
     this.timer = startTimer(() => this.notify(), stillAfterMs)

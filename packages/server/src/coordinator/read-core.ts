@@ -24,8 +24,8 @@ import {
  * So every answer is held by as many replicas as the level requires before it is returned. After a
  * value was read at QUORUM, no later read at QUORUM returns an older one.
  *
- * While the replicas of a partition change, the current ones vote, and as many of the next ones
- * must hold the answer, too (`ReplicaQuorum`).
+ * While the replicas of a partition change, the current replicas vote. The answer must also reach
+ * the level among the next replicas (`ReplicaQuorum`).
  *
  * Rejected: to answer first and repair afterwards. Until the repair is done, another read could
  * return the older value.
@@ -76,7 +76,7 @@ export class ReadCore {
   winner = -1
   /** Whether the votes differ. */
   disagreed = false
-  /** A replica has refused because it knows other replicas of the partition. */
+  /** A replica has refused because its cluster map lists other replicas for the partition. */
   isOutdated = false
   private phase: number = Phase.vote
   /** The replicas that have not answered a question of the current phase yet. */
@@ -178,7 +178,7 @@ export class ReadCore {
   /** A replica has confirmed a repair: it holds the winner, or something newer. */
   onHolds(replica: number): ReadStep {
     if (!this.takePending(replica)) return ReadStep.wait
-    // It must not be chosen for another repair, and be counted twice.
+    // Otherwise the replica could be chosen for another repair and counted twice.
     if (!this.hasVoted(replica)) this.state[replica] = State.holds
     this.holding |= 1 << replica
     return this.quorum.joint.isMet(this.holding) ? ReadStep.answer : ReadStep.wait
@@ -210,7 +210,7 @@ export class ReadCore {
   mayRepair(replica: number): boolean {
     const state = this.state[replica]!
     const { leaving, present } = this.quorum
-    // A replica that is leaving does not help the next replicas.
+    // A leaving replica does not count towards the quorum of the next replicas.
     if (isIn(leaving, replica) && present.isMet(this.holding)) return false
     return !this.isPending(replica) && (state === State.unasked || state === State.silent)
   }

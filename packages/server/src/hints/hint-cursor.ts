@@ -5,7 +5,7 @@ import { HINT_HEADER_BYTES } from './hint-format'
 import type { HintLedger } from './hint-ledger'
 import type { HintFile, HintLog } from './hint-log'
 
-/** The position of a hint: number `index` of the batch at `position` of a file. */
+/** Where a hint is: its file, the offset of its batch in the file, and its index in the batch. */
 interface HintPosition {
   readonly file: HintFile
   readonly position: number
@@ -14,7 +14,8 @@ interface HintPosition {
 
 /**
  * Goes through the hints of one member in the order in which they were stored, over all files. When
- * `toHint` returns true, the cursor is at a hint: number `index` of `batch`, at `at` in its buffer.
+ * `toHint` returns true, the cursor is at a hint of `batch`. `index` is the hint's index in the
+ * batch, and `at` is its offset in the batch's buffer.
  */
 export class HintCursor {
   batch: HintBatch | undefined
@@ -25,7 +26,7 @@ export class HintCursor {
   private doneNumber = 0
   /** The position to which the cursor has returned. Earlier hints of this batch are skipped. */
   private origin: HintPosition | undefined
-  /** When the next hint was stored, or an earlier time. */
+  /** A lower bound for the time at which the next hint was stored. */
   private knownMs: number | undefined
 
   constructor(
@@ -87,7 +88,10 @@ export class HintCursor {
     this.currentReader()?.giveUp(reason)
   }
 
-  /** When the next hint was stored, or an earlier time; undefined if all hints have been passed. */
+  /**
+   * A lower bound for the time at which the next hint was stored; undefined if all hints have been
+   * passed.
+   */
   oldestMs(): number | undefined {
     if (this.isOnHint) return this.batch!.keptMs
     const reader = this.currentReader()

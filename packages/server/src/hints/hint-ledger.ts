@@ -13,7 +13,10 @@ export class HintLedger {
   bytes = 0
   /** The part of `bytes` that is in memory, and waits to be written. */
   pendingBytes = 0
-  /** For the header of each writer's next file, so that a new file can always be begun. */
+  /**
+   * Bytes reserved for the header of each writer's next file, so that a new file can always be
+   * begun.
+   */
   reservedBytes = 0
   private isOpen = false
   /** Hints were lost before the owner could be notified. */

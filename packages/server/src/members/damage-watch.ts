@@ -18,7 +18,7 @@ export class DamageWatch {
     this.isSuspected = true
   }
 
-  /** Called with each heartbeat. It costs nothing without damage. */
+  /** Called twice a second. It costs nothing without damage. */
   beat(
     nowMs: number,
     store: Pick<CellStore, 'damagedPartitions'>,

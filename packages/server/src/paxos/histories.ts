@@ -13,9 +13,9 @@ export interface History {
 const OPERATIONS_MAX = 16_384
 
 /**
- * Operations on keys that change so often that their records soon forget them. Each history is from
- * this node's last round on the key. With it, a client that repeats an operation learns whether it
- * was done, even if hundreds came together.
+ * Remembers operations on frequently changed keys, whose own records soon drop them. A key's
+ * history comes from this node's last round on the key. With it, a client that repeats an operation
+ * learns whether it was done, even if hundreds came together.
  */
 export class Histories {
   /** Each entry is found by the key's bytes as latin1. The oldest is first. */

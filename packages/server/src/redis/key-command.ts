@@ -36,7 +36,7 @@ export interface ActWorld {
 export type KeyPlan = (
   args: readonly Buffer[],
   world: ActWorld,
-  /** For errors that contain it. */
+  /** Used only in error messages. */
   key: Buffer,
 ) => KeyAct<Reply>
 

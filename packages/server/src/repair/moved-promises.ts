@@ -113,7 +113,7 @@ export function promisesAbout(
   }
 }
 
-/** As many as fit into a message, but at least one. */
+/** Returns as many promises as fit into a message, but at least one. */
 function firstOf(promises: readonly KeyPromise[]): readonly KeyPromise[] {
   let bytes = 0
   const end = promises.findIndex(({ key }, i) => {

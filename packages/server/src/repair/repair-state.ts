@@ -54,9 +54,9 @@ export class RepairState {
   }
 
   /**
-   * For the store: up to which stamp tombstones are proven, 16 bytes for each partition. It
-   * contains only durable proofs. Otherwise the store might purge a tombstone, and a crash would
-   * lose the proof that allowed it.
+   * Returns the stamps up to which the store may purge tombstones, 16 bytes for each partition.
+   * Only durable proofs count. Otherwise the store might purge a tombstone, and a crash would lose
+   * the proof that allowed it.
    */
   proofs(): Uint8Array {
     return Buffer.from(this.kept)

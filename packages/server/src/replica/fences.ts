@@ -102,7 +102,7 @@ export class Fences {
     this.proofStamps.fill(0, partition * STAMP_BYTES, (partition + 1) * STAMP_BYTES)
   }
 
-  /** For the store: the stamps up to which tombstones are proven, 16 bytes for each partition. */
+  /** Returns the stamps up to which tombstones are proven, 16 bytes for each partition. */
   proofs(): Uint8Array {
     return Buffer.from(this.proofStamps)
   }

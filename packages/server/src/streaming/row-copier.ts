@@ -12,9 +12,9 @@ const BATCH_MAX = 64
 const PAGE_MS_MAX = 10_000
 
 /**
- * Fetches the cells of partitions that this node joins. It only saves time: the comparison finds
- * everything that it misses. This node asks for each page, so no cells of an abandoned copy arrive
- * late.
+ * Fetches the cells of partitions that this node joins. The copy may be incomplete, because the
+ * comparison that follows finds all missing cells. This node asks for each page, so no cells of an
+ * abandoned copy arrive late.
  */
 export class RowCopier {
   /** The tasks of running batches. */

@@ -55,7 +55,9 @@ interface Followed {
 
 /** A member waits this long for changes, before it answers that there are none. */
 const WAIT_MS = 2_000
-/** It waits only this long while other changes cannot be reported without its answer. */
+/**
+ * The shorter wait that applies while changes from other members depend on this member's answer.
+ */
 const HURRY_MS = 50
 const RETRY_MS = 200
 const LOOK_MS = 250
@@ -69,7 +71,7 @@ const START_MS_MAX = 4_000
  */
 const LOOK_UPS_MAX = 100
 const READS_MAX = 5
-/** About this much is passed to watchers together, because answers to clients are limited. */
+/** The approximate size of a batch for watchers. Answers to clients have a size limit. */
 const BATCH_BYTES = 256 * 1024
 
 /**
@@ -139,7 +141,7 @@ export class Feed {
   /**
    * Whether the watchers of another feed with the same filter can continue with this one. Neither
    * feed may have changes left to report, and both must have got equally far with every member. If
-   * a member is away, this feed may be behind with it.
+   * neither feed can reach a member, this feed may be behind in that member's journal.
    */
   canTakeOver(other: Feed): boolean {
     if (!this.isQuiet || !other.isQuiet || this.members.size !== other.members.size) return false
@@ -210,7 +212,9 @@ export class Feed {
     }
   }
 
-  /** A member answers immediately as long as the feed needs that to begin or to continue. */
+  /**
+   * How long a member may wait for changes: not at all before its first answer or after a failure.
+   */
   private waitMsOf({ isHeard }: Followed): number {
     if (!isHeard) return 0
     return this.votes.isWaiting ? HURRY_MS : WAIT_MS
@@ -301,8 +305,8 @@ export class Feed {
   }
 
   /**
-   * Reports changes that few replicas have taken, once enough others have answered a later
-   * question.
+   * Reports changes that only few replicas have applied. Such a change waits until enough other
+   * replicas have answered a request that was sent after the change was seen.
    */
   private complete(): void {
     if (!this.votes.isWaiting) return
@@ -384,7 +388,9 @@ export class Feed {
     })
   }
 
-  /** @returns undefined if the key cannot be read for long. The watchers get a gap then. */
+  /**
+   * @returns undefined if all attempts to read the key have failed. The watchers get a gap then.
+   */
   private async read(key: Buffer): Promise<Buffer | undefined> {
     for (let i = 0; i < READS_MAX && !this.isClosed; i += 1) {
       try {

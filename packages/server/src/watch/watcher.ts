@@ -102,7 +102,7 @@ export class Watcher {
   tell(batch: WatchBatch): void {
     if (this.error !== undefined) return
     if (batch.events.length === 0) {
-      // Only the cursor has moved, so this one replaces the last one.
+      // The batch has no events, so it only advances the cursor of the last waiting batch.
       const last = this.waiting.pop()
       if (last === undefined) this.place = batch.place
       else this.waiting.push({ events: last.events, place: batch.place })

@@ -27,7 +27,7 @@ export interface TombstoneProof {
   passedMs?(): number
 }
 
-/** For a store without replicas, where every tombstone is on all replicas. */
+/** The proof for a store without other replicas: every tombstone is proven. */
 export const PROVEN_ALONE: TombstoneProof = Object.freeze({ proofs: () => 'all' as const })
 
 /** Tombstones are never purged, because nothing is known of other replicas. */

@@ -44,8 +44,9 @@ export interface DigestRequest {
    */
   readonly judgedMs?: number | undefined
   /**
-   * For each partition, in milliseconds: dead cells with stamps up to this are left out. Must be at
-   * least what `TombstoneProof.proofs` has ever returned for it in any of the compared stores.
+   * A time in milliseconds for each partition. Dead cells with stamps up to it are left out. It
+   * must be at least what `TombstoneProof.proofs` has ever returned for the partition in any of the
+   * compared stores.
    */
   readonly provenMs: readonly number[]
 }

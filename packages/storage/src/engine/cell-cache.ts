@@ -39,10 +39,10 @@ const GROWTH = 4
 export class CellCache {
   hits = 0
   private buffer: Buffer = Buffer.alloc(0)
-  /** For each slot the low bits of the key's hash. */
+  /** Indexed by slot: the low bits of the key's hash. */
   private tags = new Uint32Array(0)
   /**
-   * For each slot the cell's address plus 1, or NONE. Addresses count all bytes that were ever
+   * Indexed by slot: the cell's address plus 1, or NONE. Addresses count all bytes that were ever
    * written to the ring.
    */
   private addresses = new Float64Array(0)

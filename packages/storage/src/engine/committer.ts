@@ -63,7 +63,7 @@ export class Committer {
     this.newer = new NewerLookups(reader)
     this.delay = new WriteDelay(parts)
     this.settling = { reader, cells, newer: this.newer }
-    // Where the event loop itself writes the log, it commits whole turns.
+    // If the event loop writes the log itself, a batch is never committed before the turn ends.
     const { sync, inlineWriteBytesMax, valueFileBytesMin } = parts.settings
     this.separableBytesMin = valueFileBytesMin || Number.POSITIVE_INFINITY
     const isInline = sync !== 'group' && inlineWriteBytesMax > 0
@@ -86,7 +86,7 @@ export class Committer {
 
   /**
    * Writes a cell of an older memtable again, to the log and to the current memtable. `rewrites` is
-   * called when it is there.
+   * notified when the cell is in both.
    */
   rewrite(cell: Buffer, at: number, size: number, partition: number, hash: number): void {
     this.rewrites.pending += 1
@@ -130,7 +130,7 @@ export class Committer {
   /** Reserves memory for the next cell; -1 when it must be encoded elsewhere. See `CellStore`. */
   room(size: number): number {
     const { generation } = this.gathering
-    // Even then `write` may accept a tombstone.
+    // A tombstone that gets no memory here may still be accepted by `write`.
     if (generation === undefined || this.refusalOf(size, false) !== undefined) return -1
     return generation.arena.reserve(size)
   }
@@ -221,7 +221,7 @@ export class Committer {
   }
 
   /**
-   * Answers all pending writes. It is unknown whether the log has those that were passed to it.
+   * Fails all pending writes. A write that was already passed to the log may or may not be durable.
    * @param none For writes that the log never got.
    * @param unknown For the others.
    */
@@ -317,7 +317,7 @@ export class Committer {
 
   /**
    * The quick path for a batch that the log accepts immediately: it is written and answered in this
-   * turn. Writes that its sinks make come with the next turn.
+   * turn. If its sinks make new writes, those are committed in the next turn.
    */
   private commitNow(): void {
     const batch = this.takeGathering()

@@ -36,8 +36,8 @@ export function installFlush(
 }
 
 /**
- * The state after a merge has written `infos` and no longer needs its inputs up to `upTo`, or at
- * all when that is undefined. Pure except for `newRun`.
+ * The state after a merge has written `infos`. They replace the cells of its inputs up to `upTo`,
+ * or the whole inputs if `upTo` is undefined. Pure except for `newRun`.
  */
 export function installMerge(
   state: ManifestState,
@@ -71,9 +71,7 @@ export function installMerge(
   return { ...state, tables, valueFiles: withFiles(state, valueFiles) }
 }
 
-/**
- * The state's value files and `others`. The latter may replace entries of files that have grown.
- */
+/** Adds `others` to the state's value files. A file that has grown replaces its old entry. */
 function withFiles(
   { valueFiles }: ManifestState,
   others: readonly ValueFileInfo[],

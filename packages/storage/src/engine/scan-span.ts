@@ -10,7 +10,7 @@ export interface ScanRange {
   readonly afterKey?: Buffer | undefined
   /** Keys in this range are skipped, without reading their values. */
   readonly except?: { readonly lower: Buffer; readonly upper: Buffer } | undefined
-  /** Whether cells with values in value files may come without these values. Default false. */
+  /** Whether the scan may leave out values that are stored in value files. Default false. */
   readonly withoutValues?: boolean | undefined
 }
 

@@ -14,7 +14,7 @@ export interface BatchLocation {
  * that it gets its own checksum, from which the batch's checksum is computed too.
  */
 export class SeparableCells {
-  /** For each cell its address in the arena, and the index of its range. */
+  /** Each cell's address in the arena, and the index of its range. */
   private readonly chunks: number[] = []
   private readonly offsets: number[] = []
   private readonly ranges: number[] = []

@@ -281,7 +281,7 @@ export class StoreEngine implements CellStore {
   private async flushAll(): Promise<void> {
     this.checkOpen()
     const { generations } = this.parts
-    // Memory has space for only so many generations: wait until an older one is flushed.
+    // Memory holds a limited number of generations: wait until an older one is flushed.
     if (generations.length > WAITING_MAX) await this.untilFlushed(generations[0]!)
     const last = generations.at(-1)!
     await this.committer.rotate()

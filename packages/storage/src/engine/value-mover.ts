@@ -53,7 +53,7 @@ export class ValueMover {
     })
   }
 
-  /** As many of these files as the free space allows. */
+  /** Picks as many of these files as the free space allows. */
   pickAmong(wanted: ReadonlySet<ValueFileId>): ValueFileId[] {
     const { tables, space } = this.parts
     const { valueFiles: files, tables: entries } = tables.state

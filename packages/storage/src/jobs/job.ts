@@ -37,7 +37,7 @@ export interface FlushJob extends WritingJob {
   /** Shared memory, which the store may set while the job runs. */
   readonly hurry: Uint8Array
   readonly memtable: MemtableImage
-  /** Absent when `memtable` has all cells whole. */
+  /** Absent if no cell of `memtable` has to be read from the log. */
   readonly values?: LoggedValues | undefined
 }
 
@@ -62,11 +62,11 @@ export interface MemtableImage {
   readonly partitionHeads: Uint32Array
 }
 
-/** A table, of which only the cells after the position `after` count. */
+/** An input table. The job reads only its cells after the position `after`. */
 export interface TableRef {
   readonly info: TableInfo
   readonly after: Position | undefined
-  /** Its cells of these partitions, in rising order, do not count either. */
+  /** Partitions whose cells the job ignores in this table, in rising order. */
   readonly hidden?: Uint32Array | undefined
 }
 
@@ -160,7 +160,7 @@ export interface MergeProgress {
 
 export interface JobResult {
   readonly tables: readonly TableInfo[]
-  /** As in `MergeProgress`. */
+  /** New or grown value files to which these tables refer. */
   readonly valueFiles: readonly ValueFileInfo[]
   readonly bytesRead: number
   readonly bytesWritten: number
@@ -171,7 +171,7 @@ export interface JobResult {
   readonly purged: number
 }
 
-/** What other jobs than `PurgeJob` report about tombstones. */
+/** The result fields of jobs that purge no tombstones. */
 export const NOTHING_PURGED = Object.freeze({ purgedMaxStamp: undefined, purged: 0 })
 
 export interface VerifyResult {

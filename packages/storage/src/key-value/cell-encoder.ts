@@ -16,8 +16,8 @@ const SCRATCH_BYTES_MIN = 4 * 1024
 /** A larger buffer is released after use. */
 const SCRATCH_KEPT_BYTES_MAX = 1024 * 1024
 /**
- * For longer strings the exact number of bytes is computed first, instead of reserving the most
- * they may need.
+ * A string up to this length reserves the most bytes that it may need. A longer one is measured
+ * first.
  */
 const ROUGH_TEXT_MAX = 64 * 1024
 

@@ -20,7 +20,7 @@ export class EntryPage {
   private used = 0
   private entriesMax = 0
   private bytesMax = 0
-  /** For each entry the memory that holds it: the page's buffer, or the cell's own memory. */
+  /** The memory that holds each entry: the page's buffer, or the cell's own memory. */
   private buffers: Buffer[] = []
   private readonly starts: number[] = []
   private readonly keyEnds: number[] = []

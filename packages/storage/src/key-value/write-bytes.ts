@@ -1,4 +1,4 @@
-/** For fewer bytes a JavaScript loop is quicker than a call into native code. */
+/** Below this size a JavaScript loop is quicker than a call into native code. */
 const LOOP_BYTES_MAX = 32
 const LOOP_TEXT_MAX = 20
 const ASCII_MAX = 0x7f

@@ -43,9 +43,7 @@ export interface ManifestTable {
   readonly run: number
   /** Cells up to this position have been merged into other tables and no longer count here. */
   readonly after: Position | undefined
-  /**
-   * For a table of tombstones: whether a merge of all data has removed the values that they cover.
-   */
+  /** Whether a merge of all data has removed the values that this table's tombstones cover. */
   readonly applied: boolean
 }
 

@@ -1,4 +1,4 @@
-/** For fewer bytes a JavaScript loop is quicker than a call into native code. */
+/** Below this size a JavaScript loop is quicker than a call into native code. */
 const LOOP_BYTES_MAX = 64
 
 export function sameBytes(

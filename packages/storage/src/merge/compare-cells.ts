@@ -1,6 +1,6 @@
 import { CELL_HEADER_BYTES, cellKeyLength } from '@cassiopeia/protocol'
 
-/** For fewer bytes a JavaScript loop is quicker than a call into native code. */
+/** Below this size a JavaScript loop is quicker than a call into native code. */
 const LOOP_BYTES_MAX = 48
 
 /**

@@ -11,7 +11,7 @@ export class SkippingMerge extends MergeIterator {
     super(cursors as readonly (SkippingCursor & CellCursor)[])
   }
 
-  /** As in `SkippingCursor`. */
+  /** Moves forward to the first cell at or above (partition, key). See `SkippingCursor`. */
   skipTo(partition: number, key: Buffer): boolean {
     if (!this.hasBegun) {
       this.hasBegun = true

@@ -1,7 +1,7 @@
 import { invariant } from '../invariant'
 import { ScratchPool } from './scratch-pool'
 
-/** Stands for a table's filter or locator and its index. Blocks are 0 and up. */
+/** The piece number of a table's index with its filter or locator. Blocks are numbered from 0. */
 export const META_PIECE = -1
 
 /** A table with pieces in the cache. */
@@ -17,14 +17,14 @@ const GROUP_ENTRIES = 16
 const GROUP_SHIFT = 4
 const GroupUse = Object.freeze({ none: 0, slab: 1, single: 2 })
 /**
- * A frame is larger than the cells of a block by one part in this many, for the trailer. That is
+ * A frame has 1 / TRAILER_SHARE of a block's size as extra space for the block's trailer. That is
  * enough for cells of 40 bytes or more.
  */
 const TRAILER_SHARE = 8
 const FRAME_STEP = 64
 /** The cache has space for at least this many slabs. */
 const SLABS_MIN = 16
-/** No entry stays for more rounds of the clock's hand without a hit. */
+/** An entry without hits survives at most this many rounds of the clock's hand. */
 const CHANCES_MAX = 3
 const NO_MEMORY = Buffer.alloc(0)
 
@@ -56,7 +56,8 @@ export class BlockCache {
   lookups = 0
   filterMisleads = 0
   /**
-   * For each entry its memory, the offset and size of the payload, and the rounds that it may stay.
+   * Indexed by entry: its memory, the offset and size of its payload, and how many rounds it may
+   * stay.
    */
   buffers: Buffer[] = []
   bases = new Uint32Array(0)

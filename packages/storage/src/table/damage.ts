@@ -11,7 +11,7 @@ export interface TableCorruption extends CassioError {
   /** Offset and size of the damage in the file, in bytes. */
   readonly at: number
   readonly bytes: number
-  /** As in `TableDamage`. */
+  /** Set if a value is damaged: the partition of its key. */
   readonly partition?: number | undefined
 }
 

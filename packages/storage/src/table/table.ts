@@ -247,7 +247,7 @@ export class Table implements CacheOwner {
     this.cache.addNotes(outline.bytes)
   }
 
-  /** For reading blocks without the cache. */
+  /** The file and checksum seed, with which blocks can be read without the cache. */
   get source(): { readonly file: DiskFile; readonly seed: number } {
     return { file: this.fileToRead(), seed: this.layout!.seed }
   }

@@ -272,7 +272,7 @@ export function isUnknown(error: unknown): boolean {
   )
 }
 
-/** For commands whose result is optional: returns `instead` if Redis refuses. */
+/** Makes an error handler for an optional command. It returns `instead` if Redis refuses. */
 export function ifRefused<Value>(instead: Value): (error: unknown) => Value {
   return (error) => {
     if (error instanceof RedisRefusal) return instead

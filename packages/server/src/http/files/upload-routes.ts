@@ -149,8 +149,8 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
     if (record === undefined) throw noUpload()
     checkOffset(wanted, offsetOf(record))
     const earlier = kept.take(id)
-    // Only now is the upload taken over from another writer, because until here another request may
-    // have been writing.
+    // Take over the upload only after the offset is checked, because another request may still be
+    // writing to it.
     const writer = earlier?.goesOn(record) ? earlier : await files.resume(id, 'end')
     if (writer === undefined) throw noUpload()
     if (!(writer instanceof FileWriter)) return ended(record.size, writer)
@@ -194,7 +194,8 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   }
 
   const hidden = { parameters: {}, answers: {}, isHidden: true } as const
-  // For clients without PATCH, such as Java's own, and for proxies that block both methods.
+  // POST can stand for PATCH and DELETE: Java's own client lacks PATCH, and some proxies block
+  // both.
   const disguised = route({
     ...hidden,
     method: 'POST',

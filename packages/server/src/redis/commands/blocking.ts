@@ -243,7 +243,7 @@ async function takeFrom(
 /**
  * Sends the first two bytes of an answer to a client that has closed its sending side. If it has
  * closed the whole connection, its system refuses the first byte, and sending the second one fails.
- * @returns the rest of the answer; undefined if nobody reads it.
+ * @returns the rest of the answer; undefined if the client is gone.
  */
 async function beginAnswer(session: RespSession, answer: Reply): Promise<Reply> {
   const bytes = encodeReply(answer, session.version)

@@ -36,8 +36,8 @@ export interface StreamHead {
   /** The highest id that the stream ever had. */
   readonly lastId: StreamId
   /**
-   * How many entries were ever added. This is not counted while the stream has no groups. It is
-   * then the number of entries that exist.
+   * How many entries were ever added. A stream without groups does not store this count, and
+   * reports its current number of entries instead.
    */
   readonly added: bigint
   /** The highest id that XDEL has removed. Without groups, the lowest possible id. */

@@ -25,7 +25,7 @@ export const wrongCount = (command: string) =>
   refusal(`wrong number of arguments for '${command}' command`)
 
 /**
- * For a subcommand whose arguments do not fit together.
+ * The error for a subcommand whose arguments do not fit together.
  * @param subcommand As the client wrote it.
  */
 export const wrongUse = (family: string, subcommand: string) =>
