@@ -16,6 +16,13 @@ export interface Ports {
   readonly network: Network
   readonly workers: Workers
   readonly logger: Logger
+  /** Hashes a password beside the event loop. Without it the event loop does. */
+  readonly scrypt?: (
+    password: Buffer,
+    salt: Buffer,
+    bytes: number,
+    cost: { readonly N: number; readonly r: number; readonly p: number },
+  ) => Promise<Buffer>
   /** Measures the process for status reports. It is optional. */
   readonly usage?: Usage
   /**

@@ -1,3 +1,4 @@
+import { type ClusterAccess, readStoredAccess, storedAccess } from './access/cluster-access'
 import { parseAddress } from './address'
 import { pack, unpack } from './message-pack'
 import { MOVE_STAGES, packRows } from './packed-rows'
@@ -95,6 +96,8 @@ export interface ClusterMap {
   readonly versions: Uint32Array
   /** The goal before the current change; absent once all partitions have arrived. */
   readonly before?: MapGoal
+  /** Absent until the first user is added, or TLS is required. From then on the format is 3. */
+  readonly access?: ClusterAccess
 }
 
 /** A change of the cluster map. It replaces the fields that it contains. */
@@ -107,6 +110,7 @@ export interface MapChange {
   readonly voters?: readonly string[]
   /** null: there is no longer a change that could be cancelled. */
   readonly before?: MapGoal | null
+  readonly access?: ClusterAccess
   /** New replicas of partitions. Each of these partitions gets a new version. */
   readonly rows?: readonly (readonly [partition: number, row: ReplicaRow])[]
 }
@@ -136,24 +140,32 @@ export function encodeMapForClients(map: ClusterMap): Buffer {
 }
 
 /**
- * Encodes format 2, or format 1 if the map has not changed since the cluster was founded.
+ * Encodes the lowest format that can hold the map: 1 if it has not changed since the cluster was
+ * founded, 3 if it has `access`, else 2. Earlier versions refuse format 3. They would ignore a new
+ * field in format 2.
  * @see docs/formats/cluster-map.md
  */
 export function encodeClusterMap(map: ClusterMap): Buffer {
   if (map.epoch === 1) return encodeMapForClients(map)
-  const { versions, rows, ...rest } = map
+  const { versions, rows, access, ...rest } = map
   const bytes = Buffer.allocUnsafe(versions.length * 4)
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   for (let partition = 0; partition < versions.length; partition += 1) {
     view.setUint32(partition * 4, versions[partition]!)
   }
+  const later = access === undefined ? { format: 2 } : { format: 3, access: storedAccess(access) }
   // The rows come last, so that the empty array that stands for them is the last byte.
-  const start = pack({ ...rest, format: 2, versions: bytes, rows: [] })
+  const start = pack({ ...rest, ...later, versions: bytes, rows: [] })
   return Buffer.concat([start.subarray(0, -1), packRows(rows)])
 }
 
 export function encodeMapChange(change: MapChange): Buffer {
-  return pack({ ...change, ...(change.rows && { rows: encodeRows(change.rows) }) })
+  const { rows, access } = change
+  return pack({
+    ...change,
+    ...(rows && { rows: encodeRows(rows) }),
+    ...(access && { access: storedAccess(access) }),
+  })
 }
 
 /** @throws RangeError, which names the first invalid field. */
@@ -166,7 +178,7 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
   const { clusterId, epoch, partitionBits } = map as FoundingMap
   const founding = { clusterId, epoch, partitionBits, ...readGoal(map) }
   if (map.format === undefined) return unchangedMap(founding)
-  if (map.format !== 2) throw laterFormat(map.format)
+  if (map.format !== 2 && map.format !== 3) throw laterFormat(map.format)
   if (!areTexts(map.seats)) throw bad('seats')
   if (!areTexts(map.voters)) throw bad('voters')
   if (!Array.isArray(map.removed) || !map.removed.every(isRemoved)) throw bad('removed')
@@ -178,6 +190,7 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
     rows: new Map(readRows(map.rows, 2 ** partitionBits, map.seats.length)),
     versions: readVersions(map.versions, 2 ** partitionBits),
     ...(map.before === undefined ? {} : { before: readGoal(map.before as Fields<MapGoal>) }),
+    ...(map.format === 3 ? { access: readAccess(map.access) } : {}),
   }
 }
 
@@ -188,7 +201,7 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
 export function decodeMapChange(bytes: Buffer, map: ClusterMap): MapChange {
   const change = unpack(bytes, LIMITS) as Fields<MapChange> | null
   if (!isWhole(change?.epoch, 1, EPOCH_MAX)) throw bad('epoch')
-  const { epoch, members, replicationFactor, placement, voters, before, rows } = change!
+  const { epoch, members, replicationFactor, placement, voters, before, rows, access } = change!
   const { members: known, replicationFactor: factor, placement: table } = map
   const goal = readGoal({
     members: members ?? known,
@@ -208,6 +221,7 @@ export function decodeMapChange(bytes: Buffer, map: ClusterMap): MapChange {
       ? {}
       : { before: before === null ? null : readGoal(before as Fields<MapGoal>) }),
     ...(rows === undefined ? {} : { rows: readRows(rows, map.versions.length, seats) }),
+    ...(access === undefined ? {} : { access: readAccess(access) }),
   }
 }
 
@@ -258,6 +272,12 @@ function readRows(rows: unknown, partitions: number, seats: number): [number, Re
       },
     ]
   })
+}
+
+function readAccess(stored: unknown): ClusterAccess {
+  const access = readStoredAccess(stored)
+  if (access === undefined) throw bad('access')
+  return access
 }
 
 function readVersions(bytes: unknown, partitions: number): Uint32Array {

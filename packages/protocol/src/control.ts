@@ -1,3 +1,4 @@
+import type { AccessMethod } from './access/access-calls'
 import type { ConsistencyLevel } from './consistency-level'
 import type { CassioError, WireError } from './errors'
 import { errorFromWire, errorToWire } from './errors'
@@ -30,6 +31,7 @@ import type { RepairMethod } from './repair-calls'
  * | join        | `JoinParams`        | `Buffer`: the cluster map with the new node           |
  * | move-*      | see `members.ts`; node to node | |
  * | repair-*    | see `repair-calls.ts`; node to node | |
+ * | access, …   | see `access/access-calls.ts` | |
  * | watch       | `WatchParams`       | `WatchAnswer`                                         |
  * | changes     | `ChangesParams`     | `ChangesAnswer`; node to node                         |
  */
@@ -64,6 +66,7 @@ export type ControlMethod =
   | 'watch'
   | 'changes'
   | RepairMethod
+  | AccessMethod
 
 export interface NodeLoad {
   /**

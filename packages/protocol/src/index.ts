@@ -8,6 +8,66 @@
  *   which node holds which partition.
  */
 
+export type {
+  AccessAnswer,
+  AccessEdit,
+  AccessMethod,
+  AuditEntry,
+  ClientProtocol,
+  GivenPassword,
+  LoginMethod,
+  TokenAnswer,
+  TokenParams,
+  UserInfo,
+  UserRule,
+  UsersAnswer,
+  Whoami,
+} from './access/access-calls'
+export { isInCidr, parseCidr } from './access/cidr'
+export {
+  CATEGORIES,
+  type Category,
+  type ClusterAccess,
+  GRANT_KINDS,
+  type Grant,
+  type GrantKind,
+  isPrivilege,
+  isUserName,
+  NO_USERS,
+  PREFIX_GRANTS,
+  PRIVILEGES,
+  type Privilege,
+  ROOT_USER,
+  storedAccess,
+  type TlsRequirement,
+  type User,
+} from './access/cluster-access'
+export {
+  hashPasswordSync,
+  PASSWORD_HASH_BYTES,
+  passwordDigest,
+  passwordSalt,
+  SCRYPT_COST,
+} from './access/password'
+export { type Ability, type PermissionList, Permissions } from './access/permissions'
+export { PrefixSet } from './access/prefix-set'
+export {
+  type Caveat,
+  endOfToken,
+  expiryOfTokenId,
+  issueToken,
+  isTokenId,
+  isTokenOf,
+  narrowToken,
+  readToken,
+  TOKEN_LENGTH_MAX,
+  TOKEN_LIFE_MS_MAX,
+  TOKEN_PREFIX,
+  TOKEN_RANDOM_BYTES,
+  type Token,
+  type TokenLimits,
+  tokenKey,
+} from './access/token'
 export { formatAddress, type HostPort, isLoopbackHost, parseAddress } from './address'
 export { AnswerTime } from './answer-time'
 export { NONCE_BYTES, proofMatches, proveSecret, secretMatches } from './auth'
@@ -287,6 +347,7 @@ export type {
 export { decodeValue, type EncodedValue, encodeText, encodeValue } from './value'
 export { allocateValue } from './value-memory'
 export { VOTE_BYTES, votesAgree, writeVote } from './vote'
+export type { PrefixesFilter } from './watch-calls'
 export {
   ChangeMark,
   type ChangesAnswer,

@@ -100,6 +100,8 @@ export interface JoinParams {
   readonly rack: string
   readonly datacenter: string
   readonly weight: number
+  /** See `Welcome`. Absent from nodes of earlier versions. */
+  readonly mapFormat?: number
 }
 
 /** MAP_CHANGE: the next change as `encodeMapChange` encodes it, or the whole map. */

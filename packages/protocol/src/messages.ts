@@ -190,6 +190,8 @@ export interface Hello {
   readonly diskMark?: number
   /** Peers only: the epoch of the node's cluster map. */
   readonly epoch?: number
+  /** Peers only: see `Welcome`. Absent from nodes that know no format above 2. */
+  readonly mapFormat?: number
   /** Clients only: whether they can read values of the kind `dataType`. */
   readonly dataTypes?: boolean
   /** Clients only: whether they know the message LEAVING. */

@@ -2,6 +2,14 @@
 export type WatchFilter = { readonly key: Buffer } | { readonly prefix: Buffer }
 
 /**
+ * The keys with one of several prefixes, for a user with several grants. Node to node only, and
+ * only in clusters with users, where all members know it.
+ */
+export interface PrefixesFilter {
+  readonly prefixes: readonly Buffer[]
+}
+
+/**
  * Selects keys that expire. Node to node only: one of the key's replicas reports it, as a cell
  * without a value. Nodes of earlier versions refuse this filter.
  */
@@ -48,7 +56,7 @@ export interface WatchAnswer {
  * the caller follows.
  */
 export interface ChangesParams {
-  readonly filter: WatchFilter | ExpiryFilter
+  readonly filter: WatchFilter | PrefixesFilter | ExpiryFilter
   /** Where to continue: the `next` of an earlier answer. Absent: start with changes from now on. */
   readonly from?: ChangesPlace
   readonly waitMs: number

@@ -154,8 +154,8 @@ describe(`cluster map, damaged (seed ${SEED})`, () => {
 
   it('a format of later: told so', () => {
     const fields = unpack(encodeClusterMap(maps[0]!)) as object
-    expect(() => decodeClusterMap(pack({ ...fields, format: 3 }))).toThrow(
-      'the cluster map cannot be read: its format 3 belongs to a later version',
+    expect(() => decodeClusterMap(pack({ ...fields, format: 4 }))).toThrow(
+      'the cluster map cannot be read: its format 4 belongs to a later version',
     )
   })
 })

@@ -1,3 +1,4 @@
+import { scrypt } from 'node:crypto'
 import { type Logger, silentLogger } from '../logger'
 import type { Ports } from '../ports'
 import { NodeClock } from './node-clock'
@@ -25,6 +26,12 @@ export function nodePorts(options: { logger?: Logger } = {}): Ports {
     network: new TcpNetwork(logger),
     workers: new ThreadWorkers(workerPorts),
     logger,
+    scrypt: (password, salt, bytes, cost) =>
+      new Promise((resolve, reject) => {
+        scrypt(password, salt, bytes, cost, (error, hash) =>
+          error ? reject(error) : resolve(hash),
+        )
+      }),
     usage: new NodeUsage(),
   }
 }

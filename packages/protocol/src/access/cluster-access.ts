@@ -1,0 +1,132 @@
+/**
+ * The part of the cluster map that says who may do what: users, revoked tokens and the TLS mode.
+ * @see docs/formats/cluster-map.md
+ */
+
+/** Grants that cover the keys, or the Redis channels, with a prefix. 'write' includes reading. */
+export const PREFIX_GRANTS = ['read', 'write', 'write-only', 'channels'] as const
+/** Grants that concern no keys. */
+export const PRIVILEGES = ['files', 'metrics', 'members', 'users'] as const
+/** The order is stored in cluster maps. New kinds go to the end. */
+export const GRANT_KINDS = [...PREFIX_GRANTS, ...PRIVILEGES] as const
+
+export type Privilege = (typeof PRIVILEGES)[number]
+export type GrantKind = (typeof GRANT_KINDS)[number]
+
+export interface Grant {
+  readonly kind: GrantKind
+  /** Empty for all keys, and for a privilege. */
+  readonly prefix: Buffer
+}
+
+/** Redis' categories of commands: `@read`, `@write` and `@pubsub`. The order is stored. */
+export const CATEGORIES = ['read', 'write', 'channels'] as const
+export type Category = (typeof CATEGORIES)[number]
+
+export interface User {
+  readonly name: string
+  /** The epoch in which the user was added. It tells the user from an earlier one of this name. */
+  readonly sinceEpoch: number
+  /** The user's tokens carry this number. It changes when all of them are revoked. */
+  readonly tokenEpoch: number
+  readonly isEnabled: boolean
+  /** The hashes of the user's passwords; see `password.ts`. */
+  readonly passwords: readonly Buffer[]
+  /** Whether a client certificate with the user's name logs the user in. */
+  readonly byCertificate: boolean
+  readonly grants: readonly Grant[]
+  /** Kinds of access that the user lacks in spite of its grants, as after Redis' `-@write`. */
+  readonly withheld: readonly Category[]
+}
+
+export type TlsRequirement = 'optional' | 'required'
+
+export interface ClusterAccess {
+  /** Sorted by name. */
+  readonly users: readonly User[]
+  /** The ids of revoked tokens. Each is kept until its token would have expired. */
+  readonly revoked: readonly string[]
+  readonly tls: TlsRequirement
+}
+
+/** What a map without `access` means. */
+export const NO_USERS: ClusterAccess = Object.freeze({ users: [], revoked: [], tls: 'optional' })
+
+/** The user whose credential is the secret. Redis has given it its name. */
+export const ROOT_USER = 'default'
+
+/** Names stay clear of what has a meaning in HTTP Basic, Redis' rules, paths and shells. */
+const USER_NAME = /^[A-Za-z0-9_][A-Za-z0-9_.@+-]{0,63}$/
+
+export function isUserName(name: unknown): name is string {
+  return typeof name === 'string' && USER_NAME.test(name)
+}
+
+export function isPrivilege(kind: string): kind is Privilege {
+  return (PRIVILEGES as readonly string[]).includes(kind)
+}
+
+/** Returns the form in which maps store it. Users are arrays, so that a thousand of them fit. */
+export function storedAccess({ users, revoked, tls }: ClusterAccess): unknown {
+  return {
+    users: users.map((user) => [
+      user.name,
+      user.sinceEpoch,
+      user.tokenEpoch,
+      user.isEnabled,
+      user.passwords,
+      user.byCertificate,
+      user.grants.map(({ kind, prefix }) => [GRANT_KINDS.indexOf(kind), prefix]),
+      user.withheld.map((category) => CATEGORIES.indexOf(category)),
+    ]),
+    revoked: revoked.map((id) => Buffer.from(id, 'hex')),
+    tls,
+  }
+}
+
+/** Reads what `storedAccess` has returned. @returns undefined if it is malformed. */
+export function readStoredAccess(stored: unknown): ClusterAccess | undefined {
+  const { users, revoked, tls } = (stored ?? {}) as Readonly<Record<string, unknown>>
+  if (!Array.isArray(users) || !areBytes(revoked)) return undefined
+  if (tls !== 'optional' && tls !== 'required') return undefined
+  const read = users.map(readUser)
+  if (!read.every((user) => user !== undefined)) return undefined
+  return { users: read, revoked: revoked.map((id) => Buffer.from(id).toString('hex')), tls }
+}
+
+function readUser(stored: unknown): User | undefined {
+  if (!Array.isArray(stored)) return undefined
+  const [name, sinceEpoch, tokenEpoch, isEnabled, passwords, byCertificate, grants, withheld] =
+    stored
+  const isSound =
+    isUserName(name) &&
+    [sinceEpoch, tokenEpoch].every(Number.isSafeInteger) &&
+    [isEnabled, byCertificate].every((flag) => typeof flag === 'boolean') &&
+    areBytes(passwords) &&
+    Array.isArray(grants) &&
+    grants.every((grant) => isIndex(grant?.[0], GRANT_KINDS) && grant[1] instanceof Uint8Array) &&
+    Array.isArray(withheld) &&
+    withheld.every((category) => isIndex(category, CATEGORIES))
+  if (!isSound) return undefined
+  return {
+    name,
+    sinceEpoch,
+    tokenEpoch,
+    isEnabled,
+    passwords: passwords.map((hash) => Buffer.from(hash)),
+    byCertificate,
+    grants: grants.map(([kind, prefix]) => ({
+      kind: GRANT_KINDS[kind]!,
+      prefix: Buffer.from(prefix),
+    })),
+    withheld: withheld.map((category) => CATEGORIES[category]!),
+  }
+}
+
+function areBytes(list: unknown): list is Uint8Array[] {
+  return Array.isArray(list) && list.every((each) => each instanceof Uint8Array)
+}
+
+function isIndex(index: unknown, list: readonly unknown[]): boolean {
+  return Number.isInteger(index) && list[index as number] !== undefined
+}

@@ -1,0 +1,26 @@
+import { createHash, scryptSync } from 'node:crypto'
+
+/**
+ * A password is stored as scrypt(SHA-256(password), salt). Redis' rule `#hash` gives only the
+ * SHA-256, and this way it is stored as safely as any other.
+ *
+ * The salt is made from the cluster's id and the user's name. So every node computes the same hash,
+ * and a login costs one scrypt however many passwords the user has.
+ */
+
+/** 16 MiB of memory for each hash. */
+export const SCRYPT_COST = Object.freeze({ N: 16_384, r: 8, p: 1 })
+export const PASSWORD_HASH_BYTES = 32
+
+export function passwordDigest(password: string | Uint8Array): Buffer {
+  return createHash('sha256').update(password).digest()
+}
+
+export function passwordSalt(clusterId: string, user: string): Buffer {
+  return Buffer.from(`cassiopeia password 1\n${clusterId}\n${user}`)
+}
+
+/** Blocks the event loop for some tens of milliseconds. For ports without `scrypt`. */
+export function hashPasswordSync(digest: Buffer, salt: Buffer): Buffer {
+  return scryptSync(digest, salt, PASSWORD_HASH_BYTES, SCRYPT_COST)
+}

@@ -1,0 +1,203 @@
+import { createHmac, timingSafeEqual } from 'node:crypto'
+import { CassioError } from '../errors'
+import { parseCidr } from './cidr'
+import { isUserName } from './cluster-access'
+
+/**
+ * Tokens that their holders can restrict, in the manner of macaroons. A token is a chain of links
+ * and one proof:
+ *
+ *     proof₀ = HMAC(key of the cluster, claims)       proofₙ = HMAC(proofₙ₋₁, caveatₙ)
+ *
+ * Only the last proof is in the token. So a holder can add a caveat, but cannot remove one: that
+ * needs an earlier proof. A node computes the chain again, and stores nothing about the token.
+ *
+ * Rejected: to revoke a user's tokens by their time of issue. That trusts the clock of the issuing
+ * node. A token carries the user's `tokenEpoch` instead, which revocation changes.
+ * @see docs/formats/token.md
+ */
+
+export const TOKEN_PREFIX = 'cassio2_'
+/** It must fit into a cookie. */
+export const TOKEN_LENGTH_MAX = 4_000
+/** Ten years. Every token expires, so that its id need not be kept for ever once it is revoked. */
+export const TOKEN_LIFE_MS_MAX = 3_653 * 86_400_000
+export const TOKEN_RANDOM_BYTES = 12
+
+const PROOF_BYTES = 32
+/** Offsets in the first link. The id consists of the random bytes and the expiry. */
+const Claims = Object.freeze({ expiry: 12, tokenEpoch: 16, issued: 20, user: 26 })
+
+export interface TokenClaims {
+  /** 32 hexadecimal digits. A narrowed token has the id of the token that it was made from. */
+  readonly id: string
+  readonly user: string
+  /** See `User`. */
+  readonly tokenEpoch: number
+  readonly issuedMs: number
+  /** Without regard to caveats. */
+  readonly expiresAtMs: number
+}
+
+export type Caveat =
+  | { readonly type: 'read' }
+  | { readonly type: 'prefix'; readonly prefix: Buffer }
+  | { readonly type: 'until'; readonly atMs: number }
+  /** Only from these addresses, such as 10.0.0.0/8. */
+  | { readonly type: 'from'; readonly cidr: string }
+  /** Only with the client certificate that has this SHA-256. */
+  | { readonly type: 'key'; readonly fingerprint: string }
+
+/** What a token says. It may be forged: see `isTokenOf`. */
+export interface Token extends TokenClaims {
+  readonly caveats: readonly Caveat[]
+  readonly links: readonly Buffer[]
+  readonly proof: Buffer
+}
+
+/** Restrictions for `narrowToken`. Each one adds to those that the token has already. */
+export interface TokenLimits {
+  readonly readOnly?: boolean | undefined
+  /** Only keys and channels with this prefix; no files, metrics or administration. */
+  readonly prefix?: string | Uint8Array | undefined
+  /** Milliseconds since the Unix epoch, judged by the clocks of the nodes. */
+  readonly expiresAtMs?: number | undefined
+  /** Only from these IP addresses, such as '10.0.0.0/8'. */
+  readonly from?: string | undefined
+  /** Only with the client certificate that has this SHA-256 fingerprint, with or without colons. */
+  readonly certificate?: string | undefined
+}
+
+/** The key with which a cluster signs. Clusters that share a secret still have different keys. */
+export function tokenKey(secret: string, clusterId: string): Buffer {
+  return createHmac('sha256', secret).update(`cassiopeia token 2\n${clusterId}`).digest()
+}
+
+/** @param random `TOKEN_RANDOM_BYTES` bytes. The expiry is rounded up to whole seconds. */
+export function issueToken(key: Buffer, claims: Omit<TokenClaims, 'id'>, random: Buffer): string {
+  const link = Buffer.concat([random, Buffer.alloc(14), Buffer.from(claims.user)])
+  link.writeUInt32BE(Math.ceil(claims.expiresAtMs / 1_000), Claims.expiry)
+  link.writeUInt32BE(claims.tokenEpoch, Claims.tokenEpoch)
+  link.writeUIntBE(Math.floor(claims.issuedMs), Claims.issued, 6)
+  return tokenText([link], chain(key, [link]))
+}
+
+/**
+ * Returns a token that allows less than the given one. It needs neither a node nor the secret.
+ * @throws CassioError CASSIO_INVALID when `token` is no token, or a limit is malformed.
+ */
+export function narrowToken(token: string, limits: TokenLimits): string {
+  const { links, proof } = readToken(token)
+  const added = caveatLinks(limits)
+  const bytes = added.reduce((sum, link) => sum + link.length, 0)
+  const text = bytes < TOKEN_LENGTH_MAX ? tokenText([...links, ...added], chain(proof, added)) : ''
+  if (text !== '' && text.length <= TOKEN_LENGTH_MAX) return text
+  throw invalid(`the token would be longer than ${TOKEN_LENGTH_MAX} characters`)
+}
+
+/**
+ * Reads a token without checking its proof.
+ * @throws CassioError CASSIO_INVALID, also for a caveat that this version does not know.
+ */
+export function readToken(text: string): Token {
+  if (!text.startsWith(TOKEN_PREFIX)) {
+    throw invalid(`a user's token begins with ${TOKEN_PREFIX}: cassio token --user NAME makes one`)
+  }
+  const body = text.slice(TOKEN_PREFIX.length)
+  const bytes = Buffer.from(text.length > TOKEN_LENGTH_MAX ? '' : body, 'base64url')
+  // Node skips characters that are not base64.
+  if (bytes.toString('base64url') !== body) throw damaged()
+  const end = bytes.length - PROOF_BYTES
+  const links: Buffer[] = []
+  let at = 0
+  while (at + 2 <= end) {
+    const next = at + 2 + bytes.readUInt16BE(at)
+    links.push(bytes.subarray(at + 2, next))
+    at = next
+  }
+  const [first, ...caveats] = links
+  const user = first?.toString('latin1', Claims.user)
+  if (at !== end || first === undefined || !isUserName(user)) throw damaged()
+  const id = first.toString('hex', 0, Claims.tokenEpoch)
+  return {
+    id,
+    user,
+    tokenEpoch: first.readUInt32BE(Claims.tokenEpoch),
+    issuedMs: first.readUIntBE(Claims.issued, 6),
+    expiresAtMs: expiryOfTokenId(id),
+    caveats: caveats.map(readCaveat),
+    links,
+    proof: bytes.subarray(end),
+  }
+}
+
+/** Whether the token was issued with this key, and only narrowed since. */
+export function isTokenOf(key: Buffer, { links, proof }: Token): boolean {
+  return timingSafeEqual(chain(key, links), proof)
+}
+
+/** When the token ends, by its claims or by a caveat. */
+export function endOfToken({ expiresAtMs, caveats }: Token): number {
+  const ends = caveats.map((caveat) => (caveat.type === 'until' ? caveat.atMs : expiresAtMs))
+  return Math.min(expiresAtMs, ...ends)
+}
+
+export function isTokenId(text: unknown): text is string {
+  return typeof text === 'string' && /^[0-9a-f]{32}$/.test(text)
+}
+
+export function expiryOfTokenId(id: string): number {
+  return Number.parseInt(id.slice(Claims.expiry * 2), 16) * 1_000
+}
+
+function caveatLinks(limits: TokenLimits): Buffer[] {
+  const { readOnly, prefix, expiresAtMs, from, certificate, ...others } = limits
+  // A misspelt limit must not leave the token as wide as it was.
+  const [unknown] = Object.keys(others)
+  if (unknown !== undefined) throw invalid(`${unknown} is not a limit of a token`)
+  const links: Buffer[] = []
+  if (readOnly) links.push(Buffer.from('read'))
+  if (prefix !== undefined) links.push(Buffer.concat([Buffer.from('prefix '), Buffer.from(prefix)]))
+  if (expiresAtMs !== undefined) links.push(Buffer.from(`until ${Math.floor(expiresAtMs)}`))
+  if (from !== undefined) links.push(Buffer.from(`from ${from}`))
+  if (certificate !== undefined) {
+    links.push(Buffer.from(`key ${certificate.replaceAll(':', '').toLowerCase()}`))
+  }
+  for (const link of links) readCaveat(link)
+  return links
+}
+
+function readCaveat(link: Buffer): Caveat {
+  const text = link.toString('latin1')
+  if (text === 'read') return { type: 'read' }
+  const [, type, value = ''] = /^(\w+) (.*)$/s.exec(text) ?? []
+  if (type === 'prefix') return { type, prefix: Buffer.from(value, 'latin1') }
+  if (type === 'until') {
+    if (/^\d{1,15}$/.test(value)) return { type, atMs: Number(value) }
+    throw invalid("a token's expiry must be milliseconds since 1970")
+  }
+  if (type === 'from') {
+    if (parseCidr(value) !== undefined) return { type, cidr: value }
+    throw invalid("a token's origin must be an IP address or a range such as 10.0.0.0/8")
+  }
+  if (type !== 'key') throw invalid('the token has a restriction that this version does not know')
+  if (/^[0-9a-f]{64}$/.test(value)) return { type, fingerprint: value }
+  throw invalid("a certificate's fingerprint must be its SHA-256, 64 hexadecimal digits")
+}
+
+function chain(key: Buffer, links: readonly Buffer[]): Buffer {
+  return links.reduce((proof, link) => createHmac('sha256', proof).update(link).digest(), key)
+}
+
+function tokenText(links: readonly Buffer[], proof: Buffer): string {
+  const framed = links.flatMap((link) => [Buffer.of(link.length >> 8, link.length & 255), link])
+  return TOKEN_PREFIX + Buffer.concat([...framed, proof]).toString('base64url')
+}
+
+function damaged(): CassioError {
+  return invalid('the token is damaged or cut off')
+}
+
+function invalid(message: string): CassioError {
+  return new CassioError('CASSIO_INVALID', message)
+}
