@@ -31,6 +31,8 @@ const SERVER_FOLDERS = [
   'paxos',
   'transactions',
   'gossip',
+  'access/needs',
+  'access',
   'members',
   'coordinator',
   'streaming',

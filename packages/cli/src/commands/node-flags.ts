@@ -62,7 +62,7 @@ export const COMMAND_FLAGS: readonly NodeFlag[] = Object.freeze([
 ])
 
 /** The secret has no flag, as every user of the machine can read the arguments of a process. */
-const NO_FLAGS: readonly string[] = Object.freeze(['secret'])
+const NO_FLAGS: readonly string[] = Object.freeze(['secret', 'secretsAlso'])
 
 const ADDRESSES: readonly string[] = Object.freeze(['listen', 'members', 'join', 'advertise'])
 

@@ -59,6 +59,10 @@ export interface NodeOptions {
   readonly secret?: string | undefined
   /** Further secrets that this node accepts but does not use, while the secret is being changed. */
   readonly secretsAlso?: readonly string[] | undefined
+  /** A file to which logins, refusals and changes of users and members are appended as JSON. */
+  readonly auditLog?: string | undefined
+  /** Reads and writes of keys with these prefixes go to the audit log, too. */
+  readonly auditPrefixes?: readonly string[] | undefined
   /**
    * When a write counts as durable: see docs/STORAGE.md. 'group', 'periodic', 'none'; default
    * 'group'.
@@ -258,8 +262,18 @@ export const NODE_OPTIONS: OptionTable<NodeOptions> = Object.freeze({
   secret: { type: 'text', optional: true, doc: 'The secret that nodes and clients share.' },
   secretsAlso: {
     type: 'texts',
-    default: [],
+    optional: true,
     doc: 'Further secrets that are accepted but not used, while the secret is being changed.',
+  },
+  auditLog: {
+    type: 'text',
+    optional: true,
+    doc: 'A file to which logins, refusals and changes of users and members are appended as JSON.',
+  },
+  auditPrefixes: {
+    type: 'texts',
+    optional: true,
+    doc: 'Reads and writes of keys with these prefixes go to the audit log, too.',
   },
   sync: {
     type: 'choice',
@@ -490,7 +504,7 @@ export const NODE_OPTIONS: OptionTable<NodeOptions> = Object.freeze({
 
 /** Options after parsing. Every option with a default is present, and addresses are normalised. */
 export type NodeSettings = {
-  readonly [Name in keyof NodeOptions]-?: Name extends 'secret' | 'onFatal' | 'ports'
+  readonly [Name in keyof NodeOptions]-?: Name extends 'secret' | 'auditLog' | 'onFatal' | 'ports'
     ? NodeOptions[Name]
     : Exclude<NodeOptions[Name], undefined>
 }
@@ -513,6 +527,8 @@ export function parseNodeOptions(options: NodeOptions): NodeSettings {
     advertise: own,
     members: members.map(normal).sort(),
     join: join.map(normal),
+    secretsAlso: parsed.secretsAlso ?? [],
+    auditPrefixes: parsed.auditPrefixes ?? [],
     answerBytesMax:
       parsed.answerBytesMax || Math.max(parsed.memoryBytesMax / 2, ANSWER_BYTES_LEAST),
     // The default is for clusters that are large enough for it.
@@ -591,6 +607,12 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
     violations.push(
       `replicationFactor ${replicationFactor} needs as many members, not ${members.length}`,
     )
+  }
+  if (parsed.secret === undefined && parsed.secretsAlso !== undefined) {
+    violations.push('secretsAlso needs a secret')
+  }
+  if (parsed.auditLog === undefined && parsed.auditPrefixes !== undefined) {
+    violations.push('auditPrefixes needs auditLog, the file to write to')
   }
   if (parsed.hedgeMinMs > parsed.hedgeMaxMs) violations.push('hedgeMinMs is above hedgeMaxMs')
   if (parsed.backoffMinMs > parsed.backoffMaxMs) {

@@ -43,6 +43,14 @@ interface Asked {
   readonly isFull: boolean
 }
 
+/** A client's request. Only keys with one of `prefixes` are read, if it is set. */
+interface Scan extends ScanParams {
+  readonly prefixes: readonly Buffer[] | undefined
+}
+
+/** Returns the prefixes that the caller may read, among the keys with this one. */
+export type Readable = (prefix: Buffer) => readonly Buffer[]
+
 /** The partitions to ask for, and how. */
 interface Question {
   readonly method: 'page' | 'page-by-key'
@@ -70,34 +78,33 @@ export class Scanner {
   /**
    * Answers a client, with packed cells if it has asked for these. @returns undefined if `method`
    * is not a scan.
+   * @param readable Replicas are asked for these keys alone, so not even a cursor shows another.
    */
   answer(
     view: ClusterView,
     method: string,
     params: unknown,
     deadlineMs: number,
+    readable?: Readable,
   ): Promise<PackedScanPage | ScanPage> | undefined {
-    if (method === 'scan-by-key') return this.pageByKey(view, params, deadlineMs)
-    if (method !== 'scan') return undefined
-    const page = this.page(view, params, deadlineMs)
-    if ((params as Partial<ScanParams> | null)?.packed === true) return page
+    if (method !== 'scan' && method !== 'scan-by-key') return undefined
+    const given = readScanParams(params, 2 ** view.table.partitionBits)
+    const scan = limited(given, readable?.(Buffer.from(given.prefix ?? [])))
+    if (method === 'scan-by-key') return this.pageByKey(view, scan, deadlineMs)
+    const page = this.page(view, scan, deadlineMs)
+    if (scan.packed === true) return page
     return page.then(({ cells, next }) => ({ cells: unpackCells(cells), ...(next && { next }) }))
   }
 
-  private async page(
-    view: ClusterView,
-    params: unknown,
-    deadlineMs: number,
-  ): Promise<PackedScanPage> {
+  private async page(view: ClusterView, scan: Scan, deadlineMs: number): Promise<PackedScanPage> {
     const end = 2 ** view.table.partitionBits
-    const scan = readScanParams(params, end)
     const page = new CellPacker(scan.limit, PAGE_BYTES_MAX)
     let place: ScanPlace = placeOf(scan.partition, scan.afterKey)
     // If a page takes long, what has been found so far is returned. It says where to continue.
     const halfwayMs = (this.ports.nowMs() + deadlineMs) / 2
     // It is unknown how many keys match, and to look for them in all partitions costs a replica no
     // more than in one.
-    const isBounded = (scan.prefix ?? scan.from ?? scan.to) !== undefined
+    const isBounded = (scan.prefixes ?? scan.prefix ?? scan.from ?? scan.to) !== undefined
     let stride = isBounded ? end : this.strideFor(view, scan.limit)
     let reach = 1
     while (place.partition < end) {
@@ -122,11 +129,10 @@ export class Scanner {
   /** Like `page`, but in the order of keys. It continues by `afterKey` alone. */
   private async pageByKey(
     view: ClusterView,
-    params: unknown,
+    scan: Scan,
     deadlineMs: number,
   ): Promise<PackedScanPage> {
     const end = 2 ** view.table.partitionBits
-    const scan = readScanParams(params, end)
     const page = new CellPacker(scan.limit, PAGE_BYTES_MAX)
     let place: ScanPlace | undefined = placeOf(0, scan.afterKey)
     const halfwayMs = (this.ports.nowMs() + deadlineMs) / 2
@@ -165,7 +171,7 @@ export class Scanner {
   /** Asks replicas, and adds their cells to the page as far as they fit. */
   private async ask(
     view: ClusterView,
-    scan: ScanParams,
+    scan: Scan,
     question: Question,
     page: CellPacker,
     deadlineMs: number,
@@ -173,17 +179,19 @@ export class Scanner {
     const failed = new Map<number, unknown>()
     for (;;) {
       const assignments = assign(view, scan, question, failed)
-      const members = [...assignments.keys()]
+      const requests = [...assignments].flatMap(([member, partitions]) => {
+        const request = requestOf(view, scan, question, partitions)
+        return forEachPrefix(request, scan.prefixes).map((each) => ({ member, request: each }))
+      })
       const answers = await Promise.allSettled(
-        members.map((member) => {
-          const request = requestOf(view, scan, question, assignments.get(member)!)
-          return this.askMember(view, member, question.method, request, deadlineMs)
-        }),
+        requests.map(({ member, request }) =>
+          this.askMember(view, member, question.method, request, deadlineMs),
+        ),
       )
       const pages: PackedPage[] = []
       for (const [i, answer] of answers.entries()) {
         if (answer.status === 'fulfilled') pages.push(answer.value)
-        else failed.set(members[i]!, answer.reason)
+        else failed.set(requests[i]!.member, answer.reason)
       }
       if (pages.length < answers.length) continue
       const frontier = frontierOf(pages)
@@ -221,6 +229,19 @@ export class Scanner {
 function shareOf(wanted: number, all: number): Question['limitOf'] {
   return (partitions) =>
     Math.min(wanted, Math.ceil((wanted * SHARE_SLACK * partitions) / all) + SHARE_SLACK_CELLS)
+}
+
+function limited(scan: ScanParams, prefixes: readonly Buffer[] | undefined): Scan {
+  if (prefixes?.length !== 1) return { ...scan, prefixes }
+  const [prefix] = prefixes as [Buffer]
+  return { ...scan, ...(prefix.length > 0 && { prefix }), prefixes: undefined }
+}
+
+/** Divides a request among several prefixes. Their pages are merged like those of replicas. */
+function forEachPrefix(request: PageParams, prefixes: Scan['prefixes']): readonly PageParams[] {
+  if (prefixes === undefined) return [request]
+  const share = Math.ceil(request.limit / prefixes.length) + SHARE_SLACK_CELLS
+  return prefixes.map((prefix) => ({ ...request, prefix, limit: Math.min(request.limit, share) }))
 }
 
 function placeOf(partition: number, afterKey: Buffer | undefined): ScanPlace {

@@ -77,7 +77,12 @@ export class KeyspaceStore implements FileStore {
       }
       const { transport, settings } = this.node
       const deadlineMs = transport.time.refresh() + settings.respTimeoutMs
-      const page = (await this.node.call('scan', params, deadlineMs)) as PackedScanPage
+      const page = (await this.node.call(
+        'scan',
+        params,
+        deadlineMs,
+        this.node.access.own,
+      )) as PackedScanPage
       const { cells } = page
       for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
         yield { key: cellKey(cells, at), value: cellValue(cells, at) }

@@ -1,5 +1,7 @@
 import type { Clock, Usage } from '@cassiopeia/env'
 import type { CassioError } from '@cassiopeia/protocol'
+import type { AccessControl } from '../access/access-control'
+import type { Login } from '../access/login'
 import type { Counters } from '../common/counters'
 import type { NodeSettings } from '../common/options'
 import type { Coordinator } from '../coordinator/coordinator'
@@ -21,8 +23,17 @@ export interface NodeContextParts {
   readonly transport: TransportPorts
   readonly clock: Clock
   readonly usage: Usage | undefined
-  /** Carries out a client's control call, such as `status`, `scan` or `explain`. */
-  readonly call: (method: string, params: unknown, deadlineMs: number) => Promise<unknown>
+  readonly access: AccessControl
+  /**
+   * Carries out a client's control call, such as `status`, `scan` or `explain`, as far as its login
+   * permits.
+   */
+  readonly call: (
+    method: string,
+    params: unknown,
+    deadlineMs: number,
+    login: Login,
+  ) => Promise<unknown>
 }
 
 /** The parts of a node that the sessions of all protocols need. */
@@ -37,6 +48,7 @@ export class NodeContext {
   readonly reports: NodeReports
   readonly transport: TransportPorts
   readonly usage: Usage | undefined
+  readonly access: AccessControl
   readonly call: NodeContextParts['call']
 
   constructor(private readonly parts: NodeContextParts) {
@@ -48,6 +60,7 @@ export class NodeContext {
     this.reports = parts.reports
     this.transport = parts.transport
     this.usage = parts.usage
+    this.access = parts.access
     this.call = parts.call
   }
 

@@ -8,6 +8,7 @@ import {
   parseAddress,
 } from '@cassiopeia/protocol'
 import { removedError } from '../topology/admission'
+import { ACCESS_FORMAT } from '../topology/map-format'
 import { refuse } from './plan-names'
 
 /**
@@ -25,6 +26,11 @@ export function joinedMap(
   const { id, address, rack, datacenter, weight } = readJoin(who)
   const removed = map.removed.find((each) => each.id === id)
   if (removed !== undefined) throw removedError(removed.epoch)
+  if (map.access !== undefined && !(Number(who.mapFormat) >= ACCESS_FORMAT)) {
+    throw refuse(
+      `${address} runs an earlier version, which knows neither users nor TLS: upgrade it`,
+    )
+  }
   const known = map.members.find((each) => each.id === id)
   if (known?.address === address) return undefined
   const twin = map.members.find((each) => each.id !== id && each.address === address)

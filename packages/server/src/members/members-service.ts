@@ -1,5 +1,6 @@
 import { type Disk, type Logger, sleep, type Timers } from '@cassiopeia/env'
 import {
+  type AccessEdit,
   CassioError,
   type ClusterMap,
   type ControlMethod,
@@ -9,14 +10,18 @@ import {
   type MembersAnswer,
   type MembersParams,
   type MoveReport,
+  NO_USERS,
   type NodeLoad,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
+import type { Decided } from '../access/access-calls'
+import { editAccess, type Hashed } from '../access/edit-access'
+import type { Stamper } from '../clock/stamper'
 import type { NodeSettings } from '../common/options'
 import type { GossipCore } from '../gossip/gossip-core'
 import type { ClusterView } from '../topology/cluster-view'
 import type { Identity } from '../topology/identity'
-import { MAP_FORMAT } from '../topology/map-exchange'
+import { CHANGING_FORMAT, checkAllReadAccess, MAP_FORMAT } from '../topology/map-format'
 import type { Membership } from '../topology/membership'
 import { chooseVoters, votersOf } from '../topology/voters'
 import type { LoopTime } from '../transport/loop-time'
@@ -40,7 +45,7 @@ const HOPS_MAX = 2
 /** A change that conflicts with another one is computed again, at most this many times. */
 const ATTEMPTS = 20
 
-const METHODS = ['members', 'join', 'move-report', 'move-damage'] as const
+const METHODS = ['members', 'join', 'move-report', 'move-damage', 'access'] as const
 export type MembersMethod = (typeof METHODS)[number]
 
 export function isMembersMethod(method: string): method is MembersMethod {
@@ -59,6 +64,7 @@ export interface MembersServiceParts {
   readonly timers: Timers
   readonly time: LoopTime
   readonly logger: Logger
+  readonly stamper: Pick<Stamper, 'passedMs'>
 }
 
 /** The id of the node that asks, and how often the call was forwarded. */
@@ -102,7 +108,14 @@ export class MembersService {
   /** This node's own entry for the cluster map. */
   get own(): JoinParams {
     const { advertise: address, rack, datacenter, weight } = this.parts.settings
-    return { id: this.parts.identity.nodeId, address, rack, datacenter, weight }
+    return {
+      id: this.parts.identity.nodeId,
+      address,
+      rack,
+      datacenter,
+      weight,
+      mapFormat: MAP_FORMAT,
+    }
   }
 
   /** The load that a member last reported. */
@@ -118,7 +131,7 @@ export class MembersService {
     const { hops = 0, by = from } = (params ?? {}) as { hops?: number; by?: string }
     const { isRepeat = false, action } = (params ?? {}) as Partial<MembersParams>
     const passed: Passed = { from: from === '' ? from : by, hops, isUnclear: isRepeat }
-    const mayChange = action !== 'plan' && action !== 'progress'
+    const mayChange = method !== 'access' && action !== 'plan' && action !== 'progress'
     for (;;) {
       try {
         return await this.toLeader(method, params, passed)
@@ -219,7 +232,7 @@ export class MembersService {
     const message =
       away.length * 2 < voters.length
         ? 'the voters are electing a leader: try again in a few seconds'
-        : `${away.length} of ${voters.length} voters do not answer (${names}): data is still served, but members cannot change`
+        : `${away.length} of ${voters.length} voters do not answer (${names}): data is still served, but members and users cannot change`
     const applied = isUnclear ? 'unknown' : 'none'
     return new CassioError('CASSIO_UNAVAILABLE', message, { applied })
   }
@@ -227,6 +240,7 @@ export class MembersService {
   private carryOut(method: MembersMethod, params: unknown, from: string): Promise<unknown> {
     if (method === 'join') return this.join(params as JoinParams)
     if (method === 'members') return this.members(params as MembersParams)
+    if (method === 'access') return this.access(params as AccessEdit<Hashed>)
     return this.onReport(method, from, params as MoveReport)
   }
 
@@ -254,6 +268,20 @@ export class MembersService {
       }),
     )
     return encodeClusterMap(map)
+  }
+
+  /** Changes users, revoked tokens or the TLS mode. */
+  private async access(edit: AccessEdit<Hashed>): Promise<Decided> {
+    let changed = 0
+    const { epoch } = await this.change((map, view) => {
+      const terms = { epoch: map.epoch + 1, passedMs: this.parts.stamper.passedMs }
+      const edited = editAccess(map.access ?? NO_USERS, edit, terms)
+      changed = edited.changed
+      if (changed === 0) return undefined
+      if (map.access === undefined) checkAllReadAccess(map, view)
+      return { epoch: map.epoch, access: edited.access }
+    })
+    return { epoch, changed }
   }
 
   private async members(params: MembersParams): Promise<MembersAnswer> {
@@ -313,7 +341,7 @@ export class MembersService {
         const changed = await authority.propose(
           map.voters.length > 0 ? change : { ...change, voters },
         )
-        this.goalEpoch = changed.epoch
+        if (change.access === undefined) this.goalEpoch = changed.epoch
         return changed
       } catch (error) {
         if ((error as CassioError).code !== 'CASSIO_STALE_MAP' || attempt >= ATTEMPTS) throw error
@@ -327,7 +355,7 @@ export class MembersService {
    */
   private refuseEarlierVersions(): void {
     const earlier = this.parts.membership.peers.filter(
-      ({ open, mapFormat }) => open && mapFormat < MAP_FORMAT,
+      ({ open, mapFormat }) => open && mapFormat < CHANGING_FORMAT,
     )
     if (earlier.length === 0) return
     const names = earlier.map(({ name }) => name).join(', ')

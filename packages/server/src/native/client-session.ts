@@ -39,6 +39,7 @@ import {
   withoutDataTypes,
   writeUint32,
 } from '@cassiopeia/protocol'
+import type { Login } from '../access/login'
 import type { Requester } from '../coordinator/operation'
 import type { NodeContext } from '../keyspace/node-context'
 import { readOnlyError } from '../keyspace/read-only'
@@ -97,11 +98,13 @@ export class ClientSession implements LinkOwner, Requester {
   private readonly adoptedMs: number
   /** The `membersEpoch` for which the client was last told to fetch the map. */
   private toldEpoch = 0
+  private readonly unfollow: () => void
 
   constructor(
     private readonly link: Link,
     private readonly node: NodeContext,
     hello: Pick<Hello, 'dataTypes' | 'knowsLeaving'>,
+    private readonly login: Login,
     private readonly onClosed: (session: ClientSession) => void,
   ) {
     this.knowsDataTypes = hello.dataTypes === true
@@ -109,6 +112,9 @@ export class ClientSession implements LinkOwner, Requester {
     this.adoptedMs = node.nowMs()
     node.counters.connections += 1
     link.shareRoom(node.transport.outputRoom)
+    this.unfollow = login.follow(() => {
+      if (login.ended !== undefined) link.reject(login.ended)
+    })
   }
 
   onMessage(type: number, buffer: Buffer, from: number, to: number): void {
@@ -125,6 +131,7 @@ export class ClientSession implements LinkOwner, Requester {
 
   onLinkClosed(): void {
     this.postponed = []
+    this.unfollow()
     this.onClosed(this)
   }
 
@@ -195,7 +202,7 @@ export class ClientSession implements LinkOwner, Requester {
     const keyAt = from + Request.rest
     const fault = sizeFault(to - keyAt)
     if (fault !== undefined) this.refuseWith(id, fault)
-    else {
+    else if (this.login.isUnchecked || this.permits(id, 'read', buffer, keyAt, to)) {
       const { coordinator } = this.node
       const hash = keyHash(buffer, keyAt, to)
       const partition = this.partitionOf(hash)
@@ -203,6 +210,23 @@ export class ClientSession implements LinkOwner, Requester {
       if (deadlineMs > this.lastDeadlineMs) this.lastDeadlineMs = deadlineMs
       this.open(id, to - from, level)
       coordinator.reads.get(this, id, level, deadlineMs, buffer, keyAt, to, partition, hash)
+    }
+  }
+
+  /** @returns whether the caller may access the key in these bytes. Otherwise it is refused. */
+  private permits(
+    id: number,
+    need: 'read' | 'write',
+    buffer: Buffer,
+    from: number,
+    to: number,
+  ): boolean {
+    try {
+      this.login.checkKey(need, need === 'read' ? 'get' : 'put', buffer, from, to)
+      return true
+    } catch (error) {
+      this.refuseWith(id, error as CassioError)
+      return false
     }
   }
 
@@ -238,6 +262,8 @@ export class ClientSession implements LinkOwner, Requester {
       return
     }
     const keyAt = sourceAt + CELL_HEADER_BYTES
+    if (!this.login.isUnchecked && !this.permits(id, 'write', buffer, keyAt, keyAt + keyLength))
+      return
     const hash = keyHash(buffer, keyAt, keyAt + keyLength)
     const partition = this.partitionOf(hash)
     const { writes } = this.node.coordinator
@@ -356,7 +382,7 @@ export class ClientSession implements LinkOwner, Requester {
       link.heldBytes += bytes
       const deadlineMs = this.deadlineOf(body, Call.deadline)
       if (method === 'touch' && this.node.settings.readOnly) await this.untilAcquainted()
-      const result = this.node.call(method, params, deadlineMs).finally(() => {
+      const result = this.node.call(method, params, deadlineMs, this.login).finally(() => {
         link.heldBytes -= bytes
       })
       const isPage = bytes > 0 && !this.knowsDataTypes

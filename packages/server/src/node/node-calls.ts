@@ -2,6 +2,7 @@ import { partitionOf } from '@cassiopeia/placement'
 import {
   CassioError,
   encodeMapForClients,
+  type HotKeysReport,
   keyHash,
   type ScanParams,
   type SerialParams,
@@ -9,12 +10,19 @@ import {
   type VoteParams,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
+import { type AccessCalls, audited } from '../access/access-calls'
+import { checkCall } from '../access/check-call'
+import type { Login } from '../access/login'
 import type { Stamper } from '../clock/stamper'
 import { Explainer, readKey } from '../coordinator/explainer'
 import { Scanner } from '../coordinator/scanner'
 import type { NodeContext } from '../keyspace/node-context'
 import { readOnlyError } from '../keyspace/read-only'
-import { isMembersMethod, type MembersService } from '../members/members-service'
+import {
+  isMembersMethod,
+  type MembersMethod,
+  type MembersService,
+} from '../members/members-service'
 import { answerSerial, type SerialTerms } from '../native/serial-call'
 import { touch } from '../native/touch'
 import { answerTransaction } from '../native/transaction-call'
@@ -40,6 +48,7 @@ export interface NodeCallsParts {
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
   readonly members: MembersService
+  readonly accessCalls: AccessCalls
   readonly calls: PeerCalls
   readonly node: NodeContext
   readonly redis: RespGateway
@@ -48,6 +57,8 @@ export interface NodeCallsParts {
 
 /** How long this node waits for a cluster map that another node already has. */
 const CATCH_UP_MS = 2_000
+/** The audit log truncates longer descriptions of a change of members. */
+const DESCRIPTION_LENGTH_MAX = 4_096
 
 /** Serves control calls of clients and of other nodes. */
 export class NodeCalls {
@@ -60,26 +71,46 @@ export class NodeCalls {
     this.scanner = new Scanner(store, calls, node)
   }
 
-  async ofClient(method: string, params: unknown, deadlineMs: number): Promise<unknown> {
-    const { membership, repair, node } = this.parts
+  async ofClient(
+    method: string,
+    params: unknown,
+    deadlineMs: number,
+    login: Login,
+  ): Promise<unknown> {
+    checkCall(login, method, params)
+    const { membership, node, accessCalls } = this.parts
     const { reports, settings, keyspace } = node
     if (method === 'status') return reports.status()
     if (method === 'traffic') return reports.trafficOfAll()
-    if (method === 'hot-keys') return reports.hotKeysOfAll()
+    if (method === 'hot-keys') return readableKeys(await reports.hotKeysOfAll(), login)
     const { view } = membership
     if (view === undefined) throw membership.notFormed()
     if (method === 'map') {
       const known = (params as { readonly epoch?: unknown } | null)?.epoch
       return known === view.map.epoch ? null : encodeMapForClients(view.map)
     }
-    if (method === 'repair') return repair.command(params)
-    if (method === 'join') return this.join(params, deadlineMs)
-    if (isMembersMethod(method)) return this.parts.members.answer(method, params, '', deadlineMs)
+    const ofAccess = accessCalls.ofClient(method, params, deadlineMs, login)
+    if (ofAccess !== undefined) return ofAccess
+    if (method === 'repair' || isMembersMethod(method)) {
+      const answer = this.administer(method, params, deadlineMs)
+      const change = describeChange(method, params)
+      return change === undefined ? answer : audited(login, change, answer)
+    }
     if (method === 'touch' && settings.readOnly) throw readOnlyError()
     if (method === 'touch') return touch(keyspace, params, node.wallMs(), deadlineMs)
-    if (method === 'watch') return node.watches.answer(params)
+    if (method === 'watch') return node.watches.answer(params, login)
     if (method === 'explain') return this.explainer.explain(view, params, deadlineMs)
-    return this.ofRequest(view, method, params, deadlineMs) ?? unknownMethod(method)
+    return this.ofRequest(view, method, params, deadlineMs, login) ?? unknownMethod(method)
+  }
+
+  private async administer(
+    method: MembersMethod | 'repair',
+    params: unknown,
+    deadlineMs: number,
+  ): Promise<unknown> {
+    if (method === 'repair') return this.parts.repair.command(params)
+    if (method === 'join') return this.join(params, deadlineMs)
+    return this.parts.members.answer(method, params, '', deadlineMs)
   }
 
   /**
@@ -106,6 +137,7 @@ export class NodeCalls {
     method: string,
     params: unknown,
     deadlineMs: number,
+    login: Login,
   ): Promise<unknown> | undefined {
     const { times } = this.parts.node.coordinator.shared
     if (method === 'serial') {
@@ -126,7 +158,8 @@ export class NodeCalls {
     return times.watch(Verb.scan, code, undefined, async () => {
       const { servingRefusal } = this.parts.stamper
       if (servingRefusal !== undefined) throw servingRefusal
-      return this.scanner.answer(view, method, params, deadlineMs)
+      const readable = (prefix: Buffer) => login.readableWithin(prefix, 'scan').prefixes
+      return this.scanner.answer(view, method, params, deadlineMs, readable)
     })
   }
 
@@ -186,6 +219,8 @@ export class NodeCalls {
     if (method === 'serial-many') {
       return serveTogether(params, (each, given) => this.ofPeer(from, each, given, deadlineMs))
     }
+    const ofAccess = this.parts.accessCalls.ofPeer(method, params)
+    if (ofAccess !== undefined) return ofAccess
     const view = await this.viewFor(params)
     const answer =
       answerPage(store, method, params) ??
@@ -222,6 +257,20 @@ function partitionsOf(view: ClusterView, params: unknown): readonly number[] {
   if (!(key instanceof Uint8Array)) return []
   const hash = keyHash(Buffer.from(key), 0, key.length)
   return [partitionOf(hash, view.table.partitionBits)]
+}
+
+/** Leaves out the keys that the caller may not read. A truncated key is judged by its beginning. */
+function readableKeys(report: HotKeysReport, { permissions }: Login): HotKeysReport {
+  return { ...report, keys: report.keys.filter(({ key }) => permissions.mayRead(key)) }
+}
+
+/** Describes a call for the audit log. @returns undefined if it changes nothing. */
+function describeChange(method: string, params: unknown): string | undefined {
+  const { action, wish, address } = (params ?? {}) as Readonly<Record<string, unknown>>
+  if (action === 'plan' || action === 'progress') return undefined
+  const details = [action, wish, address].filter((each) => each !== undefined)
+  const text = JSON.stringify(details, (_, each) => (typeof each === 'bigint' ? `${each}` : each))
+  return `${method} ${text.slice(0, DESCRIPTION_LENGTH_MAX)}`
 }
 
 function unknownMethod(method: string): never {

@@ -1,6 +1,8 @@
 import { nodePorts, type Ports } from '@cassiopeia/env'
 import { type CassioError, formatAddress, nodeTag, spaceIn, stampMs } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
+import { AuditFile } from '../access/audit-file'
+import { AuditLog } from '../access/audit-log'
 import { ClockWatch } from '../clock/clock-watch'
 import { Stamper } from '../clock/stamper'
 import { Counters } from '../common/counters'
@@ -44,6 +46,7 @@ export interface NodeParts {
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
   readonly damage: DamageWatch
+  readonly audit: AuditLog
   /** Set if the node is not a member yet. */
   readonly joining: Joining | undefined
 }
@@ -111,6 +114,7 @@ async function openParts(
   const { advertise: address, members, replicationFactor, partitionBits } = settings
   const founding = { address, members, replicationFactor, partitionBits }
   const identity = await openIdentity(dataDirectory, founding, { disk, random })
+  const audit = await openAuditLog(settings, ports)
   const fences = new Fences(2 ** partitionBits)
   const repairState = await RepairState.open(disk, `${dataDirectory}/repair`, fences)
   const spare = new SpareSpace(dataDirectory, ports)
@@ -168,12 +172,20 @@ async function openParts(
       serial,
       transactions,
       damage,
+      audit,
     }
   } catch (error) {
     await stamper?.abandon()
     await store.close()
     throw error
   }
+}
+
+async function openAuditLog(settings: NodeSettings, ports: Ports): Promise<AuditLog> {
+  const { auditLog: path, auditPrefixes: prefixes, advertise: node } = settings
+  const file = path === undefined ? undefined : new AuditFile(path, ports.disk, ports.logger)
+  await file?.open()
+  return new AuditLog({ node, prefixes, file }, ports.clock)
 }
 
 /** Closes everything after a node has failed to start. */

@@ -11,6 +11,9 @@ import {
   type Welcome,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
+import { AccessCalls, type Decided } from '../access/access-calls'
+import { AccessControl } from '../access/access-control'
+import type { Login } from '../access/login'
 import { readClocks } from '../clock/clock-watch'
 import type { Stamper } from '../clock/stamper'
 import type { Counters } from '../common/counters'
@@ -78,6 +81,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
   readonly mover: Mover
   readonly counters: Counters
   readonly watches: Watches
+  readonly access: AccessControl
   /** What the sessions of all clients and peers share. */
   readonly context: NodeContext
 
@@ -187,6 +191,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       timers,
       time,
       logger: ports.logger,
+      stamper,
     })
     this.mover.onReport = (report) => this.members.report(report)
     this.watches = openWatches(parts, () => this.membership.view)
@@ -195,6 +200,9 @@ export class Node implements AcceptorOwner, MembershipOwner {
     const notFormed = () => membership.notFormed()
     const keyspace = new Keyspace({ coordinator, transactions, settings, transport, notFormed })
     const { usage } = ports
+    const { audit } = parts
+    const access = new AccessControl({ settings, ports, stamper, repeatedLines, audit, notFormed })
+    this.access = access
     this.context = new NodeContext({
       settings,
       counters,
@@ -206,7 +214,8 @@ export class Node implements AcceptorOwner, MembershipOwner {
       transport,
       clock,
       usage,
-      call: (method, params, deadlineMs) => this.onClientCall(method, params, deadlineMs),
+      access,
+      call: (...call) => this.onClientCall(...call),
     })
     const others = new OtherNodes(
       calls,
@@ -228,6 +237,13 @@ export class Node implements AcceptorOwner, MembershipOwner {
       node: this.context,
       redis: this.redis,
       members: this.members,
+      accessCalls: new AccessCalls({
+        access,
+        membership,
+        calls,
+        decide: (edit, deadlineMs) =>
+          this.members.answer('access', edit, '', deadlineMs) as Promise<Decided>,
+      }),
       membership,
       store,
       repair,
@@ -366,12 +382,14 @@ export class Node implements AcceptorOwner, MembershipOwner {
     }
   }
 
-  adopt(link: Link, hello: Hello): LinkOwner {
+  /** @param login Absent for a caller that has proven the secret. */
+  adopt(link: Link, hello: Hello, login?: Login): LinkOwner {
     if (hello.role === 'peer') {
       const { replica, membership, gossipService: gossip, time, nodeCalls: calls } = this
       return new PeerSession(link, hello, { replica, membership, gossip, time, calls })
     }
-    const session = new ClientSession(link, this.context, hello, (gone) => {
+    const caller = login ?? this.access.rootLogin({ protocol: 'native', remote: link.remote })
+    const session = new ClientSession(link, this.context, hello, caller, (gone) => {
       this.clients.delete(gone)
     })
     this.clients.add(session)
@@ -393,6 +411,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     for (const part of [mover, this.parts.serial, coordinator, repair, replica, gossipService]) {
       part.setView(view)
     }
+    this.access.setMap(view.map)
     this.watches.followAll()
     this.parts.hints.wake()
     this.settleFormed.resolve(view.map)
@@ -443,8 +462,13 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.settings.onFatal?.(error)
   }
 
-  onClientCall(method: string, params: unknown, deadlineMs: number): Promise<unknown> {
-    return this.nodeCalls.ofClient(method, params, deadlineMs)
+  onClientCall(
+    method: string,
+    params: unknown,
+    deadlineMs: number,
+    login = this.access.own,
+  ): Promise<unknown> {
+    return this.nodeCalls.ofClient(method, params, deadlineMs, login)
   }
 
   get isStopping(): boolean {
@@ -471,6 +495,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       members: this.members,
       reports: this.reports,
       files: this.files,
+      access: this.access,
     })
     void this.join()
   }
@@ -508,7 +533,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     await Promise.all([this.mover.close(), this.repair.close()])
     await this.acceptor.close()
     this.repeatedLines.close()
-    await Promise.all([this.parts.hints.close(), promisesKept])
+    await Promise.all([this.parts.hints.close(), promisesKept, this.parts.audit.close()])
     await this.parts.spare.close()
     try {
       if (this.failed) await this.stamper.abandon()

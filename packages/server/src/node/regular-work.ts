@@ -1,4 +1,5 @@
 import type { Timer } from '@cassiopeia/env'
+import type { AccessControl } from '../access/access-control'
 import type { Counters } from '../common/counters'
 import type { SharedTimer } from '../common/shared-timer'
 import type { FileSweeper } from '../files/file-sweeper'
@@ -14,6 +15,7 @@ export interface RegularWorkParts {
   readonly members: MembersService
   readonly reports: NodeReports
   readonly files: FileSweeper
+  readonly access: AccessControl
 }
 
 /**
@@ -21,7 +23,7 @@ export interface RegularWorkParts {
  * ends all of it.
  */
 export function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
-  const { time, identity, counters, members, reports, files } = parts
+  const { time, identity, counters, members, reports, files, access } = parts
   const every = (intervalMs: number, toleranceMs: number, run: (lateMs: number) => void) =>
     timer.add({ intervalMs: () => intervalMs, toleranceMs, run })
   const work = [
@@ -30,6 +32,7 @@ export function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): T
     every(500, 500, () => members.beat()),
     every(1_000, 500, (lateMs) => reports.beat(time.nowMs, lateMs)),
     every(1_000, 500, () => identity.diskMark.beat(time.nowMs, counters.cellsTaken)),
+    every(1_000, 500, () => access.beat()),
     // The sweeper removes something at most once an hour.
     every(60_000, 1_000, () => files.beat(time.nowMs)),
   ]

@@ -54,6 +54,7 @@ export async function scanKeys(
       'scan',
       { ...params, ...(prefix && { prefix }), limit: Math.min(limit, PAGE_CELLS_MAX) },
       gateway.deadlineMs,
+      node.access.own,
     )) as PackedScanPage
     const { cells } = page
     for (let at = 0; at < cells.length; at += cellSize(cells, at)) {

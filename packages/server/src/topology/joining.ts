@@ -17,7 +17,7 @@ import { LoopTime } from '../transport/loop-time'
 import { OutputRoom } from '../transport/output-room'
 import { PeerCalls } from '../transport/peer-calls'
 import { PeerLink, type PeerLinkOwner } from '../transport/peer-link'
-import { MAP_FORMAT } from './map-exchange'
+import { CHANGING_FORMAT } from './map-format'
 
 const CALL_TIMEOUT_MS = 15_000
 /** The pause between two rounds of calls. */
@@ -134,7 +134,8 @@ export class Joining implements PeerLinkOwner {
       let failure: CassioError | undefined
       for (const link of this.links) {
         try {
-          if (method === 'join' && link.open && link.mapFormat < MAP_FORMAT) throw earlier(link)
+          if (method === 'join' && link.open && link.mapFormat < CHANGING_FORMAT)
+            throw earlier(link)
           const answer = await this.calls.call(link, method, params, CALL_TIMEOUT_MS)
           if (answer instanceof Uint8Array) return { answer: Buffer.from(answer), link }
           failure = new CassioError(

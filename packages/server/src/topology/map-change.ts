@@ -36,6 +36,7 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
     if (goal.isMet(partition, row)) rows.delete(partition)
   }
   const before = change.before === undefined ? map.before : change.before
+  const access = change.access ?? map.access
   return {
     clusterId: map.clusterId,
     epoch,
@@ -49,6 +50,7 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
     rows,
     versions,
     ...(before ? { before } : {}),
+    ...(access ? { access } : {}),
   }
 }
 

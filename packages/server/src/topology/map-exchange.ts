@@ -5,13 +5,8 @@ import type { PeerLink } from '../transport/peer-link'
 import { Authority, type AuthorityOwner } from './authority'
 import type { ClusterView } from './cluster-view'
 import { oldCopyText } from './disk-mark'
+import { CHANGING_FORMAT } from './map-format'
 import { MapNewsHistory, readMapNews } from './map-news'
-
-/**
- * The format of cluster maps that can change. Nodes that know only earlier formats cannot follow
- * changes.
- */
-export const MAP_FORMAT = 2
 
 /** The same changes are sent to a peer again only after this time. */
 const NEWS_EVERY_MS = 1_000
@@ -122,5 +117,5 @@ export class MapExchange implements AuthorityOwner {
 }
 
 function canFollow(peer: PeerLink): boolean {
-  return peer.open && peer.mapFormat >= MAP_FORMAT
+  return peer.open && peer.mapFormat >= CHANGING_FORMAT
 }

@@ -21,6 +21,7 @@ import { foundCluster } from './found-cluster'
 import { FoundingCore } from './founding-core'
 import { clusterMapPath, type Identity } from './identity'
 import { MapExchange, type MapExchangeOwner } from './map-exchange'
+import { checkReadsAccess, MAP_FORMAT } from './map-format'
 import { MapKeeper, type MapKeeperOwner } from './map-keeper'
 
 const LASTING: ReadonlySet<string> = new Set([
@@ -187,6 +188,7 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
       const message = `${address} runs an earlier version, which cannot follow changes of members: upgrade it`
       throw new CassioError('CASSIO_FOUNDING_MISMATCH', message)
     }
+    checkReadsAccess(this.view?.map, address!, hello.mapFormat)
     refuseOldCopy(hello, this.owner.heardOf(nodeId!))
     // The settings of a founding member matter only until it has a map. Its options may change
     // later.
@@ -238,6 +240,7 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
    * address that was dialled.
    */
   private judgeAnswer(peer: PeerLink, { nodeId, clusterId, epoch }: Welcome): void {
+    checkReadsAccess(this.view?.map, peer.name, peer.mapFormat)
     judgeMember(this.view?.map, this.own, { nodeId, address: peer.name, clusterId, epoch })
     this.view?.bind(peer)
   }
@@ -371,6 +374,7 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
     if (this.isDialling) this.changes.authority.found(map)
     this.owner.onView(this.view)
     this.dropLinks(map)
+    this.refuseEarlierVersions(map)
     for (const look of [...this.waiting]) look(map)
   }
 
@@ -390,6 +394,17 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
       this.byAddress.delete(address)
       this.changes.forget(peer)
       peer.close()
+    }
+  }
+
+  /** A peer may have been downgraded while the voters decided on the first map with users. */
+  private refuseEarlierVersions(map: ClusterMap): void {
+    for (const peer of this.peers) {
+      try {
+        if (peer.open) checkReadsAccess(map, peer.name, peer.mapFormat)
+      } catch (error) {
+        peer.refuse(error as CassioError)
+      }
     }
   }
 
@@ -420,6 +435,7 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
       clusterId: this.view?.map.clusterId ?? '',
       epoch: this.epoch,
       diskMark: identity.diskMark.born,
+      mapFormat: MAP_FORMAT,
     })
     const options = { ...settings, limits: settings }
     return new PeerLink(parseAddress(member), hello, this, options, this.ports)

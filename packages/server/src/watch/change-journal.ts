@@ -15,7 +15,6 @@ import {
   isLocked,
   isSerial,
   stampMs,
-  type WatchFilter,
   WriteMode,
   withoutRecord,
   writeCell,
@@ -25,7 +24,7 @@ import { isPartOfFile } from '../coordinator/page-merge'
 import { isTransactionRecord } from '../transactions/transaction-record'
 import type { LoopTime } from '../transport/loop-time'
 import type { ExpiryWatch } from './expiry-watch'
-import { EXPIRED, filterName, readFilter } from './filter'
+import { EXPIRED, filterName, type KeyFilter, prefixesOf, readPeerFilter } from './filter'
 import { type RecordedChange, Recorder } from './recorder'
 
 /** The limit for all recorders together. */
@@ -62,6 +61,7 @@ export class ChangeJournal {
    * The lengths of all followed prefixes. Only prefixes of these lengths are looked up for a key.
    */
   private prefixLengths: readonly number[] = []
+  private byPrefix = new Map<string, Recorder[]>()
   private bytes = 0
   /** The recorder of each recorded change, beginning with the oldest change. */
   private order: Recorder[] = []
@@ -98,9 +98,7 @@ export class ChangeJournal {
    */
   async answer(params: unknown): Promise<ChangesAnswer> {
     const { filter: given, from, waitMs } = (params ?? {}) as Partial<ChangesParams>
-    const isExpiry = (given as Partial<ExpiryFilter> | undefined)?.expired === true
-    const filter = isExpiry ? ({ expired: true } as const) : readFilter(given)
-    const recorder = this.recorderFor(filter)
+    const recorder = this.recorderFor(readPeerFilter(given))
     if (from === undefined) return nothingSince(recorder)
     const isSound = typeof from?.journal === 'string' && Number.isSafeInteger(from.number)
     const place = isSound ? from : { journal: '', number: 0 }
@@ -160,18 +158,19 @@ export class ChangeJournal {
       if (length > key.length) break
       // As in scans, parts of files are only for callers that ask for nothing else.
       if (isOfFile && length < FILE_KEY_PREFIX.length) continue
-      const recorder = this.recorders.get(`prefix ${name.slice(0, length)}`)
-      if (recorder !== undefined) found.push(recorder)
+      const recorders = this.byPrefix.get(name.slice(0, length))
+      if (recorders !== undefined) found.push(...recorders)
     }
     return found
   }
 
-  private recorderFor(filter: WatchFilter | ExpiryFilter): Recorder {
+  private recorderFor(filter: KeyFilter | ExpiryFilter): Recorder {
     const name = filterName(filter)
     let recorder = this.recorders.get(name)
     if (recorder === undefined) {
       if (this.recorders.size >= RECORDERS_MAX) this.forgetIdle(0)
-      recorder = new Recorder(this.random.bytes(8).toString('hex'), this.time.nowMs)
+      const journal = this.random.bytes(8).toString('hex')
+      recorder = new Recorder(journal, this.time.nowMs, prefixesOf(filter))
       this.recorders.set(name, recorder)
       this.onRecorders()
     }
@@ -180,8 +179,16 @@ export class ChangeJournal {
   }
 
   private onRecorders(): void {
-    const prefixes = [...this.recorders.keys()].filter((name) => name.startsWith('prefix '))
-    const lengths = prefixes.map((name) => name.length - 'prefix '.length)
+    this.byPrefix = new Map()
+    for (const recorder of this.recorders.values()) {
+      for (const prefix of recorder.prefixes) {
+        const name = prefix.toString('latin1')
+        const recorders = this.byPrefix.get(name) ?? []
+        recorders.push(recorder)
+        this.byPrefix.set(name, recorders)
+      }
+    }
+    const lengths = [...this.byPrefix.keys()].map((name) => name.length)
     this.prefixLengths = [...new Set(lengths)].sort((a, b) => a - b)
     this.isWatched = this.recorders.size > 0
     const expired = this.recorders.get(EXPIRED)

@@ -13,10 +13,10 @@ import {
   keyHash,
   replicaBits,
   unpackCells,
-  type WatchFilter,
 } from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 import { type Change, ChangeVotes } from './change-votes'
+import type { KeyFilter } from './filter'
 import { Losses } from './losses'
 import { isSameJournal, type WatchPlace } from './place'
 import type { WatchEvent, Watcher } from './watcher'
@@ -112,7 +112,7 @@ export class Feed {
    * @param onFailed Called when the feed has ended by itself.
    */
   constructor(
-    readonly filter: WatchFilter,
+    readonly filter: KeyFilter,
     from: WatchPlace | undefined,
     private readonly ports: FeedPorts,
     private readonly onFailed: (feed: Feed) => void,

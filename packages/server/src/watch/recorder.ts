@@ -22,10 +22,14 @@ export class Recorder {
   private firstNumber = 0
   private waiting: (() => void)[] = []
 
-  /** @param name Is unique, even after a restart. */
+  /**
+   * @param name Is unique, even after a restart.
+   * @param prefixes Those of its filter, if that has any.
+   */
   constructor(
     private readonly name: string,
     nowMs: number,
+    readonly prefixes: readonly Buffer[] = [],
   ) {
     this.askedMs = nowMs
   }

@@ -5,15 +5,15 @@ import {
   type ChangesAnswer,
   type ChangesParams,
   type WatchAnswer,
-  type WatchFilter,
   type WatchParams,
 } from '@cassiopeia/protocol'
+import type { Login } from '../access/login'
 import type { PeerCalls } from '../transport/peer-calls'
 import { Backlogs } from './backlogs'
 import type { ChangeJournal } from './change-journal'
 import { ExpiryFeed } from './expiry-feed'
 import { Feed, type FeedPorts } from './feed'
-import { filterName, readFilter } from './filter'
+import { filterName, type KeyFilter, readableFilter, readFilter } from './filter'
 import { encodePlace, readPlace, type WatchPlace, withWholeIds } from './place'
 import { type WatchBatch, Watcher } from './watcher'
 
@@ -82,7 +82,7 @@ export class Watches {
    * @returns once every change that begins from now on will be reported.
    * @throws CassioError.
    */
-  async open(filter: WatchFilter, from?: WatchPlace): Promise<Watcher> {
+  async open(filter: KeyFilter, from?: WatchPlace): Promise<Watcher> {
     const name = filterName(filter)
     const known = from === undefined ? this.shared.get(name) : undefined
     const feed = known ?? this.openFeed(filter, from)
@@ -122,8 +122,21 @@ export class Watches {
   }
 
   /** Serves call 'watch'. @throws CassioError. */
-  async answer(params: unknown): Promise<WatchAnswer> {
-    const { id, filter, place, answered, waitMs } = readParams(params)
+  async answer(params: unknown, login: Login): Promise<WatchAnswer> {
+    const given = readParams(params)
+    for (;;) {
+      const { permissions } = login
+      const filter = readableFilter(given.filter, login, 'watch')
+      const answer = await this.answerFor(given, filter)
+      // The caller may have lost a grant while it waited. Then the watch begins again.
+      if (login.permissions === permissions) return answer
+      const current = readableFilter(given.filter, login, 'watch')
+      if (filterName(current) === filterName(filter)) return answer
+    }
+  }
+
+  private async answerFor(params: WatchParams, filter: KeyFilter): Promise<WatchAnswer> {
+    const { id, place, answered, waitMs } = params
     const session = this.sessions.get(id)
     const name = filterName(filter)
     const number = session?.name === name ? session.last.number : Number.NaN
@@ -158,7 +171,7 @@ export class Watches {
 
   private async begin(
     id: string,
-    filter: WatchFilter,
+    filter: KeyFilter,
     place: string | undefined,
   ): Promise<WatchAnswer> {
     this.sessions.get(id)?.watcher.close()
@@ -200,7 +213,7 @@ export class Watches {
     if (this.isClosed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
   }
 
-  private openFeed(filter: WatchFilter, from: WatchPlace | undefined): Feed {
+  private openFeed(filter: KeyFilter, from: WatchPlace | undefined): Feed {
     this.checkOpen()
     if (this.feeds.size >= FEEDS_MAX) {
       const message = `${FEEDS_MAX} different watches go through this node already`

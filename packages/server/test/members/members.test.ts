@@ -138,7 +138,9 @@ describe('members', () => {
         for (const index of [2, 3, 4]) cluster.kill(index)
         await cluster.advance(10_000)
         const error = await failure(cluster.run(cluster.members.ask('progress')))
-        expect(error.message).toMatch(/3 of 5 voters do not answer .*members cannot change/)
+        expect(error.message).toMatch(
+          /3 of 5 voters do not answer .*members and users cannot change/,
+        )
         await cluster.run(cluster.restart(0, { recover: true }))
         await cluster.advance(15_000)
         await cluster.run(cluster.members.change({ replicationFactor: 2, acceptLoss: true }))

@@ -59,7 +59,7 @@ export function caskRoutes(services: FileServices): readonly Route[] {
       summary: 'Returns the state of the node',
       async run(exchange) {
         const deadlineMs = services.services.deadlineMs(undefined)
-        exchange.sendJson(200, await node.call('status', undefined, deadlineMs))
+        exchange.sendJson(200, await node.call('status', undefined, deadlineMs, node.access.own))
       },
     }),
   ]

@@ -10,7 +10,12 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
   const { node } = services
   const parameters = { timeout: TIMEOUT } as const
   const status = async () =>
-    (await node.call('status', undefined, services.deadlineMs(undefined))) as NodeStatus
+    (await node.call(
+      'status',
+      undefined,
+      services.deadlineMs(undefined),
+      node.access.own,
+    )) as NodeStatus
 
   return [
     route({
@@ -108,7 +113,10 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
       },
       async run(exchange) {
         const deadlineMs = services.deadlineMs(undefined)
-        exchange.sendJson(200, await node.call('repair', { action: 'progress' }, deadlineMs))
+        exchange.sendJson(
+          200,
+          await node.call('repair', { action: 'progress' }, deadlineMs, node.access.own),
+        )
       },
     }),
     route({
@@ -122,7 +130,12 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
       },
       async run(exchange, { timeout }) {
         const params = { key: keyIn(exchange) }
-        const found = await node.call('explain', params, services.deadlineMs(timeout))
+        const found = await node.call(
+          'explain',
+          params,
+          services.deadlineMs(timeout),
+          node.access.own,
+        )
         exchange.sendJson(200, found as Explanation)
       },
     }),

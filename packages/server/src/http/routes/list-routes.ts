@@ -85,7 +85,12 @@ export function listRoutes(services: HttpServices): readonly Route[] {
         }
         const method = isByKey ? 'scan-by-key' : 'scan'
         const deadlineMs = services.deadlineMs(timeout)
-        const page = (await node.call(method, params, deadlineMs)) as PackedScanPage
+        const page = (await node.call(
+          method,
+          params,
+          deadlineMs,
+          node.access.own,
+        )) as PackedScanPage
         // The answer begins only after the first page was read, so that earlier errors have their
         // own status.
         if (!exchange.isAnswered) exchange.begin(200, { 'Content-Type': JSON_LINES })

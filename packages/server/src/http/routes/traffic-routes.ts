@@ -21,7 +21,7 @@ export function trafficRoutes(services: HttpServices): readonly Route[] {
       async run(exchange) {
         const { node } = services
         const deadlineMs = services.deadlineMs(undefined)
-        exchange.sendJson(200, await node.call('traffic', undefined, deadlineMs))
+        exchange.sendJson(200, await node.call('traffic', undefined, deadlineMs, node.access.own))
       },
     }),
     route({
@@ -38,7 +38,12 @@ export function trafficRoutes(services: HttpServices): readonly Route[] {
       },
       async run(exchange) {
         const deadlineMs = services.deadlineMs(undefined)
-        const found = await services.node.call('hot-keys', undefined, deadlineMs)
+        const found = await services.node.call(
+          'hot-keys',
+          undefined,
+          deadlineMs,
+          services.node.access.own,
+        )
         const { requests, keys } = found as HotKeysReport
         exchange.sendJson(200, {
           requests: Math.round(requests),

@@ -23,7 +23,12 @@ export const INFO_COMMANDS: readonly CommandSpec[] = [
     arguments: [optional(many(argument('section')))],
     summary: 'Returns information about this node, in sections.',
     run: async (session, names) => {
-      const status = (await session.gateway.node.call('status', null, 0)) as NodeStatus
+      const status = (await session.gateway.node.call(
+        'status',
+        null,
+        0,
+        session.gateway.node.access.own,
+      )) as NodeStatus
       return new Verbatim(infoText(sections(session, status), names))
     },
   },

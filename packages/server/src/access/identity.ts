@@ -1,0 +1,110 @@
+import type { Channel, Connection } from '@cassiopeia/env'
+import {
+  type AuditEntry,
+  type ClusterAccess,
+  endOfToken,
+  isInCidr,
+  type LoginMethod,
+  Permissions,
+  parseCidr,
+  type Token,
+  type User,
+} from '@cassiopeia/protocol'
+
+/**
+ * The rule that gives a proven caller its permissions. A node applies it at the login, and again
+ * whenever users change or a token may have expired. Pure.
+ */
+
+/** Where a caller comes from. */
+export interface Origin {
+  readonly protocol: AuditEntry['protocol']
+  /** HOST:PORT. */
+  readonly remote: string
+  readonly channel?: Channel | undefined
+}
+
+export function originOf(
+  protocol: Origin['protocol'],
+  { remote, channel }: Pick<Connection, 'remote' | 'channel'>,
+): Origin {
+  return { protocol, remote, channel }
+}
+
+export function hostOf({ remote }: Pick<Origin, 'remote'>): string {
+  return remote.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
+}
+
+/** What a caller has proven. */
+export type Identity =
+  /** Its permissions do not depend on the cluster map. */
+  | {
+      readonly method: LoginMethod
+      readonly user: string
+      readonly fixed: Permissions
+      readonly tokenId?: string | undefined
+    }
+  | {
+      readonly method: 'password' | 'certificate'
+      readonly user: string
+      readonly sinceEpoch: number
+    }
+  | { readonly method: 'token'; readonly user: string; readonly token: Token }
+
+/** The users of one cluster map, prepared for lookups. */
+export class Directory {
+  private readonly users: ReadonlyMap<string, User>
+  private readonly revoked: ReadonlySet<string>
+  private readonly permissions = new Map<User, Permissions>()
+
+  constructor(readonly access: ClusterAccess) {
+    this.users = new Map(access.users.map((user) => [user.name, user]))
+    this.revoked = new Set(access.revoked)
+  }
+
+  find(name: string): User | undefined {
+    return this.users.get(name)
+  }
+
+  /** @returns the caller's permissions, or the reason why it is not logged in. */
+  judge(identity: Identity, origin: Origin, nowMs: number): Permissions | string {
+    if ('fixed' in identity) return identity.fixed
+    const user = this.find(identity.user)
+    const removed = `the user ${identity.user} was removed`
+    if (user === undefined) return removed
+    if (!user.isEnabled) return `the user ${user.name} is disabled`
+    if (identity.method === 'token') return this.judgeToken(identity.token, user, origin, nowMs)
+    if (user.sinceEpoch !== identity.sinceEpoch) return removed
+    if (identity.method === 'certificate' && !user.byCertificate) {
+      return `the user ${user.name} may not log in by a certificate`
+    }
+    return this.permissionsOf(user)
+  }
+
+  private judgeToken(token: Token, user: User, origin: Origin, nowMs: number) {
+    if (token.tokenEpoch !== user.tokenEpoch || this.revoked.has(token.id)) {
+      return 'the token was revoked'
+    }
+    if (endOfToken(token) <= nowMs) return "the token has expired, by the node's clock"
+    let permissions = this.permissionsOf(user)
+    for (const caveat of token.caveats) {
+      if (caveat.type === 'read') permissions = permissions.readOnly()
+      else if (caveat.type === 'prefix') permissions = permissions.within(caveat.prefix)
+      else if (caveat.type === 'from' && !isInCidr(hostOf(origin), parseCidr(caveat.cidr)!)) {
+        return `the token is valid from ${caveat.cidr}, not from ${hostOf(origin)}`
+      } else if (
+        caveat.type === 'key' &&
+        origin.channel?.certificate?.fingerprint !== caveat.fingerprint
+      ) {
+        return 'the token is valid only with a certain client certificate'
+      }
+    }
+    return permissions
+  }
+
+  private permissionsOf(user: User): Permissions {
+    const permissions = this.permissions.get(user) ?? Permissions.ofUser(user)
+    this.permissions.set(user, permissions)
+    return permissions
+  }
+}

@@ -1,0 +1,64 @@
+import type { ControlMethod } from '@cassiopeia/protocol'
+import type { Need } from './need'
+
+/**
+ * The requests of the native protocol: GET, PUT and the control calls. Those with 'peer' are served
+ * only to nodes, which prove the secret.
+ */
+export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | 'peer'>> = {
+  get: 'read',
+  put: 'write',
+  touch: 'write',
+  explain: 'read',
+  // Its command 'get' needs only 'read'. Others may answer with the value that they found.
+  serial: 'update',
+  // Keys that it only reads need 'read', keys that it only writes need 'write'.
+  transaction: 'update',
+  scan: 'read',
+  'scan-by-key': 'read',
+  watch: 'read',
+  map: 'login',
+  whoami: 'login',
+  // Tokens of others need 'users'.
+  token: 'login',
+  status: 'metrics',
+  traffic: 'metrics',
+  'hot-keys': 'metrics',
+  // To see the progress of these two needs only 'metrics'.
+  repair: 'members',
+  members: 'members',
+  users: 'users',
+  refusals: 'users',
+  // The TLS mode needs 'members' instead. Users may revoke their own tokens.
+  access: 'users',
+  // The answer is the whole cluster map, with the hashes of passwords.
+  join: 'root',
+  'has-map': 'peer',
+  page: 'peer',
+  'page-by-key': 'peer',
+  vote: 'peer',
+  'move-report': 'peer',
+  'move-damage': 'peer',
+  'move-fences': 'peer',
+  publish: 'peer',
+  subscribers: 'peer',
+  resp: 'peer',
+  changes: 'peer',
+  'serial-prepare': 'peer',
+  'serial-accept': 'peer',
+  'serial-accept-change': 'peer',
+  'serial-look': 'peer',
+  'serial-many': 'peer',
+  'repair-begin': 'peer',
+  'repair-digests': 'peer',
+  'repair-leaves': 'peer',
+  'repair-list': 'peer',
+  'repair-fetch': 'peer',
+  'repair-apply': 'peer',
+  'repair-prepare': 'peer',
+  'repair-commit': 'peer',
+  'repair-mark': 'peer',
+  'repair-promises': 'peer',
+  'repair-promise': 'peer',
+  'repair-sums': 'peer',
+}

@@ -1,0 +1,52 @@
+import type { Ability, Permissions } from '@cassiopeia/protocol'
+
+/** The permission that a command, route, call or verb needs. This folder has the table. */
+export type Need =
+  /** Not even a login. */
+  | 'anyone'
+  /** Any user. If the answer contains keys, it contains only those that the caller may read. */
+  | 'login'
+  | KeyNeed
+  /** A grant for the channel that the request names. */
+  | 'channel'
+  /** A grant without a prefix. */
+  | 'read-all'
+  | 'write-all'
+  | Ability
+  /** The secret. */
+  | 'root'
+
+/** A grant for each key that the request names. 'update' is to read and to write it. */
+export type KeyNeed = 'read' | 'write' | 'update'
+
+/** Whether a need that names no key or channel is met. Others are, until the names are known. */
+export function isMet(need: Need, permissions: Permissions): boolean {
+  switch (need) {
+    case 'anyone':
+    case 'login':
+    case 'read':
+    case 'write':
+    case 'update':
+    case 'channel':
+      return true
+    case 'read-all':
+      return permissions.read.isAll
+    case 'write-all':
+      return permissions.read.isAll && permissions.write.isAll
+    case 'root':
+      return permissions.isRoot
+    default:
+      return permissions.has(need)
+  }
+}
+
+/** Returns what to type after `cassio grant USER`; undefined if no grant meets the need. */
+export function grantFor(need: Need): string | undefined {
+  if (need === 'read' || need === 'write') return `${need} PREFIX`
+  if (need === 'update') return 'write PREFIX'
+  if (need === 'channel') return 'channels PREFIX'
+  if (need === 'read-all') return "read ''"
+  if (need === 'write-all') return "write ''"
+  if (need === 'read-files' || need === 'write-files') return 'files'
+  return need === 'metrics' || need === 'members' || need === 'users' ? need : undefined
+}

@@ -1,0 +1,91 @@
+import type { Ports } from '@cassiopeia/env'
+import {
+  CassioError,
+  hashPasswordSync,
+  PASSWORD_HASH_BYTES,
+  passwordDigest,
+  SCRYPT_COST,
+} from '@cassiopeia/protocol'
+
+/** Hashes share their threads with the disk, which must keep some. */
+const RUNNING_MAX = 2
+/** For each host. This many hashes take some seconds, as long as a handshake may. */
+const WAITING_MAX = 256
+const HOSTS_MAX = 1_024
+/** Enough for all passwords of all users. Beyond it the oldest entry is dropped. */
+const KNOWN_MAX = 8_192
+
+/**
+ * Computes the hashes of passwords. A correct password is hashed once: the result is remembered
+ * under a keyed hash of it. Callers that ask for the same hash share the work, and hosts take turns,
+ * so one host that guesses passwords delays the others by one hash at most.
+ */
+export class PasswordHasher {
+  private readonly known = new Map<string, Buffer>()
+  private readonly pending = new Map<string, Promise<Buffer>>()
+  /** By host, the next one first. */
+  private readonly waiting = new Map<string, (() => void)[]>()
+  private running = 0
+  private key: Buffer | undefined
+
+  constructor(private readonly ports: Pick<Ports, 'random' | 'scrypt'>) {}
+
+  /** Returns the hash if `remember` was called for this password. */
+  recall(digest: Buffer, salt: Buffer): Buffer | undefined {
+    return this.known.get(this.nameOf(digest, salt))
+  }
+
+  /** Call it for a correct password. */
+  remember(digest: Buffer, salt: Buffer, hash: Buffer): void {
+    if (this.known.size >= KNOWN_MAX) this.known.delete(this.known.keys().next().value!)
+    this.known.set(this.nameOf(digest, salt), hash)
+  }
+
+  /** @throws CassioError CASSIO_OVERLOADED. */
+  hash(digest: Buffer, salt: Buffer, host: string): Promise<Buffer> {
+    const name = this.nameOf(digest, salt)
+    const hash =
+      this.pending.get(name) ??
+      this.hashInTurn(digest, salt, host).finally(() => this.pending.delete(name))
+    this.pending.set(name, hash)
+    return hash
+  }
+
+  private async hashInTurn(digest: Buffer, salt: Buffer, host: string): Promise<Buffer> {
+    const { scrypt } = this.ports
+    if (scrypt === undefined) return hashPasswordSync(digest, salt)
+    if (this.running < RUNNING_MAX) this.running += 1
+    else await this.untilTurnOf(host)
+    try {
+      return await scrypt(digest, salt, PASSWORD_HASH_BYTES, SCRYPT_COST)
+    } finally {
+      this.passTurn()
+    }
+  }
+
+  private untilTurnOf(host: string): Promise<void> {
+    const line = this.waiting.get(host) ?? []
+    if (line.length >= WAITING_MAX || (line.length === 0 && this.waiting.size >= HOSTS_MAX)) {
+      throw new CassioError('CASSIO_OVERLOADED', 'too many passwords are waiting to be checked')
+    }
+    this.waiting.set(host, line)
+    return new Promise((resolve) => line.push(resolve))
+  }
+
+  private passTurn(): void {
+    const [next] = this.waiting
+    if (next === undefined) {
+      this.running -= 1
+      return
+    }
+    const [host, line] = next
+    this.waiting.delete(host)
+    line.shift()!()
+    if (line.length > 0) this.waiting.set(host, line)
+  }
+
+  private nameOf(digest: Buffer, salt: Buffer): string {
+    this.key ??= this.ports.random.bytes(32)
+    return passwordDigest(Buffer.concat([this.key, digest, salt])).toString('latin1')
+  }
+}

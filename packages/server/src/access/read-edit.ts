@@ -1,0 +1,149 @@
+import {
+  type AccessEdit,
+  CATEGORIES,
+  CassioError,
+  GRANT_KINDS,
+  type GrantKind,
+  isPrivilege,
+  isTokenId,
+  isUserName,
+  passwordDigest,
+  ROOT_USER,
+  TOKEN_PREFIX,
+  type UserRule,
+} from '@cassiopeia/protocol'
+import { PASSWORDS_MAX, USERS_MAX } from './edit-access'
+import { keyText } from './key-text'
+
+const RULES_MAX = 256
+const PREFIX_BYTES_MAX = 1_024
+const PASSWORD_BYTES_MAX = 1_024
+
+/** A password of which only the SHA-256 is left. */
+export type Digested = { readonly sha256: Buffer }
+
+type Fields = Readonly<Record<string, unknown>>
+
+/**
+ * Checks a caller's edit, and copies the fields that it may have. Pure.
+ * @throws CassioError CASSIO_INVALID.
+ */
+export function readEdit(given: unknown): AccessEdit<Digested> {
+  const { do: action, name, names, rules, id, mode } = (given ?? {}) as Fields
+  switch (action) {
+    case 'add-user':
+    case 'change-user':
+    case 'set-user': {
+      const read = listOf(rules, RULES_MAX, 'rules').map(readRule)
+      // Each password costs a hash.
+      listOf(
+        read.filter((rule) => 'sha256' in rule),
+        2 * PASSWORDS_MAX,
+        'passwords',
+      )
+      return { do: action, name: readName(name), rules: read }
+    }
+    case 'remove-users':
+      return { do: action, names: listOf(names, USERS_MAX, 'names').map(readName) }
+    case 'revoke-token':
+      if (isTokenId(id)) return { do: action, id }
+      throw invalid("a token's id has 32 hexadecimal digits")
+    case 'tls':
+      if (mode === 'optional' || mode === 'required') return { do: action, mode }
+      throw invalid("the cluster's TLS mode is 'optional' or 'required'")
+    default:
+      throw invalid('the change of users is malformed')
+  }
+}
+
+/** Describes an edit for the audit log, without passwords or their hashes. */
+export function describeEdit(edit: AccessEdit<unknown>): string {
+  if (edit.do === 'tls') return `tls ${edit.mode}`
+  if (edit.do === 'revoke-token') return `revoke-token ${edit.id}`
+  if (edit.do === 'remove-users') return `remove-users ${edit.names.join(' ')}`
+  return [`${edit.do} ${edit.name}`, ...edit.rules.map(describeRule)].join(', ')
+}
+
+function describeRule(rule: UserRule<unknown>): string {
+  if ('kind' in rule) {
+    const prefix = isPrivilege(rule.kind) ? '' : ` "${keyText(rule.prefix)}"`
+    return `${rule.do} ${rule.kind}${prefix}`
+  }
+  if ('kinds' in rule) return `${rule.do} ${rule.kinds.join(' ')}`
+  if ('categories' in rule) return `${rule.do} ${rule.categories.join(' ')}`
+  return 'isAccepted' in rule ? `certificate ${rule.isAccepted ? 'on' : 'off'}` : rule.do
+}
+
+function readRule(given: unknown): UserRule<Digested> {
+  const rule = (given ?? {}) as Fields
+  const action = rule.do
+  switch (action) {
+    case 'enable':
+    case 'disable':
+    case 'remove-passwords':
+    case 'revoke-tokens':
+      return { do: action }
+    case 'add-password':
+    case 'remove-password':
+      return { do: action, sha256: readPassword(rule) }
+    case 'certificate':
+      return { do: action, isAccepted: rule.isAccepted === true }
+    case 'grant':
+    case 'revoke': {
+      const kind = oneOf(rule.kind, GRANT_KINDS)
+      return { do: action, kind, prefix: readPrefix(kind, rule.prefix) }
+    }
+    case 'revoke-all':
+      return { do: action, kinds: someOf(rule.kinds, GRANT_KINDS) }
+    case 'allow':
+    case 'withhold':
+      return { do: action, categories: someOf(rule.categories, CATEGORIES) }
+    default:
+      throw invalid('a rule for the user is malformed')
+  }
+}
+
+function readName(name: unknown): string {
+  if (name === ROOT_USER) {
+    throw invalid(`the user ${ROOT_USER} cannot be changed: its password is the cluster's secret`)
+  }
+  if (isUserName(name)) return name
+  throw invalid("a user's name has 1 to 64 ASCII letters, digits and _ . @ + -, not . @ + - first")
+}
+
+function readPassword({ password, sha256 }: Fields): Buffer {
+  if (sha256 instanceof Uint8Array && sha256.length === 32) return Buffer.from(sha256)
+  const isGiven = typeof password === 'string' || password instanceof Uint8Array
+  const bytes = Buffer.from(isGiven ? password : '')
+  if (bytes.length === 0 || bytes.length > PASSWORD_BYTES_MAX) {
+    throw invalid(`a password has 1 to ${PASSWORD_BYTES_MAX} bytes`)
+  }
+  if (bytes.toString('latin1').startsWith(TOKEN_PREFIX)) {
+    throw invalid(`a password cannot begin with ${TOKEN_PREFIX}, as tokens do`)
+  }
+  return passwordDigest(bytes)
+}
+
+function readPrefix(kind: GrantKind, prefix: unknown): Buffer {
+  const bytesMax = isPrivilege(kind) ? 0 : PREFIX_BYTES_MAX
+  if (prefix instanceof Uint8Array && prefix.length <= bytesMax) return Buffer.from(prefix)
+  throw invalid(`the grant ${kind} takes ${bytesMax ? `up to ${bytesMax} bytes as` : 'no'} prefix`)
+}
+
+function oneOf<Choice>(given: unknown, choices: readonly Choice[]): Choice {
+  if (choices.includes(given as Choice)) return given as Choice
+  throw invalid(`a rule must name one of: ${choices.join(', ')}`)
+}
+
+function someOf<Choice>(given: unknown, choices: readonly Choice[]): Choice[] {
+  return listOf(given, choices.length, 'kinds').map((each) => oneOf(each, choices))
+}
+
+function listOf(given: unknown, lengthMax: number, what: string): readonly unknown[] {
+  if (Array.isArray(given) && given.length <= lengthMax) return given
+  throw invalid(`a change of users takes a list of up to ${lengthMax} ${what}`)
+}
+
+function invalid(message: string): CassioError {
+  return new CassioError('CASSIO_INVALID', message)
+}

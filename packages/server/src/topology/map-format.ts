@@ -1,0 +1,47 @@
+import { CassioError, type ClusterMap } from '@cassiopeia/protocol'
+import type { ClusterView } from './cluster-view'
+
+/** The format of maps that can change. Nodes that know only format 1 cannot follow changes. */
+export const CHANGING_FORMAT = 2
+/** The format of maps with users or a TLS mode. */
+export const ACCESS_FORMAT = 3
+/** The latest format that this version reads. */
+export const MAP_FORMAT = ACCESS_FORMAT
+
+/**
+ * Keeps nodes of earlier versions out of a cluster that has users or a TLS mode. Such a node drops
+ * the fields of a change that it does not know. As a voter it would then decide on maps without
+ * users, and as a coordinator it would carry out forwarded commands without checking them.
+ *
+ * The first such map is proposed only when all members have been seen with a later version. This
+ * check refuses those that were downgraded since, and those that want to join.
+ *
+ * @param format The latest format that the node reads; undefined from earlier versions.
+ * @throws CassioError CASSIO_FOUNDING_MISMATCH.
+ */
+export function checkReadsAccess(
+  map: ClusterMap | undefined,
+  address: string,
+  format: number | undefined,
+): void {
+  if (map?.access === undefined || (format ?? 0) >= ACCESS_FORMAT) return
+  const message = `${address} runs an earlier version, which knows neither users nor TLS: upgrade it`
+  throw new CassioError('CASSIO_FOUNDING_MISMATCH', message)
+}
+
+/**
+ * Call it before the first map with `access` is proposed.
+ * @throws CassioError CASSIO_REFUSED unless this node has seen every member with a later version.
+ */
+export function checkAllReadAccess(map: ClusterMap, view: ClusterView): void {
+  const behind = map.members.filter(({ id }) => {
+    const seat = view.seatOf(id)
+    const peer = view.peers[seat]
+    return seat !== view.ownIndex && !(peer?.nodeId === id && peer.mapFormat >= ACCESS_FORMAT)
+  })
+  if (behind.length === 0) return
+  const names = behind.map(({ address }) => address).join(', ')
+  const message = `users and TLS need this version on all members, but these are down or run an earlier one: ${names}`
+  const advice = 'Upgrade and start them, or remove them: cassio members --remove ADDRESS'
+  throw new CassioError('CASSIO_REFUSED', message, { advice })
+}
