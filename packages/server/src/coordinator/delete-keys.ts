@@ -14,6 +14,7 @@ import {
   ValueKind,
   writeCell,
 } from '@cassiopeia/protocol'
+import type { Login } from '../access/login'
 import type { Coordinator } from './coordinator'
 import type { Requester } from './operation'
 
@@ -27,7 +28,9 @@ export interface DeleteKeysOwner {
   readonly coordinator: Coordinator
   nowMs(): number
   notFormed(): CassioError
-  call(method: string, params: unknown, deadlineMs: number): Promise<unknown>
+  call(method: string, params: unknown, deadlineMs: number, login: Login): Promise<unknown>
+  /** The scan is the node's own. The caller's permission must have been checked before. */
+  readonly access: { readonly own: Login }
 }
 
 export interface DeleteKeysOptions {
@@ -76,7 +79,12 @@ export async function deleteKeys(
       keysOnly: true,
       packed: true,
     }
-    return (await owner.call('scan', params, owner.nowMs() + timeoutMs)) as PackedScanPage
+    return (await owner.call(
+      'scan',
+      params,
+      owner.nowMs() + timeoutMs,
+      owner.access.own,
+    )) as PackedScanPage
   }
   const deletes = new Deletes(owner, level, options)
   try {

@@ -24,14 +24,7 @@ async function flush(session: RespSession, args: Buffer[]): Promise<Reply> {
   const isKnown = args.every((arg) => /^(a?sync)$/i.test(arg.toString('latin1')))
   if (args.length > 1 || !isKnown) throw syntaxError()
   const { node } = session.gateway
-  const owner = {
-    coordinator: node.coordinator,
-    nowMs: () => node.nowMs(),
-    notFormed: () => node.notFormed(),
-    call: (method: string, params: unknown, deadlineMs: number) =>
-      node.call(method, params, deadlineMs, node.access.own),
-  }
-  await deleteKeys(owner, {
+  await deleteKeys(node, {
     level: session.level,
     timeoutMs: node.settings.respTimeoutMs,
     isWanted: () => !session.closed,
