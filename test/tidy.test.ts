@@ -60,6 +60,9 @@ const SERVER_FOLDERS = [
 
 /** Files that decide and must stay pure; a folder stands for all of its files. */
 const PURE = [
+  'packages/server/src/access/edit-access.ts',
+  'packages/server/src/access/needs',
+  'packages/server/src/access/read-edit.ts',
   'packages/cli/src/settings/parse-settings.ts',
   'packages/cli/src/transfer/key-set.ts',
   'packages/cli/src/transfer/lines.ts',

@@ -22,12 +22,19 @@ export class AuditFile {
     private readonly logger: Logger,
   ) {}
 
-  /** Creates the file if it is missing. @throws CassioError CASSIO_CONFIG. */
+  /** Creates the file and its folder if they are missing. @throws CassioError CASSIO_CONFIG. */
   async open(): Promise<void> {
+    const { disk, path } = this
     try {
-      await (await this.disk.open(this.path, 'append')).close()
+      const file = await disk.open(path, 'append').catch(async (error) => {
+        const folderEnd = path.lastIndexOf('/')
+        if (error.code !== 'ENOENT' || folderEnd <= 0) throw error
+        await disk.makeDirectory(path.slice(0, folderEnd))
+        return disk.open(path, 'append')
+      })
+      await file.close()
     } catch (error) {
-      const message = `the audit log ${this.path} cannot be written: ${(error as Error).message}`
+      const message = `the audit log ${path} cannot be written: ${(error as Error).message}`
       throw new CassioError('CASSIO_CONFIG', message, {}, { cause: error })
     }
   }

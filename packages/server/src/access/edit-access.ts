@@ -51,15 +51,19 @@ export function editAccess(
   if (changed === 0) return { access: before, changed }
   const isNeeded = (id: string) => expiryOfTokenId(id) + REVOKED_SLACK_MS > terms.passedMs
   const pruned = { ...access, revoked: access.revoked.filter(isNeeded) }
-  const bytes = bytesOf(pruned).length
-  // A removal is never refused, even if it leaves too much.
-  if (bytes > ACCESS_BYTES_MAX && bytes > bytesOf(before).length) {
+  if (addsEntries(edit) && bytesOf(pruned).length > ACCESS_BYTES_MAX) {
     throw refused(
       `users, grants and revoked tokens would take more than ${ACCESS_BYTES_MAX / 1024} KiB`,
       'Remove users or grants. To revoke all tokens of a user takes no space.',
     )
   }
   return { access: pruned, changed }
+}
+
+/** Other edits are never refused for their size, so access can always be taken away. */
+function addsEntries(edit: AccessEdit<Hashed>): boolean {
+  if (edit.do !== 'change-user') return edit.do !== 'remove-users' && edit.do !== 'tls'
+  return edit.rules.some((rule) => rule.do === 'grant' || rule.do === 'add-password')
 }
 
 function apply(access: ClusterAccess, edit: AccessEdit<Hashed>, epoch: number): Edited {
