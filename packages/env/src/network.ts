@@ -1,3 +1,5 @@
+import type { DialTls, Tls, TlsContext } from './tls'
+
 /**
  * Byte streams between processes. They use callbacks, since a promise for each message would cost
  * too much.
@@ -8,6 +10,8 @@ export interface Network {
    * for no limit.
    */
   readonly connectionsMax?: number | undefined
+  /** Absent if this network cannot encrypt. */
+  readonly tls?: Tls | undefined
   /**
    * Accepts connections on `address`. Port 0 selects any free port.
    * @throws Error with code 'EADDRINUSE' when the port is taken; 'EADDRNOTAVAIL'; 'EACCES'.
@@ -15,8 +19,11 @@ export interface Network {
   listen(address: Address, accept: (connection: Connection) => void): Promise<Listener>
   /**
    * Starts connecting at once. `onOpen` or `onClose` follows, but never before `dial` has returned.
+   * With `tls`, `onOpen` follows the TLS handshake, for which the caller sets a time limit. The
+   * connection fails with the code 'ENOTLS' if the other side answers in plain text, and with
+   * 'ECERTIFICATE' if its certificate does not pass the check.
    */
-  dial(address: Address, handlers: ConnectionHandlers): Connection
+  dial(address: Address, handlers: ConnectionHandlers, tls?: DialTls): Connection
 }
 
 export interface Address {
@@ -36,7 +43,7 @@ export interface Listener {
  * owner makes, and none follows after `onClose`.
  */
 export interface ConnectionHandlers {
-  /** The peer has accepted. Only for dialled connections. */
+  /** The peer has accepted, and TLS is set up. Only for dialled connections and `acceptTls`. */
   onOpen?(): void
   /**
    * The next bytes in order. They are in `chunk` only during the call, and the receiver may change
@@ -95,6 +102,12 @@ export interface Connection {
   readonly local: string
   /** Set on an encrypted connection, before it delivers anything. */
   readonly channel?: Channel | undefined
+  /**
+   * Answers the TLS handshake that an accepted connection has begun with. Call it from the first
+   * `onData`, and set a time limit for `onOpen`. Absent if the network cannot encrypt.
+   * @returns the connection that replaces this one, which has no more events.
+   */
+  acceptTls?(firstBytes: Buffer, context: TlsContext, handlers: ConnectionHandlers): Connection
 }
 
 /** What TLS has established about a connection. */
@@ -111,4 +124,8 @@ export interface PeerCertificate {
   /** Its SHA-256, as 64 hexadecimal digits in lower case. */
   readonly fingerprint: string
   readonly commonName: string
+  /** Why it is not trusted. */
+  readonly problem?: string | undefined
+  /** Whether it is made out to this host name, IP address or URI. */
+  hasName?(name: string): boolean
 }

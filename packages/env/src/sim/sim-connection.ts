@@ -33,6 +33,8 @@ interface Queued {
 export class SimConnection implements Connection {
   peer: SimConnection | undefined
   sentBytes = 0
+  /** Set on accepted connections. */
+  acceptTls?: NonNullable<Connection['acceptTls']>
   private state: 'connecting' | 'open' | 'closed' = 'connecting'
   private handlers: ConnectionHandlers | undefined
   private readonly queue: Queued[] = []
@@ -89,6 +91,23 @@ export class SimConnection implements Connection {
     this.handlers = handlers
     if (this.state === 'closed') this.announceClose()
     else this.scheduleFlush()
+  }
+
+  /** Gives the events to TLS from now on. */
+  replaceHandlers(handlers: ConnectionHandlers): void {
+    this.handlers = handlers
+  }
+
+  /** Delivers these bytes again, before all others. */
+  unread(bytes: Buffer): void {
+    this.inbox.unshift({ type: 'data', bytes, hash: hashBytes(bytes) })
+    this.scheduleFlush()
+  }
+
+  /** Like `destroy`, but `onClose` gets the error. */
+  refuse(error: Error): void {
+    this.destroy()
+    this.failure = error
   }
 
   write(bytes: Buffer): void {
@@ -353,7 +372,7 @@ export class SimConnection implements Connection {
    * Calls a handler of the owner a little later, since `ConnectionHandlers` must not be called at
    * once.
    */
-  private callLater(kind: string, run: () => void): void {
+  callLater(kind: string, run: () => void): void {
     this.world.scheduler.after(0.001, kind, run, { owner: this.owner, tie: this.tie })
   }
 }

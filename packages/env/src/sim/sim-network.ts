@@ -1,12 +1,15 @@
 import { formatAddress } from '../format-address'
 import type { Address, Connection, ConnectionHandlers, Listener, Network } from '../network'
 import { systemError } from '../system-error'
+import type { DialTls, Tls } from '../tls'
 import type { Incarnation } from './incarnation'
 import type { KeyedRandom, Seed } from './keyed-random'
 import { type Link, type LinkOptions, LinkTable } from './link-faults'
 import type { Scheduler } from './scheduler'
 import { type ConnectionWorld, SimConnection } from './sim-connection'
 import type { SimPipe } from './sim-pipe'
+import type { SimTls, TlsFault } from './sim-tls'
+import { SimTlsConnection } from './sim-tls-connection'
 
 /** How often a connection attempt is repeated while there is no answer, and when it fails. */
 const dialRetryMs = 1_000
@@ -16,12 +19,14 @@ const freePortFirst = 20_000
 
 interface OpenListener {
   readonly owner: Incarnation
-  readonly accept: (connection: Connection) => void
+  readonly accept: (connection: SimConnection) => void
 }
 
 /** The network of a world: its listeners, connections and links. */
 export class SimNetworkFabric implements ConnectionWorld {
   readonly links: LinkTable
+  /** What happens to the TLS handshakes that a process begins, by its name. */
+  readonly tlsFaults = new Map<string, TlsFault>()
   private readonly listeners = new Map<string, OpenListener>()
   /**
    * The last process that listened at each address. If its machine has no power, the address does
@@ -94,7 +99,7 @@ export class SimNetworkFabric implements ConnectionWorld {
   listen(
     owner: Incarnation,
     wanted: Address,
-    accept: (connection: Connection) => void,
+    accept: (connection: SimConnection) => void,
   ): { address: Address; close: () => void } {
     const { host } = wanted
     const port = wanted.port === 0 ? this.freePort(host) : wanted.port
@@ -111,7 +116,7 @@ export class SimNetworkFabric implements ConnectionWorld {
     }
   }
 
-  dial(owner: Incarnation, target: Address, handlers: ConnectionHandlers): Connection {
+  dial(owner: Incarnation, target: Address, handlers: ConnectionHandlers): SimConnection {
     const key = formatAddress(target)
     const to = this.processAt(target)?.machine.name ?? target.host
     const link = this.links.get(owner.machine.name, to)
@@ -186,11 +191,20 @@ export class SimNetwork implements Network {
   constructor(
     private readonly fabric: SimNetworkFabric,
     private readonly owner: Incarnation,
+    private readonly simTls: SimTls,
   ) {}
+
+  get tls(): Tls {
+    return this.simTls
+  }
 
   listen(address: Address, accept: (connection: Connection) => void): Promise<Listener> {
     return this.soon('net:listen', () => {
-      const { address: bound, close } = this.fabric.listen(this.owner, address, accept)
+      const { address: bound, close } = this.fabric.listen(this.owner, address, (connection) => {
+        connection.acceptTls = (firstBytes, context, handlers) =>
+          SimTlsConnection.accepted(connection, firstBytes, this.simTls, context, handlers)
+        accept(connection)
+      })
       return {
         address: bound,
         close: () => {
@@ -201,8 +215,12 @@ export class SimNetwork implements Network {
     })
   }
 
-  dial(address: Address, handlers: ConnectionHandlers): Connection {
-    return this.fabric.dial(this.owner, address, handlers)
+  dial(address: Address, handlers: ConnectionHandlers, tls?: DialTls): Connection {
+    const { fabric, owner } = this
+    if (tls === undefined) return fabric.dial(owner, address, handlers)
+    const dial = (inner: ConnectionHandlers) => fabric.dial(owner, address, inner)
+    const fault = fabric.tlsFaults.get(owner.machine.name)
+    return SimTlsConnection.dialled(dial, this.simTls, tls, fault, handlers)
   }
 
   private soon<T>(kind: string, action: () => T): Promise<T> {

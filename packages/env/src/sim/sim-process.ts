@@ -12,6 +12,7 @@ import type { CrashMode } from './sim-inode'
 import { type LogLine, LogRing, SimLogger } from './sim-logger'
 import { SimNetwork, type SimNetworkFabric } from './sim-network'
 import { SimTimers } from './sim-timers'
+import { SimTls } from './sim-tls'
 
 /** Programs in the simulated world are a year old when it begins. */
 const YEAR_MS = 365 * 24 * 3_600_000
@@ -187,7 +188,11 @@ export class SimProcess {
       timers,
       random,
       disk: this.simDisk,
-      network: new SimNetwork(fabric, incarnation),
+      network: new SimNetwork(
+        fabric,
+        incarnation,
+        new SimTls(incarnation.name, this.clock, this.simDisk),
+      ),
       workers: new InlineWorkers({ disk: this.simDisk, clock: this.clock, timers }),
       logger: new SimLogger(this.log, () => scheduler.nowMs),
       buggify: (site) => buggify.fires(site, this.name),

@@ -17,6 +17,7 @@ import type { LinkOptions } from './link-faults'
 import { Scheduler, type TraceEvent } from './scheduler'
 import { SimNetworkFabric } from './sim-network'
 import { SimProcess, type SimProcessOptions } from './sim-process'
+import type { TlsFault } from './sim-tls'
 
 export interface SimulationOptions {
   readonly seed: Seed
@@ -199,6 +200,12 @@ export class Simulation {
   resetConnections(a: ProcessName, b: ProcessName): void {
     this.fabric.resetConnections(nameOf(a), nameOf(b))
     this.fabric.resetConnections(nameOf(b), nameOf(a))
+  }
+
+  /** Disturbs the TLS handshakes that a process begins from now on. `undefined` ends that. */
+  setTlsFault(dialler: ProcessName, fault: TlsFault | undefined): void {
+    if (fault === undefined) this.fabric.tlsFaults.delete(nameOf(dialler))
+    else this.fabric.tlsFaults.set(nameOf(dialler), fault)
   }
 
   private describe(): string {

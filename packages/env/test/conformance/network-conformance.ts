@@ -5,12 +5,15 @@ import {
   drainHighWaterBytes,
   type Listener,
   type Network,
+  type TlsContext,
 } from '../../src'
 
 export interface NetworkHarness {
   readonly server: Network
   readonly client: Network
   readonly host: string
+  /** Set if all connections are encrypted. */
+  readonly tls?: { readonly server: TlsContext; readonly client: TlsContext }
   /** Runs the test's body; under simulation it steps the world meanwhile. */
   run<T>(body: () => Promise<T>): Promise<T>
 }
@@ -99,7 +102,7 @@ function pattern(length: number): Buffer {
 }
 
 /** What every `Network` promises. */
-export function networkConformance(name: string, makeHarness: () => Promise<NetworkHarness>): void {
+export function networkConformance(name: string, makeHarness: () => Promise<NetworkHarness>, isEncrypted = false): void {
   let harness: NetworkHarness
   let listeners: Listener[]
   let peers: Peer[]
@@ -122,6 +125,9 @@ export function networkConformance(name: string, makeHarness: () => Promise<Netw
         }
       }))
 
+  /** For what happens before an accepted connection has handlers, and so before any TLS. */
+  const checkPlain = isEncrypted ? () => {} : check
+
   async function listen(accept: (connection: Connection) => void): Promise<Address> {
     const listener = await harness.server.listen({ host: harness.host, port: 0 }, accept)
     listeners.push(listener)
@@ -132,7 +138,7 @@ export function networkConformance(name: string, makeHarness: () => Promise<Netw
     const peer = new Peer()
     peers.push(peer)
     peer.call(() => {
-      peer.connection = harness.client.dial(address, peer)
+      peer.connection = harness.client.dial(address, peer, harness.tls && { context: harness.tls.client })
     })
     return peer
   }
@@ -141,7 +147,14 @@ export function networkConformance(name: string, makeHarness: () => Promise<Netw
     const peer = new Peer()
     peers.push(peer)
     peer.connection = connection
-    peer.call(() => connection.setHandlers(peer))
+    const { tls } = harness
+    const encrypting: ConnectionHandlers = {
+      onData: (chunk) => {
+        peer.connection = peer.call(() => connection.acceptTls!(chunk, tls!.server, peer))
+      },
+      onClose: (error) => peer.onClose(error),
+    }
+    peer.call(() => connection.setHandlers(tls === undefined ? peer : encrypting))
     return peer
   }
 
@@ -158,6 +171,7 @@ export function networkConformance(name: string, makeHarness: () => Promise<Netw
     })
     const dialled = dial(address)
     await Promise.all([dialled.until(() => dialled.opens > 0), arrival])
+    if (harness.tls !== undefined) await accepted!.until(() => accepted!.opens > 0)
     return [dialled, accepted!]
   }
 
@@ -174,7 +188,7 @@ export function networkConformance(name: string, makeHarness: () => Promise<Netw
   check('dial: somebody listens: opens once, echoes, closes once at both ends', async () => {
     const [near, far] = await pair()
     expect(near.opens).toBe(1)
-    expect(far.opens).toBe(0)
+    expect(far.opens).toBe(harness.tls === undefined ? 0 : 1)
     far.onBytes = (chunk) => far.connection.write(Buffer.from(chunk))
     near.call((connection) => connection.write(Buffer.from('hello')))
     await near.until(() => near.receivedBytes === 5)
@@ -367,7 +381,7 @@ export function networkConformance(name: string, makeHarness: () => Promise<Netw
     expect(far.received.equals(Buffer.concat([bytes, bytes]))).toBe(true)
   })
 
-  check('accept: silent until setHandlers, then everything', async () => {
+  checkPlain('accept: silent until setHandlers, then everything', async () => {
     let accepted: Connection | undefined
     const address = await listen((connection) => {
       accepted = connection
@@ -382,7 +396,7 @@ export function networkConformance(name: string, makeHarness: () => Promise<Netw
     expect(() => accepted?.setHandlers(new Peer())).toThrow('only once')
   })
 
-  check('accept: destroyed by the peer before setHandlers: still told once', async () => {
+  checkPlain('accept: destroyed by the peer before setHandlers: still told once', async () => {
     let accepted: Connection | undefined
     const address = await listen((connection) => {
       accepted = connection
@@ -395,7 +409,7 @@ export function networkConformance(name: string, makeHarness: () => Promise<Netw
     await far.until(() => far.closes > 0)
   })
 
-  check('accept: destroyed here before setHandlers: still told once', async () => {
+  checkPlain('accept: destroyed here before setHandlers: still told once', async () => {
     let accepted: Connection | undefined
     const address = await listen((connection) => {
       accepted = connection
@@ -434,4 +448,15 @@ export function networkConformance(name: string, makeHarness: () => Promise<Netw
     )
     expect(far.connection.remote).toMatch(/^.+:\d+$/)
   })
+}
+
+/** The same promises for encrypted connections. */
+export function tlsConformance(name: string, makeHarness: () => Promise<NetworkHarness>): void {
+  const makeEncrypted = async (): Promise<NetworkHarness> => {
+    const harness = await makeHarness()
+    const tls = harness.server.tls!
+    const server = tls.context(await tls.issue('a secret', [harness.host], 0, 1e13))
+    return { ...harness, tls: { server, client: harness.client.tls!.context({}) } }
+  }
+  networkConformance(name, makeEncrypted, true)
 }

@@ -3,7 +3,7 @@ import { networkInterfaces } from 'node:os'
 import { type Address, TcpNetwork } from '../../src'
 import type { Lookup } from '../../src/node/listen-everywhere'
 import { connectionsPossible } from '../../src/node/open-files'
-import { networkConformance } from '../conformance/network-conformance'
+import { networkConformance, tlsConformance } from '../conformance/network-conformance'
 
 function harnessOn(host: string) {
   return async () => ({
@@ -15,6 +15,7 @@ function harnessOn(host: string) {
 }
 
 networkConformance('tcp network', harnessOn('127.0.0.1'))
+tlsConformance('tcp network with TLS', harnessOn('127.0.0.1'))
 
 const addresses = Object.values(networkInterfaces()).flat()
 if (addresses.some((entry) => entry?.address === '::1')) {

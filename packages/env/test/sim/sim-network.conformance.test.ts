@@ -1,5 +1,5 @@
 import { type LinkOptions, Simulation } from '../../src'
-import { networkConformance } from '../conformance/network-conformance'
+import { networkConformance, tlsConformance } from '../conformance/network-conformance'
 
 function harness(seed: string, network: Partial<LinkOptions>) {
   return async () => {
@@ -19,3 +19,5 @@ networkConformance(
   'sim network, slow',
   harness('slow', { tailProbability: 0.5, bytesPerMs: 1_000 }),
 )
+tlsConformance('sim network with TLS', harness('calm', {}))
+tlsConformance('sim network with TLS, split', harness('split', { splitProbability: 0.7 }))

@@ -1,0 +1,237 @@
+import type { Socket } from 'node:net'
+import type { TLSSocket } from 'node:tls'
+import { drainHighWaterBytes, formatAddress } from '../format-address'
+import type { Address, Channel, Connection, ConnectionHandlers } from '../network'
+import { type DialTls, noTlsError, refusalOf } from '../tls'
+import { noteSocketRead } from './compile-when-busy'
+import { isFlushed, Linger, localOf, sentBytesOf, withMessage } from './socket-facts'
+import { channelOf, type NodeTlsContext } from './tls-context'
+
+/** What OpenSSL reports when the answer to its first message is not a TLS record. */
+const PLAIN_ANSWER = /wrong version number|packet length too long/
+
+/**
+ * A connection with TLS on a TCP socket.
+ *
+ * Node never completes an encrypted write before the end of the turn, although it encrypts the
+ * bytes at once and usually passes them to the system, too. If such a write counted as buffered,
+ * owners could never use their buffers again. So this class has its own queue, and gives Node one
+ * batch at a time. That batch counts as buffered only while the system has not accepted it.
+ */
+export class TlsConnection implements Connection {
+  channel: Channel | undefined
+  /** Set when the handshake is done. */
+  private secure: TLSSocket | undefined
+  /** The socket whose end is the end of the connection. */
+  private outer: Socket
+  private queue: Buffer[] = []
+  private queuedBytes = 0
+  /** The size of the batch that Node has; 0 if it has none. */
+  private batchBytes = 0
+  private owesDrain = false
+  private failure: Error | undefined
+  private closed = false
+  private ending = false
+  private paused = false
+  private linger: Linger | undefined
+
+  static accepted(
+    socket: Socket,
+    remote: string,
+    context: NodeTlsContext,
+    handlers: ConnectionHandlers,
+  ): TlsConnection {
+    const connection = new TlsConnection(socket, remote, handlers)
+    context.accept(socket, (outcome) => {
+      if (outcome instanceof Error) {
+        connection.fail(outcome)
+      } else {
+        connection.watch(outcome)
+        connection.open(outcome, channelOf(outcome, false))
+      }
+    })
+    return connection
+  }
+
+  static dialled(
+    socket: Socket,
+    address: Address,
+    { context, name }: DialTls,
+    handlers: ConnectionHandlers,
+  ): TlsConnection {
+    const connection = new TlsConnection(socket, formatAddress(address), handlers)
+    socket.on('connect', () => {
+      const secure = (context as NodeTlsContext).connect(socket, name)
+      connection.watch(secure)
+      secure.once('secureConnect', () => {
+        const channel = channelOf(secure, true)
+        const refusal = refusalOf(channel.certificate, name)
+        if (refusal === undefined) connection.open(secure, channel)
+        else connection.fail(refusal)
+      })
+    })
+    return connection
+  }
+
+  private constructor(
+    private readonly socket: Socket,
+    readonly remote: string,
+    private readonly handlers: ConnectionHandlers,
+  ) {
+    this.outer = socket
+    this.watch(socket)
+  }
+
+  setHandlers(): void {
+    throw new Error('setHandlers may be called only once')
+  }
+
+  write(bytes: Buffer): void {
+    this.writeAll([bytes])
+  }
+
+  writeAll(parts: readonly Buffer[]): void {
+    if (this.ending || this.closed) return
+    for (const bytes of parts) {
+      if (bytes.length === 0) continue
+      this.queue.push(bytes)
+      this.queuedBytes += bytes.length
+    }
+    this.sendBatch()
+    if (this.queuedBytes + this.batchBytes >= drainHighWaterBytes) this.owesDrain = true
+  }
+
+  get local(): string {
+    return localOf(this.socket)
+  }
+
+  get bufferedBytes(): number {
+    if (this.closed) return 0
+    const isWaiting = this.batchBytes > 0 && !isFlushed(this.socket)
+    return this.queuedBytes + (isWaiting ? this.batchBytes : 0)
+  }
+
+  /** Counts encrypted bytes, because only these show the progress within a large write. */
+  get sentBytes(): number {
+    return this.socket.destroyed ? 0 : sentBytesOf(this.socket)
+  }
+
+  pause(): void {
+    this.paused = true
+    if (!this.ending) this.secure?.pause()
+  }
+
+  resume(): void {
+    this.paused = false
+    this.secure?.resume()
+  }
+
+  end(): void {
+    if (this.ending || this.closed) return
+    this.ending = true
+    this.linger = new Linger(this)
+    this.sendBatch()
+    // The peer's end must be read, even if the owner has paused.
+    this.secure?.resume()
+  }
+
+  destroy(): void {
+    this.ending = true
+    this.outer.destroy()
+  }
+
+  reset(): void {
+    this.ending = true
+    if (!this.socket.destroyed) this.socket.resetAndDestroy()
+  }
+
+  private watch(socket: Socket): void {
+    this.outer = socket
+    socket.on('error', (error) => {
+      const isPlain = this.secure === undefined && PLAIN_ANSWER.test(error.message)
+      // Node leaves the socket open after some errors of TLS.
+      this.fail(isPlain ? noTlsError() : readable(error))
+    })
+    socket.on('close', () => {
+      if (socket === this.outer) this.onClose()
+    })
+  }
+
+  private fail(error: Error): void {
+    this.failure ??= error
+    this.destroy()
+  }
+
+  private open(secure: TLSSocket, channel: Channel): void {
+    if (this.closed || this.socket.destroyed) return
+    this.secure = secure
+    this.channel = channel
+    if (this.paused && !this.ending) secure.pause()
+    secure.on('data', (chunk: Buffer) => {
+      noteSocketRead(chunk.length)
+      if (!this.paused && !this.socket.destroyed) this.handlers.onData(chunk)
+    })
+    secure.on('end', () => {
+      if (this.handlers.onEnd === undefined) this.end()
+      else if (!this.ending) this.handlers.onEnd()
+    })
+    // Node reports the handshake from within OpenSSL, where a write would be postponed.
+    process.nextTick(() => {
+      if (secure.destroyed) return
+      this.sendBatch()
+      this.handlers.onOpen?.()
+    })
+  }
+
+  /** Gives Node the whole queue, or the end, unless it still has a batch. */
+  private sendBatch(): void {
+    const { secure, queue } = this
+    if (secure === undefined || this.batchBytes > 0 || this.socket.destroyed) return
+    if (queue.length === 0) {
+      if (this.ending && secure.writable) secure.end(() => this.linger?.onSent())
+      return
+    }
+    this.batchBytes = this.queuedBytes
+    this.queue = []
+    this.queuedBytes = 0
+    const last = queue.pop()!
+    if (queue.length === 0) {
+      secure.write(last, this.onBatchSent)
+      return
+    }
+    secure.cork()
+    for (const bytes of queue) secure.write(bytes)
+    secure.write(last, this.onBatchSent)
+    secure.uncork()
+  }
+
+  private readonly onBatchSent = (error?: Error | null): void => {
+    if (error || this.closed) return
+    // Within this callback the stream would only queue the next batch, and not encrypt it yet.
+    process.nextTick(this.continueSending)
+  }
+
+  private readonly continueSending = (): void => {
+    if (this.closed) return
+    this.batchBytes = 0
+    this.sendBatch()
+    if (!this.owesDrain || this.batchBytes > 0) return
+    this.owesDrain = false
+    this.handlers.onDrain?.()
+  }
+
+  private onClose(): void {
+    if (this.closed) return
+    this.closed = true
+    this.queue = []
+    this.linger?.cancel()
+    this.handlers.onClose(this.failure)
+  }
+}
+
+/** Replaces OpenSSL's message, which consists mostly of numbers and the path of its source. */
+function readable(error: Error): Error {
+  const { reason } = error as { reason?: unknown }
+  if (typeof reason !== 'string') return withMessage(error)
+  return new Error(`TLS failed: ${reason}`, { cause: error })
+}

@@ -1,0 +1,126 @@
+import { createHash } from 'node:crypto'
+import type { Clock } from '../clock'
+import type { Disk } from '../disk'
+import type { PeerCertificate } from '../network'
+import {
+  CERTIFICATE_PROBLEMS,
+  type CertifiedKey,
+  type Tls,
+  type TlsContext,
+  type TlsFiles,
+  type TlsMaterial,
+} from '../tls'
+
+/**
+ * What can happen to a handshake. The first three change the certificate that the dialler sees.
+ * 'half-handshake' sends half of the first message, and then nothing. With 'man-in-the-middle' the
+ * two ends have different channels, and the dialler sees a certificate of an unknown CA.
+ */
+export type TlsFault =
+  | 'expired'
+  | 'not-yet-valid'
+  | 'unknown-ca'
+  | 'half-handshake'
+  | 'man-in-the-middle'
+
+/** A simulated certificate. Its "PEM" is this record as JSON. */
+export interface SimCertificate {
+  readonly issuer: string
+  readonly commonName: string
+  readonly names: readonly string[]
+  readonly validFromMs: number
+  readonly validToMs: number
+}
+
+export interface SimTlsContext extends TlsContext {
+  readonly certificate: SimCertificate | undefined
+  /** The names of the trusted CAs. */
+  readonly cas: readonly string[]
+}
+
+/**
+ * TLS for one process, without cryptography. A CA is a line of text, a certificate is a record, and
+ * a key is the hash of its certificate. Dates are checked by the process's own clock.
+ */
+export class SimTls implements Tls {
+  private handshakes = 0
+
+  constructor(
+    private readonly processName: string,
+    private readonly clock: Clock,
+    private readonly disk: Disk,
+  ) {}
+
+  async issue(
+    secret: string,
+    names: readonly string[],
+    validFromMs: number,
+    validToMs: number,
+  ): Promise<CertifiedKey> {
+    const issuer = authorityOf(secret)
+    return simCertifiedKey({ issuer, commonName: 'Cassiopeia node', names, validFromMs, validToMs })
+  }
+
+  async authorities(secrets: readonly string[]): Promise<string> {
+    return secrets.map((secret) => `${authorityOf(secret)}\n`).join('')
+  }
+
+  async readFiles({ cert, key, ca }: TlsFiles): Promise<TlsMaterial> {
+    const read = async (path: string | undefined) =>
+      path === undefined ? undefined : (await this.disk.readFile(path)).toString()
+    return { cert: await read(cert), key: await read(key), ca: await read(ca) }
+  }
+
+  context({ cert, key, ca }: TlsMaterial): SimTlsContext {
+    const cas = textOf(ca).split('\n').filter(Boolean)
+    if (cert === undefined) return { certificate: undefined, cas }
+    if (textOf(key) !== hashOf(textOf(cert))) {
+      throw new Error('the key does not belong to the certificate')
+    }
+    return { certificate: JSON.parse(textOf(cert)), cas }
+  }
+
+  /** A text that no other handshake in this world uses. */
+  nextNonce(): string {
+    this.handshakes += 1
+    return `${this.processName}/${this.handshakes}`
+  }
+
+  /** Checks the other side's certificate, after the fault has changed it. */
+  judge(presented: SimCertificate, { cas }: SimTlsContext, fault?: TlsFault): PeerCertificate {
+    const nowMs = this.clock.wallMs()
+    const isForged = fault === 'unknown-ca' || fault === 'man-in-the-middle'
+    let problem: string | undefined
+    if (isForged || !cas.includes(presented.issuer)) problem = CERTIFICATE_PROBLEMS.unknownCa
+    else if (fault === 'expired' || nowMs > presented.validToMs)
+      problem = CERTIFICATE_PROBLEMS.expired
+    else if (fault === 'not-yet-valid' || nowMs < presented.validFromMs) {
+      problem = CERTIFICATE_PROBLEMS.early
+    }
+    return {
+      isTrusted: problem === undefined,
+      fingerprint: hashOf(JSON.stringify(presented)),
+      commonName: presented.commonName,
+      problem,
+      hasName: (name) => presented.names.includes(name),
+    }
+  }
+}
+
+/** Makes a certificate and its key for a simulated network. To trust it, pass its issuer as `ca`. */
+export function simCertifiedKey(certificate: SimCertificate): CertifiedKey {
+  const cert = JSON.stringify(certificate)
+  return { cert, key: hashOf(cert) }
+}
+
+export function hashOf(text: string): string {
+  return createHash('sha256').update(text).digest('hex')
+}
+
+function authorityOf(secret: string): string {
+  return `Cassiopeia CA ${hashOf(secret).slice(0, 12)}`
+}
+
+function textOf(given: string | Uint8Array = ''): string {
+  return typeof given === 'string' ? given : Buffer.from(given).toString()
+}

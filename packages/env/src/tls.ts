@@ -1,0 +1,96 @@
+import type { PeerCertificate } from './network'
+
+/** Certificates and keys for the encrypted connections of a `Network`. See docs/TLS.md. */
+export interface Tls {
+  /**
+   * Makes a key, and a certificate for it that the secret's CA has signed.
+   * @param names Host names and IP addresses.
+   */
+  issue(
+    secret: string,
+    names: readonly string[],
+    fromMs: number,
+    toMs: number,
+  ): Promise<CertifiedKey>
+  /** The certificate of each secret's CA, as one text for `TlsMaterial.ca`. */
+  authorities(secrets: readonly string[]): Promise<string>
+  /** @throws Error whose message names the file and what is wrong with it. */
+  readFiles(files: TlsFiles): Promise<TlsMaterial>
+  /** @throws Error if a part cannot be read, or if key and certificate do not belong together. */
+  context(material: TlsMaterial): TlsContext
+}
+
+/** Every TLS connection begins with this byte, and none of our other protocols does. */
+export const TLS_FIRST_BYTE = 0x16
+
+/** A certificate and its private key, both as PEM. */
+export interface CertifiedKey {
+  readonly cert: string
+  readonly key: string
+}
+
+/** Paths of files with PEM. */
+export interface TlsFiles {
+  readonly cert?: string | undefined
+  readonly key?: string | undefined
+  readonly ca?: string | undefined
+}
+
+/** PEM, as a text or as the bytes of a file. */
+export interface TlsMaterial {
+  /** This side's certificate, followed by those of intermediate CAs. */
+  readonly cert?: string | Uint8Array | undefined
+  readonly key?: string | Uint8Array | undefined
+  /** The CAs to trust. The accepting side asks for a certificate only if it has some. */
+  readonly ca?: string | Uint8Array | undefined
+  /** Without `ca`: whether the dialling side trusts the CAs that Node knows, instead of none. */
+  readonly trustsPublicCas?: boolean | undefined
+}
+
+/** Material that is ready for any number of connections of the network that has made it. */
+export interface TlsContext {
+  readonly certificate: OwnCertificate | undefined
+}
+
+/** When a certificate is valid, in milliseconds since 1970. */
+export interface OwnCertificate {
+  readonly validFromMs: number
+  readonly validToMs: number
+}
+
+export interface DialTls {
+  readonly context: TlsContext
+  /**
+   * The other side's certificate must be trusted, and be made out to this host name or IP address.
+   * Without a name any certificate is accepted, and the caller must authenticate the channel.
+   */
+  readonly name?: string | undefined
+}
+
+/** The error of a dialled connection whose other side has answered in plain text. */
+export function noTlsError(): Error {
+  return Object.assign(new Error('it does not speak TLS'), { code: 'ENOTLS' })
+}
+
+/** The error of a dialled connection whose other side has the wrong certificate. */
+function certificateError(problem: string): Error {
+  return Object.assign(new Error(`its certificate ${problem}`), { code: 'ECERTIFICATE' })
+}
+
+/** The usual values of `PeerCertificate.problem`. */
+export const CERTIFICATE_PROBLEMS = Object.freeze({
+  expired: "has expired, by this machine's clock",
+  early: "is not valid yet, by this machine's clock",
+  unknownCa: 'is not signed by a trusted CA',
+})
+
+/** Why a certificate does not pass the check that `DialTls.name` asks for; undefined if it does. */
+export function refusalOf(
+  certificate: PeerCertificate | undefined,
+  name: string | undefined,
+): Error | undefined {
+  if (name === undefined) return undefined
+  if (certificate?.isTrusted !== true) return certificateError(certificate?.problem ?? 'is missing')
+  if (certificate.hasName?.(name) === true) return undefined
+  return certificateError(`is not made out to ${name}`)
+}
