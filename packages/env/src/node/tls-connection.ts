@@ -22,7 +22,7 @@ export class TlsConnection implements Connection {
   channel: Channel | undefined
   /** Set when the handshake is done. */
   private secure: TLSSocket | undefined
-  /** The socket whose end is the end of the connection. */
+  /** The TLS socket as soon as there is one. Destroying it also destroys the TCP socket. */
   private outer: Socket
   private queue: Buffer[] = []
   private queuedBytes = 0
@@ -141,8 +141,8 @@ export class TlsConnection implements Connection {
   }
 
   reset(): void {
-    this.ending = true
-    if (!this.socket.destroyed) this.socket.resetAndDestroy()
+    if (!this.socket.destroyed && !this.socket.connecting) this.socket.resetAndDestroy()
+    this.destroy()
   }
 
   private watch(socket: Socket): void {
@@ -152,9 +152,7 @@ export class TlsConnection implements Connection {
       // Node leaves the socket open after some errors of TLS.
       this.fail(isPlain ? noTlsError() : readable(error))
     })
-    socket.on('close', () => {
-      if (socket === this.outer) this.onClose()
-    })
+    socket.on('close', () => this.onClose())
   }
 
   private fail(error: Error): void {
