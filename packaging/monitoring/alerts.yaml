@@ -124,6 +124,21 @@ groups:
           summary: 'replicas led by {{ $labels.instance }} were not compared for a day'
           description: Deleted keys keep their space until then. Is a node down, or the load too high?
 
+      - alert: CassiopeiaCertificate
+        expr: max by (node) (cassiopeia_problem_seconds{problem="certificate"}) > 300
+        labels: { severity: warning }
+        annotations:
+          summary: 'the certificate of {{ $labels.node }} expires soon, or its TLS files cannot be loaded'
+          description: cassio status shows the details. The node reads its files every minute.
+
+      - alert: CassiopeiaCertificateExpires
+        expr: cassiopeia_tls_certificate_expiry_time_seconds - time() < 3600
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: 'the certificate of {{ $labels.instance }} expires within an hour, or has expired'
+          description: Clients that check it cannot connect then. Replace the files of --tls-cert and --tls-key.
+
       - alert: CassiopeiaRestartsOften
         expr: changes(cassiopeia_start_time_seconds[1h]) > 3
         labels: { severity: warning }

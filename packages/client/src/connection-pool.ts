@@ -13,15 +13,19 @@ import { type ConnectionOwner, type ConnectionSettings, NodeConnection } from '.
 import type { Attempt } from './operation'
 import { PoolNode } from './pool-node'
 import { backoffLength } from './retry-policy'
-
+import { Security, type SecurityOptions } from './security'
 import { stampFloor } from './stamp-floor'
 
 const PING_EVERY_MS = 1_000
 
 /** Errors in a handshake that would only be repeated. */
-const INCURABLE: ReadonlySet<string> = new Set(['CASSIO_UNAUTHORIZED', 'CASSIO_PROTOCOL'])
+const INCURABLE: ReadonlySet<string> = new Set([
+  'CASSIO_UNAUTHORIZED',
+  'CASSIO_PROTOCOL',
+  'CASSIO_TLS_REQUIRED',
+])
 
-export interface PoolSettings extends ConnectionSettings {
+export interface PoolSettings extends ConnectionSettings, SecurityOptions {
   readonly contactPoints: readonly string[]
   readonly backoffMinMs: number
   readonly backoffMaxMs: number
@@ -60,13 +64,16 @@ export class ConnectionPool implements ConnectionOwner {
   private pingTimer: Timer | undefined
   private isOpen = false
   private readonly duplicate = closedError('another address leads to the same node')
+  private readonly security: Security
   private onEmpty: (() => void) | undefined
 
   constructor(
     private readonly settings: PoolSettings,
     private readonly ports: Pick<Ports, 'clock' | 'timers' | 'random' | 'network'>,
     private readonly owner: PoolOwner,
-  ) {}
+  ) {
+    this.security = new Security(settings, ports.network)
+  }
 
   /** Dials the contact points. */
   open(): void {
@@ -206,6 +213,7 @@ export class ConnectionPool implements ConnectionOwner {
 
   onReady(connection: NodeConnection, welcome: Welcome): void {
     const node = this.nodeOf.get(connection)!
+    if (connection.isEncrypted) node.hasHadTls = true
     if (this.ready.some((each) => each.connection?.nodeId === connection.nodeId)) {
       // Two addresses lead to the same node. One connection is enough.
       connection.close(this.duplicate)
@@ -270,7 +278,9 @@ export class ConnectionPool implements ConnectionOwner {
     // This counts as a failure whatever the reason, so that nothing dials in a tight loop.
     node.failures += 1
     node.lastError = error === this.duplicate ? undefined : error
-    node.isRefusing = connection.nodeId === '' && INCURABLE.has(error.code)
+    // A node ends a login when its user is removed, or its token has expired or was revoked.
+    const isLoggedOut = error.code === 'CASSIO_UNAUTHORIZED'
+    node.isRefusing = isLoggedOut || (connection.nodeId === '' && INCURABLE.has(error.code))
     const wasReady = this.ready.includes(node)
     if (wasReady) this.ready = this.ready.filter((each) => each !== node)
     this.owner.onNodeLost(error, lost, wasReady)
@@ -330,7 +340,7 @@ export class ConnectionPool implements ConnectionOwner {
 
   private dial(node: PoolNode): void {
     const { settings, ports } = this
-    const connection = new NodeConnection(node.address, node.target, ports, settings, this)
+    const connection = new NodeConnection(node, ports, settings, this.security, this)
     node.connection = connection
     this.nodeOf.set(connection, node)
   }

@@ -1,7 +1,14 @@
-import type { Connection, Ports, Timer } from '@cassiopeia/env'
+import {
+  type Connection,
+  type ConnectionHandlers,
+  type DialTls,
+  isNoTls,
+  type Ports,
+  type Timer,
+} from '@cassiopeia/env'
 import {
   CassioError,
-  DiallerHandshake,
+  type DiallerHandshake,
   decodeGoodbye,
   FRAME_OVERHEAD_BYTES,
   FrameReader,
@@ -25,6 +32,7 @@ import type { Attempt } from './operation'
 import { encodeRequest } from './request-encoder'
 import { RequestTable } from './request-table'
 import { hedgeDelay, usualLatency } from './retry-policy'
+import type { Destination, Security } from './security'
 import { type HybridReading, NO_READING, nextReading } from './stamp-floor'
 
 /** The time from dialling to WELCOME. */
@@ -62,7 +70,6 @@ export interface ConnectionOwner {
 }
 
 export interface ConnectionSettings {
-  readonly secret: string | undefined
   readonly hedgeAfterMs: number
   readonly sendBufferMaxBytes: number
 }
@@ -99,7 +106,9 @@ export class NodeConnection {
   /** Why the connection is 'leaving'. */
   leaveReason: CassioError | undefined
 
-  private readonly connection: Connection
+  readonly address: string
+
+  private connection: Connection
   private readonly handshake: DiallerHandshake
   private readonly handshakeTimer: Timer
   private readonly writer = new FrameWriter()
@@ -123,25 +132,26 @@ export class NodeConnection {
   private failure: CassioError | undefined
 
   constructor(
-    readonly address: string,
-    target: { host: string; port: number },
+    private readonly node: Destination,
     private readonly ports: Pick<Ports, 'clock' | 'timers' | 'random' | 'network'>,
     private readonly settings: ConnectionSettings,
+    private readonly security: Security,
     private readonly owner: ConnectionOwner,
   ) {
+    this.address = node.address
     const nonce = ports.random.bytes(NONCE_BYTES)
     const abilities = { dataTypes: true, knowsLeaving: true }
     const hello = { protocol: PROTOCOL_VERSION, role: 'client', nonce, ...abilities } as const
-    this.handshake = new DiallerHandshake(hello, settings.secret)
+    this.handshake = security.handshake(hello)
     this.reader = new FrameReader(HANDSHAKE_FRAME_BYTES, this.onMessage)
     this.handshakeTimer = ports.timers.after(HANDSHAKE_TIMEOUT_MS, () => {
       this.close(this.connectionError(`no answer within ${formatDuration(HANDSHAKE_TIMEOUT_MS)}`))
     })
-    this.connection = ports.network.dial(target, {
-      onOpen: () => this.onOpen(),
-      onData: (chunk) => this.onData(chunk),
-      onClose: (error) => this.onClose(error),
-    })
+    this.connection = this.dial(security.dialTls(node))
+  }
+
+  get isEncrypted(): boolean {
+    return this.connection.channel !== undefined
   }
 
   /** Whether the node owes nothing, or has not owed it for longer than usual. */
@@ -288,8 +298,29 @@ export class NodeConnection {
     this.owner.onOutput(this)
   }
 
+  private dial(tls: DialTls | undefined): Connection {
+    const handlers: ConnectionHandlers = {
+      onOpen: () => this.onOpen(),
+      onData: (chunk) => this.onData(chunk),
+      onClose: (error) => {
+        const isOpening = this.state === 'opening'
+        const refusal = isOpening ? this.security.refusalOf(this.node, error) : undefined
+        if (refusal !== undefined) this.close(refusal)
+        if (this.state === 'opening' && isNoTls(error)) this.connection = this.dial(undefined)
+        else this.onClose(error)
+      },
+    }
+    return this.ports.network.dial(this.node.target, handlers, tls)
+  }
+
   private onOpen(): void {
     if (this.state !== 'opening') return
+    // A network of the program's own may have ignored the request for TLS.
+    const refusal = this.isEncrypted ? undefined : this.security.plainRefusal(this.node)
+    if (refusal !== undefined) {
+      this.close(refusal)
+      return
+    }
     this.openedMs = this.ports.clock.monotonicMs()
     this.writer.write(MessageType.HELLO, pack(this.handshake.hello))
     this.connection.write(Buffer.concat([PREAMBLE, ...this.writer.take()]))
@@ -327,7 +358,11 @@ export class NodeConnection {
 
   private onHandshakeMessage(type: number, body: Buffer): void {
     if (type === MessageType.CHALLENGE) {
-      const proof = this.handshake.onChallenge(readPacked(body))
+      const proof = this.handshake.onChallenge(readPacked(body), this.connection.channel?.binding)
+      if (!this.isEncrypted && this.security.triesTls && this.handshake.hasMissedTls) {
+        // The node was upgraded between the two attempts. The next one will be encrypted.
+        throw this.connectionError('it has TLS, but has just answered in plain text')
+      }
       this.writer.write(MessageType.PROOF, pack(proof))
       this.connection.writeAll(this.writer.take())
     } else if (type === MessageType.WELCOME) {

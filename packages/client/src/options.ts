@@ -7,6 +7,7 @@ import {
   parseConsistencyLevel,
   parseOptionTable,
 } from '@cassiopeia/protocol'
+import { type ClientTlsOptions, securityViolations } from './security'
 
 /** The port that nodes listen on by default. */
 export const DEFAULT_PORT = 9000
@@ -60,6 +61,16 @@ export interface ClientOptions {
   readonly sendBufferMaxBytes?: number | undefined
   /** The cluster's shared secret. A client that has one refuses nodes that do not ask for it. */
   readonly secret?: string | undefined
+  /** The user to log in as, instead of `secret`. It needs `password`. */
+  readonly user?: string | undefined
+  readonly password?: string | undefined
+  /** A token to log in with, instead of `secret`. */
+  readonly token?: string | undefined
+  /**
+   * `true` and an object require TLS, `false` turns it off. By default a client with `secret` uses
+   * TLS with all nodes that have it, and one with `password` or `token` requires it.
+   */
+  readonly tls?: boolean | ClientTlsOptions | undefined
   /** Clock, timers, random numbers and network, for simulations. Default: those of Node. */
   readonly ports?: ClientPorts | undefined
 }
@@ -92,6 +103,10 @@ export const CLIENT_OPTIONS: OptionTable<ClientOptions> = Object.freeze({
   maxInFlightBytes: integer(4 * MIB, 64 * KIB, KIB * MIB, 'Bytes of values in flight; more wait.'),
   sendBufferMaxBytes: integer(32 * MIB, 64 * KIB, KIB * MIB, 'Bytes waiting for one connection.'),
   secret: { type: 'text', optional: true, doc: 'Shared secret of nodes and clients.' },
+  user: { type: 'text', optional: true, doc: 'User to log in as, instead of the secret.' },
+  password: { type: 'text', optional: true, doc: "That user's password." },
+  token: { type: 'text', optional: true, doc: 'Token to log in with, instead of the secret.' },
+  tls: { type: 'object', optional: true, doc: 'true, false, or { ca, cert, key, servername }.' },
   ports: { type: 'object', optional: true, doc: 'Clock, timers, random and network.' },
 })
 
@@ -100,6 +115,10 @@ type Parsed = {
     | 'readConsistency'
     | 'writeConsistency'
     | 'secret'
+    | 'user'
+    | 'password'
+    | 'token'
+    | 'tls'
     | 'ports'
     ? ClientOptions[Name]
     : Exclude<ClientOptions[Name], undefined>
@@ -117,10 +136,17 @@ export interface ClientSettings
 
 /** @throws CassioError CASSIO_CONFIG, which names every wrong option. */
 export function parseOptions(options: ClientOptions): ClientSettings {
-  const parsed = parseOptionTable<ClientOptions, Parsed>(CLIENT_OPTIONS, options, 'client', check)
+  const { tls } = options
+  // The table knows only the object.
+  const rest = typeof tls === 'boolean' ? { ...options, tls: undefined } : options
+  const parsed = parseOptionTable<ClientOptions, Parsed>(CLIENT_OPTIONS, rest, 'client', (each) => [
+    ...check(each),
+    ...securityViolations({ ...each, tls: tls ?? undefined }),
+  ])
   const { consistency, readConsistency = consistency, writeConsistency = consistency } = parsed
   return {
     ...parsed,
+    tls: tls ?? undefined,
     contactPoints: [...new Set(parsed.contactPoints.map(completeAddress))],
     readLevel: ConsistencyLevel[parseConsistencyLevel(readConsistency)],
     writeLevel: ConsistencyLevel[parseConsistencyLevel(writeConsistency)],

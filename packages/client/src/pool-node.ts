@@ -17,6 +17,8 @@ export class PoolNode implements Routable {
   hybrid: HybridReading | undefined
   /** Whether the last handshake failed in a way that repeating it does not change. */
   isRefusing = false
+  /** Once a node has had TLS, an answer that it has none is taken for an attack. */
+  hasHadTls = false
   redial: Timer | undefined
 
   constructor(

@@ -1,4 +1,4 @@
-import type { Connection, Ports } from '@cassiopeia/env'
+import { type Connection, type Ports, TLS_FIRST_BYTE } from '@cassiopeia/env'
 import {
   AcceptorHandshake,
   Call,
@@ -118,7 +118,11 @@ export class FakeSession {
 
   private onData(chunk: Buffer): void {
     if (this.isReady) this.node.chunks += 1
-    if (this.preamble.length < PREAMBLE.length) {
+    if (this.preamble.length === 0 && chunk[0] === TLS_FIRST_BYTE) {
+      // As a node without TLS does, which takes this for a Redis command.
+      this.connection.write(Buffer.from('-ERR unknown command\r\n'))
+      this.connection.pause()
+    } else if (this.preamble.length < PREAMBLE.length) {
       this.preamble = Buffer.concat([this.preamble, chunk])
       if (this.preamble.length < PREAMBLE.length) return
       expect(this.preamble.subarray(0, PREAMBLE.length)).toEqual(PREAMBLE)

@@ -72,6 +72,10 @@ export function noTlsError(): Error {
   return Object.assign(new Error('it does not speak TLS'), { code: 'ENOTLS' })
 }
 
+export function isNoTls(error: Error | undefined): boolean {
+  return (error as NodeJS.ErrnoException | undefined)?.code === 'ENOTLS'
+}
+
 /** The error of a dialled connection whose other side has the wrong certificate. */
 function certificateError(problem: string): Error {
   return Object.assign(new Error(`its certificate ${problem}`), { code: 'ECERTIFICATE' })

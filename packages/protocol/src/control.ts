@@ -6,6 +6,7 @@ import type { MemberRole, MoveProgress } from './members'
 import { pack, unpack } from './message-pack'
 import type { Problem } from './problem'
 import type { RepairMethod } from './repair-calls'
+import type { TlsStatus } from './tls-status'
 
 /**
  * Control calls: everything except get, set and del. They have a method name, and MessagePack for
@@ -100,6 +101,8 @@ export interface NodeLoad {
    * Problems of the node itself; undefined if there are none, and from nodes of earlier versions.
    */
   readonly problems?: readonly Problem[]
+  /** Undefined from nodes without TLS: those of earlier versions, and those that have it off. */
+  readonly tls?: TlsStatus
 }
 
 export interface MemberStatus {
@@ -136,6 +139,8 @@ export interface MemberStatus {
 }
 
 export interface NodeStatus {
+  /** Of the node that answers; undefined if it has no TLS. Members have theirs in `load`. */
+  readonly tls?: TlsStatus
   readonly nodeId: string
   readonly address: string
   readonly version: string

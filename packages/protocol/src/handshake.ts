@@ -1,12 +1,35 @@
 import { NONCE_BYTES, proofMatches, proveSecret } from './auth'
-import { CassioError } from './errors'
-import { type Challenge, type Hello, PROTOCOL_VERSION, type Proof, type Welcome } from './messages'
+import { CassioError, ERROR_CODES } from './errors'
+import {
+  type Challenge,
+  type Hello,
+  type LoginClaim,
+  PROTOCOL_VERSION,
+  type Proof,
+  type Welcome,
+} from './messages'
 import { spaceBetween } from './secret-space'
 
 /**
  * The two sides of a handshake as pure state machines. Each method takes the received message and
  * returns the next one to send, or throws a CassioError. `docs/formats/wire.md` shows the exchange.
  */
+
+export interface DiallerOptions {
+  /** Further secrets, for a node that does not know the first one. */
+  readonly secretsAlso?: readonly string[] | undefined
+  /** Sent if there is no secret, and only if the HELLO has `checksCertificate`. */
+  readonly login?: LoginClaim | undefined
+}
+
+export interface AcceptorOptions {
+  /** Further secrets that a dialler may prove. */
+  readonly secretsAlso?: readonly string[] | undefined
+  /** The binding of the TLS channel; undefined on a plain connection. */
+  readonly binding?: Buffer | undefined
+  /** Whether this side also accepts TLS. */
+  readonly hasTls?: boolean | undefined
+}
 
 /** The side that opened the connection. */
 export class DiallerHandshake {
@@ -15,33 +38,47 @@ export class DiallerHandshake {
   constructor(
     readonly hello: Hello,
     private readonly secret: string | undefined,
+    private readonly options: DiallerOptions = {},
   ) {}
 
+  /** Whether the CHALLENGE has said that this plain connection could have been encrypted. */
+  get hasMissedTls(): boolean {
+    return this.challenge?.hasTls === true
+  }
+
   /**
+   * @param binding That of the TLS channel; undefined on a plain connection.
    * @returns the PROOF to send.
    * @throws CassioError CASSIO_UNAUTHORIZED, CASSIO_PROTOCOL.
    */
-  onChallenge(message: unknown): Proof {
+  onChallenge(message: unknown, binding?: Buffer): Proof {
     const challenge = readChallenge(message)
     this.challenge = challenge
-    if (this.secret === undefined) {
-      if (!challenge.secretRequired) return {}
-      throw new CassioError('CASSIO_UNAUTHORIZED', 'the node requires a shared secret')
-    }
+    const { hello, secret } = this
+    if (secret === undefined) return this.logIn(challenge, binding)
     if (!challenge.secretRequired) {
       throw new CassioError(
         'CASSIO_UNAUTHORIZED',
         'a secret is set here, but the node asks for none: it may be an impostor',
       )
     }
-    const text = handshakeText(this.hello, challenge)
-    const { nonce } = this.hello
-    const isTheirs = (secret: string) => {
-      const expected = proveSecret(secret, 'acceptor', nonce, challenge.nonce, text)
-      return proofMatches(expected, challenge.proof)
+    const claims = claimsOf(hello, challenge)
+    const texts = [channelLine(hello, binding) + claims]
+    // Behind a proxy that ends TLS, there may be a node that knows nothing of channels.
+    if (hello.checksCertificate === true) texts.push(claims)
+    const theirs = [challenge.proof, ...(challenge.proofsAlso ?? [])]
+    const agreedText = (each: string) =>
+      texts.find((text) => {
+        const expected = proveSecret(each, 'acceptor', hello.nonce, challenge.nonce, text)
+        return theirs.some((proof) => proofMatches(expected, proof))
+      })
+    for (const each of [secret, ...(this.options.secretsAlso ?? [])]) {
+      const text = agreedText(each)
+      if (text === undefined) continue
+      return { proof: proveSecret(each, 'dialler', hello.nonce, challenge.nonce, text) }
     }
-    if (!isTheirs(this.secret)) throw otherSecret(this.secret, isTheirs)
-    return { proof: proveSecret(this.secret, 'dialler', nonce, challenge.nonce, text) }
+    const isBound = binding !== undefined && hello.checksCertificate !== true
+    throw otherSecret(secret, (each) => agreedText(each) !== undefined, isBound)
   }
 
   /**
@@ -63,10 +100,23 @@ export class DiallerHandshake {
     }
     return welcome as Welcome
   }
+
+  private logIn({ secretRequired }: Challenge, binding: Buffer | undefined): Proof {
+    const { login } = this.options
+    if (!secretRequired) {
+      if (login?.password === undefined) return {}
+      throw new CassioError('CASSIO_UNAUTHORIZED', 'the node has no secret, and so it has no users')
+    }
+    const isChecked = binding !== undefined && this.hello.checksCertificate === true
+    if (login !== undefined && isChecked) return { login }
+    throw new CassioError('CASSIO_UNAUTHORIZED', 'the node requires a shared secret')
+  }
 }
 
 /** The side that accepted the connection. */
 export class AcceptorHandshake {
+  /** Set by `onProof` if the dialler has not proven the secret. The owner must check it. */
+  login: LoginClaim | undefined
   private hello: Hello | undefined
   private challenge: Challenge | undefined
 
@@ -74,6 +124,7 @@ export class AcceptorHandshake {
     private readonly nodeId: string,
     private readonly secret: string | undefined,
     private readonly nonce: Buffer,
+    private readonly options: AcceptorOptions = {},
   ) {}
 
   /**
@@ -83,38 +134,60 @@ export class AcceptorHandshake {
   onHello(message: unknown): Challenge {
     if (this.hello !== undefined) throw outOfOrder()
     const hello = readHello(message)
+    const { binding, hasTls } = this.options
     const challenge = {
       nonce: this.nonce,
       secretRequired: this.secret !== undefined,
       nodeId: this.nodeId,
+      ...(hasTls === true && binding === undefined ? { hasTls } : {}),
     }
     this.hello = hello
-    if (this.secret === undefined) {
-      this.challenge = challenge
-    } else {
-      const text = handshakeText(hello, challenge)
-      const proof = proveSecret(this.secret, 'acceptor', hello.nonce, this.nonce, text)
-      this.challenge = { ...challenge, proof }
+    const [proof, ...proofsAlso] = this.proofsOf('acceptor', hello, challenge)
+    this.challenge = {
+      ...challenge,
+      ...(proof === undefined ? {} : { proof }),
+      ...(proofsAlso.length === 0 ? {} : { proofsAlso }),
     }
     return this.challenge
   }
 
   /**
-   * @returns what the dialler claims about itself, now proven.
+   * @returns what the dialler claims about itself. That is now proven, unless `login` is set.
    * @throws CassioError CASSIO_UNAUTHORIZED, CASSIO_PROTOCOL.
    */
   onProof(message: unknown): Hello {
     const { hello, challenge } = this
     if (hello === undefined || challenge === undefined) throw outOfOrder()
-    if (this.secret !== undefined) {
-      const text = handshakeText(hello, challenge)
-      const expected = proveSecret(this.secret, 'dialler', hello.nonce, this.nonce, text)
-      if (!proofMatches(expected, (message as Proof | null)?.proof)) {
-        throw new CassioError('CASSIO_UNAUTHORIZED', 'the shared secret is missing or wrong')
-      }
+    this.challenge = undefined
+    if (this.secret === undefined) return hello
+    const { proof, login } = (message ?? {}) as Proof
+    if (login !== undefined && hello.role === 'client') {
+      this.login = readLogin(login)
+      return hello
+    }
+    if (!this.proofsOf('dialler', hello, challenge).some((each) => proofMatches(each, proof))) {
+      throw new CassioError('CASSIO_UNAUTHORIZED', 'the shared secret is missing or wrong')
     }
     return hello
   }
+
+  /** One proof for each secret, beginning with this side's own. */
+  private proofsOf(prover: 'dialler' | 'acceptor', hello: Hello, challenge: Challenge): Buffer[] {
+    if (this.secret === undefined) return []
+    const { secretsAlso = [], binding } = this.options
+    const text = channelLine(hello, binding) + claimsOf(hello, challenge)
+    const secrets = [this.secret, ...secretsAlso]
+    return secrets.map((secret) => proveSecret(secret, prover, hello.nonce, this.nonce, text))
+  }
+}
+
+function readLogin(message: unknown): LoginClaim {
+  const login = message as LoginClaim | null
+  const isText = (field: unknown) => field === undefined || typeof field === 'string'
+  if (login === null || typeof login !== 'object' || ![login.user, login.password].every(isText)) {
+    throw new CassioError('CASSIO_PROTOCOL', 'the PROOF is malformed')
+  }
+  return login
 }
 
 function readHello(message: unknown): Hello {
@@ -142,17 +215,27 @@ function readChallenge(message: unknown): Challenge {
     !(challenge?.nonce instanceof Uint8Array) ||
     challenge.nonce.length !== NONCE_BYTES ||
     typeof challenge.secretRequired !== 'boolean' ||
-    typeof challenge.nodeId !== 'string'
+    typeof challenge.nodeId !== 'string' ||
+    !Array.isArray(challenge.proofsAlso ?? [])
   ) {
     throw new CassioError('CASSIO_PROTOCOL', 'the CHALLENGE is malformed')
   }
   return challenge as Challenge
 }
 
-function otherSecret(secret: string, isTheirs: (secret: string) => boolean): CassioError {
+function otherSecret(
+  secret: string,
+  isTheirs: (secret: string) => boolean,
+  isBound: boolean,
+): CassioError {
   const message = 'the node does not know the shared secret'
   const space = spaceBetween(secret, isTheirs)
-  if (space === undefined) return new CassioError('CASSIO_UNAUTHORIZED', message)
+  if (space === undefined) {
+    const proxy =
+      'If they have, a proxy ends TLS on the way: check its certificate with tls: { ca }.'
+    const details = isBound ? { advice: `${ERROR_CODES.CASSIO_UNAUTHORIZED} ${proxy}` } : {}
+    return new CassioError('CASSIO_UNAUTHORIZED', message, details)
+  }
   const { own, other } = space
   return new CassioError(
     'CASSIO_UNAUTHORIZED',
@@ -166,7 +249,19 @@ function outOfOrder(): CassioError {
 }
 
 /** What both sides claim about themselves, as the text that their proofs cover. */
-function handshakeText(hello: Hello, challenge: Challenge): string {
+function claimsOf(hello: Hello, challenge: Challenge): string {
   const claims = [hello.protocol, hello.role, hello.nodeId ?? '', hello.address ?? '']
   return [...claims, challenge.nodeId].join('\n')
+}
+
+/**
+ * Ties the proofs to the connection. A man in the middle has two TLS channels with different
+ * bindings, or one channel and one plain connection, so a proof that he passes on fails.
+ *
+ * This line precedes the claims, which begin with a digit. After them it could be forged: the
+ * dialler takes the last claim, the node's id, from a CHALLENGE that is not proven yet.
+ */
+function channelLine(hello: Hello, binding: Buffer | undefined): string {
+  if (hello.role === 'client' && hello.checksCertificate === true) return 'certificate\n'
+  return binding === undefined ? '' : `channel ${binding.toString('hex')}\n`
 }

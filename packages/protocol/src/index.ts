@@ -240,6 +240,7 @@ export {
   HANDSHAKE_FRAME_BYTES,
   type Hello,
   isRefusal,
+  type LoginClaim,
   MessageType,
   NotFound,
   Pong,
@@ -336,6 +337,7 @@ export {
   STREAM_GROUPS_AT,
   StoredItems,
 } from './stored-items'
+export { type PlainConnections, readTlsStatus, type TlsStatus } from './tls-status'
 export type {
   ClusterTraffic,
   HotKey,

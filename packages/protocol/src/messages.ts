@@ -196,6 +196,13 @@ export interface Hello {
   readonly dataTypes?: boolean
   /** Clients only: whether they know the message LEAVING. */
   readonly knowsLeaving?: boolean
+  /** Whether the dialler knows the code CASSIO_TLS_REQUIRED. */
+  readonly knowsTls?: boolean
+  /**
+   * Clients only: they have checked the node's certificate and name. The proofs then do not cover
+   * the TLS channel, so that a proxy may end it.
+   */
+  readonly checksCertificate?: boolean
 }
 
 export interface Challenge {
@@ -203,11 +210,24 @@ export interface Challenge {
   readonly secretRequired: boolean
   /** The acceptor's proof that it knows the secret, if it has one. */
   readonly proof?: Buffer
+  /** The same proof for each further secret that the acceptor accepts. */
+  readonly proofsAlso?: readonly Buffer[]
   readonly nodeId: string
+  /** Set on a plain connection if the acceptor has TLS, too. */
+  readonly hasTls?: boolean
 }
 
 export interface Proof {
   readonly proof?: Buffer
+  /** From a client that does not have the secret. */
+  readonly login?: LoginClaim
+}
+
+/** What a client logs in with. Without a password it logs in by its TLS certificate. */
+export interface LoginClaim {
+  readonly user?: string
+  /** A password or a token. */
+  readonly password?: string
 }
 
 export interface Welcome {

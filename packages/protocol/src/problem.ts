@@ -9,6 +9,8 @@ export type ProblemKind =
   | 'versions'
   | 'joining'
   | 'moving'
+  | 'certificate'
+  | 'tls-off'
 
 /** A problem that an operator should fix, as one node sees it. */
 export interface Problem {

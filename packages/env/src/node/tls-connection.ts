@@ -42,13 +42,10 @@ export class TlsConnection implements Connection {
     handlers: ConnectionHandlers,
   ): TlsConnection {
     const connection = new TlsConnection(socket, remote, handlers)
-    context.accept(socket, (outcome) => {
-      if (outcome instanceof Error) {
-        connection.fail(outcome)
-      } else {
-        connection.watch(outcome)
-        connection.open(outcome, channelOf(outcome, false))
-      }
+    context.accept(socket, (secure, failure) => {
+      connection.watch(secure)
+      if (failure === undefined) connection.open(secure, channelOf(secure, false))
+      else connection.fail(readable(failure))
     })
     return connection
   }
@@ -80,6 +77,8 @@ export class TlsConnection implements Connection {
   ) {
     this.outer = socket
     this.watch(socket)
+    // The TLS socket may report its own end from within `destroy`.
+    socket.on('close', () => this.onClose())
   }
 
   setHandlers(): void {
@@ -152,7 +151,6 @@ export class TlsConnection implements Connection {
       // Node leaves the socket open after some errors of TLS.
       this.fail(isPlain ? noTlsError() : readable(error))
     })
-    socket.on('close', () => this.onClose())
   }
 
   private fail(error: Error): void {

@@ -10,8 +10,8 @@ import {
 } from '../tls'
 import { readCertificates, readCertifiedKey } from './pem'
 
-/** Called once: with the socket when its handshake is done, or with the reason why it failed. */
-type OnHandshake = (outcome: TLSSocket | Error) => void
+/** Called once, when a handshake is done or has failed. */
+type OnHandshake = (secure: TLSSocket, failure?: Error) => void
 
 /** Loaded when first needed, since a process without TLS should not pay for it. */
 function nodeTls(): typeof import('node:tls') {
@@ -73,16 +73,13 @@ export class NodeTlsContext implements TlsContext {
   private createServer(): Server {
     const options = { ...this.options, requestCert: this.hasCas, rejectUnauthorized: false }
     const server = nodeTls().createServer(options)
-    const finish = (secure: TLSSocket, outcome: TLSSocket | Error): void => {
+    const finish = (secure: TLSSocket, failure?: Error): void => {
       const socket = (secure as unknown as { _parent: Socket })._parent
-      this.handshakes.get(socket)?.(outcome)
+      this.handshakes.get(socket)?.(secure, failure)
       this.handshakes.delete(socket)
     }
-    server.on('secureConnection', (secure) => finish(secure, secure))
-    server.on('tlsClientError', (error, secure) => {
-      finish(secure, error)
-      secure.destroy()
-    })
+    server.on('secureConnection', (secure) => finish(secure))
+    server.on('tlsClientError', (error, secure) => finish(secure, error))
     return server
   }
 }

@@ -102,7 +102,11 @@ function pattern(length: number): Buffer {
 }
 
 /** What every `Network` promises. */
-export function networkConformance(name: string, makeHarness: () => Promise<NetworkHarness>, isEncrypted = false): void {
+export function networkConformance(
+  name: string,
+  makeHarness: () => Promise<NetworkHarness>,
+  isEncrypted = false,
+): void {
   let harness: NetworkHarness
   let listeners: Listener[]
   let peers: Peer[]
@@ -138,7 +142,11 @@ export function networkConformance(name: string, makeHarness: () => Promise<Netw
     const peer = new Peer()
     peers.push(peer)
     peer.call(() => {
-      peer.connection = harness.client.dial(address, peer, harness.tls && { context: harness.tls.client })
+      peer.connection = harness.client.dial(
+        address,
+        peer,
+        harness.tls && { context: harness.tls.client },
+      )
     })
     return peer
   }

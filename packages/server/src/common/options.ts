@@ -12,6 +12,7 @@ import {
   wrongOptions,
 } from '@cassiopeia/protocol'
 import type { Compression, SyncMode } from '@cassiopeia/storage'
+import { tlsViolations } from './tls-options'
 
 /** How to run one node. It needs `dataDirectory`, and one of `members`, `join` and `found`. */
 export interface NodeOptions {
@@ -63,6 +64,21 @@ export interface NodeOptions {
   readonly auditLog?: string | undefined
   /** Reads and writes of keys with these prefixes go to the audit log, too. */
   readonly auditPrefixes?: readonly string[] | undefined
+  /**
+   * Whether connections are encrypted: see docs/TLS.md. 'auto', 'off', 'optional', 'required';
+   * default 'auto', which is 'optional' with a secret or `tlsCert`, and otherwise 'off'.
+   */
+  readonly tls?: 'auto' | 'off' | 'optional' | 'required' | undefined
+  /** File with this node's certificate. Default: one that the secret's CA has signed. */
+  readonly tlsCert?: string | undefined
+  /** File with the private key of `tlsCert`. */
+  readonly tlsKey?: string | undefined
+  /** File with the CAs whose certificates identify users and, with `tlsPeers`, other nodes. */
+  readonly tlsCa?: string | undefined
+  /** What other nodes must prove: the 'secret', or also a 'certificate'. Default 'secret'. */
+  readonly tlsPeers?: 'secret' | 'certificate' | undefined
+  /** Further host names and IP addresses for the certificate that the node makes itself. */
+  readonly tlsNames?: readonly string[] | undefined
   /**
    * When a write counts as durable: see docs/STORAGE.md. 'group', 'periodic', 'none'; default
    * 'group'.
@@ -274,6 +290,34 @@ export const NODE_OPTIONS: OptionTable<NodeOptions> = Object.freeze({
     type: 'texts',
     optional: true,
     doc: 'Reads and writes of keys with these prefixes go to the audit log, too.',
+  },
+  tls: {
+    type: 'choice',
+    default: 'auto',
+    choices: ['auto', 'off', 'optional', 'required'],
+    doc: 'Whether connections are encrypted; auto: optional with a secret or certificate, else off.',
+  },
+  tlsCert: {
+    type: 'text',
+    optional: true,
+    doc: "File with this node's certificate; by default it makes one from the secret.",
+  },
+  tlsKey: { type: 'text', optional: true, doc: 'File with the private key of that certificate.' },
+  tlsCa: {
+    type: 'text',
+    optional: true,
+    doc: 'File with the CAs whose certificates identify users and other nodes.',
+  },
+  tlsPeers: {
+    type: 'choice',
+    default: 'secret',
+    choices: ['secret', 'certificate'],
+    doc: 'What other nodes must prove: the secret, or also a certificate of those CAs.',
+  },
+  tlsNames: {
+    type: 'texts',
+    optional: true,
+    doc: 'Further host names and IP addresses for the certificate that the node makes itself.',
   },
   sync: {
     type: 'choice',
@@ -504,7 +548,15 @@ export const NODE_OPTIONS: OptionTable<NodeOptions> = Object.freeze({
 
 /** Options after parsing. Every option with a default is present, and addresses are normalised. */
 export type NodeSettings = {
-  readonly [Name in keyof NodeOptions]-?: Name extends 'secret' | 'auditLog' | 'onFatal' | 'ports'
+  readonly [Name in keyof NodeOptions]-?: Name extends
+    | 'secret'
+    | 'tlsCert'
+    | 'tlsKey'
+    | 'tlsCa'
+    | 'tlsNames'
+    | 'auditLog'
+    | 'onFatal'
+    | 'ports'
     ? NodeOptions[Name]
     : Exclude<NodeOptions[Name], undefined>
 }
@@ -614,6 +666,7 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
   if (parsed.auditLog === undefined && parsed.auditPrefixes !== undefined) {
     violations.push('auditPrefixes needs auditLog, the file to write to')
   }
+  violations.push(...tlsViolations(parsed))
   if (parsed.hedgeMinMs > parsed.hedgeMaxMs) violations.push('hedgeMinMs is above hedgeMaxMs')
   if (parsed.backoffMinMs > parsed.backoffMaxMs) {
     violations.push('backoffMinMs is above backoffMaxMs')

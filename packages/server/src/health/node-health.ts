@@ -12,10 +12,12 @@ import { VERSION } from '../common/version'
 import type { GossipCore } from '../gossip/gossip-core'
 import { describeLosses, goOnCommand, pastLossesOf } from '../members/losses'
 import type { Membership } from '../topology/membership'
+import type { NodeTls } from '../transport/node-tls'
 import { type ClusterState, findClusterProblems } from './cluster-problems'
 import { type Finding, findOwnProblems } from './own-problems'
 import type { PartitionWatch } from './partition-states'
 import { ProblemWatch } from './problem-watch'
+import { findTlsProblems } from './tls-problems'
 
 export interface HealthParts {
   readonly address: string
@@ -26,6 +28,7 @@ export interface HealthParts {
   readonly partitions: PartitionWatch
   readonly logger: Logger
   readonly move: () => MoveProgress | null
+  readonly tls?: Pick<NodeTls, 'certificate' | 'failure' | 'hasFiles'> | undefined
 }
 
 /** How long a refused node is shown. It asks again about every second. */
@@ -59,8 +62,10 @@ export class NodeHealth {
     const { address, store, stamper, membership } = this.parts
     const { clockProblem } = stamper
     const clock = clockProblem && describeClock(clockProblem, stamper.reading.wallMs)
-    this.own.update(findOwnProblems({ address, store: store.stats(), clock }), nowMs)
     const { view } = membership
+    const isRequired = view?.map.access?.tls === 'required'
+    const ofTls = findTlsProblems(address, this.parts.tls, isRequired, stamper.reading.wallMs)
+    this.own.update([...findOwnProblems({ address, store: store.stats(), clock }), ...ofTls], nowMs)
     if (view === undefined) return
     const members = view.everyone.map((seat) => {
       const peer = view.peers[seat]

@@ -12,6 +12,7 @@ import { HttpSession } from './exchange/http-session'
 import { INVALID } from './exchange/parameters'
 import { HttpProblem } from './exchange/problem'
 import { answerOf, type HealthSource, isHealthPath } from './health'
+import { refusePlain } from './refuse-plain'
 
 /** Browsers and proxies send less than this. */
 const HEADER_BYTES_MAX = 16 * 1024
@@ -119,6 +120,10 @@ export class HttpGateway {
     request.url = (request.url ?? '').replace(/^https?:\/\/[^/?]*\/?/i, '/')
     const [path = ''] = request.url.split('?', 1)
     if (!isHealthPath(path)) {
+      if (this.node.transport.tls?.refuses(session.connection) === true) {
+        refusePlain(request, response)
+        return
+      }
       // Loaded with the first request for data, because most nodes only get health checks.
       this.api ??= this.openApi()
       void this.api.answer(request, response, session)

@@ -22,10 +22,14 @@ import { type Identity, openIdentity } from '../topology/identity'
 import { Joining } from '../topology/joining'
 import { TransactionCoordinator } from '../transactions/transaction-coordinator'
 import { LoopTime } from '../transport/loop-time'
+import { NodeTls } from '../transport/node-tls'
 import { PeerCalls } from '../transport/peer-calls'
 import { ChangeJournal } from '../watch/change-journal'
 import { openNodeStore } from './open-node-store'
 import { SpareSpace } from './spare-space'
+
+/** Every caller gets an HMAC of the secret, and can test guesses against it without the node. */
+const SECRET_LENGTH_LEAST = 20
 
 /** The contents of a node's data directory, and the parts that read and write them. */
 export interface NodeParts {
@@ -46,6 +50,8 @@ export interface NodeParts {
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
   readonly damage: DamageWatch
+  /** Undefined if the node has no TLS. */
+  readonly tls: NodeTls | undefined
   readonly audit: AuditLog
   /** Set if the node is not a member yet. */
   readonly joining: Joining | undefined
@@ -67,9 +73,16 @@ export async function openNodeParts(
       advice: 'All nodes and clients need the same. HTTP takes tokens of it, but not the secret.',
     })
   }
-  const { settings, joining } = await laidOut(given, ports)
+  if (given.secret !== undefined && given.secret.length < SECRET_LENGTH_LEAST) {
+    ports.logger.warn(`the secret has fewer than ${SECRET_LENGTH_LEAST} characters`, {
+      advice: 'Any caller can try to guess it offline. Make a strong one with: cassio secret',
+    })
+  }
+  const tls = await NodeTls.open(given, ports)
+  const { settings, joining } = await laidOut(given, ports, tls)
   try {
-    return { ...(await openParts(settings, ports, onFatal)), joining }
+    await tls?.certify([settings.listen, settings.advertise])
+    return { ...(await openParts(settings, ports, onFatal)), joining, tls }
   } catch (error) {
     joining?.close()
     throw error
@@ -83,6 +96,7 @@ export async function openNodeParts(
 async function laidOut(
   given: NodeSettings,
   ports: Ports,
+  tls: NodeTls | undefined,
 ): Promise<{ readonly settings: NodeSettings; readonly joining: Joining | undefined }> {
   if (given.join.length === 0) return { settings: given, joining: undefined }
   const known = await readFoundedNode(given.dataDirectory, ports.disk)
@@ -91,7 +105,7 @@ async function laidOut(
     const settings = withOwnAddress(given, address)
     return { settings: { ...settings, partitionBits, replicationFactor }, joining: undefined }
   }
-  const joining = new Joining(given, ports)
+  const joining = new Joining(given, ports, tls)
   try {
     const { map, host } = await joining.find()
     const { partitionBits, replicationFactor } = map
@@ -108,7 +122,7 @@ async function openParts(
   settings: NodeSettings,
   ports: Ports,
   onFatal: (error: CassioError) => void,
-): Promise<Omit<NodeParts, 'joining'>> {
+): Promise<Omit<NodeParts, 'joining' | 'tls'>> {
   const { disk, random } = ports
   const { dataDirectory } = settings
   const { advertise: address, members, replicationFactor, partitionBits } = settings

@@ -5,6 +5,7 @@ import {
   type ClusterMap,
   type ConsistencyLevel,
   type Hello,
+  type LoginClaim,
   MessageType,
   type MoveProgress,
   parseAddress,
@@ -13,6 +14,7 @@ import {
 import type { CellStore } from '@cassiopeia/storage'
 import { AccessCalls, type Decided } from '../access/access-calls'
 import { AccessControl } from '../access/access-control'
+import { originOf } from '../access/identity'
 import type { Login } from '../access/login'
 import { readClocks } from '../clock/clock-watch'
 import type { Stamper } from '../clock/stamper'
@@ -41,12 +43,14 @@ import { ReplicaService } from '../replica/replica-service'
 import { NodeReports } from '../reports/node-reports'
 import { type Mover, openMover } from '../streaming/open-mover'
 import type { ClusterView } from '../topology/cluster-view'
+import { readFoundedNode } from '../topology/founded-node'
 import type { Identity } from '../topology/identity'
 import { Membership, type MembershipOwner } from '../topology/membership'
 import { Acceptor, type AcceptorOwner } from '../transport/acceptor'
 import type { InboundConnection } from '../transport/inbound-connection'
 import type { Link, LinkOwner } from '../transport/link'
 import type { LoopTime } from '../transport/loop-time'
+import type { TlsReload } from '../transport/node-tls'
 import type { PeerLink } from '../transport/peer-link'
 import { transportPorts } from '../transport/transport-ports'
 import type { Watches } from '../watch/watches'
@@ -126,7 +130,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     })
     // A caller that does not wait for it need not handle its failure.
     this.formed.catch(() => {})
-    const transport = transportPorts(ports, time, settings.answerBytesMax)
+    const transport = transportPorts(ports, time, settings.answerBytesMax, parts.tls)
     this.repeatedLines = transport.repeatedLines
     const { logger, buggify } = ports
     const { repeatedLines } = transport
@@ -166,6 +170,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       repair,
       mover,
       move: () => this.movement,
+      plain: () => this.acceptor.plain,
       clients: () => this.clients.size + this.redis.sessions.size + this.http.clients,
     })
     const { gossipIntervalMs } = settings
@@ -388,12 +393,30 @@ export class Node implements AcceptorOwner, MembershipOwner {
       const { replica, membership, gossipService: gossip, time, nodeCalls: calls } = this
       return new PeerSession(link, hello, { replica, membership, gossip, time, calls })
     }
-    const caller = login ?? this.access.rootLogin({ protocol: 'native', remote: link.remote })
+    const caller = login ?? this.access.rootLogin(originOf('native', link.connection))
     const session = new ClientSession(link, this.context, hello, caller, (gone) => {
       this.clients.delete(gone)
     })
     this.clients.add(session)
     return session
+  }
+
+  logIn({ user, password }: LoginClaim, connection: Connection): Login | Promise<Login> {
+    const credentials = password === undefined ? 'certificate' : { user, password }
+    return this.access.logIn(credentials, originOf('native', connection))
+  }
+
+  onWrongProof(connection: Connection): void {
+    this.access.noteFailedLogin(originOf('native', connection))
+  }
+
+  /**
+   * Reads the files of `tlsCert`, `tlsKey` and `tlsCa` now, as the node also does every minute.
+   * Open connections stay open. If the files cannot be used, the node keeps the earlier ones, and
+   * reports this in its log and status. Never rejects.
+   */
+  async reloadTls(): Promise<TlsReload> {
+    return (await this.parts.tls?.reload()) ?? { isChanged: false }
   }
 
   adoptText(connection: Connection): InboundConnection {
@@ -412,6 +435,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       part.setView(view)
     }
     this.access.setMap(view.map)
+    if (this.parts.tls?.follow(view.map) === true) this.acceptor.endPlain()
     this.watches.followAll()
     this.parts.hints.wake()
     this.settleFormed.resolve(view.map)
@@ -476,6 +500,10 @@ export class Node implements AcceptorOwner, MembershipOwner {
   }
 
   private async open(): Promise<void> {
+    // A restarted node must not accept plain text until its other parts have read the map.
+    const { dataDirectory } = this.settings
+    const stored = this.parts.tls && (await readFoundedNode(dataDirectory, this.ports.disk))
+    if (stored?.map !== undefined) this.parts.tls?.follow(stored.map)
     await this.acceptor.listen(parseAddress(this.settings.listen))
     const { advertise, members, sync } = this.settings
     this.logger.info('listening', { address: advertise, node: this.nodeId, members, sync })
@@ -496,6 +524,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       reports: this.reports,
       files: this.files,
       access: this.access,
+      tls: this.parts.tls,
     })
     void this.join()
   }

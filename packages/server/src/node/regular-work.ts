@@ -7,6 +7,7 @@ import type { MembersService } from '../members/members-service'
 import type { NodeReports } from '../reports/node-reports'
 import type { Identity } from '../topology/identity'
 import type { LoopTime } from '../transport/loop-time'
+import type { NodeTls } from '../transport/node-tls'
 
 export interface RegularWorkParts {
   readonly time: LoopTime
@@ -16,6 +17,7 @@ export interface RegularWorkParts {
   readonly reports: NodeReports
   readonly files: FileSweeper
   readonly access: AccessControl
+  readonly tls: NodeTls | undefined
 }
 
 /**
@@ -36,6 +38,8 @@ export function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): T
     // The sweeper removes something at most once an hour.
     every(60_000, 1_000, () => files.beat(time.nowMs)),
   ]
+  const { tls } = parts
+  if (tls !== undefined) work.push(every(1_000, 500, () => tls.beat(time.nowMs)))
   return {
     cancel: () => {
       for (const each of work) each.cancel()

@@ -173,6 +173,11 @@ export class RespSession
     this.setAuthorized(this.gateway.secret === undefined)
   }
 
+  retire(): void {
+    this.quit()
+    this.goOn()
+  }
+
   /** Closes the connection when all requests so far are answered. */
   quit(): void {
     this.isEnding = true

@@ -41,6 +41,21 @@ export const NODE_METRICS: readonly Metric[] = [
     'Connections that clients have made.',
     ({ status }) => status.counters.connections,
   ),
+  gauge(
+    'cassiopeia_tls_required',
+    '1 if the node refuses plain connections, else 0.',
+    ({ status }) => Number(status.tls?.mode === 'required'),
+  ),
+  gauge(
+    'cassiopeia_tls_plain_connections',
+    'Open connections without TLS to a node that has it, by kind.',
+    ({ status }) => status.tls && by('kind', { ...status.tls.plain }),
+  ),
+  gauge(
+    'cassiopeia_tls_certificate_expiry_time_seconds',
+    "When the node's certificate expires, in seconds since 1970.",
+    ({ status }) => status.tls && status.tls.expiresAtMs / 1000,
+  ),
   {
     name: 'cassiopeia_event_loop_delay_seconds',
     type: 'histogram',

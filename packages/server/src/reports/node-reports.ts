@@ -28,7 +28,9 @@ import type { ClusterView } from '../topology/cluster-view'
 import type { Identity } from '../topology/identity'
 import type { Membership } from '../topology/membership'
 import type { LoopTime } from '../transport/loop-time'
+import type { NodeTls } from '../transport/node-tls'
 import type { PeerCalls } from '../transport/peer-calls'
+import type { PlainCount } from '../transport/plain-callers'
 import { metricsText } from './metrics'
 import { nodeLoad, nodeStatus } from './status'
 
@@ -49,6 +51,8 @@ export interface ReportParts {
   readonly mover: Mover
   readonly move: () => MoveProgress | null
   readonly clients: () => number
+  readonly tls: NodeTls | undefined
+  readonly plain: () => PlainCount
 }
 
 /** A member that has not answered by then is shown without numbers. */
@@ -95,7 +99,9 @@ export class NodeReports {
   readonly load = (): NodeLoad => {
     const { store, counters, hints, repair, mover, identity, time } = this.parts
     const problems = this.health.ownProblems(time.nowMs)
-    return nodeLoad(store, counters, hints, repair, mover, identity, problems)
+    const load = nodeLoad(store, counters, hints, repair, mover, identity, problems)
+    const tls = this.parts.tls?.status(this.parts.plain())
+    return tls === undefined ? load : { ...load, tls }
   }
 
   /** Call this once a second. @param lateMs How long timers have to wait for other work. */
@@ -105,6 +111,8 @@ export class NodeReports {
     counts[bucket] = counts[bucket]! + 1
     this.loopDelays.sumMs += lateMs
     this.health.look(nowMs)
+    if (this.parts.tls?.isRequired === false)
+      this.parts.plain().report(nowMs, this.parts.ports.logger)
     this.readTimes.beat(nowMs)
     this.writeTimes.beat(nowMs)
     this.parts.coordinator.shared.hotKeys.beat(nowMs)

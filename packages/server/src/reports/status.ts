@@ -1,9 +1,10 @@
-import type {
-  MemberStatus,
-  MoveProgress,
-  NodeLoad,
-  NodeStatus,
-  Problem,
+import {
+  type MemberStatus,
+  type MoveProgress,
+  type NodeLoad,
+  type NodeStatus,
+  type Problem,
+  readTlsStatus,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Counters } from '../common/counters'
@@ -39,6 +40,7 @@ export interface StatusSources {
 export function nodeStatus(sources: StatusSources): NodeStatus {
   const { settings, identity, membership, coordinator, counters } = sources
   const map = membership.view?.map
+  const { tls } = sources.load()
   return {
     nodeId: identity.nodeId,
     address: settings.advertise,
@@ -57,6 +59,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     repair: sources.repair.status(),
     move: sources.move,
     problems: sources.problems,
+    ...(tls === undefined ? {} : { tls }),
   }
 }
 
@@ -112,11 +115,18 @@ function memberStatuses(sources: StatusSources): MemberStatus[] {
       heartbeat: heard?.version ?? 0,
       partitions: view.partitionsOf(seat),
       readOnly: heard?.readOnly === true,
-      load: isSelf ? sources.load() : (heard?.load ?? null),
+      load: isSelf ? sources.load() : heardLoad(heard?.load),
       role: member.phase ?? 'normal',
       isVoter: voters.includes(member.id),
     }
   })
+}
+
+/** Leaves out a TLS status that this version cannot read. */
+function heardLoad(load: NodeLoad | undefined): NodeLoad | null {
+  if (load?.tls === undefined) return load ?? null
+  const { tls, ...rest } = load
+  return readTlsStatus(tls) === undefined ? rest : load
 }
 
 function versionOf(version: string | undefined): Pick<MemberStatus, 'version'> {

@@ -14,6 +14,7 @@ import {
 import type { NodeSettings } from '../common/options'
 import { Flusher } from '../transport/flusher'
 import { LoopTime } from '../transport/loop-time'
+import type { NodeTls } from '../transport/node-tls'
 import { OutputRoom } from '../transport/output-room'
 import { PeerCalls } from '../transport/peer-calls'
 import { PeerLink, type PeerLinkOwner } from '../transport/peer-link'
@@ -26,6 +27,7 @@ const PAUSE_MS = 1_000
 const LASTING: ReadonlySet<string> = new Set([
   'CASSIO_REFUSED',
   'CASSIO_UNAUTHORIZED',
+  'CASSIO_TLS_REQUIRED',
   'CASSIO_IDENTITY',
   'CASSIO_INVALID',
 ])
@@ -45,6 +47,7 @@ export class Joining implements PeerLinkOwner {
   constructor(
     private readonly settings: NodeSettings,
     private readonly ports: Ports,
+    tls?: NodeTls,
   ) {
     const { network, timers, random, logger, clock } = ports
     const time = new LoopTime(clock)
@@ -59,6 +62,7 @@ export class Joining implements PeerLinkOwner {
       repeatedLines: this.lines,
       flusher: new Flusher(timers),
       outputRoom: new OutputRoom(settings.answerBytesMax, timers),
+      tls,
     }
     const hello = () => ({ protocol: PROTOCOL_VERSION, role: 'client' }) as const
     const options = { ...settings, limits: settings }

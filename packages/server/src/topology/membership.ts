@@ -28,6 +28,7 @@ const LASTING: ReadonlySet<string> = new Set([
   'CASSIO_IDENTITY',
   'CASSIO_FOUNDING_MISMATCH',
   'CASSIO_UNAUTHORIZED',
+  'CASSIO_TLS_REQUIRED',
 ])
 
 /**

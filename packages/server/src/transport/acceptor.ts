@@ -1,17 +1,20 @@
 import type { Address, Connection, Listener, Timer } from '@cassiopeia/env'
-import { CassioError, formatAddress } from '@cassiopeia/protocol'
+import { CassioError, formatAddress, type PlainConnections } from '@cassiopeia/protocol'
 import {
   type InboundConnection,
   type InboundConnectionOwner,
   NativeInboundConnection,
 } from './inbound-connection'
 import type { LinkLimits } from './link'
-import { type Protocol, protocolOf } from './protocol-of'
+import { nativeRefusal, PlainCallers, REDIS_REFUSAL } from './plain-callers'
+import type { Protocol } from './protocol-of'
 import type { TransportPorts } from './transport-ports'
+import { Visitor } from './visitor'
 
 export interface AcceptorOptions {
   readonly nodeId: string
   readonly secret: string | undefined
+  readonly secretsAlso?: readonly string[] | undefined
   /** The limit for connections of clients. */
   readonly connectionsMax: number
   /** The addresses of all nodes, including this one. */
@@ -58,6 +61,9 @@ const CONNECTIONS_OF_PEER = 2
  */
 const CONNECTIONS_OF_PROBES = 2
 
+/** When TLS becomes required, plain connections get this long to finish their requests. */
+const PLAIN_GRACE_MS = 3_000
+
 /**
  * The node's port. It accepts connections within limits, recognises each protocol by the first
  * bytes, and hands over a native connection once its handshake is done.
@@ -68,6 +74,9 @@ const CONNECTIONS_OF_PROBES = 2
  * one is closed that has sent nothing yet, beginning with the oldest.
  */
 export class Acceptor {
+  /** The connections without TLS. They are counted only if the node has TLS. */
+  readonly plain = new PlainCallers<Visitor>()
+  private plainGrace: Timer | undefined
   private readonly visitors = new Set<Visitor>()
   /**
    * Connections that may be closed to make space, the oldest first: those that have sent nothing,
@@ -130,13 +139,26 @@ export class Acceptor {
 
   async close(): Promise<void> {
     this.closed = true
+    this.plainGrace?.cancel()
     await this.listener?.close()
     const stopping = new CassioError('CASSIO_CLOSED', 'the node is stopping')
     for (const visitor of this.visitors) visitor.leave(stopping)
   }
 
+  /** Ends the plain connections, because TLS has become required. Health checks may stay. */
+  endPlain(): void {
+    const { tls, timers } = this.ports
+    for (const visitor of this.plain.all()) visitor.retire()
+    this.plainGrace?.cancel()
+    this.plainGrace = timers.after(PLAIN_GRACE_MS, () => {
+      if (tls?.isRequired !== true) return
+      for (const visitor of this.plain.all()) visitor.leave(nativeRefusal(false))
+    })
+  }
+
   /** Call it when a connection has closed. */
   forget(visitor: Visitor): void {
+    this.plain.delete(visitor)
     this.visitors.delete(visitor)
     this.dispensable.delete(visitor)
     if (visitor.isClient) this.clients -= 1
@@ -152,22 +174,47 @@ export class Acceptor {
       this.dispensable.add(visitor)
       return this.owner.adoptHttp(connection, () => {
         this.dispensable.delete(visitor)
+        this.notePlain(visitor, 'http')
         return this.admitClient(visitor)
       })
     }
     if (protocol === 'redis') {
-      if (this.admitClient(visitor)) return this.owner.adoptText(connection)
-      connection.write(Buffer.from(TOO_MANY))
+      const isRefused = this.ports.tls?.refuses(connection) === true
+      if (!isRefused && this.admitClient(visitor)) {
+        this.notePlain(visitor, 'redis')
+        return this.owner.adoptText(connection)
+      }
+      if (isRefused) {
+        this.dispensable.add(visitor)
+        const fields = { remote: connection.remote }
+        this.ports.repeatedLines.warn('connection refused: a Redis client without TLS', fields)
+      }
+      connection.write(Buffer.from(isRefused ? REDIS_REFUSAL : TOO_MANY))
       connection.end()
       return NOBODY
     }
     return new NativeInboundConnection(connection, this.options, this.ports, {
       welcome: (hello) => {
+        // TLS may have become required since the HELLO.
+        if (this.ports.tls?.refuses(connection) === true)
+          throw nativeRefusal(hello.knowsTls === true)
         if (hello.role !== 'peer' && !this.admitClient(visitor)) throw this.tooMany()
         return this.owner.welcome(hello)
       },
-      adopt: (link, hello) => this.owner.adopt(link, hello),
+      adopt: (link, hello, login) => {
+        this.notePlain(visitor, hello.role === 'peer' ? 'peers' : 'sdk')
+        return this.owner.adopt(link, hello, login)
+      },
+      logIn: (claim) => this.owner.logIn(claim, connection),
+      onWrongProof: () => this.owner.onWrongProof(connection),
     })
+  }
+
+  private notePlain(visitor: Visitor, kind: keyof PlainConnections): void {
+    const { channel, remote } = visitor.connection
+    if (this.ports.tls === undefined || channel !== undefined) return
+    const host = remote.replace(/:\d+$/, '').replace(/^\[(::ffff:)?(.*)\]$/, '$2')
+    this.plain.add(visitor, kind, host)
   }
 
   private take(connection: Connection): void {
@@ -216,71 +263,3 @@ export class Acceptor {
     return new CassioError('CASSIO_OVERLOADED', message)
   }
 }
-
-/** An accepted connection. Its protocol is unknown at first, then a handler takes over. */
-class Visitor {
-  /** Whether it counts as a client. */
-  isClient = false
-  private inbound: InboundConnection | undefined
-  /** The bytes so far, while they do not show the protocol. */
-  private heard: Buffer = NOTHING
-  private patience: Timer | undefined
-
-  constructor(
-    readonly connection: Connection,
-    private readonly acceptor: Acceptor,
-  ) {
-    connection.setHandlers({
-      onData: (chunk) => {
-        if (this.inbound === undefined) this.listen(chunk)
-        else this.inbound.receive(chunk)
-      },
-      onDrain: () => this.inbound?.onDrain(),
-      onEnd: () => {
-        if (this.heard.length > 0) this.introduce('redis', this.heard)
-        if (this.inbound === undefined) connection.end()
-        else this.inbound.onEnd()
-      },
-      onClose: (error) => {
-        this.patience?.cancel()
-        this.inbound?.onClosed(error)
-        // A connection counts until it has closed, even while it only waits for the other side's
-        // end.
-        acceptor.forget(this)
-      },
-    })
-  }
-
-  /**
-   * Sends the reason and closes. A caller that has sent nothing gets no reason, because its
-   * protocol is unknown.
-   */
-  leave(why: CassioError): void {
-    if (this.inbound === undefined) this.connection.destroy()
-    else this.inbound.leave(why)
-  }
-
-  private listen(chunk: Buffer): void {
-    const heard = this.heard.length === 0 ? chunk : Buffer.concat([this.heard, chunk])
-    const protocol = protocolOf(heard)
-    if (protocol !== undefined) {
-      this.introduce(protocol, heard)
-      return
-    }
-    this.heard = heard === chunk ? Buffer.from(chunk) : heard
-    const { ports, options } = this.acceptor
-    // A person who types takes longer than a program that speaks HTTP.
-    this.patience ??= ports.timers.after(options.handshakeTimeoutMs, () =>
-      this.introduce('redis', this.heard),
-    )
-  }
-
-  private introduce(protocol: Protocol, heard: Buffer): void {
-    this.patience?.cancel()
-    this.heard = NOTHING
-    this.inbound = this.acceptor.introduce(this, protocol)
-    this.inbound.receive(heard)
-  }
-}
-
-const NOTHING = Buffer.alloc(0)

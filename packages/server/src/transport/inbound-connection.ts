@@ -4,6 +4,7 @@ import {
   CassioError,
   FRAME_OVERHEAD_BYTES,
   type Hello,
+  type LoginClaim,
   MessageType,
   NONCE_BYTES,
   PREAMBLE,
@@ -15,6 +16,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { AcceptorOptions } from './acceptor'
 import { Link, type LinkOwner } from './link'
+import { nativeRefusal } from './plain-callers'
 import { ProgressWatch } from './progress-watch'
 import type { TransportPorts } from './transport-ports'
 
@@ -29,6 +31,8 @@ export interface InboundConnection {
   onClosed(error?: Error): void
   /** Sends the reason, if the protocol allows it, and closes. */
   leave(why: CassioError): void
+  /** Begins to end the connection in such a way that no request in flight is lost. */
+  retire?(): void
 }
 
 export interface InboundConnectionOwner {
@@ -37,8 +41,18 @@ export interface InboundConnectionOwner {
    * that, and the connection is closed.
    */
   welcome(hello: Hello): Welcome
-  /** @returns the link's owner from now on. */
-  adopt(link: Link, hello: Hello): LinkOwner
+  /**
+   * @param login What `logIn` has returned; absent for a caller that has proven the secret.
+   * @returns the link's owner from now on.
+   */
+  adopt(link: Link, hello: Hello, login?: object): LinkOwner
+  /**
+   * Checks a client that does not have the secret.
+   * @throws CassioError, which the caller gets.
+   */
+  logIn(claim: LoginClaim, connection: Connection): object | Promise<object>
+  /** A caller has sent a wrong proof of the secret. */
+  onWrongProof(connection: Connection): void
 }
 
 /** The limits for a handshake message, whose sender is unknown. */
@@ -52,6 +66,7 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
   private readonly link: Link
   private readonly handshake: AcceptorHandshake
   private preambleBytes = 0
+  private knowsLeaving = false
   private successor: LinkOwner | undefined
   private watch: { cancel(): void }
 
@@ -63,7 +78,11 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
   ) {
     this.link = new Link(connection, ports.time, ports.flusher, options.limits, this)
     const nonce = ports.random.bytes(NONCE_BYTES)
-    this.handshake = new AcceptorHandshake(options.nodeId, options.secret, nonce)
+    this.handshake = new AcceptorHandshake(options.nodeId, options.secret, nonce, {
+      secretsAlso: options.secretsAlso,
+      binding: connection.channel?.binding,
+      hasTls: ports.tls !== undefined,
+    })
     this.watch = ports.timers.after(options.handshakeTimeoutMs, () => this.checkHandshake())
   }
 
@@ -90,22 +109,22 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
     this.onLinkClosed()
   }
 
+  retire(): void {
+    if (this.knowsLeaving) this.link.send(MessageType.LEAVING, Buffer.alloc(0))
+  }
+
   onMessage(type: number, buffer: Buffer, from: number, to: number): void {
     try {
       const message = unpack(buffer.subarray(from, to), HANDSHAKE_LIMITS)
       if (type === MessageType.HELLO) {
-        this.link.sendPacked(MessageType.CHALLENGE, this.handshake.onHello(message))
+        this.onHello(message)
       } else if (type === MessageType.PROOF) {
-        this.admit(this.handshake.onProof(message))
+        this.onProof(message)
       } else {
         throw new CassioError('CASSIO_PROTOCOL', 'the handshake comes first')
       }
     } catch (error) {
-      this.refuse(
-        error instanceof CassioError
-          ? error
-          : new CassioError('CASSIO_PROTOCOL', 'the handshake cannot be read'),
-      )
+      this.onFailure(error)
     }
   }
 
@@ -137,8 +156,43 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
     this.onLinkClosed()
   }
 
-  private admit(hello: Hello): void {
-    const { options, ports, link } = this
+  private onHello(message: unknown): void {
+    const challenge = this.handshake.onHello(message)
+    if (this.ports.tls?.refuses(this.connection) === true) {
+      throw nativeRefusal((message as Hello).knowsTls === true)
+    }
+    this.link.sendPacked(MessageType.CHALLENGE, challenge)
+  }
+
+  private onProof(message: unknown): void {
+    const { handshake, owner, connection } = this
+    let hello: Hello
+    try {
+      hello = handshake.onProof(message)
+    } catch (error) {
+      if ((error as CassioError).code === 'CASSIO_UNAUTHORIZED') owner.onWrongProof(connection)
+      throw error
+    }
+    const login = handshake.login && owner.logIn(handshake.login, connection)
+    if (!(login instanceof Promise)) {
+      this.admit(hello, login)
+      return
+    }
+    login
+      .then((checked: object) => {
+        if (!this.link.closed) this.admit(hello, checked)
+      })
+      .catch((error: unknown) => this.onFailure(error))
+  }
+
+  private onFailure(error: unknown): void {
+    const unreadable = () => new CassioError('CASSIO_PROTOCOL', 'the handshake cannot be read')
+    this.refuse(error instanceof CassioError ? error : unreadable())
+  }
+
+  private admit(hello: Hello, login: object | undefined): void {
+    const { options, ports, link, connection } = this
+    if (hello.role === 'peer') ports.tls?.checkPeer(connection.channel, hello)
     const welcome = this.owner.welcome(hello)
     // A peer may pass on a value that was written while the limit was higher.
     const valueBytes =
@@ -147,7 +201,8 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
         : valueBytesMax(ValueKind.dataType, options.maxValueBytes)
     link.reader.maxPayloadBytes = valueBytes + FRAME_OVERHEAD_BYTES
     link.sendPacked(MessageType.WELCOME, welcome)
-    const successor = this.owner.adopt(link, hello)
+    const successor = this.owner.adopt(link, hello, login)
+    this.knowsLeaving = hello.knowsLeaving === true
     this.successor = successor
     link.owner = {
       onMessage: (type, buffer, from, to) => successor.onMessage(type, buffer, from, to),

@@ -1,4 +1,10 @@
-import type { Address, Connection, ConnectionHandlers, Timer } from '@cassiopeia/env'
+import {
+  type Address,
+  type Connection,
+  type ConnectionHandlers,
+  isNoTls,
+  type Timer,
+} from '@cassiopeia/env'
 import {
   AnswerTime,
   CassioError,
@@ -36,6 +42,7 @@ export interface PeerLinkOwner {
 
 export interface PeerLinkOptions {
   readonly secret: string | undefined
+  readonly secretsAlso?: readonly string[] | undefined
   readonly handshakeTimeoutMs: number
   readonly pingIntervalMs: number
   readonly silenceMaxMs: number
@@ -95,6 +102,8 @@ export class PeerLink implements LinkOwner {
   private connection: Connection | undefined
   private timer: Timer | undefined
   private stopped = false
+  /** Once the peer has had TLS, an answer that it has none is taken for an attack. */
+  private hasHadTls = false
   private readonly backoff: Backoff
 
   constructor(
@@ -185,10 +194,11 @@ export class PeerLink implements LinkOwner {
     this.down()
   }
 
-  private dial(): void {
-    const { network, random, time, flusher, timers } = this.ports
+  /** @param isFallback Whether the peer has just answered that it has no TLS. */
+  private dial(isFallback = false): void {
+    const { network, random, time, flusher, timers, tls } = this.ports
     const hello: Hello = { ...this.hello(), nonce: random.bytes(NONCE_BYTES) }
-    const handshake = new DiallerHandshake(hello, this.options.secret)
+    const handshake = new DiallerHandshake(hello, this.options.secret, this.options)
     this.handshake = handshake
     const handlers: ConnectionHandlers = {
       onOpen: () => {
@@ -198,9 +208,12 @@ export class PeerLink implements LinkOwner {
       },
       onData: (chunk) => link.receive(chunk),
       onDrain: () => link.onDrain(),
-      onClose: (error) => link.onConnectionClosed(error),
+      onClose: (error) => {
+        if (isNoTls(error) && !link.closed) this.onNoTls(link)
+        else link.onConnectionClosed(error)
+      },
     }
-    const connection = network.dial(this.address, handlers)
+    const connection = network.dial(this.address, handlers, isFallback ? undefined : tls?.dial)
     const { outputMaxBytes } = this.options.limits
     // Reading never pauses here. Both sides might wait for each other, and each would take the
     // other for dead.
@@ -217,12 +230,46 @@ export class PeerLink implements LinkOwner {
     })
   }
 
+  private onNoTls(link: Link): void {
+    const refusal = this.plainRefusal()
+    if (refusal !== undefined) {
+      link.onConnectionClosed(refusal)
+      return
+    }
+    link.destroy()
+    this.timer?.cancel()
+    if (!this.stopped) this.dial(true)
+  }
+
+  /** Why this link must not be plain; undefined if it may. */
+  private plainRefusal(): CassioError | undefined {
+    const { tls } = this.ports
+    if (tls === undefined || !(tls.isRequiredOfPeers || this.hasHadTls)) return undefined
+    const [reason, advice] = tls.isRequiredOfPeers
+      ? ['which this node requires', 'Upgrade that node, and start it without --tls off.']
+      : ['although it had before', 'If that node was downgraded on purpose, restart this one.']
+    return new CassioError('CASSIO_TLS_REQUIRED', `${this.name} has no TLS, ${reason}`, { advice })
+  }
+
+  private onChallenge(message: unknown): void {
+    const { channel } = this.link!.connection
+    const handshake = this.handshake!
+    const proof = handshake.onChallenge(message, channel?.binding)
+    if (channel === undefined && this.ports.tls !== undefined) {
+      const refusal = this.plainRefusal()
+      if (refusal !== undefined) throw refusal
+      // The peer was upgraded between the two attempts. The next one will be encrypted.
+      if (handshake.hasMissedTls) throw new Error('it has TLS, but has just answered in plain text')
+    }
+    this.link!.sendPacked(MessageType.PROOF, proof)
+  }
+
   private onHandshakeMessage(type: number, body: Buffer): void {
     try {
       if (type === MessageType.GOODBYE) throw decodeGoodbye(body)
       const message = unpack(body)
       if (type === MessageType.CHALLENGE) {
-        this.link!.sendPacked(MessageType.PROOF, this.handshake!.onChallenge(message))
+        this.onChallenge(message)
       } else if (type === MessageType.WELCOME) {
         this.onWelcome(this.handshake!.onWelcome(message))
       } else {
@@ -237,6 +284,11 @@ export class PeerLink implements LinkOwner {
 
   private onWelcome(welcome: Welcome): void {
     const link = this.link!
+    const { channel } = link.connection
+    if (this.handshake!.hello.role === 'peer') {
+      this.ports.tls?.checkPeer(channel, { ...welcome, address: this.name })
+    }
+    if (channel !== undefined) this.hasHadTls = true
     this.timer?.cancel()
     this.answers = new AnswerTime()
     this.clock.reset()
@@ -268,6 +320,12 @@ export class PeerLink implements LinkOwner {
   private schedulePing(link: Link): void {
     this.timer = this.ports.timers.after(this.options.pingIntervalMs, () => {
       if (link.closed) return
+      const refusal = link.connection.channel === undefined ? this.plainRefusal() : undefined
+      if (refusal !== undefined) {
+        link.end()
+        this.onLinkClosed(refusal)
+        return
+      }
       const now = this.ports.time.refresh()
       if (now - link.lastReceivedMs > this.options.silenceMaxMs) {
         link.destroy()

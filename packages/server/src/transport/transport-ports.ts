@@ -8,6 +8,7 @@ import {
 } from '@cassiopeia/env'
 import { Flusher } from './flusher'
 import type { LoopTime } from './loop-time'
+import type { NodeTls } from './node-tls'
 import { OutputRoom } from './output-room'
 
 /** The ports that the transport needs, and what all links of a node share. */
@@ -21,6 +22,8 @@ export interface TransportPorts {
   readonly time: LoopTime
   readonly flusher: Flusher
   readonly outputRoom: OutputRoom
+  /** Undefined if the node has no TLS. */
+  readonly tls?: NodeTls | undefined
 }
 
 /** @param answerBytesMax The limit for answers that wait for slow clients. */
@@ -28,6 +31,7 @@ export function transportPorts(
   { network, timers, random, logger }: Ports,
   time: LoopTime,
   answerBytesMax: number,
+  tls?: NodeTls,
 ): TransportPorts {
   return {
     network,
@@ -38,5 +42,6 @@ export function transportPorts(
     time,
     flusher: new Flusher(timers),
     outputRoom: new OutputRoom(answerBytesMax, timers),
+    tls,
   }
 }

@@ -52,11 +52,14 @@ function rowsFor(text: string): string[] {
 
 describe('http: metrics', () => {
   test('http: metrics: docs/METRICS.md has all that a node gives, and nothing else', async () => {
-    await withCluster({ nodes: 3, seed: 'metrics' }, async (cluster) => {
-      expect((await ask(cluster, 'PUT', '/v1/keys/k', { body: '1' })).status).toBe(204)
+    // Only a node with TLS has the metrics of its certificate.
+    const node = { secret: 'sesame' }
+    const headers = { Authorization: 'Bearer sesame' }
+    await withCluster({ nodes: 3, seed: 'metrics', node }, async (cluster) => {
+      expect((await ask(cluster, 'PUT', '/v1/keys/k', { body: '1', headers })).status).toBe(204)
       cluster.kill(2)
       await cluster.advance(10_000)
-      const text = await metricsOf(cluster)
+      const text = (await ask(cluster, 'GET', '/metrics', { headers })).body
       const doc = readFileSync(resolve(root, 'docs/METRICS.md'), 'utf8')
       const rows = doc.split('\n').filter((line) => /^\| `[a-z]+_/.test(line))
       expect(rows).toEqual(rowsFor(text))

@@ -168,6 +168,10 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder {
     this.stream.receive(chunk)
   }
 
+  retire(): void {
+    this.leave()
+  }
+
   onDrain(): void {
     this.stream.drained()
     this.trim()

@@ -1,0 +1,38 @@
+/** How many connections without TLS a node has accepted and still has, by kind of caller. */
+export interface PlainConnections {
+  readonly peers: number
+  readonly sdk: number
+  readonly redis: number
+  /** Health checks do not count. */
+  readonly http: number
+}
+
+/** The state of a node that has TLS. */
+export interface TlsStatus {
+  /** The mode in effect: 'required' if the node's own option or the cluster map says so. */
+  readonly mode: 'optional' | 'required'
+  /** Whether the node's own option is 'required', so that the cluster cannot weaken it. */
+  readonly isRequiredHere: boolean
+  /** Whether the node makes its certificate from the secret and renews it, or reads it. */
+  readonly certificate: 'secret' | 'files'
+  /** When that certificate expires, in milliseconds since 1970. */
+  readonly expiresAtMs: number
+  readonly plain: PlainConnections
+  /** Some of the hosts from which these connections come. */
+  readonly plainHosts: readonly string[]
+  /** Plain connections since the node's start. Short ones, such as curl's, show only here. */
+  readonly plainAccepted: number
+}
+
+/** Reads what another node has sent. @returns undefined if it is absent or malformed. */
+export function readTlsStatus(given: unknown): TlsStatus | undefined {
+  const status = (given ?? {}) as Partial<TlsStatus>
+  const { mode, expiresAtMs, plain, plainHosts, plainAccepted } = status
+  const numbers = [expiresAtMs, plainAccepted, plain?.peers, plain?.sdk, plain?.redis, plain?.http]
+  const isSound =
+    (mode === 'optional' || mode === 'required') &&
+    numbers.every(Number.isFinite) &&
+    Array.isArray(plainHosts) &&
+    plainHosts.every((host) => typeof host === 'string')
+  return isSound ? (status as TlsStatus) : undefined
+}

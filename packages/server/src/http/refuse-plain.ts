@@ -1,0 +1,35 @@
+import type { HttpRequest, HttpResponse } from '@cassiopeia/env'
+import { HttpProblem, PROBLEM_TYPE, problemDocument } from './exchange/problem'
+
+/** A host name or IP address, with or without a port. Nothing else may get into `Location`. */
+const HOST = /^([\w.-]+|\[[\da-f:.]+\])(:\d{1,5})?$/i
+
+/**
+ * Answers a request in plain text while TLS is required. A GET without credentials is redirected.
+ * Any other request is refused: if it worked, its sender would go on revealing secrets and values.
+ */
+export function refusePlain({ method, url, headers }: HttpRequest, response: HttpResponse): void {
+  const { host = '', authorization, cookie } = headers
+  const isHarmless = (method === 'GET' || method === 'HEAD') && !authorization && !cookie
+  const isRedirected = isHarmless && HOST.test(host) && /^\/[!-~]*$/.test(url ?? '')
+  const problem = new HttpProblem(
+    403,
+    'this node accepts only connections with TLS',
+    {},
+    {
+      code: 'CASSIO_TLS_REQUIRED',
+      advice: 'Use https. curl needs --cacert ca.crt, and cassio cert ca prints that file.',
+    },
+  )
+  const text = isRedirected ? '' : `${JSON.stringify(problemDocument(problem))}\n`
+  // HTTPS uses the same port, even if that is HTTP's default.
+  const location = `https://${/:\d+$/.test(host) ? host : `${host}:80`}${url}`
+  response.writeHead(isRedirected ? 308 : 403, {
+    ...(isRedirected ? { Location: location } : { 'Content-Type': PROBLEM_TYPE }),
+    'Content-Length': Buffer.byteLength(text),
+    // Browsers would otherwise remember the redirect, even after TLS has become optional again.
+    'Cache-Control': 'no-store',
+    Connection: 'close',
+  })
+  response.end(text)
+}

@@ -1,0 +1,77 @@
+import type { Logger } from '@cassiopeia/env'
+import { CassioError, isLoopbackHost, type PlainConnections } from '@cassiopeia/protocol'
+
+/** Every heartbeat contains the hosts, so it names only a few. */
+const HOSTS_SHOWN_MAX = 5
+/** Plain connections from other machines are logged at most this often. */
+const REPORT_MS = 3_600_000
+
+const REQUIRED = 'this node accepts only connections with TLS'
+
+export const REDIS_REFUSAL =
+  `-ERR CASSIO_TLS_REQUIRED ${REQUIRED}: use rediss://, or redis-cli --tls --cacert ca.crt ` +
+  '(cassio cert ca prints that file)\r\n'
+
+/** @param knowsCode Earlier releases would report CASSIO_TLS_REQUIRED as an unreadable error. */
+export function nativeRefusal(knowsCode: boolean): CassioError {
+  const advice =
+    "Use a version of Cassiopeia that has TLS, and do not turn it off. Without a secret, add the client option 'tls'."
+  const code = knowsCode ? 'CASSIO_TLS_REQUIRED' : 'CASSIO_UNAUTHORIZED'
+  return new CassioError(code, REQUIRED, { advice })
+}
+
+export type PlainCount = Pick<PlainCallers<unknown>, 'counts' | 'hosts' | 'accepted' | 'report'>
+
+/** Counts the open connections without TLS, by kind and by host. */
+export class PlainCallers<Caller> {
+  readonly counts: Record<keyof PlainConnections, number> = { peers: 0, sdk: 0, redis: 0, http: 0 }
+  /** How many there have been. */
+  accepted = 0
+  private readonly callers = new Map<Caller, { kind: keyof PlainConnections; host: string }>()
+  private readonly byHost = new Map<string, number>()
+  /** The latest other machine that has connected since the last report. */
+  private unreported: string | undefined
+  private reportedMs = Number.NEGATIVE_INFINITY
+
+  /** Some of the hosts that have a connection now. */
+  get hosts(): readonly string[] {
+    const hosts: string[] = []
+    for (const host of this.byHost.keys()) if (hosts.push(host) === HOSTS_SHOWN_MAX) break
+    return hosts
+  }
+
+  all(): readonly Caller[] {
+    return [...this.callers.keys()]
+  }
+
+  add(caller: Caller, kind: keyof PlainConnections, host: string): void {
+    if (this.callers.has(caller)) return
+    this.callers.set(caller, { kind, host })
+    this.counts[kind] += 1
+    this.accepted += 1
+    this.byHost.set(host, (this.byHost.get(host) ?? 0) + 1)
+    if (!isLoopbackHost(host)) this.unreported = host
+  }
+
+  delete(caller: Caller): void {
+    const entry = this.callers.get(caller)
+    if (entry === undefined) return
+    this.callers.delete(caller)
+    this.counts[entry.kind] -= 1
+    const others = this.byHost.get(entry.host)! - 1
+    if (others === 0) this.byHost.delete(entry.host)
+    else this.byHost.set(entry.host, others)
+  }
+
+  /** Logs that other machines connect in plain text. @param nowMs By the monotonic clock. */
+  report(nowMs: number, logger: Logger): void {
+    if (this.unreported === undefined || nowMs - this.reportedMs < REPORT_MS) return
+    logger.warn('other machines connect without TLS', {
+      latest: this.unreported,
+      ...this.counts,
+      advice: 'cassio status counts such connections. To end them, type: cassio tls require',
+    })
+    this.unreported = undefined
+    this.reportedMs = nowMs
+  }
+}
