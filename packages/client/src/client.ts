@@ -12,6 +12,7 @@ import {
   type NodeStatus,
   type TouchResult,
 } from '@cassiopeia/protocol'
+import { ClientAccess } from './access'
 import { AnswerShape, type Entry, type WriteReceipt } from './answers'
 import { AtomicCalls } from './atomic-calls'
 import { runAll } from './batch'
@@ -72,7 +73,7 @@ const NO_OPTIONS = Object.freeze({})
  * Calls reject with a CassioError. Its `code` is stable, and its `applied` says whether a write may
  * have taken effect. Wrong arguments reject with a TypeError or RangeError. Any call may fail with
  * CASSIO_TIMEOUT, CASSIO_CONNECTION, CASSIO_UNAVAILABLE, CASSIO_OVERLOADED, CASSIO_UNAUTHORIZED,
- * CASSIO_ABORTED or CASSIO_CLOSED; the methods below name only the codes besides these.
+ * CASSIO_FORBIDDEN, CASSIO_ABORTED or CASSIO_CLOSED; the methods below name only other codes.
  *
  * Buffers that you pass are copied before the call returns. Buffers that you get are yours.
  */
@@ -86,6 +87,8 @@ export class CassioClient {
   readonly coordination: Coordination
   /** Files of any size. They are stored apart from the keys. */
   readonly files: ClientFiles
+  /** Users, their permissions and their tokens. */
+  readonly access: ClientAccess
 
   /**
    * Opens no connection yet.
@@ -99,6 +102,7 @@ export class CassioClient {
     this.transactions = new TransactionCalls(this.caller, this.atomic, this.settings.timeoutMs)
     this.coordination = new Coordination(this, () => this.session.waitPorts)
     this.files = new ClientFiles(this, () => this.session)
+    this.access = new ClientAccess(this.caller)
   }
 
   /**

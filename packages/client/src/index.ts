@@ -21,8 +21,12 @@
  * - `transactions/` changes several keys atomically, `coordination/` has locks and the like, and
  *   `files/` stores what is larger than a value.
  * - `repair-run` repairs all partitions, and `repair-summary` adds up the results.
+ *
+ * `access` administers users and tokens.
  */
 export {
+  type AccessAnswer,
+  type AuditEntry,
   CassioError,
   type ClusterMap,
   type ClusterMember,
@@ -31,6 +35,8 @@ export {
   ERROR_CODES,
   type ErrorCode,
   type Explanation,
+  type Grant,
+  type GrantKind,
   type HintStatus,
   type HotKey,
   type HotKeysReport,
@@ -43,6 +49,7 @@ export {
   type NodeCause,
   type NodeLoad,
   type NodeStatus,
+  narrowToken,
   type PlannedMember,
   type Problem,
   type ProblemKind,
@@ -50,7 +57,23 @@ export {
   parseConsistencyLevel,
   type RepairStatus,
   type ReplicaVote,
+  type TlsRequirement,
+  type TokenAnswer,
+  type TokenLimits,
+  type UserInfo,
+  type UsersAnswer,
+  type Whoami,
 } from '@cassiopeia/protocol'
+export {
+  type AddUserOptions,
+  type ClientAccess,
+  type GrantRequest,
+  inspectToken,
+  type PasswordAnswer,
+  type PasswordOptions,
+  type TokenInfo,
+  type TokenOptions,
+} from './access'
 export type { Entry, WriteReceipt } from './answers'
 export type {
   CallOptions,

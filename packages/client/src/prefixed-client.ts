@@ -34,6 +34,7 @@ type Whole =
   | 'outcome'
   | 'coordination'
   | 'files'
+  | 'access'
 type KeyCalls = Omit<CassioClient, Whole | typeof Symbol.asyncDispose>
 
 /** The scan options that are keys, or beginnings of keys. */

@@ -92,7 +92,7 @@ const PAUSE_MS = 100
  */
 const KEYS_MAX = 16_384
 /** Errors that another node would return as well. */
-const FINAL: ReadonlySet<string> = new Set(['CASSIO_INVALID', 'CASSIO_ABORTED'])
+const FINAL: ReadonlySet<string> = new Set(['CASSIO_INVALID', 'CASSIO_ABORTED', 'CASSIO_FORBIDDEN'])
 
 /**
  * Iterates over changes as they happen:
