@@ -12,6 +12,7 @@ import { findVerb } from './verbs'
  * - `commands/`: runs the commands
  * - `settings/`: reads a node's settings file
  * - `verbs/`: the requests to a cluster, such as `get`
+ * - `access/`: the verbs about users, tokens and TLS
  * - `shell/`: the interactive shell, and scripts
  * - `local-cluster/`: the processes of a cluster on one machine
  * - `transfer/`: import, export and comparison of data

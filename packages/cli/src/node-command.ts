@@ -57,8 +57,21 @@ could not start or continue because of a passing problem: start it again.
   const { NODE_OPTIONS } = require('@cassiopeia/server') as typeof import('@cassiopeia/server')
   for (const { name, value, summary, row } of [...COMMAND_FLAGS, ...nodeFlags(NODE_OPTIONS)]) {
     const shown = row.type === 'flag' ? `[${value}]` : `<${value}>`
-    command.addOption(withEnvironment(`--${name} ${shown}`, name, summary))
+    const option = withEnvironment(`--${name} ${shown}`, name, summary)
+    // These add up when they are repeated. Of other flags the last one counts.
+    if (REPEATABLE.includes(name)) option.argParser(addToList)
+    command.addOption(option)
   }
+}
+
+const REPEATABLE: readonly string[] = Object.freeze([
+  'secret-file-also',
+  'audit-prefixes',
+  'tls-names',
+])
+
+function addToList(text: string, before: string | undefined): string {
+  return before === undefined ? text : `${before},${text}`
 }
 
 /** Flags of the command itself that are not settings. */

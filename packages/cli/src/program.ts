@@ -28,7 +28,7 @@ export function makeProgram(args: readonly string[], io: Io, finish: Finish): Co
   addNode(program, io, finish, isAboutNode(args))
   addCluster(program, io, finish)
   addShell(program, io, finish)
-  addToken(program, io, finish)
+  addSecret(program, io, finish)
   program.commandsGroup('Verbs:')
   for (const verb of VERBS) addVerb(program, verb, args.slice(1), io, finish)
   program.addHelpText('after', PROGRAM_HELP)
@@ -192,30 +192,17 @@ Examples:
   addConnectOptions(command)
 }
 
-function addToken(program: Command, io: Io, finish: Finish): void {
-  const command = program
-    .command('token')
-    .summary('print a token for the HTTP API')
-    .description(
-      'Makes a token from the secret, for programs that use HTTP: "Authorization: Bearer TOKEN". A token ' +
-        'expires by itself. To revoke all tokens earlier, change the secret.',
-    )
-    .option('--read-only', 'allow only reads')
-    .option('--expires <DURATION>', 'how long the token is valid', '30d')
+function addSecret(program: Command, io: Io, finish: Finish): void {
+  program
+    .command('secret')
+    .summary('print a new secret of 32 random bytes')
     .option('--json', 'print one line of JSON')
-    .addHelpText(
-      'after',
-      `
-Examples:
-  cassio token --read-only --expires 1h --secret-file /run/secrets/cassio
-  curl -H "Authorization: Bearer $(cassio token)" http://10.0.0.1:9000/v1/keys/ryan
-`,
-    )
+    .addHelpText('after', '\nExample:\n  (umask 077; cassio secret > secret)\n')
     .action(async (flags) => {
-      const { runToken } = require('./commands/token') as typeof import('./commands/token')
-      finish(await runToken(flags, io))
+      const { runSecret } =
+        require('./commands/new-secret') as typeof import('./commands/new-secret')
+      finish(await runSecret(flags, io))
     })
-  addConnectOptions(command)
 }
 
 /** @param given All arguments after the verb's name. */
@@ -246,8 +233,11 @@ function addVerb(
       `\nExamples:\n${verb.examples.map((each) => `  cassio ${each}\n`).join('')}`,
     )
     .action(async () => {
-      const { runVerbCommand } = require('./commands/verb') as typeof import('./commands/verb')
-      finish(await runVerbCommand(verb, command.args, command.opts(), given, io))
+      const run =
+        verb.name === 'token'
+          ? (require('./commands/token') as typeof import('./commands/token')).runToken
+          : (require('./commands/verb') as typeof import('./commands/verb')).runVerbCommand
+      finish(await run(verb, command.args, command.opts(), given, io))
     })
 }
 

@@ -43,6 +43,9 @@ export class FakeClient implements VerbClient {
   seen: NodeStatus = nodeStatus()
   onMembers: (params: MembersParams) => MembersAnswer = () => ({ epoch: 1, move: null })
 
+  /** Tests of users have real nodes. */
+  readonly access = { whoami: async () => ({ isRoot: true }) } as unknown as VerbClient['access']
+
   async set(key: Data, value: unknown, options: WriteRequest): Promise<WriteReceipt> {
     await this.note('set', options)
     const expiry = options.ttlMs === undefined ? {} : { expiresAtMs: 1_700_000_000_000 }

@@ -42,6 +42,11 @@ export const COMMAND_FLAGS: readonly NodeFlag[] = Object.freeze([
     optional: true,
     doc: 'File that contains the shared secret.',
   }),
+  commandFlag('secretFileAlso', 'PATH,...', {
+    type: 'texts',
+    optional: true,
+    doc: 'Files with further secrets that are accepted but not used, while the secret is being changed.',
+  }),
   commandFlag('logLevel', 'LEVEL', {
     type: 'choice',
     default: 'info',
@@ -65,6 +70,9 @@ export const COMMAND_FLAGS: readonly NodeFlag[] = Object.freeze([
 const NO_FLAGS: readonly string[] = Object.freeze(['secret', 'secretsAlso'])
 
 const ADDRESSES: readonly string[] = Object.freeze(['listen', 'members', 'join', 'advertise'])
+
+/** Options that name files. In a settings file these are relative to its directory. */
+const PATHS: readonly string[] = Object.freeze(['auditLog', 'tlsCert', 'tlsKey', 'tlsCa'])
 
 /** The ways in which a node gets its cluster. Exactly one is needed. */
 const WAYS = Object.freeze(['members', 'join', 'found'] as const)
@@ -214,6 +222,8 @@ function placeholder(option: string, row: OptionRow): string {
   if (ADDRESSES.includes(option) && row.type === 'texts') return 'HOST:PORT,...'
   if (ADDRESSES.includes(option)) return 'HOST:PORT'
   if (option === 'dataDirectory') return 'DIR'
+  if (PATHS.includes(option)) return 'PATH'
+  if (row.type === 'texts') return 'TEXT,...'
   if (row.type === 'integer') return isSize(option) ? 'SIZE' : option.endsWith('Ms') ? 'MS' : 'N'
   if (row.type === 'flag') return row.number === undefined ? 'true|false' : `true|${row.number}`
   return row.type === 'choice' ? 'MODE' : 'TEXT'

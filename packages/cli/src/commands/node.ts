@@ -12,7 +12,7 @@ import { readVersion } from '../version'
 import { warnOfWriters } from './data-directory'
 import { nodeFlags, readNodeFlags } from './node-flags'
 import { type LogFlags, type NodeLog, openNodeLog } from './node-log'
-import { readSecret } from './secret'
+import { readNodeSecrets } from './secret'
 
 export interface NodeFlags extends LogFlags, Readonly<Record<string, string | undefined>> {
   readonly secretFile?: string
@@ -116,10 +116,10 @@ function readOptions(
   logger: Logger,
   onFatal: (error: CassioError) => void,
 ): NodeOptions {
-  const secret = readSecret(flags.secretFile, io.environment)
+  const secrets = readNodeSecrets(flags, io.environment)
   return {
     ...readNodeFlags(nodeFlags(NODE_OPTIONS), flags),
-    ...(secret === undefined ? {} : { secret }),
+    ...secrets,
     ports: nodePorts({ logger }),
     onFatal,
   }

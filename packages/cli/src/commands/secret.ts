@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { CassioError } from '@cassiopeia/protocol'
 import { readText } from '../text-input/text-input'
+import { splitList } from './node-flags'
 
 /**
  * The shared secret: from the file if one is named, else from CASSIO_SECRET. There is no flag for
@@ -18,6 +19,27 @@ export function readSecret(
   // equal.
   if (secret?.includes('\ufffd')) throw config('CASSIO_SECRET is not valid UTF-8')
   return secret === '' ? undefined : secret
+}
+
+/**
+ * The options of a node that contain secrets.
+ * @throws CassioError CASSIO_CONFIG
+ */
+export function readNodeSecrets(
+  { secretFile, secretFileAlso = '' }: SecretFlags,
+  environment: Readonly<Record<string, string | undefined>>,
+): { secret?: string; secretsAlso?: string[] } {
+  const secret = readSecret(secretFile, environment)
+  const secretsAlso = splitList(secretFileAlso).map((path) => readSecretFile(path))
+  if (secretsAlso.length === 0) return secret === undefined ? {} : { secret }
+  if (secret !== undefined) return { secret, secretsAlso }
+  throw config('--secret-file-also needs the secret itself: --secret-file or CASSIO_SECRET')
+}
+
+export interface SecretFlags {
+  readonly secretFile?: string | undefined
+  /** Paths, separated by commas. */
+  readonly secretFileAlso?: string | undefined
 }
 
 const PRIVATE = 'Use sudo, or join the group that may read the file.'
@@ -39,9 +61,17 @@ export function readSecretFile(path: string, what = 'the secret file'): string {
       cause: error,
     })
   }
+  return secretOf(bytes, `${what} ${path}`)
+}
+
+/**
+ * Decodes a file that contains a secret, a password or a token.
+ * @throws CassioError CASSIO_CONFIG, or as `readText`.
+ */
+export function secretOf(bytes: Buffer, what: string): string {
   // Editors add a line end, which is not part of the secret.
-  const secret = readText(bytes, `${what} ${path}`).replace(/\r?\n$/, '')
-  if (secret === '') throw config(`${what} ${path} is empty`)
+  const secret = readText(bytes, what).replace(/\r?\n$/, '')
+  if (secret === '') throw config(`${what} is empty`)
   return secret
 }
 

@@ -1,22 +1,40 @@
 import { makeToken, parseDuration } from '@cassiopeia/protocol'
 import { ExitCode } from '../exit-codes'
 import { type Io, write } from '../io'
-import { type ConnectFlags, findConnection } from './connect'
+import type { Verb } from '../verbs/verb'
+import { findConnection } from './connect'
 import { config } from './secret'
+import { runVerbCommand, type VerbFlags } from './verb'
 
-export interface TokenFlags extends ConnectFlags {
+export interface TokenFlags extends VerbFlags {
+  readonly user?: string
   readonly readOnly?: boolean
-  readonly expires: string
+  readonly expires?: string
   readonly json?: boolean
 }
 
 /** Ten years. For a longer time use the secret itself. */
 const EXPIRES_MS_MAX = 3_650 * 86_400_000
 
-/**
- * `cassio token`: prints a token for HTTP. It is computed from the secret, without asking a node.
- */
-export async function runToken(flags: TokenFlags, io: Io): Promise<number> {
+/** Limits that only the tokens of users can have. */
+const OF_USERS = Object.freeze(['prefix', 'from', 'certificate'])
+
+/** `cassio token`: the verb, unless it names neither an action nor a user. */
+export function runToken(
+  verb: Verb,
+  words: readonly string[],
+  flags: TokenFlags,
+  given: readonly string[],
+  io: Io,
+): Promise<number> {
+  if (words.length === 0 && flags.user === undefined) return printHttpToken(flags, io)
+  return runVerbCommand(verb, words, flags, given, io)
+}
+
+/** Prints a token for HTTP. It is computed from the secret, without asking a node. */
+async function printHttpToken(flags: TokenFlags, io: Io): Promise<number> {
+  const limit = OF_USERS.find((name) => name in flags)
+  if (limit !== undefined) throw config(`--${limit} needs a user's token: add --user NAME`)
   const { secret } = await findConnection(flags, io.environment)
   if (secret === undefined) {
     const advice =
@@ -24,7 +42,7 @@ export async function runToken(flags: TokenFlags, io: Io): Promise<number> {
     throw config('a token is made from the secret, and no secret was given', advice)
   }
   const rights = flags.readOnly ? 'read' : 'write'
-  const expiresAtMs = Date.now() + readExpiry(flags.expires)
+  const expiresAtMs = Date.now() + readExpiry(flags.expires ?? '30d')
   const token = makeToken(secret, rights, expiresAtMs)
   const expires = new Date(expiresAtMs).toISOString()
   const text = flags.json ? JSON.stringify({ token, rights, expires }) : token

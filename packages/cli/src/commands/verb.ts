@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
+import { CassioClient } from '@cassiopeia/client'
 import { askOnTerminal } from '../ask-on-terminal'
 import { refuseDamaged } from '../damaged-arguments'
 import { ExitCode } from '../exit-codes'
@@ -42,7 +43,9 @@ export async function runVerbCommand(
   if (given.some((each) => each.includes('\ufffd'))) refuseDamaged(given, readCommandLine())
   const operands = flags.escapes ? words.map(readEscapes) : words
   const input = new VerbInput(verb, operands, verbOptions(verb, flags), placesIn(verb, given))
-  const { client, connected } = openClient(await findConnection(flags, io.environment))
+  const { client, connected } = verb.isOffline?.(input)
+    ? { client: new CassioClient(), connected: Promise.resolve() }
+    : openClient(await findConnection(flags, io.environment))
   // A command under nohup has no terminal, and should survive SIGHUP.
   const hasTerminal = verb.endsInOrder === true && io.errors.isTTY === true
   const stop = new StopRequest(['SIGINT', 'SIGTERM', ...(hasTerminal ? ['SIGHUP' as const] : [])])

@@ -200,7 +200,7 @@ class SettingsReader {
   }
 
   private addUnknown(line: number, name: string): void {
-    const isSecret = plain(name) === 'secret'
+    const isSecret = plain(name) === 'secret' || plain(name) === 'secretsalso'
     this.unknownCount += 1
     const names = this.unknownCount > SUGGESTIONS_MAX ? [] : this.flags.map((flag) => flag.name)
     const near = nearest(name.replaceAll('_', '-'), names)

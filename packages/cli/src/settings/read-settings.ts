@@ -1,7 +1,7 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { NODE_OPTIONS, type NodeSettings, parseNodeOptions } from '@cassiopeia/server'
 import { attributeName, environmentName, nodeFlags, readNodeFlags } from '../commands/node-flags'
-import { readSecret } from '../commands/secret'
+import { readNodeSecrets } from '../commands/secret'
 import { type LayeredSettings, type Texts, withSettingsFile } from './node-settings'
 
 export interface CheckedSettings<Given extends Texts> extends LayeredSettings<Given> {
@@ -19,10 +19,10 @@ export async function readSettings<Given extends Texts>(
   environment: Texts,
 ): Promise<CheckedSettings<Given>> {
   const layers = await withSettingsFile(given, NODE_OPTIONS, environment)
-  const secret = readSecret(layers.texts.secretFile, environment)
+  const secrets = readNodeSecrets(layers.texts, environment)
   const options = readNodeFlags(nodeFlags(NODE_OPTIONS), layers.texts)
   try {
-    const parsed = parseNodeOptions({ ...options, ...(secret === undefined ? {} : { secret }) })
+    const parsed = parseNodeOptions({ ...options, ...secrets })
     return { ...layers, parsed }
   } catch (error) {
     throw error instanceof CassioError ? withPlaces(error, given, layers) : error

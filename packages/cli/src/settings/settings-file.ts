@@ -2,7 +2,7 @@ import { closeSync, openSync, readSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { Readable } from 'node:stream'
 import { CassioError } from '@cassiopeia/protocol'
-import { attributeName, type NodeFlag } from '../commands/node-flags'
+import { attributeName, type NodeFlag, splitList } from '../commands/node-flags'
 import { config } from '../commands/secret'
 import { readLines } from '../text-input/text-input'
 import {
@@ -40,9 +40,10 @@ export async function readSettingsFile(
   for (const { name, value } of flags) {
     const attribute = attributeName(name)
     const setting = settings.get(attribute)
-    const isPath = value === 'DIR' || value === 'PATH'
-    if (setting === undefined || !isPath) continue
-    resolved.set(attribute, { ...setting, text: resolve(directory, setting.text) })
+    if (setting === undefined || !['DIR', 'PATH', 'PATH,...'].includes(value)) continue
+    const paths = value === 'PATH,...' ? splitList(setting.text) : [setting.text]
+    const text = paths.map((each) => resolve(directory, each)).join(',')
+    resolved.set(attribute, { ...setting, text })
   }
   return resolved
 }

@@ -29,7 +29,7 @@ function candidatesFor(before: readonly string[], typed: string): readonly strin
     (option) => option.value !== undefined && last === `--${option.name}`,
   )
   if (awaited !== undefined) return awaited.choices ?? []
-  if (!typed.startsWith('-')) return []
+  if (!typed.startsWith('-')) return verb.operands[before.length - 1]?.choices ?? []
   // Options that are already on the line are left out.
   return options.map((option) => `--${option.name}`).filter((each) => !before.includes(each))
 }

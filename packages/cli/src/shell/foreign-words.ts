@@ -17,6 +17,8 @@ const FOREIGN_WORDS: Readonly<Record<string, readonly string[]>> = Object.freeze
   members: ['member', 'nodes', 'peers'],
   'members --drain HOST:PORT': ['decommission'],
   'members --remove HOST:PORT': ['removenode', 'assassinate'],
+  'users, grant and revoke': ['acl', 'user', 'role'],
+  'the options --user and --password-file': ['auth', 'login'],
   'put FILE': ['upload'],
   'fetch KEY --output PATH': ['download'],
   help: ['?', '\\?', '\\h'],

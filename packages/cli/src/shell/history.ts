@@ -2,6 +2,7 @@ import { appendFileSync, chmodSync, readFileSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { PRIVATE_FILE } from '@cassiopeia/env'
+import { TOKEN_PREFIX } from '@cassiopeia/protocol'
 
 const LINES_MAX = 1_000
 /** Longer lines are not kept, such as one with a pasted file. */
@@ -34,6 +35,8 @@ export class History {
 
   add(line: string): void {
     if (this.path === undefined || line.trim() === '' || line.length > LINE_LENGTH_MAX) return
+    // A token is a credential.
+    if (line.includes(TOKEN_PREFIX)) return
     try {
       appendFileSync(this.path, `${line}\n`, { mode: PRIVATE_FILE })
     } catch {

@@ -1,3 +1,4 @@
+import { requireKeys } from '../access/require-keys'
 import { renderKeys } from '../render/transfer'
 import { formatBytes, formatDuration } from '../units'
 import type { VerbClient } from '../verbs/client'
@@ -21,16 +22,24 @@ export async function runExportVerb(call: VerbCall): Promise<Finding> {
   const isTable = input.choice('format', EXPORT_FORMATS) === 'csv'
   if (!isTable && input.flag('separator')) throw invalid('--separator needs --format csv')
   const client = await call.connect()
+  const prefix = input.text('prefix') ?? ''
+  const permissions = await requireKeys(call, 'read', prefix)
   const totals = isTable
     ? await exportTable(path, client, call)
     : await exportLines(path, client, call)
+  // If the grant was replaced by a narrower one meanwhile, keys are missing.
+  if (!permissions.isRoot) await requireKeys(call, 'read', prefix)
   await printTotals(path, totals, call)
   if (!isTable && /\.(?:csv|tsv|xlsx?|ods)(?:\.\w+)?$/i.test(path)) {
     call.note(
       `${path} contains lines of JSON, the format of backups. To write a table, use --format csv.`,
     )
   }
-  if (input.text('prefix') === undefined && (await hasFiles(client))) {
+  if (
+    input.text('prefix') === undefined &&
+    permissions.has('read-files') &&
+    (await hasFiles(client))
+  ) {
     call.note('Stored files are not part of an export; copy them with: cassio files --save FOLDER')
   }
   return 'found'

@@ -1,4 +1,5 @@
 import type {
+  ClientAccess,
   ClientFiles,
   Coordination,
   Entry,
@@ -76,6 +77,7 @@ export interface VerbClient {
   /** Locks, semaphores and similar. */
   readonly coordination: Coordination
   readonly files: Pick<ClientFiles, 'put' | 'get' | 'info' | 'list' | 'delete'>
+  readonly access: Pick<ClientAccess, keyof ClientAccess>
   touch(key: Data, options: TouchRequest): Promise<boolean>
   getEntry(key: Data, options: RequestOptions): Promise<Entry | undefined>
   has(key: Data, options: RequestOptions): Promise<boolean>

@@ -64,6 +64,9 @@ async function deleteFound(
     )
   }
   const client = await call.connect()
+  const { requireKeys } =
+    require('../access/require-keys') as typeof import('../access/require-keys')
+  await requireKeys(call, 'write', prefix)
   if (!input.flag('yes') && !(await isMeant(call, client, prefix))) {
     await print('nothing was deleted', { deleted: 0 })
     return 'missing'
@@ -83,11 +86,7 @@ async function isMeant(call: VerbCall, client: VerbClient, prefix: Data): Promis
     if (found > COUNT_MAX) break
   }
   const count = found > COUNT_MAX ? `more than ${COUNT_MAX} keys` : countOf(found)
-  const { timeoutMs, signal } = call.request
-  const { address } = await client.status(undefined, {
-    signal,
-    ...(timeoutMs === undefined ? {} : { timeoutMs }),
-  })
+  const { address } = client.clusterMap().members[0]!
   const which =
     prefix.length === 0
       ? `every key in the cluster of ${address}`

@@ -1,3 +1,4 @@
+import { grant, revoke, token, users, whoami } from './access'
 import { deleteAll, deletePrefix } from './delete-all'
 import { explain } from './explain'
 import { exportVerb } from './export'
@@ -53,6 +54,11 @@ export const VERBS: readonly Verb[] = Object.freeze([
   hotKeys,
   members,
   repair,
+  whoami,
+  users,
+  grant,
+  revoke,
+  token,
 ])
 
 export function findVerb(name: string): Verb | undefined {

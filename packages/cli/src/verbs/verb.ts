@@ -38,6 +38,8 @@ export interface Verb {
    * decides the exit code.
    */
   readonly endsByInterrupt?: boolean
+  /** Whether it needs no node for this input. As a command it then looks for no cluster. */
+  isOffline?(input: VerbInput): boolean
   run(call: VerbCall): Promise<Finding>
 }
 
@@ -46,6 +48,8 @@ export interface Operand {
   readonly optional?: boolean
   /** Only the last operand may be repeated. */
   readonly many?: boolean
+  /** The allowed words, for completion. Those of a first operand are the verb's subcommands. */
+  readonly choices?: readonly string[]
 }
 
 export interface VerbOption {

@@ -1,0 +1,46 @@
+import type { AccessAnswer } from '@cassiopeia/protocol'
+import { renderValue } from '../render/value'
+import { invalid } from '../verbs/input'
+import type { Finding, VerbCall } from '../verbs/verb'
+
+/** What the verbs that change users, tokens and the TLS mode have in common. */
+
+/** Prints the outcome of a change, and names the members that have not confirmed it. */
+export async function reportChange(
+  { print, note }: VerbCall,
+  text: string,
+  answer: AccessAnswer,
+): Promise<Finding> {
+  await print(text, answer)
+  if (answer.pending.length > 0) {
+    note(
+      `warning: not confirmed by ${answer.pending.join(', ')}. ` +
+        'A member decides as before until it reaches the others again.',
+    )
+  }
+  return 'found'
+}
+
+/**
+ * Reads the first operand as one of its choices.
+ * @throws CassioError CASSIO_INVALID
+ */
+export function readAction({ input }: VerbCall): string | undefined {
+  const [given] = input.operands
+  const choices = input.verb.operands[0]!.choices!
+  if (given === undefined || choices.includes(String(given))) return given?.toString()
+  // A token in this place must not appear in the error.
+  const shown = given.length > 20 ? '' : ` ${renderValue(given)}`
+  throw invalid(`${input.verb.name} has no action${shown}; it has ${choices.join(', ')}`)
+}
+
+/**
+ * Refuses options that the verb has only for its other actions.
+ * @throws CassioError CASSIO_INVALID
+ */
+export function allowOptions({ input }: VerbCall, allowed: readonly string[]): void {
+  const { verb, operands } = input
+  const other = verb.options.find(({ name }) => input.flag(name) && !allowed.includes(name))
+  if (other === undefined) return
+  throw invalid(`${[verb.name, ...operands.slice(0, 1)].join(' ')} has no option --${other.name}`)
+}

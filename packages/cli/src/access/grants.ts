@@ -1,0 +1,72 @@
+import { GRANT_KINDS, type Grant, isPrivilege, type UserInfo } from '@cassiopeia/protocol'
+import { renderGrant, renderGrants, renderWhoami, userToJson, whoamiToJson } from '../render/access'
+import { renderValue } from '../render/value'
+import { invalid } from '../verbs/input'
+import type { Finding, VerbCall } from '../verbs/verb'
+import { reportChange } from './changes'
+
+export async function showWhoami({ connect, request, print }: VerbCall): Promise<Finding> {
+  const whoami = await (await connect()).access.whoami(request)
+  await print(renderWhoami(whoami), whoamiToJson(whoami))
+  return 'found'
+}
+
+/** `grant NAME KIND [PREFIX]`. */
+export async function runGrant(call: VerbCall): Promise<Finding> {
+  const { name, grant } = readGrant(call)
+  const answer = await (await call.connect()).access.grant(name, grant, call.request)
+  await reportChange(call, `${name} has the grant ${renderGrant(grant)}`, answer)
+  if (grant.prefix.at(-1) === '*'.charCodeAt(0)) {
+    call.note('warning: a prefix is no pattern. This grant covers only names that have the * too.')
+  }
+  return 'found'
+}
+
+/** `revoke NAME KIND [PREFIX]`. */
+export async function runRevoke(call: VerbCall): Promise<Finding> {
+  const { name, grant } = readGrant(call)
+  const { access } = await call.connect()
+  // A request that was sent twice reports no change, so the list says whether there was a grant.
+  const user = (await access.users(call.request)).users.find((each) => each.name === name)
+  const answer = await access.revoke(name, grant, call.request)
+  const kept = user?.grants.filter((each) => !isSame(each, grant)) ?? []
+  if (answer.changed === 0 && kept.length === (user?.grants.length ?? 0)) {
+    const text = `nothing was changed: ${name} has no grant ${renderGrant(grant)}`
+    const grants = user === undefined ? [] : userToJson(user).grants
+    await call.print(`${text}\nits grants: ${renderGrants(kept)}`, { ...answer, grants })
+    return 'missing'
+  }
+  await reportChange(call, `${name} has lost the grant ${renderGrant(grant)}`, answer)
+  const wider = kept.filter((each) => covers(each, grant))
+  if (wider.length > 0) call.note(`warning: ${name} still has ${renderGrants(wider)}`)
+  return 'found'
+}
+
+function readGrant({ input }: VerbCall): { name: UserInfo['name']; grant: Grant } {
+  const [name, given, prefix] = input.operands
+  const kind = GRANT_KINDS.find((each) => each === String(given).toLowerCase())
+  if (kind === undefined) {
+    throw invalid(
+      `KIND must be one of ${GRANT_KINDS.join(', ')}, not ${renderValue(given)}`,
+      `The user comes first, as in: cassio ${input.verb.name} ryan write orders/`,
+    )
+  }
+  if (isPrivilege(kind) && prefix !== undefined) throw invalid(`${kind} takes no PREFIX`)
+  if (!isPrivilege(kind) && prefix === undefined) {
+    throw invalid(`${kind} needs a PREFIX, such as orders/; '' covers everything`)
+  }
+  return { name: String(name), grant: { kind, prefix: Buffer.from(prefix ?? '') } }
+}
+
+function isSame(a: Grant, b: Grant): boolean {
+  return a.kind === b.kind && a.prefix.equals(b.prefix)
+}
+
+/** Whether `wide` allows everything that `narrow` does. */
+function covers(wide: Grant, narrow: Grant): boolean {
+  const hasKind =
+    wide.kind === narrow.kind ||
+    (wide.kind === 'write' && (narrow.kind === 'read' || narrow.kind === 'write-only')) ||
+    (wide.kind === 'members' && narrow.kind === 'metrics')
+  return hasKind && wide.prefix.equals(narrow.prefix.subarray(0, wide.prefix.length))
+}

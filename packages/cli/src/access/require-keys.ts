@@ -1,0 +1,45 @@
+import { CassioError, Permissions, type Whoami } from '@cassiopeia/protocol'
+import { renderGrant } from '../render/access'
+import { renderValue } from '../render/value'
+import type { Data } from '../shell/parse'
+import type { VerbCall } from '../verbs/verb'
+
+/**
+ * Refuses a verb that promises all keys with a prefix to a user that may use only some. Nodes limit
+ * a scan to the readable keys, so an export would be incomplete without any error.
+ *
+ * @param kind 'write' includes reading.
+ * @returns what the user may do.
+ * @throws CassioError CASSIO_FORBIDDEN
+ */
+export async function requireKeys(
+  call: VerbCall,
+  kind: 'read' | 'write',
+  given: Data,
+): Promise<Permissions> {
+  const whoami = await askWhoami(call)
+  if (whoami === undefined || whoami.isRoot) return Permissions.ROOT
+  const permissions = Permissions.of(whoami)
+  const prefix = Buffer.from(given)
+  if (permissions.mayRead(prefix) && (kind === 'read' || permissions.mayWrite(prefix))) {
+    return permissions
+  }
+  const who = `${whoami.tokenId === undefined ? '' : 'this token of '}the user ${whoami.user}`
+  const keys = prefix.length === 0 ? 'keys' : `keys that begin with ${renderValue(given)}`
+  const message = `${call.input.verb.name} covers all ${keys}, but ${who} may not ${kind} them all`
+  const advice =
+    'Choose a prefix that `cassio whoami` lists, or let an administrator type: ' +
+    `cassio grant ${whoami.user} ${renderGrant({ kind, prefix })}`
+  throw new CassioError('CASSIO_FORBIDDEN', message, { advice })
+}
+
+/** @returns undefined if the node is too old to have users. */
+async function askWhoami({ connect, request }: VerbCall): Promise<Whoami | undefined> {
+  const { consistency: _, ...options } = request
+  try {
+    return await (await connect()).access.whoami(options)
+  } catch (error) {
+    if ((error as CassioError).code === 'CASSIO_INVALID') return undefined
+    throw error
+  }
+}

@@ -1,0 +1,113 @@
+import type { CassioError } from '@cassiopeia/protocol'
+import { secretOf } from '../commands/secret'
+import { renderRefusals, renderUsers, userToJson } from '../render/access'
+import { renderValue } from '../render/value'
+import { invalid } from '../verbs/input'
+import type { Finding, VerbCall } from '../verbs/verb'
+import { allowOptions, readAction, reportChange } from './changes'
+
+const OPTIONS_OF: Readonly<Record<string, readonly string[]>> = Object.freeze({
+  add: ['new-password-file', 'certificate'],
+  password: ['new-password-file', 'off'],
+  certificate: ['off'],
+})
+
+/** `users [ACTION] [NAME]`. */
+export async function runUsers(call: VerbCall): Promise<Finding> {
+  const { input, request } = call
+  const action = readAction(call)
+  allowOptions(call, OPTIONS_OF[action ?? ''] ?? [])
+  const name = input.operands[1]?.toString()
+  if (action === undefined) return list(call)
+  if (action === 'refusals') return listRefusals(call, name)
+  if (name === undefined) throw invalid(`users ${action} needs the NAME of a user`)
+  if (action === 'add') return add(call, name)
+  if (action === 'password') return setPassword(call, name)
+  const { access } = await call.connect()
+  if (action === 'enable') {
+    return reportChange(call, `${name} is enabled`, await access.enableUser(name, request))
+  }
+  if (action === 'disable') {
+    return reportChange(call, `${name} is disabled`, await access.disableUser(name, request))
+  }
+  if (action === 'remove') return remove(call, name)
+  const isAccepted = !input.flag('off')
+  const answer = await access.setCertificateLogin(name, isAccepted, request)
+  return reportChange(
+    call,
+    `${name} ${isAccepted ? 'can' : 'cannot'} log in by certificate`,
+    answer,
+  )
+}
+
+async function list({ connect, request, print, style }: VerbCall): Promise<Finding> {
+  const answer = await (await connect()).access.users(request)
+  await print(renderUsers(answer.users, style), { ...answer, users: answer.users.map(userToJson) })
+  return 'found'
+}
+
+async function listRefusals(call: VerbCall, name: string | undefined): Promise<Finding> {
+  const all = await (await call.connect()).access.refusals(call.request)
+  const refusals = all.filter(({ user }) => name === undefined || user === name)
+  await call.print(renderRefusals(refusals, call.style), { refusals })
+  return 'found'
+}
+
+async function add(call: VerbCall, name: string): Promise<Finding> {
+  const byCertificate = call.input.flag('certificate')
+  const password = (await readNewPassword(call)) ?? (byCertificate ? null : undefined)
+  const { access } = await call.connect()
+  const answer = await access
+    .addUser(name, { ...call.request, password, byCertificate })
+    .catch((error) => adviseIfUnsure(error, call, name))
+  if (answer.password !== undefined) call.note(`${name} was added. ${SHOWN_ONCE}`)
+  await reportChange(call, answer.password ?? `${name} was added`, answer)
+  call.note(`Give the user permissions, such as: cassio grant ${name} write PREFIX`)
+  return 'found'
+}
+
+const SHOWN_ONCE = 'The password is shown only this once:'
+
+async function setPassword(call: VerbCall, name: string): Promise<Finding> {
+  const isOff = call.input.flag('off')
+  if (isOff && call.input.flag('new-password-file')) {
+    throw invalid('--off and --new-password-file cannot be used together')
+  }
+  const password = isOff ? null : await readNewPassword(call)
+  const { access } = await call.connect()
+  const answer = await access
+    .setPassword(name, { ...call.request, password })
+    .catch((error) => adviseIfUnsure(error, call, name))
+  const text = `${name} has ${isOff ? 'no' : 'a new'} password`
+  if (answer.password !== undefined) call.note(`${text}. ${SHOWN_ONCE}`)
+  return reportChange(call, answer.password ?? text, answer)
+}
+
+/** A generated password is lost with the answer. */
+function adviseIfUnsure(error: CassioError, { note }: VerbCall, name: string): never {
+  if (error.applied === 'unknown') {
+    note(`The change may have been made. For a new password, type: cassio users password ${name}`)
+  }
+  throw error
+}
+
+async function remove(call: VerbCall, name: string): Promise<Finding> {
+  const { access } = await call.connect()
+  // A request that was sent twice reports no change, so the list says whether there was a user.
+  const existed = (await access.users(call.request)).users.some((user) => user.name === name)
+  const answer = await access.removeUser(name, call.request)
+  if (existed || answer.changed > 0) return reportChange(call, `${name} was removed`, answer)
+  await call.print(`nothing was changed: there is no user ${renderValue(name)}`, answer)
+  return 'missing'
+}
+
+async function readNewPassword({ input, readFile }: VerbCall): Promise<string | undefined> {
+  const path = input.text('new-password-file')
+  if (path === undefined) return undefined
+  const bytes = await readFile(path).catch((error: Error) => {
+    throw invalid(`the password file cannot be read: ${error.message}`)
+  })
+  const password = secretOf(bytes, `the password file ${path}`)
+  if (/[\r\n]/.test(password)) throw invalid(`the password file ${path} has more than one line`)
+  return password
+}

@@ -1,0 +1,17 @@
+import { randomBytes } from 'node:crypto'
+import { ExitCode } from '../exit-codes'
+import { type Io, write } from '../io'
+
+const SECRET_BYTES = 32
+
+/** Hexadecimal digits need no quotes in a URL, a header, YAML or a shell. */
+export function newSecret(): string {
+  return randomBytes(SECRET_BYTES).toString('hex')
+}
+
+/** `cassio secret`. */
+export async function runSecret(flags: { readonly json?: boolean }, io: Io): Promise<number> {
+  const secret = newSecret()
+  await write(io, `${flags.json ? JSON.stringify({ secret }) : secret}\n`)
+  return ExitCode.ok
+}

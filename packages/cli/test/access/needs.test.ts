@@ -1,0 +1,21 @@
+import type { Command } from 'commander'
+import { VERB_NEEDS } from '../../../server/src/access/needs/verbs'
+import { makeProgram } from '../../src/program'
+import { wordsOfShell } from '../../src/shell/builtins'
+import { VERBS } from '../../src/verbs'
+import { fakeIo } from '../fake-io'
+
+function namesBelow(command: Command): string[] {
+  return command.commands.flatMap((each) => {
+    return [each.name(), ...namesBelow(each).map((name) => `${each.name()} ${name}`)]
+  })
+}
+
+test('needs: every command, verb and action has a row, and every row has one of these', () => {
+  const actions = VERBS.flatMap(({ name, operands }) => {
+    return (operands[0]?.choices ?? []).map((action) => `${name} ${action}`)
+  })
+  const commands = namesBelow(makeProgram([], fakeIo(), () => {}))
+  const all = new Set([...commands, ...actions, ...wordsOfShell()])
+  expect(Object.keys(VERB_NEEDS).sort()).toEqual([...all].sort())
+})

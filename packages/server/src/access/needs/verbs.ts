@@ -1,0 +1,81 @@
+import type { Need } from './need'
+
+/**
+ * The commands of `cassio` and the words of its shell. Nodes enforce these needs through the calls
+ * that each one makes. Those with 'anyone' ask no node.
+ */
+export const VERB_NEEDS: Readonly<Record<string, Need>> = {
+  set: 'write',
+  get: 'read',
+  del: 'write',
+  mset: 'write',
+  mget: 'read',
+  exists: 'read',
+  ttl: 'read',
+  touch: 'write',
+  incr: 'update',
+  // These two leave out the keys that the user may not read.
+  scan: 'read',
+  watch: 'read',
+  // With --prefix it needs 'read' for all keys with that prefix.
+  export: 'read-all',
+  // With --verify it needs 'read' instead.
+  import: 'write',
+  put: 'write-files',
+  fetch: 'read-files',
+  // With --delete or --load it needs 'write-files'.
+  files: 'read-files',
+  // It needs this for all keys with the prefix.
+  'delete-prefix': 'update',
+  'delete-all': 'write-all',
+  lock: 'update',
+  semaphore: 'update',
+  lead: 'update',
+  leader: 'read',
+  once: 'update',
+  gate: 'update',
+  event: 'update',
+  barrier: 'update',
+  workers: 'update',
+  where: 'login',
+  explain: 'read',
+  status: 'metrics',
+  'hot-keys': 'metrics',
+  // The list needs only 'metrics'.
+  members: 'members',
+  repair: 'members',
+  whoami: 'login',
+  users: 'users',
+  'users add': 'users',
+  'users remove': 'users',
+  'users enable': 'users',
+  'users disable': 'users',
+  'users password': 'users',
+  'users certificate': 'users',
+  'users refusals': 'users',
+  grant: 'users',
+  revoke: 'users',
+  // Tokens of others need 'users'. Without --user it computes a token from the secret.
+  token: 'login',
+  'token narrow': 'anyone',
+  'token show': 'anyone',
+  // Users may revoke all their own tokens.
+  'token revoke': 'users',
+  secret: 'anyone',
+  // A node proves the secret to the others.
+  node: 'root',
+  cluster: 'anyone',
+  'cluster start': 'root',
+  'cluster add': 'root',
+  'cluster remove': 'root',
+  'cluster status': 'metrics',
+  // It sends signals to processes.
+  'cluster stop': 'anyone',
+  shell: 'login',
+  consistency: 'anyone',
+  timing: 'anyone',
+  help: 'anyone',
+  clear: 'anyone',
+  quit: 'anyone',
+  exit: 'anyone',
+}
