@@ -12,6 +12,7 @@ type Kept = Entry<StoredValue>
 
 /** A cluster that is a map, in the order of its keys. */
 export class MemoryClient implements TransferClient {
+  readonly access = { whoami: async () => ({ isRoot: true }) }
   readonly kept = new Map<string, Kept>()
   readonly files = { async *list() {} }
   readonly writes: [key: string, options: TransferWrite][] = []
