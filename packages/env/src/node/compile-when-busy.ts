@@ -1,5 +1,6 @@
 import { performance } from 'node:perf_hooks'
 import { holdCompilers } from './hold-compilers'
+import { letSmallHeapGrow } from './let-small-heap-grow'
 
 /**
  * Keeps V8's optimising compilers out of a process that has nothing to do. The first function that
@@ -12,6 +13,8 @@ import { holdCompilers } from './hold-compilers'
  * - FILE_BYTES_BUSY from files at the start, or later between two looks: there is data to recover;
  * - START_BUSY_MS of processor time at the start;
  * - later, BUSY_SHARE of a processor between two looks.
+ *
+ * From then on the process also gives memory for fewer collections: see `letSmallHeapGrow`.
  *
  * Rejected: `--max-optimized-bytecode-size=0`, because V8 then never compiles a function that has
  * asked for it once.
@@ -86,6 +89,7 @@ class Compilers {
     clearInterval(this.timer)
     this.isHeld = false
     holdCompilers(false)
+    letSmallHeapGrow()
   }
 }
 

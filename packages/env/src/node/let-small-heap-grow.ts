@@ -1,0 +1,29 @@
+import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
+
+/** The heap may reach four times its live size before it is collected: the most that V8 chooses. */
+const GROWING_PERCENT = 300
+/** With more old objects than this, V8 decides alone. So the heap gains at most 96 MiB by this. */
+const SMALL_BYTES_MAX = 32 * 1024 * 1024
+const LOOK_EVERY_MS = 1_000
+
+/**
+ * Avoids collections of the whole heap that only short-lived buffers cause. V8 counts the bytes of
+ * new buffers as growth of the old generation, and lets a small one grow by some 10 MiB. A node's
+ * data lies outside the heap, so changes of a large value start such a collection several times a
+ * second. With a higher limit, the cheap collection of new objects frees those buffers first.
+ */
+export function letSmallHeapGrow(): void {
+  let percent = 0
+  const look = () => {
+    const old = getHeapSpaceStatistics().filter(({ space_name }) => OLD_SPACES.has(space_name))
+    const bytes = old.reduce((sum, { space_used_size }) => sum + space_used_size, 0)
+    // With 0, V8 chooses.
+    const wanted = bytes <= SMALL_BYTES_MAX ? GROWING_PERCENT : 0
+    if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${wanted}`)
+    percent = wanted
+  }
+  look()
+  setInterval(look, LOOK_EVERY_MS).unref()
+}
+
+const OLD_SPACES: ReadonlySet<string> = new Set(['old_space', 'large_object_space'])
