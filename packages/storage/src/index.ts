@@ -28,6 +28,7 @@ export { countsIn, DigestBuilder, digestLeafOf, isDeadIn, rootOf } from './diges
 export { parentOf } from './directory'
 export type { StorePorts } from './engine/engine-parts'
 export type { ScanRange } from './engine/scan-span'
+export { InlineWrites } from './inline-writes'
 export type { TableDamage, VerifyResult } from './jobs/job'
 export * from './key-value/key-value-store'
 export { compareCellKeys } from './merge/compare-cells'

@@ -1,6 +1,6 @@
 import { nodePorts, type Ports } from '@cassiopeia/env'
 import { type CassioError, formatAddress, nodeTag, spaceIn, stampMs } from '@cassiopeia/protocol'
-import type { CellStore } from '@cassiopeia/storage'
+import { type CellStore, InlineWrites } from '@cassiopeia/storage'
 import { AuditFile } from '../access/audit-file'
 import { AuditLog } from '../access/audit-log'
 import { ClockWatch } from '../clock/clock-watch'
@@ -161,7 +161,8 @@ async function openParts(
     const journal = new ChangeJournal(ports.timers, time, random)
     const local = new LocalReplica(store, fences, counters, ports.buggify, journal)
     const path = `${dataDirectory}/promises`
-    const log = await PromiseLog.open(disk, path, local.promises, settings.sync === 'group')
+    const inline = new InlineWrites(ports.clock, settings.inlineWriteBytesMax)
+    const log = await PromiseLog.open(disk, path, local.promises, settings.sync === 'group', inline)
     await restoreLocks(store, local.promises)
     local.keep = (promise) => log.keep(promise)
     const calls = new PeerCalls(ports.timers, time)

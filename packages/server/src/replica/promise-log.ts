@@ -1,6 +1,13 @@
 import type { Disk, DiskFile } from '@cassiopeia/env'
 import { CassioError, crc32, keyHash, STAMP_BYTES } from '@cassiopeia/protocol'
-import { isDiskFull, parentOf, removeIfThere, syncDirectory, syncFile } from '@cassiopeia/storage'
+import {
+  type InlineWrites,
+  isDiskFull,
+  parentOf,
+  removeIfThere,
+  syncDirectory,
+  syncFile,
+} from '@cassiopeia/storage'
 import type { OpenPromise, Promises } from './promises'
 
 /**
@@ -45,6 +52,7 @@ export class PromiseLog {
     private file: DiskFile | undefined,
     private bytes: number,
     private isUpgraded: boolean,
+    private readonly inline: InlineWrites | undefined,
   ) {}
 
   /**
@@ -55,12 +63,17 @@ export class PromiseLog {
     return this.isUpgraded
   }
 
-  /** Reads the file into `promises`. @throws CassioError CASSIO_CORRUPT; the disk's errors. */
+  /**
+   * Reads the file into `promises`.
+   * @param inline Without it, threads do all writes.
+   * @throws CassioError CASSIO_CORRUPT; the disk's errors.
+   */
   static async open(
     disk: Disk,
     path: string,
     promises: Promises,
     isSynced: boolean,
+    inline?: InlineWrites,
   ): Promise<PromiseLog> {
     const kept = await readIfThere(disk, path)
     for (const promise of decode(kept, path)) promises.add(promise)
@@ -70,7 +83,7 @@ export class PromiseLog {
       return { file: undefined, bytes: Number.POSITIVE_INFINITY }
     })
     const { file, bytes } = await begun
-    return new PromiseLog(disk, path, promises, isSynced, file, bytes, isUpgraded)
+    return new PromiseLog(disk, path, promises, isSynced, file, bytes, isUpgraded, inline)
   }
 
   /** Records that all nodes know SERIAL operations. */
@@ -128,14 +141,18 @@ export class PromiseLog {
       await before?.close()
     }
     const file = this.file!
+    const bytes = records.reduce((sum, { length }) => sum + length, 0)
+    // A sync needs a thread anyway.
+    const inline = this.isSynced ? undefined : this.inline
     try {
-      await file.append(records)
+      if (inline?.takes(bytes) === true) inline.run(() => file.appendSync(records))
+      else await file.append(records)
     } catch (error) {
       // An incomplete record would hide those after it.
       await file.truncate(this.bytes)
       throw error
     }
-    this.bytes += records.reduce((sum, { length }) => sum + length, 0)
+    this.bytes += bytes
     if (this.isSynced) await syncFile(file)
   }
 }

@@ -1,4 +1,5 @@
 import type { Clock, Disk, Timer, Timers } from '@cassiopeia/env'
+import { InlineWrites } from '../inline-writes'
 import { invariant } from '../invariant'
 import type { SyncMode } from '../options'
 import { removeIfThere } from '../remove-if-there'
@@ -29,12 +30,6 @@ export interface LogPorts {
   readonly timers: Timers
   readonly clock: Clock
 }
-
-/**
- * After a write by the event loop that took longer than this, threads write for `INLINE_PAUSE_MS`.
- */
-const INLINE_MS_MAX = 4
-const INLINE_PAUSE_MS = 1_000
 
 /** Preallocated zeros take at most one such part of the disk's reserve. */
 const RESERVE_PARTS = 16
@@ -82,7 +77,7 @@ export class LogWriter {
   /** Whether the creation of a segment has failed: its file may exist. */
   private halfMade = false
   private syncTimer: Timer | undefined
-  private inlineFromMs = 0
+  private readonly inline: InlineWrites
   private readonly preallocatedBytesMax: number
 
   /**
@@ -98,6 +93,7 @@ export class LogWriter {
     private first: number,
     private readonly onSyncFailed: (error: unknown) => void,
   ) {
+    this.inline = new InlineWrites(ports.clock, settings.inlineWriteBytesMax)
     const share = Math.floor(settings.diskReserveBytes / RESERVE_PARTS)
     this.preallocatedBytesMax = Math.min(share, PREALLOCATED_BYTES_MAX)
   }
@@ -142,7 +138,7 @@ export class LogWriter {
     invariant(segment !== undefined, 'there is a segment to append to')
     const before = segment.bytes
     try {
-      if (this.isInline(sizeOf(cells))) this.appendTimed(segment, cellCount, cells, checksums)
+      if (this.inline.takes(sizeOf(cells))) this.appendTimed(segment, cellCount, cells, checksums)
       else await segment.append(cellCount, cells, checksums)
     } catch (error) {
       if (isDiskFull(error)) await segment.rewind()
@@ -168,7 +164,7 @@ export class LogWriter {
    * must have been quick.
    */
   takesNow(bytes: number, fresh: boolean): boolean {
-    return this.settings.sync !== 'group' && !this.mustRoll(fresh) && this.isInline(bytes)
+    return this.settings.sync !== 'group' && !this.mustRoll(fresh) && this.inline.takes(bytes)
   }
 
   /**
@@ -195,28 +191,13 @@ export class LogWriter {
     this.cellsAt = batchAt + BATCH_HEADER_BYTES
   }
 
-  private isInline(bytes: number): boolean {
-    return (
-      bytes <= this.settings.inlineWriteBytesMax &&
-      this.ports.clock.monotonicMs() >= this.inlineFromMs
-    )
-  }
-
-  /**
-   * Measures the write: when the system delays writers, the event loop must not be blocked for
-   * long.
-   */
   private appendTimed(
     segment: Segment,
     cellCount: number,
     cells: readonly Buffer[],
     checksums?: Checksums,
   ): void {
-    const { clock } = this.ports
-    const startedMs = clock.monotonicMs()
-    segment.appendSync(cellCount, cells, checksums)
-    const endedMs = clock.monotonicMs()
-    if (endedMs - startedMs > INLINE_MS_MAX) this.inlineFromMs = endedMs + INLINE_PAUSE_MS
+    this.inline.run(() => segment.appendSync(cellCount, cells, checksums))
   }
 
   /** Size of all files of the log. */
