@@ -100,7 +100,7 @@ export class Keyspace {
   readonly room: RequestRoom
   /** Limits the memory of values that were read and not sent yet. */
   readonly values: ValueBudget
-  /** Called with each key that a transaction has changed. */
+  /** Called with each key that a transaction has changed, or may have. */
   onChanged: (key: Buffer) => void = () => {}
   private readonly maxValueBytes: number
 
@@ -291,10 +291,9 @@ export class Keyspace {
         transactions.run(program, known, deadlineMs, terms),
       ),
     )
-    // Without `last`, another node has carried out the transaction.
-    if (last === undefined) return reply
-    for (const key of last.changed.values()) this.onChanged(key)
-    for (const run of last.afterwards) run()
+    // Without `last`, another node has carried out the transaction, and any key may have changed.
+    for (const key of last?.changed.values() ?? known) this.onChanged(key)
+    for (const run of last?.afterwards ?? []) run()
     return reply
   }
 

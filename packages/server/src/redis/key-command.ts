@@ -101,8 +101,7 @@ export function actOnKey(
     return keyspace.lookAt(key, level, answer, encodedBytes)
   }
   const passed = keyspace.passing(key, elsewhereFor(session, command, words))
-  if (passed) return passed
-  return keyspace.update(key, act, { level, ...options }).then((reply) => {
+  return (passed ?? keyspace.update(key, act, { level, ...options })).then((reply) => {
     waiters.wake(key)
     return reply
   })

@@ -7,48 +7,66 @@ import type { Timers } from '@cassiopeia/env'
 export class KeyWaiters {
   /** How many clients have a blocked command, including those that are reading again. */
   clients = 0
-  private lastTurn = 0
-  /** By key: the function that wakes each command, and the command's turn. */
-  private readonly byKey = new Map<string, Map<() => void, number>>()
+  /** By key: the commands in the order in which they began, which is the order of waking. */
+  private readonly byKey = new Map<string, Set<KeyWaiter>>()
 
   constructor(private readonly timers: Timers) {}
 
   /** Call this when a key was changed through this node. */
   wake(key: Buffer): void {
     if (this.byKey.size === 0) return
-    const waiting = [...(this.byKey.get(key.toString('latin1')) ?? [])]
-    for (const [wake] of waiting.sort(([, a], [, b]) => a - b)) wake()
+    for (const waiter of this.byKey.get(key.toString('latin1')) ?? []) waiter.wake()
   }
 
   /**
-   * Assigns a turn to a command that begins to wait. The command that has waited longest is woken
-   * first.
+   * Call this before the keys are first read, and `remove` in the end. A change that comes during a
+   * read may not be in its result, and must not be missed.
    */
-  nextTurn(): number {
-    this.lastTurn += 1
-    return this.lastTurn
-  }
-
-  /** Resolves when one of the keys is changed through this node, or after `ms`. */
-  wait(keys: readonly Buffer[], ms: number, turn: number): Promise<void> {
+  add(keys: readonly Buffer[]): KeyWaiter {
     const names = keys.map((key) => key.toString('latin1'))
-    return new Promise((resolve) => {
-      const wake = () => {
-        timer.cancel()
-        for (const name of names) this.forget(name, wake)
-        resolve()
-      }
-      const timer = this.timers.after(ms, wake)
-      for (const name of names) {
-        const waiting = this.byKey.get(name) ?? new Map<() => void, number>()
-        this.byKey.set(name, waiting.set(wake, turn))
-      }
-    })
+    const waiter = new KeyWaiter(names, this.timers)
+    for (const name of names) this.byKey.set(name, (this.byKey.get(name) ?? new Set()).add(waiter))
+    return waiter
   }
 
-  private forget(name: string, wake: () => void): void {
-    const waiting = this.byKey.get(name)
-    waiting?.delete(wake)
-    if (waiting?.size === 0) this.byKey.delete(name)
+  remove(waiter: KeyWaiter): void {
+    for (const name of waiter.names) {
+      const waiting = this.byKey.get(name)
+      waiting?.delete(waiter)
+      if (waiting?.size === 0) this.byKey.delete(name)
+    }
+  }
+}
+
+/** One command's wait for changes of its keys. */
+export class KeyWaiter {
+  private hasChanged = false
+  private endWait: (() => void) | undefined
+
+  constructor(
+    readonly names: readonly string[],
+    private readonly timers: Timers,
+  ) {}
+
+  wake(): void {
+    this.hasChanged = true
+    this.endWait?.()
+  }
+
+  /**
+   * Waits at most `ms`, and never resolves without a turn of the event loop or a new change.
+   * @returns whether a key was changed through this node since the last wait.
+   */
+  wait(ms: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const end = () => {
+        timer.cancel()
+        resolve(this.hasChanged)
+        this.hasChanged = false
+        this.endWait = undefined
+      }
+      const timer = this.timers.after(this.hasChanged ? 0 : ms, end)
+      this.endWait = end
+    })
   }
 }

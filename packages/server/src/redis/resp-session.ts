@@ -291,7 +291,17 @@ export class RespSession
     this.readOn(mayRead)
     this.isServing = false
     const isDone = this.isEnding && this.order.head === this.order.tail
-    if (isDone || this.out.pendingBytes > 0) this.requestFlush()
+    if (isDone || (this.out.pendingBytes > 0 && !this.awaitsExec)) this.requestFlush()
+  }
+
+  /**
+   * Whether only EXEC is unanswered. Its client has no use for the answers to MULTI and the queued
+   * commands before that, so they are sent with its answer.
+   */
+  private get awaitsExec(): boolean {
+    const { order, out } = this
+    const isLast = this.lastCommand === 'exec' && order.tail - order.head === 1
+    return isLast && out.pendingBytes < EARLY_BYTES
   }
 
   /**

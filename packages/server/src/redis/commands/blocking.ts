@@ -266,16 +266,14 @@ async function waitFor(
   timeout: Buffer,
   take: (key: Buffer, isGone: () => boolean) => Promise<Reply>,
 ): Promise<Reply> {
-  const { keyspace } = session.gateway
-  return waitUntil(session, keys, readTimeoutMs(timeout), async (look) => {
-    const level = levelOfLook(session, look)
+  return waitUntil(session, keys, readTimeoutMs(timeout), async (look, level) => {
     const isGone = () => session.closed || (look > 0 && session.hasArrived)
     // A key of another type is an error at first. Later it only means that there is nothing to
     // take.
     const isThere = (found: FoundValue | undefined) =>
       found !== undefined && (look === 0 || typeOf(found) === TYPES[group])
     for (const key of keys) {
-      if (!(await keyspace.lookAt(key, level, isThere))) continue
+      if (!(await seemsToHold(session, key, level, isThere))) continue
       const reply = await take(key, isGone)
       if (reply !== undefined) return reply
     }
@@ -284,44 +282,58 @@ async function waitFor(
 }
 
 /**
- * The consistency level of a read. The first one asks a quorum, most later ones only the nearest
- * replica.
+ * Whether a key seems to have something for a waiting command. The nearest replica is enough to say
+ * yes, because the command then asks a quorum itself. Its no is checked at `level`.
  */
-export function levelOfLook(session: RespSession, look: number): ConsistencyCode {
-  return look % DEEP_LOOK_EVERY === 0 ? session.level : ConsistencyLevel.ONE
+export async function seemsToHold(
+  { gateway: { keyspace } }: RespSession,
+  key: Buffer,
+  level: ConsistencyCode,
+  isThere: (lent: FoundValue | undefined) => boolean,
+): Promise<boolean> {
+  if (await keyspace.lookAt(key, ConsistencyLevel.ONE, isThere)) return true
+  return level !== ConsistencyLevel.ONE && keyspace.lookAt(key, level, isThere)
 }
 
 /**
  * Calls `find` until it finds something or the time is up: at regular intervals, and immediately
  * when one of the keys is changed through this node. It stops when the client has closed its
  * sending side.
+ *
+ * @param find Gets the consistency level for its reads. The first one asks a quorum, and so does
+ *   one after a change, which the nearest replica may not have yet. Most others ask only that one.
  */
 export async function waitUntil(
   session: RespSession,
   keys: readonly Buffer[],
   timeoutMs: number,
-  find: (look: number) => Promise<Reply>,
+  find: (look: number, level: ConsistencyCode) => Promise<Reply>,
 ): Promise<Reply> {
   const { node, waiters } = session.gateway
   const untilMs = node.nowMs() + timeoutMs
-  const first = await find(0)
-  if (first !== undefined || session.isExecuting) return first ?? NO_ARRAY
-  waiters.clients += 1
-  const turn = waiters.nextTurn()
+  const waiter = waiters.add(keys)
+  let isBlocked = false
   try {
+    const first = await find(0, session.level)
+    if (first !== undefined || session.isExecuting) return first ?? NO_ARRAY
+    isBlocked = true
+    waiters.clients += 1
     for (let look = 1; !session.hasArrived; look += 1) {
       const leftMs = untilMs - node.nowMs()
       if (leftMs <= 0) break
       // Redis does the same: the clients then connect to another node and wait there.
       if (node.isStopping) session.drop()
-      else await waiters.wait(keys, Math.min(leftMs, LOOK_EVERY_MS), turn)
-      const reply = session.hasArrived ? undefined : await find(look)
+      const hasChanged = !node.isStopping && (await waiter.wait(Math.min(leftMs, LOOK_EVERY_MS)))
+      const isDeep = hasChanged || look % DEEP_LOOK_EVERY === 0
+      const level = isDeep ? session.level : ConsistencyLevel.ONE
+      const reply = session.hasArrived ? undefined : await find(look, level)
       if (reply !== undefined) return reply
     }
+    return NO_ARRAY
   } finally {
-    waiters.clients -= 1
+    if (isBlocked) waiters.clients -= 1
+    waiters.remove(waiter)
   }
-  return NO_ARRAY
 }
 
 /** Parses a timeout in seconds. 0 means no timeout. */

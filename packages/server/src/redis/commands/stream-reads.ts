@@ -1,3 +1,4 @@
+import type { ConsistencyCode } from '@cassiopeia/protocol'
 import type { FoundValue, KeyAct } from '../../keyspace/found-value'
 import type { CommandSpec } from '../command'
 import { argument, block, KEY, many, optional, word } from '../command-arguments'
@@ -20,7 +21,7 @@ import {
 } from '../protocol/reply'
 import type { RespSession } from '../resp-session'
 import { COUNT, entryReply, ID, noGroup, readId, wordOf } from '../stream-arguments'
-import { levelOfLook, waitUntil } from './blocking'
+import { seemsToHold, waitUntil } from './blocking'
 
 const BLOCK = optional(argument('milliseconds', 'integer', 'BLOCK'))
 const STREAMS = { ...block('streams', many(KEY), many(ID)), token: 'STREAMS' }
@@ -81,13 +82,13 @@ const XREAD: CommandSpec = {
         return keyspace.lookAt(keys[i]!, session.level, (lent) => idOf(text, dataOf(lent)))
       }),
     )
-    const find = async (look: number): Promise<Reply> => {
+    const find = async (look: number, level: ConsistencyCode): Promise<Reply> => {
       const most = look === 0 ? count : (count ?? COUNT_AFTER_WAITING)
       const found: Found[] = []
       for (const [i, key] of keys.entries()) {
         const has = (lent: FoundValue | undefined) =>
           isStream(lent) && entriesBehind(key, lent!.bytes, from[i]!, 1).length > 0
-        if (look > 0 && !(await keyspace.lookAt(key, levelOfLook(session, look), has))) continue
+        if (look > 0 && !(await seemsToHold(session, key, level, has))) continue
         const read = (lent: FoundValue | undefined) =>
           entriesBehind(key, dataOf(lent), from[i]!, most).map(([, entries]): Found => {
             return [key, new Encoded(encodeReply(entries, session.version))]
@@ -119,8 +120,8 @@ const XREADGROUP: CommandSpec = {
   atOnce: (session, args) => handingOut(session, readRequest(args, true), 0),
   run: (session, args) => {
     const request = readRequest(args, true)
-    const find = async (look: number): Promise<Reply> => {
-      if (look > 0 && !(await mayHaveMore(session, request, look))) return undefined
+    const find = async (look: number, level: ConsistencyCode): Promise<Reply> => {
+      if (look > 0 && !(await mayHaveMore(session, request, level))) return undefined
       const reply = await handOut(session, request, look, args)
       return isNoArray(reply) ? undefined : reply
     }
@@ -138,9 +139,9 @@ function whenThere(
   session: RespSession,
   keys: readonly Buffer[],
   blockMs: number | undefined,
-  find: (look: number) => Promise<Reply>,
+  find: (look: number, level: ConsistencyCode) => Promise<Reply>,
 ): Promise<Reply> {
-  if (blockMs === undefined) return find(0).then((reply) => reply ?? NO_ARRAY)
+  if (blockMs === undefined) return find(0, session.level).then((reply) => reply ?? NO_ARRAY)
   return waitUntil(session, keys, blockMs === 0 ? Number.POSITIVE_INFINITY : blockMs, find)
 }
 
@@ -255,13 +256,12 @@ function readingGroup(
 async function mayHaveMore(
   session: RespSession,
   { keys, group }: GroupRequest,
-  look: number,
+  level: ConsistencyCode,
 ): Promise<boolean> {
   for (const key of keys) {
     const hasMore = (lent: FoundValue | undefined) =>
       !isStream(lent) || findGroup(lent!.bytes, group)?.hasNew !== false
-    const level = levelOfLook(session, look)
-    if (await session.gateway.keyspace.lookAt(key, level, hasMore)) return true
+    if (await seemsToHold(session, key, level, hasMore)) return true
   }
   return false
 }
