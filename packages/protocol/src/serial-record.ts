@@ -36,6 +36,9 @@ export interface SerialRecord {
   readonly done: readonly DoneOperation[]
 }
 
+/** A record without its list of operations. */
+export type SerialState = Omit<SerialRecord, 'done'>
+
 /** A transaction's lock on a key. */
 export interface KeyLock {
   readonly transaction: StampText
@@ -78,42 +81,62 @@ export function stampText(stamps: Buffer, at: number): StampText {
   return stamps.toString('hex', at, at + STAMP_BYTES)
 }
 
+/**
+ * A busy key's record lists dozens of operations, and each round reads and writes all of them. So
+ * they are converted from and to hexadecimal in one call, not field by field.
+ */
 export function encodeSerialRecord({ changed, since, fence, lock, done }: SerialRecord): Buffer {
-  const held = lock && Buffer.concat([Buffer.from(lock.transaction, 'hex'), lock.recordKey])
-  const parts: Buffer[] = [
-    Buffer.from(changed + since + fence, 'hex'),
-    Buffer.of(held?.length ?? 0),
-    ...(held === undefined ? [] : [held]),
-  ]
+  const held = lock === undefined ? '' : lock.transaction + lock.recordKey.toString('hex')
+  let text = changed + since + fence + withSize(held)
   for (const { token, at, result } of done) {
-    parts.push(Buffer.from(token + at, 'hex'), Buffer.of(result.length), result)
+    text += token + at + (result.length === 0 ? '00' : withSize(result.toString('hex')))
   }
-  return Buffer.concat(parts)
+  return Buffer.from(text, 'hex')
+}
+
+/** Puts the number of bytes, at most 255, before a field in hexadecimal. */
+function withSize(field: string): string {
+  return (field.length / 2).toString(16).padStart(2, '0') + field
 }
 
 /** @throws RangeError when the bytes are not a record. */
 export function decodeSerialRecord(bytes: Buffer): SerialRecord {
+  const { changed, since, fence, lock } = decodeState(bytes)
+  const doneAt = LOCK_AT + bytes[LOCK_BYTES_AT]!
+  const done = doneAt === bytes.length ? [] : decodeDone(bytes.subarray(doneAt))
+  return lock === undefined
+    ? { changed, since, fence, done }
+    : { changed, since, fence, lock, done }
+}
+
+function decodeState(bytes: Buffer): SerialState {
   const doneAt = LOCK_AT + (bytes[LOCK_BYTES_AT] ?? 0)
   if (bytes.length < doneAt) throw new RangeError('a SERIAL record is cut off')
+  const text = bytes.toString('hex', 0, LOCK_BYTES_AT)
+  return {
+    changed: text.slice(0, SINCE_AT * 2),
+    since: text.slice(SINCE_AT * 2, FENCE_AT * 2),
+    fence: text.slice(FENCE_AT * 2),
+    lock: doneAt === LOCK_AT ? undefined : lockIn(bytes.subarray(LOCK_AT, doneAt)),
+  }
+}
+
+function decodeDone(bytes: Buffer): DoneOperation[] {
+  const text = bytes.toString('hex')
   const done: DoneOperation[] = []
-  for (let at = doneAt; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length; ) {
     const resultAt = at + DONE_HEADER_BYTES
     const end = resultAt + (bytes[resultAt - 1] ?? 0)
-    if (resultAt > bytes.length || end > bytes.length) {
-      throw new RangeError('an operation of a SERIAL record is cut off')
-    }
+    if (end > bytes.length) throw new RangeError('an operation of a SERIAL record is cut off')
     const momentAt = at + STAMP_BYTES
     done.push({
-      token: stampText(bytes, at),
-      at: bytes.toString('hex', momentAt, momentAt + MOMENT_BYTES),
-      result: Buffer.from(bytes.subarray(resultAt, end)),
+      token: text.slice(at * 2, momentAt * 2),
+      at: text.slice(momentAt * 2, (momentAt + MOMENT_BYTES) * 2),
+      result: end === resultAt ? NOTHING : Buffer.from(bytes.subarray(resultAt, end)),
     })
     at = end
   }
-  const since = bytes.toString('hex', SINCE_AT, SINCE_AT + MOMENT_BYTES)
-  const fence = bytes.toString('hex', FENCE_AT, FENCE_AT + MOMENT_BYTES)
-  const lock = doneAt === LOCK_AT ? undefined : lockIn(bytes.subarray(LOCK_AT, doneAt))
-  return { changed: stampText(bytes, 0), since, fence, ...(lock && { lock }), done }
+  return done
 }
 
 function lockIn(bytes: Buffer): KeyLock {
@@ -164,8 +187,17 @@ export function isSerial(cell: Buffer, at: number): boolean {
  * @throws RangeError as `decodeSerialRecord` does.
  */
 export function serialRecordOf(cell: Buffer, at: number): SerialRecord {
+  return decodeSerialRecord(recordIn(cell, at))
+}
+
+/** Like `serialRecordOf`, and cheaper, for callers that do not need the operations. */
+export function serialStateOf(cell: Buffer, at: number): SerialState {
+  return decodeState(recordIn(cell, at))
+}
+
+function recordIn(cell: Buffer, at: number): Buffer {
   const end = at + cellSize(cell, at)
-  return decodeSerialRecord(cell.subarray(end - cellRecordBytes(cell, at), end))
+  return cell.subarray(end - cellRecordBytes(cell, at), end)
 }
 
 /**

@@ -30,5 +30,6 @@ export function foundIn({
   changed,
 }: Pick<Standing, 'value' | 'changed'>): FoundValue | undefined {
   if (value === undefined) return undefined
-  return { ...value, stamp: Buffer.from(changed, 'hex') }
+  const { kind, bytes, expiryMs } = value
+  return { kind, bytes, expiryMs, stamp: Buffer.from(changed, 'hex') }
 }

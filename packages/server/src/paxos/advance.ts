@@ -23,6 +23,7 @@ import {
   type StampText,
   type StoredValue,
   serialRecordOf,
+  serialStateOf,
   stampText,
   unpack,
 } from '@cassiopeia/protocol'
@@ -272,9 +273,16 @@ function stampBefore(last: StampText, others: number): StampText {
 
 /** The state of a key for a caller that only reads. */
 export function standingOf(newest: Buffer | undefined, wallMs: number): Standing {
-  const { changed, fence, lock } = recordBefore(newest, NEVER)
-  const held = lock && { ...lock, isOverwritten: false }
+  const hasRecord = newest !== undefined && isSerial(newest, 0)
+  const { changed, fence, lock } = hasRecord
+    ? serialStateOf(newest, 0)
+    : recordBefore(newest, NEVER)
+  const held = lock && heldLock(lock, false)
   return { value: liveValue(newest, wallMs), changed, fence, lock: held }
+}
+
+export function heldLock({ transaction, recordKey }: KeyLock, isOverwritten: boolean): HeldLock {
+  return { transaction, recordKey, isOverwritten }
 }
 
 function recordBefore(newest: Buffer | undefined, forgotten: Moment): SerialRecord {
@@ -292,7 +300,7 @@ function mustWait({ seesLocks, transaction }: Task, { lock }: Standing): boolean
 
 function lockAfter({ lock }: Standing, effect: Effect): HeldLock | undefined {
   if (effect.lock === undefined) return lock
-  return effect.lock === null ? undefined : { ...effect.lock, isOverwritten: false }
+  return effect.lock === null ? undefined : heldLock(effect.lock, false)
 }
 
 function liveValue(cell: Buffer | undefined, wallMs: number): StoredValue | undefined {
@@ -305,14 +313,16 @@ function liveValue(cell: Buffer | undefined, wallMs: number): StoredValue | unde
   return { bytes: cellValue(cell, 0), kind: cellKind(cell, 0), expiryMs: cellExpiryMs(cell, 0) }
 }
 
-function withoutOld({ done, since, ...rest }: SerialRecord, at: Moment, max: number): SerialRecord {
+function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord {
+  const { changed, fence, lock, done } = record
   const oldestMs = Math.max(0, msOf(at) - REMEMBERED_MS)
   // The oldest are first.
   let from = Math.max(0, done.length - max)
   while (from < done.length && msOf(done[from]!.at) < oldestMs) from += 1
   const last = done[from - 1]
   const kept = from === 0 ? done : done.slice(from)
-  return { ...rest, since: last !== undefined && last.at > since ? last.at : since, done: kept }
+  const since = last !== undefined && last.at > record.since ? last.at : record.since
+  return { changed, since, fence, lock, done: kept }
 }
 
 function msOf(moment: Moment): number {

@@ -113,8 +113,11 @@ export class KnowingPeer implements Acceptor {
   async accept(call: SerialAccept): Promise<SerialAccepted> {
     const change = this.cells.replace(call.cell)
     if (this.isRemote && change !== undefined) {
-      const { cell, ...rest } = call
-      const taken = await this.peer.acceptChange({ ...rest, ...change, key: cellKey(cell, 0) })
+      const { epoch, partition, cell, next } = call
+      const { base, difference } = change
+      const key = cellKey(cell, 0)
+      const changed = { epoch, partition, base, difference, key, ...(next && { next }) }
+      const taken = await this.peer.acceptChange(changed)
       if (taken.isBaseMissing !== true) return taken
     }
     return this.peer.accept(call)

@@ -11,12 +11,12 @@ import {
   STAMP_BYTES,
   STAMP_COUNTER_MAX,
   type StampText,
-  serialRecordOf,
+  serialStateOf,
   stampText,
   writeStamp,
 } from '@cassiopeia/protocol'
 import { copyOfStamp } from '../replica/promises'
-import { advance, type HeldLock, type Outcome, type Task } from './advance'
+import { advance, type HeldLock, heldLock, type Outcome, type Task } from './advance'
 import type { History } from './histories'
 import type { LastCell } from './last-cells'
 import type { Acceptor, SerialPrepared } from './serial-peer'
@@ -183,9 +183,10 @@ async function decide(
   if (cell === undefined) return { state: 'decided', last: undefined, outcomes, lock, history }
   const isNextPromised = comesBack || all.some((task) => task.comesBack)
   const next = isNextPromised ? await ports.ballot() : undefined
+  const call = next === undefined ? { epoch, partition, cell } : { epoch, partition, cell, next }
   const accepted = await ask(electorate, ports, async (peer, replica) => {
     try {
-      const answer = await peer.accept({ epoch, partition, cell, ...(next && { next }) })
+      const answer = await peer.accept(call)
       return answer.above
     } catch (error) {
       replicas[replica]!.onMissed?.(cell)
@@ -306,8 +307,8 @@ function lockAmong(
   newest: Buffer | undefined,
 ): HeldLock | undefined {
   const decided = newestOf(answers.filter(({ cell }) => cell !== undefined && isSerial(cell, 0)))
-  const lock = decided && serialRecordOf(decided, 0).lock
-  return lock && { ...lock, isOverwritten: newest !== decided }
+  const lock = decided && serialStateOf(decided, 0).lock
+  return lock && heldLock(lock, newest !== decided)
 }
 
 /** Returns the moment up to which operations on a key without a cell may have been forgotten. */

@@ -8,7 +8,7 @@ import {
   momentOf,
   type NodeCause,
   STAMP_BYTES,
-  serialRecordOf,
+  serialStateOf,
   stampText,
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../clock/stamper'
@@ -190,7 +190,7 @@ export class SerialCoordinator {
     if (queue.isUrgent) return false
     const cell = (await this.lookUp(queue.key, partition))?.cell
     if (cell === undefined || !isLocked(cell, 0) || queue.isUrgent) return false
-    return serialRecordOf(cell, 0).lock?.transaction === transaction
+    return serialStateOf(cell, 0).lock?.transaction === transaction
   }
 
   /**

@@ -21,7 +21,7 @@ import type { ClusterView } from '../topology/cluster-view'
 import type { LoopTime } from '../transport/loop-time'
 import type { PeerCalls } from '../transport/peer-calls'
 import type { PeerLink } from '../transport/peer-link'
-import { type Effect, type Standing, standingOf } from './advance'
+import { type Effect, type Standing, standingOf, type Task } from './advance'
 import { ContendedKeys } from './contended-keys'
 import { electorateOf } from './electorate'
 import { KnownCells } from './known-cells'
@@ -190,14 +190,22 @@ export class SerialService {
     terms: OperationTerms = {},
   ): Promise<unknown> {
     const partition = this.partitionOf(key)
-    const { isRepeat = false, mayRepeat = false, ifForgotten } = terms
-    const { seesLocks, transaction, comesBack, isPlain } = terms
+    const { isRepeat = false, mayRepeat = false } = terms
     const isNamed = terms.tokens !== undefined && !mayRepeat
     if (isNamed) this.observe(terms.tokens[0]!, isRepeat)
-    const tokens = terms.tokens ?? [this.newToken()]
-    const results = new Map()
-    const named = { tokens, isRepeat, isNamed, mayRepeat, results, ifForgotten }
-    const task = { ...named, seesLocks, transaction, comesBack, isPlain, run: act }
+    const task: Task = {
+      tokens: terms.tokens ?? [this.newToken()],
+      isRepeat,
+      isNamed,
+      mayRepeat,
+      results: new Map(),
+      ifForgotten: terms.ifForgotten,
+      seesLocks: terms.seesLocks,
+      transaction: terms.transaction,
+      comesBack: terms.comesBack,
+      isPlain: terms.isPlain,
+      run: act,
+    }
     return this.coordinator.run(key, partition, task, deadlineMs)
   }
 

@@ -15,6 +15,7 @@ const NOTICED_MAX = 16_384
 const ATTEMPT_MS = 5_000
 const REST_MS = 100
 const TERMS = { mayRepeat: true, seesLocks: true } as const
+const LOCK_TERMS = { ...TERMS, comesBack: true } as const
 
 export interface KeyLocksParts {
   readonly serial: Pick<SerialService, 'run' | 'lookUp'>
@@ -70,8 +71,7 @@ export class KeyLocks {
       const isSame = standing.changed === changed && isThere(standing) === isThere({ value })
       return isSame ? { lock, result: true } : { result: false }
     }
-    const terms = { ...TERMS, comesBack: true }
-    return (await this.parts.serial.run(key, act, deadlineMs, terms)) as boolean
+    return (await this.parts.serial.run(key, act, deadlineMs, LOCK_TERMS)) as boolean
   }
 
   /**

@@ -1,5 +1,4 @@
 import { CassioError, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
-import { bytesOf } from './transaction-record'
 import { READ_BYTES_MAX, type TransactionView } from './transaction-view'
 
 /** What a transaction does. It may be called several times, and only the last call counts. */
@@ -24,7 +23,7 @@ export function runIn(view: TransactionView, program: Program<unknown>): Outcome
     const result = view.attempt(() => {
       const made = program(view)
       if (view.missing.size > missing) throw new Error('keys must be read first')
-      isLarge = writtenBytes(view) > VALUE_BYTES_MAX
+      isLarge = view.writtenBytes > VALUE_BYTES_MAX
       if (isLarge) throw tooLarge()
       return made
     })
@@ -32,10 +31,6 @@ export function runIn(view: TransactionView, program: Program<unknown>): Outcome
   } catch (error) {
     return { error: error as Error, isLarge: isLarge || view.bytes > READ_BYTES_MAX }
   }
-}
-
-function writtenBytes(view: TransactionView): number {
-  return bytesOf(view.written.map(({ key, next }) => ({ key, value: next! })))
 }
 
 function tooLarge(): CassioError {

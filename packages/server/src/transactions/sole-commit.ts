@@ -26,7 +26,7 @@ export class SoleCommit {
     const partition = this.terms.partitionOf(hash)
     const own = this.terms.sole.find(key, partition, hash)
     if (own === undefined) return undefined
-    this.found.set(name, { ...own, partition, hash })
+    this.found.set(name, { cell: own.cell, partition, hash })
     return standingOf(own.cell, this.terms.wallMs)
   }
 

@@ -87,7 +87,8 @@ export class TransactionView {
     const seen = this.look(key, name)
     if (seen === undefined) return
     if (!this.changes.has(name)) this.changes.set(name, seen)
-    this.seen.set(name, { ...seen, next })
+    const { value, changed, isAtHand } = seen
+    this.seen.set(name, { key: seen.key, value, changed, isAtHand, next })
   }
 
   /** Runs a function, and undoes its changes if it fails. @throws what the function throws. */
@@ -115,6 +116,15 @@ export class TransactionView {
   /** Keys with a new value. */
   get written(): readonly SeenKey[] {
     return [...this.seen.values()].filter(isWritten)
+  }
+
+  /** The size of the keys with a new value, and of these values. */
+  get writtenBytes(): number {
+    let bytes = 0
+    for (const each of this.seen.values()) {
+      if (isWritten(each)) bytes += each.key.length + (each.next?.bytes.length ?? 0)
+    }
+    return bytes
   }
 
   /** Keys that were only read. */
