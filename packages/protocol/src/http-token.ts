@@ -6,6 +6,7 @@ export type Rights = 'read' | 'write'
 
 const PREFIX = 'cassio1'
 const CODES: Readonly<Record<Rights, string>> = Object.freeze({ read: 'r', write: 'w' })
+const BROWSER_PREFIX = `${PREFIX}.${CODES.write}.0`
 
 /**
  * Makes a token for HTTP: what it allows, until when, and a proof that its maker knew the secret.
@@ -15,6 +16,21 @@ const CODES: Readonly<Record<Rights, string>> = Object.freeze({ read: 'r', write
 export function makeToken(secret: string, rights: Rights, expiresAtMs: number): string {
   const claims = `${PREFIX}.${CODES[rights]}.${Math.floor(expiresAtMs / 1_000).toString(36)}`
   return `${claims}.${proofOf(secret, claims)}`
+}
+
+/**
+ * Makes the token for the cookie of a browser that has logged in with the secret. It also allows
+ * the administration of users. A zero before its expiry marks it: `makeToken` never writes one, the
+ * proof covers it, and nodes of earlier versions read the token as an ordinary one.
+ */
+export function makeBrowserToken(secret: string, expiresAtMs: number): string {
+  const claims = `${BROWSER_PREFIX}${Math.floor(expiresAtMs / 1_000).toString(36)}`
+  return `${claims}.${proofOf(secret, claims)}`
+}
+
+/** Whether a token that `rightsOf` has accepted was made by `makeBrowserToken`. */
+export function isBrowserToken(token: string): boolean {
+  return token.startsWith(BROWSER_PREFIX)
 }
 
 /**

@@ -208,7 +208,14 @@ export {
 } from './frame'
 export { AcceptorHandshake, DiallerHandshake } from './handshake'
 export { FILE_KEY_PREFIX, FILE_KEYS, wantsFileKeys } from './hidden-keys'
-export { makeToken, type Rights, rightsOf, secretName } from './http-token'
+export {
+  isBrowserToken,
+  makeBrowserToken,
+  makeToken,
+  type Rights,
+  rightsOf,
+  secretName,
+} from './http-token'
 export { exactNumber, InexactNumberError, readJson, writeJson } from './json-text'
 export { keyHash } from './key-hash'
 export { isWithin, type KeySpan, spanOf } from './key-span'

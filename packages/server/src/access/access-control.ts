@@ -2,6 +2,7 @@ import { type Ports, type RepeatedLines, sleep } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
+  isBrowserToken,
   isLoopbackHost,
   issueToken,
   isTokenOf,
@@ -61,6 +62,11 @@ const HTTP_TOKEN_WRITER = Permissions.of({
   abilities: ['read-files', 'write-files', 'metrics'],
 })
 const HTTP_TOKEN_PERMISSIONS = { write: HTTP_TOKEN_WRITER, read: HTTP_TOKEN_WRITER.readOnly() }
+/** For a browser that has logged in with the secret. */
+const BROWSER_PERMISSIONS = Permissions.of({
+  ...HTTP_TOKEN_WRITER.list,
+  abilities: [...HTTP_TOKEN_WRITER.abilities, 'users'],
+})
 
 /**
  * Logs callers in, for all protocols. The parts of this folder:
@@ -286,7 +292,7 @@ export class AccessControl implements LoginOwner {
     if (rights === undefined) {
       throw this.fail(ROOT_USER, 'http-token', origin, 'the token is wrong or has expired')
     }
-    const fixed = HTTP_TOKEN_PERMISSIONS[rights]
+    const fixed = isBrowserToken(text) ? BROWSER_PERMISSIONS : HTTP_TOKEN_PERMISSIONS[rights]
     return this.admit({ method: 'http-token', user: ROOT_USER, fixed }, origin)
   }
 
