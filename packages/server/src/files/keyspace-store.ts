@@ -20,7 +20,10 @@ const LEVELS: Readonly<Record<Asked, ConsistencyCode>> = Object.freeze({
 })
 const PAGE_CELLS = 1_000
 
-/** Stores files in the cluster's keys, for a node. */
+/**
+ * Stores files in the cluster's keys, for a node. It acts on the node's own behalf: the routes
+ * check the caller's permission for files.
+ */
 export class KeyspaceStore implements FileStore {
   constructor(private readonly node: NodeContext) {}
 

@@ -10,7 +10,9 @@ import { counterRoutes } from './routes/counter-routes'
 import { keyRoutes } from './routes/key-routes'
 import { listRoutes } from './routes/list-routes'
 import { sessionRoutes } from './routes/session-routes'
+import { tokenRoutes } from './routes/token-routes'
 import { trafficRoutes } from './routes/traffic-routes'
+import { userRoutes } from './routes/user-routes'
 import { watchRoutes } from './routes/watch-routes'
 
 /** All routes except those for health checks. */
@@ -24,13 +26,14 @@ export function allRoutes(node: NodeContext): readonly Route[] {
     ...clusterRoutes(services),
     ...fileRoutes(services),
     ...sessionRoutes(services),
+    ...userRoutes(services),
+    ...tokenRoutes(services),
     ...watchRoutes(services),
     ...consoleRoutes(),
     ...trafficRoutes(services),
     route({
       method: 'GET',
       path: '/v1/openapi.json',
-      access: 'anyone',
       summary: 'Returns this description',
       parameters: {},
       answers: {

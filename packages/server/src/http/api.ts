@@ -1,25 +1,19 @@
-import type { HttpRequest, HttpResponse, RepeatedLines } from '@cassiopeia/env'
+import type { HttpRequest, HttpResponse } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
-import type { Counters } from '../common/counters'
-import { checkAccess } from './exchange/access'
+import { Login } from '../access/login'
+import { needOfRoute } from '../access/needs/http'
+import type { NodeContext } from '../keyspace/node-context'
+import { checkRoute } from './exchange/access'
 import { hasEvents } from './exchange/event-stream'
 import { CallerGone, Exchange } from './exchange/exchange'
 import type { HttpSession } from './exchange/http-session'
+import { Logins } from './exchange/logins'
+import { checkOrigin } from './exchange/other-sites'
 import { INVALID, readParameters } from './exchange/parameters'
 import { HttpProblem, problemOf } from './exchange/problem'
-import type { Route } from './exchange/route'
+import { nameOf, type Route } from './exchange/route'
 import { checkFraming } from './framing'
 import { Router } from './router'
-
-export interface ApiTerms {
-  readonly secret: string | undefined
-  readonly address: string
-  readonly counters: Counters
-  readonly repeatedLines: RepeatedLines
-  wallMs(): number
-  /** Updates the node's time. Call this whenever a request arrives. */
-  refresh(): void
-}
 
 /**
  * How many requests of one connection may wait for their answers. Browsers and proxies send one at
@@ -28,17 +22,21 @@ export interface ApiTerms {
 const EXCHANGES_MAX = 64
 
 /**
- * Checks requests and passes them to their routes: framing, access rights, parameters and the order
- * of a connection's requests.
+ * Checks requests and passes them to their routes: framing, login, permissions, parameters and the
+ * order of a connection's requests.
  */
 export class Api {
   private readonly router: Router
+  private readonly logins: Logins
+  private readonly names: ReadonlyMap<Route, string>
 
   constructor(
     routes: readonly Route[],
-    private readonly terms: ApiTerms,
+    private readonly node: NodeContext,
   ) {
     this.router = new Router(routes)
+    this.logins = new Logins(node)
+    this.names = new Map(routes.map((route) => [route, nameOf(route)]))
   }
 
   async answer(request: HttpRequest, response: HttpResponse, session: HttpSession): Promise<void> {
@@ -49,22 +47,31 @@ export class Api {
     const exchange = new Exchange(request, response, session, found?.pathVariables ?? {})
     session.begin(exchange)
     try {
-      this.terms.refresh()
+      this.node.transport.time.refresh()
       checkFraming(request)
       if (found === undefined) throw this.notFound(method, path)
       const { route } = found
       exchange.hasEvents = hasEvents(route, exchange.header('accept'))
       const changes = method !== 'GET' && method !== 'HEAD'
-      checkAccess(route.access, changes, request.headers, {
-        secret: this.terms.secret,
-        address: this.terms.address,
-        wallMs: this.terms.wallMs(),
-      })
-      if (route.access !== 'anyone') this.admit(session)
+      const name = this.names.get(route)!
+      const need = needOfRoute(name)
+      if (need !== 'anyone' || changes) checkOrigin(request.headers)
+      if (need !== 'anyone') {
+        if (session.exchanges.size > 1 && this.logins.hasPassword(exchange)) {
+          // A connection gets one password checked at a time.
+          checkWaiting(session)
+          await session.untilTurnOf(exchange)
+        }
+        const login = this.logins.require(exchange)
+        exchange.actAs(login instanceof Login ? login : await login, name)
+        checkRoute(exchange, need)
+        this.admit(session)
+      }
       if (changes) checkHeeded(route, exchange.header('if-match'))
       const parameters = readParameters(route.parameters, url.slice(queryAt + 1), request.headers)
       await session.untilTurnOf(exchange)
-      this.terms.counters.requests += 1
+      exchange.checkAgain()
+      this.node.counters.requests += 1
       await route.run(exchange, parameters)
     } catch (error) {
       this.fail(exchange, error, `${method} ${found?.route.path ?? ''}`)
@@ -79,9 +86,7 @@ export class Api {
     if (!session.admit()) {
       throw new CassioError('CASSIO_OVERLOADED', 'this node has too many clients already')
     }
-    if (session.exchanges.size <= EXCHANGES_MAX) return
-    const message = `${EXCHANGES_MAX} requests of this connection are already waiting for their answers`
-    throw new CassioError('CASSIO_OVERLOADED', message)
+    checkWaiting(session)
   }
 
   private notFound(method: string, path: string): HttpProblem {
@@ -103,10 +108,17 @@ export class Api {
   private fail(exchange: Exchange, error: unknown, what: string): void {
     if (!(error instanceof CallerGone) && problemOf(error).status === 500) {
       const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
-      this.terms.repeatedLines.warn('HTTP request failed', { request: what, reason })
+      this.node.transport.repeatedLines.warn('HTTP request failed', { request: what, reason })
     }
     exchange.fail(error)
   }
+}
+
+/** @throws CassioError CASSIO_OVERLOADED if the connection has too many requests. */
+function checkWaiting({ exchanges }: HttpSession): void {
+  if (exchanges.size <= EXCHANGES_MAX) return
+  const message = `${EXCHANGES_MAX} requests of this connection are already waiting for their answers`
+  throw new CassioError('CASSIO_OVERLOADED', message)
 }
 
 /** @throws HttpProblem 412 for a change with an If-Match that this route would ignore. */

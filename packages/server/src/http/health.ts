@@ -1,4 +1,5 @@
 import { type ConsistencyLevel, parseConsistencyLevel } from '@cassiopeia/protocol'
+import { needOfRoute } from '../access/needs/http'
 
 /** What a node reveals to everyone, with or without a secret. */
 export interface HealthSource {
@@ -27,8 +28,11 @@ export interface HttpAnswer {
 const LIVE: readonly string[] = ['/live', '/health/live']
 const READY: readonly string[] = ['/ready', '/health/ready']
 
+export const HEALTH_PATHS: readonly string[] = [...LIVE, ...READY]
+
+/** Whether `answerOf` answers this path. It does so without a login. */
 export function isHealthPath(path: string): boolean {
-  return LIVE.includes(path) || READY.includes(path)
+  return HEALTH_PATHS.includes(path) && needOfRoute(`GET ${path}`) === 'anyone'
 }
 
 /**

@@ -146,15 +146,6 @@ export class HttpGateway {
     // Loads the routes and the libraries that they need.
     const { Api } = require('./api') as typeof import('./api')
     const { allRoutes } = require('./all-routes') as typeof import('./all-routes')
-    const { node } = this
-    const { settings, counters, transport } = node
-    return new Api(allRoutes(node), {
-      secret: settings.secret,
-      address: settings.advertise,
-      counters,
-      repeatedLines: transport.repeatedLines,
-      wallMs: () => node.wallMs(),
-      refresh: () => transport.time.refresh(),
-    })
+    return new Api(allRoutes(this.node), this.node)
   }
 }

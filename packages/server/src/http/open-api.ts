@@ -1,8 +1,9 @@
 import { ERROR_CODES } from '@cassiopeia/protocol'
+import { needOfRoute } from '../access/needs/http'
 import { VERSION } from '../common/version'
 import type { Parameter } from './exchange/parameters'
 import { PROBLEM_TYPE } from './exchange/problem'
-import type { HeaderDoc, Route, Schema } from './exchange/route'
+import { type HeaderDoc, nameOf, type Route, type Schema } from './exchange/route'
 
 /**
  * Generates the description of the API from the routes. Pure.
@@ -26,13 +27,17 @@ export function describeApi(routes: readonly Route[]): object {
     paths,
     components: {
       schemas: { Problem: PROBLEM },
-      securitySchemes: { token: { type: 'http', scheme: 'bearer' } },
+      securitySchemes: {
+        token: { type: 'http', scheme: 'bearer' },
+        password: { type: 'http', scheme: 'basic' },
+      },
     },
   }
 }
 
 function describeRoute(route: Route): object {
-  const { path, access, summary, parameters, headers, body, needsBody, answers } = route
+  const need = needOfRoute(nameOf(route))
+  const { path, summary, parameters, headers, body, needsBody, answers } = route
   const pathParameters = [...path.matchAll(/\{([a-z]+)(\.\.\.)?\}/g)].map(([, name, isRest]) => ({
     name,
     in: 'path',
@@ -81,7 +86,8 @@ function describeRoute(route: Route): object {
       ...Object.fromEntries(described),
       default: { description: 'The error.', content: contentOf(PROBLEM_CONTENT) },
     },
-    ...(access !== 'anyone' && { security: [{ token: [] }, {}] }),
+    'x-permission': need,
+    ...(need !== 'anyone' && { security: [{ token: [] }, { password: [] }, {}] }),
   }
 }
 

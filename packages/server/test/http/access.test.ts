@@ -1,5 +1,5 @@
 import { makeToken } from '@cassiopeia/protocol'
-import { rightsIn } from '../../src/http/exchange/access'
+import { credentialsIn } from '../../src/http/exchange/credentials'
 import { withCluster } from '../node/support'
 import { ask } from './http-client'
 
@@ -111,7 +111,7 @@ describe('http: access', () => {
       const headers = { Cookie: `other=1; ${cookie.split(';')[0]}` }
       expect((await ask(cluster, 'PUT', '/v1/keys/k', { headers, body: '1' })).status).toBe(204)
       const session = await ask(cluster, 'GET', '/v1/session', { headers })
-      expect(JSON.parse(session.body)).toEqual({ rights: 'write', hasSecret: true })
+      expect(JSON.parse(session.body)).toMatchObject({ rights: 'write', hasSecret: true })
       const out = await ask(cluster, 'DELETE', '/v1/session', { headers })
       expect(out.headers['set-cookie']).toContain('Max-Age=0')
     })
@@ -132,13 +132,13 @@ describe('http: access', () => {
 
   test.each(['Grüße', 'voilà'])('http: the secret %s, as curl sends it: taken', (given) => {
     const authorization = `Bearer  ${Buffer.from(given).toString('latin1')} `
-    expect(rightsIn({ authorization }, given, 0)).toBe('write')
+    expect(credentialsIn({ authorization }, [])).toEqual({ password: given })
   })
 
-  test('http: a long header that is no token: refused without much work', () => {
+  test('http: a long header that is no token: read without much work', () => {
     const authorization = `Bearer a${' '.repeat(15_000)}b`
     const beforeMs = performance.now()
-    expect(rightsIn({ authorization }, secret, 0)).toBeUndefined()
+    expect(credentialsIn({ authorization }, [])?.password).toHaveLength(15_002)
     expect(performance.now() - beforeMs).toBeLessThan(200)
   })
 

@@ -36,6 +36,15 @@ const QUESTIONS: readonly (readonly [string, string, number, string?, object?])[
   ['get', '/v1/hot-keys', 200],
   ['get', '/v1/session', 200],
   ['post', '/v1/session', 200, '{"secret":"x"}'],
+  ['post', '/v1/users', 201, '{"name":"ryan","grants":[{"kind":"read","prefix":"a"}]}'],
+  ['patch', '/v1/users/{name}', 200, '{"grant":[{"kind":"files"}]}'],
+  ['get', '/v1/users', 200],
+  ['post', '/v1/tokens', 201, '', { 'Cassio-User': 'ryan' }],
+  ['delete', '/v1/tokens/{id}', 200],
+  ['delete', '/v1/users/{name}/tokens', 200],
+  ['delete', '/v1/users/{name}', 200],
+  ['post', '/v1/session', 401, '{"user":"ryan","password":"x"}'],
+  ['get', '/v1/refusals', 200],
   ['delete', '/v1/session', 204],
   ['get', '/v1/openapi.json', 200],
   ['post', '/v1/files', 201, 'one'],
@@ -76,7 +85,7 @@ describe('http: description', () => {
   })
 
   test('http: the description: sound OpenAPI, and each answer is as it says', async () => {
-    await withCluster({ nodes: 1, seed: 'open api' }, async (cluster) => {
+    await withCluster({ nodes: 1, seed: 'open api', node: { secret: 'x' } }, async (cluster) => {
       const api = await describedBy(cluster)
       const ajv = new Ajv2020({ strict: false, validateFormats: false })
       // The validator takes what "#meta" leads to for another place of the schema.
@@ -97,9 +106,12 @@ describe('http: description', () => {
       const places = new Map<string, string>()
       for (const [method, path, status, body = '', headers = {}] of QUESTIONS) {
         const place = places.get(path.replace('/{key}', '')) ?? path.replace('{key}', 'k')
-        const answer = await ask(cluster, method.toUpperCase(), path.endsWith('}') ? place : path, {
+        const url = (path.endsWith('{key}') ? place : path)
+          .replace('{name}', 'ryan')
+          .replace('{id}', 'f'.repeat(32))
+        const answer = await ask(cluster, method.toUpperCase(), url, {
           body,
-          headers: { ...headers },
+          headers: { ...headers, Authorization: 'Bearer x' },
         })
         // Generated clients can send no others, and name the media type by themselves.
         const sendable = api.paths[path]![method]!.parameters.map(({ name }) => name)

@@ -1,5 +1,6 @@
 import type { HttpRequest, HttpResponse } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, type Permissions } from '@cassiopeia/protocol'
+import type { Login } from '../../access/login'
 import { EVENTS, eventText, isToldByEvent } from './event-stream'
 import type { HttpSession } from './http-session'
 import { type Headers, HttpProblem, PROBLEM_TYPE, problemDocument, problemOf } from './problem'
@@ -23,6 +24,14 @@ export class Exchange {
   private goOn: (() => void) | undefined
   private readonly onGone: (() => void)[] = []
   private isAborted = false
+  private caller: Login | undefined
+  /** The checks that the request has passed, and the permissions with which it did. */
+  private readonly checks: (() => void)[] = []
+  private checked: Permissions | undefined
+  /** The route's name, for errors and the audit log. It is set along with `login`. */
+  what = ''
+  /** Called when the caller's permissions may have changed. */
+  onPermissions: (() => void) | undefined
   /** Whether the answer is a stream of events, in which problems are sent too. */
   hasEvents = false
   /** Called when the node stops. Ends answers that would never end by themselves. */
@@ -58,6 +67,40 @@ export class Exchange {
     return this.session.connection.remote
   }
 
+  /** The caller. Routes that are open to anyone have none. */
+  get login(): Login {
+    if (this.caller === undefined) throw new Error('this route has no login')
+    return this.caller
+  }
+
+  /**
+   * Sets the caller, and keeps its permissions current until the exchange is over.
+   * @throws CallerGone if the client has left while its password was checked.
+   */
+  actAs(login: Login, what: string): void {
+    if (this.isAborted) throw new CallerGone()
+    this.caller = login
+    this.what = what
+    if (!login.permissions.isRoot) this.whenOver(login.follow(() => this.onPermissions?.()))
+    this.checked = login.permissions
+  }
+
+  /**
+   * Runs a check of the caller's permissions. If these change, it runs again before the next part
+   * of the body is taken or the next part of the answer is sent.
+   */
+  require(check: () => void): void {
+    check()
+    this.checks.push(check)
+  }
+
+  /** Repeats the checks if the permissions have changed since. @throws what a check throws. */
+  checkAgain(): void {
+    if (this.caller?.permissions === this.checked) return
+    this.checked = this.login.permissions
+    for (const check of this.checks) check()
+  }
+
   header(name: string): string | undefined {
     const value = this.request.headers[name]
     return typeof value === 'string' ? value : undefined
@@ -78,7 +121,7 @@ export class Exchange {
 
   /**
    * Returns the parts of the body as they arrive.
-   * @throws CallerGone
+   * @throws CallerGone; as `checkAgain`.
    */
   async *parts(): AsyncGenerator<Buffer, void> {
     const { request, response, session } = this
@@ -91,14 +134,17 @@ export class Exchange {
       for await (const part of request.iterator({ destroyOnReturn: false })) {
         // While the route processes a part, the client is not considered slow.
         session.awaitsBody = false
+        this.checkAgain()
         yield part as Buffer
         session.awaitsBody = true
       }
     } catch (cause) {
+      if (cause instanceof CassioError) throw cause
       throw new CallerGone('the body was cut off', { cause })
     } finally {
       session.awaitsBody = false
     }
+    this.checkAgain()
   }
 
   /**
@@ -154,10 +200,11 @@ export class Exchange {
 
   /**
    * Resolves when more can be sent.
-   * @throws CallerGone
+   * @throws CallerGone; as `checkAgain`.
    */
   async write(part: Buffer | string): Promise<void> {
     if (this.isAborted) throw new CallerGone()
+    this.checkAgain()
     if (this.response.write(part)) return
     await new Promise<void>((resolve) => {
       this.goOn = resolve

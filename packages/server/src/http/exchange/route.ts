@@ -1,4 +1,3 @@
-import type { Access } from './access'
 import type { Exchange } from './exchange'
 import type { Parameters, ParameterValues } from './parameters'
 
@@ -22,14 +21,13 @@ export interface AnswerDoc {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** A route: its description and its implementation. */
+/** A route: its description and its implementation. `ROUTE_NEEDS` says who may use it. */
 export interface Route<P extends Parameters = Parameters> {
   readonly method: Method
   /**
    * `{key}` matches one segment of the path. `{key...}` at the end matches the rest of the path.
    */
   readonly path: string
-  readonly access: Access
   readonly summary: string
   readonly parameters: P
   /** The other headers that the route supports, from HTTP or another protocol. */
@@ -44,6 +42,11 @@ export interface Route<P extends Parameters = Parameters> {
    */
   readonly isHidden?: boolean
   run(exchange: Exchange, parameters: ParameterValues<P>): Promise<void> | void
+}
+
+/** The route's name in `ROUTE_NEEDS`, in errors and in the audit log. */
+export function nameOf({ method, path }: Route): string {
+  return `${method} ${path}`
 }
 
 /** Infers the types of a route's parameters. */

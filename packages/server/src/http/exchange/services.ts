@@ -1,7 +1,6 @@
 import { ConsistencyLevel, checkSizes } from '@cassiopeia/protocol'
 import type { NodeContext } from '../../keyspace/node-context'
 import { RequestRoom } from '../../keyspace/request-room'
-import { checkAccess } from './access'
 import type { Exchange } from './exchange'
 import { decodePercent, type Parameter } from './parameters'
 
@@ -46,16 +45,6 @@ export class HttpServices {
 
   private timeoutOf(timeoutMs: number | undefined): number {
     return Math.min(timeoutMs ?? this.node.settings.respTimeoutMs, TIMEOUT_MAX_MS)
-  }
-
-  /**
-   * Checks the caller's rights again, when it turns out that the request changes something.
-   * @throws HttpProblem 401, 403, 421.
-   */
-  checkWriter({ request }: Exchange): void {
-    const { settings } = this.node
-    const { secret, advertise: address } = settings
-    checkAccess('write', true, request.headers, { secret, address, wallMs: this.node.wallMs() })
   }
 
   /**

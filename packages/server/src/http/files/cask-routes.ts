@@ -17,7 +17,6 @@ export function caskRoutes(services: FileServices): readonly Route[] {
       ...hidden,
       method: 'GET',
       path,
-      access: 'read',
       summary: 'Returns a file',
       async run(exchange) {
         await sendFile(services, exchange, await findFile(services, exchange))
@@ -32,7 +31,6 @@ export function caskRoutes(services: FileServices): readonly Route[] {
       ...hidden,
       method: 'POST',
       path: '/',
-      access: 'write',
       summary: 'Stores a file',
       async run(exchange) {
         const { file, key } = await keyOf(exchange)
@@ -43,7 +41,6 @@ export function caskRoutes(services: FileServices): readonly Route[] {
       ...hidden,
       method: 'POST',
       path: '/local/',
-      access: 'write',
       summary: 'Stores a file',
       async run(exchange) {
         const { key } = await keyOf(exchange)
@@ -55,11 +52,10 @@ export function caskRoutes(services: FileServices): readonly Route[] {
       ...hidden,
       method: 'GET',
       path: '/status/',
-      access: 'read',
       summary: 'Returns the state of the node',
       async run(exchange) {
         const deadlineMs = services.services.deadlineMs(undefined)
-        exchange.sendJson(200, await node.call('status', undefined, deadlineMs, node.access.own))
+        exchange.sendJson(200, await node.call('status', undefined, deadlineMs, exchange.login))
       },
     }),
   ]

@@ -40,7 +40,6 @@ export function fileRoutes(shared: HttpServices): readonly Route[] {
   const post = route({
     method: 'POST',
     path: '/v1/files',
-    access: 'write',
     summary: 'Stores a file of any size',
     parameters: {
       name: { type: 'text', doc: "The file's name. A form contains its own." },
@@ -77,7 +76,6 @@ export function fileRoutes(shared: HttpServices): readonly Route[] {
   const get = route({
     method: 'GET',
     path: '/v1/files/{key}',
-    access: 'read',
     summary: 'Returns a file, or a part of it',
     parameters: {},
     headers: {
@@ -107,7 +105,6 @@ export function fileRoutes(shared: HttpServices): readonly Route[] {
   const del = route({
     method: 'DELETE',
     path: '/v1/files/{key}',
-    access: 'write',
     summary: 'Deletes one upload of a file. The file is deleted with its last upload',
     parameters: {},
     headers: {
@@ -149,7 +146,6 @@ export function fileRoutes(shared: HttpServices): readonly Route[] {
   const list = route({
     method: 'GET',
     path: '/v1/files',
-    access: 'read',
     summary: 'Lists all files, one in each line',
     parameters: {},
     answers: {

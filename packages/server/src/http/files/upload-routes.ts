@@ -39,7 +39,6 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   const create = route({
     method: 'POST',
     path: '/v1/uploads',
-    access: 'write',
     summary: 'Begins an upload that can be resumed',
     parameters: {},
     headers: {
@@ -72,7 +71,6 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   const look = route({
     method: 'GET',
     path: '/v1/uploads/{key}',
-    access: 'read',
     summary: 'Returns the progress of an upload',
     parameters: {},
     answers: {
@@ -110,7 +108,6 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   const patch = route({
     method: 'PATCH',
     path: '/v1/uploads/{key}',
-    access: 'write',
     summary: 'Resumes an upload',
     parameters: {},
     headers: {
@@ -181,7 +178,6 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   const del = route({
     method: 'DELETE',
     path: '/v1/uploads/{key}',
-    access: 'write',
     summary: 'Cancels an upload',
     parameters: {},
     answers: { 204: { doc: 'The upload was deleted.' }, 404: ABSENT },
@@ -200,7 +196,6 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
     ...hidden,
     method: 'POST',
     path: '/v1/uploads/{key}',
-    access: 'write',
     summary: 'PATCH or DELETE, as X-HTTP-Method-Override says',
     run(exchange) {
       const method = (exchange.header('x-http-method-override') ?? '').toUpperCase()
@@ -215,7 +210,6 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
       ...hidden,
       method: 'OPTIONS',
       path,
-      access: 'anyone',
       summary: 'Returns the supported extensions',
       run: (exchange) => exchange.send(204, { 'Tus-Extension': 'creation,termination' }),
     }),

@@ -14,6 +14,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { FoundValue } from '../../keyspace/found-value'
 import { readOnlyError } from '../../keyspace/read-only'
+import { checkNotReadOnlyToken } from '../exchange/access'
 import { JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, LEVEL, TIMEOUT } from '../exchange/services'
@@ -45,8 +46,6 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
   const batch = route({
     method: 'POST',
     path: '/v1/batch',
-    // Callers without the right to write may send a batch that only reads.
-    access: 'read',
     summary: 'Reads, sets and deletes many keys',
     parameters: {
       atomic: {
@@ -70,10 +69,14 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
       const lineOf = (result: object) => `${json.write(result)}\n`
       const { body, deadlineMs } = await services.receive(exchange, BODY_BYTES_MAX, timeout)
       const operations = readOperations(body, node.wallMs(), json)
-      if (operations.some((each) => each.do !== 'get')) {
-        services.checkWriter(exchange)
-        if (node.settings.readOnly) throw readOnlyError()
-      }
+      const changes = operations.some((each) => each.do !== 'get')
+      if (changes) checkNotReadOnlyToken(exchange)
+      exchange.require(() => {
+        for (const { key, next } of operations) {
+          exchange.login.checkKey(next === undefined ? 'read' : 'write', exchange.what, key)
+        }
+      })
+      if (changes && node.settings.readOnly) throw readOnlyError()
       if (atomic) {
         const results = await runAtomic(operations, deadlineMs, json)
         exchange.send(200, { 'Content-Type': JSON_LINES }, results.map(lineOf).join(''))
@@ -82,6 +85,7 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
       exchange.begin(200, { 'Content-Type': JSON_LINES })
       const level = ConsistencyLevel[consistency]
       for (const some of inTurns(operations)) {
+        exchange.checkAgain()
         const results = await Promise.all(
           some.map((each) => runOne(each, level, deadlineMs, json).catch(failureOf)),
         )

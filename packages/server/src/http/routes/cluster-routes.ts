@@ -1,5 +1,6 @@
 import { keyVector, nodeVectors, partitionOf, partitionVector } from '@cassiopeia/placement'
 import { type Explanation, keyHash, type NodeStatus } from '@cassiopeia/protocol'
+import type { Exchange } from '../exchange/exchange'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, keyIn, TIMEOUT } from '../exchange/services'
 
@@ -9,44 +10,41 @@ const JSON_TYPE = 'application/json'
 export function clusterRoutes(services: HttpServices): readonly Route[] {
   const { node } = services
   const parameters = { timeout: TIMEOUT } as const
-  const status = async () =>
+  const status = async (exchange: Exchange) =>
     (await node.call(
       'status',
       undefined,
       services.deadlineMs(undefined),
-      node.access.own,
+      exchange.login,
     )) as NodeStatus
 
   return [
     route({
       method: 'GET',
       path: '/v1/status',
-      access: 'read',
       summary: 'Returns the state of this node, and of the others as it sees them',
       parameters: {},
       answers: {
         200: { doc: 'The same as `cassio status --json`.', content: { [JSON_TYPE]: STATUS } },
       },
       async run(exchange) {
-        exchange.sendJson(200, await status())
+        exchange.sendJson(200, await status(exchange))
       },
     }),
     route({
       method: 'GET',
       path: '/v1/members',
-      access: 'read',
       summary: 'Returns the members of the cluster, and the progress of a rebalance',
       parameters: {},
       answers: { 200: { doc: 'The members.', content: { [JSON_TYPE]: MEMBERS } } },
       async run(exchange) {
-        const { clusterId, epoch, replicationFactor, members, move } = await status()
+        const { clusterId, epoch, replicationFactor, members, move } = await status(exchange)
         exchange.sendJson(200, { clusterId, epoch, replicationFactor, members, move: move ?? null })
       },
     }),
     route({
       method: 'GET',
       path: '/v1/where/{key...}',
-      access: 'read',
       summary: 'Returns the nodes that hold a key',
       parameters: {},
       answers: {
@@ -82,7 +80,6 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
     route({
       method: 'GET',
       path: '/v1/placement',
-      access: 'read',
       summary: 'Returns the vectors of the members, which determine the placement of partitions',
       parameters: {},
       answers: {
@@ -105,7 +102,6 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
     route({
       method: 'GET',
       path: '/v1/repair',
-      access: 'read',
       summary: "Returns the progress of this node's latest repair",
       parameters: {},
       answers: {
@@ -115,14 +111,13 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
         const deadlineMs = services.deadlineMs(undefined)
         exchange.sendJson(
           200,
-          await node.call('repair', { action: 'progress' }, deadlineMs, node.access.own),
+          await node.call('repair', { action: 'progress' }, deadlineMs, exchange.login),
         )
       },
     }),
     route({
       method: 'GET',
       path: '/v1/explain/{key...}',
-      access: 'read',
       summary: "Returns each replica's version of a key, and explains which one is valid",
       parameters,
       answers: {
@@ -134,7 +129,7 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
           'explain',
           params,
           services.deadlineMs(timeout),
-          node.access.own,
+          exchange.login,
         )
         exchange.sendJson(200, found as Explanation)
       },

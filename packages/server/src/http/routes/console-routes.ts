@@ -13,7 +13,6 @@ export function consoleRoutes(): readonly Route[] {
     route({
       method: 'GET',
       path: '/',
-      access: 'anyone',
       isHidden: true,
       summary: 'Returns the console',
       parameters: {},

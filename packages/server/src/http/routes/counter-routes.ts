@@ -16,7 +16,6 @@ export function counterRoutes(services: HttpServices): readonly Route[] {
   const add = route({
     method: 'POST',
     path: '/v1/counters/{key...}',
-    access: 'write',
     summary: 'Adds to an integer. A key without a value counts as 0',
     parameters: {
       by: { ...NUMBER, doc: 'The number to add. Default 1.' },

@@ -52,7 +52,6 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
   const get = route({
     method: 'GET',
     path: '/v1/keys/{key...}',
-    access: 'read',
     summary: 'Returns the value of a key, with its own media type',
     parameters: { consistency: READ_LEVEL, timeout: TIMEOUT, json: JSON_FORM },
     headers: {
@@ -81,6 +80,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
         // The value is not kept in memory. It is read again when there is space for it.
         await exchange.session.untilRoom()
         if (exchange.isOver) return
+        exchange.checkAgain()
       }
     },
   })
@@ -88,7 +88,6 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
   const put = route({
     method: 'PUT',
     path: '/v1/keys/{key...}',
-    access: 'write',
     summary: 'Sets the value of a key',
     parameters: {
       consistency: LEVEL,
@@ -105,7 +104,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
     },
     async run(exchange, { consistency = 'QUORUM', timeout, ttl, json }) {
       const key = keyIn(exchange)
-      const when = writeCondition(exchange)
+      const when = writeCondition(exchange, key)
       const { maxValueBytes } = node.settings
       const { body, deadlineMs } = await services.receive(exchange, maxValueBytes, timeout)
       const { kind, bytes } = valueIn(exchange.header('content-type'), body, jsonForm(json))
@@ -124,7 +123,6 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
   const del = route({
     method: 'DELETE',
     path: '/v1/keys/{key...}',
-    access: 'write',
     summary: 'Deletes a key',
     parameters: { consistency: LEVEL, timeout: TIMEOUT },
     headers: CONDITIONS,
@@ -137,7 +135,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
     },
     async run(exchange, { consistency = 'QUORUM', timeout }) {
       const key = keyIn(exchange)
-      const when = writeCondition(exchange)
+      const when = writeCondition(exchange, key)
       const deadlineMs = services.deadlineMs(timeout)
       if (when === undefined) {
         const level = ConsistencyLevel[consistency]
@@ -151,9 +149,16 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
     },
   })
 
-  function writeCondition(exchange: Exchange) {
+  function writeCondition(exchange: Exchange, key: Buffer) {
     if (node.settings.readOnly) throw readOnlyError()
-    return conditionOf(exchange.header('if-match'), exchange.header('if-none-match'))
+    const when = conditionOf(exchange.header('if-match'), exchange.header('if-none-match'))
+    // The outcome shows whether the key has a value, and which version.
+    if (when !== undefined) {
+      exchange.require(() =>
+        exchange.login.checkKey('read', `${exchange.what} with a condition`, key),
+      )
+    }
+    return when
   }
 
   return [get, put, del]

@@ -27,7 +27,6 @@ export function listRoutes(services: HttpServices): readonly Route[] {
   const list = route({
     method: 'GET',
     path: '/v1/keys',
-    access: 'read',
     summary: 'Lists keys and their values, one in each line',
     parameters: {
       prefix: { type: 'key', doc: 'Returns only keys that begin with this.' },
@@ -85,12 +84,7 @@ export function listRoutes(services: HttpServices): readonly Route[] {
         }
         const method = isByKey ? 'scan-by-key' : 'scan'
         const deadlineMs = services.deadlineMs(timeout)
-        const page = (await node.call(
-          method,
-          params,
-          deadlineMs,
-          node.access.own,
-        )) as PackedScanPage
+        const page = (await node.call(method, params, deadlineMs, exchange.login)) as PackedScanPage
         // The answer begins only after the first page was read, so that earlier errors have their
         // own status.
         if (!exchange.isAnswered) exchange.begin(200, { 'Content-Type': JSON_LINES })

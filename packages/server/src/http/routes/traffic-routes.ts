@@ -9,7 +9,6 @@ export function trafficRoutes(services: HttpServices): readonly Route[] {
     route({
       method: 'GET',
       path: '/v1/traffic',
-      access: 'read',
       summary: 'Returns the numbers and the times of requests on each live member',
       parameters: {},
       answers: {
@@ -21,13 +20,12 @@ export function trafficRoutes(services: HttpServices): readonly Route[] {
       async run(exchange) {
         const { node } = services
         const deadlineMs = services.deadlineMs(undefined)
-        exchange.sendJson(200, await node.call('traffic', undefined, deadlineMs, node.access.own))
+        exchange.sendJson(200, await node.call('traffic', undefined, deadlineMs, exchange.login))
       },
     }),
     route({
       method: 'GET',
       path: '/v1/hot-keys',
-      access: 'read',
       summary: 'Returns the keys with the most requests',
       parameters: {},
       answers: {
@@ -38,12 +36,7 @@ export function trafficRoutes(services: HttpServices): readonly Route[] {
       },
       async run(exchange) {
         const deadlineMs = services.deadlineMs(undefined)
-        const found = await services.node.call(
-          'hot-keys',
-          undefined,
-          deadlineMs,
-          services.node.access.own,
-        )
+        const found = await services.node.call('hot-keys', undefined, deadlineMs, exchange.login)
         const { requests, keys } = found as HotKeysReport
         exchange.sendJson(200, {
           requests: Math.round(requests),
@@ -59,7 +52,6 @@ export function trafficRoutes(services: HttpServices): readonly Route[] {
     route({
       method: 'GET',
       path: '/metrics',
-      access: 'read',
       summary: "Returns this node's metrics for Prometheus",
       parameters: {},
       answers: { 200: { doc: 'The metrics. See docs/METRICS.md.' } },

@@ -9,7 +9,7 @@ import {
   keyNotation,
   type ValueKind,
 } from '@cassiopeia/protocol'
-import { readFilter } from '../../watch/filter'
+import { prefixesOf, readableFilter, readFilter } from '../../watch/filter'
 import { readPlace } from '../../watch/place'
 import type { WatchBatch, WatchEvent, Watcher } from '../../watch/watcher'
 import { EVENTS, eventText } from '../exchange/event-stream'
@@ -38,7 +38,6 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
   const watch = route({
     method: 'GET',
     path: '/v1/watch',
-    access: 'read',
     summary: 'Reports changes as they happen, until the client disconnects',
     parameters: {
       key: { type: 'key', doc: 'Reports only changes of this key.' },
@@ -65,7 +64,14 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
       if (key !== undefined && prefix !== undefined) {
         throw new HttpProblem(400, 'give key or prefix, not both', {}, INVALID)
       }
-      const filter = readFilter(key === undefined ? { prefix: prefix ?? NO_BYTES } : { key })
+      const { login, what } = exchange
+      const asked = readFilter(key === undefined ? { prefix: prefix ?? NO_BYTES } : { key })
+      const filter = readableFilter(asked, login, what)
+      exchange.require(() => {
+        const names = 'key' in filter ? [filter.key] : prefixesOf(filter)
+        const lost = names.find((name) => !login.permissions.mayRead(name))
+        if (lost !== undefined) throw login.refuse('read', what, lost)
+      })
       // Without this header, nginx would collect events until they fill a buffer.
       const isDirect = { 'X-Accel-Buffering': 'no' }
       const type: Headers = {
@@ -121,10 +127,13 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
       await exchange.write(tell(watcher.take(BATCH_BYTES_MAX)))
       await new Promise<void>((resolve) => {
         const timer = timers.after(HEARTBEAT_MS, resolve)
-        watcher.whenReady(() => {
+        const wake = () => {
           timer.cancel()
           resolve()
-        })
+        }
+        // The next write ends the watch if it is no longer permitted.
+        exchange.onPermissions = wake
+        watcher.whenReady(wake)
       })
     }
   }

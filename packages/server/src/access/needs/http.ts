@@ -1,0 +1,76 @@
+import type { Need } from './need'
+
+/**
+ * The routes of HTTP. HEAD needs the same as GET. A need for keys is checked against the key at the
+ * end of the path; routes without one check the keys that their requests name.
+ */
+export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
+  'GET /live': 'anyone',
+  'GET /health/live': 'anyone',
+  'GET /ready': 'anyone',
+  'GET /health/ready': 'anyone',
+  'GET /': 'anyone',
+  'GET /v1/openapi.json': 'anyone',
+  'GET /v1/session': 'anyone',
+  'POST /v1/session': 'anyone',
+  'DELETE /v1/session': 'anyone',
+
+  'GET /v1/keys/{key...}': 'read',
+  // With If-Match or If-None-Match, these two also need 'read'.
+  'PUT /v1/keys/{key...}': 'write',
+  'DELETE /v1/keys/{key...}': 'write',
+  'POST /v1/counters/{key...}': 'update',
+  'GET /v1/where/{key...}': 'read',
+  'GET /v1/explain/{key...}': 'read',
+  // These two are limited to the keys that the caller may read.
+  'GET /v1/keys': 'read',
+  'GET /v1/watch': 'read',
+  // Lines that set or delete need 'write' instead.
+  'POST /v1/batch': 'read',
+
+  // It is computed from the map that every client gets.
+  'GET /v1/placement': 'login',
+  'GET /v1/status': 'metrics',
+  'GET /v1/members': 'metrics',
+  'GET /v1/repair': 'metrics',
+  'GET /v1/traffic': 'metrics',
+  // It shows only keys that the caller may read.
+  'GET /v1/hot-keys': 'metrics',
+  'GET /metrics': 'metrics',
+
+  'GET /v1/users': 'users',
+  'POST /v1/users': 'users',
+  'PATCH /v1/users/{name}': 'users',
+  'DELETE /v1/users/{name}': 'users',
+  'GET /v1/refusals': 'users',
+  'DELETE /v1/tokens/{id}': 'users',
+  // For the tokens of other users, these two need 'users'.
+  'POST /v1/tokens': 'login',
+  'DELETE /v1/users/{name}/tokens': 'login',
+
+  'GET /v1/files': 'read-files',
+  'POST /v1/files': 'write-files',
+  'GET /v1/files/{key}': 'read-files',
+  'DELETE /v1/files/{key}': 'write-files',
+  'OPTIONS /v1/uploads': 'anyone',
+  'POST /v1/uploads': 'write-files',
+  'OPTIONS /v1/uploads/{key}': 'anyone',
+  'GET /v1/uploads/{key}': 'read-files',
+  'PATCH /v1/uploads/{key}': 'write-files',
+  'POST /v1/uploads/{key}': 'write-files',
+  'DELETE /v1/uploads/{key}': 'write-files',
+
+  // The routes of Cask.
+  'POST /': 'write-files',
+  'POST /local/': 'write-files',
+  'GET /file/{key}': 'read-files',
+  'GET /file/{key}/': 'read-files',
+  'GET /local/{key}': 'read-files',
+  'GET /local/{key}/': 'read-files',
+  'GET /status/': 'metrics',
+}
+
+/** A route without a row is for the root user alone. */
+export function needOfRoute(name: string): Need {
+  return ROUTE_NEEDS[name] ?? 'root'
+}

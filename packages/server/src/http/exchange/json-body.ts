@@ -1,0 +1,29 @@
+import { isUtf8 } from 'node:buffer'
+import { CassioError } from '@cassiopeia/protocol'
+
+export type Fields = Readonly<Record<string, unknown>>
+
+/**
+ * Reads a body that must be one JSON object. Its errors never quote the body, which may contain a
+ * password. Pure.
+ * @param example A correct body, for the error.
+ * @throws CassioError CASSIO_INVALID.
+ */
+export function readObject(body: Buffer, example: string): Fields {
+  if (!isUtf8(body)) throw invalid('the body is not in UTF-8')
+  try {
+    const json: unknown = JSON.parse(body.toString('utf8').replace(/^\ufeff/, ''))
+    if (isObject(json)) return json
+  } catch {
+    // The body is not JSON. It gets the same error as other JSON than an object.
+  }
+  throw invalid(`the body must be JSON such as ${example}`)
+}
+
+export function isObject(json: unknown): json is Fields {
+  return typeof json === 'object' && json !== null && !Array.isArray(json)
+}
+
+export function invalid(message: string): CassioError {
+  return new CassioError('CASSIO_INVALID', message)
+}

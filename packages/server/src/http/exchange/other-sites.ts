@@ -1,0 +1,46 @@
+import { isLoopbackHost } from '@cassiopeia/protocol'
+import { HttpProblem } from './problem'
+
+/**
+ * Refuses requests that web pages of other sites send. Pure.
+ *
+ * Such pages run scripts in the browsers of people who have nodes on their machines, and a browser
+ * adds the passwords and client certificates that it remembers. So the headers in which a browser
+ * names the requesting page are always checked. If the cluster has no secret, the node must also
+ * have been called by a name that always means this machine, because a site could let its own name
+ * point here.
+ */
+
+type HeaderFields = Readonly<Record<string, string | readonly string[] | undefined>>
+
+/**
+ * Only accepts pages that were loaded from the address that they call.
+ * @throws HttpProblem 403.
+ */
+export function checkOrigin(headers: HeaderFields): void {
+  const { origin, host, 'sec-fetch-site': site } = headers
+  // The browser's own verdict takes precedence, because a proxy may have called the node by another
+  // name.
+  if (site === 'same-origin' || site === 'none') return
+  const isOwn = origin === undefined || /^https?:\/\/(.*)$/.exec(String(origin))?.[1] === host
+  if (site === undefined && isOwn) return
+  const message = 'pages of other sites may not send requests to this node'
+  throw new HttpProblem(403, message, {}, { code: 'CASSIO_UNAUTHORIZED' })
+}
+
+/**
+ * Names that always mean this machine. Other names may point elsewhere, depending on the network.
+ */
+const OWN_NAMES = /^.*\.localhost$/i
+
+/** @throws HttpProblem 421 if the name does not always mean this machine. */
+export function checkHost(host: string): void {
+  const name = host.replace(/:\d+$/, '')
+  if (OWN_NAMES.test(name) || isLoopbackHost(name)) return
+  const message = `this node has no secret, so it only accepts requests to localhost, not to ${JSON.stringify(host)}`
+  const details = {
+    code: 'CASSIO_UNAUTHORIZED',
+    advice: 'Use the name localhost, or give the cluster a secret: then any name is accepted.',
+  }
+  throw new HttpProblem(421, message, {}, details)
+}

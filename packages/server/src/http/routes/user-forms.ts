@@ -1,0 +1,138 @@
+import {
+  encodeText,
+  GRANT_KINDS,
+  type Grant,
+  type GrantKind,
+  isPrivilege,
+  keyNotation,
+  readKeyNotation,
+  type UserInfo,
+  type UserRule,
+} from '@cassiopeia/protocol'
+import { type Fields, invalid, isObject } from '../exchange/json-body'
+
+/** Users and their changes as JSON, with the schemas. Pure. */
+
+const TEXT = { type: 'string' } as const
+const FLAG = { type: 'boolean' } as const
+const GRANTS = {
+  type: 'array',
+  items: {
+    type: 'object',
+    required: ['kind'],
+    properties: {
+      kind: { enum: GRANT_KINDS },
+      prefix: {
+        description:
+          'For read, write, write-only and channels: text, or {"$bytes": BASE64}. "" covers all.',
+      },
+    },
+  },
+} as const
+const BY_CERTIFICATE = {
+  ...FLAG,
+  description: "Whether a client certificate with the user's name logs the user in.",
+} as const
+
+export const USER = Object.freeze({
+  type: 'object',
+  required: ['name', 'isEnabled', 'passwords', 'byCertificate', 'grants', 'withheld'],
+  properties: {
+    name: TEXT,
+    isEnabled: FLAG,
+    passwords: { type: 'integer', description: 'How many passwords the user has.' },
+    byCertificate: BY_CERTIFICATE,
+    grants: GRANTS,
+    withheld: {
+      type: 'array',
+      items: TEXT,
+      description: "What the user lacks in spite of its grants, as after Redis' -@write.",
+    },
+  },
+})
+
+export const NEW_USER = Object.freeze({
+  type: 'object',
+  required: ['name'],
+  properties: {
+    name: TEXT,
+    password: { ...TEXT, description: 'Default: a random one, unless byCertificate is true.' },
+    byCertificate: BY_CERTIFICATE,
+    grants: GRANTS,
+  },
+})
+
+export const USER_CHANGE = Object.freeze({
+  type: 'object',
+  properties: {
+    isEnabled: FLAG,
+    password: { ...TEXT, description: "Replaces the user's passwords. Its tokens stay valid." },
+    byCertificate: BY_CERTIFICATE,
+    revoke: { ...GRANTS, description: 'The grants to remove.' },
+    grant: { ...GRANTS, description: 'The grants to add.' },
+  },
+})
+
+export function userDocument(user: UserInfo): object {
+  const grants = user.grants.map(({ kind, prefix }) =>
+    isPrivilege(kind) ? { kind } : { kind, prefix: keyNotation(prefix) },
+  )
+  return { ...user, grants }
+}
+
+/**
+ * Converts a body to rules.
+ * @param schema `NEW_USER` or `USER_CHANGE`. Fields that it lacks are refused.
+ * @throws CassioError CASSIO_INVALID.
+ */
+export function rulesOf(fields: Fields, schema: { readonly properties: object }): UserRule[] {
+  checkNames(fields, Object.keys(schema.properties))
+  const { isEnabled, password, byCertificate, revoke = [], grant = [], grants = [] } = fields
+  const rules: UserRule[] = []
+  if (isEnabled !== undefined) {
+    rules.push({ do: flagOf(isEnabled, 'isEnabled') ? 'enable' : 'disable' })
+  }
+  if (password !== undefined) {
+    if (typeof password !== 'string') throw invalid('password must be text')
+    rules.push({ do: 'remove-passwords' }, { do: 'add-password', password })
+  }
+  if (byCertificate !== undefined) {
+    rules.push({ do: 'certificate', isAccepted: flagOf(byCertificate, 'byCertificate') })
+  }
+  for (const each of grantsOf(revoke)) rules.push({ do: 'revoke', ...each })
+  for (const each of [grant, grants].flatMap(grantsOf)) rules.push({ do: 'grant', ...each })
+  return rules
+}
+
+function grantsOf(list: unknown): Grant[] {
+  if (Array.isArray(list) && list.every(isObject)) return list.map(grantOf)
+  throw invalid('grants must be a list such as [{"kind": "write", "prefix": "orders/"}]')
+}
+
+function grantOf(fields: Fields): Grant {
+  const kind = fields.kind as GrantKind
+  if (!GRANT_KINDS.includes(kind)) {
+    throw invalid(`the kind of a grant must be one of ${GRANT_KINDS.join(', ')}`)
+  }
+  checkNames(fields, isPrivilege(kind) ? ['kind'] : ['kind', 'prefix'])
+  if (isPrivilege(kind)) return { kind, prefix: Buffer.alloc(0) }
+  // A forgotten prefix must not grant all keys.
+  if (fields.prefix === undefined) throw invalid(`the grant ${kind} needs a prefix; "" covers all`)
+  try {
+    const prefix = readKeyNotation(fields.prefix)
+    return { kind, prefix: typeof prefix === 'string' ? encodeText(prefix, 'key') : prefix }
+  } catch (error) {
+    throw invalid(`the prefix of a grant is wrong: ${(error as Error).message}`)
+  }
+}
+
+function flagOf(given: unknown, name: string): boolean {
+  if (typeof given === 'boolean') return given
+  throw invalid(`${name} must be true or false`)
+}
+
+function checkNames(fields: Fields, known: readonly string[]): void {
+  const other = Object.keys(fields).find((name) => !known.includes(name))
+  if (other === undefined) return
+  throw invalid(`unknown field ${JSON.stringify(other)}; the fields are ${known.join(', ')}`)
+}
