@@ -77,7 +77,7 @@ describeWithChromium('console', () => {
 
   async function logIn(token = SECRET): Promise<void> {
     await page.goto(`${origin}/`)
-    await page.getByLabel('Secret or token').fill(token)
+    await page.getByLabel('Password, token or secret').fill(token)
     await page.getByRole('button', { name: 'Log in' }).click()
     await page.getByRole('heading', { name: 'All 3 nodes are up' }).waitFor()
   }
@@ -92,7 +92,8 @@ describeWithChromium('console', () => {
 
   test('console: a wrong secret: says so, and lets nobody in; the right one does', async () => {
     await page.goto(`${origin}/`)
-    await page.getByLabel('Secret or token').and(page.locator(':focus')).waitFor()
+    await page.getByLabel('Name').and(page.locator(':focus')).waitFor()
+    await page.keyboard.press('Tab')
     await page.keyboard.type('wrong')
     await page.getByRole('button', { name: 'Log in' }).click()
     const alert = page.getByRole('alert')
@@ -170,7 +171,7 @@ describeWithChromium('console', () => {
     await page.keyboard.type('!')
     // The login ends while somebody writes.
     await context.clearCookies()
-    await page.getByLabel('Secret or token').fill(SECRET)
+    await page.getByLabel('Password, token or secret').fill(SECRET)
     await page.getByRole('button', { name: 'Log in' }).click()
     await page.getByRole('button', { name: 'Set', exact: true }).click()
     await page.getByText('The value is set.').waitFor()
@@ -301,6 +302,9 @@ describeWithChromium('console', () => {
     await page.getByRole('link', { name: 'a.txt' }).waitFor()
     await check()
     await client.files.delete(key)
+    await page.getByRole('link', { name: 'Users' }).click()
+    await page.getByText('There are no other users yet.').waitFor()
+    await check()
   })
 
   test('console: traffic: rates of the members, or a word where a node counts none', async () => {

@@ -1,20 +1,21 @@
 import type { NodeStatus } from '@cassiopeia/protocol'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import type { Session } from './api/answers'
-import { ask, askJson } from './api/ask'
+import { ask } from './api/ask'
 import type { KeyName } from './api/key-name'
 import { useTraffic } from './charts/use-traffic'
 import { Login } from './parts/login'
 import { ProblemNote } from './parts/problem-note'
 import { type Shortcut, Shortcuts } from './parts/shortcuts'
 import { ThemeChoice } from './parts/theme'
-import { useAnswer } from './parts/use-answer'
 import { usePoll } from './parts/use-poll'
+import { useSession } from './parts/use-session'
+import { isReadOnly, type Permits, permitsOf } from './permits'
 import { ChangesView } from './views/changes-view'
 import { ClusterView } from './views/cluster-view'
 import { FilesView } from './views/files-view'
 import { KeysView, type Selection } from './views/keys-view'
 import { PlacementView } from './views/placement-view'
+import { UsersView } from './views/users-view'
 
 const VIEWS = {
   cluster: 'Cluster',
@@ -22,6 +23,7 @@ const VIEWS = {
   placement: 'Placement',
   changes: 'Changes',
   files: 'Files',
+  users: 'Users',
 }
 type View = keyof typeof VIEWS
 
@@ -33,26 +35,39 @@ function viewInAddress(): View {
   return Object.hasOwn(VIEWS, name) ? (name as View) : 'cluster'
 }
 
+/** The views in which the user may see something. */
+function viewsFor({ read, write, abilities }: Permits, hasUsers: boolean): readonly View[] {
+  const isShown: Readonly<Record<View, boolean>> = {
+    cluster: abilities.includes('metrics'),
+    keys: read.length > 0 || write.length > 0,
+    placement: read.length > 0,
+    changes: read.length > 0,
+    files: abilities.includes('read-files'),
+    users: hasUsers && abilities.includes('users'),
+  }
+  return (Object.keys(VIEWS) as View[]).filter((view) => isShown[view])
+}
+
 export function App() {
-  const [view, setView] = useState(viewInAddress)
-  const [changed, setChanged] = useState<Session>()
+  const [wanted, setView] = useState(viewInAddress)
   const [selection, setSelection] = useState<Selection>()
   const [placed, setPlaced] = useState<KeyName>()
   const theme = useTheme()
   const main = useRef<HTMLElement>(null)
 
-  const asked = useAnswer((signal) => askJson<Session>('/v1/session', { signal }), [])
-  const session = changed ?? asked.answer
+  const { session, latest, problem, setSession } = useSession()
   const isIn = session !== undefined && session.rights !== 'none'
-  const hasBeenIn = useRef(false)
-  hasBeenIn.current ||= isIn
-  const mayWrite = session?.rights === 'write'
-  const status = usePoll<NodeStatus>('/v1/status', STATUS_EVERY_MS, isIn)
-  const traffic = useTraffic(isIn)
+  const permits = useMemo(() => permitsOf(latest), [latest])
+  const views = useMemo(() => viewsFor(permits, latest?.hasSecret ?? false), [permits, latest])
+  const view = views.includes(wanted) ? wanted : views[0]
+  const mayWrite = permits.write.length > 0
+  const hasMetrics = isIn && permits.abilities.includes('metrics')
+  const status = usePoll<NodeStatus>('/v1/status', STATUS_EVERY_MS, hasMetrics)
+  const traffic = useTraffic(hasMetrics)
   const hasExpired = status.problem?.status === 401
   useEffect(() => {
     // The session's cookie expires after 12 hours.
-    if (hasExpired) setChanged({ rights: 'none', hasSecret: true })
+    if (hasExpired) setSession({ rights: 'none', hasSecret: true })
   }, [hasExpired])
 
   useEffect(() => {
@@ -61,10 +76,13 @@ export function App() {
     return () => window.removeEventListener('hashchange', follow)
   }, [])
   useEffect(() => {
-    document.title = `${VIEWS[view]} – Cassiopeia`
+    document.title = view === undefined ? 'Cassiopeia' : `${VIEWS[view]} – Cassiopeia`
   }, [view])
 
-  const shortcuts = useMemo(() => shortcutsFor(mayWrite, () => setSelection('new')), [mayWrite])
+  const shortcuts = useMemo(
+    () => shortcutsFor(views, mayWrite, () => setSelection('new')),
+    [views, mayWrite],
+  )
   const openKey = (key: KeyName) => {
     setSelection({ key })
     location.hash = 'keys'
@@ -86,36 +104,63 @@ export function App() {
         </a>
         {isIn && (
           <nav aria-label="Views">
-            {Object.entries(VIEWS).map(([name, title]) => (
+            {views.map((name) => (
               <a key={name} href={`#${name}`} aria-current={name === view ? 'page' : undefined}>
-                {title}
+                {VIEWS[name]}
               </a>
             ))}
           </nav>
         )}
         <div class="session">
-          {isIn && !mayWrite && <span class="quiet">Read-only</span>}
-          <ThemeChoice onChange={theme.renew} />
-          {isIn && session.hasSecret && (
-            <button type="button" onClick={logOut}>
-              Log out
-            </button>
+          {isIn && session.hasSecret && session.user !== undefined && (
+            <span class="quiet">
+              Logged in as <strong>{session.user}</strong>
+            </span>
           )}
+          {isIn && isReadOnly(permits) && <span class="quiet">Read-only</span>}
+          <ThemeChoice onChange={theme.renew} />
+          {/* The browser itself sends a certificate or a password, so the page cannot stop that. */}
+          {isIn &&
+            session.hasSecret &&
+            !['certificate', 'password'].includes(session.method ?? '') && (
+              <button type="button" onClick={logOut}>
+                Log out
+              </button>
+            )}
         </div>
       </header>
       <main ref={main} tabIndex={-1}>
-        {asked.problem !== undefined && <ProblemNote problem={asked.problem} />}
-        {session?.rights === 'none' && <Login onSession={setChanged} />}
-        {hasBeenIn.current && (
+        {problem !== undefined && <ProblemNote problem={problem} />}
+        {session?.rights === 'none' && (
+          <Login
+            onSession={(next) => {
+              if (next.user !== latest?.user) {
+                setSelection(undefined)
+                setPlaced(undefined)
+              }
+              setSession(next)
+            }}
+          />
+        )}
+        {latest !== undefined && (
           // The views stay mounted after a logout, so that unfinished input is still there after
-          // the next login.
-          <div hidden={!isIn}>
+          // the next login of the same user.
+          <div key={latest.user} hidden={!isIn}>
+            {view === undefined && (
+              <>
+                <h1>Nothing to show</h1>
+                <p>
+                  This login has no permission for keys, files or metrics. An administrator can
+                  grant one: <code>cassio grant {latest.user} read PREFIX</code>
+                </p>
+              </>
+            )}
             {view === 'cluster' && (
               <ClusterView status={status} traffic={traffic} theme={theme.round} onKey={openKey} />
             )}
             {view === 'keys' && (
               <KeysView
-                mayWrite={mayWrite}
+                permits={permits}
                 selection={selection}
                 onSelect={setSelection}
                 onPlacement={(key) => {
@@ -124,14 +169,17 @@ export function App() {
                 }}
               />
             )}
-            {view === 'placement' && <PlacementView selected={placed} onSelect={setPlaced} />}
+            {view === 'placement' && (
+              <PlacementView permits={permits} selected={placed} onSelect={setPlaced} />
+            )}
             {view === 'changes' && <ChangesView onKey={openKey} />}
-            {view === 'files' && <FilesView mayWrite={mayWrite} />}
+            {view === 'files' && <FilesView mayWrite={permits.abilities.includes('write-files')} />}
+            {view === 'users' && isIn && <UsersView />}
           </div>
         )}
       </main>
       <footer>
-        {status.answer !== undefined && (
+        {hasMetrics && status.answer !== undefined && (
           <span>
             {status.answer.address}, version {status.answer.version}
           </span>
@@ -142,10 +190,14 @@ export function App() {
   )
 }
 
-function shortcutsFor(mayWrite: boolean, newKey: () => void): readonly Shortcut[] {
-  const views = Object.entries(VIEWS).map(([name, title], i) => ({
+function shortcutsFor(
+  shown: readonly View[],
+  mayWrite: boolean,
+  newKey: () => void,
+): readonly Shortcut[] {
+  const views = shown.map((name, i) => ({
     key: String(i + 1),
-    does: `Shows ${title}`,
+    does: `Shows ${VIEWS[name]}`,
     run: () => {
       location.hash = name
     },

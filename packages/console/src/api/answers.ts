@@ -1,4 +1,6 @@
+import type { Ability, Category, GrantKind, LoginMethod } from '@cassiopeia/protocol'
 import type { Vector } from '../charts/sky'
+import type { KeyName } from './key-name'
 
 /**
  * Answers of the HTTP API whose types are not in `packages/protocol`. The server builds them in
@@ -8,6 +10,22 @@ import type { Vector } from '../charts/sky'
 export interface Session {
   readonly rights: 'none' | 'read' | 'write'
   readonly hasSecret: boolean
+  /** This and the following fields are absent without a login. */
+  readonly user?: string
+  readonly method?: LoginMethod
+  /** The prefixes of the keys that the user may read, and change. */
+  readonly read?: readonly KeyName[]
+  readonly write?: readonly KeyName[]
+  readonly abilities?: readonly Ability[]
+}
+
+export interface UserLine {
+  readonly name: string
+  readonly isEnabled: boolean
+  readonly passwords: number
+  readonly byCertificate: boolean
+  readonly grants: readonly { readonly kind: GrantKind; readonly prefix?: KeyName }[]
+  readonly withheld: readonly Category[]
 }
 
 export interface Where {

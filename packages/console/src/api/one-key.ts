@@ -81,13 +81,13 @@ export interface NewValue {
 /**
  * Sets a key if it has not changed since it was read.
  *
- * @param seen The version to replace; undefined if the key had no value.
+ * @param seen The version to replace; undefined if the key had no value; null for any.
  * @throws Problem 412 when the key has changed.
  */
 export async function writeKey(
   key: KeyName,
   { form, text, ttl, isUntyped }: NewValue,
-  seen: string | undefined,
+  seen: string | undefined | null,
 ): Promise<void> {
   const query = ttl === '' ? '' : `?ttl=${encodeURIComponent(ttl)}`
   const body = form === 'bytes' ? fromBase64(text) : new TextEncoder().encode(text)
@@ -95,7 +95,8 @@ export async function writeKey(
     method: 'PUT',
     headers: {
       ...(!isUntyped && { 'Content-Type': TYPES[form] }),
-      ...(seen === undefined ? { 'If-None-Match': '*' } : { 'If-Match': seen }),
+      ...(seen === undefined && { 'If-None-Match': '*' }),
+      ...(typeof seen === 'string' && { 'If-Match': seen }),
     },
     body,
   })

@@ -5,13 +5,15 @@ import { type Problem, problemOf } from '../api/problem'
 import { ProblemNote } from './problem-note'
 import { takeFocus } from './take-focus'
 
-/** Exchanges the secret for a cookie that scripts cannot read, not even this one. */
+/** Exchanges a password for a cookie that scripts cannot read, not even this one. */
 export function Login({ onSession }: { readonly onSession: (session: Session) => void }) {
-  const [secret, setSecret] = useState('')
+  const [user, setUser] = useState('')
+  const [password, setPassword] = useState('')
   const [problem, setProblem] = useState<Problem>()
   const [isBusy, setBusy] = useState(false)
   const logIn = async (event: Event) => {
     event.preventDefault()
+    const name = user.trim()
     setBusy(true)
     setProblem(undefined)
     try {
@@ -19,7 +21,7 @@ export function Login({ onSession }: { readonly onSession: (session: Session) =>
         await askJson<Session>('/v1/session', {
           method: 'POST',
           headers: { 'Content-Type': 'application/json' },
-          body: JSON.stringify({ secret }),
+          body: JSON.stringify(name === '' ? { secret: password } : { user: name, password }),
         }),
       )
     } catch (error) {
@@ -30,19 +32,26 @@ export function Login({ onSession }: { readonly onSession: (session: Session) =>
   return (
     <form class="login" onSubmit={logIn}>
       <h1>Log in to this cluster</h1>
-      <p>
-        Enter the secret of the cluster, or a token. <code>cassio token --read-only</code> makes one
-        that cannot change anything.
-      </p>
+      <p>Enter your name and password. A token, or the secret of the cluster, needs no name.</p>
       <label>
-        Secret or token
+        Name
+        <input
+          autocomplete="username"
+          spellcheck={false}
+          autocapitalize="none"
+          ref={takeFocus}
+          value={user}
+          onInput={(event) => setUser(event.currentTarget.value)}
+        />
+      </label>
+      <label>
+        Password, token or secret
         <input
           type="password"
           autocomplete="current-password"
           required
-          ref={takeFocus}
-          value={secret}
-          onInput={(event) => setSecret(event.currentTarget.value)}
+          value={password}
+          onInput={(event) => setPassword(event.currentTarget.value)}
         />
       </label>
       {problem !== undefined && <ProblemNote problem={problem} />}

@@ -11,7 +11,7 @@ export interface Poll<Answer> {
 
 /**
  * Sends the same request repeatedly while the page is visible, one at a time. It stops if the node
- * does not know the route, or needs a login.
+ * does not know the route, needs a login, or refuses the request.
  *
  * @param isOn Whether to send requests at all.
  */
@@ -44,7 +44,7 @@ async function askOn<Answer>(
       if (signal.aborted) return
       const problem = problemOf(error)
       tell({ problem })
-      if (problem.status === 404 || problem.status === 401) return
+      if ([401, 403, 404].includes(problem.status)) return
     }
     await pause(everyMs, signal)
   }

@@ -7,10 +7,13 @@ import { lineEndsOf } from '../line-ends'
 import { ProblemNote } from '../parts/problem-note'
 import { takeFocus } from '../parts/take-focus'
 import { ValueText } from '../parts/value-text'
+import { covers, type Permits } from '../permits'
 
 interface KeyEditorProps {
   /** Absent for a new key. */
   readonly name?: KeyName
+  /** For a new key: a user that may not read it replaces any value. */
+  readonly permits?: Permits
   /** The version that is edited. */
   readonly value?: KeyValue
   readonly onDone: (key: KeyName) => void
@@ -18,7 +21,7 @@ interface KeyEditorProps {
 }
 
 /** Sets a key, but only replaces the version that the user has seen. */
-export function KeyEditor({ name, value, onDone, onCancel }: KeyEditorProps) {
+export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorProps) {
   const [newName, setNewName] = useState('')
   const [form, setForm] = useState<ValueForm>(value?.form ?? 'text')
   const [text, setText] = useState(value?.text ?? '')
@@ -31,6 +34,7 @@ export function KeyEditor({ name, value, onDone, onCancel }: KeyEditorProps) {
   const [problem, setProblem] = useState<Problem>()
   const [isBusy, setBusy] = useState(false)
   const key = name ?? newName
+  const isBlind = permits !== undefined && covers(permits.write, key) && !covers(permits.read, key)
   const ends = value?.form === 'text' ? lineEndsOf(value.text) : '\n'
   const isUntyped = value?.kind === 'untyped' && form === value.form
 
@@ -41,7 +45,7 @@ export function KeyEditor({ name, value, onDone, onCancel }: KeyEditorProps) {
     try {
       if (isUnaddressable(key)) throw new Problem(400, 'browsers cannot send a URL with this key')
       const whole = form === 'text' && ends === '\r\n' ? text.replaceAll('\n', ends) : text
-      await writeKey(key, { form, text: whole, ttl: ttl.trim(), isUntyped }, seen)
+      await writeKey(key, { form, text: whole, ttl: ttl.trim(), isUntyped }, isBlind ? null : seen)
       onDone(key)
     } catch (error) {
       const given = problemOf(error)
@@ -130,6 +134,7 @@ export function KeyEditor({ name, value, onDone, onCancel }: KeyEditorProps) {
           such as 30s, 1h30m or 7d
         </span>
       </div>
+      {isBlind && <p>You may not read this key. If it has a value, that is replaced.</p>}
       {problem !== undefined && <ProblemNote problem={problem} />}
       {other !== undefined && (
         <>

@@ -2,8 +2,10 @@ import { useState } from 'preact/hooks'
 import { escapeKey, type KeyName } from '../api/key-name'
 import { type KeyQuery, listKeys } from '../api/keys'
 import { plural } from '../format'
+import { Prefixes } from '../parts/prefixes'
 import { ProblemNote } from '../parts/problem-note'
 import { useAnswer } from '../parts/use-answer'
+import { covers, type Permits } from '../permits'
 import { KeyEditor } from './key-editor'
 import { KeyList } from './key-list'
 import { KeyPanel } from './key-panel'
@@ -13,25 +15,26 @@ const PAGE_KEYS = 50
 export type Selection = { readonly key: KeyName } | 'new' | undefined
 
 interface KeysViewProps {
-  readonly mayWrite: boolean
+  readonly permits: Permits
   readonly selection: Selection
   readonly onSelect: (selection: Selection) => void
   readonly onPlacement: (key: KeyName) => void
 }
 
 /** Lists all keys, page by page, with the selected one beside them. */
-export function KeysView({ mayWrite, selection, onSelect, onPlacement }: KeysViewProps) {
+export function KeysView({ permits, selection, onSelect, onPlacement }: KeysViewProps) {
   const [draft, setDraft] = useState('')
   const [prefix, setPrefix] = useState('')
   const [order, setOrder] = useState<KeyQuery['order']>('key')
   /** The last key of each earlier page. */
   const [before, setBefore] = useState<readonly KeyName[]>([])
+  const mayWrite = permits.write.length > 0
   const after = before.at(-1)
   // One key more than is shown tells whether there is another page.
   const query = { prefix, order, after, limit: PAGE_KEYS + 1 }
   const { answer, problem, isPending, again } = useAnswer(
-    (signal) => listKeys(query, signal),
-    [prefix, order, before],
+    permits.read.length > 0 ? (signal) => listKeys(query, signal) : undefined,
+    [prefix, order, before, permits],
   )
   const lines = answer?.slice(0, PAGE_KEYS) ?? []
   const hasMore = (answer?.length ?? 0) > PAGE_KEYS
@@ -51,6 +54,8 @@ export function KeysView({ mayWrite, selection, onSelect, onPlacement }: KeysVie
   return (
     <>
       <h1>Keys</h1>
+      <Prefixes verb="read" prefixes={permits.read} />
+      <Prefixes verb="change" prefixes={permits.write} />
       <form class="tools" onSubmit={show}>
         <label>
           Begin with
@@ -129,10 +134,11 @@ export function KeysView({ mayWrite, selection, onSelect, onPlacement }: KeysVie
           <section class="panel" aria-label="New key">
             <h2>New key</h2>
             <KeyEditor
+              permits={permits}
               onCancel={() => onSelect(undefined)}
               onDone={(key) => {
                 again()
-                onSelect({ key })
+                onSelect(covers(permits.read, key) ? { key } : undefined)
               }}
             />
           </section>
@@ -141,7 +147,7 @@ export function KeysView({ mayWrite, selection, onSelect, onPlacement }: KeysVie
           <KeyPanel
             key={escapeKey(selection.key)}
             name={selection.key}
-            mayWrite={mayWrite}
+            mayWrite={covers(permits.write, selection.key)}
             onChange={again}
             onClose={close}
             onPlacement={onPlacement}

@@ -7,6 +7,7 @@ import { neighboursOf } from '../charts/neighbours'
 import { formatCount } from '../format'
 import { ProblemNote } from '../parts/problem-note'
 import { useAnswer } from '../parts/use-answer'
+import type { Permits } from '../permits'
 import { MembersByAngle } from './members-by-angle'
 import { type PlacedKey, StarChart } from './star-chart'
 
@@ -16,16 +17,19 @@ const SAMPLE_KEYS = 24
 const EXAMPLE = 'example'
 
 interface PlacementViewProps {
+  readonly permits: Permits
   readonly selected: KeyName | undefined
   readonly onSelect: (key: KeyName) => void
 }
 
 /** Where keys are stored: the vectors of nodes and keys, seen from the partition of one key. */
-export function PlacementView({ selected, onSelect }: PlacementViewProps) {
+export function PlacementView({ permits, selected, onSelect }: PlacementViewProps) {
   const [draft, setDraft] = useState(selected === undefined ? '' : showKey(selected))
   const [lit, setLit] = useState<string>()
   const placement = useAnswer((signal) => askJson<Placement>('/v1/placement', { signal }), [])
-  const sample = useAnswer(placeSample, [])
+  const [prefix = ''] = permits.read
+  const example = typeof prefix === 'string' ? `${prefix}${EXAMPLE}` : prefix
+  const sample = useAnswer((signal) => placeSample(example, signal), [])
   const id = selected === undefined ? undefined : escapeKey(selected)
   const found = useAnswer(
     selected === undefined ? undefined : (signal) => placeKey(selected, signal),
@@ -83,10 +87,10 @@ export function PlacementView({ selected, onSelect }: PlacementViewProps) {
         </button>
       </form>
       {problem !== undefined && <ProblemNote problem={problem} />}
-      {centre?.key === EXAMPLE && sample.answer?.keys.length === 0 && (
+      {centre?.key === example && sample.answer?.keys.length === 0 && (
         <p>
-          There are no keys yet. This is where a key named <span class="key">{EXAMPLE}</span> would
-          be.
+          There are no keys yet. This is where a key named{' '}
+          <span class="key">{showKey(example)}</span> would be.
         </p>
       )}
       {centre !== undefined && members !== undefined && (
@@ -127,10 +131,10 @@ interface Sample {
   readonly first: PlacedKey
 }
 
-async function placeSample(signal: AbortSignal): Promise<Sample> {
+async function placeSample(example: KeyName, signal: AbortSignal): Promise<Sample> {
   const names = await sampleKeys(SAMPLE_KEYS, signal)
   const keys = await Promise.all(
     names.filter((key) => !isUnaddressable(key)).map((key) => placeKey(key, signal)),
   )
-  return { keys, first: keys[0] ?? (await placeKey(EXAMPLE, signal)) }
+  return { keys, first: keys[0] ?? (await placeKey(example, signal)) }
 }

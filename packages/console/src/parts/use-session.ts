@@ -1,0 +1,32 @@
+import { useCallback, useEffect, useState } from 'preact/hooks'
+import type { Session } from '../api/answers'
+import type { Problem } from '../api/problem'
+import { usePoll } from './use-poll'
+
+const EVERY_MS = 2_000
+
+export interface SessionState {
+  /** Undefined until the node has answered. */
+  readonly session?: Session | undefined
+  /** The latest session with a login. It stays the same object while nothing in it changes. */
+  readonly latest?: Session | undefined
+  /** Why the first answer is missing. */
+  readonly problem?: Problem | undefined
+  readonly setSession: (session: Session) => void
+}
+
+/** Follows the login, so that the page notices when it ends or its grants change. */
+export function useSession(): SessionState {
+  const [known, setKnown] = useState<Pick<SessionState, 'session' | 'latest'>>({})
+  const setSession = useCallback((session: Session) => {
+    setKnown((last) => {
+      if (JSON.stringify(session) === JSON.stringify(last.session)) return last
+      return { session, latest: session.rights === 'none' ? last.latest : session }
+    })
+  }, [])
+  const poll = usePoll<Session>('/v1/session', EVERY_MS, known.session?.rights !== 'none')
+  useEffect(() => {
+    if (poll.answer !== undefined) setSession(poll.answer)
+  }, [poll.answer, setSession])
+  return { ...known, problem: known.session === undefined ? poll.problem : undefined, setSession }
+}

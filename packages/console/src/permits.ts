@@ -1,0 +1,42 @@
+import type { Ability } from '@cassiopeia/protocol'
+import type { Session } from './api/answers'
+import type { KeyName } from './api/key-name'
+
+/**
+ * What the user may do. The node decides on each request; the page uses this only to leave out
+ * what would be refused. Pure.
+ */
+export interface Permits {
+  readonly read: readonly KeyName[]
+  readonly write: readonly KeyName[]
+  readonly abilities: readonly Ability[]
+}
+
+/** Behind a load balancer, a node of an earlier version may answer. It names only `rights`. */
+export function permitsOf(session: Session | undefined): Permits {
+  if (session === undefined) return { read: [], write: [], abilities: [] }
+  const mayWrite = session.rights === 'write'
+  const {
+    read = [''],
+    write = mayWrite ? [''] : [],
+    abilities = ['metrics', 'read-files', ...(mayWrite ? ['write-files' as const] : [])],
+  } = session
+  return { read, write, abilities }
+}
+
+export function isReadOnly({ write, abilities }: Permits): boolean {
+  return (
+    write.length === 0 && abilities.every((each) => each === 'metrics' || each === 'read-files')
+  )
+}
+
+/** Whether the key begins with one of the prefixes. */
+export function covers(prefixes: readonly KeyName[], key: KeyName): boolean {
+  const bytes = bytesOf(key)
+  return prefixes.some((prefix) => bytesOf(prefix).every((byte, i) => bytes[i] === byte))
+}
+
+function bytesOf(key: KeyName): Uint8Array {
+  if (typeof key === 'string') return new TextEncoder().encode(key)
+  return Uint8Array.from(atob(key.$bytes), (character) => character.charCodeAt(0))
+}

@@ -1,0 +1,77 @@
+import type { UserLine } from '../api/answers'
+import { showKey } from '../api/key-name'
+import { NONE } from '../format'
+import { ProblemNote } from '../parts/problem-note'
+import { ScrollBox } from '../parts/scroll-box'
+import { usePoll } from '../parts/use-poll'
+import { Refusals } from './refusals'
+
+const EVERY_MS = 5_000
+
+/** The users with their grants, and the latest refusals. */
+export function UsersView() {
+  const { answer, problem } = usePoll<{ users: readonly UserLine[] }>('/v1/users', EVERY_MS, true)
+  return (
+    <>
+      <h1>Users</h1>
+      <p class="lead">
+        <code>cassio users add NAME</code> adds a user, and{' '}
+        <code>cassio grant NAME write PREFIX</code> gives it keys. The user default has the secret,
+        and may do everything.
+      </p>
+      {problem !== undefined && <ProblemNote problem={problem} />}
+      {answer?.users.length === 0 && <p class="empty">There are no other users yet.</p>}
+      {answer !== undefined && answer.users.length > 0 && (
+        <ScrollBox label="Table of users">
+          <table>
+            <thead>
+              <tr>
+                <th scope="col">Name</th>
+                <th scope="col">State</th>
+                <th scope="col">Logs in by</th>
+                <th scope="col">Grants</th>
+              </tr>
+            </thead>
+            <tbody>
+              {answer.users.map((user) => (
+                <UserRow key={user.name} user={user} />
+              ))}
+            </tbody>
+          </table>
+        </ScrollBox>
+      )}
+      <Refusals />
+    </>
+  )
+}
+
+function UserRow({ user }: { readonly user: UserLine }) {
+  const { name, isEnabled, passwords, byCertificate, grants, withheld } = user
+  const ways = [passwords > 0 && 'password', byCertificate && 'certificate', 'token']
+  return (
+    <tr>
+      <th scope="row">{name}</th>
+      <td>
+        <span class={`state ${isEnabled ? '' : 'silent'}`}>
+          {isEnabled ? 'enabled' : 'disabled'}
+        </span>
+      </td>
+      <td>{ways.filter(Boolean).join(', ')}</td>
+      <td>
+        {grants.length === 0 ? (
+          NONE
+        ) : (
+          <ul class="grants">
+            {grants.map(({ kind, prefix }) => (
+              <li key={JSON.stringify([kind, prefix])}>
+                {kind} {prefix === '' && <span class="quiet">all</span>}
+                {prefix !== undefined && <span class="key">{showKey(prefix)}</span>}
+              </li>
+            ))}
+            {withheld.length > 0 && <li class="quiet">withheld: {withheld.join(', ')}</li>}
+          </ul>
+        )}
+      </td>
+    </tr>
+  )
+}

@@ -1,0 +1,136 @@
+import { execFile, spawnSync } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
+import type { Browser, Page } from 'playwright-core'
+import { describeWithChromium, startChromium } from './chromium'
+
+const { buildConsole } = require('../../scripts/console') as { buildConsole(): unknown }
+
+/** Users of a real cluster, with curl and in a real browser. */
+
+const SECRET = 'a secret of this test, long enough'
+const PASSWORD = 'pass:wörd'
+const MARKUP = '<img src=x onerror=alert(1)>'
+const hasCurl = spawnSync('curl', ['--version']).status === 0
+
+let cluster: LoopbackCluster
+let origin = ''
+
+async function asRoot(method: string, path: string, body?: unknown): Promise<string> {
+  const headers = { Authorization: `Bearer ${SECRET}` }
+  const response = await fetch(origin + path, { method, headers, body: JSON.stringify(body) })
+  expect(response.ok).toBe(true)
+  return response.text()
+}
+
+const addUser = (name: string, ...grants: object[]) =>
+  asRoot('POST', '/v1/users', { name, password: PASSWORD, grants })
+
+beforeAll(async () => {
+  cluster = await startCluster({ nodes: 1, node: { secret: SECRET } })
+  origin = `http://${cluster.contactPoints[0]}`
+  for (const key of ['orders/1', 'prices/1', 'staff/1']) await asRoot('PUT', `/v1/keys/${key}`, 1)
+})
+
+afterAll(() => cluster?.close())
+
+;(hasCurl ? describe : describe.skip)('http: curl', () => {
+  test('http: curl: logs in with -u, and with a token in a file', async () => {
+    await addUser('script', { kind: 'read', prefix: 'orders/' })
+    const curl = async (path: string, ...flags: string[]) =>
+      (await promisify(execFile)('curl', ['-qs', '--noproxy', '*', ...flags, origin + path])).stdout
+    const issued = await curl('/v1/tokens?ttl=1h', '-u', `script:${PASSWORD}`, '-X', 'POST')
+    const folder = mkdtempSync(join(tmpdir(), 'cassio-curl-'))
+    try {
+      const file = join(folder, 'header')
+      writeFileSync(file, `Authorization: Bearer ${JSON.parse(issued).token}\n`)
+      expect(await curl('/v1/keys/orders/1', '-H', `@${file}`)).toBe('1')
+      expect(await curl('/v1/keys/staff/1', '-H', `@${file}`)).toContain('CASSIO_FORBIDDEN')
+    } finally {
+      rmSync(folder, { recursive: true })
+    }
+  })
+})
+
+describeWithChromium('console: users', () => {
+  let browser: Browser
+
+  beforeAll(async () => {
+    buildConsole()
+    browser = await startChromium()
+  })
+
+  afterAll(() => browser?.close())
+
+  async function logIn(name: string, password = PASSWORD, at = origin): Promise<Page> {
+    const page = await browser.newPage()
+    await page.goto(`${at}/`)
+    await page.getByLabel('Name').fill(name)
+    await page.getByLabel('Password').fill(password)
+    await page.getByRole('button', { name: 'Log in' }).click()
+    await page.getByText(`Logged in as ${name || 'default'}`).waitFor()
+    return page
+  }
+
+  const viewsOf = (page: Page) =>
+    page.getByRole('navigation', { name: 'Views' }).getByRole('link').allInnerTexts()
+
+  async function expectAccessible(page: Page): Promise<void> {
+    await page.evaluate(`${readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8')}; 0`)
+    expect(await page.evaluate('axe.run().then((found) => found.violations)')).toEqual([])
+  }
+
+  test('console: a user with some prefixes: sees these, and sends nothing that is refused', async () => {
+    await addUser(
+      'ryan',
+      { kind: 'write', prefix: 'orders/' },
+      { kind: 'read', prefix: 'prices/' },
+      { kind: 'write-only', prefix: 'inbox/' },
+    )
+    const page = await logIn('ryan')
+    expect(await viewsOf(page)).toEqual(['Keys', 'Placement', 'Changes'])
+    const rows = page.getByRole('region', { name: 'Table of keys' }).getByRole('rowheader')
+    await rows.first().waitFor()
+    expect(await rows.allInnerTexts()).toEqual(['orders/1', 'prices/1'])
+    for (const [name, edits] of [
+      ['prices/1', 0],
+      ['orders/1', 1],
+    ] as const) {
+      await page.getByRole('button', { name }).click()
+      await page.getByRole('region', { name }).locator('pre').waitFor()
+      expect(await page.getByRole('button', { name: 'Edit' }).count()).toBe(edits)
+    }
+    await expectAccessible(page)
+    await page.getByRole('button', { name: 'New key' }).click()
+    await page.getByLabel('Key', { exact: true }).fill('inbox/1')
+    await page.getByLabel('Value', { exact: true }).fill('sent')
+    await page.getByRole('button', { name: 'Set', exact: true }).click()
+    await page.getByRole('region', { name: 'New key' }).waitFor({ state: 'detached' })
+    expect(await asRoot('GET', '/v1/keys/inbox/1')).toBe('sent')
+    await page.getByRole('link', { name: 'Placement' }).click()
+    await page.getByRole('img', { name: 'orders/1 is held by' }).waitFor()
+    await asRoot('PATCH', '/v1/users/ryan', { grant: [{ kind: 'metrics' }] })
+    await page.getByRole('link', { name: 'Cluster' }).click()
+    await page.getByRole('region', { name: 'Table of members' }).waitFor()
+    expect(await asRoot('GET', '/v1/refusals')).not.toContain('ryan')
+    await asRoot('DELETE', '/v1/users/ryan')
+    await page.getByRole('heading', { name: 'Log in' }).waitFor()
+    await page.close()
+  })
+
+  test('console: users and refusals: shown for the secret; markup in them stays text', async () => {
+    await addUser('ada', { kind: 'write', prefix: MARKUP }, { kind: 'files' })
+    const headers = { Authorization: `Basic ${Buffer.from(`ada:${PASSWORD}`).toString('base64')}` }
+    await (await fetch(`${origin}/v1/keys/a${encodeURIComponent(MARKUP)}`, { headers })).text()
+    const page = await logIn('', SECRET)
+    await page.getByRole('link', { name: 'Users' }).click()
+    await page.getByRole('region', { name: 'Table of users' }).getByText(MARKUP).waitFor()
+    await page.getByRole('region', { name: 'Table of refusals' }).getByText(`a${MARKUP}`).waitFor()
+    expect(await page.locator('img').count()).toBe(0)
+    await expectAccessible(page)
+    await page.close()
+  })
+})
