@@ -42,6 +42,7 @@ const SERVER_FOLDERS = [
   'keyspace',
   'files',
   'native',
+  'leases',
   'redis/protocol',
   'redis/data-types',
   'redis/scripts/lua',

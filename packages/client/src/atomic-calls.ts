@@ -154,7 +154,7 @@ export class AtomicCalls {
   }
 }
 
-function storedForm(key: Buffer, value: unknown): Pick<GivenValue, 'bytes' | 'kind'> {
+export function storedForm(key: Buffer, value: unknown): Pick<GivenValue, 'bytes' | 'kind'> {
   const cell = valueCell(key, value, { ttlMs: undefined, stamp: undefined })
   return { bytes: Buffer.from(cellValue(cell, 0)), kind: cellKind(cell, 0) }
 }

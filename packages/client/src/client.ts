@@ -46,6 +46,8 @@ import type { ClientEvents, ClientListener } from './events'
 import { withoutCall } from './failures'
 import { ClientFiles } from './files/client-files'
 import { encodeKey, encodePrefix, type Key } from './keys'
+import { ClientLeases } from './leases/client-leases'
+import type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './leases/lease'
 import type { OperationOutcome } from './operation-name'
 import { type ClientOptions, type ClientSettings, parseOptions } from './options'
 import { PrefixedClient } from './prefixed-client'
@@ -83,6 +85,7 @@ export class CassioClient {
   private readonly caller: Caller
   private readonly atomic: AtomicCalls
   private readonly transactions: TransactionCalls
+  private readonly leaseCalls: ClientLeases
   /** Locks, semaphores, leaders and other ways to coordinate programs on different machines. */
   readonly coordination: Coordination
   /** Files of any size. They are stored apart from the keys. */
@@ -100,6 +103,7 @@ export class CassioClient {
     this.caller = new Caller(this.session, this.settings)
     this.atomic = new AtomicCalls(this.caller, this.settings)
     this.transactions = new TransactionCalls(this.caller, this.atomic, this.settings.timeoutMs)
+    this.leaseCalls = new ClientLeases(this.caller)
     this.coordination = new Coordination(this, () => this.session.waitPorts)
     this.files = new ClientFiles(this, () => this.session)
     this.access = new ClientAccess(this.caller)
@@ -119,12 +123,13 @@ export class CassioClient {
   }
 
   /**
-   * Releases what `coordination` holds, refuses new calls, waits until the calls in flight have
+   * Releases locks and leases, refuses new calls, waits until the calls in flight have
    * settled, and closes all connections. It never fails, and may be called twice.
    */
   disconnect(): Promise<void> {
     const end = () => this.session.disconnect()
-    return this.coordination.releaseAll()?.then(end) ?? end()
+    const releases = [this.coordination.releaseAll(), this.leaseCalls.releaseAll()]
+    return releases.some(Boolean) ? Promise.all(releases).then(end) : end()
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -377,13 +382,29 @@ export class CassioClient {
   }
 
   /**
+   * Takes a lease: keys that are written through it are deleted when this program releases it or
+   * dies. It does not wait for an earlier holder of the name, but takes the lease over. Keys of that
+   * holder that are not written again within 5 s are deleted.
+   * @throws CassioError CASSIO_FORBIDDEN if the lease has keys that this user may not write;
+   *   CASSIO_REFUSED or CASSIO_INVALID while a member runs a version without leases.
+   */
+  lease(name: string, options: LeaseOptions = NO_OPTIONS): Promise<Lease> {
+    return this.leaseCalls.take(name, options)
+  }
+
+  /** Lists the leases whose keys this user may write, sorted by name. */
+  leases(options: LeaseListOptions = NO_OPTIONS): Promise<LeaseInfo[]> {
+    return this.leaseCalls.list(options)
+  }
+
+  /**
    * Returns a client for the keys that begin with `prefix`: it adds the prefix to keys that you
    * pass and removes it from keys that it returns. It uses the connections of this client.
    * @throws TypeError for a prefix that is neither text nor bytes; CassioError
    *   CASSIO_KEY_TOO_LARGE.
    */
   withPrefix(prefix: Key): PrefixedClient {
-    return new PrefixedClient(this, prefix)
+    return new PrefixedClient(this, this.leaseCalls, prefix)
   }
 
   /**

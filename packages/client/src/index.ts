@@ -106,6 +106,7 @@ export type {
 } from './files/client-files'
 export type { FileStream } from './files/file-stream'
 export type { Key } from './keys'
+export type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './leases/lease'
 export type { OperationOutcome } from './operation-name'
 export { type ClientOptions, type ClientPorts, DEFAULT_PORT } from './options'
 export type { PrefixedClient } from './prefixed-client'

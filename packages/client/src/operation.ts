@@ -65,7 +65,7 @@ export interface Caller {
 export type WaitingFor = 'connection' | 'map' | 'pause' | 'window'
 
 /** Control calls that write, and may be sent twice. */
-const CHANGING: ReadonlySet<ControlMethod> = new Set(['touch', 'serial', 'access'])
+const CHANGING: ReadonlySet<ControlMethod> = new Set(['touch', 'serial', 'access', 'lease-write', 'lease-release'])
 /** The size that a control call is counted with. They are few and small. */
 const CALL_BYTES = 1024
 
@@ -150,7 +150,9 @@ export class Operation implements Sleeper, Weighed, RoutableRequest<PoolNode> {
    * are sent.
    */
   get isSerial(): boolean {
-    return this.body.type === MessageType.CALL && this.body.method === 'serial'
+    const { body } = this
+    if (body.type !== MessageType.CALL) return false
+    return body.method === 'serial' || body.method === 'lease-write'
   }
 
   /**
@@ -160,7 +162,7 @@ export class Operation implements Sleeper, Weighed, RoutableRequest<PoolNode> {
   get hasOneAttempt(): boolean {
     if (this.isWrite) return true
     const { body } = this
-    return this.isSerial && (body as { params: SerialParams }).params.command.do !== 'get'
+    return this.isSerial && (body as { params: Partial<SerialParams> }).params.command?.do !== 'get'
   }
 
   /** Whether a node that received it may have written something. */

@@ -15,6 +15,8 @@ import type { KeyLocation } from './cluster-view'
 import type { IncrementOptions, UnboundedIncrementOptions } from './counters'
 import type { DeletionReport } from './delete-keys'
 import { decodeTextKey, encodePrefix, type Key } from './keys'
+import type { ClientLeases, LeaseScope } from './leases/client-leases'
+import type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './leases/lease'
 import { mapEach, type ScanEntry } from './scan'
 import type { TouchOptions } from './touch'
 import type { Transaction } from './transaction'
@@ -53,6 +55,7 @@ export class PrefixedClient implements KeyCalls {
   /** @throws as `withPrefix` does. */
   constructor(
     private readonly client: CassioClient,
+    private readonly leaseCalls: ClientLeases,
     prefix: Key,
   ) {
     this.bytes = encodePrefix(prefix)
@@ -180,6 +183,15 @@ export class PrefixedClient implements KeyCalls {
     return this.client.watch(whole).renamed(this.restAs(options))
   }
 
+  /** The prefix is added to the lease's name and to its keys. It must be UTF-8. */
+  async lease(name: string, options: LeaseOptions = {}): Promise<Lease> {
+    return this.leaseCalls.take(name, options, this.leaseScope())
+  }
+
+  async leases(options: LeaseListOptions = {}): Promise<LeaseInfo[]> {
+    return this.leaseCalls.list(options, this.leaseScope())
+  }
+
   explain(key: Key, options?: CallOptions): Promise<Explanation> {
     return this.client.explain(this.whole(key), options)
   }
@@ -199,6 +211,10 @@ export class PrefixedClient implements KeyCalls {
       return this.text === undefined ? this.join(encodePrefix(key)) : this.text + key
     }
     return key instanceof Uint8Array ? this.join(key) : key
+  }
+
+  private leaseScope(): LeaseScope {
+    return { namePrefix: decodeTextKey(this.bytes), wholeKey: (key) => this.whole(key) }
   }
 
   private join(key: Uint8Array): Buffer {

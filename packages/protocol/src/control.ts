@@ -2,6 +2,7 @@ import type { AccessMethod } from './access/access-calls'
 import type { ConsistencyLevel } from './consistency-level'
 import type { CassioError, WireError } from './errors'
 import { errorFromWire, errorToWire } from './errors'
+import type { LeaseMethod } from './lease-calls'
 import type { MemberRole, MoveProgress } from './members'
 import { pack, unpack } from './message-pack'
 import type { Problem } from './problem'
@@ -33,6 +34,7 @@ import type { TlsStatus } from './tls-status'
  * | move-*      | see `members.ts`; node to node | |
  * | repair-*    | see `repair-calls.ts`; node to node | |
  * | access, …   | see `access/access-calls.ts` | |
+ * | lease-*, leases | see `lease-calls.ts` | |
  * | watch       | `WatchParams`       | `WatchAnswer`                                         |
  * | changes     | `ChangesParams`     | `ChangesAnswer`; node to node                         |
  */
@@ -68,6 +70,7 @@ export type ControlMethod =
   | 'changes'
   | RepairMethod
   | AccessMethod
+  | LeaseMethod
 
 export interface NodeLoad {
   /**

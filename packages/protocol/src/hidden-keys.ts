@@ -7,16 +7,20 @@ import type { KeySpan } from './key-span'
  * prefix selects nothing else.
  */
 export const FILE_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-files\0', 'latin1')
+/** The prefix of the records and beats of leases. They are hidden like the parts of files. */
+export const LEASE_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-leases\0', 'latin1')
 
-const END = Buffer.from(FILE_KEY_PREFIX)
+const END = Buffer.from(LEASE_KEY_PREFIX)
 END[END.length - 1] = 1
 
-/** The range of these keys. */
-export const FILE_KEYS: KeySpan & { readonly lower: Buffer; readonly upper: Buffer } =
+/** One range that contains both kinds. The keys between them are reserved for the cluster, too. */
+export const HIDDEN_KEYS: KeySpan & { readonly lower: Buffer; readonly upper: Buffer } =
   Object.freeze({ lower: FILE_KEY_PREFIX, upper: END })
 
-/** Whether a scan selects only parts of files. */
-export function wantsFileKeys({ prefix }: KeyBounds): boolean {
-  if (prefix === undefined || prefix.length < FILE_KEY_PREFIX.length) return false
-  return FILE_KEY_PREFIX.equals(prefix.subarray(0, FILE_KEY_PREFIX.length))
+/** Whether a scan selects only hidden keys. */
+export function wantsHiddenKeys({ prefix }: KeyBounds): boolean {
+  if (prefix === undefined) return false
+  return [FILE_KEY_PREFIX, LEASE_KEY_PREFIX].some((each) =>
+    each.equals(prefix.subarray(0, each.length)),
+  )
 }

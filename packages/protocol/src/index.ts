@@ -207,7 +207,8 @@ export {
   PREAMBLE,
 } from './frame'
 export { AcceptorHandshake, DiallerHandshake } from './handshake'
-export { FILE_KEY_PREFIX, FILE_KEYS, wantsFileKeys } from './hidden-keys'
+export { LEASE_CALL_MS_MAX, LEASE_KEYS_MAX, LEASE_NAME_BYTES_MAX, LEASE_TTL_MS, LEASE_WRITES_MAX, type LeaseMethod, type LeaseRunParams, type LeasesAnswer, type LeasesParams, type LeaseTakeAnswer, type LeaseTakeParams, type LeaseWriteAnswer, type LeaseWriteParams, type ListedLease, leaseNameFault } from './lease-calls'
+export { LEASE_KEY_PREFIX, FILE_KEY_PREFIX, HIDDEN_KEYS, wantsHiddenKeys } from './hidden-keys'
 export {
   isBrowserToken,
   makeBrowserToken,

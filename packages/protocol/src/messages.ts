@@ -271,6 +271,8 @@ export interface Welcome {
   readonly knowsGroups?: boolean
   /** Whether the node takes a large cell as a difference from the one before. */
   readonly takesDifferences?: boolean
+  /** Whether the node serves leases, and hides their keys. */
+  readonly knowsLeases?: boolean
 }
 
 /** The version in this program's HELLO. */

@@ -5,7 +5,7 @@ import { beginsWith, PrefixSet } from './prefix-set'
 /** Permissions that do not depend on a key. */
 export type Ability = 'read-files' | 'write-files' | 'metrics' | 'members' | 'users'
 
-/** The cluster's own keys begin like this: parts of files, and records of transactions. */
+/** The cluster's own keys begin like this: parts of files, records of transactions, leases. */
 const OWN_KEY_PREFIX = Buffer.from('\xff\0cassiopeia-', 'latin1')
 
 /** What `Permissions` consist of, as plain data that nodes can send each other. */

@@ -4,7 +4,7 @@ import {
   cellKey,
   cellSize,
   compareKeyOf,
-  FILE_KEYS,
+  HIDDEN_KEYS,
   isExpired,
   isSerial,
   isTombstone,
@@ -38,7 +38,7 @@ export function mergePages(
   limits: PageLimits,
   page: CellPacker,
   /** Whether parts of files are wanted. Replicas of earlier versions always send them. */
-  withFiles = false,
+  withHidden = false,
 ): ScanPlace | undefined {
   const merged = new SkippingMerge(shown.map((each) => new PageCursor(each)))
   let last = from
@@ -49,7 +49,7 @@ export function mergePages(
     const { buffer, at, partition } = merged
     if (frontier !== undefined && isBeyond(buffer, at, partition, frontier)) return undefined
     if (isTombstone(buffer, at) || isExpired(buffer, at, wallMs)) continue
-    if (isTransactionRecord(buffer, at) || (!withFiles && isPartOfFile(buffer, at))) continue
+    if (isTransactionRecord(buffer, at) || (!withHidden && isHiddenCell(buffer, at))) continue
     const plain = isSerial(buffer, at) ? withoutRecord(buffer, at) : undefined
     // Whether a locked cell is deleted or expired is visible only now.
     if (plain && (isTombstone(plain, 0) || isExpired(plain, 0, wallMs))) continue
@@ -65,9 +65,9 @@ export function mergePages(
   return undefined
 }
 
-/** Whether a cell is part of a file, and not a value of a user. */
-export function isPartOfFile(cell: Buffer, at: number): boolean {
-  const { lower, upper } = FILE_KEYS
+/** Whether a cell belongs to a file or a lease, and is not a value of a user. */
+export function isHiddenCell(cell: Buffer, at: number): boolean {
+  const { lower, upper } = HIDDEN_KEYS
   if (cell[at + CELL_HEADER_BYTES] !== lower[0]) return false
   return compareKeyOf(cell, at, lower) >= 0 && compareKeyOf(cell, at, upper) < 0
 }

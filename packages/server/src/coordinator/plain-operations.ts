@@ -8,6 +8,7 @@ import {
   cellKind,
   cellValue,
   isTombstone,
+  NEVER,
   type SerialAnswer,
   type StampText,
   setCellExpiryMs,
@@ -95,9 +96,10 @@ function plainCellOf(key: Buffer, { value, changed }: Standing): Buffer | undefi
 }
 
 /** Returns the effect of a plain write, for a SERIAL operation. */
+/** A plain write discards the key's fence, also when it is completed as an atomic operation. */
 function effectOf(cell: Buffer, stamp: StampText): Effect {
   const result: SerialAnswer = { applied: true, stamp }
-  if (isTombstone(cell, 0)) return { next: null, result }
+  if (isTombstone(cell, 0)) return { next: null, result, fence: NEVER }
   const [bytes, kind, expiryMs] = [cellValue(cell, 0), cellKind(cell, 0), cellExpiryMs(cell, 0)]
-  return { next: { bytes, kind, expiryMs }, result }
+  return { next: { bytes, kind, expiryMs }, result, fence: NEVER }
 }

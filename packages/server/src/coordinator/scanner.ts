@@ -9,7 +9,7 @@ import {
   type ScanParams,
   type ScanPlace,
   unpackCells,
-  wantsFileKeys,
+  wantsHiddenKeys,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import { PAGE_BYTES_MAX, PAGE_CELLS_MAX, readPage, readPageByKey } from '../replica/page-reader'
@@ -197,8 +197,8 @@ export class Scanner {
       const frontier = frontierOf(pages)
       const room = { cells: scan.limit, bytes: PAGE_BYTES_MAX }
       const wallMs = this.ports.wallMs()
-      const withFiles = wantsFileKeys(scan)
-      const last = mergePages(pages, question.from, frontier, wallMs, room, page, withFiles)
+      const withHidden = wantsHiddenKeys(scan)
+      const last = mergePages(pages, question.from, frontier, wallMs, room, page, withHidden)
       return { next: last ?? frontier, isFull: last !== undefined }
     }
   }

@@ -13,6 +13,7 @@ export const ABILITIES = Object.freeze({
   readsShortPlaces: true,
   knowsCount: true,
   knowsGroups: true,
+  knowsLeases: true,
   takesDifferences: true,
   dataTypeBytesMax: DATA_TYPE_BYTES_MAX,
 } satisfies Partial<Welcome>)

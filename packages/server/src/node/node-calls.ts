@@ -18,6 +18,7 @@ import { Explainer, readKey } from '../coordinator/explainer'
 import { Scanner } from '../coordinator/scanner'
 import type { NodeContext } from '../keyspace/node-context'
 import { readOnlyError } from '../keyspace/read-only'
+import { isLeaseMethod, type Leases } from '../leases/leases'
 import {
   isMembersMethod,
   type MembersMethod,
@@ -49,6 +50,7 @@ export interface NodeCallsParts {
   readonly transactions: TransactionCoordinator
   readonly members: MembersService
   readonly accessCalls: AccessCalls
+  readonly leases: Leases
   readonly calls: PeerCalls
   readonly node: NodeContext
   readonly redis: RespGateway
@@ -100,7 +102,10 @@ export class NodeCalls {
     if (method === 'touch') return touch(keyspace, params, node.wallMs(), deadlineMs)
     if (method === 'watch') return node.watches.answer(params, login)
     if (method === 'explain') return this.explainer.explain(view, params, deadlineMs)
-    return this.ofRequest(view, method, params, deadlineMs, login) ?? unknownMethod(method)
+    const answer = this.ofRequest(view, method, params, deadlineMs, login)
+    if (answer !== undefined) return answer
+    if (!isLeaseMethod(method)) return unknownMethod(method)
+    return this.parts.leases.answer(method, params, deadlineMs, login)
   }
 
   private async administer(

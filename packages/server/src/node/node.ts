@@ -32,6 +32,7 @@ import { unreadiness } from '../health/readiness'
 import { HttpGateway } from '../http/http-gateway'
 import { Keyspace } from '../keyspace/keyspace'
 import { NodeContext } from '../keyspace/node-context'
+import { Leases } from '../leases/leases'
 import { MembersService } from '../members/members-service'
 import { ClientSession } from '../native/client-session'
 import { PeerSession } from '../native/peer-session'
@@ -109,6 +110,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
   private readonly repeatedLines: RepeatedLines
   private readonly clients = new Set<ClientSession>()
   private readonly files: FileSweeper
+  private readonly leases: Leases
   private readonly regular: SharedTimer
   private regularWork: Timer | undefined
   private settleFormed!: { resolve(map: ClusterMap): void; reject(error: CassioError): void }
@@ -170,6 +172,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       repair,
       mover,
       move: () => this.movement,
+      leases: () => this.leases.counts,
       plain: () => this.acceptor.plain,
       clients: () => this.clients.size + this.redis.sessions.size + this.http.clients,
     })
@@ -238,7 +241,9 @@ export class Node implements AcceptorOwner, MembershipOwner {
       warn: (message: string, fields: object) => repeatedLines.warn(message, { ...fields }),
     }
     this.files = new FileSweeper(files, time.nowMs)
+    this.leases = new Leases({ node: this.context, store, serial, nodeId: identity.nodeId })
     this.nodeCalls = new NodeCalls({
+      leases: this.leases,
       node: this.context,
       redis: this.redis,
       members: this.members,
@@ -523,6 +528,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       members: this.members,
       reports: this.reports,
       files: this.files,
+      leases: this.leases,
       access: this.access,
       tls: this.parts.tls,
     })
@@ -546,6 +552,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.logger.info('stopping', {})
     this.settleFormed.reject(new CassioError('CASSIO_CLOSED', 'the node was stopped'))
     this.watches.close()
+    this.leases.close()
     const { acceptor, gossipService, clients, redis, http, coordinator, timers, time } = this
     const gateways = { acceptor, clients, redis, http }
     const { serial, transactions } = this.parts

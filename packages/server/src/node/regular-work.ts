@@ -3,6 +3,7 @@ import type { AccessControl } from '../access/access-control'
 import type { Counters } from '../common/counters'
 import type { SharedTimer } from '../common/shared-timer'
 import type { FileSweeper } from '../files/file-sweeper'
+import type { Leases } from '../leases/leases'
 import type { MembersService } from '../members/members-service'
 import type { NodeReports } from '../reports/node-reports'
 import type { Identity } from '../topology/identity'
@@ -16,6 +17,7 @@ export interface RegularWorkParts {
   readonly members: MembersService
   readonly reports: NodeReports
   readonly files: FileSweeper
+  readonly leases: Leases
   readonly access: AccessControl
   readonly tls: NodeTls | undefined
 }
@@ -35,6 +37,7 @@ export function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): T
     every(1_000, 500, (lateMs) => reports.beat(time.nowMs, lateMs)),
     every(1_000, 500, () => identity.diskMark.beat(time.nowMs, counters.cellsTaken)),
     every(1_000, 500, () => access.beat()),
+    every(1_000, 500, () => parts.leases.beat()),
     // The sweeper removes something at most once an hour.
     every(60_000, 1_000, () => files.beat(time.nowMs)),
   ]

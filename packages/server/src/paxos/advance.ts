@@ -76,7 +76,7 @@ export interface Effect {
    * Keep the result even if nothing has changed, so that a repeated request gets the same answer.
    */
   readonly isKept?: boolean
-  /** The write's fencing token, if it has one. It must not be lower than the one that it found. */
+  /** The write's fencing token, if it has one. Only a plain write lowers the one that it found. */
   readonly fence?: Moment
   /** Undefined: the lock stays as it is; null: the key is unlocked. */
   readonly lock?: KeyLock | null

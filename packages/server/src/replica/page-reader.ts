@@ -2,14 +2,14 @@ import {
   CassioError,
   CellPacker,
   cellKey,
-  FILE_KEYS,
+  HIDDEN_KEYS,
   type PackedPage,
   type PageParams,
   type PageResult,
   packedSize,
   spanOf,
   unpackCells,
-  wantsFileKeys,
+  wantsHiddenKeys,
 } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '@cassiopeia/storage'
 import { LowestCells } from './lowest-cells'
@@ -29,7 +29,7 @@ export async function readPage(store: CellStore, params: PageParams): Promise<Pa
   const ends: number[] = []
   let until: PackedPage['until']
   let last = -1
-  const except = wantsFileKeys(params) ? undefined : FILE_KEYS
+  const except = wantsHiddenKeys(params) ? undefined : HIDDEN_KEYS
   const wanted = { ...spanOf(params), partitions, afterKey, withoutValues: keysOnly, except }
   await store.scanRange(wanted, (cell, at, partition) => {
     const isOver = cells.bytes + packedSize(cell, at, keysOnly) > PAGE_BYTES_MAX
@@ -59,7 +59,7 @@ export async function readPageByKey(store: CellStore, params: PageParams): Promi
   const above = afterKey && Buffer.concat([afterKey, Buffer.alloc(1)])
   const isAbove = above !== undefined && (lower === undefined || Buffer.compare(above, lower) > 0)
   const lowest = new LowestCells(limit, PAGE_BYTES_MAX, partitions.length, keysOnly)
-  const except = wantsFileKeys(params) ? undefined : FILE_KEYS
+  const except = wantsHiddenKeys(params) ? undefined : HIDDEN_KEYS
   const from = isAbove ? above : lower
   const range = { partitions, lower: from, upper, withoutValues: keysOnly, except }
   let index = 0

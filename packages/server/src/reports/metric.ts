@@ -4,6 +4,7 @@ import type { StoreStats } from '@cassiopeia/storage'
 import type { PartitionStates } from '../health/partition-states'
 import type { RequestSeries } from '../telemetry/request-times'
 import type { MetricSamples, Sample, TimeSample } from './exposition'
+import type { LeaseCounts } from './lease-metrics'
 
 /** The data from which a node's metrics are computed on request. */
 export interface MetricSources {
@@ -16,6 +17,8 @@ export interface MetricSources {
   readonly partitions: PartitionStates | undefined
   readonly startedWallMs: number
   readonly usage: Usage | undefined
+  /** undefined until leases are used. */
+  readonly leases?: LeaseCounts | undefined
 }
 
 export interface Metric {

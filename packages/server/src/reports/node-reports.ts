@@ -31,6 +31,7 @@ import type { LoopTime } from '../transport/loop-time'
 import type { NodeTls } from '../transport/node-tls'
 import type { PeerCalls } from '../transport/peer-calls'
 import type { PlainCount } from '../transport/plain-callers'
+import type { LeaseCounts } from './lease-metrics'
 import { metricsText } from './metrics'
 import { nodeLoad, nodeStatus } from './status'
 
@@ -51,6 +52,7 @@ export interface ReportParts {
   readonly mover: Mover
   readonly move: () => MoveProgress | null
   readonly clients: () => number
+  readonly leases: () => LeaseCounts | undefined
   readonly tls: NodeTls | undefined
   readonly plain: () => PlainCount
 }
@@ -216,6 +218,7 @@ export class NodeReports {
       partitions: view && this.partitions.statesOf(view),
       startedWallMs: this.startedWallMs,
       usage: ports.usage,
+      leases: this.parts.leases(),
     })
   }
 

@@ -87,6 +87,8 @@ export class PeerLink implements LinkOwner {
   readsShortPlaces = false
   /** Whether the peer reads streams with consumer groups. Undefined until it has been reached. */
   knowsGroups: boolean | undefined
+  /** Whether the peer hides the keys of leases. Undefined until it has been reached. */
+  knowsLeases: boolean | undefined
   /** Whether the peer takes a large cell as its difference from the one before. */
   takesDifferences = false
   /** Why the latest attempt has failed, for errors and status. */
@@ -302,6 +304,7 @@ export class PeerLink implements LinkOwner {
     this.movesPromises = welcome.movesPromises === true
     this.sumsUp = welcome.sumsUp === true
     this.readsShortPlaces = welcome.readsShortPlaces === true
+    this.knowsLeases = welcome.knowsLeases === true
     this.knowsGroups = welcome.knowsGroups === true
     this.takesDifferences = welcome.takesDifferences === true
     this.open = true

@@ -20,7 +20,7 @@ import {
   writeCell,
 } from '@cassiopeia/protocol'
 import type { WriteSink } from '@cassiopeia/storage'
-import { isPartOfFile } from '../coordinator/page-merge'
+import { isHiddenCell } from '../coordinator/page-merge'
 import { isTransactionRecord } from '../transactions/transaction-record'
 import type { LoopTime } from '../transport/loop-time'
 import type { ExpiryWatch } from './expiry-watch'
@@ -76,7 +76,7 @@ export class ChangeJournal {
 
   /** Returns a sink to use instead of `sink`. It also records the write, once that is durable. */
   noting(mode: WriteMode, cell: Buffer, at: number, sink: WriteSink): WriteSink {
-    const isOwn = isTransactionRecord(cell, at) || isPartOfFile(cell, at)
+    const isOwn = isTransactionRecord(cell, at) || isHiddenCell(cell, at)
     if (!isOwn && this.expiries?.isActive === true) this.expiries.note(cell, at)
     if (mode === WriteMode.repair || isLocked(cell, at) || isOwn) return sink
     const recorders = this.recordersOf(cellKey(cell, at))

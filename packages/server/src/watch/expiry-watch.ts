@@ -2,7 +2,7 @@ import { type Clock, sleep, type Timer, type Timers } from '@cassiopeia/env'
 import { partitionOf } from '@cassiopeia/placement'
 import { cellExpiryMs, cellKey, isTombstone, keyHash } from '@cassiopeia/protocol'
 import { type CellStore, type ReadSink, Visit } from '@cassiopeia/storage'
-import { isPartOfFile } from '../coordinator/page-merge'
+import { isHiddenCell } from '../coordinator/page-merge'
 import type { ClusterView } from '../topology/cluster-view'
 import { leadingMember } from '../topology/leadership'
 import { isTransactionRecord } from '../transactions/transaction-record'
@@ -137,7 +137,7 @@ export class ExpiryWatch {
       (cell, at, found) => {
         const expiryMs = cellExpiryMs(cell, at)
         const isWanted = expiryMs >= sinceMs && !isTombstone(cell, at)
-        if (isWanted && !isTransactionRecord(cell, at) && !isPartOfFile(cell, at)) {
+        if (isWanted && !isTransactionRecord(cell, at) && !isHiddenCell(cell, at)) {
           this.upcoming.add(cellKey(cell, at), expiryMs)
         }
         seen += 1

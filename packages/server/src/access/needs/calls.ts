@@ -17,6 +17,12 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   scan: 'read',
   'scan-by-key': 'read',
   watch: 'read',
+  // These need 'write' for each key of the lease, which `leases/lease-access.ts` checks.
+  'lease-take': 'login',
+  'lease-beat': 'login',
+  'lease-write': 'login',
+  'lease-release': 'login',
+  leases: 'login',
   map: 'login',
   whoami: 'login',
   // Tokens of others need 'users'.

@@ -1,0 +1,141 @@
+import {
+  CassioError,
+  type LeaseRunParams,
+  type LeaseWriteAnswer,
+  type LeaseWriteParams,
+} from '@cassiopeia/protocol'
+import { storedForm } from '../atomic-calls'
+import type { Caller } from '../caller'
+import { encodeKey, type Key } from '../keys'
+import type { Lease } from './lease'
+import { LeaseBeats } from './lease-beats'
+import { type LeaseWrite, LeaseWrites } from './lease-writes'
+
+export interface HeldLeaseTerms extends LeaseRunParams {
+  /** The name without the prefix of a `PrefixedClient`. */
+  readonly shownName: string
+  readonly ttlMs: number
+  /** When the call that took the lease was sent, by the monotonic clock. */
+  readonly takenMs: number
+  /** Adds the prefix of a `PrefixedClient`. */
+  readonly wholeKey: (key: Key) => Key
+  readonly onLost: ((reason: Error) => void) | undefined
+  /** Called when the lease is lost or released. */
+  readonly onOver: (lease: HeldLease) => void
+}
+
+/**
+ * One run of a lease. When it may be lost, it stops its beats but does not release the lease: the
+ * cluster may be the one at fault, and the keys should stay until the program has taken it again.
+ */
+export class HeldLease implements Lease {
+  readonly name: string
+  readonly fence: bigint
+  private readonly run: LeaseRunParams
+  private readonly controller = new AbortController()
+  private readonly beats: LeaseBeats
+  private readonly writes: LeaseWrites
+  /** Why it takes no more writes. */
+  private over: string | undefined
+  private releasing: Promise<void> | undefined
+
+  constructor(
+    private readonly caller: Caller,
+    private readonly terms: HeldLeaseTerms,
+  ) {
+    const { name, fence } = terms
+    const { ports } = caller.session
+    this.name = terms.shownName
+    this.fence = BigInt(`0x${fence}`)
+    this.run = { name, fence }
+    this.writes = new LeaseWrites({
+      nowMs: () => ports.clock.monotonicMs(),
+      send: (call) => this.send(call),
+    })
+    this.beats = new LeaseBeats(terms.ttlMs, ports, {
+      send: (timeoutMs) => caller.call('lease-beat', this.run, -1, { timeoutMs }),
+      onLost: (reason) => this.lose(reason),
+    })
+    this.beats.start(terms.takenMs)
+  }
+
+  get signal(): AbortSignal {
+    this.beats.check()
+    return this.controller.signal
+  }
+
+  set(key: Key, value: unknown): Promise<void> {
+    return this.setMany([[key, value]])
+  }
+
+  async setMany(entries: Iterable<readonly [Key, unknown]>): Promise<void> {
+    if (typeof entries === 'string' || entries instanceof Uint8Array) {
+      throw new TypeError('expected a list, not one key')
+    }
+    const writeOf = ([given, value]: readonly [Key, unknown]): LeaseWrite => {
+      const key = this.bytesOf(given)
+      return { key, value: { ...storedForm(key, value), expiryMs: 0 } }
+    }
+    await this.writes.add(Array.from(entries, writeOf))
+  }
+
+  async del(key: Key): Promise<void> {
+    await this.writes.add([{ key: this.bytesOf(key), value: null }])
+  }
+
+  release(): Promise<void> {
+    this.end('the lease was released')
+    this.releasing ??= this.sendRelease()
+    return this.releasing
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release()
+  }
+
+  /** Tells the holder that the lease is lost or may be lost. */
+  lose(reason: Error): void {
+    if (this.over !== undefined) return
+    this.end(reason.message)
+    this.controller.abort(reason)
+    try {
+      this.terms.onLost?.(reason)
+    } catch {
+      // As with the client's listeners, an exception must not end a call that has nothing to do
+      // with it.
+    }
+  }
+
+  private end(why: string): void {
+    this.over ??= why
+    this.beats.stop()
+    this.terms.onOver(this)
+  }
+
+  private async sendRelease(): Promise<void> {
+    try {
+      await undefined
+      await this.caller.call('lease-release', this.run, -1)
+    } catch (error) {
+      this.releasing = undefined
+      throw error
+    }
+  }
+
+  private async send(call: Pick<LeaseWriteParams, 'writes' | 'forget'>): Promise<LeaseWriteAnswer> {
+    this.beats.check()
+    if (this.over !== undefined) {
+      throw new CassioError('CASSIO_FENCED', this.over, { advice: 'Take the lease again.' })
+    }
+    try {
+      return await this.caller.call('lease-write', { ...this.run, ...call, token: '' }, -1)
+    } catch (error) {
+      if ((error as CassioError).code === 'CASSIO_FENCED') this.lose(error as Error)
+      throw error
+    }
+  }
+
+  private bytesOf(key: Key): Buffer {
+    return Buffer.from(encodeKey(this.terms.wholeKey(key)))
+  }
+}

@@ -1,0 +1,90 @@
+import type { Timer } from '@cassiopeia/env'
+import { CassioError, formatDuration, LEASE_CALL_MS_MAX } from '@cassiopeia/protocol'
+import type { ClientPorts } from '../options'
+
+export interface LeaseBeatsOwner {
+  send(timeoutMs: number): Promise<unknown>
+  onLost(reason: Error): void
+}
+
+/** How many beats are sent within `ttlMs`. */
+const BEATS = 3
+/** A beat without an answer is followed by another after a tenth of `ttlMs`, and at most this. */
+const AGAIN_MS_MAX = 1_000
+/** After these answers no later beat can succeed. */
+const FINAL: ReadonlySet<string> = new Set(['CASSIO_FENCED', 'CASSIO_FORBIDDEN'])
+
+/**
+ * Keeps a lease alive, and finds out by the monotonic clock when it may be lost. No keeper ends the
+ * lease until `ttlMs` after an acknowledged beat was sent. An acknowledgement that arrives after that
+ * time does not help: a keeper may have decided in between.
+ */
+export class LeaseBeats {
+  private safeUntilMs = Number.POSITIVE_INFINITY
+  private beatTimer: Timer | undefined
+  private lossTimer: Timer | undefined
+  private isStopped = false
+
+  constructor(
+    private readonly ttlMs: number,
+    private readonly ports: Pick<ClientPorts, 'clock' | 'timers'>,
+    private readonly owner: LeaseBeatsOwner,
+  ) {}
+
+  /** @param sentMs When the call that took the lease was sent. It counts as the first beat. */
+  start(sentMs: number): void {
+    this.extend(sentMs)
+  }
+
+  stop(): void {
+    this.isStopped = true
+    this.beatTimer?.cancel()
+    this.lossTimer?.cancel()
+  }
+
+  /** Reports the loss if the time is up. After a pause of the process, timers may not have run. */
+  check(): void {
+    if (this.isStopped || this.ports.clock.monotonicMs() < this.safeUntilMs) return
+    const message = `the lease may be lost: no beat was acknowledged for ${formatDuration(this.ttlMs)}`
+    this.owner.onLost(new CassioError('CASSIO_FENCED', message, { advice: 'Take the lease again.' }))
+  }
+
+  private extend(sentMs: number): void {
+    this.safeUntilMs = sentMs + this.ttlMs
+    this.watchLoss()
+    this.beatAt(sentMs + this.ttlMs / BEATS)
+  }
+
+  private watchLoss(): void {
+    const { timers, clock } = this.ports
+    this.lossTimer?.cancel()
+    this.lossTimer = timers.after(Math.max(1, this.safeUntilMs - clock.monotonicMs()), () => {
+      this.check()
+      // A timer may fire a little early.
+      if (!this.isStopped) this.watchLoss()
+    })
+  }
+
+  private beatAt(atMs: number): void {
+    const { timers, clock } = this.ports
+    this.beatTimer?.cancel()
+    this.beatTimer = timers.after(Math.max(0, atMs - clock.monotonicMs()), () => void this.beat())
+  }
+
+  /** Beats overlap, so that a node that does not answer holds up only one of them. */
+  private async beat(): Promise<void> {
+    const { ttlMs, owner } = this
+    this.check()
+    if (this.isStopped) return
+    const sentMs = this.ports.clock.monotonicMs()
+    this.beatAt(sentMs + Math.min(ttlMs / 10, AGAIN_MS_MAX))
+    try {
+      await owner.send(Math.min(ttlMs, LEASE_CALL_MS_MAX))
+    } catch (error) {
+      if (!this.isStopped && FINAL.has((error as CassioError).code)) owner.onLost(error as Error)
+      return
+    }
+    this.check()
+    if (!this.isStopped && sentMs + ttlMs > this.safeUntilMs) this.extend(sentMs)
+  }
+}

@@ -1,0 +1,137 @@
+import {
+  CassioError,
+  type GivenValue,
+  LEASE_CALL_MS_MAX,
+  LEASE_WRITES_MAX,
+  type LeaseWriteAnswer,
+  type LeaseWriteParams,
+} from '@cassiopeia/protocol'
+
+export interface LeaseWrite {
+  readonly key: Buffer
+  /** Null deletes the key. */
+  readonly value: GivenValue | null
+}
+
+export interface LeaseWritesOwner {
+  nowMs(): number
+  send(call: Pick<LeaseWriteParams, 'writes' | 'forget'>): Promise<LeaseWriteAnswer>
+}
+
+interface Queued extends LeaseWrite {
+  /** The key as latin1. */
+  readonly name: string
+  resolve(): void
+  reject(error: unknown): void
+}
+
+/** A call takes no further write once it has this many bytes. */
+const CALL_BYTES = 256 * 1024
+/** At most this many writes wait. It is twice the keys that a lease may have. */
+const QUEUED_MAX = 20_000
+/** After this time no earlier write of a deleted key is in flight, so the lease may forget it. */
+const FORGET_AFTER_MS = 2 * LEASE_CALL_MS_MAX
+
+/**
+ * Sends the writes of one lease in their order, many in one call and one call at a time. Calls that
+ * add keys all change the lease's record, so several at a time would only compete.
+ */
+export class LeaseWrites {
+  private readonly queue: Queued[] = []
+  /** Keys that the lease still lists although it has deleted them, oldest first. */
+  private readonly deletedMs = new Map<string, number>()
+  private sequence = 0
+  /** A call that forgets keys has failed. It may still arrive, so a later one must outdate it. */
+  private isForgetOpen = false
+  private isSending = false
+
+  constructor(private readonly owner: LeaseWritesOwner) {}
+
+  /** Settles when all of the writes have. @throws the first error. */
+  async add(writes: readonly LeaseWrite[]): Promise<void> {
+    if (this.queue.length + writes.length > QUEUED_MAX) {
+      const message = `at most ${QUEUED_MAX} writes of a lease can wait`
+      throw new CassioError('CASSIO_OVERLOADED', message, { advice: 'Await earlier writes first.' })
+    }
+    const enqueue = (write: LeaseWrite) =>
+      new Promise<void>((resolve, reject) => {
+        this.queue.push({ ...write, name: write.key.toString('latin1'), resolve, reject })
+      })
+    const results = Promise.allSettled(writes.map(enqueue))
+    if (!this.isSending) void this.sendAll()
+    const settled = await results
+    const failed = settled.find((each) => each.status === 'rejected')
+    if (failed === undefined) return
+    const error: unknown = failed.reason
+    const isPartial = settled.some(({ status }) => status === 'fulfilled')
+    if (!isPartial || !(error instanceof CassioError)) throw error
+    const { code, message, advice, causes } = error
+    throw new CassioError(code, message, { advice, causes, applied: 'unknown' })
+  }
+
+  private async sendAll(): Promise<void> {
+    this.isSending = true
+    // Writes of the same turn go together.
+    await undefined
+    while (this.queue.length > 0) await this.send(this.takeBatch())
+    this.isSending = false
+  }
+
+  private takeBatch(): Queued[] {
+    const names = new Set<string>()
+    let bytes = 0
+    for (const { name, key, value } of this.queue) {
+      bytes += key.length + (value?.bytes.length ?? 0)
+      const isFull = names.size === LEASE_WRITES_MAX || (names.size > 0 && bytes > CALL_BYTES)
+      if (isFull || names.has(name)) break
+      names.add(name)
+    }
+    return this.queue.splice(0, names.size)
+  }
+
+  private async send(batch: readonly Queued[]): Promise<void> {
+    const { owner, deletedMs } = this
+    for (const { name } of batch) deletedMs.delete(name)
+    const old = this.forgettable()
+    this.sequence += 1
+    this.isForgetOpen ||= old.length > 0
+    const forget = { sequence: this.sequence, keys: old.map((name) => Buffer.from(name, 'latin1')) }
+    const writes = batch.map(({ key, value }) => ({ key, value }))
+    try {
+      const { fenced } = await owner.send({ writes, ...(this.isForgetOpen && { forget }) })
+      this.isForgetOpen = false
+      for (const name of old) deletedMs.delete(name)
+      batch.forEach(({ name, key, value, resolve, reject }, index) => {
+        if (value === null) deletedMs.set(name, owner.nowMs())
+        if (fenced.includes(index)) reject(keyFenced(key))
+        else resolve()
+      })
+    } catch (error) {
+      // If the cluster is out of reach, each further batch would wait for its own timeout.
+      const isShared = (error as CassioError).code === 'CASSIO_TIMEOUT'
+      for (const { reject } of batch) reject(error)
+      if (isShared) for (const { reject } of this.queue.splice(0)) reject(notSent())
+    }
+  }
+
+  private forgettable(): string[] {
+    const beforeMs = this.owner.nowMs() - FORGET_AFTER_MS
+    const names: string[] = []
+    for (const [name, ms] of this.deletedMs) {
+      if (ms > beforeMs || names.length === LEASE_WRITES_MAX) break
+      names.push(name)
+    }
+    return names
+  }
+}
+
+function keyFenced(key: Buffer): CassioError {
+  const message = `a later lease or lock has written the key ${JSON.stringify(key.toString())}`
+  const advice = 'To take the key over, take the lease again and repeat the write.'
+  return new CassioError('CASSIO_FENCED', message, { advice })
+}
+
+function notSent(): CassioError {
+  const message = 'the write was not sent, because an earlier one of the lease has timed out'
+  return new CassioError('CASSIO_TIMEOUT', message, { applied: 'none' })
+}

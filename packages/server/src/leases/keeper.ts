@@ -1,0 +1,269 @@
+import type { Logger, RepeatedLines, Timer, Timers } from '@cassiopeia/env'
+import { LEASE_CALL_MS_MAX, type Moment, type StampText } from '@cassiopeia/protocol'
+import { KeeperElection } from './keeper-election'
+import type { KeySweeper } from './key-sweeper'
+import { type LeaseRecord, type RunState, withEnded } from './lease-record'
+import type { LeaseStore } from './lease-store'
+import { type Silence, Silences } from './silences'
+import { Slots } from './slots'
+
+export interface KeeperPorts {
+  readonly timers: Timers
+  readonly logger: Logger
+  readonly repeatedLines: RepeatedLines
+}
+
+/** A run as the keeper follows it. It has no list of keys: that is read when it is needed. */
+interface Followed {
+  readonly name: string
+  readonly fence: Moment
+  state: RunState
+  /** Set while the run is held. */
+  silence: Silence | undefined
+  /** When the keeper learnt that the run is over. */
+  overMs: number
+  isSwept: boolean
+  /** When its next step is due; Infinity during a step. */
+  dueMs: number
+}
+
+/** The runs of one record, by their fences, and the stamp that the last scan has shown. */
+interface FollowedLease {
+  stamp: StampText
+  readonly runs: Map<Moment, Followed>
+}
+
+const TICK_MS = 250
+const OWN_BEAT_MS = 1_000
+/** How often the keeper scans for new and changed records. */
+const SCAN_MS = 2_000
+const CALL_MS = 1_500
+const RETRY_MS = 1_000
+/** At most this many beats or records are read at a time, and this many runs are swept. */
+const READS_AT_A_TIME = 64
+const SWEEPS_AT_A_TIME = 128
+/** A new run has this long to write the keys of its predecessor again, before they are deleted. */
+const TAKEOVER_MS = 5_000
+/** This long after the end of a run, none of its writes is in flight any more. */
+const IN_FLIGHT_MS = LEASE_CALL_MS_MAX + 1_000
+
+/**
+ * Ends leases whose holders have fallen silent, and deletes their keys:
+ *
+ * 1. It writes a beat of its own every second (`KeeperElection`).
+ * 2. It scans the records for new runs, and reads the beat of each held run again and again.
+ * 3. When `Silences` says that a run is over, it marks the run as ended in the record. Nodes refuse
+ *    the run's beats and writes from then on.
+ * 4. It deletes the keys of each run that has ended or was replaced (`FenceRules.end`).
+ * 5. When no write of the run can be in flight any more, it does so again, and removes the run.
+ *
+ * Every step may be repeated, also by another keeper. The standby takes only the first two.
+ *
+ * Rejected: to follow the beats with a watch. A watch that is quiet does not show whether one
+ * partition is stuck, and while any watch exists, every write of every node is recorded.
+ */
+export class Keeper {
+  /** How many leases this keeper has ended. */
+  ended = 0
+  private readonly election: KeeperElection
+  private readonly silences = new Silences()
+  private readonly leases = new Map<string, FollowedLease>()
+  private readonly reads = new Slots(READS_AT_A_TIME)
+  private readonly sweeps = new Slots(SWEEPS_AT_A_TIME)
+  private readonly ownBeat = { dueMs: 0 }
+  private readonly scanning = { dueMs: 0 }
+  private wereManySilent = false
+  private timer: Timer | undefined
+  private closed = false
+
+  constructor(
+    private readonly store: LeaseStore,
+    private readonly sweeper: KeySweeper,
+    nodeId: string,
+    private readonly ports: KeeperPorts,
+  ) {
+    this.election = new KeeperElection(store, nodeId)
+    this.tick()
+  }
+
+  get isLeader(): boolean {
+    return this.election.role === 'leader' && !this.closed
+  }
+
+  /** Undefined unless this keeper leads. */
+  get counts(): Silences['counts'] | undefined {
+    return this.isLeader ? this.silences.counts : undefined
+  }
+
+  close(): void {
+    this.closed = true
+    this.timer?.cancel()
+  }
+
+  private tick(): void {
+    const nowMs = this.store.nowMs()
+    const isIdle = this.leases.size === 0
+    this.timer = this.ports.timers.after(isIdle ? OWN_BEAT_MS : TICK_MS, () => this.tick())
+    this.whenDue(this.ownBeat, nowMs, () => this.beat(nowMs))
+    if (this.election.role === 'none') return
+    this.whenDue(this.scanning, nowMs, () => this.scan(nowMs))
+    for (const { runs } of this.leases.values()) {
+      for (const run of runs.values()) {
+        if (run.dueMs <= nowMs) this.whenDue(run, nowMs, () => this.step(run))
+      }
+    }
+    this.reportManySilent()
+  }
+
+  /** @param work Returns when it is due again. */
+  private whenDue(job: { dueMs: number }, nowMs: number, work: () => Promise<number>): void {
+    if (job.dueMs > nowMs) return
+    job.dueMs = Number.POSITIVE_INFINITY
+    const retry = ({ message }: Error) => {
+      if (!this.closed) this.ports.repeatedLines.warn('leases cannot be kept', { reason: message })
+      return nowMs + RETRY_MS
+    }
+    void work()
+      .catch(retry)
+      .then((dueMs) => {
+        job.dueMs = dueMs
+      })
+  }
+
+  private async beat(beganMs: number): Promise<number> {
+    const { election, leases } = this
+    const wasLeader = this.isLeader
+    await election.beat()
+    if (this.isLeader && !wasLeader) this.ports.logger.info('this node keeps the leases', {})
+    if (election.role !== 'none') this.silences.onOwnBeat(this.store.nowMs())
+    else for (const name of [...leases.keys()]) this.follow(name, [])
+    // A timer may fire a little early.
+    return beganMs + OWN_BEAT_MS - TICK_MS / 2
+  }
+
+  /** One replica is enough to find records if some partition has no majority: each is read again. */
+  private async scan(beganMs: number): Promise<number> {
+    const stamps = await this.stampsOfRecords('QUORUM').catch(() => this.stampsOfRecords('ONE'))
+    const names = new Set([...stamps.keys(), ...this.leases.keys()])
+    const changed = [...names].filter((name) => stamps.get(name) !== this.leases.get(name)?.stamp)
+    const reread = async (name: string) => {
+      if (this.closed) return
+      this.follow(name, await this.store.read(name, this.deadlineMs()))
+      const lease = this.leases.get(name)
+      if (lease !== undefined) lease.stamp = stamps.get(name) ?? ''
+    }
+    const results = await Promise.allSettled(changed.map((n) => this.reads.run(() => reread(n))))
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+    return beganMs + SCAN_MS - TICK_MS / 2
+  }
+
+  private async stampsOfRecords(level: 'ONE' | 'QUORUM'): Promise<Map<string, StampText>> {
+    const stamps = new Map<string, StampText>()
+    const records = this.store.scan({ prefix: '', level, keysOnly: true, pageMs: CALL_MS })
+    for await (const { name, stamp } of records) stamps.set(name, stamp)
+    return stamps
+  }
+
+  /**
+   * Follows the runs of a record, and no others of this lease. If the record was outdated, the next
+   * scan corrects that, because the lease's stamp is reset.
+   */
+  private follow(name: string, record: LeaseRecord): void {
+    const nowMs = this.store.nowMs()
+    const runs = this.leases.get(name)?.runs ?? new Map<Moment, Followed>()
+    for (const { fence, ttlMs, state } of record) {
+      if (runs.has(fence)) continue
+      const silence = state === 'held' ? this.silences.add(ttlMs, nowMs) : undefined
+      runs.set(fence, { name, fence, state, silence, overMs: nowMs, isSwept: false, dueMs: 0 })
+    }
+    const states = new Map(record.map(({ fence, state }) => [fence, state]))
+    for (const run of runs.values()) {
+      const state = states.get(run.fence)
+      if (state === undefined) runs.delete(run.fence)
+      if (state === 'held' || run.silence === undefined) continue
+      this.silences.remove(run.silence)
+      run.silence = undefined
+      run.state = state ?? 'ended'
+      run.overMs = nowMs
+    }
+    if (runs.size === 0) this.leases.delete(name)
+    else this.leases.set(name, { stamp: '', runs })
+  }
+
+  private step(run: Followed): Promise<number> {
+    if (run.silence !== undefined) return this.reads.run(() => this.listen(run))
+    const waitMs = run.isSwept ? IN_FLIGHT_MS : run.state === 'replaced' ? TAKEOVER_MS : 0
+    const isDue = this.isLeader && this.store.nowMs() >= run.overMs + waitMs
+    return isDue ? this.sweeps.run(() => this.sweep(run)) : Promise.resolve(0)
+  }
+
+  /** Reads the run's beat, and ends the run if it is over. */
+  private async listen({ name, fence, silence }: Followed): Promise<number> {
+    const { store, silences } = this
+    if (silence === undefined || this.closed) return 0
+    const isProbe = silence.isOverdue && this.isLeader
+    const beganMs = store.nowMs()
+    let stamp: StampText
+    try {
+      stamp = await store[isProbe ? 'probeBeat' : 'readBeat'](name, fence, beganMs + CALL_MS)
+    } catch (error) {
+      silences.onFailedRead(silence, store.nowMs())
+      throw error
+    }
+    const isOver = silences.onRead(silence, stamp, beganMs, store.nowMs())
+    if (!isOver || !isProbe) return silences.nextReadMs(silence, store.nowMs())
+    let wasHeld = false
+    const record = await store.change(name, this.deadlineMs(), (before) => {
+      const after = withEnded(before, fence)
+      wasHeld ||= after !== before
+      return after
+    })
+    if (wasHeld) {
+      this.ended += 1
+      this.ports.repeatedLines.warn('a lease has ended, because its holder is silent', { name })
+    }
+    this.follow(name, record)
+    return 0
+  }
+
+  private async sweep(followed: Followed): Promise<number> {
+    const { store, sweeper } = this
+    const { name, fence } = followed
+    const isOver = () => !this.isLeader
+    if (isOver()) return 0
+    const record = await store.read(name, this.deadlineMs())
+    const run = record.find((each) => each.fence === fence)
+    if (run === undefined) {
+      this.follow(name, record)
+      return 0
+    }
+    // A pass that is cut short must not count, even if this keeper leads again by its end.
+    let isCut = false
+    const checkOver = () => {
+      isCut ||= isOver()
+      return isCut
+    }
+    await sweeper[followed.isSwept ? 'sweepAgain' : 'sweep'](run, checkOver)
+    if (isCut) return 0
+    if (followed.isSwept) {
+      await store.removeBeat(name, fence, this.deadlineMs())
+      const without = (runs: LeaseRecord) => runs.filter((each) => each.fence !== fence)
+      this.follow(name, await store.change(name, this.deadlineMs(), without))
+    }
+    followed.isSwept = true
+    return 0
+  }
+
+  private reportManySilent(): void {
+    const { areManySilent, counts } = this.silences
+    if (areManySilent && !this.wereManySilent && this.isLeader) {
+      const advice = 'Check the network between the programs and the cluster.'
+      this.ports.logger.warn('most leases are silent, and get more time', { ...counts, advice })
+    }
+    this.wereManySilent = areManySilent
+  }
+
+  private deadlineMs(): number {
+    return this.store.nowMs() + CALL_MS
+  }
+}

@@ -1,0 +1,29 @@
+import { LEASE_KEY_PREFIX, type Moment } from '@cassiopeia/protocol'
+
+/** The hidden keys of leases: `LEASE_KEY_PREFIX`, a letter, and what follows. Pure. */
+
+/** The key of a lease's record. With the beginning of a name, it is a prefix for scans. */
+export function recordKeyOf(name: string): Buffer {
+  return keyOf(`r${name}`)
+}
+
+export function nameIn(recordKey: Buffer): string {
+  return recordKey.toString('utf8', LEASE_KEY_PREFIX.length + 1)
+}
+
+/** Each run has a key of its own for its beats, so an earlier run cannot keep a later one alive. */
+export function beatKeyOf(name: string, fence: Moment): Buffer {
+  return keyOf(`b${fence}${name}`)
+}
+
+/** The leading keeper writes its beats here. The key exists in every cluster that has had a lease. */
+export const LEADER_KEY: Buffer = keyOf('k0')
+export const STANDBY_KEY: Buffer = keyOf('k1')
+
+export function isLeaseKey(key: Buffer): boolean {
+  return LEASE_KEY_PREFIX.equals(key.subarray(0, LEASE_KEY_PREFIX.length))
+}
+
+function keyOf(rest: string): Buffer {
+  return Buffer.concat([LEASE_KEY_PREFIX, Buffer.from(rest)])
+}
