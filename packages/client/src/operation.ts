@@ -65,7 +65,13 @@ export interface Caller {
 export type WaitingFor = 'connection' | 'map' | 'pause' | 'window'
 
 /** Control calls that write, and may be sent twice. */
-const CHANGING: ReadonlySet<ControlMethod> = new Set(['touch', 'serial', 'access', 'lease-write', 'lease-release'])
+const CHANGING: ReadonlySet<ControlMethod> = new Set([
+  'touch',
+  'serial',
+  'access',
+  'lease-write',
+  'lease-release',
+])
 /** The size that a control call is counted with. They are few and small. */
 const CALL_BYTES = 1024
 

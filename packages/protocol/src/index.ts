@@ -207,8 +207,7 @@ export {
   PREAMBLE,
 } from './frame'
 export { AcceptorHandshake, DiallerHandshake } from './handshake'
-export { LEASE_CALL_MS_MAX, LEASE_KEYS_MAX, LEASE_NAME_BYTES_MAX, LEASE_TTL_MS, LEASE_WRITES_MAX, type LeaseMethod, type LeaseRunParams, type LeasesAnswer, type LeasesParams, type LeaseTakeAnswer, type LeaseTakeParams, type LeaseWriteAnswer, type LeaseWriteParams, type ListedLease, leaseNameFault } from './lease-calls'
-export { LEASE_KEY_PREFIX, FILE_KEY_PREFIX, HIDDEN_KEYS, wantsHiddenKeys } from './hidden-keys'
+export { FILE_KEY_PREFIX, HIDDEN_KEYS, LEASE_KEY_PREFIX, wantsHiddenKeys } from './hidden-keys'
 export {
   isBrowserToken,
   makeBrowserToken,
@@ -220,6 +219,23 @@ export {
 export { exactNumber, InexactNumberError, readJson, writeJson } from './json-text'
 export { keyHash } from './key-hash'
 export { isWithin, type KeySpan, spanOf } from './key-span'
+export {
+  LEASE_CALL_MS_MAX,
+  LEASE_KEYS_MAX,
+  LEASE_NAME_BYTES_MAX,
+  LEASE_TTL_MS,
+  LEASE_WRITES_MAX,
+  type LeaseMethod,
+  type LeaseRunParams,
+  type LeasesAnswer,
+  type LeasesParams,
+  type LeaseTakeAnswer,
+  type LeaseTakeParams,
+  type LeaseWriteAnswer,
+  type LeaseWriteParams,
+  type ListedLease,
+  leaseNameFault,
+} from './lease-calls'
 export type {
   JoinParams,
   MapNews,

@@ -46,7 +46,9 @@ export class LeaseBeats {
   check(): void {
     if (this.isStopped || this.ports.clock.monotonicMs() < this.safeUntilMs) return
     const message = `the lease may be lost: no beat was acknowledged for ${formatDuration(this.ttlMs)}`
-    this.owner.onLost(new CassioError('CASSIO_FENCED', message, { advice: 'Take the lease again.' }))
+    this.owner.onLost(
+      new CassioError('CASSIO_FENCED', message, { advice: 'Take the lease again.' }),
+    )
   }
 
   private extend(sentMs: number): void {

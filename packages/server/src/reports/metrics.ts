@@ -6,7 +6,12 @@ import { NODE_METRICS } from './node-metrics'
 import { STORE_METRICS } from './store-metrics'
 
 /** All metrics of a node. @see docs/METRICS.md */
-export const METRICS: readonly Metric[] = [...NODE_METRICS, ...CLUSTER_METRICS, ...STORE_METRICS, ...LEASE_METRICS]
+export const METRICS: readonly Metric[] = [
+  ...NODE_METRICS,
+  ...CLUSTER_METRICS,
+  ...STORE_METRICS,
+  ...LEASE_METRICS,
+]
 
 export function metricsText(sources: MetricSources): string {
   const written = METRICS.map(({ name, type, help, read }) => {

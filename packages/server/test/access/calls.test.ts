@@ -30,7 +30,8 @@ describe('permissions of calls', () => {
         ...{ token: NAME, id: NAME, answered: 0, waitMs: 0, level: 'ONE', keysOnly: false },
         ...{ partition: 0, limit: 1, do: 'remove-users', names: ['ryan'], user: 'anna', ttlMs: 9 },
       }
-      const methods = Object.keys(CALL_NEEDS).filter((each) => !['map', 'whoami'].includes(each))
+      // Calls of leases name a lease, not a key: see `leases/permissions.test.ts`.
+      const methods = Object.keys(CALL_NEEDS).filter((each) => !/^(map$|whoami$|lease)/.test(each))
       const answers = async () => {
         const all: string[] = []
         for (const method of [...methods, 'constructor']) {

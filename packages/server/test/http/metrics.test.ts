@@ -67,7 +67,11 @@ describe('http: metrics', () => {
       const given = [...text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name)
       const missing = METRICS.map(({ name }) => name).filter((name) => !given.includes(name))
       // What has no value yet is left out.
-      expect(missing).toEqual(['cassiopeia_repair_unverified_seconds', 'cassiopeia_leases_held', 'cassiopeia_leases_overdue'])
+      expect(missing).toEqual([
+        'cassiopeia_repair_unverified_seconds',
+        'cassiopeia_leases_held',
+        'cassiopeia_leases_overdue',
+      ])
     })
   })
 

@@ -32,7 +32,14 @@ describe('leases', () => {
       await cluster.advance(10_000)
       expect(await keysIn(cluster, client)).toEqual(['a', 'b'])
       expect(await cluster.run(client.leases())).toEqual([
-        { name: 'h1/web', state: 'held', fence: lease.fence, ttlMs: 3_000, user: 'root', keys: 3 },
+        {
+          name: 'h1/web',
+          state: 'held',
+          fence: lease.fence,
+          ttlMs: 3_000,
+          user: 'default',
+          keys: 3,
+        },
       ])
       expect(metricOf(cluster, 'cassiopeia_leases_held')).toBe(1)
       kill(cluster, 'web')
@@ -80,7 +87,7 @@ describe('leases', () => {
       expect(await keysIn(cluster, client)).toEqual(['both', 'new'])
       // Records and beats do not show either.
       const seen = events.map((event) => `${event.type} ${'key' in event ? event.key : ''}`)
-      expect(seen.sort()).toEqual(['del old', 'set both', 'set new'])
+      expect(seen.sort()).toEqual(['delete old', 'set both', 'set new'])
     }))
 
   test('leases: keys that others have taken over: the end of the lease leaves them', () =>

@@ -1,7 +1,13 @@
 import { LEASE_KEY_PREFIX } from '@cassiopeia/protocol'
+import type { SimulatedCluster } from '../../src'
 import { grant, passwordOf, SECRET, withAccess } from '../access/support'
 import { failure } from '../node/support'
 import { connect, keysIn } from './support'
+
+async function logIn(cluster: SimulatedCluster, user: string) {
+  const ca = await cluster.run(cluster.clientPorts(user).network.tls!.authorities([SECRET]))
+  return connect(cluster, user, { user, password: passwordOf(user), tls: { ca } })
+}
 
 describe('leases: permissions', () => {
   test('leases: a grant for a prefix: covers leases for its keys, and no others', () =>
@@ -10,8 +16,13 @@ describe('leases: permissions', () => {
       await world.add('db', grant('write', 'services/db/'), grant('read', ''))
       await world.add('ops', grant('write', 'services/'))
       await world.add('guest', grant('read', ''))
-      const as = (user: string) => connect(cluster, user, { user, password: passwordOf(user) })
-      const [web, db, ops, guest] = [await as('web'), await as('db'), await as('ops'), await as('guest')]
+      const as = (user: string) => logIn(cluster, user)
+      const [web, db, ops, guest] = [
+        await as('web'),
+        await as('db'),
+        await as('ops'),
+        await as('guest'),
+      ]
       const root = await connect(cluster, 'root', { secret: SECRET })
       const refused = async (call: Promise<unknown>) => {
         const { code, message } = await failure(cluster.run(call))
@@ -51,7 +62,7 @@ describe('leases: permissions', () => {
   test('leases: the grant is revoked: the holder loses the lease, and its keys go', () =>
     withAccess(async (world, cluster) => {
       await world.add('web', grant('write', 'a/'), grant('write', 'b/'))
-      const web = await connect(cluster, 'web', { user: 'web', password: passwordOf('web') })
+      const web = await logIn(cluster, 'web')
       const root = await connect(cluster, 'root', { secret: SECRET })
       const lease = await cluster.run(web.lease('web', { ttlMs: 3_000 }))
       await cluster.run(lease.set('a/1', 1))

@@ -8,7 +8,11 @@ export async function connect(
   options: ClientOptions = {},
 ): Promise<CassioClient> {
   const { contactPoints } = cluster
-  const client = new CassioClient({ contactPoints, ports: cluster.clientPorts(program), ...options })
+  const client = new CassioClient({
+    contactPoints,
+    ports: cluster.clientPorts(program),
+    ...options,
+  })
   await cluster.run(client.connect())
   return client
 }
