@@ -31,7 +31,7 @@ export const describeWithChromium: jest.Describe = (() => {
 })()
 
 /** It asks nobody but the pages' own servers. */
-export function startChromium(): Promise<Browser> {
+export function startChromium(flags: readonly string[] = []): Promise<Browser> {
   return chromium.launch({
     executablePath: program!,
     args: [
@@ -41,6 +41,7 @@ export function startChromium(): Promise<Browser> {
       '--disable-background-networking',
       '--disable-component-update',
       '--disable-sync',
+      ...flags,
     ],
   })
 }

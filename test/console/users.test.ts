@@ -1,8 +1,15 @@
 import { execFile, spawnSync } from 'node:child_process'
+import { createHash, X509Certificate } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import {
+  type CertifiedKey,
+  createAuthority,
+  createClientCertificate,
+  createNodeCertificate,
+} from '@cassiopeia/env'
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
 import type { Browser, Page } from 'playwright-core'
 import { describeWithChromium, startChromium } from './chromium'
@@ -18,6 +25,21 @@ const hasCurl = spawnSync('curl', ['--version']).status === 0
 
 let cluster: LoopbackCluster
 let origin = ''
+let secureOrigin = ''
+
+const folder = mkdtempSync(join(tmpdir(), 'cassio-users-'))
+const authority = createAuthority({ days: 30 })
+const ofNode = createNodeCertificate(authority, ['127.0.0.1'], { days: 10 })
+const ca = save('ca.crt', authority.cert)
+
+function save(name: string, text: string): string {
+  writeFileSync(join(folder, name), text, { mode: 0o600 })
+  return join(folder, name)
+}
+
+function saveBoth(name: string, { cert, key }: CertifiedKey): [string, string] {
+  return [save(`${name}.crt`, cert), save(`${name}.key`, key)]
+}
 
 async function asRoot(method: string, path: string, body?: unknown): Promise<string> {
   const headers = { Authorization: `Bearer ${SECRET}` }
@@ -30,28 +52,45 @@ const addUser = (name: string, ...grants: object[]) =>
   asRoot('POST', '/v1/users', { name, password: PASSWORD, grants })
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 1, node: { secret: SECRET } })
+  const [tlsCert, tlsKey] = saveBoth('node', ofNode)
+  cluster = await startCluster({ nodes: 1, node: { secret: SECRET, tlsCert, tlsKey, tlsCa: ca } })
+  secureOrigin = `https://${cluster.contactPoints[0]}`
   origin = `http://${cluster.contactPoints[0]}`
   for (const key of ['orders/1', 'prices/1', 'staff/1']) await asRoot('PUT', `/v1/keys/${key}`, 1)
 })
 
-afterAll(() => cluster?.close())
+afterAll(async () => {
+  await cluster?.close()
+  rmSync(folder, { recursive: true })
+})
 
-;(hasCurl ? describe : describe.skip)('http: curl', () => {
+const describeWithCurl = hasCurl ? describe : describe.skip
+
+describeWithCurl('http: curl', () => {
+  async function curl(path: string, ...flags: string[]): Promise<string> {
+    const all = ['-q', '-sS', '--noproxy', '*', '--cacert', ca, ...flags, secureOrigin + path]
+    return (await promisify(execFile)('curl', all)).stdout
+  }
+
   test('http: curl: logs in with -u, and with a token in a file', async () => {
     await addUser('script', { kind: 'read', prefix: 'orders/' })
-    const curl = async (path: string, ...flags: string[]) =>
-      (await promisify(execFile)('curl', ['-qs', '--noproxy', '*', ...flags, origin + path])).stdout
     const issued = await curl('/v1/tokens?ttl=1h', '-u', `script:${PASSWORD}`, '-X', 'POST')
-    const folder = mkdtempSync(join(tmpdir(), 'cassio-curl-'))
-    try {
-      const file = join(folder, 'header')
-      writeFileSync(file, `Authorization: Bearer ${JSON.parse(issued).token}\n`)
-      expect(await curl('/v1/keys/orders/1', '-H', `@${file}`)).toBe('1')
-      expect(await curl('/v1/keys/staff/1', '-H', `@${file}`)).toContain('CASSIO_FORBIDDEN')
-    } finally {
-      rmSync(folder, { recursive: true })
+    const file = save('header', `Authorization: Bearer ${JSON.parse(issued).token}\n`)
+    expect(await curl('/v1/keys/orders/1', '-H', `@${file}`)).toBe('1')
+    expect(await curl('/v1/keys/staff/1', '-H', `@${file}`)).toContain('CASSIO_FORBIDDEN')
+  })
+
+  test('http: curl: a client certificate logs in only a user that may use one', async () => {
+    await addUser('robot', { kind: 'read', prefix: 'orders/' })
+    const signedBy = (issuer: CertifiedKey, ...more: string[]) => {
+      const [cert, key] = saveBoth('robot', createClientCertificate(issuer, 'robot', { days: 1 }))
+      return curl('/v1/keys/orders/1', '--cert', cert, '--key', key, ...more)
     }
+    expect(await signedBy(authority)).toContain('CASSIO_UNAUTHORIZED')
+    await asRoot('PATCH', '/v1/users/robot', { byCertificate: true })
+    expect(await signedBy(authority)).toBe('1')
+    expect(await signedBy(authority, '-H', 'Sec-Fetch-Site: cross-site')).toContain('other sites')
+    expect(await signedBy(createAuthority({ days: 1 }))).toContain('CASSIO_UNAUTHORIZED')
   })
 })
 
@@ -60,7 +99,9 @@ describeWithChromium('console: users', () => {
 
   beforeAll(async () => {
     buildConsole()
-    browser = await startChromium()
+    const key = new X509Certificate(ofNode.cert).publicKey.export({ type: 'spki', format: 'der' })
+    const spki = createHash('sha256').update(key).digest('base64')
+    browser = await startChromium([`--ignore-certificate-errors-spki-list=${spki}`])
   })
 
   afterAll(() => browser?.close())
@@ -118,6 +159,20 @@ describeWithChromium('console: users', () => {
     expect(await asRoot('GET', '/v1/refusals')).not.toContain('ryan')
     await asRoot('DELETE', '/v1/users/ryan')
     await page.getByRole('heading', { name: 'Log in' }).waitFor()
+    await page.close()
+  })
+
+  test('console: over https: a Secure cookie, and when the certificate expires', async () => {
+    await addUser('ops', { kind: 'metrics' })
+    const page = await logIn('ops', PASSWORD, secureOrigin)
+    expect(await page.context().cookies()).toMatchObject([{ secure: true, httpOnly: true }])
+    expect(await viewsOf(page)).toEqual(['Cluster'])
+    const row = page.getByRole('region', { name: 'Table of encryption' }).getByRole('row').nth(1)
+    expect(await row.innerText()).toMatch(/optional\s+from files\s+in (9|10) d/)
+    await expectAccessible(page)
+    await page.getByRole('button', { name: 'Log out' }).click()
+    await page.getByRole('heading', { name: 'Log in' }).waitFor()
+    expect(await page.context().cookies()).toEqual([])
     await page.close()
   })
 

@@ -5,6 +5,7 @@ import { summarise } from '../cluster-summary'
 import { formatBytes, formatCount } from '../format'
 import { ProblemNote } from '../parts/problem-note'
 import type { Poll } from '../parts/use-poll'
+import { Encryption } from './encryption'
 import { HotKeys } from './hot-keys'
 import { MembersTable } from './members-table'
 import { Moves } from './moves'
@@ -64,6 +65,7 @@ export function ClusterView({ status, traffic, theme, onKey }: ClusterViewProps)
         <Moves move={answer.move ?? null} />
         <Repair status={answer} />
       </div>
+      <Encryption status={answer} />
     </>
   )
 }

@@ -26,7 +26,7 @@ export function HotKeys({ onKey }: { readonly onKey: (key: KeyName) => void }) {
   return (
     <section aria-labelledby="hot-keys-title">
       <h2 id="hot-keys-title">Hot keys</h2>
-      {answer?.keys.length === 0 && <p>No key receives 1 % of the requests or more.</p>}
+      {answer?.keys.length === 0 && <p>No readable key receives 1 % of the requests or more.</p>}
       {answer !== undefined && answer.keys.length > 0 && (
         <ScrollBox label="Table of hot keys, estimated">
           <table>

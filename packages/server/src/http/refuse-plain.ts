@@ -9,8 +9,8 @@ const HOST = /^([\w.-]+|\[[\da-f:.]+\])(:\d{1,5})?$/i
  * Any other request is refused: if it worked, its sender would go on revealing secrets and values.
  */
 export function refusePlain({ method, url, headers }: HttpRequest, response: HttpResponse): void {
-  const { host = '', authorization, cookie } = headers
-  const isHarmless = (method === 'GET' || method === 'HEAD') && !authorization && !cookie
+  const { host = '', authorization, cookie, 'x-cask-cluster-secret': secret } = headers
+  const isHarmless = (method === 'GET' || method === 'HEAD') && !authorization && !cookie && !secret
   const isRedirected = isHarmless && HOST.test(host) && /^\/[!-~]*$/.test(url ?? '')
   const problem = new HttpProblem(
     403,

@@ -1,0 +1,38 @@
+import { covers, isReadOnly, permitsOf } from '../src/permits'
+import { expiryOf, plainText } from '../src/tls-summary'
+
+const DAY_MS = 86_400_000
+
+describe('console: access', () => {
+  test('console: prefixes: compared as bytes, whether they are text or not', () => {
+    const firstByteOfUmlaut = { $bytes: 'ww==' }
+    expect([covers([firstByteOfUmlaut], 'ä'), covers(['a'], { $bytes: 'Yf8=' })]).toEqual([
+      true,
+      true,
+    ])
+    expect([covers(['ab'], 'a'), covers([], 'a'), covers([''], 'a')]).toEqual([false, false, true])
+  })
+
+  test('console: the session of an earlier node: its rights cover all keys and files', () => {
+    const reader = permitsOf({ rights: 'read', hasSecret: true })
+    expect(reader).toEqual({ read: [''], write: [], abilities: ['metrics', 'read-files'] })
+    const writer = permitsOf({ rights: 'write', hasSecret: true })
+    expect([isReadOnly(reader), isReadOnly(writer)]).toEqual([true, false])
+  })
+
+  test.each([
+    [60, 'good', 'in 60 d'],
+    [3, 'warn', 'in 3 d'],
+    [-2, 'bad', 'expired 2 d ago'],
+  ])('console: a certificate with %i days left: %s', (days, tone, text) => {
+    expect(expiryOf({ expiresAtMs: days * DAY_MS }, 0)).toEqual({ tone, text })
+  })
+
+  test('console: connections in plain text: only the kinds that there are', () => {
+    const none = { peers: 0, sdk: 0, redis: 0, http: 0 }
+    expect([plainText(none), plainText({ ...none, redis: 2, http: 1 })]).toEqual([
+      'none',
+      '2 Redis, 1 HTTP',
+    ])
+  })
+})
