@@ -42,7 +42,10 @@ export class TlsConnection implements Connection {
     handlers: ConnectionHandlers,
   ): TlsConnection {
     const connection = new TlsConnection(socket, remote, handlers)
+    // Otherwise the connection would stay open if the caller leaves during the handshake.
+    socket.allowHalfOpen = false
     context.accept(socket, (secure, failure) => {
+      secure.allowHalfOpen = true
       connection.watch(secure)
       if (failure === undefined) connection.open(secure, channelOf(secure, false))
       else connection.fail(readable(failure))

@@ -3,6 +3,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import type { NodeOptions } from '../common/options'
 import type { Node } from '../node/node'
 import { startNode } from '../node/start-node'
+import { clusterCa } from './cluster-ca'
 import { MemberChanges } from './member-changes'
 import type { ClusterOptions } from './start-cluster'
 import { until } from './until'
@@ -69,6 +70,11 @@ export class SimulatedCluster {
     const node = this.nodes[index]
     if (node === undefined) throw new CassioError('CASSIO_CLOSED', `node ${index} does not run`)
     return node
+  }
+
+  /** The certificate of the CA that is derived from the secret, for a client's `tls: { ca }`. */
+  ca(): Promise<string> {
+    return clusterCa(this.options, this.machine(0).ports.network)
   }
 
   isRunning(index: number): boolean {
