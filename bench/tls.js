@@ -43,8 +43,22 @@ const LOADS = [
   { by: 'SDK', what: '100 B, 256 in flight', bytes: 100, width: 256 },
   { by: 'SDK', what: '100 B, one at a time', bytes: 100, width: 1 },
   { by: 'SDK', what: '1 MB, 4 in flight', bytes: MB, width: 4 },
-  { by: 'redis-benchmark', what: '100 B, 50 × 16', bytes: 100, width: 50, depth: 16, guess: 40_000 },
-  { by: 'redis-benchmark', what: '100 B, one at a time', bytes: 100, width: 1, depth: 1, guess: 3_000 },
+  {
+    by: 'redis-benchmark',
+    what: '100 B, 50 × 16',
+    bytes: 100,
+    width: 50,
+    depth: 16,
+    guess: 40_000,
+  },
+  {
+    by: 'redis-benchmark',
+    what: '100 B, one at a time',
+    bytes: 100,
+    width: 1,
+    depth: 1,
+    guess: 3_000,
+  },
   { by: 'redis-benchmark', what: '1 MB, 4 connections', bytes: MB, width: 4, depth: 1, guess: 80 },
 ]
 
@@ -196,12 +210,15 @@ async function main() {
       }
     })
   }
-  const connections = await alternate((isTls) => withNode(ca, (node) => measureConnections(node, isTls)))
+  const connections = await alternate((isTls) =>
+    withNode(ca, (node) => measureConnections(node, isTls)),
+  )
   const machine = `${cpus().length} cores (${cpus()[0].model}), Node ${process.version}`
   const results = { machine, requests, connections }
   const markdown = report(results)
   process.stdout.write(markdown)
-  if (flags.out !== undefined) writeResults(flags.out, markdown, `${JSON.stringify(results, null, 2)}\n`)
+  if (flags.out !== undefined)
+    writeResults(flags.out, markdown, `${JSON.stringify(results, null, 2)}\n`)
 }
 
 main().catch((error) => {

@@ -141,9 +141,13 @@ test(
   TIMEOUT_MS,
 )
 
-test('benchmarks: TLS, small: requests and connections have figures with and without it', () => {
-  const rows = run('bench/tls.js', '--small').split('\n')
-  const measured = rows.filter((row) => /^\| (SDK|a new connection)/.test(row))
-  expect(measured).toHaveLength(7)
-  for (const row of measured) expect(row).not.toMatch(/NaN|undefined/)
-}, TIMEOUT_MS)
+test(
+  'benchmarks: TLS, small: requests and connections have figures with and without it',
+  () => {
+    const rows = run('bench/tls.js', '--small').split('\n')
+    const measured = rows.filter((row) => /^\| (SDK|a new connection)/.test(row))
+    expect(measured).toHaveLength(7)
+    for (const row of measured) expect(row).not.toMatch(/NaN|undefined/)
+  },
+  TIMEOUT_MS,
+)

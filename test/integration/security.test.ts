@@ -70,6 +70,9 @@ describe('processes: the shared secret', () => {
     const environment = { CASSIO_SECRET: secret.text }
     expect((await cassio(get, cleanup, { environment })).code).toBe(0)
 
+    const plain = await cluster.client({ tls: false })
+    await plain.set('a key in plain text', 'value')
+
     const wrong = await newSecret()
     for (const given of [wrong.text, `${secret.text} `, undefined]) {
       const stranger = cluster.newClient({ secret: given })
@@ -89,7 +92,8 @@ describe('processes: the shared secret', () => {
     }
 
     const wire = Buffer.concat(proxies.map((proxy) => proxy.recorded))
-    expect(wire.includes('a key on the wire')).toBe(true)
+    expect(wire.includes('a key in plain text')).toBe(true)
+    expect(wire.includes('a key on the wire')).toBe(false)
     expect(wire.length).toBeGreaterThan(10_000)
     for (const spelling of spellings(secret.text)) expect(wire.includes(spelling)).toBe(false)
     for (const spelling of spellings(wrong.text)) expect(wire.includes(spelling)).toBe(false)

@@ -9,7 +9,10 @@ const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
 test('tls: a released cluster is upgraded, requires TLS, and loses a node: no write fails', async () => {
-  const secret = { text: 'known to the old and the new', file: join(await cleanup.directory(), 'secret') }
+  const secret = {
+    text: 'known to the old and the new',
+    file: join(await cleanup.directory(), 'secret'),
+  }
   await writeFile(secret.file, secret.text, { mode: 0o600 })
   const mixed = await startMixedCluster(cleanup, 2, {}, secret)
   const { cluster } = mixed
@@ -36,7 +39,7 @@ test('tls: a released cluster is upgraded, requires TLS, and loses a node: no wr
   await old.set('old', 1)
   await old.disconnect()
 
-  await REQUIRE
+  await client.access.setTlsMode('required')
   await expect(releasedClient(mixed, cleanup)).rejects.toMatchObject({
     code: 'CASSIO_UNAUTHORIZED',
     message: expect.stringContaining('only connections with TLS'),
@@ -44,7 +47,10 @@ test('tls: a released cluster is upgraded, requires TLS, and loses a node: no wr
   await cluster.nodes[0]!.kill()
   cluster.nodes[0]!.start()
   await cluster.untilWhole()
-  expect((await client.status(cluster.addresses[0])).tls).toMatchObject({ mode: 'required', plainAccepted: 0 })
+  expect((await client.status(cluster.addresses[0])).tls).toMatchObject({
+    mode: 'required',
+    plainAccepted: 0,
+  })
   isDone = true
   await load
 }, 120_000)

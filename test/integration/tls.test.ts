@@ -14,7 +14,7 @@ import { Cleanup, LOCAL_HOST, until } from './world'
 
 /** Nodes in this process, on real sockets, with the TLS clients that people use. */
 
-const secret = 'a secret that is long enough'
+const secret = 'a-secret-that-is-long-enough'
 const PYTHON = process.env.CASSIO_TEST_PYTHON
 const MB = 1_000_000
 const cleanup = new Cleanup()
@@ -27,7 +27,9 @@ const testWith = (program: string | undefined) =>
 function run(program: string, args: readonly (string | number)[], input = ''): Promise<string> {
   return new Promise((resolve) => {
     const env = { ...process.env, REDISCLI_AUTH: secret }
-    const child = execFile(program, args.map(String), { env }, (_, out, errors) => resolve(`${out}${errors}`))
+    const child = execFile(program, args.map(String), { env }, (_, out, errors) =>
+      resolve(`${out}${errors}`),
+    )
     child.stdin!.on('error', () => {}).end(input)
   })
 }
@@ -56,13 +58,26 @@ async function start(nodes = 1, options: Partial<NodeOptions> = {}) {
 }
 
 describe('tls: outside software', () => {
-  testWith('openssl')('tls: openssl s_client: verifies the chain and the name, strictly', async () => {
-    const { address, caFile } = await start(1, { tlsNames: ['db.example'] })
-    const args = ['s_client', '-connect', address, '-CAfile', caFile, '-x509_strict', '-verify_return_error', '-quiet']
-    const ask = (name: string) => run('openssl', [...args, '-verify_hostname', name], `AUTH ${secret}\r\nPING\r\nQUIT\r\n`)
-    expect(await ask('db.example')).toContain('+PONG')
-    expect(await ask('other.example')).toContain('hostname mismatch')
-  })
+  testWith('openssl')(
+    'tls: openssl s_client: verifies the chain and the name, strictly',
+    async () => {
+      const { address, caFile } = await start(1, { tlsNames: ['db.example'] })
+      const args = [
+        's_client',
+        '-connect',
+        address,
+        '-CAfile',
+        caFile,
+        '-x509_strict',
+        '-verify_return_error',
+        '-quiet',
+      ]
+      const ask = (name: string) =>
+        run('openssl', [...args, '-verify_hostname', name], `AUTH ${secret}\r\nPING\r\nQUIT\r\n`)
+      expect(await ask('db.example')).toContain('+PONG')
+      expect(await ask('other.example')).toContain('hostname mismatch')
+    },
+  )
 
   testWith('redis-cli')('tls: redis-cli: works with --tls, and is told to use it', async () => {
     const { port, caFile } = await start()
@@ -75,11 +90,19 @@ describe('tls: outside software', () => {
 
   testWith('curl')('tls: curl: works with --cacert, and follows the redirect', async () => {
     const { address, port, caFile } = await start()
-    const curl = (...args: string[]) => run('curl', ['-sS', '--noproxy', '*', '--cacert', caFile, ...args])
+    const curl = (...args: string[]) =>
+      run('curl', ['-sS', '--noproxy', '*', '--cacert', caFile, ...args])
     const key = ['-H', `Authorization: Bearer ${secret}`, `https://localhost:${port}/v1/keys/k`]
     await curl('-X', 'PUT', '-H', 'Content-Type: text/plain', '-d', 'a value', ...key)
     expect(await curl(...key)).toContain('a value')
-    const followed = await curl('-L', '-o', '/dev/null', '-w', '%{url_effective} %{http_code}', `http://${address}/v1/keys/k`)
+    const followed = await curl(
+      '-L',
+      '-o',
+      '/dev/null',
+      '-w',
+      '%{url_effective} %{http_code}',
+      `http://${address}/v1/keys/k`,
+    )
     expect(followed).toBe(`https://${address}/v1/keys/k 401`)
   })
 
@@ -99,7 +122,9 @@ print(r.set('k', value), r.get('k') == value)`
     const values = Array.from({ length: 12 }, () => randomBytes(MB))
     await Promise.all(values.map((value, index) => redis.set(`k${index}`, value)))
     const read = await Promise.all(values.map((_, index) => redis.getBuffer(`k${index}`)))
-    expect(read.map((value, index) => value!.equals(values[index]!))).toEqual(values.map(() => true))
+    expect(read.map((value, index) => value!.equals(values[index]!))).toEqual(
+      values.map(() => true),
+    )
   })
 })
 
@@ -108,14 +133,18 @@ describe('tls: connections', () => {
     const { client, socket } = await start(1, { memoryBytesMax: 32 << 20 })
     const writer = await client({ secret })
     const redis = socket()
-    const set = (fill: number) => `*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${MB}\r\n${String(fill % 10).repeat(MB)}\r\n`
+    const set = (fill: number) =>
+      `*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${MB}\r\n${String(fill % 10).repeat(MB)}\r\n`
     const count = 40
     redis.write(`AUTH ${secret}\r\n${set(0)}${'GET k\r\n'.repeat(count)}QUIT\r\n`)
     await until('the value is there', () => writer.get('k'))
     const other = socket().resume()
     other.end(`AUTH ${secret}\r\n${Array.from({ length: 20 }, (_, fill) => set(fill)).join('')}`)
     await once(other, 'close')
-    const answers = Buffer.concat(await redis.toArray()).toString('latin1').split(`$${MB}\r\n`).slice(1)
+    const answers = Buffer.concat(await redis.toArray())
+      .toString('latin1')
+      .split(`$${MB}\r\n`)
+      .slice(1)
     const areWhole = answers.map((answer) => answer.startsWith(`${answer[0]!.repeat(MB)}\r\n`))
     expect(areWhole).toEqual(Array(count).fill(true))
   })
@@ -167,20 +196,38 @@ describe('tls: connections', () => {
       await rename(join(directory, 'next'), join(directory, 'data'))
     }
     await install(10)
-    const [tlsCert, tlsKey, tlsCa] = ['cert', 'key', 'ca'].map((name) => join(directory, 'data', name))
-    const { cluster, client, port } = await start(2, { tlsCert, tlsKey, tlsCa, tlsPeers: 'certificate' })
+    const [tlsCert, tlsKey, tlsCa] = ['cert', 'key', 'ca'].map((name) =>
+      join(directory, 'data', name),
+    )
+    const { cluster, client, port } = await start(2, {
+      tlsCert,
+      tlsKey,
+      tlsCa,
+      tlsPeers: 'certificate',
+    })
     const node = cluster.node(0)
-    const rules = [{ do: 'certificate', isAccepted: true }, { do: 'grant', kind: 'write', prefix: Buffer.from('a') }]
-    await node.onClientCall('access', { do: 'add-user', name: 'ryan', rules }, node.nowMs() + 10_000)
+    const rules = [
+      { do: 'certificate', isAccepted: true },
+      { do: 'grant', kind: 'write', prefix: Buffer.from('a') },
+    ]
+    await node.onClientCall(
+      'access',
+      { do: 'add-user', name: 'ryan', rules },
+      node.nowMs() + 10_000,
+    )
     const ca = authority.cert
-    const ryan = await client({ tls: { ca, ...createClientCertificate(authority, 'ryan', { days: 1 }) } })
+    const ryan = await client({
+      tls: { ca, ...createClientCertificate(authority, 'ryan', { days: 1 }) },
+    })
     await ryan.set('a', randomBytes(MB))
 
     await install(50)
     expect(await node.reloadTls()).toEqual({ isChanged: true })
     const later = connect({ host: LOCAL_HOST, port, ca })
     await once(later, 'secureConnect')
-    expect(Date.parse(later.getPeerCertificate().valid_to) - Date.now()).toBeGreaterThan(49 * 86_400_000)
+    expect(Date.parse(later.getPeerCertificate().valid_to) - Date.now()).toBeGreaterThan(
+      49 * 86_400_000,
+    )
     later.destroy()
     expect(await ryan.get('a')).toHaveLength(MB)
     await expect(ryan.get('b')).rejects.toMatchObject({ code: 'CASSIO_FORBIDDEN' })

@@ -40,7 +40,16 @@ const testWithOpenssl = spawnSync('openssl', ['version']).status === 0 ? test : 
 
 describe('certificates: openssl verify -x509_strict', () => {
   testWithOpenssl('certificates: of a node: valid for each kind of name', () => {
-    const names = ['db.example', '*.db.example', 'bücher.example', '10.0.0.1', '::1', 'fe80::1:2%eth0', '::ffff:1.2.3.4', 'cassio://c/n']
+    const names = [
+      'db.example',
+      '*.db.example',
+      'bücher.example',
+      '10.0.0.1',
+      '::1',
+      'fe80::1:2%eth0',
+      '::ffff:1.2.3.4',
+      'cassio://c/n',
+    ]
     const { cert } = createNodeCertificate(authority, names, terms)
     for (const check of [
       ['-purpose', 'sslserver', '-verify_hostname', 'a.db.example'],
@@ -58,18 +67,28 @@ describe('certificates: openssl verify -x509_strict', () => {
     expect(verify(authority.cert, cert, '-purpose', 'sslserver')).toContain('purpose')
   })
 
-  testWithOpenssl('certificates: from a secret: valid by every copy of its CA, and no other', async () => {
-    const { cert } = await tls.issue('new', ['localhost'], Date.now() - 60_000, Date.now() + 60_000)
-    expect(verify(await secretAuthorities(['new']), cert)).toBe(OK)
-    expect(verify(await secretAuthorities(['old', 'new']), cert)).toBe(OK)
-    expect(verify(await secretAuthorities(['old']), cert)).toContain('unable to get local issuer')
-  })
+  testWithOpenssl(
+    'certificates: from a secret: valid by every copy of its CA, and no other',
+    async () => {
+      const { cert } = await tls.issue(
+        'new',
+        ['localhost'],
+        Date.now() - 60_000,
+        Date.now() + 60_000,
+      )
+      expect(verify(await secretAuthorities(['new']), cert)).toBe(OK)
+      expect(verify(await secretAuthorities(['old', 'new']), cert)).toBe(OK)
+      expect(verify(await secretAuthorities(['old']), cert)).toContain('unable to get local issuer')
+    },
+  )
 
   testWithOpenssl('certificates: a CA with an RSA key that openssl has made: it can sign', () => {
     const files = ['-keyout', 'rsa.key', '-out', 'rsa.crt', '-subj', '/O=Example/CN=Their CA']
     const usage = ['-addext', 'keyUsage=critical,keyCertSign']
     openssl('req', '-x509', '-newkey', 'rsa:2048', '-nodes', ...files, ...usage)
-    const [cert, key] = ['rsa.crt', 'rsa.key'].map((name) => readFileSync(join(directory, name), 'utf8'))
+    const [cert, key] = ['rsa.crt', 'rsa.key'].map((name) =>
+      readFileSync(join(directory, name), 'utf8'),
+    )
     const made = createNodeCertificate({ cert: cert!, key: key! }, ['db.example'], terms)
     expect(verify(cert!, made.cert)).toBe(OK)
   })
@@ -78,7 +97,10 @@ describe('certificates: openssl verify -x509_strict', () => {
 describe('certificates: making them', () => {
   test('certificates: the CA of a secret: the same name and key in every version', async () => {
     const { subject, validTo } = new X509Certificate(await secretAuthorities(['sesame']))
-    expect([subject, validTo]).toEqual(['CN=Cassiopeia CA 81d404db0ed9', 'Dec 31 23:59:59 9999 GMT'])
+    expect([subject, validTo]).toEqual([
+      'CN=Cassiopeia CA 81d404db0ed9',
+      'Dec 31 23:59:59 9999 GMT',
+    ])
   })
 
   test('certificates: a new one: valid for a clock that is a day behind', () => {
@@ -116,7 +138,9 @@ describe('certificates: files', () => {
       key: file('own.key', save(own.key)),
       ca: file('ca.crt', save(authority.cert)),
     }
-    expect(tls.context(await tls.readFiles(files)).certificate).toEqual(tls.context(own).certificate)
+    expect(tls.context(await tls.readFiles(files)).certificate).toEqual(
+      tls.context(own).certificate,
+    )
   })
 
   test('certificates: unusable files: the error names the file and the cause', async () => {

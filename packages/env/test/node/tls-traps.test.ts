@@ -121,8 +121,16 @@ describe('tls: client certificates', () => {
 
   test.each([
     ['of another CA', createClientCertificate(stranger, 'ryan', terms), 'trusted CA'],
-    ['that has expired', createClientCertificate(authority, 'ryan', { days: 1, nowMs: 1e12 }), 'expired'],
-    ['of the future', createClientCertificate(authority, 'ryan', { days: 1, nowMs: 4e12 }), 'not valid yet'],
+    [
+      'that has expired',
+      createClientCertificate(authority, 'ryan', { days: 1, nowMs: 1e12 }),
+      'expired',
+    ],
+    [
+      'of the future',
+      createClientCertificate(authority, 'ryan', { days: 1, nowMs: 4e12 }),
+      'not valid yet',
+    ],
   ])('tls: a certificate %s: not trusted', async (_, client, problem) => {
     const [, far] = await pair(client)
     expect(far.connection.channel!.certificate).toMatchObject({
@@ -149,7 +157,10 @@ describe('tls: client certificates', () => {
       const again = foreign(address, { session, maxVersion })
       const far = await next()
       await Promise.all([far.opened, once(again, 'secureConnect')])
-      expect([again.isSessionReused(), far.connection.channel!.certificate]).toEqual([false, undefined])
+      expect([again.isSessionReused(), far.connection.channel!.certificate]).toEqual([
+        false,
+        undefined,
+      ])
     },
   )
 })
@@ -196,7 +207,11 @@ describe('tls: handshakes', () => {
 
   test('tls: garbage after the first byte: closed with a readable error', async () => {
     const { address, next } = await serve()
-    net.connect(address).resume().on('error', () => {}).end('\x16 this is no handshake\r\n')
+    net
+      .connect(address)
+      .resume()
+      .on('error', () => {})
+      .end('\x16 this is no handshake\r\n')
     expect((await (await next()).closed)?.message).toMatch(/^TLS failed: [a-z ]+$/)
   })
 
@@ -217,7 +232,10 @@ describe('tls: handshakes', () => {
   test('tls: onOpen: only after the handshake, and an IP address is not sent as a name', async () => {
     const server = tls.createServer(own)
     const address = await listening(server)
-    for (const [name, sent] of [[HOST, false], ['db.example', 'db.example']] as const) {
+    for (const [name, sent] of [
+      [HOST, false],
+      ['db.example', 'db.example'],
+    ] as const) {
       const near = dial(address, { ca: authority.cert }, name)
       const accepted = once(server, 'secureConnection')
       await near.opened
@@ -239,14 +257,19 @@ describe('tls: handshakes', () => {
     const near = dial(address, { ca }, name)
     near.connection.write(Buffer.from('a password'))
     const far = await next()
-    expect(await near.closed).toMatchObject({ code: 'ECERTIFICATE', message: `its certificate ${problem}` })
+    expect(await near.closed).toMatchObject({
+      code: 'ECERTIFICATE',
+      message: `its certificate ${problem}`,
+    })
     await far.closed
     expect(far.chunks).toEqual([])
   })
 
   test('tls: an answer in plain text: ENOTLS; no answer at all: another error', async () => {
     for (const answer of ['-ERR unknown command\r\n', '']) {
-      const server = net.createServer((socket) => socket.on('error', () => {}).once('data', () => socket.end(answer)))
+      const server = net.createServer((socket) =>
+        socket.on('error', () => {}).once('data', () => socket.end(answer)),
+      )
       const error = await dial(await listening(server), {}).closed
       expect((error as NodeJS.ErrnoException).code).toBe(answer === '' ? 'ECONNRESET' : 'ENOTLS')
     }

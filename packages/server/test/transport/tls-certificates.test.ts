@@ -1,7 +1,18 @@
 import { CassioClient, type ClientOptions } from '@cassiopeia/client'
 import { grant, passwordOf, SECRET, withAccess } from '../access/support'
 import { connectClient, failure } from '../node/support'
-import { certified, DAY_MS, FILES, logOf, OWN_CA, problemsOf, refusal, roll, tlsOf, writeFiles } from './tls-support'
+import {
+  certified,
+  DAY_MS,
+  FILES,
+  logOf,
+  OWN_CA,
+  problemsOf,
+  refusal,
+  roll,
+  tlsOf,
+  writeFiles,
+} from './tls-support'
 
 const secret = SECRET
 const ryan = { user: 'ryan', password: passwordOf('ryan') }
@@ -15,7 +26,11 @@ describe('tls: logins of the SDK', () => {
       const { token } = node.access.issueToken(node.access.own, 'ryan', DAY_MS)
       for (const login of [ryan, { token }]) {
         const contactPoints = cluster.contactPoints.slice(0, 1)
-        const client = await connectClient(cluster, { ...login, contactPoints, tls: { ca: await cluster.ca() } })
+        const client = await connectClient(cluster, {
+          ...login,
+          contactPoints,
+          tls: { ca: await cluster.ca() },
+        })
         await cluster.run(client.set('orders/1', 1))
         expect((await cluster.run(failure(client.get('other')))).code).toBe('CASSIO_FORBIDDEN')
         await cluster.advance(1_000)
@@ -37,7 +52,9 @@ describe('tls: logins of the SDK', () => {
         [{ tls: { ca } }, 'requires a shared secret'],
       ] as const) {
         const startMs = cluster.simulation.nowMs
-        expect(await refusal(cluster, options)).toMatch(new RegExp(`^CASSIO_UNAUTHORIZED .*${message}`))
+        expect(await refusal(cluster, options)).toMatch(
+          new RegExp(`^CASSIO_UNAUTHORIZED .*${message}`),
+        )
         expect(cluster.simulation.nowMs - startMs).toBeLessThan(2_500)
       }
     })
@@ -59,11 +76,16 @@ describe('tls: logins of the SDK', () => {
       await writeFiles(cluster, 0)
       await cluster.run(cluster.restart(0, { tlsCa: FILES.tlsCa }))
       const ca = await cluster.ca()
-      const tlsBy = (issuer: string) => ({ ca, ...certified(cluster, { commonName: 'ryan', issuer }) })
+      const tlsBy = (issuer: string) => ({
+        ca,
+        ...certified(cluster, { commonName: 'ryan', issuer }),
+      })
       const client = await connectClient(cluster, { tls: tlsBy(OWN_CA) })
       await cluster.run(client.set('k', 1))
       for (const issuer of ['Another CA', ca.trim()]) {
-        expect(await refusal(cluster, { tls: tlsBy(issuer) })).toContain('no trusted client certificate')
+        expect(await refusal(cluster, { tls: tlsBy(issuer) })).toContain(
+          'no trusted client certificate',
+        )
       }
     }, ONE)
   })
@@ -87,19 +109,26 @@ describe('tls: faults of handshakes', () => {
     ['expired', 'has expired'],
     ['not-yet-valid', 'is not valid yet'],
     ['unknown-ca', 'is not signed by a trusted CA'],
-  ] as const)('tls: a certificate is %s: only clients that check it refuse', async (fault, message) => {
-    await withAccess(async (_, cluster) => {
-      for (const name of ['client', cluster.machine(1)]) cluster.simulation.setTlsFault(name, fault)
-      expect(await refusal(cluster, { secret, tls: { ca: await cluster.ca() } })).toContain(message)
-      await cluster.run(roll(cluster, 1, {}))
-      const client = await connectClient(cluster, { secret })
-      await cluster.run(client.set('k', 1, { consistency: 'ALL' }))
-    })
-  })
+  ] as const)(
+    'tls: a certificate is %s: only clients that check it refuse',
+    async (fault, message) => {
+      await withAccess(async (_, cluster) => {
+        for (const name of ['client', cluster.machine(1)])
+          cluster.simulation.setTlsFault(name, fault)
+        expect(await refusal(cluster, { secret, tls: { ca: await cluster.ca() } })).toContain(
+          message,
+        )
+        await cluster.run(roll(cluster, 1, {}))
+        const client = await connectClient(cluster, { secret })
+        await cluster.run(client.set('k', 1, { consistency: 'ALL' }))
+      })
+    },
+  )
 
   test('tls: a man in the middle: neither a client nor a node gets through', async () => {
     await withAccess(async (_, cluster) => {
-      for (const name of ['client', cluster.machine(1)]) cluster.simulation.setTlsFault(name, 'man-in-the-middle')
+      for (const name of ['client', cluster.machine(1)])
+        cluster.simulation.setTlsFault(name, 'man-in-the-middle')
       expect(await refusal(cluster, { secret })).toContain('does not know the shared secret')
       expect(await refusal(cluster, ryan)).toContain('not signed by a trusted CA')
       await cluster.run(roll(cluster, 1, {}))
@@ -108,23 +137,33 @@ describe('tls: faults of handshakes', () => {
   })
 
   test('tls: half a handshake: the node closes it in time, and the client does not fall back', async () => {
-    await withAccess(async (_, cluster) => {
-      cluster.simulation.setTlsFault('client', 'half-handshake')
-      expect(await refusal(cluster, { secret })).toMatch(/^CASSIO_CONNECTION/)
-      expect(logOf(cluster)).toMatch(/no TLS handshake.*it took too long/)
-      expect(tlsOf(cluster).plainAccepted).toBe(0)
-    }, { nodes: 1, node: { handshakeTimeoutMs: 1_000 } })
+    await withAccess(
+      async (_, cluster) => {
+        cluster.simulation.setTlsFault('client', 'half-handshake')
+        expect(await refusal(cluster, { secret })).toMatch(/^CASSIO_CONNECTION/)
+        expect(logOf(cluster)).toMatch(/no TLS handshake.*it took too long/)
+        expect(tlsOf(cluster).plainAccepted).toBe(0)
+      },
+      { nodes: 1, node: { handshakeTimeoutMs: 1_000 } },
+    )
   })
 })
 
 describe('tls: the certificate from the secret', () => {
-  test.each([-DAY_MS, DAY_MS])("tls: a client's clock is off by %d ms: it accepts it", async (skewMs) => {
-    await withAccess(async (_, cluster) => {
-      const { ports } = cluster.simulation.process('skewed', { skewMs })
-      const client = await connectClient(cluster, { secret, ports, tls: { ca: await cluster.ca() } })
-      expect((await cluster.run(client.status())).tls?.certificate).toBe('secret')
-    }, ONE)
-  })
+  test.each([-DAY_MS, DAY_MS])(
+    "tls: a client's clock is off by %d ms: it accepts it",
+    async (skewMs) => {
+      await withAccess(async (_, cluster) => {
+        const { ports } = cluster.simulation.process('skewed', { skewMs })
+        const client = await connectClient(cluster, {
+          secret,
+          ports,
+          tls: { ca: await cluster.ca() },
+        })
+        expect((await cluster.run(client.status())).tls?.certificate).toBe('secret')
+      }, ONE)
+    },
+  )
 
   test('tls: 59 days pass: it stays; 61 days: it is renewed', async () => {
     await withAccess(async (_, cluster) => {
@@ -138,18 +177,27 @@ describe('tls: the certificate from the secret', () => {
     }, ONE)
   })
 
-  test.each([-20_000, 400])('tls: a start with a clock %d days off, then NTP: a new one', async (days) => {
-    await withAccess(async (_, cluster) => {
-      const options = { secret, tls: { ca: await cluster.ca() }, contactPoints: cluster.contactPoints.slice(2) }
-      cluster.kill(2)
-      cluster.skewClock(2, days * DAY_MS)
-      await cluster.run(cluster.restart(2))
-      expect(await refusal(cluster, options)).toMatch(/its certificate (has expired|is not valid yet)/)
-      cluster.skewClock(2, -days * DAY_MS)
-      await cluster.advance(2_000)
-      await connectClient(cluster, options)
-    })
-  })
+  test.each([-20_000, 400])(
+    'tls: a start with a clock %d days off, then NTP: a new one',
+    async (days) => {
+      await withAccess(async (_, cluster) => {
+        const options = {
+          secret,
+          tls: { ca: await cluster.ca() },
+          contactPoints: cluster.contactPoints.slice(2),
+        }
+        cluster.kill(2)
+        cluster.skewClock(2, days * DAY_MS)
+        await cluster.run(cluster.restart(2))
+        expect(await refusal(cluster, options)).toMatch(
+          /its certificate (has expired|is not valid yet)/,
+        )
+        cluster.skewClock(2, -days * DAY_MS)
+        await cluster.advance(2_000)
+        await connectClient(cluster, options)
+      })
+    },
+  )
 })
 
 describe('tls: own files', () => {
@@ -163,10 +211,15 @@ describe('tls: own files', () => {
       expect(await reload()).toEqual({ isChanged: false })
 
       await writeFiles(cluster, 0, { validToMs: expiresAtMs + 1 }, 'the old key')
-      expect(await reload()).toEqual({ isChanged: false, failure: expect.stringContaining('does not belong') })
+      expect(await reload()).toEqual({
+        isChanged: false,
+        failure: expect.stringContaining('does not belong'),
+      })
       await writeFiles(cluster, 0, { validToMs: expiresAtMs - 100.5 * DAY_MS })
       expect((await reload()).failure).toContain('is valid only from')
-      expect(problemsOf(cluster)).toEqual([expect.stringContaining('certificate: its TLS files cannot')])
+      expect(problemsOf(cluster)).toEqual([
+        expect.stringContaining('certificate: its TLS files cannot'),
+      ])
       expect(tlsOf(cluster).expiresAtMs).toBe(expiresAtMs)
 
       await writeFiles(cluster, 0, { validFromMs: 0, validToMs: expiresAtMs - 90 * DAY_MS })

@@ -37,10 +37,16 @@ describe('tls: optional', () => {
       await ask(cluster, 'GET', '/live')
       await ask(cluster, 'GET', '/v1/keys/k', { headers: { Authorization: `Bearer ${secret}` } })
       await cluster.advance(2_000)
-      const seen = cluster.node(1).reports.status().members.find(({ id }) => id === cluster.node(0).nodeId)
-      expect(seen!.load!.tls).toMatchObject({ plain: { ...NONE, sdk: 1, redis: 1 }, plainAccepted: 3 })
+      const seen = cluster
+        .node(1)
+        .reports.status()
+        .members.find(({ id }) => id === cluster.node(0).nodeId)
+      expect(seen!.load!.tls).toMatchObject({
+        plain: { ...NONE, sdk: 1, redis: 1 },
+        plainAccepted: 3,
+      })
       expect(seen!.load!.tls!.plainHosts).toEqual(['client', 'redis'])
-      expect(logOf(cluster).match(/cassio tls require/g)).toHaveLength(1)
+      expect(logOf(cluster).match(/connect without TLS.*cassio tls require/g)).toHaveLength(1)
       redis.end()
       await cluster.run(client.disconnect())
       await cluster.advance(1_000)
@@ -61,14 +67,22 @@ describe('tls: optional', () => {
   })
 
   test('tls: a network without TLS in the ports: a client with the secret works', async () => {
-    await withAccess(async (_, cluster) => {
-      const ports = cluster.clientPorts('own')
-      const { network } = ports
-      const own = { ...ports, network: { listen: network.listen.bind(network), dial: network.dial.bind(network) } }
-      await connectClient(cluster, { secret, ports: own })
-      expect(tlsOf(cluster).plain.sdk).toBe(1)
-      expect(await refusal(cluster, { secret, tls: true, ports: own })).toMatch(/^CASSIO_CONFIG .*no TLS/)
-    }, { nodes: 1 })
+    await withAccess(
+      async (_, cluster) => {
+        const ports = cluster.clientPorts('own')
+        const { network } = ports
+        const own = {
+          ...ports,
+          network: { listen: network.listen.bind(network), dial: network.dial.bind(network) },
+        }
+        await connectClient(cluster, { secret, ports: own })
+        expect(tlsOf(cluster).plain.sdk).toBe(1)
+        expect(await refusal(cluster, { secret, tls: true, ports: own })).toMatch(
+          /^CASSIO_CONFIG .*no TLS/,
+        )
+      },
+      { nodes: 1 },
+    )
   })
 })
 
@@ -80,16 +94,22 @@ describe('tls: required', () => {
       await failure(released.handshake(secret))
       expect(released.farewell).toMatch(/CASSIO_UNAUTHORIZED/)
       const redis = await RespClient.dial(cluster)
-      expect(JSON.stringify(await cluster.run(redis.ask('AUTH', secret)))).toMatch(/CASSIO_TLS_REQUIRED .*--tls/)
+      expect(String(await cluster.run(redis.ask('AUTH', secret)))).toMatch(
+        /CASSIO_TLS_REQUIRED .*--tls/,
+      )
       expect(tlsOf(cluster).plainAccepted).toBe(0)
     }, REQUIRED)
   })
 
   test('tls: plain HTTP: probes are answered, a bare GET is redirected, the rest refused', async () => {
     await withAccess(async (_, cluster) => {
-      for (const path of ['/live', '/ready']) expect((await ask(cluster, 'GET', path)).status).toBe(200)
+      for (const path of ['/live', '/ready'])
+        expect((await ask(cluster, 'GET', path)).status).toBe(200)
       const moved = await ask(cluster, 'GET', '/console?a=b')
-      expect([moved.status, moved.headers.location]).toEqual([308, `https://${cluster.contactPoints[0]}/console?a=b`])
+      expect([moved.status, moved.headers.location]).toEqual([
+        308,
+        `https://${cluster.contactPoints[0]}/console?a=b`,
+      ])
       for (const [method, headers] of [
         ['PUT', {}],
         ['GET', { Authorization: `Bearer ${secret}` }],
@@ -111,32 +131,49 @@ describe('tls: required', () => {
   })
 
   test('tls: from off to required, node by node under load: no request fails', async () => {
-    await withAccess(async (world, cluster) => {
-      const client = await connectClient(cluster, { secret })
-      await underLoad(cluster, client, async () => {
-        await roll(cluster, 0, { tls: 'auto' })
-        expect(tlsOf(cluster).plain).toEqual({ ...NONE, peers: 2 })
-        await roll(cluster, 1, { tls: 'auto' })
-        await roll(cluster, 2, { tls: 'auto' })
-        expect([0, 1, 2].map((index) => tlsOf(cluster, index).plain)).toEqual([NONE, NONE, NONE])
-        await world.start('access', { do: 'tls', mode: 'required' })
-        await cluster.simulation.sleep(4_000)
-        await roll(cluster, 1, { tls: 'auto' })
-      })
-      expect([0, 1, 2].map((index) => tlsOf(cluster, index).mode)).toEqual(Array(3).fill('required'))
-    }, { node: { tls: 'off' } })
+    await withAccess(
+      async (world, cluster) => {
+        const client = await connectClient(cluster, { secret })
+        await underLoad(cluster, client, async () => {
+          await roll(cluster, 0, { tls: 'auto' })
+          expect(tlsOf(cluster).plain).toEqual({ ...NONE, peers: 2 })
+          await roll(cluster, 1, { tls: 'auto' })
+          await roll(cluster, 2, { tls: 'auto' })
+          expect([0, 1, 2].map((index) => tlsOf(cluster, index).plain)).toEqual([NONE, NONE, NONE])
+          await world.start('access', { do: 'tls', mode: 'required' })
+          await cluster.simulation.sleep(4_000)
+          await roll(cluster, 1, { tls: 'auto' })
+        })
+        expect([0, 1, 2].map((index) => tlsOf(cluster, index).mode)).toEqual(
+          Array(3).fill('required'),
+        )
+      },
+      { node: { tls: 'off' } },
+    )
   })
 
   test('tls: becomes required: open plain connections get their answers, then end', async () => {
     await withAccess(async (world, cluster) => {
       const client = await connectClient(cluster, { secret, tls: false })
-      const [idle, waiting] = [await RespClient.dial(cluster), await RespClient.dial(cluster, 0, 'waiting')]
-      for (const redis of [idle, waiting]) await cluster.run(redis.ask('AUTH', secret))
-      const released = await WireClient.connect(cluster.simulation, cluster.contactPoints[0]!, { secret })
-      waiting.write('BLPOP absent 1\r\n')
-      await cluster.advance(100)
-      await world.edit({ do: 'tls', mode: 'required' })
-      expect(await cluster.run(waiting.next())).toBeNull()
+      const [idle, busy] = [
+        await RespClient.dial(cluster),
+        await RespClient.dial(cluster, 0, 'busy'),
+      ]
+      for (const redis of [idle, busy]) await cluster.run(redis.ask('AUTH', secret))
+      const released = await WireClient.connect(cluster.simulation, cluster.contactPoints[0]!, {
+        secret,
+      })
+      const count = async () => {
+        let answered = 0
+        while (typeof (await busy.ask('INCR', 'count')) === 'number') answered += 1
+        return answered
+      }
+      const [answered] = await cluster.run(
+        Promise.all([count(), world.start('access', { do: 'tls', mode: 'required' })]),
+      )
+      const encrypted = await connectClient(cluster, { secret, name: 'encrypted' })
+      expect(answered).toBeGreaterThan(0)
+      expect(String(await cluster.run(encrypted.get('count')))).toBe(String(answered))
       await cluster.advance(4_000)
       expect(tlsOf(cluster).plain).toEqual(NONE)
       expect(released.farewell).toMatch(/CASSIO_UNAUTHORIZED/)
@@ -148,13 +185,19 @@ describe('tls: required', () => {
   })
 
   test('tls: required while a member has it off: its links end, and it says why', async () => {
-    await withAccess(async (world, cluster) => {
-      for (const index of [0, 1]) await cluster.run(roll(cluster, index, { tls: 'auto' }))
-      await world.edit({ do: 'tls', mode: 'required' })
-      await cluster.advance(5_000)
-      expect([tlsOf(cluster).plain, cluster.node(0).sees([cluster.contactPoints[2]!])]).toEqual([NONE, false])
-      expect(problemsOf(cluster, 2).join()).toContain('tls-off: the cluster requires TLS')
-    }, { node: { tls: 'off' } })
+    await withAccess(
+      async (world, cluster) => {
+        for (const index of [0, 1]) await cluster.run(roll(cluster, index, { tls: 'auto' }))
+        await world.edit({ do: 'tls', mode: 'required' })
+        await cluster.advance(5_000)
+        expect([tlsOf(cluster).plain, cluster.node(0).sees([cluster.contactPoints[2]!])]).toEqual([
+          NONE,
+          false,
+        ])
+        expect(problemsOf(cluster, 2).join()).toContain('tls-off: the cluster requires TLS')
+      },
+      { node: { tls: 'off' } },
+    )
   })
 })
 
@@ -164,17 +207,25 @@ describe('tls: secrets', () => {
     await withAccess(async (_, cluster) => {
       await underLoad(cluster, await connectClient(cluster, { secret }), async () => {
         for (const index of [0, 1, 2]) await roll(cluster, index, { secretsAlso: [next] })
-        for (const index of [0, 1]) await roll(cluster, index, { secret: next, secretsAlso: [secret] })
+        for (const index of [0, 1])
+          await roll(cluster, index, { secret: next, secretsAlso: [secret] })
       })
-      await underLoad(cluster, await connectClient(cluster, { secret: next, name: 'next' }), async () => {
-        await roll(cluster, 2, { secret: next, secretsAlso: [secret] })
-        for (const index of [0, 1, 2]) await roll(cluster, index, { secret: next })
-      })
+      await underLoad(
+        cluster,
+        await connectClient(cluster, { secret: next, name: 'next' }),
+        async () => {
+          await roll(cluster, 2, { secret: next, secretsAlso: [secret] })
+          for (const index of [0, 1, 2]) await roll(cluster, index, { secret: next })
+        },
+      )
       expect(await refusal(cluster, { secret, name: 'late' })).toMatch(/^CASSIO_UNAUTHORIZED/)
     })
   })
 
-  test.each([[19, true], [20, false]])('tls: a secret of %d characters: warned of: %s', async (length, isWeak) => {
+  test.each([
+    [19, true],
+    [20, false],
+  ])('tls: a secret of %d characters: warned of: %s', async (length, isWeak) => {
     await withCluster({ nodes: 1, node: { secret: 'x'.repeat(length) } }, async (cluster) => {
       expect(logOf(cluster).includes('cassio secret')).toBe(isWeak)
     })

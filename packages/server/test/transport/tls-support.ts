@@ -19,11 +19,18 @@ export function problemsOf(cluster: SimulatedCluster, index = 0): string[] {
 
 /** The log of a node, a line each. */
 export function logOf(cluster: SimulatedCluster, index = 0): string {
-  return cluster.machine(index).logLines().map((line) => JSON.stringify(line)).join('\n')
+  return cluster
+    .machine(index)
+    .logLines()
+    .map((line) => JSON.stringify(line))
+    .join('\n')
 }
 
 /** @returns the code and message with which `connect` fails. */
-export async function refusal(cluster: SimulatedCluster, options: ClientOptions & { name?: string }): Promise<string> {
+export async function refusal(
+  cluster: SimulatedCluster,
+  options: ClientOptions & { name?: string },
+): Promise<string> {
   const { code, message } = await failure(connectClient(cluster, options).then(() => 'connected'))
   return `${code} ${message}`
 }
