@@ -47,7 +47,8 @@ test('tls: a released cluster is upgraded, requires TLS, and loses a node: no wr
   await cluster.nodes[0]!.kill()
   cluster.nodes[0]!.start()
   await cluster.untilWhole()
-  expect((await client.status(cluster.addresses[0])).tls).toMatchObject({
+  const { tls } = await until('the client is back', () => client.status(cluster.addresses[0]))
+  expect(tls).toMatchObject({
     mode: 'required',
     plainAccepted: 0,
   })
