@@ -45,10 +45,9 @@ function bundle(outdir, { sourcemap = 'linked' } = {}) {
     lineLimit: 120,
     legalComments: 'none',
     alias: Object.fromEntries(
-      ['client', 'env', 'files', 'placement', 'protocol', 'server', 'storage'].map((name) => [
-        `@cassiopeia/${name}`,
-        source(name),
-      ]),
+      ['client', 'env', 'files', 'mirror', 'placement', 'protocol', 'server', 'storage'].map(
+        (name) => [`@cassiopeia/${name}`, source(name)],
+      ),
     ),
     metafile: true,
     logLevel: 'warning',

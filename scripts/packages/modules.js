@@ -19,7 +19,7 @@ const SETTINGS = {
   // Modules name others beside them by these two, which a file of many modules does not need.
   define: { __filename: '"index.js"', __dirname: '""', ...define },
   alias: Object.fromEntries(
-    ['env', 'files', 'placement', 'protocol', 'storage'].map((name) => [
+    ['env', 'files', 'mirror', 'placement', 'protocol', 'storage'].map((name) => [
       `@cassiopeia/${name}`,
       source(name),
     ]),

@@ -48,6 +48,8 @@ import { ClientFiles } from './files/client-files'
 import { encodeKey, encodePrefix, type Key } from './keys'
 import { ClientLeases } from './leases/client-leases'
 import type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './leases/lease'
+import type { Mirror } from './mirror/client-mirror'
+import type { MirrorOptions } from './mirror/mirror-options'
 import type { OperationOutcome } from './operation-name'
 import { type ClientOptions, type ClientSettings, parseOptions } from './options'
 import { PrefixedClient } from './prefixed-client'
@@ -395,6 +397,22 @@ export class CassioClient {
   /** Lists the leases whose keys this user may write, sorted by name. */
   leases(options: LeaseListOptions = NO_OPTIONS): Promise<LeaseInfo[]> {
     return this.leaseCalls.list(options)
+  }
+
+  /**
+   * Keeps a copy of all keys that begin with `prefix` in this process (see `Mirror`). It connects
+   * by itself, and keeps trying until `close` or `disconnect`.
+   * @throws TypeError or RangeError for wrong options; CassioError CASSIO_CLOSED.
+   */
+  mirror<T = unknown>(
+    prefix: Key,
+    options: MirrorOptions & { readonly keyEncoding: 'buffer' },
+  ): Mirror<T, Buffer>
+  mirror<T = unknown>(prefix: Key, options?: MirrorOptions): Mirror<T>
+  mirror(prefix: Key, options: MirrorOptions = NO_OPTIONS): Mirror<unknown, string | Buffer> {
+    // Programs without a mirror do not load its code.
+    const mirrors = require('./mirror/client-mirror') as typeof import('./mirror/client-mirror')
+    return new mirrors.Mirror(this.caller, this.scanCaller, encodePrefix(prefix), options)
   }
 
   /**

@@ -20,6 +20,7 @@
  *   numbers, and `change-line` runs the updates of one key in order.
  * - `transactions/` changes several keys atomically, `coordination/` has locks and the like, and
  *   `files/` stores what is larger than a value.
+ * - `mirror/` keeps a copy of a prefix current.
  * - `repair-run` repairs all partitions, and `repair-summary` adds up the results.
  *
  * `access` administers users and tokens.
@@ -107,6 +108,8 @@ export type {
 export type { FileStream } from './files/file-stream'
 export type { Key } from './keys'
 export type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './leases/lease'
+export type { Mirror, MirrorEvent } from './mirror/client-mirror'
+export type { MirrorOptions } from './mirror/mirror-options'
 export type { OperationOutcome } from './operation-name'
 export { type ClientOptions, type ClientPorts, DEFAULT_PORT } from './options'
 export type { PrefixedClient } from './prefixed-client'

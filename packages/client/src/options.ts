@@ -13,7 +13,8 @@ import { type ClientTlsOptions, securityViolations } from './security'
 export const DEFAULT_PORT = 9000
 
 /** The parts of the outside world that the client uses. */
-export type ClientPorts = Pick<Ports, 'clock' | 'timers' | 'random' | 'network' | 'onStandstill'>
+export type ClientPorts = Pick<Ports, 'clock' | 'timers' | 'random' | 'network' | 'onStandstill'> &
+  Partial<Pick<Ports, 'disk'>>
 
 /**
  * Options of `new CassioClient()`. All may be left out; `CLIENT_OPTIONS` has defaults and limits.

@@ -17,6 +17,8 @@ import type { DeletionReport } from './delete-keys'
 import { decodeTextKey, encodePrefix, type Key } from './keys'
 import type { ClientLeases, LeaseScope } from './leases/client-leases'
 import type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './leases/lease'
+import type { Mirror } from './mirror/client-mirror'
+import type { MirrorOptions } from './mirror/mirror-options'
 import { mapEach, type ScanEntry } from './scan'
 import type { TouchOptions } from './touch'
 import type { Transaction } from './transaction'
@@ -190,6 +192,15 @@ export class PrefixedClient implements KeyCalls {
 
   async leases(options: LeaseListOptions = {}): Promise<LeaseInfo[]> {
     return this.leaseCalls.list(options, this.leaseScope())
+  }
+
+  mirror<T = unknown>(
+    prefix: Key,
+    options: MirrorOptions & { readonly keyEncoding: 'buffer' },
+  ): Mirror<T, Buffer>
+  mirror<T = unknown>(prefix: Key, options?: MirrorOptions): Mirror<T>
+  mirror(prefix: Key, options?: MirrorOptions): Mirror<unknown, string | Buffer> {
+    return this.client.mirror(this.whole(prefix), options).hiding(this.bytes)
   }
 
   explain(key: Key, options?: CallOptions): Promise<Explanation> {

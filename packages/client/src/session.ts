@@ -29,6 +29,8 @@ export class Session {
   private readonly aborter = new AbortController()
   /** Watches the abort signals of waits that last longer than a single call. */
   readonly aborts = new AbortWatch<() => void>((end) => end())
+  /** The open mirrors, which end with the session. */
+  readonly mirrors = new Set<{ close(): Promise<void> }>()
 
   constructor(private readonly settings: ClientSettings) {
     this.listeners = new Listeners((call) => this.ports.timers.soon(call))
@@ -160,8 +162,9 @@ export class Session {
   }
 
   private async close(): Promise<void> {
+    const mirrors = [...this.mirrors].map((mirror) => mirror.close())
     this.aborter.abort()
-    const closing = Promise.all([...this.abandoned, this.link && closeLink(this.link)])
+    const closing = Promise.all([...mirrors, ...this.abandoned, this.link && closeLink(this.link)])
     const { onStandstill } = this.link === undefined ? {} : this.ports
     if (onStandstill === undefined) await closing
     else await settledOrStill(closing, onStandstill)

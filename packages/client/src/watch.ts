@@ -1,6 +1,5 @@
-import { sleep } from '@cassiopeia/env'
 import {
-  CassioError,
+  type CassioError,
   CELL_STAMP_AT,
   ChangeMark,
   cellExpiryMs,
@@ -8,12 +7,9 @@ import {
   cellSize,
   formatStamp,
   isTombstone,
-  packedCellsFault,
   type StampText,
   stampText,
   type WatchAnswer,
-  type WatchFilter,
-  type WatchParams,
 } from '@cassiopeia/protocol'
 import {
   checkNames,
@@ -24,11 +20,9 @@ import {
   wantsStored,
 } from './call-options'
 import type { Caller } from './caller'
-import { abortedError, withoutCall } from './failures'
 import { encodeKey, encodePrefix, type Key } from './keys'
-import type { PoolNode } from './pool-node'
 import { readScanEntry } from './scan'
-import { despiteStandstill } from './standstill'
+import { WatchRequests } from './watch-requests'
 
 export interface WatchOptions {
   /**
@@ -82,17 +76,12 @@ export type WatchEvent<T = unknown, K = string> = { readonly place: string } & (
 
 /** A node answers after this time even when nothing has changed. */
 const WAIT_MS = 5_000
-/** Added to `WAIT_MS`, for the answer to travel. */
-const GRACE_MS = 3_000
 const SILENCE_MS = 30_000
-const PAUSE_MS = 100
 /**
  * The latest version of this many keys is remembered, because after a change of nodes the new one
  * may repeat recent changes.
  */
 const KEYS_MAX = 16_384
-/** Errors that another node would return as well. */
-const FINAL: ReadonlySet<string> = new Set(['CASSIO_INVALID', 'CASSIO_ABORTED', 'CASSIO_FORBIDDEN'])
 
 /**
  * Iterates over changes as they happen:
@@ -105,19 +94,16 @@ export class Watch<T = unknown, K = string> implements AsyncIterableIterator<Wat
    * @throws as `next` does.
    */
   readonly started: Promise<void>
-  private readonly filter: WatchFilter
-  private readonly timeoutMs: number
+  private readonly requests: WatchRequests
   private readonly encoding: 'utf8' | 'buffer'
   private readonly isStored: boolean
   private readonly aborter = new AbortController()
   private readonly seen = new Map<string, StampText>()
   private events: WatchEvent<T, K>[] = []
   private place: string | undefined
-  private node: PoolNode | undefined
-  private id = ''
-  private answered = 0
-  /** Nodes whose version has no watches. */
-  private readonly older = new Set<PoolNode>()
+  /** Up to when the watch is complete with the events that wait, and without them. */
+  private currentMs = Number.NEGATIVE_INFINITY
+  private takenMs = Number.NEGATIVE_INFINITY
   /** The request in flight. */
   private asking: Promise<void> | undefined
   private isOver = false
@@ -134,9 +120,9 @@ export class Watch<T = unknown, K = string> implements AsyncIterableIterator<Wat
       throw new TypeError('give key or prefix, not both')
     }
     if (from !== undefined && typeof from !== 'string') throw new TypeError('from must be text')
-    this.filter =
+    const filter =
       key === undefined ? { prefix: encodePrefix(prefix ?? '') } : { key: encodeKey(key) }
-    this.timeoutMs = timeoutOf(options, SILENCE_MS)
+    const timeoutMs = timeoutOf(options, SILENCE_MS)
     this.encoding = keyEncodingOf(options)
     this.isStored = wantsStored(options)
     this.place = from
@@ -150,10 +136,22 @@ export class Watch<T = unknown, K = string> implements AsyncIterableIterator<Wat
         this.aborter.signal.addEventListener('abort', () => aborts.remove(signal, end))
       }
     }
+    const terms = { filter, from, timeoutMs, waitMs: WAIT_MS }
+    this.requests = new WatchRequests(caller, terms, this.aborter.signal)
     this.started = this.ask()
     this.asking = this.started
     // If the caller does not await `started`, `next` reports the failure.
     this.started.catch(() => {})
+  }
+
+  /**
+   * Every write that was acknowledged longer ago than this many milliseconds, and began after the
+   * watch, has been returned by `next` or lies behind a gap. Infinity until a node has said so;
+   * nodes of earlier versions never do.
+   */
+  get staleMs(): number {
+    const currentMs = this.events.length > 0 ? this.takenMs : this.currentMs
+    return Math.ceil(this.caller.session.ports.clock.monotonicMs() - currentMs)
   }
 
   /**
@@ -199,70 +197,14 @@ export class Watch<T = unknown, K = string> implements AsyncIterableIterator<Wat
   }
 
   /** Fetches the next changes. */
-  private ask(): Promise<void> {
-    return despiteStandstill(
-      this.caller.session.ports,
-      () => this.askNodes(),
-      () => true,
-    )
+  private async ask(): Promise<void> {
+    const { answer, currentMs } = await this.requests.next()
+    this.take(answer)
+    this.takenMs = this.currentMs
+    this.currentMs = Math.max(this.currentMs, currentMs ?? this.currentMs)
   }
 
-  /** Tries one node after another until one answers. */
-  private async askNodes(): Promise<void> {
-    const { session } = this.caller
-    const { clock, timers } = session.ports
-    const { signal } = this.aborter
-    const untilMs = clock.monotonicMs() + this.timeoutMs
-    for (;;) {
-      let failure: unknown
-      try {
-        this.node ??= this.chooseNode()
-        if (this.node !== undefined) {
-          this.take(await this.question(this.node, signal))
-          return
-        }
-        failure = new CassioError('CASSIO_CONNECTION', 'no node can be reached')
-      } catch (error) {
-        failure = error
-      }
-      if (session.isClosed) session.dispatcher()
-      if (signal.aborted) throw abortedError('none', signal)
-      const explained = withoutCall(failure, 'watches')
-      const isOlder = explained !== failure && this.node !== undefined
-      if (isOlder) this.older.add(this.node!)
-      failure = explained
-      const isFinal = !isOlder && FINAL.has((failure as CassioError).code)
-      this.node = undefined
-      if (isFinal || clock.monotonicMs() >= untilMs) throw failure
-      await sleep(timers, PAUSE_MS)
-    }
-  }
-
-  private question(target: PoolNode, signal: AbortSignal): Promise<WatchAnswer> {
-    const { id, filter, place, answered } = this
-    const params: WatchParams = { id, filter, answered, waitMs: WAIT_MS, ...(place && { place }) }
-    const options = { timeoutMs: WAIT_MS + GRACE_MS, signal }
-    return this.caller.call<WatchAnswer>('watch', params, -1, options, { target, isOnce: true })
-  }
-
-  /** Picks a random connected node and begins a new watch there. */
-  private chooseNode(): PoolNode | undefined {
-    const { session } = this.caller
-    const { pool } = session.dispatcher()
-    const present = pool.ready.filter((node) => !this.older.has(node))
-    // If all nodes are older ones, try them again: they may have been upgraded.
-    const ready = present.length > 0 ? present : pool.ready
-    const { random } = session.ports
-    this.id = random.bytes(16).toString('hex')
-    this.answered = 0
-    return ready[Math.floor(random.unit() * ready.length)]
-  }
-
-  private take({ number, place, gap, cells, marks }: WatchAnswer): void {
-    const fault = packedCellsFault(cells)
-    if (fault !== undefined)
-      throw new CassioError('CASSIO_PROTOCOL', `a watch's answer is damaged: ${fault}`)
-    this.answered = number
+  private take({ place, gap, cells, marks }: WatchAnswer): void {
     // Only the last event of an answer gets the new place. A watch that continues from an earlier
     // one gets the whole answer again, and misses nothing.
     const before = this.place ?? place

@@ -380,6 +380,7 @@ export {
   type ChangesParams,
   type ChangesPlace,
   type ExpiryFilter,
+  heldAtLeastMs,
   type WatchAnswer,
   type WatchFilter,
   type WatchParams,

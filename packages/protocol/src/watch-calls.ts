@@ -49,6 +49,23 @@ export interface WatchAnswer {
    * sent.
    */
   readonly marks: Buffer
+  /**
+   * When this answer was made, every write that had been acknowledged longer ago than this was in
+   * it, in an earlier answer, or behind a gap. Absent: unknown, as with nodes of earlier versions.
+   */
+  readonly staleMs?: number
+  /** How long the node has held the question. */
+  readonly waitedMs?: number
+  /** The time by the nodes' clocks, for judging expiry. Nodes of earlier versions send none. */
+  readonly wallMs?: number
+}
+
+/** Monotonic clocks of two machines differ in their rates by less than this. */
+const RATE_DIFFERENCE_MAX = 0.002
+
+/** The least time that has passed on this machine while another one has measured `waitedMs`. */
+export function heldAtLeastMs(waitedMs: unknown): number {
+  return typeof waitedMs === 'number' && waitedMs > 0 ? waitedMs * (1 - RATE_DIFFERENCE_MAX) : 0
 }
 
 /**
@@ -80,6 +97,9 @@ export interface ChangesAnswer {
   readonly cells: Buffer
   /** `ChangeMark`s, one byte for each cell. */
   readonly marks: Buffer
+  /** How long the node has held the question, and its wall clock. Earlier versions send neither. */
+  readonly waitedMs?: number
+  readonly wallMs?: number
 }
 
 export const ChangeMark = Object.freeze({

@@ -25,6 +25,7 @@ export function openWatches(
     timers: ports.timers,
     view,
     nowMs: () => time.refresh(),
+    wallMs: () => ports.clock.wallMs(),
     stampTimeMs: () => stamper.reading.stampTimeMs,
     read: async (key) => cellOf(key, await serial.read(key, time.refresh() + READ_MS)),
   })

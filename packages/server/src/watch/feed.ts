@@ -17,8 +17,10 @@ import {
 import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 import { type Change, ChangeVotes } from './change-votes'
 import type { KeyFilter } from './filter'
+import { Freshness } from './freshness'
 import { Losses } from './losses'
 import { isSameJournal, type WatchPlace } from './place'
+import { ANSWER_BYTES_MAX } from './recorder'
 import type { WatchEvent, Watcher } from './watcher'
 
 /** What a feed needs of its node. */
@@ -86,6 +88,7 @@ export class Feed {
    * @throws CassioError CASSIO_UNAVAILABLE.
    */
   readonly started: Promise<void>
+  readonly freshness = new Freshness((isKnown) => this.sees(isKnown))
   private readonly votes: ChangeVotes
   private readonly losses = new Losses()
   private readonly members = new Map<string, Followed>()
@@ -102,6 +105,8 @@ export class Feed {
    */
   private told: WatchPlace
   private next: WatchPlace
+  /** What `freshness` had seen when `next` was set. */
+  private nextSeenMs = Number.NEGATIVE_INFINITY
   /** Changes are reported one after the other, although some values must be read first. */
   private telling: Promise<void> = Promise.resolve()
   private untold = 0
@@ -191,6 +196,7 @@ export class Feed {
       // The member has left the cluster, and others hold its partitions now.
       if (seat < 0) {
         this.members.delete(id)
+        this.freshness.onLeft(id)
         return
       }
       try {
@@ -199,6 +205,9 @@ export class Feed {
         const params = { filter: this.filter, waitMs: this.waitMsOf(member), ...(from && { from }) }
         const answer = await this.ports.ask(seat, params)
         if (this.isClosed) return
+        const { cells, waitedMs, wallMs } = answer
+        const isPartial = cells.length >= ANSWER_BYTES_MAX
+        this.freshness.onAnswer(id, { askedMs, isPartial, waitedMs, wallMs }, this.ports.nowMs())
         member.shownMs = askedMs
         const doubtful = this.onAnswer(id, seat, member, answer)
         // What the member has shown is reported before it is asked for more. So at most one answer
@@ -207,6 +216,7 @@ export class Feed {
         await this.telling
       } catch {
         member.isHeard = false
+        this.freshness.onSilence(id)
         await sleep(this.ports.timers, RETRY_MS)
       }
     }
@@ -229,7 +239,9 @@ export class Feed {
   ): readonly Change[] {
     const nowMs = this.ports.nowMs()
     const isNew = member.place === undefined && this.isResumed
-    if (answer.isCutOff || isNew) this.onLoss(id, isNew ? 0 : member.heardMs, nowMs)
+    // A member records changes only from its first answer on.
+    const isBehind = member.place === undefined && this.isStarted
+    if (answer.isCutOff || isNew || isBehind) this.onLoss(id, isNew ? 0 : member.heardMs, nowMs)
     member.place = answer.next
     member.heardMs = nowMs
     member.isHeard = true
@@ -250,6 +262,7 @@ export class Feed {
     const { doubtful } = this.votes
     this.votes.doubtful = []
     this.doubts += doubtful.length
+    this.freshness.advanceByAll(this.members.keys())
     this.settle()
     if (!this.isStarted && this.sees((each) => this.members.get(each)?.isHeard === true)) {
       this.isStarted = true
@@ -267,9 +280,13 @@ export class Feed {
    */
   private onLoss(id: string, fromMs: number, nowMs: number): void {
     const lost = this.losses.add(id, fromMs, nowMs)
-    if (!this.sees((each) => !lost.has(each))) {
-      this.tellGap('nodes have restarted, or no longer know all their changes')
-    }
+    this.freshness.onLoss(id, nowMs)
+    if (!this.sees((each) => !lost.has(each))) this.tellLoss()
+  }
+
+  private tellLoss(): void {
+    this.freshness.onGap()
+    this.tellGap('nodes have restarted, or no longer know all their changes')
   }
 
   /** Whether every acknowledged write is known to at least one of these members. */
@@ -292,6 +309,8 @@ export class Feed {
   private look(): void {
     const nowMs = this.ports.nowMs()
     if (this.sees((id) => this.members.get(id)?.isHeard === true)) this.seenMs = nowMs
+    this.freshness.advanceByQuorums(nowMs)
+    if (this.freshness.isStuck(nowMs)) this.tellLoss()
     this.complete()
     this.settle()
     const blindMs = nowMs - this.seenMs
@@ -329,11 +348,14 @@ export class Feed {
   private settle(): void {
     if (!this.isStarted || !this.votes.isSettled || this.doubts > 0) return
     const { next } = this
+    const { seenMs } = this.freshness
+    const currentMs = this.votes.isWaiting ? this.nextSeenMs : seenMs
     this.next = this.places()
+    this.nextSeenMs = seenMs
     this.votes.checkpoint()
     this.inOrder(async () => {
       this.told = next
-      for (const watcher of this.watchers) watcher.tell({ events: [], place: next })
+      for (const watcher of this.watchers) watcher.tell({ events: [], place: next, currentMs })
     })
   }
 

@@ -1,8 +1,11 @@
 import { CellPacker, type ChangesAnswer, type ChangesPlace, cellSize } from '@cassiopeia/protocol'
 import { isSameJournal } from './place'
 
-/** The limit for one answer. A single change may be larger. */
-const ANSWER_BYTES_MAX = 1024 * 1024
+/**
+ * An answer ends with the change that reaches this size. In all versions, a smaller answer has all
+ * changes that there are.
+ */
+export const ANSWER_BYTES_MAX = 1024 * 1024
 
 export interface RecordedChange {
   /** A copy of the written cell. */

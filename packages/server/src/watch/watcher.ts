@@ -18,6 +18,8 @@ export type WatchEvent =
 export interface WatchBatch {
   readonly events: readonly WatchEvent[]
   readonly place: WatchPlace
+  /** With these events, every write that was acknowledged before this time has been reported. */
+  readonly currentMs?: number
 }
 
 /** The limit for events that wait for one slow reader. */
@@ -30,6 +32,11 @@ const SLOW = 'the reader was too slow, and changes were dropped'
  * is one for all readers (`Backlogs`).
  */
 export class Watcher {
+  /**
+   * Every write that was acknowledged before this time of the monotonic clock is among the events
+   * that were taken, or behind a gap.
+   */
+  currentMs = Number.NEGATIVE_INFINITY
   private waiting: WatchBatch[] = []
   private bytes = 0
   private wake: (() => void) | undefined
@@ -92,7 +99,7 @@ export class Watcher {
       bytes += size
       count += 1
       events.push(...batch.events)
-      this.place = batch.place
+      this.pass(batch)
     }
     this.letGo(count)
     if (events.length === 0 && this.error !== undefined) throw this.error
@@ -104,8 +111,8 @@ export class Watcher {
     if (batch.events.length === 0) {
       // The batch has no events, so it only advances the cursor of the last waiting batch.
       const last = this.waiting.pop()
-      if (last === undefined) this.place = batch.place
-      else this.waiting.push({ events: last.events, place: batch.place })
+      if (last === undefined) this.pass(batch)
+      else this.waiting.push({ ...batch, events: last.events })
       return
     }
     const bytes = bytesOf(batch)
@@ -132,6 +139,11 @@ export class Watcher {
     this.letGo(rest.length)
     this.isCounted = false
     this.waiting = rest
+  }
+
+  private pass({ place, currentMs = this.currentMs }: WatchBatch): void {
+    this.place = place
+    this.currentMs = Math.max(this.currentMs, currentMs)
   }
 
   /** Removes the first batches. */

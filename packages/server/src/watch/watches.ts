@@ -55,7 +55,7 @@ export class Watches {
   constructor(
     private readonly journal: ChangeJournal,
     private readonly calls: PeerCalls,
-    private readonly ports: Omit<FeedPorts, 'ask'>,
+    private readonly ports: Omit<FeedPorts, 'ask'> & { wallMs(): number },
   ) {}
 
   /** The number of watchers of all kinds. */
@@ -68,7 +68,7 @@ export class Watches {
   /** Serves call 'changes' of another node. @throws CassioError CASSIO_INVALID. */
   async changes(params: unknown): Promise<ChangesAnswer> {
     this.checkOpen()
-    return this.journal.answer(params)
+    return this.ownChanges(params)
   }
 
   /** Call it when the cluster map has changed. */
@@ -121,6 +121,14 @@ export class Watches {
     return encodePlace(place, view?.everyone.every(isReader) ?? false)
   }
 
+  /** How fresh the events are that a watcher has taken, and the time by the nodes' clocks. */
+  freshnessOf(watcher: Watcher): { readonly staleMs?: number; readonly wallMs: number } {
+    const nowMs = this.ports.nowMs()
+    const staleMs = Math.ceil(nowMs - watcher.currentMs)
+    const wallMs = this.feedOf.get(watcher)?.freshness.wallMs(nowMs) ?? this.ports.wallMs()
+    return { ...(Number.isFinite(staleMs) && { staleMs }), wallMs }
+  }
+
   /** Serves call 'watch'. @throws CassioError. */
   async answer(params: unknown, login: Login): Promise<WatchAnswer> {
     const given = readParams(params)
@@ -143,7 +151,8 @@ export class Watches {
     if (session === undefined || (answered !== number && answered !== number - 1)) {
       return this.begin(id, filter, place)
     }
-    session.askedMs = this.ports.nowMs()
+    const askedMs = this.ports.nowMs()
+    session.askedMs = askedMs
     session.release()
     // The previous answer was lost, so it is sent again.
     if (answered < number) return session.last
@@ -152,7 +161,7 @@ export class Watches {
     const batch = watcher.take(ANSWER_BYTES_MAX)
     session.askedMs = this.ports.nowMs()
     session.last = this.answerOf(batch, session.last.number + 1)
-    return session.last
+    return this.dated(session.last, watcher, askedMs)
   }
 
   close(): void {
@@ -174,6 +183,7 @@ export class Watches {
     filter: KeyFilter,
     place: string | undefined,
   ): Promise<WatchAnswer> {
+    const beganMs = this.ports.nowMs()
     this.sessions.get(id)?.watcher.close()
     this.sessions.delete(id)
     const watcher = await this.open(filter, place === undefined ? undefined : readPlace(place))
@@ -181,7 +191,20 @@ export class Watches {
     const askedMs = this.ports.nowMs()
     this.sessions.set(id, { watcher, name: filterName(filter), last, askedMs, release() {} })
     this.arm()
-    return last
+    return this.dated(last, watcher, beganMs)
+  }
+
+  /** Adds the times to an answer. One that is sent again has none: they would be out of date. */
+  private dated(answer: WatchAnswer, watcher: Watcher, askedMs: number): WatchAnswer {
+    const waitedMs = Math.floor(this.ports.nowMs() - askedMs)
+    return { ...answer, waitedMs, ...this.freshnessOf(watcher) }
+  }
+
+  private async ownChanges(params: unknown): Promise<ChangesAnswer> {
+    const askedMs = this.ports.nowMs()
+    const answer = await this.journal.answer(params)
+    const waitedMs = Math.floor(this.ports.nowMs() - askedMs)
+    return { ...answer, waitedMs, wallMs: this.ports.wallMs() }
   }
 
   private untilReady(session: Session, waitMs: number): Promise<void> {
@@ -300,7 +323,7 @@ export class Watches {
 
   private async ask(seat: number, params: ChangesParams): Promise<ChangesAnswer> {
     const view = this.ports.view()!
-    if (seat === view.ownIndex) return this.journal.answer(params)
+    if (seat === view.ownIndex) return this.ownChanges(params)
     const peer = view.peers[seat]
     if (peer === undefined) throw new CassioError('CASSIO_CONNECTION', 'the node cannot be reached')
     const timeoutMs = params.waitMs + GRACE_MS

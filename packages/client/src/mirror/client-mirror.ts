@@ -1,0 +1,276 @@
+import { isUtf8 } from 'node:buffer'
+import type { Address, Disk } from '@cassiopeia/env'
+import {
+  Mirror as CellMirror,
+  type ChangeReader,
+  keyOfName,
+  type MirrorChange,
+  nameOfKey,
+  streamSource,
+} from '@cassiopeia/mirror'
+import { CassioError, keyNotation } from '@cassiopeia/protocol'
+import type { Caller } from '../caller'
+import { abortedError } from '../failures'
+import { encodePrefix, type Key } from '../keys'
+import { readScanEntry, type ScanEntry } from '../scan'
+import type { ScanCaller } from '../scan-request'
+import { Security } from '../security'
+import { clusterSource } from './cluster-source'
+import { type MirrorOptions, readMirrorOptions } from './mirror-options'
+
+/** What `mirror.changes()` returns. */
+export type MirrorEvent<T = unknown, K = string> =
+  | ({ readonly type: 'set' } & ScanEntry<T, K>)
+  | {
+      readonly type: 'delete'
+      readonly key: K
+      /** Absent if the key has expired, or a scan has found it missing. */
+      readonly stamp?: string
+      readonly expired?: true
+    }
+  /** All keys that were present at the beginning have been returned. */
+  | { readonly type: 'ready' }
+
+const ASCII = /^[ -~]*$/
+/** The errors of a mirror that its owner has ended. Its values stay readable. */
+const ENDED: ReadonlySet<unknown> = new Set(['CASSIO_CLOSED', 'CASSIO_ABORTED'])
+
+/**
+ * A copy of all keys with a prefix that keeps itself current. Reads are answered from memory.
+ *
+ * They throw CASSIO_UNAVAILABLE before `ready`, so that an incomplete copy is never taken for an
+ * empty one. After the mirror has failed, they throw its `error`.
+ */
+export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
+  /**
+   * Resolves when the mirror has all keys, from the cluster or from its file. While no node answers,
+   * it stays pending.
+   * @throws CassioError: see `error`.
+   */
+  readonly ready: Promise<void>
+  private readonly cells: CellMirror
+  private readonly hasTextKeys: boolean
+  private readonly isStored: boolean
+  /** The entries that were asked for, so that a value is decoded once. */
+  private readonly decoded = new Map<string, ScanEntry<T, K>>()
+  /** The beginning of each key's name that callers do not see. */
+  private hidden = ''
+
+  /** @throws TypeError or RangeError for wrong options. */
+  constructor(caller: Caller, scans: ScanCaller, prefix: Buffer, options: MirrorOptions) {
+    const settings = readMirrorOptions(options)
+    const { addresses, tls, token, bytesMax, rescanMs, hasTextKeys, signal } = settings
+    const { session } = caller
+    if (session.isClosed) session.dispatcher()
+    const { ports, aborts } = session
+    this.hasTextKeys = hasTextKeys
+    this.isStored = settings.isStored
+    const staleMs = () => this.staleMs
+    const security = new Security({ token, tls }, ports.network)
+    const tlsFor = (target: Address) => security.dialTls({ address: '', target, hasHadTls: false })
+    const source =
+      addresses.length > 0
+        ? streamSource(ports, { addresses, prefix, token, tlsFor, staleMs })
+        : clusterSource(caller, scans, prefix)
+    const subject = `${JSON.stringify(keyNotation(prefix))}${hasTextKeys ? '' : ', any keys'}`
+    const abort = () => void this.cells.close(abortedError('none', signal!))
+    this.cells = new CellMirror(source, ports, {
+      bytesMax,
+      rescanMs,
+      accepts: hasTextKeys ? isUtf8 : undefined,
+      file:
+        settings.file === undefined
+          ? undefined
+          : { disk: diskOf(ports), path: settings.file, subject },
+      onChange: (name) => this.decoded.delete(name),
+      onProblem: (error) => {
+        try {
+          settings.onProblem?.(error as CassioError)
+        } catch {
+          // The mirror must continue.
+        }
+      },
+      onEnd: () => {
+        if (signal !== undefined) aborts.remove(signal, abort)
+        void this.cells.close().then(() => session.mirrors.delete(this))
+      },
+    })
+    this.ready = this.cells.ready
+    session.mirrors.add(this)
+    if (signal?.aborted) abort()
+    else if (signal !== undefined) aborts.add(signal, abort)
+  }
+
+  /**
+   * Hides the beginning of all keys, for `withPrefix`.
+   * @internal
+   */
+  hiding(prefix: Buffer): this {
+    this.hidden = nameOfKey(prefix)
+    return this
+  }
+
+  /**
+   * The mirror has every write that was acknowledged longer ago than this many milliseconds. It is
+   * Infinity before `ready`, and grows while the mirror is cut off.
+   */
+  get staleMs(): number {
+    return this.cells.staleMs
+  }
+
+  /** Whether `ready` has resolved. */
+  get isReady(): boolean {
+    return this.cells.isComplete
+  }
+
+  /**
+   * Why the mirror has ended: CASSIO_FORBIDDEN or CASSIO_UNAUTHORIZED if it may not read its keys,
+   * CASSIO_REFUSED beyond `bytesMax`, CASSIO_CLOSED or CASSIO_ABORTED if you have ended it.
+   */
+  get error(): CassioError | undefined {
+    return this.cells.error as CassioError | undefined
+  }
+
+  get size(): number {
+    return this.readable().size
+  }
+
+  has(key: Key): boolean {
+    return this.readable().has(this.nameOf(key))
+  }
+
+  /**
+   * @returns the value. Each call returns the same object until the key changes: do not modify it.
+   * @throws CassioError CASSIO_CORRUPT if the value cannot be decoded.
+   */
+  get(key: Key): T | undefined {
+    const entry = this.getEntry(key)
+    if (entry?.error !== undefined) throw entry.error
+    return entry?.value
+  }
+
+  /** Returns a key's value with its stamp and expiry, as a scan does. */
+  getEntry(key: Key): ScanEntry<T, K> | undefined {
+    const name = this.nameOf(key)
+    const cells = this.readable()
+    const known = this.decoded.get(name)
+    if (known !== undefined) return known
+    const cell = cells.cell(name)
+    if (cell === undefined) return undefined
+    const entry = this.entryOf(cell, name)
+    this.decoded.set(name, entry)
+    return entry
+  }
+
+  /** Iterates over the keys, in no particular order. */
+  *keys(): Generator<K, void> {
+    for (const name of this.readable().names()) yield this.keyOf(name)
+  }
+
+  /** Iterates over the keys with their values, stamps and expiries, as a scan does. */
+  *scan(): Generator<ScanEntry<T, K>, void> {
+    const cells = this.readable()
+    for (const name of cells.names()) {
+      yield this.decoded.get(name) ?? this.entryOf(cells.cell(name)!, name)
+    }
+  }
+
+  /** A value that cannot be decoded is undefined. */
+  *values(): Generator<T, void> {
+    for (const { value } of this.scan()) yield value
+  }
+
+  *entries(): Generator<[K, T], void> {
+    for (const { key, value } of this.scan()) yield [key, value]
+  }
+
+  [Symbol.iterator](): Generator<[K, T], void> {
+    return this.entries()
+  }
+
+  /**
+   * Returns all present values, then 'ready', then each change. There are no gaps: a slow reader
+   * gets the latest value of each key. It ends when the mirror is closed.
+   * @throws the `error` of a mirror that has failed, or whose signal has fired.
+   */
+  changes(): AsyncIterableIterator<MirrorEvent<T, K>> {
+    const reader = this.cells.read()
+    let last: Promise<unknown> = Promise.resolve()
+    return {
+      next: () => {
+        const next = last.then(() => this.nextOf(reader))
+        last = next.catch(() => {})
+        return next
+      },
+      // Unlike that of a generator, this ends a `next` that waits.
+      async return() {
+        reader.close()
+        return { done: true, value: undefined }
+      },
+      [Symbol.asyncIterator]() {
+        return this
+      },
+    }
+  }
+
+  /** Stops following, and writes the file a last time. It never fails, and may be called twice. */
+  close(): Promise<void> {
+    return this.cells.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  private async nextOf(reader: ChangeReader): Promise<IteratorResult<MirrorEvent<T, K>>> {
+    while (!reader.isClosed) {
+      try {
+        const change = reader.take()
+        if (change !== undefined) return { done: false, value: this.eventOf(change) }
+      } catch (error) {
+        reader.close()
+        if ((error as CassioError).code === 'CASSIO_CLOSED') break
+        throw error
+      }
+      await reader.wait()
+    }
+    return { done: true, value: undefined }
+  }
+
+  private eventOf(change: MirrorChange): MirrorEvent<T, K> {
+    if (change.type === 'ready') return change
+    if (change.type === 'set') return { type: 'set', ...this.entryOf(change.cell, change.name) }
+    const { name, stamp, isExpired } = change
+    const key = this.keyOf(name)
+    return { type: 'delete', key, ...(stamp && { stamp }), ...(isExpired && { expired: true }) }
+  }
+
+  private readable(): CellMirror {
+    const { cells, error } = this
+    if (error !== undefined && !(ENDED.has(error.code) && cells.isComplete)) throw error
+    if (cells.isComplete) return cells
+    const advice = 'Await mirror.ready first.'
+    throw new CassioError('CASSIO_UNAVAILABLE', 'the mirror does not have all keys yet', { advice })
+  }
+
+  private entryOf(cell: Buffer, name: string): ScanEntry<T, K> {
+    const entry = readScanEntry(cell, 0, 'buffer', this.isStored) as ScanEntry<T, Buffer>
+    return { ...entry, key: this.keyOf(name) }
+  }
+
+  private nameOf(key: Key): string {
+    const isName = typeof key === 'string' && ASCII.test(key)
+    return this.hidden + (isName ? key : nameOfKey(encodePrefix(key, 'key')))
+  }
+
+  private keyOf(name: string): K {
+    const rest = name.slice(this.hidden.length)
+    if (!this.hasTextKeys) return keyOfName(rest) as K
+    return (ASCII.test(rest) ? rest : keyOfName(rest).toString()) as K
+  }
+}
+
+function diskOf({ disk }: { readonly disk?: Disk }): Disk {
+  if (disk === undefined) throw new TypeError("file: the client's option ports has no disk")
+  return disk
+}

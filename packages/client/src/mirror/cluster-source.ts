@@ -1,0 +1,77 @@
+import type { MirrorSource, SourceEvent } from '@cassiopeia/mirror'
+import { type CassioError, CELL_STAMP_AT, cellSize, parseStamp } from '@cassiopeia/protocol'
+import { AnswerShape, type Entry } from '../answers'
+import type { Caller } from '../caller'
+import { beginScan, type ScanCaller } from '../scan-request'
+import type { StoredValue } from '../stored-value'
+import { valueCell } from '../values'
+import { WatchRequests } from '../watch-requests'
+
+/** A node answers after this time even when nothing has changed, which renews `staleMs`. */
+const WAIT_MS = 2_000
+/** If no node answers for this long, the mirror reports it, and begins with a new watch and scan. */
+const SILENCE_MS = 10_000
+/** The mirror takes about this many bytes of a scan without a pause. */
+const PAGE_BYTES = 256 * 1024
+const consistency = 'QUORUM'
+
+/** The keys with a prefix, as this client gets them from the nodes. */
+export function clusterSource(caller: Caller, scans: ScanCaller, prefix: Buffer): MirrorSource {
+  const { session } = caller
+  const terms = {
+    filter: { prefix },
+    from: undefined,
+    timeoutMs: SILENCE_MS,
+    waitMs: WAIT_MS,
+    needsFreshness: true,
+  }
+
+  async function* scan(signal: AbortSignal): AsyncGenerator<Buffer> {
+    const cellOf = (cells: Buffer, at: number) => cells.subarray(at, at + cellSize(cells, at))
+    let page: Buffer[] = []
+    let bytes = 0
+    for await (const cell of beginScan(scans, { prefix, consistency, signal }, false, cellOf)) {
+      page.push(cell)
+      bytes += cell.length
+      if (bytes < PAGE_BYTES) continue
+      yield Buffer.concat(page)
+      page = []
+      bytes = 0
+    }
+    yield Buffer.concat(page)
+  }
+
+  async function get(key: Buffer, signal: AbortSignal): Promise<Buffer | undefined> {
+    try {
+      const options = { consistency, signal } as const
+      type Found = Entry<StoredValue> | undefined
+      const entry = await caller.read<Found>(key, AnswerShape.storedEntry, options)
+      if (entry === undefined) return undefined
+      const { value, stamp, expiresAtMs } = entry
+      const cell = valueCell(key, value, { ttlMs: expiresAtMs, stamp: undefined })
+      parseStamp(stamp).copy(cell, CELL_STAMP_AT)
+      return cell
+    } catch (error) {
+      if ((error as CassioError).code === 'CASSIO_FORBIDDEN') return undefined
+      throw error
+    }
+  }
+
+  return {
+    reads: { scan, get },
+    watch(signal) {
+      const requests = new WatchRequests(caller, terms, signal)
+      let connected: Promise<void> | undefined
+      return {
+        async next(): Promise<SourceEvent> {
+          connected ??= session.connect()
+          await connected
+          const { answer, madeMs, currentMs } = await requests.next()
+          const { cells, marks, gap, wallMs } = answer
+          const time = wallMs === undefined ? undefined : { wallMs, sinceMs: madeMs }
+          return { cells, marks, signal: gap === undefined ? undefined : 'gap', currentMs, time }
+        },
+      }
+    },
+  }
+}

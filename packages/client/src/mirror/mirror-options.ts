@@ -1,0 +1,93 @@
+import { MIRROR_DEFAULTS } from '@cassiopeia/mirror'
+import { type CassioError, formatAddress, parseAddress } from '@cassiopeia/protocol'
+import { checkNames, keyEncodingOf, signalOf, wantsStored } from '../call-options'
+import { type ClientTlsOptions, securityViolations } from '../security'
+
+export interface MirrorOptions {
+  /** Saves the mirror in this file, and begins with what the file has. */
+  readonly file?: string | undefined
+  /**
+   * Follows agents or nodes over HTTP, instead of the cluster through this client. A list of
+   * HOST:PORT, or one text with commas. Empty or undefined: the cluster.
+   */
+  readonly from?: string | readonly string[] | undefined
+  /** Encrypts the connections to `from`, as the client's option does. Default: with `token`. */
+  readonly tls?: boolean | ClientTlsOptions | undefined
+  /** The bearer token for `from`. The client's own credentials are never sent there. */
+  readonly token?: string | undefined
+  /** The mirror fails if it needs more memory than this. 1 KiB to 3 GiB; default 512 MiB. */
+  readonly bytesMax?: number | undefined
+  /** Milliseconds between scans that no gap has caused. 1,000 or more; default ten minutes. */
+  readonly rescanMs?: number | undefined
+  /** With 'utf8', the default, keys are text, and those that are not UTF-8 are left out. */
+  readonly keyEncoding?: 'utf8' | 'buffer' | undefined
+  /** 'decoded', the default, returns values as they were set; 'stored' each as a `StoredValue`. */
+  readonly valueEncoding?: 'decoded' | 'stored' | undefined
+  /**
+   * Called with each failure after which the mirror continues: no node answers, or the file is
+   * ignored or cannot be written. Exceptions in it are ignored.
+   */
+  readonly onProblem?: ((error: CassioError) => void) | undefined
+  /** Closes the mirror. */
+  readonly signal?: AbortSignal | undefined
+}
+
+const NAMES: ReadonlySet<keyof MirrorOptions> = new Set([
+  'file',
+  'from',
+  'tls',
+  'token',
+  'bytesMax',
+  'rescanMs',
+  'keyEncoding',
+  'valueEncoding',
+  'onProblem',
+  'signal',
+] as const)
+/** A Map holds 2^24 keys, which this cannot reach. */
+const BYTES_MAX = 3 * 1024 ** 3
+
+/** @throws TypeError or RangeError for wrong options. */
+export function readMirrorOptions(options: MirrorOptions) {
+  checkNames(options, NAMES)
+  const { file, tls, token, onProblem } = options
+  const { bytesMax = MIRROR_DEFAULTS.bytesMax, rescanMs = MIRROR_DEFAULTS.rescanMs } = options
+  if (file !== undefined && (typeof file !== 'string' || file === '')) {
+    throw new TypeError('file must be a path')
+  }
+  if (token !== undefined && (typeof token !== 'string' || !/^[ -~]+$/.test(token))) {
+    throw new TypeError('token must be text of printable ASCII characters')
+  }
+  const [violation] = securityViolations({ token, tls })
+  if (violation !== undefined) throw new TypeError(violation)
+  if (onProblem !== undefined && typeof onProblem !== 'function') {
+    throw new TypeError('onProblem must be a function')
+  }
+  if (!Number.isInteger(bytesMax) || bytesMax < 1024 || bytesMax > BYTES_MAX) {
+    throw new RangeError(`bytesMax must be a whole number from 1024 to ${BYTES_MAX}`)
+  }
+  if (typeof rescanMs !== 'number' || !(rescanMs >= 1_000)) {
+    throw new RangeError('rescanMs must be 1000 or more')
+  }
+  return {
+    file,
+    tls,
+    token,
+    bytesMax,
+    rescanMs,
+    onProblem,
+    addresses: addressesOf(options),
+    hasTextKeys: keyEncodingOf({ keyEncoding: options.keyEncoding }) === 'utf8',
+    isStored: wantsStored(options),
+    signal: signalOf(options),
+  }
+}
+
+function addressesOf({ from = [] }: MirrorOptions): string[] {
+  const texts = typeof from === 'string' ? from.split(',') : from
+  if (!Array.isArray(texts) || texts.some((text) => typeof text !== 'string')) {
+    throw new TypeError('from must be HOST:PORT, or a list of these')
+  }
+  const given = texts.map((text) => text.trim()).filter((text) => text !== '')
+  return given.map((text) => formatAddress(parseAddress(text)))
+}

@@ -1,0 +1,127 @@
+import { type MirrorState, NEVER, type Removal } from './ports'
+
+export type MirrorChange =
+  /** The reader owns the cell. */
+  | { readonly type: 'set'; readonly name: string; readonly cell: Buffer }
+  | ({ readonly type: 'delete'; readonly name: string } & Removal)
+  /** All keys that were present at the beginning have been returned. */
+  | { readonly type: 'ready' }
+
+interface ReadStore {
+  readonly cells: ReadonlyMap<string, string>
+  readonly state: MirrorState
+  readonly error: Error | undefined
+}
+
+/** A key that has changed since the reader last got it. */
+interface Changed {
+  /** Whether the reader has a value for it, or will get one among the present values. */
+  readonly isKnown: boolean
+  /** Up to when the store was current before the change. */
+  readonly currentMs: number
+  removal: Removal | undefined
+}
+
+/**
+ * Returns the present values of a mirror, then 'ready', then its changes. It begins once the mirror
+ * is complete.
+ *
+ * A reader keeps only the names of changed keys, and looks up a value when it returns it. So a slow
+ * reader gets the latest value of each key, and needs no gap. A key that comes and goes unseen is
+ * forgotten, which bounds the names by those that the reader knows plus those that the mirror has.
+ */
+export class ChangeReader {
+  isClosed = false
+  /** The keys at the beginning that are still to be returned. Undefined before that. */
+  private present: string[] | undefined
+  private isReady = false
+  private beganMs = NEVER
+  private readonly changed = new Map<string, Changed>()
+  /** Continues where the last one was taken: a new iterator would step over all deleted entries. */
+  private next: Iterator<[string, Changed]> | undefined
+  private onWake: (() => void) | undefined
+
+  constructor(
+    private readonly store: ReadStore,
+    private readonly prefix: string,
+    private readonly onClose: () => void,
+  ) {}
+
+  /**
+   * After 'ready', the changes that were taken include every write that was acknowledged before this
+   * time. Before 'ready', it holds for the values that were taken.
+   */
+  get currentMs(): number {
+    const { currentMs } = this.store.state
+    if (this.present === undefined) return currentMs
+    if (!this.isReady) return Math.min(currentMs, this.beganMs)
+    const [oldest] = this.changed.values()
+    return Math.min(currentMs, oldest?.currentMs ?? currentMs)
+  }
+
+  /**
+   * @returns the next change, or undefined if there is none now.
+   * @throws the error with which the mirror has ended.
+   */
+  take(): MirrorChange | undefined {
+    const { cells, state, error } = this.store
+    if (this.isClosed) return undefined
+    if (error !== undefined) throw error
+    if (!state.isComplete) return undefined
+    if (this.present === undefined) {
+      this.present = [...cells.keys()].filter((name) => name.startsWith(this.prefix)).reverse()
+      this.beganMs = state.currentMs
+    }
+    for (let name = this.present.pop(); name !== undefined; name = this.present.pop()) {
+      this.changed.delete(name)
+      if (cells.has(name)) return this.changeOf(name)
+    }
+    if (!this.isReady) {
+      this.isReady = true
+      return { type: 'ready' }
+    }
+    if (this.changed.size === 0) {
+      this.next = undefined
+      return undefined
+    }
+    this.next ??= this.changed.entries()
+    const [name, { removal }] = this.next.next().value as [string, Changed]
+    this.changed.delete(name)
+    return removal === undefined ? this.changeOf(name) : { type: 'delete', name, ...removal }
+  }
+
+  /** Resolves when there may be more to take, or `wake` is called. Only one caller may wait. */
+  wait(): Promise<void> {
+    return new Promise((resolve) => {
+      this.onWake = resolve
+    })
+  }
+
+  wake(): void {
+    this.onWake?.()
+    this.onWake = undefined
+  }
+
+  /** May be called twice. */
+  close(): void {
+    this.isClosed = true
+    this.changed.clear()
+    this.onClose()
+    this.wake()
+  }
+
+  /** Called by the store before it changes a key. */
+  note(name: string, wasPresent: boolean, removal: Removal | undefined): void {
+    if (this.present === undefined || !name.startsWith(this.prefix)) return
+    const changed = this.changed.get(name)
+    if (changed === undefined) {
+      const { currentMs } = this.store.state
+      this.changed.set(name, { isKnown: wasPresent, currentMs, removal })
+    } else if (removal !== undefined && !changed.isKnown) this.changed.delete(name)
+    else changed.removal = removal
+  }
+
+  private changeOf(name: string): MirrorChange {
+    return { type: 'set', name, cell: Buffer.from(this.store.cells.get(name)!, 'latin1') }
+  }
+}

@@ -1,0 +1,314 @@
+import {
+  CELL_STAMP_AT,
+  ChangeMark,
+  cellExpiryMs,
+  cellKey,
+  formatStamp,
+  isTombstone,
+  stampMs,
+  unpackCells,
+} from '@cassiopeia/protocol'
+import { Entries, type Entry, EXPIRED, MISSING, nameOf, OVERHEAD_BYTES, stampOf } from './entries'
+import { type MirrorSink, type MirrorState, NEVER, type Removal, type SourceEvent } from './ports'
+
+/** A key that must be read. */
+export interface Read {
+  readonly name: string
+  /** Until it has been read, the key is known to be current only up to this time. */
+  readonly currentMs: number
+  dueMs: number
+  /** The newest version that the watch has reported and the mirror has not taken. Empty: none. */
+  stamp: string
+  /** From this time on, that version is no longer on its way to a quorum. */
+  settledMs: number
+  /** When the read was sent. */
+  sentMs: number
+  /** Whether the watch or a scan has brought a version since then. */
+  isOvertaken: boolean
+}
+
+/** A write that has reached one replica is acknowledged within this time, or never. */
+const IN_FLIGHT_MS = 15_000
+/** With more reads than this, `currentMs` waits for them, instead of looking at each. */
+const READS_COMPARED_MAX = 1_000
+
+/**
+ * Decides what a mirror contains, and up to when it is current. Pure.
+ *
+ * 1. The watch starts, then a scan. Of two versions of a key the higher stamp wins. The stamps of
+ *    deleted keys are remembered, because a page of the scan may be older than a delete.
+ * 2. After a gap, another scan follows. A gap during a scan needs one more: the lost change may
+ *    belong to a page that was read before.
+ * 3. A key that a scan does not show, or shows with an older stamp, is read before it is removed or
+ *    set back. The scan may have passed it before it was written.
+ * 4. A scan shows no deletes, so the watch may bring back a deleted key by an old version. A version
+ *    that may be older than the scan, of a key that the scan has not confirmed, is therefore read.
+ * 5. A read may miss a write that is still on its way to a quorum, and the watch reports no version
+ *    twice. So a read that contradicts a recent version is repeated after `IN_FLIGHT_MS`.
+ *
+ * The mirror is current up to the start of its last scan. If no gap has come since that start, it is
+ * also current as far as the watch is. Keys that wait to be read hold both back.
+ *
+ * If the source is another mirror, none of this applies: its versions replace ours, and so does its
+ * freshness.
+ */
+export class MirrorCore {
+  readonly entries: Entries
+  private state: MirrorState = { isComplete: false, currentMs: NEVER }
+  private readonly reads = new Map<string, Read>()
+  /** The mirror is current up to this time, except for `reads`. */
+  private basisMs = NEVER
+  private watchedMs = NEVER
+  /** Whether a gap has come since the last scan began, and since the last finished one began. */
+  private hasNewGap = true
+  private hasOpenGap = true
+  private scan = { number: 0, startMs: NEVER, startWallMs: NEVER, isRunning: false }
+  /** Whether the watch says how fresh it is. Nodes of earlier versions do not. */
+  isDated = true
+
+  /** @param accepts Selects the keys to keep. */
+  constructor(
+    sink: Pick<MirrorSink, 'put' | 'remove'>,
+    private readonly accepts: (key: Buffer) => boolean = () => true,
+  ) {
+    this.entries = new Entries(sink)
+  }
+
+  get needsScan(): boolean {
+    return this.hasNewGap
+  }
+
+  get hasReads(): boolean {
+    return this.reads.size > 0
+  }
+
+  get bytes(): number {
+    return this.entries.bytes + this.reads.size * OVERHEAD_BYTES
+  }
+
+  /** Adds cells of an earlier copy. Call it before anything else. */
+  restore(cells: Buffer): void {
+    for (const cell of this.wanted(cells)) this.entries.put(nameOf(cell), cell, -1, -IN_FLIGHT_MS)
+  }
+
+  /** Call it when the earlier copy is whole. */
+  onRestored(currentMs: number, offsetMs: number | undefined): void {
+    this.state = { isComplete: true, currentMs }
+    this.basisMs = currentMs
+    this.entries.offsetMs = offsetMs
+  }
+
+  /** Removes what has expired. @returns the state after all events so far. */
+  advance(nowMs: number): MirrorState {
+    this.entries.expire(nowMs)
+    if (!this.scan.isRunning) this.entries.forgetOld(nowMs)
+    if (this.reads.size > READS_COMPARED_MAX) return this.state
+    let currentMs = this.basisMs
+    for (const read of this.reads.values()) currentMs = Math.min(currentMs, read.currentMs)
+    if (currentMs > this.state.currentMs) this.state = { isComplete: true, currentMs }
+    return this.state
+  }
+
+  /** Call it when changes may have been missed, as when a new watch begins. */
+  onGap(): void {
+    this.hasNewGap = true
+    this.hasOpenGap = true
+  }
+
+  /** Takes an event of a watch on the cluster. */
+  onChanges({ cells, marks, signal, currentMs, time }: SourceEvent, nowMs: number): void {
+    this.isDated = time !== undefined
+    if (time !== undefined && this.entries.setTime(time, nowMs)) this.onGap()
+    if (signal === 'gap') this.onGap()
+    for (const [i, cell] of unpackCells(cells).entries()) {
+      if (!this.accepts(cellKey(cell, 0))) continue
+      this.onChange(cell, ((marks?.[i] ?? 0) & ChangeMark.valueless) !== 0, nowMs)
+    }
+    this.watchedMs = Math.max(this.watchedMs, currentMs ?? NEVER)
+    if (!this.hasOpenGap) this.basisMs = Math.max(this.basisMs, this.watchedMs)
+  }
+
+  beginScan(nowMs: number): void {
+    const startWallMs = this.entries.wallMs(nowMs)
+    this.scan = { number: this.scan.number + 1, startMs: nowMs, startWallMs, isRunning: true }
+    this.hasNewGap = false
+  }
+
+  onPage(cells: Buffer, nowMs: number): void {
+    for (const cell of this.wanted(cells)) {
+      if (!isTombstone(cell, 0)) this.offer(nameOf(cell), cell, nowMs)
+    }
+  }
+
+  /** Call it after the last page. */
+  endScan(nowMs: number): void {
+    for (const [name, { scan }] of this.entries.present) {
+      if (scan !== this.scan.number) this.readAgain(name, nowMs)
+    }
+    this.scan.isRunning = false
+    this.hasOpenGap = this.hasNewGap
+    const watchedMs = this.hasOpenGap ? NEVER : this.watchedMs
+    this.basisMs = Math.max(this.basisMs, this.scan.startMs, watchedMs)
+  }
+
+  /** Call it instead of `endScan` if a page could not be read. */
+  failScan(): void {
+    this.scan.isRunning = false
+    this.hasNewGap = true
+  }
+
+  /** Returns reads to send now. One that gets no `onRead` is returned again by the next call. */
+  takeReads(countMax: number, nowMs: number): Read[] {
+    const due: Read[] = []
+    for (const read of this.reads.values()) {
+      if (read.dueMs > nowMs) continue
+      read.sentMs = nowMs
+      read.isOvertaken = false
+      if (due.push(read) === countMax) break
+    }
+    return due
+  }
+
+  /** @param cell Undefined if the key has no value. */
+  onRead(read: Read, cell: Buffer | undefined, nowMs: number): void {
+    const { name, sentMs, isOvertaken } = read
+    const { entries, reads } = this
+    reads.delete(name)
+    const isTaken = cell !== undefined && this.offer(name, cell, nowMs)
+    if (isOvertaken) {
+      // The answer may be older than what has come meanwhile.
+      const currentMs = cell === undefined ? read.currentMs : sentMs
+      reads.set(name, { ...read, currentMs, dueMs: nowMs })
+      return
+    }
+    if (isTaken && stampOf(cell) >= read.stamp) return
+    const entry = entries.present.get(name)
+    const gone = entries.gone.get(name)
+    if (gone?.isDeleted && gone.stamp >= read.stamp) return
+    const settledMs = Math.max(read.settledMs, (entry?.arrivedS ?? NEVER) * 1_000 + IN_FLIGHT_MS)
+    const isSettled = sentMs >= settledMs
+    if (!isSettled) reads.set(name, { ...read, currentMs: sentMs, dueMs: settledMs, settledMs })
+    if (entry === undefined || isTaken) return
+    if (cell === undefined) {
+      entries.remove(name, MISSING)
+      entries.remember(name, { stamp: entry.stamp, isDeleted: false, sinceMs: nowMs })
+    } else if (isSettled) entries.put(name, cell, this.scan.number, nowMs)
+  }
+
+  /** Takes an event of another mirror. */
+  onMirrored({ cells, signal, currentMs, time }: SourceEvent, nowMs: number): void {
+    const { entries } = this
+    if (time !== undefined && entries.setTime(time, nowMs)) this.onGap()
+    for (const cell of this.wanted(cells)) {
+      const name = nameOf(cell)
+      const entry = entries.present.get(name)
+      if (isTombstone(cell, 0)) entries.remove(name, removalBy(cell))
+      else if (entry !== undefined && isSame(entry, cell)) entry.scan = this.scan.number
+      else entries.put(name, cell, this.scan.number, nowMs)
+    }
+    if (signal === 'begin') this.beginScan(nowMs)
+    if (signal === 'ready') {
+      for (const [name, { scan }] of entries.present) {
+        if (scan !== this.scan.number) entries.remove(name, MISSING)
+      }
+      this.scan.isRunning = false
+    }
+    if (currentMs === undefined) return
+    // Until 'ready', some keys are as they were, and others as the source has them.
+    this.basisMs = this.scan.isRunning ? Math.min(this.basisMs, currentMs) : currentMs
+    const isComplete = this.state.isComplete || signal === 'ready'
+    this.state = { isComplete, currentMs: this.basisMs }
+  }
+
+  private onChange(cell: Buffer, isValueless: boolean, nowMs: number): void {
+    const { entries } = this
+    const name = nameOf(cell)
+    const stamp = stampOf(cell)
+    const entry = entries.present.get(name)
+    const known = (entry ?? entries.gone.get(name))?.stamp ?? ''
+    if (isTombstone(cell, 0)) {
+      if (stamp < known) return
+      entries.remove(name, removalBy(cell))
+      entries.remember(name, { stamp, isDeleted: true, sinceMs: nowMs })
+      const read = this.reads.get(name)
+      // The version for which the key would be read again is overwritten.
+      if (read !== undefined && read.dueMs > nowMs && stamp >= read.stamp) this.reads.delete(name)
+      return
+    }
+    if (stamp <= known) return
+    entries.guessTime(cell, nowMs)
+    const isConfirmed = entry?.scan === this.scan.number
+    if (isValueless || (!isConfirmed && this.mayPrecedeScan(cell, nowMs))) {
+      this.readAgain(name, nowMs, stamp)
+      return
+    }
+    this.overtake(name)
+    entries.put(name, cell, this.scan.number, nowMs)
+  }
+
+  /** Whether the watch may have brought a version that was overwritten before the scan began. */
+  private mayPrecedeScan(cell: Buffer, nowMs: number): boolean {
+    const { startMs, startWallMs } = this.scan
+    const hasPassed = this.isDated ? this.watchedMs >= startMs : nowMs > startMs + IN_FLIGHT_MS
+    return !hasPassed || stampMs(cell, CELL_STAMP_AT) <= startWallMs
+  }
+
+  /** Takes a version from a scan or a read. @returns false if a newer one is known. */
+  private offer(name: string, cell: Buffer, nowMs: number): boolean {
+    const { entries } = this
+    const stamp = stampOf(cell)
+    const entry = entries.present.get(name)
+    if (entry !== undefined && isSame(entry, cell)) {
+      entry.scan = this.scan.number
+      return true
+    }
+    if (entry === undefined ? this.isDeleted(name, stamp) : stamp < entry.stamp) return false
+    this.overtake(name)
+    entries.put(name, cell, this.scan.number, nowMs)
+    return true
+  }
+
+  private isDeleted(name: string, stamp: string): boolean {
+    const gone = this.entries.gone.get(name)
+    return gone !== undefined && (gone.isDeleted ? stamp <= gone.stamp : stamp < gone.stamp)
+  }
+
+  /** @param stamp The version that the watch has reported, if that is the reason. */
+  private readAgain(name: string, nowMs: number, stamp = ''): void {
+    const read = this.reads.get(name) ?? {
+      name,
+      currentMs: this.basisMs,
+      dueMs: nowMs,
+      stamp,
+      settledMs: NEVER,
+      sentMs: NEVER,
+      isOvertaken: true,
+    }
+    this.reads.set(name, read)
+    read.dueMs = nowMs
+    read.isOvertaken = true
+    if (stamp === '' || stamp < read.stamp) return
+    read.stamp = stamp
+    read.settledMs = nowMs + IN_FLIGHT_MS
+  }
+
+  private overtake(name: string): void {
+    const read = this.reads.get(name)
+    if (read !== undefined) read.isOvertaken = true
+  }
+
+  private wanted(cells: Buffer): Buffer[] {
+    return unpackCells(cells).filter((cell) => this.accepts(cellKey(cell, 0)))
+  }
+}
+
+function isSame(entry: Entry, cell: Buffer): boolean {
+  return entry.stamp === stampOf(cell) && entry.expiryMs === cellExpiryMs(cell, 0)
+}
+
+/** A tombstone with an expiry stands for a value that has expired, one without a stamp for none. */
+function removalBy(tombstone: Buffer): Removal {
+  if (cellExpiryMs(tombstone, 0) > 0) return EXPIRED
+  if (stampMs(tombstone, CELL_STAMP_AT) === 0) return MISSING
+  return { stamp: formatStamp(tombstone, CELL_STAMP_AT), isExpired: false }
+}

@@ -1,0 +1,304 @@
+import { Rest, type Timer } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
+import { MirrorCore, type Read } from './mirror-core'
+import {
+  keyOfName,
+  type MirrorPorts,
+  type MirrorSink,
+  type MirrorSource,
+  type MirrorState,
+  NEVER,
+  type SourceReads,
+} from './ports'
+
+export interface DriverOptions {
+  /** The mirror fails if its keys and values take more memory than this. */
+  readonly bytesMax: number
+  /**
+   * The prefix is scanned at this interval even without a gap. Watches can miss a write that has
+   * failed, and that repair spreads later.
+   */
+  readonly rescanMs: number
+  /** Selects the keys to keep. Default: all. */
+  readonly accepts?: ((key: Buffer) => boolean) | undefined
+  /** Called with each failure after which the mirror tries again. */
+  readonly onProblem?: ((error: Error) => void) | undefined
+  /** Called once, when the mirror has failed for good or was closed. */
+  readonly onEnd?: ((error: Error) => void) | undefined
+}
+
+const PAUSE_MS_MIN = 100
+const PAUSE_MS_MAX = 2_000
+/** Errors that will not pass. A node may not have learnt of a new grant yet, so they are retried. */
+const FINAL: ReadonlySet<unknown> = new Set([
+  'CASSIO_FORBIDDEN',
+  'CASSIO_UNAUTHORIZED',
+  'CASSIO_INVALID',
+  'CASSIO_REFUSED',
+])
+const FINAL_TRIES = 5
+const READS_IN_FLIGHT_MAX = 100
+/** With nodes that do not say how fresh a watch is, only scans prove it. */
+const UNDATED_RESCAN_MS = 30_000
+/** The pause between scans without a gap is at least this many times as long as a scan. */
+const RESCAN_REST_FACTOR = 20
+/** Keys that expire within this time of each other are removed together. */
+const TICK_MS = 10
+/** A loop without work looks for some again after a time within these limits. */
+const IDLE_MS = 1_000
+const SLEEP_MS_MAX = 30_000
+
+/**
+ * Keeps a sink equal to a source. Three loops run beside each other: one follows the watch, one
+ * scans, one reads single keys. Each tries again after a failure, without end. `MirrorCore` decides.
+ */
+export class MirrorDriver {
+  /**
+   * Resolves when the sink has all keys for the first time.
+   * @throws the error with which the mirror has ended before that.
+   */
+  readonly ready: Promise<void>
+  /** Why the mirror has ended. */
+  error: Error | undefined
+  private readonly core: MirrorCore
+  private state: MirrorState = { isComplete: false, currentMs: NEVER }
+  private settleReady!: { resolve(): void; reject(error: Error): void }
+  private readonly aborter = new AbortController()
+  private watchAborter: AbortController | undefined
+  private readonly rests: Readonly<Record<'watch' | 'scan' | 'read' | 'failed', Rest>>
+  private flushed: Promise<void> = Promise.resolve()
+  private expiry: { readonly timer: Timer; readonly dueMs: number } | undefined
+  private isWatching = false
+  private isReadIdle = false
+
+  /** Nothing happens before `start`. */
+  constructor(
+    private readonly source: MirrorSource,
+    private readonly sink: MirrorSink,
+    private readonly ports: MirrorPorts,
+    private readonly options: DriverOptions,
+  ) {
+    this.core = new MirrorCore(sink, options.accepts)
+    const rest = () => new Rest(ports.timers)
+    this.rests = { watch: rest(), scan: rest(), read: rest(), failed: rest() }
+    this.ready = new Promise((resolve, reject) => {
+      this.settleReady = { resolve, reject }
+    })
+    // An owner that does not wait for `ready` learns of a failure by `onEnd`.
+    this.ready.catch(() => {})
+  }
+
+  /** The sink has every write that was acknowledged longer ago than this. May be Infinity. */
+  get staleMs(): number {
+    return Math.ceil(this.nowMs() - this.state.currentMs)
+  }
+
+  /** The time by the nodes' clocks. Undefined until it is known. */
+  get wallMs(): number | undefined {
+    const wallMs = this.core.entries.wallMs(this.nowMs())
+    return wallMs === NEVER ? undefined : Math.floor(wallMs)
+  }
+
+  get bytesMax(): number {
+    return this.options.bytesMax
+  }
+
+  /** An estimate of the memory that the keys and values take. */
+  get bytes(): number {
+    return this.core.bytes
+  }
+
+  /** Passes cells of an earlier copy to the sink. Call it before `start`. */
+  restore(cells: Buffer): void {
+    this.apply(() => this.core.restore(cells))
+  }
+
+  /** @param restored Given if `restore` has had a whole copy: its age, and the nodes' time now. */
+  start(restored?: { readonly staleMs: number; readonly wallMs: number | undefined }): void {
+    if (restored !== undefined) {
+      const { staleMs, wallMs } = restored
+      const nowMs = this.nowMs()
+      this.core.onRestored(nowMs - staleMs, wallMs === undefined ? undefined : wallMs - nowMs)
+      void this.flush()
+    }
+    void this.watchAlways()
+    const { reads } = this.source
+    if (reads === undefined) return
+    void this.scanAlways(reads)
+    void this.readAlways(reads)
+  }
+
+  /** May be called twice. */
+  close(error: Error = new CassioError('CASSIO_CLOSED', 'the mirror has been closed')): void {
+    if (this.error !== undefined) return
+    this.error = error
+    this.aborter.abort()
+    this.watchAborter?.abort()
+    this.expiry?.timer.cancel()
+    for (const rest of Object.values(this.rests)) rest.wake()
+    this.settleReady.reject(error)
+    this.options.onEnd?.(error)
+  }
+
+  private async watchAlways(): Promise<void> {
+    let failures = 0
+    let refusals = 0
+    while (this.error === undefined) {
+      const aborter = new AbortController()
+      this.watchAborter = aborter
+      try {
+        await this.watch(aborter.signal, () => {
+          failures = 0
+          refusals = 0
+        })
+      } catch (error) {
+        refusals = FINAL.has((error as CassioError).code) ? refusals + 1 : 0
+        if (refusals === FINAL_TRIES) this.close(error as Error)
+        failures += 1
+        await this.pause(this.rests.watch, error, failures)
+      } finally {
+        this.isWatching = false
+        aborter.abort()
+      }
+    }
+  }
+
+  /** Follows one watch. It returns if the source is a mirror, and must send its values again. */
+  private async watch(signal: AbortSignal, onAlive: () => void): Promise<void> {
+    const { core, source } = this
+    const watch = source.watch(signal)
+    while (this.error === undefined) {
+      const event = await watch.next()
+      onAlive()
+      if (!this.isWatching) core.onGap()
+      this.isWatching = true
+      if (source.reads === undefined) this.apply(() => core.onMirrored(event, this.nowMs()))
+      else this.apply(() => core.onChanges(event, this.nowMs()))
+      await this.flush()
+      if (!core.needsScan) continue
+      if (source.reads === undefined) return
+      this.rests.scan.wake()
+    }
+  }
+
+  private async scanAlways(reads: SourceReads): Promise<void> {
+    const { core, options } = this
+    let failures = 0
+    let endedMs = 0
+    let tookMs = 0
+    while (this.error === undefined) {
+      const everyMs = core.isDated
+        ? options.rescanMs
+        : Math.min(options.rescanMs, UNDATED_RESCAN_MS)
+      const leftMs = endedMs + Math.max(everyMs, tookMs * RESCAN_REST_FACTOR) - this.nowMs()
+      if (!this.isWatching || (!core.needsScan && leftMs > 0)) {
+        await this.rests.scan.sleep(Math.min(Math.max(leftMs, IDLE_MS), SLEEP_MS_MAX))
+        continue
+      }
+      const beganMs = this.nowMs()
+      try {
+        await this.scan(reads)
+        failures = 0
+        endedMs = this.nowMs()
+        tookMs = endedMs - beganMs
+      } catch (error) {
+        core.failScan()
+        failures += 1
+        await this.pause(this.rests.failed, error, failures)
+      }
+    }
+  }
+
+  private async scan(reads: SourceReads): Promise<void> {
+    const { core } = this
+    core.beginScan(this.nowMs())
+    for await (const cells of reads.scan(this.aborter.signal)) {
+      this.apply(() => core.onPage(cells, this.nowMs()))
+      await this.flush()
+      if (this.error !== undefined) return
+    }
+    this.apply(() => core.endScan(this.nowMs()))
+    await this.flush()
+  }
+
+  private async readAlways(reads: SourceReads): Promise<void> {
+    const { core } = this
+    const read = async (each: Read) => {
+      const cell = await reads.get(keyOfName(each.name), this.aborter.signal)
+      this.apply(() => core.onRead(each, cell, this.nowMs()))
+    }
+    let failures = 0
+    while (this.error === undefined) {
+      const due = core.takeReads(READS_IN_FLIGHT_MAX, this.nowMs())
+      if (due.length === 0) {
+        this.isReadIdle = true
+        await this.rests.read.sleep(core.hasReads ? IDLE_MS : SLEEP_MS_MAX)
+        this.isReadIdle = false
+        continue
+      }
+      const results = await Promise.allSettled(due.map(read))
+      await this.flush()
+      const failed = results.filter((result) => result.status === 'rejected')
+      failures = failed.length === due.length ? failures + 1 : 0
+      if (failures > 0) await this.pause(this.rests.read, failed[0]!.reason, failures)
+    }
+  }
+
+  /** Changes the core. An error of the sink, or too much data, ends the mirror. */
+  private apply(change: () => void): void {
+    if (this.error !== undefined) return
+    try {
+      change()
+      if (this.core.bytes > this.options.bytesMax) throw this.tooLarge()
+    } catch (error) {
+      this.close(error as Error)
+    }
+  }
+
+  /** Ends a batch. It never fails. */
+  private flush(): Promise<void> {
+    this.flushed = this.flushed
+      .then(async () => {
+        if (this.error !== undefined) return
+        const state = this.core.advance(this.nowMs())
+        this.armExpiry()
+        if (this.isReadIdle && this.core.hasReads) this.rests.read.wake()
+        await this.sink.flush(state)
+        this.state = state
+        if (state.isComplete) this.settleReady.resolve()
+      })
+      .catch((error: Error) => this.close(error))
+    return this.flushed
+  }
+
+  private armExpiry(): void {
+    const nowMs = this.nowMs()
+    // Timers cannot wait for months.
+    const dueMs = Math.min(this.core.entries.dueMs, nowMs + SLEEP_MS_MAX)
+    if (this.expiry !== undefined && this.expiry.dueMs <= dueMs + TICK_MS) return
+    this.expiry?.timer.cancel()
+    const timer = this.ports.timers.after(dueMs - nowMs + TICK_MS, () => {
+      this.expiry = undefined
+      void this.flush()
+    })
+    this.expiry = { timer, dueMs }
+  }
+
+  private async pause(rest: Rest, error: unknown, failures: number): Promise<void> {
+    if (this.error === undefined) this.options.onProblem?.(error as Error)
+    if (this.error !== undefined) return
+    await rest.sleep(Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** (failures - 1)))
+  }
+
+  private tooLarge(): CassioError {
+    const { bytesMax } = this.options
+    const { size } = this.core.entries.present
+    const message = `the mirror has exceeded its limit of ${bytesMax} bytes, at ${size} keys`
+    const advice = 'Mirror a longer prefix, or raise the option bytesMax.'
+    return new CassioError('CASSIO_REFUSED', message, { advice })
+  }
+
+  private nowMs(): number {
+    return this.ports.clock.monotonicMs()
+  }
+}

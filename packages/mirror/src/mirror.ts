@@ -1,0 +1,112 @@
+import type { Disk } from '@cassiopeia/env'
+import type { ChangeReader } from './change-reader'
+import { FileKeeper } from './file-keeper'
+import { type DriverOptions, MirrorDriver } from './mirror-driver'
+import { MirrorStore } from './mirror-store'
+import type { MirrorPorts, MirrorSource } from './ports'
+
+export const MIRROR_DEFAULTS = Object.freeze({ bytesMax: 512 * 1024 * 1024, rescanMs: 600_000 })
+
+export interface MirrorOptions extends Partial<DriverOptions> {
+  /** Where to save the mirror, and to load it from at the start. */
+  readonly file?:
+    | {
+        readonly disk: Disk
+        readonly path: string
+        /** Says which keys the mirror has, such as its prefix. A file of others is ignored. */
+        readonly subject: string
+      }
+    | undefined
+  /** Called with the name of each key that changes, before any reader sees the change. */
+  readonly onChange?: ((name: string) => void) | undefined
+}
+
+/** A mirror that keeps its values, as cells. It starts at once, and runs until `close`. */
+export class Mirror {
+  /** @see MirrorDriver.ready */
+  readonly ready: Promise<void>
+  private readonly store: MirrorStore
+  private readonly driver: MirrorDriver
+  private readonly keeper: FileKeeper | undefined
+
+  constructor(
+    source: MirrorSource,
+    readonly ports: MirrorPorts,
+    options: MirrorOptions = {},
+  ) {
+    const { bytesMax = MIRROR_DEFAULTS.bytesMax, rescanMs = MIRROR_DEFAULTS.rescanMs } = options
+    const { file, accepts, onProblem } = options
+    const onEnd = (error: Error) => {
+      this.store.end(error)
+      void this.keeper?.close()
+      options.onEnd?.(error)
+    }
+    this.store = new MirrorStore(options.onChange)
+    const terms = { bytesMax, rescanMs, accepts, onProblem, onEnd }
+    this.driver = new MirrorDriver(source, this.store, ports, terms)
+    this.ready = this.driver.ready
+    this.keeper = file && new FileKeeper(file, this.store, this.driver, ports, onProblem)
+    if (this.keeper === undefined) this.driver.start()
+  }
+
+  get size(): number {
+    return this.store.cells.size
+  }
+
+  /** Whether the mirror has had all keys at some time. */
+  get isComplete(): boolean {
+    return this.store.state.isComplete
+  }
+
+  /** The mirror has every write that was acknowledged longer ago than this. May be Infinity. */
+  get staleMs(): number {
+    return Math.ceil(this.ports.clock.monotonicMs() - this.store.state.currentMs)
+  }
+
+  /** The time by the nodes' clocks. Undefined until it is known. */
+  get wallMs(): number | undefined {
+    return this.driver.wallMs
+  }
+
+  /** An estimate of the memory that the mirror takes. */
+  get bytes(): number {
+    return this.driver.bytes
+  }
+
+  /** Why the mirror has ended. */
+  get error(): Error | undefined {
+    return this.driver.error
+  }
+
+  has(name: string): boolean {
+    return this.store.cells.has(name)
+  }
+
+  /** @returns a copy of the key's cell. */
+  cell(name: string): Buffer | undefined {
+    const cell = this.store.cells.get(name)
+    return cell === undefined ? undefined : Buffer.from(cell, 'latin1')
+  }
+
+  /** The names of the keys, in no particular order. */
+  names(): IterableIterator<string> {
+    return this.store.cells.keys()
+  }
+
+  /**
+   * Begins to read the values and their changes. The caller must close the reader.
+   * @param prefix Selects the keys whose names begin with it.
+   */
+  read(prefix = ''): ChangeReader {
+    return this.store.read(prefix)
+  }
+
+  /**
+   * Ends the mirror, and resolves when its file has been written. It never fails.
+   * @param error What readers get. Default: CASSIO_CLOSED.
+   */
+  async close(error?: Error): Promise<void> {
+    this.driver.close(error)
+    await this.keeper?.close()
+  }
+}

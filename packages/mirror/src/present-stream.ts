@@ -1,0 +1,108 @@
+import {
+  CELL_STAMP_AT,
+  cellExpiryMs,
+  cellKey,
+  cellKind,
+  cellValue,
+  formatStamp,
+  keyNotation,
+  type ValueKind,
+  valueNotation,
+} from '@cassiopeia/protocol'
+import type { MirrorChange } from './change-reader'
+import type { Mirror } from './mirror'
+import { keyOfName, nameOfKey } from './ports'
+
+export interface PresentOptions {
+  /** Sends only the keys that begin with this. Default: all keys of the mirror. */
+  readonly prefix?: Buffer | undefined
+  /** Formats an event. Default: a line of JSON. */
+  readonly line?: ((event: string, data: object) => string) | undefined
+  /** Converts a value for `line`. Default: the notation of exports, which loses nothing. */
+  readonly value?: ((kind: ValueKind, bytes: Buffer) => unknown) | undefined
+  /** Ends the stream. */
+  readonly signal: AbortSignal
+}
+
+/** A heartbeat is sent at this interval, also between changes. */
+const HEARTBEAT_MS = 2_000
+/** The approximate size of one piece of text. */
+const PIECE_CHARACTERS = 64 * 1024
+
+const jsonLine = (event: string, data: object) => `${JSON.stringify({ event, ...data })}\n`
+
+/**
+ * Turns a mirror into the body of an answer to `GET /v1/watch?values=present`: 'begin', all values,
+ * 'ready', then changes and heartbeats. It yields nothing before the mirror is complete. Ask for the
+ * next piece only when the connection has taken the last: a slow reader then gets the latest value
+ * of each key, and costs little memory.
+ * @throws the error with which the mirror has ended.
+ */
+export async function* presentStream(
+  mirror: Mirror,
+  options: PresentOptions,
+): AsyncGenerator<string, void> {
+  const { line = jsonLine, value = valueNotation, prefix, signal } = options
+  const { clock, timers } = mirror.ports
+  const beganMs = clock.monotonicMs()
+  const reader = mirror.read(prefix && nameOfKey(prefix))
+  const close = () => reader.close()
+  let told: { readonly atMs: number; readonly currentMs: number } | undefined
+  const dated = (event: string) => {
+    const atMs = clock.monotonicMs()
+    told = { atMs, currentMs: reader.currentMs }
+    const staleMs = Math.ceil(atMs - told.currentMs)
+    const { wallMs } = mirror
+    return line(event, {
+      ...(Number.isFinite(staleMs) && { staleMs }),
+      ...(wallMs !== undefined && { wallMs }),
+      elapsedMs: Math.floor(atMs - beganMs),
+    })
+  }
+  signal.addEventListener('abort', close)
+  try {
+    while (!signal.aborted) {
+      let text = ''
+      if (mirror.isComplete && told === undefined) text = dated('begin')
+      // A mirror that has changed to a staler source says so before its keys go back.
+      else if (told !== undefined && reader.currentMs < told.currentMs) text = dated('heartbeat')
+      while (text.length < PIECE_CHARACTERS) {
+        const change = reader.take()
+        if (change === undefined) break
+        text += change.type === 'ready' ? dated('ready') : line('change', dataOf(change, value))
+      }
+      const leftMs =
+        told === undefined ? HEARTBEAT_MS : told.atMs + HEARTBEAT_MS - clock.monotonicMs()
+      if (leftMs <= 0) text += dated('heartbeat')
+      if (text !== '') {
+        yield text
+        continue
+      }
+      const timer = timers.after(leftMs, () => reader.wake())
+      await reader.wait()
+      timer.cancel()
+    }
+  } finally {
+    signal.removeEventListener('abort', close)
+    close()
+  }
+}
+
+function dataOf(
+  change: Exclude<MirrorChange, { readonly type: 'ready' }>,
+  value: NonNullable<PresentOptions['value']>,
+): object {
+  if (change.type === 'delete') {
+    const { name, stamp, isExpired } = change
+    const key = keyNotation(keyOfName(name))
+    return { key, ...(stamp && { stamp }), deleted: true, ...(isExpired && { expired: true }) }
+  }
+  const { cell } = change
+  const expiresAtMs = cellExpiryMs(cell, 0)
+  return {
+    key: keyNotation(cellKey(cell, 0)),
+    stamp: formatStamp(cell, CELL_STAMP_AT),
+    value: value(cellKind(cell, 0), cellValue(cell, 0)),
+    ...(expiresAtMs > 0 && { expiresAtMs }),
+  }
+}

@@ -1,0 +1,188 @@
+import type { Address, Connection, ConnectionHandlers, DialTls, Network, Random, Timer } from '@cassiopeia/env'
+import { CassioError, heldAtLeastMs, parseAddress } from '@cassiopeia/protocol'
+import {
+  type MirrorPorts,
+  type MirrorSource,
+  NEVER,
+  type SourceEvent,
+  type SourceWatch,
+} from './ports'
+import { StreamDecoder, type StreamLine } from './stream-decoder'
+
+export interface StreamSourceOptions {
+  /** Agents, relays or nodes, as HOST:PORT. One is chosen at random; the next follows if it fails. */
+  readonly addresses: readonly string[]
+  readonly prefix: Buffer
+  /** Returns how to encrypt a connection. Default: not at all. */
+  readonly tlsFor?: ((target: Address) => DialTls | undefined) | undefined
+  /** Sent as a bearer token, and only over TLS. */
+  readonly token?: string | undefined
+  /** How stale the mirror is now. A source that is much staler would set its keys back. */
+  readonly staleMs: () => number
+}
+
+type StreamPorts = MirrorPorts & { readonly network: Network; readonly random: Random }
+
+/** A sender that is silent for this long has missed several heartbeats, and counts as lost. */
+const SILENCE_MS = 8_000
+/** The first answer of a node comes after it has scanned the prefix. */
+const FIRST_SILENCE_MS = 30_000
+/** A sender is refused if it is staler than the mirror by more than this. */
+const SETBACK_MS_MAX = 10_000
+/** If there are other senders, one that has been cut off for this long is left. */
+const STALE_MS_MAX = 20_000
+/** The connection is paused while more than this waits for the mirror. */
+const WAITING_BYTES_MAX = 1024 * 1024
+/** How fast the estimate of the sender's clock may catch up with a difference in rate. */
+const DRIFT = 0.001
+
+/** A source that follows another mirror by `GET /v1/watch?values=present`. */
+export function streamSource(ports: StreamPorts, options: StreamSourceOptions): MirrorSource {
+  const { addresses } = options
+  let turn = Math.floor(ports.random.unit() * addresses.length)
+  return {
+    watch(signal) {
+      turn = (turn + 1) % addresses.length
+      return new StreamWatch(addresses[turn]!, ports, options, signal)
+    },
+  }
+}
+
+/**
+ * One request. Its lines may wait in buffers for long, so their time of arrival does not say how
+ * fresh they are. Instead each says how long after the request it was made.
+ */
+class StreamWatch implements SourceWatch {
+  private readonly connection: Connection
+  private readonly decoder = new StreamDecoder()
+  private readonly events: SourceEvent[] = []
+  private cells: Buffer[] = []
+  private waitingBytes = 0
+  private isReady = false
+  private error: Error | undefined
+  private wake: (() => void) | undefined
+  /** A time at which the sender had not yet begun to count `elapsedMs`. */
+  private originMs: number
+  /** The round trip of the request, and the last `elapsedMs`. Undefined before 'begin'. */
+  private timing: { readonly tripMs: number; elapsedMs: number } | undefined
+
+  constructor(
+    private readonly address: string,
+    private readonly ports: StreamPorts,
+    private readonly options: StreamSourceOptions,
+    signal: AbortSignal,
+  ) {
+    this.originMs = ports.clock.monotonicMs()
+    const target = parseAddress(address)
+    const tls = options.tlsFor?.(target)
+    const handlers: ConnectionHandlers = {
+      onOpen: () => {
+        const needsTls = tls !== undefined || options.token !== undefined
+        if (needsTls && this.connection.channel === undefined) {
+          this.fail(new CassioError('CASSIO_TLS_REQUIRED', 'the connection is not encrypted'))
+          return
+        }
+        this.originMs = ports.clock.monotonicMs()
+        this.connection.write(requestFor(address, options))
+      },
+      onData: (bytes) => this.onData(bytes),
+      onClose: (error) =>
+        this.fail(error ? new CassioError('CASSIO_CONNECTION', error.message) : this.decoder.end()),
+    }
+    this.connection = ports.network.dial(target, handlers, tls)
+    signal.addEventListener('abort', () => this.fail(new CassioError('CASSIO_CLOSED', 'closed')))
+  }
+
+  async next(): Promise<SourceEvent> {
+    for (;;) {
+      if (this.cells.length > 0) this.push({})
+      const event = this.events.shift()
+      if (event !== undefined) return event
+      if (this.error !== undefined) throw this.error
+      this.waitingBytes = 0
+      this.connection.resume()
+      const timer = this.failIfSilent()
+      await new Promise<void>((resolve) => {
+        this.wake = resolve
+      })
+      timer.cancel()
+    }
+  }
+
+  private failIfSilent(): Timer {
+    const ms = this.timing === undefined ? FIRST_SILENCE_MS : SILENCE_MS
+    return this.ports.timers.after(ms, () =>
+      this.fail(new CassioError('CASSIO_TIMEOUT', `nothing has come for ${ms} ms`)),
+    )
+  }
+
+  private onData(bytes: Buffer): void {
+    if (this.error !== undefined) return
+    try {
+      this.decoder.push(bytes, (line) => this.onLine(line))
+    } catch (error) {
+      this.fail(error as CassioError)
+    }
+    this.waitingBytes += bytes.length
+    if (this.waitingBytes > WAITING_BYTES_MAX) this.connection.pause()
+    this.wake?.()
+  }
+
+  private onLine(line: StreamLine): void {
+    if (line.event === 'change') {
+      this.cells.push(line.cell)
+      return
+    }
+    const { event, staleMs, wallMs, elapsedMs } = line
+    const sinceMs = this.madeMs(elapsedMs)
+    const isSetback = event === 'begin' && staleMs > this.options.staleMs() + SETBACK_MS_MAX
+    const isCutOff = event === 'heartbeat' && this.isReady && staleMs > STALE_MS_MAX
+    if (isSetback || (isCutOff && this.options.addresses.length > 1)) {
+      throw new CassioError('CASSIO_UNAVAILABLE', `its copy is ${staleMs} ms old`)
+    }
+    if (event !== 'heartbeat') this.isReady = event === 'ready'
+    this.push({
+      signal: event === 'heartbeat' ? undefined : event,
+      currentMs: staleMs === Infinity ? NEVER : sinceMs - staleMs,
+      time: wallMs === undefined ? undefined : { wallMs, sinceMs },
+    })
+  }
+
+  /**
+   * Returns a time before which a line was not made. Over days, the rates of two clocks add up to
+   * seconds. So the origin creeps forward, as long as that leaves a round trip for the way here.
+   */
+  private madeMs(elapsedMs: number): number {
+    const latestMs = this.ports.clock.monotonicMs() - elapsedMs
+    if (this.timing === undefined) {
+      this.originMs -= elapsedMs - heldAtLeastMs(elapsedMs)
+      this.timing = { tripMs: Math.max(0, latestMs - this.originMs), elapsedMs }
+    }
+    const creptMs = this.originMs + (elapsedMs - this.timing.elapsedMs) * DRIFT
+    this.originMs = Math.min(creptMs, latestMs - this.timing.tripMs)
+    this.timing.elapsedMs = elapsedMs
+    return this.originMs + elapsedMs
+  }
+
+  private push(event: Omit<SourceEvent, 'cells'>): void {
+    this.events.push({ ...event, cells: Buffer.concat(this.cells) })
+    this.cells = []
+  }
+
+  private fail({ code, message, advice }: CassioError): void {
+    this.error ??= new CassioError(code, `${this.address}: ${message}`, { advice })
+    this.connection.destroy()
+    this.wake?.()
+  }
+}
+
+function requestFor(address: string, { prefix, token }: StreamSourceOptions): Buffer {
+  const escaped = prefix.toString('hex').replaceAll(/../g, '%$&')
+  const lines = [
+    `GET /v1/watch?values=present&prefix=${escaped} HTTP/1.1`,
+    `Host: ${address}`,
+    'Accept: application/jsonl',
+    ...(token === undefined ? [] : [`Authorization: Bearer ${token}`]),
+  ]
+  return Buffer.from(`${lines.join('\r\n')}\r\n\r\n`)
+}

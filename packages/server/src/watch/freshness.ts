@@ -1,0 +1,117 @@
+import { heldAtLeastMs } from '@cassiopeia/protocol'
+
+/** Whether every acknowledged write is known to at least one of these members. */
+export type Sees = (isKnown: (id: string) => boolean) => boolean
+
+interface Witness {
+  /** The member has shown everything that it had taken by this time, except for what it lost. */
+  shownMs: number
+  /** The end of its latest loss. */
+  lostUntilMs: number
+  /** Its wall clock less this node's monotonic clock. Undefined: an earlier version, or silent. */
+  offsetMs: number | undefined
+}
+
+/** A member's answer to the call 'changes'. */
+export interface Showing {
+  readonly askedMs: number
+  /** Whether more changes wait than have fitted into the answer. */
+  readonly isPartial: boolean
+  readonly waitedMs?: number | undefined
+  readonly wallMs?: number | undefined
+}
+
+/** Every member answers within this time, unless something is wrong with it. */
+const USUAL_LAG_MS = 2_500
+/** If no other members make up for a loss in this time, the feed reports a gap. */
+const UNCOVERED_MS_MAX = 15_000
+const NEVER = Number.NEGATIVE_INFINITY
+
+/**
+ * Finds the time up to which a feed has seen every acknowledged write. Times are those of this
+ * node's monotonic clock. Pure.
+ *
+ * A write that was acknowledged before T is in the journals of a quorum before T. So the feed has
+ * seen it if members that meet every quorum have shown their journals up to T. An answer shows a
+ * journal up to the time of the question plus the time for which the member held it, unless the
+ * answer was full. The time of its arrival proves nothing: it may have been on its way for long.
+ *
+ * A member that has lost part of its journal does not count until the others have shown that span,
+ * or the watchers got a gap.
+ */
+export class Freshness {
+  /** The feed has seen every write that was acknowledged before this time. */
+  seenMs = NEVER
+  private readonly witnesses = new Map<string, Witness>()
+
+  constructor(private readonly sees: Sees) {}
+
+  onAnswer(id: string, showing: Showing, nowMs: number): void {
+    const witness = this.witness(id)
+    const { askedMs, isPartial, waitedMs, wallMs } = showing
+    if (!isPartial) witness.shownMs = Math.min(nowMs, askedMs + heldAtLeastMs(waitedMs))
+    witness.offsetMs = typeof wallMs === 'number' ? wallMs - nowMs : undefined
+  }
+
+  onSilence(id: string): void {
+    this.witness(id).offsetMs = undefined
+  }
+
+  onLoss(id: string, nowMs: number): void {
+    this.witness(id).lostUntilMs = nowMs
+  }
+
+  /** Call it when the watchers get a gap, which stands for all losses so far. */
+  onGap(): void {
+    for (const witness of this.witnesses.values()) witness.lostUntilMs = NEVER
+  }
+
+  onLeft(id: string): void {
+    this.witnesses.delete(id)
+  }
+
+  /** Whether a loss has kept `seenMs` from advancing for too long. */
+  isStuck(nowMs: number): boolean {
+    return [...this.witnesses.values()].some(
+      ({ lostUntilMs }) => lostUntilMs > this.seenMs && lostUntilMs < nowMs - UNCOVERED_MS_MAX,
+    )
+  }
+
+  /** Advances `seenMs` as far as all of these members have got. It is cheap. */
+  advanceByAll(ids: Iterable<string>): void {
+    let leastMs = Number.POSITIVE_INFINITY
+    for (const id of ids) leastMs = Math.min(leastMs, this.shownBy(id))
+    if (Number.isFinite(leastMs)) this.seenMs = Math.max(this.seenMs, leastMs)
+  }
+
+  /** Advances `seenMs` without members that lag. It may look at every row of the table. */
+  advanceByQuorums(nowMs: number): void {
+    if (this.seenMs > nowMs - USUAL_LAG_MS) return
+    const times = [...this.witnesses.keys()].map((id) => this.shownBy(id)).sort((a, b) => b - a)
+    const isSeen = (ms: number) => ms > this.seenMs && this.sees((id) => this.shownBy(id) >= ms)
+    this.seenMs = times.find(isSeen) ?? this.seenMs
+  }
+
+  /**
+   * The median of the members' wall clocks, so that one wrong clock changes nothing. Of two in the
+   * middle it takes the earlier: a key that expires late does less harm.
+   */
+  wallMs(nowMs: number): number | undefined {
+    const offsets = [...this.witnesses.values()].flatMap(({ offsetMs }) => offsetMs ?? [])
+    const median = offsets.sort((a, b) => a - b)[(offsets.length - 1) >> 1]
+    return median === undefined ? undefined : Math.floor(nowMs + median)
+  }
+
+  private shownBy(id: string): number {
+    const witness = this.witnesses.get(id)
+    return witness === undefined || witness.lostUntilMs > this.seenMs ? NEVER : witness.shownMs
+  }
+
+  private witness(id: string): Witness {
+    const known = this.witnesses.get(id)
+    if (known !== undefined) return known
+    const witness = { shownMs: NEVER, lostUntilMs: NEVER, offsetMs: undefined }
+    this.witnesses.set(id, witness)
+    return witness
+  }
+}
