@@ -39,11 +39,7 @@ export interface DatedAnswer {
 const GRACE_MS = 3_000
 const PAUSE_MS = 100
 /** Errors that another node would return as well. */
-const FINAL: ReadonlySet<string> = new Set([
-  'CASSIO_INVALID',
-  'CASSIO_ABORTED',
-  'CASSIO_FORBIDDEN',
-])
+const FINAL: ReadonlySet<string> = new Set(['CASSIO_INVALID', 'CASSIO_ABORTED', 'CASSIO_FORBIDDEN'])
 
 /** The requests of one watch. They go to one node, and to another one when that fails. */
 export class WatchRequests {

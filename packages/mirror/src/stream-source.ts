@@ -1,5 +1,13 @@
-import type { Address, Connection, ConnectionHandlers, DialTls, Network, Random, Timer } from '@cassiopeia/env'
-import { CassioError, heldAtLeastMs, parseAddress } from '@cassiopeia/protocol'
+import type {
+  Address,
+  Connection,
+  ConnectionHandlers,
+  DialTls,
+  Network,
+  Random,
+  Timer,
+} from '@cassiopeia/env'
+import { CassioError, formatDuration, heldAtLeastMs, parseAddress } from '@cassiopeia/protocol'
 import {
   type MirrorPorts,
   type MirrorSource,
@@ -112,7 +120,7 @@ class StreamWatch implements SourceWatch {
   private failIfSilent(): Timer {
     const ms = this.timing === undefined ? FIRST_SILENCE_MS : SILENCE_MS
     return this.ports.timers.after(ms, () =>
-      this.fail(new CassioError('CASSIO_TIMEOUT', `nothing has come for ${ms} ms`)),
+      this.fail(new CassioError('CASSIO_TIMEOUT', `nothing has come for ${formatDuration(ms)}`)),
     )
   }
 
@@ -138,7 +146,8 @@ class StreamWatch implements SourceWatch {
     const isSetback = event === 'begin' && staleMs > this.options.staleMs() + SETBACK_MS_MAX
     const isCutOff = event === 'heartbeat' && this.isReady && staleMs > STALE_MS_MAX
     if (isSetback || (isCutOff && this.options.addresses.length > 1)) {
-      throw new CassioError('CASSIO_UNAVAILABLE', `its copy is ${staleMs} ms old`)
+      const age = staleMs === Infinity ? 'of unknown age' : `${formatDuration(staleMs)} old`
+      throw new CassioError('CASSIO_UNAVAILABLE', `its copy is ${age}`)
     }
     if (event !== 'heartbeat') this.isReady = event === 'ready'
     this.push({

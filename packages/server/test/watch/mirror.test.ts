@@ -110,7 +110,7 @@ describe('mirror', () => {
       const ca = await cluster.run(cluster.clientPorts().network.tls!.authorities([SECRET]))
       const ann = { user: 'ann', tls: { ca } }
       await world.add('ann', grant('read', 'a'), grant('read', 'b'))
-      const mirror = hostClient(cluster, { ...ann, password: passwordOf("ann") }).mirror('')
+      const mirror = hostClient(cluster, { ...ann, password: passwordOf('ann') }).mirror('')
       const change = async (verb: 'grant' | 'revoke', prefix: string) => {
         await cluster.run(root.access[verb]('ann', { kind: 'read', prefix }))
         await cluster.advance(10_000)
@@ -125,7 +125,7 @@ describe('mirror', () => {
       await change('revoke', 'c')
       expect(mirror.error?.code).toBe('CASSIO_FORBIDDEN')
       expect(() => mirror.size).toThrow(/lacks the permission/)
-      const wrong = hostClient(cluster, { ...ann, password: "wrong" }).mirror('')
+      const wrong = hostClient(cluster, { ...ann, password: 'wrong' }).mirror('')
       expect((await cluster.run(failure(wrong.ready))).code).toBe('CASSIO_UNAUTHORIZED')
     })
   })
