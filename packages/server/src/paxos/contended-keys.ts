@@ -1,5 +1,22 @@
+import { STAMP_BYTES, stampMs } from '@cassiopeia/protocol'
+
 const SLOTS = 4_096
 const CONTENDED_MS = 10_000
+/** A ballot that was promised longer ago was not overtaken by a change at the same time. */
+const BALLOT_AGE_MS_MAX = 5_000
+/** The second half of a stamp names the node that has made it. */
+const TAG_AT = STAMP_BYTES / 2
+
+/**
+ * Whether the refusal of a round shows that another node changes the key at the same time. A round
+ * is also refused after a plain write of this node, and after a long rest, in which a replica has
+ * ended the round of the ballot that was promised ahead of time. A wrong answer only costs time.
+ * @param above The stamps that replicas have named.
+ */
+export function showsContention(ballot: Buffer, above: readonly Buffer[], wallMs: number): boolean {
+  if (wallMs - stampMs(ballot, 0) > BALLOT_AGE_MS_MAX) return false
+  return above.some((stamp) => !stamp.subarray(TAG_AT).equals(ballot.subarray(TAG_AT)))
+}
 
 /** Keys that several nodes have recently changed at the same time. */
 export class ContendedKeys {

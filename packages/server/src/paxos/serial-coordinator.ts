@@ -14,6 +14,7 @@ import {
 import type { Stamper } from '../clock/stamper'
 import { type HeldLock, type Outcome, REMEMBERED_MAX, type Task } from './advance'
 import { BusyKeys } from './busy-keys'
+import { showsContention } from './contended-keys'
 import { Histories, type History } from './histories'
 import { type Job, KeyQueue, mayBeDone } from './key-queue'
 import { LastCells } from './last-cells'
@@ -249,7 +250,7 @@ export class SerialCoordinator {
     for (const stamp of result.above)
       if (!stamper.isTooFarAhead(stamp, 0)) stamper.observe(stamp, 0)
     work.putBack(result.isUndone)
-    if (result.above.length > 0) this.parts.onRefused?.(key)
+    if (showsContention(ballot, result.above, this.parts.wallMs())) this.parts.onRefused?.(key)
     // Another node has written the key since the ballot was promised, but may have finished by now.
     if (last !== undefined) return this.round(queue, partition)
     this.giveUpIfHopeless(result)
