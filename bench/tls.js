@@ -31,7 +31,7 @@ const { values: flags } = parseArgs({
 })
 const ROUNDS = flags.small ? 1 : Number(flags.rounds)
 /** How long each load runs in each round. */
-const LOAD_MS = flags.small ? 30 : 1_000
+const LOAD_MS = flags.small ? 30 : 1_300
 const CONNECTIONS = flags.small ? 10 : 900
 const HOST = '127.0.0.1'
 const MB = 1_000_000
@@ -49,7 +49,7 @@ const LOADS = [
     bytes: 100,
     width: 50,
     depth: 16,
-    guess: 40_000,
+    guess: 200_000,
   },
   {
     by: 'redis-benchmark',
@@ -190,7 +190,8 @@ function report({ machine, requests, connections }) {
   const parts = [
     '# TLS',
     `\`node bench/tls.js\` on ${machine}. One node with \`--sync none\`, and its client on the same ` +
-      `machine. Medians of ${ROUNDS} rounds, with their range. "50 × 16" is 50 connections with pipelines of 16.`,
+      `machine. Medians of ${ROUNDS} rounds, with their range. "50 × 16" is 50 connections with pipelines of 16. ` +
+      'The figures of `redis-benchmark` include opening its connections.',
     table(head, ofRequests),
     table(['connections', 'plain', 'TLS'], ofConnections),
   ]

@@ -23,7 +23,10 @@ const PEER = {
 } as const
 const UNAUTHORIZED = expect.objectContaining({ code: 'CASSIO_UNAUTHORIZED' })
 
-function acceptor(binding?: Buffer, [secret, ...secretsAlso] = ['s']): AcceptorHandshake {
+function acceptor(
+  binding?: Buffer,
+  [secret, ...secretsAlso]: readonly string[] = ['s'],
+): AcceptorHandshake {
   return new AcceptorHandshake('node', secret, Buffer.alloc(NONCE_BYTES, 4), {
     binding,
     secretsAlso,

@@ -27,3 +27,4 @@ export {
   startCluster,
 } from './testing/start-cluster'
 export { type FoundedNode, readFoundedNode } from './topology/founded-node'
+export type { TlsReload } from './transport/node-tls'

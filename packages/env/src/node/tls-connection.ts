@@ -47,7 +47,7 @@ export class TlsConnection implements Connection {
     context.accept(socket, (secure, failure) => {
       secure.allowHalfOpen = true
       connection.watch(secure)
-      if (failure === undefined) connection.open(secure, channelOf(secure, false))
+      if (failure === undefined) connection.onHandshake(secure, channelOf(secure, false))
       else connection.fail(readable(failure))
     })
     return connection
@@ -66,7 +66,7 @@ export class TlsConnection implements Connection {
       secure.once('secureConnect', () => {
         const channel = channelOf(secure, true)
         const refusal = refusalOf(channel.certificate, name)
-        if (refusal === undefined) connection.open(secure, channel)
+        if (refusal === undefined) connection.onHandshake(secure, channel)
         else connection.fail(refusal)
       })
     })
@@ -161,8 +161,14 @@ export class TlsConnection implements Connection {
     this.destroy()
   }
 
+  private onHandshake(secure: TLSSocket, channel: Channel): void {
+    // Node reports the handshake from within OpenSSL, where a write would be postponed.
+    process.nextTick(() => {
+      if (!secure.destroyed && !this.socket.destroyed) this.open(secure, channel)
+    })
+  }
+
   private open(secure: TLSSocket, channel: Channel): void {
-    if (this.closed || this.socket.destroyed) return
     this.secure = secure
     this.channel = channel
     if (this.paused && !this.ending) secure.pause()
@@ -174,12 +180,8 @@ export class TlsConnection implements Connection {
       if (this.handlers.onEnd === undefined) this.end()
       else if (!this.ending) this.handlers.onEnd()
     })
-    // Node reports the handshake from within OpenSSL, where a write would be postponed.
-    process.nextTick(() => {
-      if (secure.destroyed) return
-      this.sendBatch()
-      this.handlers.onOpen?.()
-    })
+    this.sendBatch()
+    this.handlers.onOpen?.()
   }
 
   /** Gives Node the whole queue, or the end, unless it still has a batch. */
