@@ -46,6 +46,11 @@ export function rightsOf(secret: string, given: string, nowMs: number): Rights |
   return code === CODES.write ? 'write' : 'read'
 }
 
+/** Whether a text has the form of these tokens. It may be forged or have expired. */
+export function isHttpToken(text: string): boolean {
+  return TOKEN.test(text)
+}
+
 const TOKEN = /^(cassio1\.([rw])\.([0-9a-z]{1,9}))\.([\w-]{43})$/
 
 /**

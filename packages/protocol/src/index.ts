@@ -210,6 +210,7 @@ export { AcceptorHandshake, DiallerHandshake } from './handshake'
 export { FILE_KEY_PREFIX, HIDDEN_KEYS, LEASE_KEY_PREFIX, wantsHiddenKeys } from './hidden-keys'
 export {
   isBrowserToken,
+  isHttpToken,
   makeBrowserToken,
   makeToken,
   type Rights,

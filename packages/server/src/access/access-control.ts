@@ -3,6 +3,7 @@ import {
   CassioError,
   type ClusterMap,
   isBrowserToken,
+  isHttpToken,
   isLoopbackHost,
   issueToken,
   isTokenOf,
@@ -16,7 +17,6 @@ import {
   ROOT_USER,
   readToken,
   rightsOf,
-  secretMatches,
   TOKEN_LIFE_MS_MAX,
   TOKEN_PREFIX,
   TOKEN_RANDOM_BYTES,
@@ -88,12 +88,14 @@ export class AccessControl implements LoginOwner {
   private clusterId: string | undefined
   /** The node's own secret comes first. */
   private readonly secrets: readonly string[]
+  private readonly secretDigests: readonly Buffer[]
   private tokenKeys: readonly Buffer[] = []
   private readonly followers = new Map<() => void, Login>()
 
   constructor(private readonly parts: AccessParts) {
     const { secret, secretsAlso } = parts.settings
     this.secrets = secret === undefined ? [] : [secret, ...secretsAlso]
+    this.secretDigests = this.secrets.map((each) => passwordDigest(each))
     this.audit = parts.audit
     this.hasher = new PasswordHasher(parts.ports)
     this.own = this.loginOf(this.rootIdentity, { protocol: 'node', remote: '' })
@@ -121,14 +123,16 @@ export class AccessControl implements LoginOwner {
     this.warnIfPlain(origin)
     const { user = ROOT_USER } = credentials
     const password = Buffer.from(credentials.password)
-    if (user === ROOT_USER && this.secrets.some((secret) => secretMatches(secret, password))) {
-      return this.rootLogin(origin)
-    }
     const text = password.toString('latin1')
+    if (user === ROOT_USER) {
+      if (origin.protocol === 'http' && isHttpToken(text))
+        return this.logInByHttpToken(text, origin)
+      const digest = passwordDigest(password)
+      if (this.secretDigests.some((each) => proofMatches(each, digest)))
+        return this.rootLogin(origin)
+    }
     if (text.startsWith(TOKEN_PREFIX)) return this.logInByToken(user, text, origin)
     if (user !== ROOT_USER) return this.logInByPassword(user, password, origin)
-    const isHttpToken = origin.protocol === 'http' && text.startsWith('cassio1.')
-    if (isHttpToken) return this.logInByHttpToken(text, origin)
     throw this.fail(ROOT_USER, 'secret', origin, 'the shared secret is missing or wrong')
   }
 
