@@ -50,7 +50,7 @@ export {
   SCRYPT_COST,
 } from './access/password'
 export { type Ability, type PermissionList, Permissions } from './access/permissions'
-export { PrefixSet } from './access/prefix-set'
+export { beginsWith, PrefixSet } from './access/prefix-set'
 export {
   type Caveat,
   endOfToken,

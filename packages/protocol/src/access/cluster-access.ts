@@ -19,8 +19,11 @@ export interface Grant {
   readonly prefix: Buffer
 }
 
-/** Redis' categories of commands: `@read`, `@write` and `@pubsub`. The order is stored. */
-export const CATEGORIES = ['read', 'write', 'channels'] as const
+/**
+ * Redis' categories of commands: `@read`, `@write` and `@pubsub`. 'flush' is FLUSHALL and FLUSHDB,
+ * which `-@dangerous` withholds. The order is stored.
+ */
+export const CATEGORIES = ['read', 'write', 'channels', 'flush'] as const
 export type Category = (typeof CATEGORIES)[number]
 
 export interface User {
