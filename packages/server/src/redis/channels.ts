@@ -1,5 +1,6 @@
 import { Glob } from './glob'
 import { checkChannel, isAboutKeys } from './keyspace-events'
+import { mayMatch, mayReceive, maySubscribe } from './permissions/channel-access'
 import { Push } from './protocol/reply'
 import type { RespSession } from './resp-session'
 
@@ -84,18 +85,31 @@ export class Channels {
     for (const name of session.patterns) this.unsubscribePattern(session, name)
   }
 
+  /** Whether a client's permissions still cover all its subscriptions. */
+  areAllowed({ login: { permissions }, channels, patterns }: RespSession): boolean {
+    return (
+      [...channels].every((name) => maySubscribe(permissions, Buffer.from(name, 'latin1'))) &&
+      [...patterns].every((name) => mayMatch(permissions, this.patterns.get(name)!.glob.prefix))
+    )
+  }
+
   /** @returns how many of this node's clients received the message. */
   publish(channel: Buffer, message: Buffer): number {
     const sessions = this.byName.get(channel.toString('latin1')) ?? new Set()
-    for (const session of sessions) session.push(new Push(['message', channel, message]))
-    let count = sessions.size
+    let count = 0
+    for (const session of sessions) {
+      if (!mayReceive(session.login.permissions, channel, message)) continue
+      session.push(new Push(['message', channel, message]))
+      count += 1
+    }
     for (const [name, { glob, sessions: others }] of this.patterns) {
       if (!glob.matches(channel)) continue
       const pattern = Buffer.from(name, 'latin1')
       for (const session of others) {
+        if (!mayReceive(session.login.permissions, channel, message)) continue
         session.push(new Push(['pmessage', pattern, channel, message]))
+        count += 1
       }
-      count += others.size
     }
     return count
   }

@@ -12,7 +12,7 @@ import type { Subcommands } from './subcommands'
 export const NO_KEY = Number.NaN
 
 /** The client for which a command runs. It may be connected to another node. */
-export type Caller = Pick<RespSession, 'gateway' | 'version' | 'isReadOnly'>
+export type Caller = Pick<RespSession, 'gateway' | 'version' | 'isReadOnly' | 'login'>
 
 /** Describes a command for `COMMAND` and its relatives, and implements it. */
 export interface CommandSpec {
@@ -34,6 +34,8 @@ export interface CommandSpec {
    * them.
    */
   readonly keysIn?: (args: readonly Buffer[]) => readonly Buffer[]
+  /** For commands that read keys whose names they compute: the prefixes of these keys. */
+  readonly prefixesIn?: (args: readonly Buffer[]) => readonly Buffer[]
   /**
    * Whether the command waits until all earlier requests of the connection are answered, and later
    * ones wait for it.

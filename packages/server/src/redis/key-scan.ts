@@ -26,7 +26,7 @@ export interface KeyRange {
 
 /**
  * Reads keys from the beginning of a partition to the end of the same or a later one. A partition's
- * number is therefore enough to continue, on any node.
+ * number is therefore enough to continue, on any node. It returns only keys that the client may read.
  *
  * @param count How many keys are wanted, approximately. The result may be empty, and it contains
  *   the whole of a partition that has more keys.
@@ -39,10 +39,14 @@ export async function scanKeys(
   count: number,
   prefix?: Buffer,
 ): Promise<KeyRange> {
-  const { gateway, level } = session
+  const { gateway, level, login } = session
   const { node } = gateway
   const { view } = node
   const { partitionBits } = view.table
+  const { permissions } = login
+  // A pattern outside the caller's prefixes matches nothing. A caller that has none is refused.
+  const isOutside = prefix !== undefined && permissions.readableWithin(prefix).isEmpty
+  if (isOutside && !permissions.read.isEmpty) return { keys: [], next: 0 }
   const budget = new AnswerBudget(session)
   const keys: Buffer[] = []
   let cursor: ScanPlace = { partition: from }
@@ -54,7 +58,7 @@ export async function scanKeys(
       'scan',
       { ...params, ...(prefix && { prefix }), limit: Math.min(limit, PAGE_CELLS_MAX) },
       gateway.deadlineMs,
-      node.access.own,
+      login,
     )) as PackedScanPage
     const { cells } = page
     for (let at = 0; at < cells.length; at += cellSize(cells, at)) {

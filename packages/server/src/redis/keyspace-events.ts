@@ -7,9 +7,9 @@ import { ALL_EVENTS, classOf, includesEvent } from './notified-events'
 import { ownRefusal } from './protocol/refusals'
 
 /** The prefix of all channels for changes of keys. */
-const CHANNELS = '__key'
-const KEYSPACE = '__keyspace@0__:'
-const KEYEVENT = '__keyevent@0__:'
+export const EVENT_CHANNELS = '__key'
+export const KEYSPACE = '__keyspace@0__:'
+export const KEYEVENT = '__keyevent@0__:'
 /** The events that are reported for a change, whichever command has made it. */
 const EVENTS: readonly string[] = ['set', 'del', 'expired']
 const RETRY_MS = 500
@@ -21,9 +21,9 @@ const NO_BYTES = Buffer.alloc(0)
  *   channels, such as `*`, count too.
  */
 export function isAboutKeys(name: string, isAskedFor = false): boolean {
-  if (name.startsWith(CHANNELS)) return true
+  if (name.startsWith(EVENT_CHANNELS)) return true
   const [beginning] = name.split(/[*?[\\]/, 1)
-  return isAskedFor && beginning !== name && CHANNELS.startsWith(beginning!)
+  return isAskedFor && beginning !== name && EVENT_CHANNELS.startsWith(beginning!)
 }
 
 /**

@@ -1,4 +1,5 @@
 import { CassioError } from '@cassiopeia/protocol'
+import type { ForwardedLogin } from '../access/login'
 import type { Caller, CommandSpec } from './command'
 import { Encoded, type Reply } from './protocol/reply'
 
@@ -13,6 +14,11 @@ export interface PassedCommands {
   /** The watched keys, each with the version that it had at WATCH. */
   readonly watched: readonly (readonly [Buffer, string])[]
   readonly version: 2 | 3
+  /**
+   * The commands have been checked. The other node checks the calls that scripts make against this
+   * login. Absent if there is nothing to check or to audit.
+   */
+  readonly login?: ForwardedLogin | undefined
 }
 
 /**
@@ -20,12 +26,14 @@ export interface PassedCommands {
  * @returns undefined if this node should execute them itself.
  */
 export function passOn(
-  { gateway, version }: Caller,
+  { gateway, version, login }: Caller,
   commands: PassedCommands['commands'],
   watched: PassedCommands['watched'],
   deadlineMs: number,
 ): Promise<readonly Encoded[] | null> | undefined {
-  const answer = gateway.others.askMeetingNode('resp', { commands, watched, version }, deadlineMs)
+  const plain: PassedCommands = { commands, watched, version }
+  const params = login.isUnchecked ? plain : { ...plain, login: login.forwarded() }
+  const answer = gateway.others.askMeetingNode('resp', params, deadlineMs)
   return answer?.then((replies) => {
     if (replies === null) return null
     const isSound = Array.isArray(replies) && replies.every((each) => Buffer.isBuffer(each))

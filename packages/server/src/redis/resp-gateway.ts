@@ -134,10 +134,6 @@ export class RespGateway {
     return this.node.coordinator.shared.store
   }
 
-  get secret(): string | undefined {
-    return this.node.settings.secret
-  }
-
   /** The deadline of a request that begins now. */
   get deadlineMs(): number {
     return this.time.nowMs + this.node.settings.respTimeoutMs

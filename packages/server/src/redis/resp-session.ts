@@ -7,6 +7,8 @@ import {
   cellSize,
   ValueKind,
 } from '@cassiopeia/protocol'
+import { originOf } from '../access/identity'
+import type { Login } from '../access/login'
 import type { Requester } from '../coordinator/operation'
 import type { RoomWaiter } from '../keyspace/request-room'
 import type { InboundConnection } from '../transport/inbound-connection'
@@ -15,6 +17,8 @@ import { AnswerRoom, type AnswerRoomOwner } from './answer-room'
 import { ClientState } from './client-state'
 import { Command, NO_KEY } from './command'
 import { Begun, KeyRequests } from './key-requests'
+import { checkCommand } from './permissions/check-command'
+import { initialLogin, passwordLogin, strangerLogin } from './permissions/session-login'
 import { encodeReply, nullReply, OK, type Reply, ReplyError, Status } from './protocol/reply'
 import { ReplyBuffer } from './protocol/reply-buffer'
 import { lastWords, replyErrorOf, unrepeatable } from './protocol/reply-errors'
@@ -60,6 +64,10 @@ export class RespSession
   paused = false
   readonly answers: AnswerRoom
   isAuthorized: boolean
+  /** Until the client has authenticated, a login without permissions. */
+  login: Login
+  /** Checks the blocking command that is in progress again. @throws as `checkCommand`. */
+  checkBlocked: (() => void) | undefined
   readonly startedMs: number
 
   private readonly reader: RequestReader
@@ -72,6 +80,9 @@ export class RespSession
   private isServing = false
   private flushRequested = false
   private isEnding = false
+  /** Whether a password is being checked. The limits for the next request depend on the result. */
+  private isLoggingIn = false
+  private unfollow: (() => void) | undefined
 
   constructor(
     readonly id: number,
@@ -79,9 +90,13 @@ export class RespSession
     readonly gateway: RespGateway,
   ) {
     super()
-    const { secret, timers, node } = gateway
+    const { timers, node } = gateway
     const { outputPauseBytes, frameTimeoutMs } = node.settings
-    this.isAuthorized = secret === undefined
+    const origin = originOf('redis', connection)
+    const login = initialLogin(node.access, origin)
+    this.isAuthorized = login !== undefined
+    this.login = login ?? strangerLogin(node.access, origin)
+    this.unfollow = login?.follow(() => this.onLoginChanged())
     this.startedMs = gateway.node.nowMs()
     this.heardMs = this.startedMs
     this.reader = new RequestReader(gateway.limitsFor(this.isAuthorized), gateway.requestPages)
@@ -161,16 +176,27 @@ export class RespSession
     this.drop(isAsked ? lastWords(why, isUnderWay).message : undefined)
   }
 
-  /** Raises the limits for requests, because the client has authenticated. */
-  authorize(): void {
-    this.setAuthorized(true)
+  /**
+   * Logs the client in. If that fails, it keeps the login that it has.
+   * @returns a promise if the password has to be hashed.
+   * @throws as `passwordLogin`.
+   */
+  logIn(user: string, password: Buffer): Promise<void> | undefined {
+    const login = passwordLogin(this.gateway.node.access, this.login.origin, user, password)
+    if (!(login instanceof Promise)) return void this.setLogin(login)
+    this.isLoggingIn = true
+    return login
+      .then((admitted) => this.setLogin(admitted))
+      .finally(() => {
+        this.isLoggingIn = false
+      })
   }
 
   /** Resets the connection's state, as RESET does. */
   reset(): void {
     this.forgetWishes()
     this.gateway.channels.forget(this)
-    this.setAuthorized(this.gateway.secret === undefined)
+    this.setLogin(initialLogin(this.gateway.node.access, this.login.origin))
   }
 
   retire(): void {
@@ -311,6 +337,7 @@ export class RespSession
   private serveRequests(): boolean {
     const { reader, order, gateway } = this
     while (!this.closed && !this.isEnding) {
+      if (this.isLoggingIn) return false
       if (this.isFull || order.bytes > gateway.node.settings.connectionBytesMax) break
       if (!this.isHeld && !reader.next()) {
         if (this.hasArrived) this.quit()
@@ -334,9 +361,9 @@ export class RespSession
     if (ends[0]! - at === 3 && this.isAuthorized && !this.isSpecial) {
       const name = (source[at]! << 16) | (source[at + 1]! << 8) | source[at + 2]! | 0x202020
       let begun: Begun = Begun.no
-      if (name === GET && count === 2) {
+      if (name === GET && count === 2 && (this.login.isUnchecked || this.isPlain(GET))) {
         begun = this.keys.get(this.level, source, starts[1]!, ends[1]!)
-      } else if (name === SET && count === 3) {
+      } else if (name === SET && count === 3 && (this.login.isUnchecked || this.isPlain(SET))) {
         this.keys.readGathered(this.level)
         begun = this.keys.set(this.level, source, starts[1]!, ends[1]!, starts[2]!, ends[2]!)
       }
@@ -347,6 +374,17 @@ export class RespSession
     }
     this.keys.readGathered(this.level)
     return this.run()
+  }
+
+  /** Whether a GET or SET is allowed and not audited. The general path deals with the others. */
+  private isPlain(name: number): boolean {
+    const { source, starts, ends } = this.reader
+    const { permissions } = this.login
+    const from = starts[1]!
+    const to = ends[1]!
+    if (this.gateway.node.access.audit.prefixes.has(source, from, to)) return false
+    if (name === GET) return permissions.mayRead(source, from, to)
+    return permissions.mayWrite(source, from, to)
   }
 
   /** Runs any other command, through the table of commands. */
@@ -366,6 +404,7 @@ export class RespSession
     this.lastCommand = found.spec.name
     try {
       const args = reader.argumentsAfter(1)
+      if (!isQueued && !this.login.isUnchecked) this.check(found, args)
       const reply = isQueued ? this.enqueue(found, args) : found.run(this, args)
       if (reply instanceof Promise) {
         reply.then(
@@ -377,6 +416,12 @@ export class RespSession
       this.onFailed(number, error as Error)
     }
     return true
+  }
+
+  private check({ spec }: Command, args: readonly Buffer[]): void {
+    checkCommand(this.login, spec, args)
+    const kept = spec.flags.includes('blocking') ? [...args] : undefined
+    this.checkBlocked = kept && (() => checkCommand(this.login, spec, kept))
   }
 
   /** Sends a message that the client did not request. */
@@ -402,7 +447,8 @@ export class RespSession
     const { name, subcommands } = command.spec
     try {
       if (subcommands !== undefined && args.length > 0) findSubcommand(name, subcommands, args)
-      this.transaction!.add(command, args)
+      checkCommand(this.login, command.spec, args)
+      this.transaction!.add(command, args, this.login.permissions)
     } catch (error) {
       this.transaction!.isAborted = true
       throw error
@@ -466,10 +512,27 @@ export class RespSession
     for (let i = 0; i < OK_BYTES.length; i += 1) buffer[at + i] = OK_BYTES[i]!
   }
 
-  private setAuthorized(isAuthorized: boolean): void {
-    this.isAuthorized = isAuthorized
-    this.reader.limits = this.gateway.limitsFor(isAuthorized)
+  private setLogin(login: Login | undefined): void {
+    if (this.closed) return
+    this.unfollow?.()
+    this.isAuthorized = login !== undefined
+    this.login = login ?? strangerLogin(this.gateway.node.access, this.login.origin)
+    this.checkBlocked = undefined
+    this.unfollow = login?.follow(() => this.onLoginChanged())
+    this.reader.limits = this.gateway.limitsFor(this.isAuthorized)
     this.gateway.observe(this)
+    this.onLoginChanged()
+  }
+
+  /**
+   * Closes the connection if its login has ended or it has lost a subscription, as Redis does.
+   * Requests in progress are answered first, so that the client knows which of them took effect.
+   */
+  private onLoginChanged(): void {
+    const { channels } = this.gateway
+    if (this.login.ended === undefined && channels.areAllowed(this)) return
+    this.quit()
+    this.goOn()
   }
 
   private requestFlush(): void {
@@ -521,6 +584,7 @@ export class RespSession
     this.closed = true
     this.hasArrived = true
     this.reader.stop()
+    this.unfollow?.()
     this.gateway.forget(this)
   }
 }

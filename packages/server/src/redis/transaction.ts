@@ -1,9 +1,11 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, type Permissions } from '@cassiopeia/protocol'
+import type { Login } from '../access/login'
 import type { Keyspace } from '../keyspace/keyspace'
 import type { KeysAtOnce, TransactionKeys } from '../keyspace/transaction-keys'
 import type { Command } from './command'
 import { type ActAtOnce, actOf, keysOf } from './keys-at-once'
 import { passOn, wordsOf } from './pass-on'
+import { checkCommand, checkKey } from './permissions/check-command'
 import { ownRefusal, refusal } from './protocol/refusals'
 import { Encoded, NO_ARRAY, type Reply, ReplyError } from './protocol/reply'
 import { replyErrorOf, unrepeatable } from './protocol/reply-errors'
@@ -12,6 +14,8 @@ import type { RespSession } from './resp-session'
 interface Queued {
   readonly command: Command
   readonly args: Buffer[]
+  /** The permissions with which the command was checked when it was queued. */
+  readonly permissions: Permissions
 }
 
 /** The version that each watched key had at WATCH, by the key's bytes as a latin1 string. */
@@ -30,12 +34,12 @@ export class Transaction {
   private bytes = 0
 
   /** @throws ReplyError if the transaction becomes too large. */
-  add(command: Command, args: Buffer[]): void {
+  add(command: Command, args: Buffer[], permissions: Permissions): void {
     this.bytes += args.reduce((sum, { length }) => sum + length, 0)
     if (this.bytes > QUEUED_BYTES_MAX) {
       throw ownRefusal(`the commands of a transaction may have ${QUEUED_BYTES_MAX} bytes together`)
     }
-    this.queue.push({ command, args })
+    this.queue.push({ command, args, permissions })
   }
 
   /**
@@ -47,6 +51,7 @@ export class Transaction {
    */
   run(session: RespSession, watched: Watched): Promise<Reply> {
     const { gateway } = session
+    this.checkAgain(session, watched)
     const isWhole = this.queue.every(isPart)
     if (isWhole && gateway.keyspace.isAtomic) return this.runAtOnce(session, watched)
     if (gateway.node.settings.respAtomicOnly && this.queue.length > 1) {
@@ -58,6 +63,21 @@ export class Transaction {
       throw aborted(`: ${why}, and this node accepts only atomic transactions`)
     }
     return this.runEach(session, watched)
+  }
+
+  /** @throws ReplyError EXECABORT if the client has lost a permission since WATCH or MULTI. */
+  private checkAgain({ login }: RespSession, watched: Watched): void {
+    const { permissions } = login
+    if (login.isUnchecked) return
+    try {
+      for (const name of watched.keys()) {
+        const key = Buffer.from(name, 'latin1')
+        if (!permissions.mayRead(key)) checkKey(login, 'read', 'WATCH', key)
+      }
+      for (const queued of this.queue) checkIfChanged(login, queued)
+    } catch (error) {
+      throw aborted(`: ${replyErrorOf(error as Error).message}`)
+    }
   }
 
   private async runAtOnce(session: RespSession, watched: Watched): Promise<Reply> {
@@ -87,8 +107,8 @@ export class Transaction {
     }
     const replies = await session.gateway.keyspace.transact(act, known, { elsewhere })
     if (replies === undefined) return NO_ARRAY
-    for (const [i, { command, args }] of this.queue.entries()) {
-      if (acts[i] === undefined) replies[i] = await replyOf(command, session, args)
+    for (const [i, queued] of this.queue.entries()) {
+      if (acts[i] === undefined) replies[i] = await replyOf(session, queued)
     }
     return replies
   }
@@ -99,9 +119,7 @@ export class Transaction {
     const replies: Reply[] = []
     session.isExecuting = true
     try {
-      for (const { command, args } of this.queue) {
-        replies.push(await replyOf(command, session, args))
-      }
+      for (const queued of this.queue) replies.push(await replyOf(session, queued))
     } finally {
       session.isExecuting = false
     }
@@ -180,9 +198,15 @@ async function hasChanged(keyspace: Keyspace, watched: Watched): Promise<boolean
   return names.some((name, i) => watched.get(name) !== stamps[i])
 }
 
-async function replyOf(command: Command, session: RespSession, args: Buffer[]): Promise<Reply> {
+function checkIfChanged(login: Login, { command, args, permissions }: Queued): void {
+  if (login.permissions !== permissions) checkCommand(login, command.spec, args)
+}
+
+async function replyOf(session: RespSession, queued: Queued): Promise<Reply> {
   try {
-    return await command.run(session, args)
+    // An earlier command of the transaction may have been AUTH or ACL SETUSER.
+    checkIfChanged(session.login, queued)
+    return await queued.command.run(session, queued.args)
   } catch (error) {
     return partError(error)
   }

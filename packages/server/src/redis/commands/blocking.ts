@@ -298,7 +298,7 @@ export async function seemsToHold(
 /**
  * Calls `find` until it finds something or the time is up: at regular intervals, and immediately
  * when one of the keys is changed through this node. It stops when the client has closed its
- * sending side.
+ * sending side, and fails when the client has lost a permission that the command needs.
  *
  * @param find Gets the consistency level for its reads. The first one asks a quorum, and so does
  *   one after a change, which the nearest replica may not have yet. Most others ask only that one.
@@ -313,6 +313,7 @@ export async function waitUntil(
   const untilMs = node.nowMs() + timeoutMs
   const waiter = waiters.add(keys)
   let isBlocked = false
+  let checked = session.login.permissions
   try {
     const first = await find(0, session.level)
     if (first !== undefined || session.isExecuting) return first ?? NO_ARRAY
@@ -324,6 +325,8 @@ export async function waitUntil(
       // Redis does the same: the clients then connect to another node and wait there.
       if (node.isStopping) session.drop()
       const hasChanged = !node.isStopping && (await waiter.wait(Math.min(leftMs, LOOK_EVERY_MS)))
+      if (session.login.permissions !== checked) session.checkBlocked?.()
+      checked = session.login.permissions
       const isDeep = hasChanged || look % DEEP_LOOK_EVERY === 0
       const level = isDeep ? session.level : ConsistencyLevel.ONE
       const reply = session.hasArrived ? undefined : await find(look, level)

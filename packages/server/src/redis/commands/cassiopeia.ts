@@ -66,7 +66,7 @@ export const CASSIOPEIA_COMMANDS: readonly CommandSpec[] = [
     summary: "Returns the replicas' votes on a key, and explains the result.",
     run: async (session, [key]) => {
       const { node, deadlineMs } = session.gateway
-      return replyOf(await node.call('explain', { key }, deadlineMs, node.access.own))
+      return replyOf(await node.call('explain', { key }, deadlineMs, session.login))
     },
   },
 ]

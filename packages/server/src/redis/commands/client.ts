@@ -86,7 +86,9 @@ function readName(bytes: Buffer, what: string): string {
 }
 
 function list(session: RespSession, [filter, ...values]: Buffer[]): Reply {
-  const sessions = [...session.gateway.sessions]
+  const { user, permissions } = session.login
+  const isShown = (each: RespSession) => permissions.has('users') || each.login.user === user
+  const sessions = [...session.gateway.sessions].filter(isShown)
   const by = filter?.toString('latin1').toLowerCase()
   if (by === undefined) return lines(sessions)
   if (by === 'type' && values.length === 1) {
@@ -121,7 +123,7 @@ function describe(session: RespSession): string {
     multi: -1,
     omem: session.outputBytes,
     cmd: lastCommand,
-    user: 'default',
+    user: session.login.user,
     resp: version,
     'lib-name': library.get('lib-name') ?? '',
     'lib-ver': library.get('lib-ver') ?? '',

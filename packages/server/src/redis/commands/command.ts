@@ -81,7 +81,7 @@ function filtered(names: readonly string[], filter: readonly Buffer[]): Reply {
   if (filter.length === 0) return names
   const [by, kind, value] = filter.map((each) => each.toString('latin1').toLowerCase())
   if (filter.length !== 3 || by !== 'filterby') throw syntaxError()
-  // There are no modules and no access control lists.
+  // There are no modules. ACL CAT lists the commands of a category.
   if (kind === 'module' || kind === 'aclcat') return []
   if (kind !== 'pattern') throw syntaxError()
   const glob = new Glob(Buffer.from(value!, 'latin1'))

@@ -1,4 +1,4 @@
-import { secretMatches } from '@cassiopeia/protocol'
+import { ROOT_USER } from '@cassiopeia/protocol'
 import type { CommandSpec } from '../command'
 import { argument, block, optional } from '../command-arguments'
 import { readInteger } from '../protocol/integers'
@@ -10,7 +10,6 @@ import { REDIS_VERSION } from './info'
 
 const PONG = new Status('PONG')
 const RESET = new Status('RESET')
-const USER = 'default'
 /** Databases are numbered by integers of 32 bits. */
 const INT_MAX = 2n ** 31n - 1n
 const HELLO = optional(
@@ -61,12 +60,12 @@ export const CONNECTION_COMMANDS: readonly CommandSpec[] = [
     group: 'connection',
     since: '1.0.0',
     arguments: [optional(argument('username')), argument('password')],
-    summary: "Authenticates the connection with the cluster's secret.",
+    summary: "Logs in with a user's password, a token, or the cluster's secret.",
     run: (session, args) => {
       if (args.length > 2) throw syntaxError()
-      if (args.length === 1 && session.gateway.secret === undefined) throw refusal(NO_SECRET)
-      authorize(session, args.length === 1 ? USER : args[0]!.toString(), args.at(-1)!)
-      return OK
+      if (args.length === 1 && !session.gateway.node.access.hasSecret) throw refusal(NO_SECRET)
+      const user = args.length === 1 ? ROOT_USER : args[0]!.toString()
+      return session.logIn(user, args.at(-1)!)?.then(() => OK) ?? OK
     },
   },
   {
@@ -124,19 +123,8 @@ export const CONNECTION_COMMANDS: readonly CommandSpec[] = [
   },
 ]
 
-/** @throws ReplyError if the user or the secret is wrong. */
-function authorize(session: RespSession, user: string, given: Buffer): void {
-  const { secret } = session.gateway
-  // The secret is checked even if the user is wrong, so that the time reveals nothing.
-  const isSecret = secret === undefined || secretMatches(secret, given)
-  if (user !== USER || !isSecret) {
-    const text = 'invalid username-password pair or user is disabled.'
-    throw new ReplyError(`WRONGPASS ${text}`, 'CASSIO_UNAUTHORIZED')
-  }
-  session.authorize()
-}
-
-function hello(session: RespSession, args: Buffer[]): Reply {
+/** @param from The index of the first option that has not taken effect yet. */
+function hello(session: RespSession, args: Buffer[], from = 1): Reply | Promise<Reply> {
   const version =
     args[0] === undefined
       ? BigInt(session.version)
@@ -146,11 +134,12 @@ function hello(session: RespSession, args: Buffer[]): Reply {
   }
   // As in Redis, options take effect one after the other. An error in a later one does not undo
   // earlier ones.
-  for (let i = 1; i < args.length; ) {
+  for (let i = from; i < args.length; ) {
     const option = args[i]!.toString('latin1').toUpperCase()
     if (option === 'AUTH' && i + 2 < args.length) {
-      authorize(session, args[i + 1]!.toString(), args[i + 2]!)
+      const hashing = session.logIn(args[i + 1]!.toString(), args[i + 2]!)
       i += 3
+      if (hashing !== undefined) return hashing.then(() => hello(session, args, i))
     } else if (option === 'SETNAME' && i + 1 < args.length) {
       setName(session, args[i + 1]!)
       i += 2

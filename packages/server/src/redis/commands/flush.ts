@@ -1,6 +1,8 @@
+import { CassioError } from '@cassiopeia/protocol'
 import { deleteKeys } from '../../coordinator/delete-keys'
 import type { CommandSpec } from '../command'
 import { oneOf, optional, word } from '../command-arguments'
+import { commandRefused } from '../permissions/check-command'
 import { syntaxError } from '../protocol/refusals'
 import { OK, type Reply } from '../protocol/reply'
 import type { RespSession } from '../resp-session'
@@ -17,13 +19,23 @@ export const FLUSH_COMMANDS: readonly CommandSpec[] = ['flushdb', 'flushall'].ma
   arguments: [MODE],
   summary:
     'Deletes all keys of the cluster, one by one. Returns OK when all are deleted, even with ASYNC.',
-  run: flush,
+  run: (session, args) => flush(name, session, args),
 }))
 
-async function flush(session: RespSession, args: Buffer[]): Promise<Reply> {
+async function flush(name: string, session: RespSession, args: Buffer[]): Promise<Reply> {
   const isKnown = args.every((arg) => /^(a?sync)$/i.test(arg.toString('latin1')))
   if (args.length > 1 || !isKnown) throw syntaxError()
-  const { node } = session.gateway
+  const {
+    gateway: { node },
+    login,
+  } = session
+  if (node.access.directory.find(login.user)?.withheld.includes('flush')) {
+    login.note('refusal', name.toUpperCase(), { need: 'flush' }, 'CASSIO_FORBIDDEN')
+    const advice = `An administrator can allow it: ACL SETUSER ${login.user} +flushall`
+    const message = `the user ${login.user} may not delete all keys with one command`
+    throw commandRefused(new CassioError('CASSIO_FORBIDDEN', message, { advice }), name)
+  }
+  login.note('write', name.toUpperCase())
   await deleteKeys(node, {
     level: session.level,
     timeoutMs: node.settings.respTimeoutMs,

@@ -1,4 +1,5 @@
 import { Command } from '../command'
+import { aclCommand } from './acl'
 import { ATOMIC_COMMANDS } from './atomic'
 import { BITMAP_COMMANDS } from './bitmaps'
 import { BLOCKING_COMMANDS } from './blocking'
@@ -38,6 +39,7 @@ const SPECS = [
   ...CONNECTION_COMMANDS,
   ...CLIENT_COMMANDS,
   ...SERVER_COMMANDS,
+  aclCommand((name) => COMMANDS.get(name)?.spec),
   ...INFO_COMMANDS,
   ...MEMORY_COMMANDS,
   ...SLOW_LOG_COMMANDS,

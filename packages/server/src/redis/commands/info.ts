@@ -23,16 +23,27 @@ export const INFO_COMMANDS: readonly CommandSpec[] = [
     arguments: [optional(many(argument('section')))],
     summary: 'Returns information about this node, in sections.',
     run: async (session, names) => {
-      const status = (await session.gateway.node.call(
-        'status',
-        null,
-        0,
-        session.gateway.node.access.own,
-      )) as NodeStatus
-      return new Verbatim(infoText(sections(session, status), names))
+      const { node } = session.gateway
+      // The node asks in its own name, because every user gets a part of the status.
+      const status = (await node.call('status', null, 0, node.access.own)) as NodeStatus
+      const all = sections(session, status)
+      const shown = session.login.permissions.has('metrics') ? all : withoutMetrics(all)
+      return new Verbatim(infoText(shown, names))
     },
   },
 ]
+
+/** What client libraries ask for when they connect. Nothing here depends on keys or requests. */
+function withoutMetrics(all: Readonly<Record<string, Fields>>): Readonly<Record<string, Fields>> {
+  return {
+    Server: all.Server!,
+    Clients: { maxclients: all.Clients!.maxclients! },
+    Memory: { maxmemory: all.Memory!.maxmemory!, maxmemory_policy: all.Memory!.maxmemory_policy! },
+    Persistence: all.Persistence!,
+    Replication: all.Replication!,
+    Cluster: all.Cluster!,
+  }
+}
 
 /** @param names The requested sections; all if there are none. */
 function infoText(all: Readonly<Record<string, Fields>>, names: readonly Buffer[]): string {

@@ -17,8 +17,9 @@ export async function carryOutPassed(
   params: unknown,
   deadlineMs: number,
 ): Promise<readonly Buffer[] | null> {
-  const { commands, watched, version } = readParams(params)
-  const caller: Caller = { gateway, version, isReadOnly: false }
+  const { commands, watched, version, login: given } = readParams(params)
+  const login = gateway.node.access.forwardedLogin(given)
+  const caller: Caller = { gateway, version, isReadOnly: false, login }
   const parts = commands.map(([name, ...args]) => {
     const { spec } = COMMANDS.get(name!.toString('latin1'))!
     return { spec, args, act: actOf({ spec }, caller, args)! }
@@ -45,7 +46,7 @@ export async function carryOutPassed(
 }
 
 function readParams(params: unknown): PassedCommands {
-  const { commands, watched, version } = (params ?? {}) as Partial<PassedCommands>
+  const { commands, watched, version, login } = (params ?? {}) as Partial<PassedCommands>
   const isSound =
     Array.isArray(commands) &&
     commands.every(
@@ -55,7 +56,7 @@ function readParams(params: unknown): PassedCommands {
     Array.isArray(watched) &&
     watched.every((each) => Buffer.isBuffer(each?.[0]) && typeof each[1] === 'string') &&
     (version === 2 || version === 3)
-  if (isSound) return { commands, watched, version } as PassedCommands
+  if (isSound) return { commands, watched, version, login } as PassedCommands
   throw new CassioError('CASSIO_INVALID', 'another node has sent malformed commands')
 }
 

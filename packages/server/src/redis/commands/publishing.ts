@@ -2,6 +2,7 @@ import type { Subscribers } from '../channels'
 import type { CommandSpec } from '../command'
 import { argument, many, optional } from '../command-arguments'
 import { Glob } from '../glob'
+import { maySubscribe } from '../permissions/channel-access'
 import { Push, type Reply, Several } from '../protocol/reply'
 import type { RespGateway } from '../resp-gateway'
 import type { RespSession } from '../resp-session'
@@ -29,11 +30,13 @@ const SUBCOMMANDS: Subcommands = {
     arity: -2,
     arguments: [optional(PATTERN)],
     summary: 'Returns the channels that clients have subscribed to.',
-    run: async ({ gateway }, [pattern]) => {
+    run: async ({ gateway, login }, [pattern]) => {
       const glob = pattern && new Glob(pattern)
       const names = (await subscribersOf(gateway, [])).flatMap((each) => each.names)
       const distinct = new Map(names.map((name) => [name.toString('latin1'), name])).values()
-      return [...distinct].filter((name) => glob?.matches(name) ?? true)
+      return [...distinct].filter(
+        (name) => maySubscribe(login.permissions, name) && (glob?.matches(name) ?? true),
+      )
     },
   },
   numsub: {

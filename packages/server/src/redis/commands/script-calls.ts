@@ -5,6 +5,7 @@ import type { Caller, CommandSpec } from '../command'
 import { Glob } from '../glob'
 import type { ActWorld } from '../key-command'
 import { actOf } from '../keys-at-once'
+import { checkCommand, firstUnmet } from '../permissions/check-command'
 import { ownRefusal, refusal } from '../protocol/refusals'
 import { Encoded, type Reply, ReplyError, Status } from '../protocol/reply'
 import { replyErrorOf } from '../protocol/reply-errors'
@@ -87,7 +88,8 @@ export function callsOn(
   { isReadOnly, answers }: ScriptTerms,
 ): ScriptCall {
   let randomKeys = 0
-  return ([nameBytes, ...args]) => {
+  const { login } = session
+  const call: ScriptCall = ([nameBytes, ...args]) => {
     const name = nameBytes!.toString('latin1').toLowerCase()
     const spec = find(name)
     if (spec === undefined) return unknownCommand()
@@ -99,6 +101,11 @@ export function callsOn(
     }
     if (WAITING.has(name) && mayBlock(args)) {
       return refusal(`${name} command is not allowed with BLOCK option from scripts`)
+    }
+    try {
+      checkCommand(login, spec, args)
+    } catch (error) {
+      return replyErrorOf(error as Error)
     }
     if (LOOKING.has(name)) {
       // Each call of RANDOMKEY has a reply of its own. For the other commands, equal calls share
@@ -116,6 +123,18 @@ export function callsOn(
       return replyErrorOf(error as Error)
     }
   }
+  if (login.permissions.isRoot) return call
+  const isAllowed = ([name, ...args]: readonly Buffer[]): boolean => {
+    const spec = find(name!.toString('latin1').toLowerCase())
+    if (spec === undefined || args.length + 1 < Math.abs(spec.arity)) return false
+    try {
+      return firstUnmet(login.permissions, spec, args) === undefined
+    } catch {
+      // The keys cannot be found in these arguments, so a call would be refused.
+      return false
+    }
+  }
+  return Object.assign(call, { isAllowed })
 }
 
 /** Commands that block only with the option BLOCK. */

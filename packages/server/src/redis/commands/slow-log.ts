@@ -52,13 +52,14 @@ function get(session: RespSession, [count]: Buffer[]): Reply {
   const wanted = count === undefined ? SHOWN : readInteger(count)
   if (wanted < -1n) throw refusal('count should be greater than or equal to -1')
   const { list } = slowOf(session)
+  const { permissions } = session.login
   return list
     .slice(0, wanted < 0n ? list.length : Number(wanted))
     .map(({ id, atMs, tookMs, verb, level, outcome, key }) => [
       id,
       Math.floor(atMs / 1000),
       Math.round(tookMs * 1000),
-      [verb, ...(key === undefined ? [] : [key]), level, outcome],
+      [verb, ...(key !== undefined && permissions.mayRead(key) ? [key] : []), level, outcome],
       // The client's address and name are not recorded.
       '',
       '',

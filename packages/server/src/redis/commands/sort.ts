@@ -1,4 +1,5 @@
 import { KEY_BYTES_MAX } from '@cassiopeia/protocol'
+import type { Login } from '../../access/login'
 import type { KeysAtOnce } from '../../keyspace/transaction-keys'
 import type { CommandSpec } from '../command'
 import { argument, block, KEY, many, oneOf, optional, word } from '../command-arguments'
@@ -8,6 +9,7 @@ import { elementsOf, sorted } from '../data-types/sorting'
 import { storedList } from '../data-types/stored-form'
 import { dataOf, dataValue, textOf, typeOf } from '../key-command'
 import { type ActAtOnce, atOnceCommand, FIRST_KEY } from '../keys-at-once'
+import { checkKey } from '../permissions/check-command'
 import { syntaxError } from '../protocol/refusals'
 import { readAndRun } from '../reading-command'
 
@@ -20,6 +22,8 @@ interface SortRequest {
   readonly gets: readonly Buffer[]
   readonly destination: Buffer | undefined
 }
+
+type Finder = Pick<KeysAtOnce, 'find'>
 
 const STAR = '*'.charCodeAt(0)
 const NOTHING = Buffer.alloc(0)
@@ -59,20 +63,21 @@ function sorting(
     flags: [...flags, 'movablekeys'],
     keys: FIRST_KEY,
     keysIn,
+    prefixesIn: (args) => prefixesOf(read(args)),
     alone: true,
     group: 'generic',
     since,
     arguments: [KEY, ...options],
     summary:
       'Sorts the elements of a list, set or sorted set. Returns them, or values that they refer to.',
-    atOnce: (_session, args) => sort(read(args)),
+    atOnce: ({ login }, args) => sort(read(args), login),
   })
   return {
     ...command,
     run: (session, args) => {
       const request = read(args)
       if (request.destination !== undefined) return command.run(session, args)
-      return readAndRun(session, sort(request), [request.key])
+      return readAndRun(session, sort(request, session.login), [request.key])
     },
   }
 }
@@ -103,17 +108,30 @@ function readRequest([key, ...args]: readonly Buffer[], mayStore: boolean): Sort
   return { key: key!, isDescending, isText, limit, by, gets, destination }
 }
 
-function sort(request: SortRequest): ActAtOnce {
+/** The parts of the BY and GET patterns before their stars. */
+function prefixesOf({ by, gets }: SortRequest): readonly Buffer[] {
+  const patterns = [by ?? NOTHING, ...gets].filter((pattern) => pattern.includes(STAR))
+  return patterns.map((pattern) => pattern.subarray(0, pattern.indexOf(STAR)))
+}
+
+function sort(request: SortRequest, login: Login): ActAtOnce {
   const { key, limit, gets, destination } = request
   return (keys) => {
-    const elements = inOrder(keys, elementsOf(dataOf(keys.find(key))), request)
+    // A readable prefix is not enough: an element could complete it to one of the cluster's keys.
+    const referred: Finder = {
+      find: (name) => {
+        checkKey(login, 'read', 'SORT', name)
+        return keys.find(name)
+      },
+    }
+    const elements = inOrder(referred, elementsOf(dataOf(keys.find(key))), request)
     const offset = Math.max(0, limit.offset)
     const end = limit.count < 0 ? elements.length : offset + limit.count
     const wanted = elements.slice(offset, end)
     const found =
       gets.length === 0
         ? wanted
-        : wanted.flatMap((element) => gets.map((pattern) => findBy(keys, pattern, element)))
+        : wanted.flatMap((element) => gets.map((pattern) => findBy(referred, pattern, element)))
     if (destination === undefined) return found
     const next =
       found.length === 0 ? null : dataValue(storedList(found.map((each) => each ?? NOTHING)))
@@ -122,7 +140,7 @@ function sort(request: SortRequest): ActAtOnce {
 }
 
 function inOrder(
-  keys: KeysAtOnce,
+  keys: Finder,
   elements: readonly Buffer[],
   { key, by, isText, isDescending }: SortRequest,
 ): readonly Buffer[] {
@@ -149,7 +167,7 @@ function numberOf(text: Buffer | undefined): number {
  * element. The result is a key or, with `->`, a key and a field of the hash there. The pattern `#`
  * refers to the element itself.
  */
-function findBy(keys: KeysAtOnce, pattern: Buffer, element: Buffer): Buffer | undefined {
+function findBy(keys: Finder, pattern: Buffer, element: Buffer): Buffer | undefined {
   if (pattern.toString('latin1') === '#') return element
   const at = pattern.indexOf(STAR)
   if (at < 0) return undefined

@@ -279,8 +279,13 @@ function is(text: Buffer, sign: '$' | '>'): boolean {
 
 /** Finds the keys among the arguments, which may be incomplete. */
 function keysAmong(args: readonly Buffer[]): readonly Buffer[] {
-  const from = args.findIndex((arg) => wordOf(arg) === 'STREAMS') + 1
-  return from === 0 ? [] : args.slice(from, from + Math.floor((args.length - from) / 2))
+  let at = 0
+  // The names of the group and the consumer may be any words, even STREAMS.
+  while (at < args.length && wordOf(args[at]) !== 'STREAMS') {
+    at += wordOf(args[at]) === 'GROUP' ? 3 : 1
+  }
+  const from = at + 1
+  return from > args.length ? [] : args.slice(from, from + Math.floor((args.length - from) / 2))
 }
 
 function readRequest(args: readonly Buffer[], isGroup: false): ReadRequest

@@ -4,7 +4,7 @@ import type { ReplyError } from '../protocol/reply'
 /** Commands of Redis 7 that do not make sense here, or are not implemented yet. */
 const OTHERS: ReadonlySet<string> = new Set(
   (
-    'acl asking bgrewriteaof bgsave cluster debug dump failover fcall fcall_ro geoadd ' +
+    'asking bgrewriteaof bgsave cluster debug dump failover fcall fcall_ro geoadd ' +
     'geodist geohash geopos georadius georadius_ro georadiusbymember ' +
     'georadiusbymember_ro geosearch geosearchstore lastsave latency lcs lolwut migrate ' +
     'module monitor move pfadd pfcount pfdebug pfmerge pfselftest psync readonly ' +

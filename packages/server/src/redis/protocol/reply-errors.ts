@@ -8,6 +8,7 @@ import { ReplyError } from './reply'
  */
 const WORDS: Partial<Record<ErrorCode, string>> = Object.freeze({
   CASSIO_UNAUTHORIZED: 'NOAUTH',
+  CASSIO_FORBIDDEN: 'NOPERM',
   CASSIO_OVERLOADED: 'TRYAGAIN',
   // Redis clients send no stamps, so this stamp is from the node's own clock, which will soon be
   // corrected by the other nodes.

@@ -31,7 +31,11 @@ export interface Script {
  * @returns ReplyError for errors that the script may catch.
  * @throws errors that end the script. `run` throws them again.
  */
-export type ScriptCall = (words: readonly Buffer[]) => Reply
+export interface ScriptCall {
+  (words: readonly Buffer[]): Reply
+  /** Whether the script's user may run a command. Absent for the root user. */
+  readonly isAllowed?: (words: readonly Buffer[]) => boolean
+}
 
 /**
  * Runs Lua 5.1 scripts, one at a time. A script sees only its arguments and the results of its

@@ -10,7 +10,10 @@ const LOG_LEVEL_MAX = 3
 
 /** What the library `redis` needs from the code that runs a script. */
 export interface ScriptHost {
-  call(words: readonly Buffer[]): Reply
+  readonly call: {
+    (words: readonly Buffer[]): Reply
+    readonly isAllowed?: (words: readonly Buffer[]) => boolean
+  }
   /** The protocol version that the script has selected for replies. */
   version: 2 | 3
 }
@@ -62,7 +65,7 @@ export function redisLibrary(host: ScriptHost): Library {
     acl_check_cmd: (lua) => {
       const words = readWords(lua)
       if (words instanceof ReplyError) throw new LuaErrorReply(words.message)
-      lua.pushBoolean(true)
+      lua.pushBoolean(host.call.isAllowed?.(words) ?? true)
       return 1
     },
     replicate_commands: answer(true),
