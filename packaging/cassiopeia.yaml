@@ -15,4 +15,10 @@ data: /var/lib/cassiopeia
 # The same on all nodes of a cluster: copy it from the first to the others.
 secret-file: /etc/cassiopeia/secret
 
+# Nodes encrypt with a certificate that they make from the secret. Add the names by which clients reach this one.
+# tls-names: [db.example.com]
+
+# Records logins, refusals, and changes of users and members.
+# audit-log: /var/lib/cassiopeia/audit.jsonl
+
 # memory-bytes-max: 1GiB

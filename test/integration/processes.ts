@@ -232,7 +232,7 @@ export class NodeProcess {
 
 export interface Secret {
   readonly text: string
-  /** Wcassio has this instead: written. */
+  /** Where it is written. */
   readonly file: string
 }
 

@@ -25,3 +25,28 @@ export function askOnTerminal(io: Io): Ask {
     })
   }
 }
+
+/** Asks for a password without showing what is typed; undefined if there is no terminal. */
+export function askHiddenOnTerminal(io: Io): ((question: string) => Promise<string>) | undefined {
+  if (!io.input.isTTY || !io.errors.isTTY) return undefined
+  return (question) => {
+    // Readline turns the terminal's echo off, and has no output for its own.
+    const readline = createInterface({ input: io.input, terminal: true, historySize: 0 })
+    io.errors.write(question)
+    return new Promise<string>((resolve) => {
+      let answer = ''
+      readline.once('line', (line) => {
+        answer = line
+        readline.close()
+      })
+      readline.once('SIGINT', () => {
+        readline.close()
+        process.kill(process.pid, 'SIGINT')
+      })
+      readline.once('close', () => {
+        io.errors.write('\n')
+        resolve(answer)
+      })
+    })
+  }
+}

@@ -8,6 +8,8 @@ import { usageError } from './usage-error'
 /** A set of commands, such as those of `cassio` or of the node alone. */
 export interface CommandLine {
   makeProgram(args: readonly string[], io: Io, finish: Finish): Command
+  /** Puts the arguments into the order that the program expects. Pure. */
+  arrange?(args: readonly string[]): readonly string[]
   /** A hint for a command line that commander cannot parse; undefined if there is none. Pure. */
   hintFor(error: CommanderError, args: readonly string[]): string | undefined
 }
@@ -19,11 +21,11 @@ export interface CommandLine {
  * @returns the exit code, see `ExitCode`.
  */
 export async function runCommandLine(
-  { makeProgram, hintFor }: CommandLine,
+  { makeProgram, hintFor, arrange }: CommandLine,
   given: readonly string[],
   io: Io,
 ): Promise<number> {
-  const args = asksVersion(given) ? ['--version'] : given
+  const args = asksVersion(given) ? ['--version'] : (arrange?.(given) ?? given)
   const exitCode = await run()
   await flushed(io.output)
   const failure = outputFailure(io)

@@ -26,3 +26,8 @@ export function logLevelOption(): Option {
     'debug, info, warn, error or silent (default info)',
   )
 }
+
+/** Lets a flag with a list be repeated. */
+export function addToList(text: string, before: string | undefined): string {
+  return before === undefined ? text : `${before},${text}`
+}

@@ -1,6 +1,7 @@
 import type { CommanderError } from 'commander'
 import { type CommandLine, runCommandLine, runThisProcess } from './command-line'
 import type { Io } from './io'
+import { withCommandFirst } from './login-options'
 import { makeProgram } from './program'
 import { foreignWord } from './shell/foreign-words'
 import { usageHint } from './usage-error'
@@ -27,7 +28,7 @@ export function main(given: readonly string[], io: Io): Promise<number> {
   return runCommandLine(COMMAND_LINE, given, io)
 }
 
-const COMMAND_LINE: CommandLine = { makeProgram, hintFor }
+const COMMAND_LINE: CommandLine = { makeProgram, hintFor, arrange: withCommandFirst }
 
 /** Called by `bin/cassio.js`. */
 export function runProcess(): Promise<void> {

@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { beginProgram, type Finish } from './begin-program'
 import { COMMAND_FLAGS, nodeFlags, withoutOverruled } from './commands/node-flags'
-import { configOption, withEnvironment } from './common-options'
+import { addToList, configOption, withEnvironment } from './common-options'
 import type { Io } from './io'
 
 /** The program with `node` as its only command. */
@@ -69,10 +69,6 @@ const REPEATABLE: readonly string[] = Object.freeze([
   'audit-prefixes',
   'tls-names',
 ])
-
-function addToList(text: string, before: string | undefined): string {
-  return before === undefined ? text : `${before},${text}`
-}
 
 /** Flags of the command itself that are not settings. */
 const SWITCHES: readonly string[] = Object.freeze(['checkConfig', 'json'])

@@ -1,8 +1,10 @@
 import { type Command, CommanderError, Option } from 'commander'
 import { beginProgram, type Finish } from './begin-program'
+import { addCert } from './cert-command'
 import { configOption, logLevelOption, secretFileOption, withEnvironment } from './common-options'
 import { ExitCode } from './exit-codes'
 import type { Io } from './io'
+import { LOGIN_OPTIONS } from './login-options'
 import { addNode } from './node-command'
 import { describeVerb } from './render/help'
 import { VERBS } from './verbs'
@@ -29,8 +31,9 @@ export function makeProgram(args: readonly string[], io: Io, finish: Finish): Co
   addCluster(program, io, finish)
   addShell(program, io, finish)
   addSecret(program, io, finish)
+  addCert(program, io, finish)
   program.commandsGroup('Verbs:')
-  for (const verb of VERBS) addVerb(program, verb, args.slice(1), io, finish)
+  for (const verb of VERBS) addVerb(program, verb, args, io, finish)
   program.addHelpText('after', PROGRAM_HELP)
   return program
 }
@@ -47,8 +50,9 @@ Exit codes: 0 success; 1 the answer is no (not found, not running); 2 an error, 
 on standard error; 3 a node could not start or continue; 128 + n ended by signal n.
 
 Environment: every flag marked (env: CASSIO_...) can be set there; a flag overrides it.
-CASSIO_SECRET contains the shared secret. NO_COLOR turns colours off. CASSIO_DEBUG=1 adds stack
-traces to errors. CASSIO_HISTORY names the shell's history file, or is off.
+CASSIO_SECRET contains the shared secret; CASSIO_USER and CASSIO_PASSWORD, or CASSIO_TOKEN, log in a
+user instead. NO_COLOR turns colours off. CASSIO_DEBUG=1 adds stack traces to errors. CASSIO_HISTORY
+names the shell's history file, or is off.
 `
 
 function isAboutNode([first, second]: readonly string[]): boolean {
@@ -85,6 +89,10 @@ function addCluster(program: Command, io: Io, finish: Finish): void {
     .option('--detach', 'return when the cluster is ready, and leave it running')
     .option('--shell', 'open a shell on the cluster, and stop the started nodes when it ends')
     .addOption(secretFileOption())
+    .option(
+      '--tls',
+      'accept only TLS, from now on; makes DIR/ca.crt, and DIR/secret if no secret is given',
+    )
     .option('--sync <MODE>', 'when writes reach the disk: group, periodic or none')
     .option('--memory-bytes-max <SIZE>', 'memory for memtables and caches on each node')
     .addOption(logLevelOption())
@@ -96,6 +104,7 @@ function addCluster(program: Command, io: Io, finish: Finish): void {
 Examples:
   cassio cluster start --nodes 5 --base-port 9100
   cassio cluster start --detach --json
+  cassio cluster start --detach --tls
   printf 'set ryan jiang\\nget ryan\\n' | cassio cluster start --shell
 `,
     )
@@ -205,11 +214,10 @@ function addSecret(program: Command, io: Io, finish: Finish): void {
     })
 }
 
-/** @param given All arguments after the verb's name. */
 function addVerb(
   program: Command,
   verb: Verb,
-  given: readonly string[],
+  args: readonly string[],
   io: Io,
   finish: Finish,
 ): void {
@@ -219,6 +227,8 @@ function addVerb(
     const text = many ? `${name}...` : name
     command.argument(optional ? `[${text}]` : `<${text}>`)
   }
+  // Defining the flags of all verbs would slow down every start.
+  if (!args.some((arg) => arg === verb.name || arg === verb.alias || arg === '--man-page')) return
   for (const { name, value, summary, many } of optionsOf(verb)) {
     const flags = value === undefined ? `--${name}` : `--${name} <${value}${many ? '...' : ''}>`
     const inEnvironment = name === 'consistency' || name === 'timeout-ms'
@@ -237,7 +247,7 @@ function addVerb(
         verb.name === 'token'
           ? (require('./commands/token') as typeof import('./commands/token')).runToken
           : (require('./commands/verb') as typeof import('./commands/verb')).runVerbCommand
-      finish(await run(verb, command.args, command.opts(), given, io))
+      finish(await run(verb, command.args, command.opts(), args.slice(1), io))
     })
 }
 
@@ -257,6 +267,11 @@ function addConnectOptions(command: Command): void {
       ),
     )
     .addOption(secretFileOption())
+  for (const { name, value, summary } of LOGIN_OPTIONS) {
+    // See `sortSharedFlags`.
+    if (command.options.some(({ long }) => long === `--${name}`)) continue
+    command.option(value === undefined ? `--${name}` : `--${name} <${value}>`, summary)
+  }
 }
 
 function dataOption(): Option {

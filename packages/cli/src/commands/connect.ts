@@ -6,11 +6,13 @@ import {
   parseAddress,
   parseConsistencyLevel,
 } from '@cassiopeia/protocol'
-import { findNearbyCluster } from '../local-cluster/nearby'
+import { findNearbyCluster, type NearbyCluster } from '../local-cluster/nearby'
+import { LOGIN_OPTIONS } from '../login-options'
 import { findServiceSettings } from '../settings/service-settings'
 import { TIMEOUT_MS_MAX } from '../verbs/run'
+import type { AskPassword, Credentials, LoginFlags } from './credentials'
 import { readWholeNumber } from './flags'
-import { splitList } from './node-flags'
+import { attributeName, splitList } from './node-flags'
 import { config, readSecret } from './secret'
 
 const CONTACT_DEFAULT = '127.0.0.1:9000'
@@ -23,20 +25,18 @@ const NO_CLUSTER_ADVICE =
 const CONNECT_TIMEOUT_MS = 2_000
 
 /** Flags and environment variables that say how to reach the cluster. */
-export interface ConnectFlags {
+export interface ConnectFlags extends LoginFlags {
   /** The settings file of a node. */
   readonly config?: string
   readonly contact?: string
-  readonly secretFile?: string
   readonly consistency?: string
   readonly timeoutMs?: string
 }
 
-export interface ConnectSettings {
+export interface ConnectSettings extends Credentials {
   readonly contactPoints: string[]
   /** Advice for when none of them can be reached, if there is any. */
   readonly advice?: string
-  readonly secret: string | undefined
   readonly consistency: ConsistencyLevel | undefined
   readonly timeoutMs: number | undefined
 }
@@ -68,23 +68,44 @@ export function readConnectFlags(
 }
 
 /**
- * Finds out how to reach the cluster. Without --contact it uses the node of the settings file;
- * without one, a cluster nearby; and if there is none, the service on this machine.
- *
+ * Finds out how to reach the cluster, and how to log in.
  * @throws CassioError CASSIO_CONFIG
  */
 export async function findConnection(
   flags: ConnectFlags,
   environment: Readonly<Record<string, string | undefined>>,
+  askPassword?: AskPassword,
 ): Promise<ConnectSettings> {
-  if (flags.contact !== undefined) return readConnectFlags(flags, environment)
+  const nearby = flags.contact === undefined ? await findCluster(flags, environment) : undefined
+  const needsMore =
+    flags.subject !== undefined ||
+    LOGIN_OPTIONS.some(({ name }) => flags[attributeName(name) as 'user'] !== undefined) ||
+    Object.keys(environment).some((name) => LOGIN_VARIABLE.test(name))
+  if (!needsMore) return readConnectFlags(flags, environment, () => nearby)
+  const withoutSecret = nearby && { addresses: nearby.addresses, secretFile: undefined }
+  const settings = readConnectFlags({ ...flags, secretFile: undefined }, {}, () => withoutSecret)
+  const { readCredentials } = require('./credentials') as typeof import('./credentials')
+  return { ...settings, ...(await readCredentials(flags, environment, nearby, askPassword)) }
+}
+
+const LOGIN_VARIABLE = /^CASSIO_(USER|PASSWORD|TOKEN|TLS)/
+
+/**
+ * Finds the cluster to use without --contact: the node of the settings file; without one, a cluster
+ * nearby; and if there is none, the service on this machine.
+ *
+ * @throws CassioError CASSIO_CONFIG
+ */
+export async function findCluster(
+  flags: Pick<ConnectFlags, 'config'>,
+  environment: Readonly<Record<string, string | undefined>>,
+): Promise<NearbyCluster | undefined> {
   const nearby = flags.config === undefined ? findNearbyCluster('.') : undefined
   const path = flags.config ?? (nearby === undefined ? findServiceSettings() : undefined)
-  if (path === undefined) return readConnectFlags(flags, environment, () => nearby)
+  if (path === undefined) return nearby
   const { nodeInFile } =
     require('../settings/node-in-file') as typeof import('../settings/node-in-file')
-  const node = await nodeInFile(path, environment)
-  return readConnectFlags(flags, environment, () => node)
+  return nodeInFile(path, environment)
 }
 
 export interface OpenClient {
@@ -97,10 +118,9 @@ export interface OpenClient {
 
 /** Creates a client and begins to connect. Callers that need the connection await `connected`. */
 export function openClient(settings: ConnectSettings): OpenClient {
-  const { contactPoints, secret, timeoutMs, advice } = settings
+  const { timeoutMs, advice, consistency: _, ...options } = settings
   const client = new CassioClient({
-    contactPoints,
-    secret,
+    ...options,
     connectTimeoutMs: timeoutMs ?? CONNECT_TIMEOUT_MS,
   })
   const connect = () => {

@@ -74,6 +74,7 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
     return ExitCode.ok
   }
   void announce(io, log, { type: 'listening', nodeId: node.nodeId, address: node.address })
+  process.on('SIGHUP', () => void node.reloadTls())
   collectWhenIdle()
   // Rejected if the node is closed before the cluster has formed.
   node.formed.then(

@@ -1,6 +1,7 @@
 import { open, readFile } from 'node:fs/promises'
 import { CassioError } from '@cassiopeia/protocol'
 import { abortable } from '../abortable'
+import { askHiddenOnTerminal } from '../ask-on-terminal'
 import { ExitCode } from '../exit-codes'
 import { type Io, isInteractive, say } from '../io'
 import { renderError } from '../render/error'
@@ -22,7 +23,7 @@ const SIGPIPE = 13
  */
 export async function runShell(flags: ConnectFlags, own: Io, file?: string): Promise<number> {
   const io = file === undefined ? own : { ...own, input: await openScript(file) }
-  const settings = await findConnection(flags, io.environment)
+  const settings = await findConnection(flags, io.environment, askHiddenOnTerminal(own))
   const stop = new StopRequest(['SIGINT', 'SIGTERM', 'SIGHUP'])
   try {
     return stop.exitCode(await openShell(settings, io, stop.signal))

@@ -7,7 +7,6 @@ import { config } from './secret'
 import { runVerbCommand, type VerbFlags } from './verb'
 
 export interface TokenFlags extends VerbFlags {
-  readonly user?: string
   readonly readOnly?: boolean
   readonly expires?: string
   readonly json?: boolean
@@ -27,7 +26,12 @@ export function runToken(
   given: readonly string[],
   io: Io,
 ): Promise<number> {
-  if (words.length === 0 && flags.user === undefined) return printHttpToken(flags, io)
+  const { CASSIO_USER, CASSIO_TOKEN, CASSIO_TOKEN_FILE } = io.environment
+  const isSecretTyped = given.some((arg) => arg.startsWith('--secret-file'))
+  const fromVariables = isSecretTyped ? [] : [CASSIO_USER, CASSIO_TOKEN, CASSIO_TOKEN_FILE]
+  const logins = [flags.user, flags.tokenFile, flags.tlsCert, ...fromVariables]
+  const hasUser = logins.some((each) => each !== undefined)
+  if (words.length === 0 && !hasUser) return printHttpToken(flags, io)
   return runVerbCommand(verb, words, flags, given, io)
 }
 

@@ -1,10 +1,11 @@
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { CassioClient } from '@cassiopeia/client'
-import { askOnTerminal } from '../ask-on-terminal'
+import { askHiddenOnTerminal, askOnTerminal } from '../ask-on-terminal'
 import { refuseDamaged } from '../damaged-arguments'
 import { ExitCode } from '../exit-codes'
 import { type Io, say, write } from '../io'
+import { CONNECT_OPTIONS } from '../login-options'
 import { ProgressLine } from '../progress-line'
 import { sortWords } from '../shell/arguments'
 import { readEscapes } from '../shell/parse'
@@ -14,6 +15,7 @@ import { runVerb } from '../verbs/run'
 import type { Verb, VerbOption } from '../verbs/verb'
 import { type ConnectFlags, findConnection, openClient } from './connect'
 import { attributeName } from './node-flags'
+import { sortSharedFlags } from './shared-flags'
 
 export interface VerbFlags extends ConnectFlags {
   readonly escapes?: boolean
@@ -21,9 +23,7 @@ export interface VerbFlags extends ConnectFlags {
 
 /** Options that a verb has in addition when it runs as a command. */
 const COMMAND_OPTIONS: readonly VerbOption[] = Object.freeze([
-  { name: 'contact', value: 'HOST:PORT', summary: '' },
-  { name: 'config', value: 'FILE', summary: '' },
-  { name: 'secret-file', value: 'PATH', summary: '' },
+  ...CONNECT_OPTIONS,
   { name: 'escapes', summary: '' },
 ])
 
@@ -42,10 +42,11 @@ export async function runVerbCommand(
 ): Promise<number> {
   if (given.some((each) => each.includes('\ufffd'))) refuseDamaged(given, readCommandLine())
   const operands = flags.escapes ? words.map(readEscapes) : words
-  const input = new VerbInput(verb, operands, verbOptions(verb, flags), placesIn(verb, given))
+  const { ofVerb, ofLogin } = sortSharedFlags(verb.name, words, flags, io.environment)
+  const input = new VerbInput(verb, operands, verbOptions(verb, ofVerb), placesIn(verb, given))
   const { client, connected } = verb.isOffline?.(input)
     ? { client: new CassioClient(), connected: Promise.resolve() }
-    : openClient(await findConnection(flags, io.environment))
+    : openClient(await findConnection(ofLogin, io.environment, askHiddenOnTerminal(io)))
   // A command under nohup has no terminal, and should survive SIGHUP.
   const hasTerminal = verb.endsInOrder === true && io.errors.isTTY === true
   const stop = new StopRequest(['SIGINT', 'SIGTERM', ...(hasTerminal ? ['SIGHUP' as const] : [])])

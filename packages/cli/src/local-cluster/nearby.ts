@@ -3,13 +3,19 @@ import { join } from 'node:path'
 import { shellWord } from '../render/shell-word'
 import { addressOf } from './node-arguments'
 import { isNodeRunning } from './running'
-import { type ClusterState, readState } from './state-file'
+import { type ClusterState, caPath, readState } from './state-file'
 
 /** A running cluster that `cassio cluster start` has started. */
 export interface NearbyCluster {
   /** Addresses of the running nodes. */
   readonly addresses: string[]
   readonly secretFile: string | undefined
+  /** Paths, separated by commas. */
+  readonly secretFileAlso?: string | undefined
+  /** The CAs of the nodes' certificates. */
+  readonly caFile?: string | undefined
+  /** Set if the node does not make its certificate from the secret. */
+  readonly certificateFile?: string | undefined
 }
 
 /** A directory with more folders than this is not searched. */
@@ -55,6 +61,7 @@ function runningIn(directory: string): NearbyCluster | undefined {
   return {
     addresses: running.map(({ port }) => addressOf(port)),
     secretFile: state?.secretFile ?? undefined,
+    ...(state?.tls ? { caFile: caPath(directory) } : {}),
   }
 }
 

@@ -9,6 +9,8 @@ export interface ClusterPlan {
   readonly replicationFactor: number
   /** An absolute path. */
   readonly secretFile: string | undefined
+  /** Whether the nodes accept only TLS. */
+  readonly tls?: boolean
   /**
    * Set once the cluster has formed: what its nodes were founded with, by port. Nodes on other
    * ports join them.
@@ -37,6 +39,7 @@ export function nodeArguments(plan: ClusterPlan, port: number): string[] {
     '--log-file',
     nodeLogPath(plan.directory, port),
     ...(plan.secretFile === undefined ? [] : ['--secret-file', plan.secretFile]),
+    ...(plan.tls ? ['--tls', 'required'] : []),
     ...plan.nodeFlags,
   ]
 }

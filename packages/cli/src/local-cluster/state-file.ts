@@ -9,7 +9,7 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { makePrivateDirectory, PRIVATE_FILE } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import type { ProcessIdentity } from './process-identity'
@@ -32,6 +32,10 @@ export interface ClusterState {
   readonly replicationFactor: number
   /** Absolute path; the secret itself is not kept. */
   readonly secretFile: string | null
+  /** Whether that path is DIR/secret, which moves with the directory. */
+  readonly hasOwnSecret?: boolean
+  /** Whether the nodes accept only TLS. */
+  readonly tls?: boolean
   readonly nodes: readonly NodeState[]
 }
 
@@ -43,6 +47,15 @@ export interface NodeState {
 
 export function statePath(directory: string): string {
   return join(directory, 'cluster.json')
+}
+
+/** The secret that `cluster start --tls` makes, as an absolute path. */
+export function secretPath(directory: string): string {
+  return resolve(directory, 'secret')
+}
+
+export function caPath(directory: string): string {
+  return join(directory, 'ca.crt')
 }
 
 /** The directory of a node's data and log. */
@@ -76,8 +89,9 @@ export function readState(directory: string): ClusterState | undefined {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw new CassioError('CASSIO_CONFIG', `${path} cannot be read: ${(error as Error).message}`)
   }
-  const state = parseState(text)
-  if (state !== undefined) {
+  const stored = parseState(text)
+  if (stored !== undefined) {
+    const state = stored.hasOwnSecret ? { ...stored, secretFile: secretPath(directory) } : stored
     const isOurs = state.directoryId === undefined || state.directoryId === directoryId(directory)
     return isOurs ? state : withoutProcesses(state)
   }

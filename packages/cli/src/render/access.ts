@@ -1,4 +1,5 @@
 import type { TokenInfo, TokenLimits } from '@cassiopeia/client'
+import { formatTime } from '@cassiopeia/env'
 import {
   type AuditEntry,
   formatDuration,
@@ -72,7 +73,7 @@ export function renderWhoami(whoami: Whoami): string {
   const prefixes = (['read', 'write', 'subscribe', 'publish'] as const).flatMap((kind) => {
     return whoami[kind].map((prefix) => `${kind} ${renderPrefix(prefix)}`)
   })
-  const token = tokenId === undefined ? '' : ` ${tokenId}, until ${timeText(expiresAtMs!)}`
+  const token = tokenId === undefined ? '' : ` ${tokenId}, until ${formatTime(expiresAtMs!)}`
   return renderFields([
     ['user', user],
     ['login', METHODS[method] + token],
@@ -96,15 +97,15 @@ export function renderToken(token: TokenInfo, nowMs: number): string {
   return renderFields([
     ['id', token.id],
     ['user', token.user],
-    ['issued', timeText(token.issuedMs)],
-    ['expires', `${timeText(token.expiresAtMs)} (${left})`],
+    ['issued', formatTime(token.issuedMs)],
+    ['expires', `${formatTime(token.expiresAtMs)} (${left})`],
     ['limits', token.limits.map(renderLimit).join(', ') || 'none'],
   ])
 }
 
 function renderLimit({ prefix, expiresAtMs, from, certificate }: TokenLimits): string {
   if (prefix !== undefined) return `prefix ${renderPrefix(Buffer.from(prefix))}`
-  if (expiresAtMs !== undefined) return `until ${timeText(expiresAtMs)}`
+  if (expiresAtMs !== undefined) return `until ${formatTime(expiresAtMs)}`
   if (from !== undefined) return `from ${from}`
   return certificate === undefined ? 'read-only' : `certificate ${certificate}`
 }
@@ -113,8 +114,8 @@ export function tokenToJson({ id, user, issuedMs, expiresAtMs, limits }: TokenIn
   return {
     id,
     user,
-    issued: timeText(issuedMs),
-    expires: timeText(expiresAtMs),
+    issued: formatTime(issuedMs),
+    expires: formatTime(expiresAtMs),
     limits: limits.map((limit) => {
       const { prefix } = limit
       return prefix === undefined ? limit : { prefix: prefixToJson(Buffer.from(prefix)) }
@@ -127,7 +128,7 @@ export function renderRefusals(refusals: readonly AuditEntry[], style: Style): s
   const rows = refusals.map(({ atMs, count, user, remote, protocol, event, what, need, key }) => {
     const lack = `${what} needs ${need}${key === undefined ? '' : ` for "${key}"`}`
     const reason = event === 'login' ? `login by ${what} failed` : lack
-    const cells = [timeText(atMs), String(count), user || '-', remote, protocol, reason]
+    const cells = [formatTime(atMs), String(count), user || '-', remote, protocol, reason]
     return cells.map((cell) => renderMessage(cell).replace(/[\n\t]/g, ' '))
   })
   return renderTable(titled('LAST', 'TIMES', 'USER', 'FROM', 'BY', 'REASON'), rows, style)
@@ -135,10 +136,6 @@ export function renderRefusals(refusals: readonly AuditEntry[], style: Style): s
 
 function prefixToJson(prefix: Buffer): unknown {
   return toJson(textOrBytes(prefix))
-}
-
-export function timeText(ms: number): string {
-  return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z')
 }
 
 function renderFields(fields: readonly (readonly [string, string])[]): string {

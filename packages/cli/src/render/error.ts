@@ -40,6 +40,19 @@ const SAYS_NOTHING_MORE: ReadonlySet<string> = new Set([
   ERROR_CODES.CASSIO_REFUSED,
 ])
 
+/** Errors that one node decides on. */
+const REFUSALS: readonly ErrorCode[] = Object.freeze(['CASSIO_REFUSED', 'CASSIO_FORBIDDEN'])
+
+/** The SDK's advice names its options. A user of the command needs the flags instead. */
+function adviceOf({ advice }: CassioError): string {
+  return advice
+    .replace('as tls: { ca }', 'by --tls-ca FILE')
+    .replace("Without a secret, add the client option 'tls'.", FLAGS_FOR_TLS)
+}
+
+const FLAGS_FOR_TLS =
+  'Give --secret-file, or --user and --tls-ca; for a cluster without a secret, --tls-ca.'
+
 /**
  * Formats an error as `error CODE: message`, followed by advice, each node's error, and how to
  * repeat a write that may have been applied.
@@ -51,11 +64,11 @@ export function renderError(thrown: unknown, style: Style, line?: number): strin
   const place = line === undefined ? '' : `line ${line}: `
   const lines = [
     `${place}${style.red(`error ${error.code}`)}: ${renderMessage(error.message)}`,
-    ...(SAYS_NOTHING_MORE.has(error.advice) ? [] : [`  what to do: ${error.advice}`]),
+    ...(SAYS_NOTHING_MORE.has(error.advice) ? [] : [`  what to do: ${adviceOf(error)}`]),
   ]
   for (const { node, code, message } of error.causes) {
     // The message already says what this node answered.
-    if (error.code === 'CASSIO_REFUSED' && message === error.message) continue
+    if (REFUSALS.includes(error.code) && message === error.message) continue
     // Connection errors begin with the node's address, which is printed anyway.
     const reason = message.startsWith(`${node}: `) ? message.slice(node.length + 2) : message
     lines.push(`  ${node}: ${code}: ${renderMessage(reason)}`)
@@ -76,5 +89,5 @@ export function renderError(thrown: unknown, style: Style, line?: number): strin
 export function errorToJson(thrown: unknown, line?: number): string {
   const error = toCassioError(thrown)
   const place = line === undefined ? {} : { line }
-  return renderJson({ error: { ...errorToWire(error), advice: error.advice, ...place } })
+  return renderJson({ error: { ...errorToWire(error), advice: adviceOf(error), ...place } })
 }

@@ -9,7 +9,8 @@ import { formatBytes, formatDuration } from '../units'
 import { renderMove } from './members'
 import { renderProblems } from './problems'
 import type { Style } from './style'
-import { type Column, renderTable } from './table'
+import { type Column, compareAddresses, renderTable } from './table'
+import { renderTlsSummary } from './tls'
 
 /** Shows a node's view of itself and of the members. Pure. */
 export function renderStatus(status: NodeStatus, verbose: boolean, style: Style): string {
@@ -19,6 +20,7 @@ export function renderStatus(status: NodeStatus, verbose: boolean, style: Style)
     renderMembers(status, verbose, style),
     status.move ? renderMove(status.move) : '',
     renderOldest(status, style),
+    renderTlsSummary(status, style),
   ]
   if (verbose) parts.push(renderNode(status), renderCounters(status, style))
   return parts.filter((part) => part !== '').join('\n\n')
@@ -161,11 +163,6 @@ function renderCounters(status: NodeStatus, style: Style): string {
   const rows = Object.entries(status.counters).map(([name, count]) => [name, String(count)])
   if (rows.length === 0) return ''
   return renderTable([{ title: 'COUNTER' }, { title: 'SINCE START', align: 'right' }], rows, style)
-}
-
-/** Sorts ports by number: 9000 before 10000. */
-function compareAddresses(a: string, b: string): number {
-  return a.localeCompare(b, 'en', { numeric: true })
 }
 
 /** The first group of a UUID, which is enough to tell members apart. */

@@ -67,3 +67,8 @@ const NO_RULES = Object.freeze({
   'right-mid': '',
   middle: '  ',
 })
+
+/** Sorts ports by number: 9000 before 10000. */
+export function compareAddresses(a: string, b: string): number {
+  return a.localeCompare(b, 'en', { numeric: true })
+}

@@ -1,4 +1,5 @@
-import { NODE_OPTIONS } from '@cassiopeia/server'
+import { nodePorts } from '@cassiopeia/env'
+import { NODE_OPTIONS, type NodeSettings } from '@cassiopeia/server'
 import {
   attributeName,
   environmentName,
@@ -6,6 +7,7 @@ import {
   readFlag,
   showValue,
 } from '../commands/node-flags'
+import { config } from '../commands/secret'
 import { ExitCode } from '../exit-codes'
 import { type Io, say } from '../io'
 import { renderTable } from '../render/table'
@@ -32,6 +34,7 @@ interface Effective {
  */
 export async function checkConfig(given: Texts, sourceOf: ValueSource, io: Io): Promise<number> {
   const checked = await readSettings(given, io.environment)
+  await checkTlsFiles(checked.parsed)
   const settings = allFlags(NODE_OPTIONS).map((flag) => effective(flag, checked, sourceOf))
   const secretFrom = describeSecret(checked)
   for (const note of strangeVariables(io.environment)) say(io, note)
@@ -49,6 +52,16 @@ export async function checkConfig(given: Texts, sourceOf: ValueSource, io: Io): 
   io.output.write(`${renderTable(columns, rows, io.outputStyle)}\n\n`)
   io.output.write(`the settings are valid; the secret is ${secretFrom ?? 'not set'}\n`)
   return ExitCode.ok
+}
+
+async function checkTlsFiles({ tlsCert, tlsKey, tlsCa }: NodeSettings): Promise<void> {
+  if (tlsCert === undefined && tlsCa === undefined) return
+  const tls = nodePorts().network.tls!
+  try {
+    tls.context(await tls.readFiles({ cert: tlsCert, key: tlsKey, ca: tlsCa }))
+  } catch (error) {
+    throw config(`TLS cannot be set up: ${(error as Error).message}`)
+  }
 }
 
 function effective(
@@ -102,9 +115,21 @@ function strangeVariables(environment: Texts): string[] {
 
 /** Variables of the command, which nodes do not use. */
 const OTHER_VARIABLES: readonly string[] = Object.freeze(
-  ['SECRET', 'CONFIG', 'CONTACT', 'CONSISTENCY', 'TIMEOUT_MS', 'HISTORY', 'DEBUG'].map(
-    (name) => `CASSIO_${name}`,
-  ),
+  [
+    'SECRET',
+    'CONFIG',
+    'CONTACT',
+    'CONSISTENCY',
+    'TIMEOUT_MS',
+    'HISTORY',
+    'DEBUG',
+    'USER',
+    'PASSWORD',
+    'PASSWORD_FILE',
+    'TOKEN',
+    'TOKEN_FILE',
+    'TLS_SERVERNAME',
+  ].map((name) => `CASSIO_${name}`),
 )
 
 function describeSecret({ texts, parsed }: CheckedSettings<Texts>): string | null {

@@ -12,11 +12,23 @@ import { type Texts, withSettingsFile } from './node-settings'
  */
 export async function nodeInFile(path: string, environment: Texts): Promise<NearbyCluster> {
   const { texts } = await withSettingsFile<Texts>({ config: path }, NODE_OPTIONS, environment)
-  const { listen, advertise, members = '', join = '', secretFile } = texts
+  const {
+    listen,
+    advertise,
+    members = '',
+    join = '',
+    secretFile,
+    secretFileAlso,
+    tlsCert,
+    tlsCa,
+  } = texts
   const own = listen === undefined ? advertise : fromHere(listen)
   const others = [...splitList(members), ...splitList(join)]
   const addresses = [...(own === undefined ? [] : [own]), ...others]
-  if (addresses.length > 0) return { addresses: [...new Set(addresses)], secretFile }
+  // Without a certificate of its own, the node's CAs are only those of its clients.
+  const files = tlsCert === undefined ? {} : { certificateFile: tlsCert, caFile: tlsCa }
+  if (addresses.length > 0)
+    return { addresses: [...new Set(addresses)], secretFile, secretFileAlso, ...files }
   throw config(`${path} names no node: listen, members and join are all missing`)
 }
 

@@ -43,7 +43,7 @@ export async function withSettingsFile<Given extends Texts>(
 }
 
 /** Settings of the nodes that `cluster start` itself needs, too. */
-const OF_CLUSTER = Object.freeze(['rf', 'secretFile'])
+const OF_CLUSTER = Object.freeze(['rf', 'secretFile', 'secretFileAlso', 'tlsCa'])
 
 /**
  * The flags of `cluster start`, completed from its settings file.

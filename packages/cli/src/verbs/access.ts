@@ -1,11 +1,12 @@
 import { GRANT_KINDS } from '@cassiopeia/protocol'
 import type { Operand, Verb } from './verb'
 
-/** The verbs about users and tokens. Their code is in `access/`, and is loaded when they run. */
+/** The verbs about users, tokens and TLS. Their code in `access/` is loaded when they run. */
 
 const usersCode = () => require('../access/users') as typeof import('../access/users')
 const grantsCode = () => require('../access/grants') as typeof import('../access/grants')
 const tokensCode = () => require('../access/tokens') as typeof import('../access/tokens')
+const tlsCode = () => require('../access/tls-mode') as typeof import('../access/tls-mode')
 
 export const whoami: Verb = {
   name: 'whoami',
@@ -135,4 +136,20 @@ export const token: Verb = {
   isWrite: true,
   isOffline: ({ operands: [action] }) => action === 'narrow' || action === 'show',
   run: (call) => tokensCode().runTokenVerb(call),
+}
+
+export const tls: Verb = {
+  name: 'tls',
+  summary: 'show which connections are encrypted, or require TLS for all',
+  operands: [{ name: 'ACTION', optional: true, choices: ['require', 'optional'] }],
+  options: [{ name: 'yes', summary: 'require: continue even if members or clients are not ready' }],
+  examples: ['tls', 'tls require', 'tls optional'],
+  notes:
+    'require ends all plain connections and refuses new ones, on all nodes and without a ' +
+    'restart. If members or clients are not ready, it names them and asks for confirmation. ' +
+    'Short connections, such as those of curl, show only in PLAIN SINCE START. optional allows ' +
+    'plain connections again.',
+  takesConsistency: false,
+  isWrite: true,
+  run: (call) => tlsCode().runTls(call),
 }

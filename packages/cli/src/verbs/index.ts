@@ -1,4 +1,4 @@
-import { grant, revoke, token, users, whoami } from './access'
+import { grant, revoke, tls, token, users, whoami } from './access'
 import { deleteAll, deletePrefix } from './delete-all'
 import { explain } from './explain'
 import { exportVerb } from './export'
@@ -59,6 +59,7 @@ export const VERBS: readonly Verb[] = Object.freeze([
   grant,
   revoke,
   token,
+  tls,
 ])
 
 export function findVerb(name: string): Verb | undefined {

@@ -262,7 +262,7 @@ describe('transfer: exports', () => {
     }
   })
 
-  test(`cut off anywcassio has this instead: never taken as whole: CASSIO_SEED=${seed}`, async () => {
+  test(`cut off anywhere: never taken as whole: CASSIO_SEED=${seed}`, async () => {
     const bytes = Buffer.from(file)
     for (let end = header.length + 1; end < bytes.length - 1; end += 1 + random.below(9)) {
       const cut = bytes.subarray(0, end)

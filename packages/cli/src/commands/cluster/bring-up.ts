@@ -11,6 +11,7 @@ import {
   nodeDirectory,
   readState,
   restoreState,
+  secretPath,
   writeState,
 } from '../../local-cluster/state-file'
 import { stopProcesses } from '../../local-cluster/stop-processes'
@@ -20,6 +21,7 @@ import { openClient } from '../connect'
 import { config } from '../secret'
 import { connectSettings } from './connect-settings'
 import { type PlanFlags, planCluster } from './plan'
+import { writeTlsFiles } from './tls-files'
 
 export interface BringUpFlags extends PlanFlags {
   readonly detach?: boolean
@@ -43,7 +45,7 @@ export async function bringUp(
   const running = earlier?.nodes.filter(isNodeRunning) ?? []
   const listed = earlier?.nodes.map(({ port }) => port) ?? []
   const foundings = await findFoundings(flags.data, listed)
-  const plan = planCluster(flags, earlier, foundings)
+  const plan = withSecretForTls(planCluster(flags, earlier, foundings), io)
   if (earlier !== undefined && running.length > 0) requireSameCluster(plan, earlier, running.length)
   const founding = foundings.find(({ ports }) => ports.join() === plan.ports.join())
   const lostPorts = founding?.lostPorts ?? []
@@ -64,6 +66,7 @@ export async function bringUp(
   const hasFormed = founding?.hasFormed === true
   await requireFreePorts(missing, hasFormed)
   if (!hasFormed) forgetUnformed(flags.data, foundings)
+  if (plan.tls) await writeTlsFiles(plan, flags, running.length > 0, io)
   try {
     const launched = await launch(plan, missing, {
       ...limits,
@@ -88,6 +91,12 @@ export async function bringUp(
     restoreState(flags.data, earlier)
     throw error
   }
+}
+
+/** Nodes make their certificates from the secret, so TLS needs one. */
+function withSecretForTls(plan: ClusterPlan, io: Io): ClusterPlan {
+  const hasSecret = (plan.secretFile ?? io.environment.CASSIO_SECRET) !== undefined
+  return plan.tls && !hasSecret ? { ...plan, secretFile: secretPath(plan.directory) } : plan
 }
 
 /**
@@ -137,10 +146,11 @@ function requireSameCluster(plan: ClusterPlan, earlier: ClusterState, running: n
   const isSame =
     plan.known !== undefined ||
     (ports.join() === plan.ports.join() && earlier.replicationFactor === plan.replicationFactor)
-  if (isSame) return
+  const lacksTls = plan.tls === true && earlier.tls !== true
+  if (isSame && !lacksTls) return
   throw config(
     `${running} of ${ports.length} nodes run in ${plan.directory} with other settings (ports ` +
-      `${ports.join(', ')}, RF ${earlier.replicationFactor})`,
+      `${ports.join(', ')}, RF ${earlier.replicationFactor}${lacksTls ? ', no --tls' : ''})`,
     `stop them with: cassio cluster stop --data ${shellWord(plan.directory)}`,
   )
 }
@@ -155,6 +165,9 @@ export function stateOf(
     version: 1,
     replicationFactor: plan.replicationFactor,
     secretFile: plan.secretFile ?? null,
+    ...(plan.tls
+      ? { tls: true, hasOwnSecret: plan.secretFile === secretPath(plan.directory) }
+      : {}),
     nodes: plan.ports.map((port) => {
       const identity = started.find((each) => each.port === port)?.identity
       const before = earlier?.nodes.find((node) => node.port === port)?.process

@@ -18,6 +18,10 @@ export interface PlanFlags {
   readonly basePort?: string
   readonly rf?: string
   readonly secretFile?: string
+  readonly tls?: boolean
+  /** These two come from the settings file. */
+  readonly secretFileAlso?: string
+  readonly tlsCa?: string
   readonly sync?: string
   readonly memoryBytesMax?: string
   readonly logLevel?: string
@@ -80,6 +84,7 @@ export function planCluster(
     replicationFactor,
     // Commands in other directories read this path from the state file, so it must be absolute.
     secretFile: secretFile === undefined ? undefined : resolve(secretFile),
+    ...(flags.tls || earlier?.tls ? { tls: true } : {}),
     ...(founding === undefined ? {} : { known: founding.known }),
     nodeFlags: NODE_FLAGS.flatMap(([name, flag]) => {
       const value = flags[name]

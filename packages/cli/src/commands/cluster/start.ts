@@ -4,6 +4,7 @@ import { type Io, say } from '../../io'
 import { DeathWatch } from '../../local-cluster/death-watch'
 import { addressOf, type ClusterPlan } from '../../local-cluster/node-arguments'
 import { stopCluster } from '../../local-cluster/running'
+import { caPath } from '../../local-cluster/state-file'
 import { shellWord } from '../../render/shell-word'
 import { withClusterSettings } from '../../settings/node-settings'
 import { Notices } from '../../shell/notices'
@@ -15,6 +16,7 @@ import { bringUp, type RunningCluster } from './bring-up'
 import { connectSettings } from './connect-settings'
 import { whileLocked } from './directory'
 import type { PlanFlags } from './plan'
+import { describeClients } from './tls-files'
 
 export interface StartFlags extends PlanFlags {
   readonly detach?: boolean
@@ -59,14 +61,18 @@ function announce(cluster: RunningCluster, flags: StartFlags, io: Io): void {
   const part = absentPorts.length === 0 ? '' : `, with ${serving.length} of them running`
   say(io, `the cluster of ${count} in ${flags.data} ${how}${part}: ${serving.join(', ')}`)
   const [first] = serving
-  if (first !== undefined) say(io, `its console, for a browser: http://${first}/`)
+  if (first !== undefined) {
+    say(io, `its console, for a browser: ${plan.tls ? 'https' : 'http'}://${first}/`)
+    if (plan.tls) say(io, describeClients(plan, first))
+  }
   const space = spaceIn(connectSettings(plan, io).secret ?? '')
   if (space !== undefined) say(io, `note: the secret ${space}, which counts as part of it`)
   if (!flags.json) return
   const started = launched?.processes.length ?? 0
   const absent = absentPorts.map(addressOf)
   const answer = { directory: flags.data, addresses, started, absent }
-  io.output.write(`${JSON.stringify({ ...answer, ...launched?.formed })}\n`)
+  const files = plan.tls ? { secretFile: plan.secretFile, caFile: caPath(flags.data) } : {}
+  io.output.write(`${JSON.stringify({ ...answer, ...files, ...launched?.formed })}\n`)
 }
 
 /** What this command does after the start, until it ends. */

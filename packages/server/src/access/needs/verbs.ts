@@ -61,7 +61,15 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'token show': 'anyone',
   // Users may revoke all their own tokens.
   'token revoke': 'users',
+  tls: 'metrics',
+  'tls require': 'members',
+  'tls optional': 'members',
   secret: 'anyone',
+  cert: 'anyone',
+  'cert ca': 'anyone',
+  'cert create-ca': 'anyone',
+  'cert create-node': 'anyone',
+  'cert create-client': 'anyone',
   // A node proves the secret to the others.
   node: 'root',
   cluster: 'anyone',

@@ -1,0 +1,159 @@
+import { X509Certificate } from 'node:crypto'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import {
+  type CertifiedKey,
+  createAuthority,
+  createClientCertificate,
+  createNodeCertificate,
+  formatTime,
+  makePrivateDirectory,
+  PRIVATE_FILE,
+  readKeyFile,
+  readPemFile,
+  secretAuthorities,
+} from '@cassiopeia/env'
+import { isUserName, parseAddress, ROOT_USER } from '@cassiopeia/protocol'
+import { ExitCode } from '../exit-codes'
+import { type Io, say, write } from '../io'
+import { shellWord } from '../render/shell-word'
+import { findCluster } from './connect'
+import { readTlsFile } from './credentials'
+import { readWholeNumber } from './flags'
+import { config, readNodeSecrets, type SecretFlags } from './secret'
+
+export interface CaFlags extends SecretFlags {
+  readonly config?: string
+  readonly json?: boolean
+}
+
+export interface CreateFlags {
+  readonly dir: string
+  readonly days: string
+  readonly caKey?: string
+  /** Of the files, without their endings. */
+  readonly name?: string
+  readonly json?: boolean
+}
+
+/** A hundred years. */
+const DAYS_MAX = 36_500
+
+/** `cassio cert ca`: prints the CA of each secret. It asks no node. */
+export async function printAuthorities(flags: CaFlags, io: Io): Promise<number> {
+  const nearby =
+    flags.secretFile === undefined ? await findCluster(flags, io.environment) : undefined
+  const files = {
+    secretFile: flags.secretFile ?? nearby?.secretFile,
+    secretFileAlso: flags.secretFileAlso ?? nearby?.secretFileAlso,
+  }
+  const { secret, secretsAlso = [] } = readNodeSecrets(files, io.environment)
+  if (secret === undefined) {
+    const advice = 'Give the secret with --secret-file or CASSIO_SECRET.'
+    throw config("a cluster's CA is made from its secret, and no secret was given", advice)
+  }
+  if (nearby?.certificateFile !== undefined && !flags.json) {
+    say(io, `warning: the node uses ${nearby.certificateFile}; clients need the CA of that instead`)
+  }
+  const ca = await secretAuthorities([secret, ...secretsAlso])
+  await write(io, flags.json ? `${JSON.stringify({ ca })}\n` : ca)
+  return ExitCode.ok
+}
+
+/** `cassio cert create-ca`. */
+export function createCa(flags: CreateFlags, io: Io): Promise<number> {
+  const made = createAuthority({ days: readDays(flags) })
+  const advice = () =>
+    'Nodes and clients need only ca.crt. Keep the key away from them.\n' +
+    `Next: cassio cert create-node ADDRESS --dir ${shellWord(flags.dir)}`
+  return save(made, 'ca', flags.caKey, flags, io, advice)
+}
+
+/** `cassio cert create-node ADDRESS…`. */
+export async function createNode(
+  addresses: readonly string[],
+  flags: CreateFlags,
+  io: Io,
+): Promise<number> {
+  const names = [...new Set(addresses.flatMap((each) => each.split(',')).map(hostOf))]
+  const made = await sign(flags, (ca, days) => createNodeCertificate(ca, names, { days }))
+  const name = flags.name ?? `node-${names[0]!.replace(/[^\w.-]/g, '_')}`
+  return save(made, name, undefined, flags, io, (files) => `Start the node with: ${files}`)
+}
+
+/** `cassio cert create-client USER`. */
+export async function createClient(user: string, flags: CreateFlags, io: Io): Promise<number> {
+  if (!isUserName(user) || user === ROOT_USER) {
+    throw config(`${JSON.stringify(user)} cannot be the name of a user with a certificate`)
+  }
+  const made = await sign(flags, (ca, days) => createClientCertificate(ca, user, { days }))
+  return save(made, flags.name ?? `client-${user}`, undefined, flags, io, (files) => {
+    return `Allow the login: cassio users add ${user} --certificate\nThen log in with: ${files}`
+  })
+}
+
+/** Certificates name hosts without ports. */
+function hostOf(address: string): string {
+  const hasPort = /^(\[.*\]|[^:]*):\d+$/.test(address)
+  return hasPort ? parseAddress(address).host : address.replace(/^\[(.*)\]$/, '$1')
+}
+
+function readDays({ days }: CreateFlags): number {
+  return readWholeNumber('--days', days, 1, DAYS_MAX)
+}
+
+async function sign(
+  flags: CreateFlags,
+  make: (authority: CertifiedKey, days: number) => CertifiedKey,
+): Promise<CertifiedKey> {
+  const days = readDays(flags)
+  const path = join(flags.dir, 'ca.crt')
+  if (!existsSync(path)) {
+    const advice = `Make one first: cassio cert create-ca --dir ${shellWord(flags.dir)}`
+    throw config(`there is no CA in ${path}`, advice)
+  }
+  const cert = await readTlsFile('--dir', path, readPemFile)
+  const key = await readTlsFile('--ca-key', flags.caKey ?? join(flags.dir, 'ca.key'), readKeyFile)
+  try {
+    return make({ cert: cert!, key: key! }, days)
+  } catch (error) {
+    throw config(`the certificate cannot be made: ${(error as Error).message}`)
+  }
+}
+
+/**
+ * Writes both files or neither, and never replaces one.
+ * @param advise Gets the flags that name the files.
+ */
+async function save(
+  made: CertifiedKey,
+  name: string,
+  keyPath: string | undefined,
+  { dir, json }: CreateFlags,
+  io: Io,
+  advise: (files: string) => string,
+): Promise<number> {
+  const [cert, key] = [join(dir, `${name}.crt`), keyPath ?? join(dir, `${name}.key`)]
+  const taken = [cert, key].find((path) => existsSync(path))
+  if (taken !== undefined) {
+    throw config(`${taken} exists already`, 'Move it away first, or choose another --dir.')
+  }
+  makePrivateDirectory(dir)
+  writeFileSync(key, made.key, { flag: 'wx', mode: PRIVATE_FILE })
+  try {
+    writeFileSync(cert, made.cert, { flag: 'wx' })
+  } catch (error) {
+    rmSync(key)
+    throw error
+  }
+  const { fingerprint256: fingerprint, validTo } = new X509Certificate(made.cert)
+  const expires = formatTime(Date.parse(validTo))
+  if (json) {
+    await write(io, `${JSON.stringify({ cert, key, expires, fingerprint })}\n`)
+    return ExitCode.ok
+  }
+  await write(io, `wrote ${cert} and ${key}, valid until ${expires}\nSHA-256 ${fingerprint}\n`)
+  const [certWord, keyWord, caWord] = [cert, key, join(dir, 'ca.crt')].map(shellWord)
+  say(io, advise(`--tls-cert ${certWord} --tls-key ${keyWord} --tls-ca ${caWord}`))
+  return ExitCode.ok
+}

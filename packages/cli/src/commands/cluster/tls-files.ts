@@ -1,0 +1,70 @@
+import { X509Certificate } from 'node:crypto'
+import { existsSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { PRIVATE_FILE, readPemFile, secretAuthorities } from '@cassiopeia/env'
+import type { Io } from '../../io'
+import type { ClusterPlan } from '../../local-cluster/node-arguments'
+import { caPath, secretPath } from '../../local-cluster/state-file'
+import { shellWord } from '../../render/shell-word'
+import { readTlsFile } from '../credentials'
+import { newSecret } from '../new-secret'
+import { readNodeSecrets } from '../secret'
+import type { PlanFlags } from './plan'
+
+/**
+ * Writes DIR/secret if the cluster uses it and it is missing, and DIR/ca.crt.
+ * @param isRunning Whether some nodes run. They would refuse a new secret.
+ */
+export async function writeTlsFiles(
+  plan: ClusterPlan,
+  flags: PlanFlags,
+  isRunning: boolean,
+  io: Io,
+): Promise<void> {
+  const { directory, secretFile } = plan
+  const isNew = !isRunning && secretFile === secretPath(directory) && !existsSync(secretFile)
+  if (isNew) writeFileSync(secretFile, `${newSecret()}\n`, { flag: 'wx', mode: PRIVATE_FILE })
+  const { CASSIO_SECRET_FILE_ALSO, CASSIO_TLS_CA } = io.environment
+  const secretFileAlso = CASSIO_SECRET_FILE_ALSO ?? flags.secretFileAlso
+  const { secret, secretsAlso = [] } = readNodeSecrets(
+    { secretFile, secretFileAlso },
+    io.environment,
+  )
+  const ofSecrets = await secretAuthorities(secret === undefined ? [] : [secret, ...secretsAlso])
+  const own = await readTlsFile('tls-ca', CASSIO_TLS_CA ?? flags.tlsCa, readPemFile)
+  const text = ofSecrets + (own ?? '')
+  // An unchanged file is left alone, so that the cluster also starts on a full disk.
+  const before = await readPemFile(caPath(directory)).catch(() => '')
+  if (keysIn(before) !== keysIn(text)) writeFileSync(caPath(directory), text)
+}
+
+/** Copies of a secret's CA have different signatures, but the same key. */
+function keysIn(pem: string): string {
+  const certificates = pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? []
+  const keys = certificates.map((each) => new X509Certificate(each).publicKey)
+  return keys.map((key) => key.export({ type: 'spki', format: 'pem' })).join('')
+}
+
+/** Lines to paste. None of them puts the secret into the arguments of a process. */
+export function describeClients({ directory, secretFile }: ClusterPlan, address: string): string {
+  const [host, port] = address.split(':')
+  const ca = caPath(directory)
+  const file = secretFile === secretPath(directory) ? join(directory, 'secret') : secretFile
+  const secret = file === undefined ? '"$CASSIO_SECRET"' : `"$(cat ${shellWord(file)})"`
+  const secretInCode =
+    file === undefined
+      ? 'process.env.CASSIO_SECRET'
+      : `readFileSync(${JSON.stringify(file)}, "utf8").trim()`
+  return [
+    `it accepts only TLS; its secret is in ${file ?? 'CASSIO_SECRET'}, and its CA in ${ca}`,
+    'for Redis clients:',
+    `  REDISCLI_AUTH=${secret} redis-cli --tls --cacert ${shellWord(ca)} -h ${host} -p ${port}`,
+    'for HTTP:',
+    `  printf 'Authorization: Bearer %s' ${secret} | ` +
+      `curl -sS --cacert ${shellWord(ca)} -H @- https://${address}/v1/status`,
+    'for the SDK:',
+    `  const client = new CassioClient({ contactPoints: ["${address}"], secret: ${secretInCode}, ` +
+      `tls: { ca: readFileSync(${JSON.stringify(ca)}) } }); await client.connect()`,
+    `a browser warns about the console's certificate until you import ${ca}`,
+  ].join('\n')
+}

@@ -1,0 +1,179 @@
+import type { ClientOptions, ClientTlsOptions } from '@cassiopeia/client'
+import { readKeyFile, readPemFile, secretAuthorities } from '@cassiopeia/env'
+import type { NearbyCluster } from '../local-cluster/nearby'
+import { config, readNodeSecrets, readSecret, readSecretFile } from './secret'
+
+/**
+ * Decides how a command logs in. The first of these that is given counts:
+ *
+ * 1. flags: `--token-file`, `--user`, `--secret-file`, `--tls-cert`;
+ * 2. variables with a token or a user;
+ * 3. variables with the secret;
+ * 4. the variable with a client certificate;
+ * 5. the secret of the cluster nearby, or of the settings file.
+ *
+ * So a command that names a user never runs as root. The variables for certificates come after
+ * those for the secret, because a node's container has them for the node.
+ */
+
+export interface LoginFlags {
+  readonly secretFile?: string | undefined
+  readonly user?: string | undefined
+  readonly passwordFile?: string | undefined
+  readonly tokenFile?: string | undefined
+  readonly tls?: boolean | undefined
+  readonly tlsCa?: string | undefined
+  readonly tlsCert?: string | undefined
+  readonly tlsKey?: string | undefined
+  readonly tlsServername?: string | undefined
+  /** The user whose tokens `cassio token` is about. It logs in if nothing else does. */
+  readonly subject?: string | undefined
+}
+
+export type Credentials = Pick<ClientOptions, 'secret' | 'user' | 'password' | 'token' | 'tls'>
+
+/** Resolves to what the user types, without showing it. */
+export type AskPassword = (question: string) => Promise<string>
+
+type Environment = Readonly<Record<string, string | undefined>>
+
+/** @throws CassioError CASSIO_CONFIG */
+export async function readCredentials(
+  flags: LoginFlags,
+  environment: Environment,
+  nearby: NearbyCluster | undefined,
+  ask: AskPassword | undefined,
+): Promise<Credentials> {
+  const isSecretTyped =
+    flags.secretFile !== undefined && flags.secretFile !== environment.CASSIO_SECRET_FILE
+  const isSecretGiven = (flags.secretFile ?? environment.CASSIO_SECRET) !== undefined
+  const isUserTyped = (flags.user ?? flags.passwordFile ?? flags.tokenFile) !== undefined
+  if (isSecretTyped && isUserTyped) {
+    throw config('--secret-file logs in as root; leave it out to log in as a user')
+  }
+  const hasSecret = isSecretGiven || nearby?.secretFile !== undefined
+  const hasCertificate = (flags.tlsCert ?? environment.CASSIO_TLS_CERT) !== undefined
+  const isOtherTyped = !isUserTyped && (isSecretTyped || flags.tlsCert !== undefined)
+  const login = isOtherTyped
+    ? undefined
+    : await readLogin(flags, environment, hasSecret || hasCertificate, ask)
+  const byCertificate =
+    flags.tlsCert === undefined ? hasCertificate && !isSecretGiven : !isSecretTyped
+  if (login === undefined && !byCertificate && hasSecret) {
+    const secret = readSecret(flags.secretFile ?? nearby?.secretFile, environment)
+    return { secret, tls: await readTls(flags, { CASSIO_TLS: environment.CASSIO_TLS }) }
+  }
+  const tls = await readTls(flags, environment)
+  if (tls === false || (login === undefined && tls === undefined)) return { ...login, tls }
+  const given = typeof tls === 'object' ? tls : {}
+  const ca = given.ca ?? (await findAuthorities(flags, environment, nearby))
+  return { ...login, tls: { ...given, ca } }
+}
+
+/** @param hasOtherWay Whether a secret or certificate can log in instead. */
+async function readLogin(
+  flags: LoginFlags,
+  environment: Environment,
+  hasOtherWay: boolean,
+  ask: AskPassword | undefined,
+): Promise<Credentials | undefined> {
+  if (flags.tokenFile !== undefined && flags.passwordFile !== undefined) {
+    throw config('--token-file and --password-file cannot be used together')
+  }
+  if (flags.tokenFile !== undefined) return { user: flags.user, token: readToken(flags.tokenFile) }
+  const { CASSIO_TOKEN_FILE, CASSIO_TOKEN, CASSIO_PASSWORD_FILE, CASSIO_PASSWORD } = environment
+  const user = flags.user ?? environment.CASSIO_USER
+  const passwordFile = flags.passwordFile ?? CASSIO_PASSWORD_FILE
+  const hasPassword = (passwordFile ?? CASSIO_PASSWORD) !== undefined
+  const hasToken = (CASSIO_TOKEN_FILE ?? CASSIO_TOKEN) !== undefined
+  if (hasToken && !hasPassword) {
+    const token = CASSIO_TOKEN_FILE === undefined ? CASSIO_TOKEN! : readToken(CASSIO_TOKEN_FILE)
+    return { user, token: token.trim() }
+  }
+  if (hasToken && flags.passwordFile === undefined) {
+    throw config('the environment has both a password and a token; unset one of them')
+  }
+  const name = user ?? (hasPassword || !hasOtherWay ? flags.subject : undefined)
+  if (name === undefined && !hasPassword) return undefined
+  if (name === undefined) throw config('a password needs a user: --user NAME, or CASSIO_USER')
+  const password =
+    passwordFile === undefined
+      ? (CASSIO_PASSWORD ?? (await ask?.(`Password of ${name}: `)))
+      : readSecretFile(passwordFile, 'the password file')
+  if (password !== undefined && password !== '') return { user: name, password }
+  const otherwise = user === undefined ? ', or the secret with --secret-file' : ''
+  throw config(
+    `the user ${name} needs a password`,
+    `Give it with --password-file or CASSIO_PASSWORD${otherwise}.`,
+  )
+}
+
+function readToken(path: string): string {
+  return readSecretFile(path, 'the token file').trim()
+}
+
+/** The values of CASSIO_TLS, which are also those of a node's `--tls`. */
+const MODES: ReadonlyMap<string, boolean | undefined> = new Map([
+  ['auto', undefined],
+  ['optional', undefined],
+  ['required', true],
+  ['off', false],
+])
+
+async function readTls(flags: LoginFlags, environment: Environment): Promise<Credentials['tls']> {
+  const { CASSIO_TLS: mode = 'auto' } = environment
+  if (!MODES.has(mode)) throw config(`CASSIO_TLS must be one of ${[...MODES.keys()].join(', ')}`)
+  const {
+    tlsCa = environment.CASSIO_TLS_CA,
+    tlsCert = environment.CASSIO_TLS_CERT,
+    tlsKey = environment.CASSIO_TLS_KEY,
+    tlsServername: servername = environment.CASSIO_TLS_SERVERNAME,
+  } = flags
+  if ((tlsCert === undefined) !== (tlsKey === undefined)) {
+    throw config('--tls-cert and --tls-key go together')
+  }
+  if ((tlsCa ?? tlsCert ?? servername) === undefined) return flags.tls ?? MODES.get(mode)
+  const tls: ClientTlsOptions = {
+    ca: await readTlsFile('--tls-ca', tlsCa, readPemFile),
+    cert: await readTlsFile('--tls-cert', tlsCert, readPemFile),
+    key: await readTlsFile('--tls-key', tlsKey, readKeyFile),
+    servername,
+  }
+  return tls
+}
+
+/** @throws CassioError CASSIO_CONFIG that names the flag. */
+export async function readTlsFile(
+  flag: string,
+  path: string | undefined,
+  read: (path: string) => Promise<string>,
+): Promise<string | undefined> {
+  try {
+    return path === undefined ? undefined : await read(path)
+  } catch (error) {
+    throw config(`${flag}: ${(error as Error).message}`)
+  }
+}
+
+/**
+ * Finds the CAs of a cluster without `--tls-ca`: its file, or else those of a secret at hand.
+ * @returns undefined if there is neither. The public CAs apply then.
+ */
+async function findAuthorities(
+  flags: LoginFlags,
+  environment: Environment,
+  nearby: NearbyCluster | undefined,
+): Promise<string | undefined> {
+  if (nearby?.caFile !== undefined) return readTlsFile('the CA file', nearby.caFile, readPemFile)
+  if (nearby?.certificateFile !== undefined) return undefined
+  let found: ReturnType<typeof readNodeSecrets>
+  try {
+    const secretFile = flags.secretFile ?? nearby?.secretFile
+    found = readNodeSecrets({ secretFile, secretFileAlso: nearby?.secretFileAlso }, environment)
+  } catch {
+    // Users need not be able to read the secret.
+    return undefined
+  }
+  const { secret, secretsAlso = [] } = found
+  return secret === undefined ? undefined : secretAuthorities([secret, ...secretsAlso])
+}
