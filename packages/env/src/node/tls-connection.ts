@@ -28,6 +28,8 @@ export class TlsConnection implements Connection {
   private queuedBytes = 0
   /** The size of the batch that Node has; 0 if it has none. */
   private batchBytes = 0
+  /** The value of `sentBytes` before that batch. */
+  private batchStart = 0
   private owesDrain = false
   private failure: Error | undefined
   private closed = false
@@ -109,8 +111,10 @@ export class TlsConnection implements Connection {
 
   get bufferedBytes(): number {
     if (this.closed) return 0
-    const isWaiting = this.batchBytes > 0 && !isFlushed(this.socket)
-    return this.queuedBytes + (isWaiting ? this.batchBytes : 0)
+    if (this.batchBytes === 0) return this.queuedBytes
+    // The socket is also flushed while TLS holds the batch back, behind a message of its own.
+    const isSent = isFlushed(this.socket) && this.sentBytes - this.batchStart > this.batchBytes
+    return this.queuedBytes + (isSent ? 0 : this.batchBytes)
   }
 
   /** Counts encrypted bytes, because only these show the progress within a large write. */
@@ -193,6 +197,7 @@ export class TlsConnection implements Connection {
       return
     }
     this.batchBytes = this.queuedBytes
+    this.batchStart = this.sentBytes
     this.queue = []
     this.queuedBytes = 0
     const last = queue.pop()!

@@ -281,12 +281,13 @@ describe('tls: writes', () => {
     const [near, far] = await pair()
     const memory = Buffer.alloc(1_000)
     for (let round = 1; round <= 20; round += 1) {
+      // The previous write, or the last one of the handshake, is complete in the next turn.
+      await new Promise(setImmediate)
       far.connection.writeAll([memory.fill(round).subarray(0, 10), memory.subarray(10)])
       expect(far.connection.bufferedBytes).toBe(0)
       memory.fill(0)
       const received = await near.received(round * memory.length)
       expect(received.subarray(-memory.length)).toEqual(Buffer.alloc(memory.length, round))
-      await new Promise(setImmediate)
     }
   })
 
