@@ -1,6 +1,6 @@
+import { mayMatch, mayReceive, maySubscribe } from './channel-access'
 import { Glob } from './glob'
 import { checkChannel, isAboutKeys } from './keyspace-events'
-import { mayMatch, mayReceive, maySubscribe } from './permissions/channel-access'
 import { Push } from './protocol/reply'
 import type { RespSession } from './resp-session'
 

@@ -8,24 +8,17 @@ import {
   type UserInfo,
   type UsersAnswer,
 } from '@cassiopeia/protocol'
+import { firstUnmet } from '../check-command'
 import type { CommandSpec } from '../command'
 import { argument, many, oneOf, optional, word } from '../command-arguments'
-import { readRules } from '../permissions/acl-rules'
-import {
-  ACL_CATEGORIES,
-  commandsIn,
-  logEntry,
-  rootUser,
-  userFields,
-  userLine,
-} from '../permissions/acl-texts'
-import { firstUnmet } from '../permissions/check-command'
-import { rowOf } from '../permissions/demands'
+import { rowOf } from '../demands'
 import { readInteger } from '../protocol/integers'
 import { refusal, shown, wrongCount, wrongUse } from '../protocol/refusals'
 import { OK, type Reply } from '../protocol/reply'
 import type { RespSession } from '../resp-session'
 import { runSubcommand, type Subcommands } from '../subcommands'
+import { readRules } from './acl-rules'
+import { ACL_CATEGORIES, commandsIn, logEntry, rootUser, userFields, userLine } from './acl-texts'
 import { unsupported } from './unsupported'
 
 type Find = (name: string) => CommandSpec | undefined

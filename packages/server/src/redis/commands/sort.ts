@@ -9,7 +9,7 @@ import { elementsOf, sorted } from '../data-types/sorting'
 import { storedList } from '../data-types/stored-form'
 import { dataOf, dataValue, textOf, typeOf } from '../key-command'
 import { type ActAtOnce, atOnceCommand, FIRST_KEY } from '../keys-at-once'
-import { checkKey } from '../permissions/check-command'
+import { checkKey } from '../check-command'
 import { syntaxError } from '../protocol/refusals'
 import { readAndRun } from '../reading-command'
 

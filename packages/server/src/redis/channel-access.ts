@@ -1,5 +1,5 @@
 import { beginsWith, type Permissions } from '@cassiopeia/protocol'
-import { EVENT_CHANNELS, KEYEVENT, KEYSPACE } from '../keyspace-events'
+import { EVENT_CHANNELS, KEYEVENT, KEYSPACE } from './keyspace-events'
 
 /**
  * Who may receive which messages. An ordinary channel needs a grant of channels. A keyspace

@@ -8,9 +8,9 @@ import {
 } from '@cassiopeia/protocol'
 import { REDIS_NEEDS } from '../../access/needs/redis'
 import type { CommandSpec } from '../command'
+import { needOf } from '../demands'
 import { Double, type Reply } from '../protocol/reply'
 import { PRIVILEGE_CATEGORY } from './acl-rules'
-import { needOf } from './demands'
 
 /** Describes users, categories and refusals in the shapes that Redis 7.0 gives them. Pure. */
 

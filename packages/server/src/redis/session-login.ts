@@ -1,8 +1,8 @@
 import { type CassioError, Permissions, ROOT_USER, TOKEN_PREFIX } from '@cassiopeia/protocol'
-import type { AccessControl } from '../../access/access-control'
-import type { Origin } from '../../access/identity'
-import { Login } from '../../access/login'
-import { ReplyError } from '../protocol/reply'
+import type { AccessControl } from '../access/access-control'
+import type { Origin } from '../access/identity'
+import { Login } from '../access/login'
+import { ReplyError } from './protocol/reply'
 
 /** The ways in which a connection gets its login. */
 

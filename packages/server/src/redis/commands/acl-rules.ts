@@ -9,8 +9,8 @@ import {
 } from '@cassiopeia/protocol'
 import { keyText } from '../../access/key-text'
 import { REDIS_NEEDS } from '../../access/needs/redis'
+import { needOf } from '../demands'
 import { refusal } from '../protocol/refusals'
-import { needOf } from './demands'
 
 /**
  * Translates the rules of ACL SETUSER into changes of a user. A rule that would have to be enforced
