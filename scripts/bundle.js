@@ -18,20 +18,13 @@ const packages = join(__dirname, '..', 'packages')
 const source = (name, file = 'index') => join(packages, name, 'src', `${file}.ts`)
 
 /** The modules that `packages/cli/bin` begins with. */
-const COMMANDS = ['cassio.js', 'node.js']
+const COMMANDS = ['cassio.js', 'node.js', 'agent.js']
 
 /** Bundles the command into `outdir`, without its bytecode. */
 function bundle(outdir, { sourcemap = 'linked' } = {}) {
   mkdirSync(outdir, { recursive: true })
   copyLua(outdir)
-  const { metafile } = buildSync({
-    entryPoints: {
-      cassio: source('cli'),
-      node: source('cli', 'node-main'),
-      // What threads begin with is looked for beside the module that starts them.
-      'worker-thread': source('env', 'node/worker-thread'),
-      'worker-entry': source('storage', 'worker-entry'),
-    },
+  const options = {
     outdir,
     bundle: true,
     platform: 'node',
@@ -51,10 +44,31 @@ function bundle(outdir, { sourcemap = 'linked' } = {}) {
     ),
     metafile: true,
     logLevel: 'warning',
+  }
+  const { metafile } = buildSync({
+    ...options,
+    entryPoints: {
+      cassio: source('cli'),
+      node: source('cli', 'node-main'),
+      // What threads begin with is looked for beside the module that starts them.
+      'worker-thread': source('env', 'node/worker-thread'),
+      'worker-entry': source('storage', 'worker-entry'),
+    },
+    // See `bundleFor`: the commands that need this package run from agent.js.
+    external: [...external, '@cassiopeia/agent'],
+  })
+  const withAgent = buildSync({
+    ...options,
+    entryPoints: { agent: source('cli') },
+    alias: { ...options.alias, '@cassiopeia/agent': source('agent') },
   })
   const consoleInputs = buildConsole()
   copyFileSync(CONSOLE, join(outdir, 'console.html'))
-  const inputs = [...Object.keys(metafile.inputs), ...luaInputs, ...consoleInputs]
+  const inputs = [
+    ...Object.keys({ ...metafile.inputs, ...withAgent.metafile.inputs }),
+    ...luaInputs,
+    ...consoleInputs,
+  ]
   writeFileSync(join(outdir, 'licenses.txt'), licensesOf(inputs))
 }
 

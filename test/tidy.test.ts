@@ -15,8 +15,9 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   storage: ['env', 'protocol'],
   server: ['env', 'files', 'mirror', 'placement', 'protocol', 'raft', 'storage'],
   client: ['env', 'files', 'mirror', 'placement', 'protocol'],
+  agent: ['client', 'env', 'mirror', 'protocol'],
   console: ['protocol'],
-  cli: ['client', 'env', 'placement', 'protocol', 'server'],
+  cli: ['agent', 'client', 'env', 'placement', 'protocol', 'server'],
 }
 
 /** The folders of packages/server/src: each imports only from those before it. */
@@ -62,6 +63,8 @@ const SERVER_FOLDERS = [
 
 /** Files that decide and must stay pure; a folder stands for all of its files. */
 const PURE = [
+  'packages/agent/src/catalog/catalog.ts',
+  'packages/agent/src/catalog/records.ts',
   'packages/server/src/access/edit-access.ts',
   'packages/server/src/access/needs',
   'packages/server/src/access/read-edit.ts',

@@ -1,0 +1,34 @@
+import type { Mirror } from '@cassiopeia/client'
+import type { Logger } from '@cassiopeia/env'
+import type { Catalog, CatalogChange } from './catalog'
+
+export interface FollowOptions {
+  /** Called once, when the catalog has all records of the mirror. */
+  readonly onReady?: (() => void) | undefined
+  /** Called with each change, also before `onReady`. */
+  readonly onChange?: ((change: CatalogChange) => void) | undefined
+  /** Gets a warning for each record that is not valid. */
+  readonly logger?: Pick<Logger, 'warn'> | undefined
+}
+
+/**
+ * Keeps a catalog equal to a mirror of `services/` or `hosts/`, until the mirror is closed.
+ * @throws the error with which the mirror has failed.
+ */
+export async function followCatalog(
+  mirror: Pick<Mirror, 'changes'>,
+  catalog: Catalog,
+  { onReady, onChange, logger }: FollowOptions = {},
+): Promise<void> {
+  for await (const event of mirror.changes()) {
+    if (event.type === 'ready') {
+      onReady?.()
+      continue
+    }
+    const { key } = event
+    const change = catalog.apply(key, event.type === 'set' ? (event.value ?? null) : undefined)
+    const reason = catalog.invalid.get(key)
+    if (reason !== undefined) logger?.warn('ignored a record that is not valid', { key, reason })
+    if (change !== undefined) onChange?.(change)
+  }
+}

@@ -1,0 +1,203 @@
+import { CassioError } from '@cassiopeia/protocol'
+
+/**
+ * The records of services and hosts, and their keys. Pure.
+ *
+ * Their fields end up in the configuration files of other programs, and any client with the grant
+ * can write anything. So the same rules apply when a record is written and when it is read. No
+ * valid name, address, tag or value contains a line break or another control character. Names and
+ * addresses also contain no character that has a meaning in a configuration file.
+ */
+
+export const SERVICES_PREFIX = 'services/'
+export const HOSTS_PREFIX = 'hosts/'
+
+export const STATUSES = ['passing', 'warning', 'critical', 'draining', 'maintenance'] as const
+export type Status = (typeof STATUSES)[number]
+
+/** One instance of a service: the value of `services/NAME/HOST/ID`. */
+export interface Service {
+  readonly id: string
+  readonly name: string
+  readonly host: string
+  /** An IPv4 address, an IPv6 address without brackets, or a host name. */
+  readonly address: string
+  /** 0 if the service has no port. */
+  readonly port: number
+  readonly tags: readonly string[]
+  readonly meta: Readonly<Record<string, string>>
+  readonly status: Status
+  /** Why the status is 'maintenance'. */
+  readonly reason?: string
+}
+
+/** The value of `hosts/HOST`. */
+export interface Host {
+  readonly name: string
+  readonly address: string
+  readonly labels: Readonly<Record<string, string>>
+}
+
+/** These limits are Consul's for meta data. They keep a record below 80 KB. */
+const ITEMS_MAX = 64
+const TEXT_CHARACTERS_MAX = 512
+
+/** One label of DNS, because a service is looked up as NAME.service.consul. */
+const SERVICE_NAME = /^[A-Za-z0-9](?:[A-Za-z0-9_-]{0,61}[A-Za-z0-9])?$/
+const HOST_NAME = /^(?=.{1,128}$)[A-Za-z0-9][\w-]{0,62}(?:\.[A-Za-z0-9][\w-]{0,62})*$/
+const ID = /^[A-Za-z0-9][\w.:-]{0,127}$/
+const FIELD_NAME = /^[A-Za-z0-9][\w.-]{0,127}$/
+const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/
+/** Control characters, line and paragraph separators, and halves of surrogate pairs. */
+const NOT_TEXT = /[\p{Cc}\p{Zl}\p{Zp}\p{Cs}]/u
+
+const HOST_RULE = 'at most 128 letters, digits, - and _, with dots between them'
+
+/** A service that warns still gets requests. */
+export function isHealthy({ status }: Pick<Service, 'status'>): boolean {
+  return status === 'passing' || status === 'warning'
+}
+
+export function serviceKey({ name, host, id }: Pick<Service, 'name' | 'host' | 'id'>): string {
+  return `${SERVICES_PREFIX}${name}/${host}/${id}`
+}
+
+export function hostKey(name: string): string {
+  return HOSTS_PREFIX + name
+}
+
+export function isServiceName(name: unknown): name is string {
+  return matches(SERVICE_NAME, name)
+}
+
+export function isHostName(name: unknown): name is string {
+  return matches(HOST_NAME, name)
+}
+
+/** @returns the 4 or 16 bytes of an IP address; undefined for any other text. */
+export function ipBytes(address: string): number[] | undefined {
+  if (IPV4.test(address)) return address.split('.').map(Number)
+  const halves = address.split('::').map((half) => (half === '' ? [] : half.split(':')))
+  if (halves.length > 2) return undefined
+  const last = halves.at(-1)!
+  const tail = IPV4.test(last.at(-1) ?? '') ? last.pop()!.split('.').map(Number) : []
+  if (!halves.flat().every((group) => /^[0-9a-f]{1,4}$/i.test(group))) return undefined
+  const [left = [], right = []] = halves.map((groups) =>
+    groups.map((group) => Number.parseInt(group, 16)).flatMap((word) => [word >> 8, word & 255]),
+  )
+  const missing = 16 - left.length - right.length - tail.length
+  if (halves.length === 1 ? missing !== 0 : missing < 2) return undefined
+  return [...left, ...new Array<number>(missing).fill(0), ...right, ...tail]
+}
+
+function isAddress(address: unknown): boolean {
+  if (typeof address !== 'string') return false
+  // A name that ends in a number is a mistyped IPv4 address.
+  return ipBytes(address) !== undefined || (isHostName(address) && !/(^|\.)\d+$/.test(address))
+}
+
+/** @returns what is wrong with a service's record: nothing if it is valid. */
+export function serviceProblems(value: unknown): string[] {
+  if (!isObject(value)) return ['the record must be an object']
+  const { id, name, host, address, port, tags, meta, status, reason } = value
+  const isPort = Number.isInteger(port) && (port as number) >= 0 && (port as number) <= 65_535
+  const nameRule = 'at most 63 letters, digits, - and _, with a letter or digit at each end'
+  return [
+    ...demand(isServiceName(name), 'name', nameRule, name),
+    ...demand(matches(ID, id), 'id', 'at most 128 letters, digits and . : - _', id),
+    ...demand(isHostName(host), 'host', HOST_RULE, host),
+    ...demand(isAddress(address), 'address', 'an IP address or a host name', address),
+    ...demand(isPort, 'port', 'a whole number from 0 to 65535', port),
+    ...tagProblems(tags),
+    ...fieldProblems('meta', meta),
+    ...demand(STATUSES.includes(status as Status), 'status', STATUSES.join(' or '), status),
+    ...(reason === undefined ? [] : textProblems('reason', reason)),
+  ]
+}
+
+/** @returns what is wrong with a host's record: nothing if it is valid. */
+export function hostProblems(value: unknown): string[] {
+  if (!isObject(value)) return ['the record must be an object']
+  const { name, address, labels } = value
+  return [
+    ...demand(isHostName(name), 'host', HOST_RULE, name),
+    ...demand(isAddress(address), 'address', 'an IP address or a host name', address),
+    ...fieldProblems('labels', labels),
+  ]
+}
+
+/**
+ * Reads a stored record. Fields that this version does not know are left out.
+ * @returns the service, or a text that says why it is not valid.
+ */
+export function readService(key: string, value: unknown): Service | string {
+  const record = isObject(value) ? { tags: [], meta: {}, ...value } : value
+  const problems = serviceProblems(record)
+  if (problems.length > 0) return problems.join('; ')
+  const { id, name, host, address, port, tags, meta, status, reason } = record as Service
+  // Otherwise the grant for one service would allow a user to add instances to any other.
+  if (key !== serviceKey({ name, host, id })) return 'name, host and id do not match the key'
+  return { id, name, host, address, port, tags, meta, status, ...(reason && { reason }) }
+}
+
+/** @returns the host, or a text that says why it is not valid. */
+export function readHost(key: string, value: unknown): Host | string {
+  const record = isObject(value) ? { labels: {}, ...value } : value
+  const problems = hostProblems(record)
+  if (problems.length > 0) return problems.join('; ')
+  const { name, address, labels } = record as Host
+  return key === hostKey(name) ? { name, address, labels } : 'the name does not match the key'
+}
+
+/** @throws CassioError CASSIO_INVALID with all problems, if there are any. */
+export function refuseProblems(problems: readonly string[]): void {
+  if (problems.length > 0) throw new CassioError('CASSIO_INVALID', problems.join('; '))
+}
+
+export function isObject(value: unknown): value is Record<string, unknown> {
+  return Object.prototype.toString.call(value) === '[object Object]'
+}
+
+/** Quotes a wrong value for a message, on one line and shortened. */
+export function quoted(value: unknown): string {
+  if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'a list' : 'a map'
+  if (typeof value !== 'string') return String(value)
+  const json = JSON.stringify(value.length > 60 ? `${value.slice(0, 60)}...` : value)
+  return json.replace(new RegExp(NOT_TEXT, 'gu'), '?')
+}
+
+function tagProblems(tags: unknown): string[] {
+  if (!Array.isArray(tags) || tags.length > ITEMS_MAX) {
+    return [`tags must be a list of at most ${ITEMS_MAX} texts`]
+  }
+  return [...tags].flatMap((tag) => (tag === '' ? ['a tag is empty'] : textProblems('a tag', tag)))
+}
+
+function fieldProblems(what: string, fields: unknown): string[] {
+  if (!isObject(fields) || Object.keys(fields).length > ITEMS_MAX) {
+    return [`${what} must be a map of at most ${ITEMS_MAX} names to texts`]
+  }
+  return Object.entries(fields).flatMap(([name, text]) =>
+    FIELD_NAME.test(name)
+      ? textProblems(`${what}.${name}`, text)
+      : demand(false, `a name in ${what}`, 'at most 128 letters, digits and . - _', name),
+  )
+}
+
+function textProblems(what: string, text: unknown): string[] {
+  const isText =
+    typeof text === 'string' && text.length <= TEXT_CHARACTERS_MAX && !NOT_TEXT.test(text)
+  const rule = `text of at most ${TEXT_CHARACTERS_MAX} characters, without control characters`
+  return demand(isText, what, rule, text)
+}
+
+function demand(isMet: boolean, what: string, rule: string, value: unknown): string[] {
+  if (isMet) return []
+  return [
+    value === undefined ? `${what} is missing` : `${what} must be ${rule}, not ${quoted(value)}`,
+  ]
+}
+
+function matches(pattern: RegExp, text: unknown): boolean {
+  return typeof text === 'string' && pattern.test(text)
+}
