@@ -173,7 +173,7 @@ describe('a user with one prefix', () => {
       const codes = outcomes.map((each) => (each.status === 'rejected' ? each.reason.code : 'ok'))
       const no = 'CASSIO_FORBIDDEN'
       expect(codes).toEqual(['ok', no, 'ok', no, no, no])
-      expect((await watch.next()).value.key).toMatch(/^orders\/t/)
+      expect((await watch.next()).value).toMatchObject({ key: expect.stringMatching(/^orders\/t/) })
       await watch.return()
       for await (const key of client.keys()) expect(key).toMatch(/^orders\//)
     } finally {
