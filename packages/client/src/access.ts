@@ -3,6 +3,7 @@ import {
   type AccessEdit,
   type AuditEntry,
   type ControlMethod,
+  EDIT_ID_BYTES,
   endOfToken,
   GRANT_KINDS,
   type Grant,
@@ -74,8 +75,8 @@ const GRANT_NAMES: ReadonlySet<string> = new Set(['kind', 'prefix'])
  * Users, their permissions and their tokens: `client.access`.
  *
  * A change needs a majority of the voters, and then waits for all members; `pending` names those
- * that have not confirmed it. A change is sent again if its answer is lost, and then `changed` may
- * be 0 although this call has made it.
+ * that have not confirmed it. A change is sent again if its answer is lost. It takes effect
+ * once, and `changed` may then be 0 although this call has made it.
  *
  * Calls fail with CASSIO_FORBIDDEN without the permission, which is 'users' unless a method names
  * another; with CASSIO_REFUSED for a missing user; and with CASSIO_INVALID on an older node.
@@ -194,7 +195,8 @@ export class ClientAccess {
   }
 
   private edit(edit: AccessEdit, options?: CallOptions): Promise<AccessAnswer> {
-    return this.call('access', edit, options)
+    const editId = this.caller.session.ports.random.bytes(EDIT_ID_BYTES)
+    return this.call('access', { ...edit, editId }, options)
   }
 
   private async call<T>(method: ControlMethod, params: unknown, options?: CallOptions): Promise<T> {

@@ -30,7 +30,9 @@ describe('client: access', () => {
     const { password } = await world.run(client.access.addUser('ryan'))
     expect(Buffer.from(password!, 'base64url')).toHaveLength(32)
     const rules = expect.arrayContaining([{ do: 'add-password', password }])
-    const edit = { do: 'add-user', name: 'ryan', rules }
+    const { editId } = asked[0]!.call.params as { editId: Buffer }
+    expect(editId).toHaveLength(8)
+    const edit = { do: 'add-user', name: 'ryan', rules, editId }
     expect(asked.map(({ call }) => call.params)).toEqual([edit, edit])
   })
 

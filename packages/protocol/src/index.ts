@@ -23,6 +23,7 @@ export type {
   UsersAnswer,
   Whoami,
 } from './access/access-calls'
+export { EDIT_ID_BYTES, type EditId } from './access/access-calls'
 export { isInCidr, parseCidr } from './access/cidr'
 export {
   CATEGORIES,

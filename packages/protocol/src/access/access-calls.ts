@@ -30,7 +30,14 @@ export type UserRule<Password = GivenPassword> =
   /** Ends all tokens that were issued to the user so far. */
   | { readonly do: 'revoke-tokens' }
 
-/** A change of `ClusterAccess`. To repeat one has no further effect, except on newer tokens. */
+export const EDIT_ID_BYTES = 8
+
+/** Goes with an edit. All attempts of one edit have the same random id, and only one takes effect. */
+export interface EditId {
+  readonly editId: Buffer
+}
+
+/** A change of `ClusterAccess`. */
 export type AccessEdit<Password = GivenPassword> =
   | {
       /**

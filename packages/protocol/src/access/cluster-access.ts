@@ -50,6 +50,8 @@ export interface ClusterAccess {
   /** The ids of revoked tokens. Each is kept until its token would have expired. */
   readonly revoked: readonly string[]
   readonly tls: TlsRequirement
+  /** The ids of the latest edits, the oldest first. See `EditId`. */
+  readonly edits?: readonly Buffer[]
 }
 
 /** What a map without `access` means. */
@@ -70,7 +72,7 @@ export function isPrivilege(kind: string): kind is Privilege {
 }
 
 /** Returns the form in which maps store it. Users are arrays, so that a thousand of them fit. */
-export function storedAccess({ users, revoked, tls }: ClusterAccess): unknown {
+export function storedAccess({ users, revoked, tls, edits }: ClusterAccess): unknown {
   return {
     users: users.map((user) => [
       user.name,
@@ -84,17 +86,24 @@ export function storedAccess({ users, revoked, tls }: ClusterAccess): unknown {
     ]),
     revoked: revoked.map((id) => Buffer.from(id, 'hex')),
     tls,
+    ...(edits && { edits }),
   }
 }
 
 /** Reads what `storedAccess` has returned. @returns undefined if it is malformed. */
 export function readStoredAccess(stored: unknown): ClusterAccess | undefined {
-  const { users, revoked, tls } = (stored ?? {}) as Readonly<Record<string, unknown>>
+  const { users, revoked, tls, edits } = (stored ?? {}) as Readonly<Record<string, unknown>>
   if (!Array.isArray(users) || !areBytes(revoked)) return undefined
   if (tls !== 'optional' && tls !== 'required') return undefined
+  if (edits !== undefined && !areBytes(edits)) return undefined
   const read = users.map(readUser)
   if (!read.every((user) => user !== undefined)) return undefined
-  return { users: read, revoked: revoked.map((id) => Buffer.from(id).toString('hex')), tls }
+  return {
+    users: read,
+    revoked: revoked.map((id) => Buffer.from(id).toString('hex')),
+    tls,
+    ...(edits && { edits: edits.map((id) => Buffer.from(id)) }),
+  }
 }
 
 function readUser(stored: unknown): User | undefined {

@@ -1,9 +1,12 @@
+import type { Random } from '@cassiopeia/env'
 import {
   type AccessAnswer,
   type AccessEdit,
   type AuditEntry,
   CassioError,
   type ControlMethod,
+  EDIT_ID_BYTES,
+  type EditId,
   type TokenParams,
   type UserRule,
   type UsersAnswer,
@@ -29,8 +32,9 @@ export interface AccessCallsParts {
   readonly access: AccessControl
   readonly membership: Membership
   readonly calls: PeerCalls
+  readonly random: Random
   /** Lets the voters decide on an edit. */
-  readonly decide: (edit: AccessEdit<Hashed>, deadlineMs: number) => Promise<Decided>
+  readonly decide: (edit: AccessEdit<Hashed> & EditId, deadlineMs: number) => Promise<Decided>
 }
 
 /** Serves the calls of `protocol/access/access-calls.ts`. */
@@ -41,7 +45,8 @@ export class AccessCalls {
   ofClient(method: string, params: unknown, deadlineMs: number, login: Login): unknown {
     if (method === 'whoami') return login.whoami()
     if (method === 'users') return this.users()
-    if (method === 'access') return this.edit(readEdit(params), deadlineMs, login)
+    if (method === 'access')
+      return this.edit(readEdit(params), this.idOf(params), deadlineMs, login)
     if (method === 'refusals') return this.refusalsOfAll()
     if (method !== 'token') return undefined
     const { user = login.user, ttlMs } = (params ?? {}) as Partial<TokenParams>
@@ -68,6 +73,7 @@ export class AccessCalls {
 
   private async edit(
     edit: AccessEdit<Digested>,
+    editId: Buffer,
     deadlineMs: number,
     login: Login,
   ): Promise<AccessAnswer> {
@@ -78,11 +84,18 @@ export class AccessCalls {
       const message = 'this cluster has no secret, and so it has neither users nor a TLS mode'
       throw new CassioError('CASSIO_REFUSED', message, { advice })
     }
-    const hashed = await this.withHashes(edit, login)
+    const hashed = { ...(await this.withHashes(edit, login)), editId }
     // The caller may have lost the permission while it waited for the hashes.
     login.check(need, edit.do)
     const decided = await audited(login, describeEdit(edit), this.parts.decide(hashed, deadlineMs))
     return { ...decided, pending: await this.membersWithout(decided.epoch) }
+  }
+
+  /** Callers that send an edit only once need no id. This node may still repeat it to the leader. */
+  private idOf(params: unknown): Buffer {
+    const { editId = this.parts.random.bytes(EDIT_ID_BYTES) } = params as Partial<EditId>
+    if (editId instanceof Uint8Array && editId.length === EDIT_ID_BYTES) return Buffer.from(editId)
+    throw new CassioError('CASSIO_INVALID', `the id of a change has ${EDIT_ID_BYTES} bytes`)
   }
 
   private async withHashes(edit: AccessEdit<Digested>, login: Login): Promise<AccessEdit<Hashed>> {

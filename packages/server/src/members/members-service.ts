@@ -4,18 +4,19 @@ import {
   CassioError,
   type ClusterMap,
   type ControlMethod,
+  type EditId,
   encodeClusterMap,
   type JoinParams,
   type MapChange,
   type MembersAnswer,
   type MembersParams,
   type MoveReport,
-  NO_USERS,
   type NodeLoad,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Decided } from '../access/access-calls'
-import { editAccess, type Hashed } from '../access/edit-access'
+import type { Hashed } from '../access/edit-access'
+import { editOnce } from '../access/edit-once'
 import type { Stamper } from '../clock/stamper'
 import type { NodeSettings } from '../common/options'
 import type { GossipCore } from '../gossip/gossip-core'
@@ -240,7 +241,7 @@ export class MembersService {
   private carryOut(method: MembersMethod, params: unknown, from: string): Promise<unknown> {
     if (method === 'join') return this.join(params as JoinParams)
     if (method === 'members') return this.members(params as MembersParams)
-    if (method === 'access') return this.access(params as AccessEdit<Hashed>)
+    if (method === 'access') return this.access(params as AccessEdit<Hashed> & EditId)
     return this.onReport(method, from, params as MoveReport)
   }
 
@@ -271,13 +272,13 @@ export class MembersService {
   }
 
   /** Changes users, revoked tokens or the TLS mode. */
-  private async access(edit: AccessEdit<Hashed>): Promise<Decided> {
+  private async access(edit: AccessEdit<Hashed> & EditId): Promise<Decided> {
     let changed = 0
     const { epoch } = await this.change((map, view) => {
       const terms = { epoch: map.epoch + 1, passedMs: this.parts.stamper.passedMs }
-      const edited = editAccess(map.access ?? NO_USERS, edit, terms)
-      changed = edited.changed
-      if (changed === 0) return undefined
+      const edited = editOnce(map.access, edit, terms)
+      changed = edited?.changed ?? 0
+      if (edited === undefined) return undefined
       if (map.access === undefined) checkAllReadAccess(map, view)
       return { epoch: map.epoch, access: edited.access }
     })

@@ -251,6 +251,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
         access,
         membership,
         calls,
+        random: ports.random,
         decide: (edit, deadlineMs) =>
           this.members.answer('access', edit, '', deadlineMs) as Promise<Decided>,
       }),

@@ -1,0 +1,34 @@
+import { type AccessEdit, type ClusterAccess, type EditId, NO_USERS } from '@cassiopeia/protocol'
+import { type Edited, type EditTerms, editAccess, type Hashed } from './edit-access'
+
+/**
+ * The rule that an edit takes effect once.
+ *
+ * Clients and nodes send an edit again when its answer is late, and the first attempt may still be
+ * on its way. It can then reach the leader after the caller's next edit: a grant would return after
+ * its revocation was confirmed. So the map keeps the ids of the latest edits. An answer is given
+ * only for a map that has the edit's id, and every later attempt finds the id there.
+ *
+ * An edit that changes nothing is recorded too, since its other attempt could change something
+ * later. The exception is a map without `access`, which nodes of earlier versions can still read.
+ */
+
+/** A late attempt is recognised unless this many other edits have overtaken it. It takes 2.5 KiB. */
+export const EDITS_KEPT = 256
+
+/**
+ * Applies an edit unless that was done before. Pure.
+ * @returns undefined if there is nothing to propose.
+ * @throws as `editAccess`.
+ */
+export function editOnce(
+  before: ClusterAccess | undefined,
+  edit: AccessEdit<Hashed> & EditId,
+  terms: EditTerms,
+): Edited | undefined {
+  const earlier = before?.edits ?? []
+  if (earlier.some((id) => id.equals(edit.editId))) return undefined
+  const { access, changed } = editAccess(before ?? NO_USERS, edit, terms)
+  if (before === undefined && changed === 0) return undefined
+  return { access: { ...access, edits: [...earlier, edit.editId].slice(-EDITS_KEPT) }, changed }
+}
