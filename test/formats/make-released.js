@@ -1,36 +1,45 @@
 #!/usr/bin/env node
 /**
- * Makes `test/formats/released/cassio.json.br`, the `cassio` command and the SDK of the released version, from git
- * and npm. Needs a clone that has the commit:
+ * Makes `test/formats/released/COMMIT`: the `cassio` command and the SDK of a release, from git and
+ * npm. The console is left out. Needs a clone that has the commit:
  *
- *   node test/formats/make-released.js
+ *   node test/formats/make-released.js 641741d
  */
 const { execFileSync } = require('node:child_process')
-const { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } = require('node:fs')
+const {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} = require('node:fs')
 const { tmpdir } = require('node:os')
 const { join, relative } = require('node:path')
 const { brotliCompressSync, constants } = require('node:zlib')
 
-const COMMIT = '5c8dd9586fc9f2a824e260f61f77e15e67fc6a30'
 const ROOT = join(__dirname, '..', '..')
-const TARGET = join(__dirname, 'released')
-const PACKAGES = ['cli', 'client', 'env', 'placement', 'protocol', 'server', 'storage']
 
 /** What the installed command consists of, beside its bundle. */
 const AS_THEY_ARE = ['package.json', 'bin/cassio.js', 'bin/load-bundle.js']
 
-function main() {
+function main(commit) {
+  if (!/^[0-9a-f]{7}$/.test(commit)) throw new Error('name a commit by its first seven digits')
+  const target = join(__dirname, 'released', commit)
   const tree = join(mkdtempSync(join(tmpdir(), 'cassiopeia-released-')), 'tree')
   const run = (program, args, cwd) => execFileSync(program, args, { cwd, stdio: 'inherit' })
-  run('git', ['worktree', 'add', '--detach', tree, COMMIT], ROOT)
+  run('git', ['worktree', 'add', '--detach', tree, commit], ROOT)
   try {
     run('npm', ['ci', '--ignore-scripts'], tree)
     const { files, licenses } = bundle(tree)
     for (const path of AS_THEY_ARE) {
       files[path] = readFileSync(join(tree, 'packages', 'cli', path), 'utf8')
     }
-    writeFileSync(join(TARGET, 'cassio.json.br'), compress(JSON.stringify(files)))
-    writeFileSync(join(TARGET, 'licenses.txt'), licenses)
+    mkdirSync(target, { recursive: true })
+    writeFileSync(join(target, 'cassio.json.br'), compress(JSON.stringify(files)))
+    writeFileSync(join(target, 'licenses.txt'), licenses)
   } finally {
     run('git', ['worktree', 'remove', '--force', tree], ROOT)
     rmSync(join(tree, '..'), { recursive: true, force: true })
@@ -46,6 +55,13 @@ function bundle(tree) {
     both,
     "export * from '@cassiopeia/client'\nexport { runProcess } from '@cassiopeia/cli'\n",
   )
+  const packages = readdirSync(join(tree, 'packages'))
+  const luaScript = join(tree, 'scripts', 'lua-binary.js')
+  const {
+    define = {},
+    external = [],
+    luaInputs = [],
+  } = existsSync(luaScript) ? require(luaScript) : {}
   const { outputFiles, metafile } = buildSync({
     absWorkingDir: tree,
     entryPoints: {
@@ -57,18 +73,20 @@ function bundle(tree) {
     bundle: true,
     platform: 'node',
     target: 'node20',
+    define,
+    external,
     minifyWhitespace: true,
     legalComments: 'none',
-    alias: Object.fromEntries(PACKAGES.map((name) => [`@cassiopeia/${name}`, source(name)])),
+    alias: Object.fromEntries(packages.map((name) => [`@cassiopeia/${name}`, source(name)])),
     metafile: true,
     write: false,
   })
-  // It looks for packages beside itself, and that commit has none.
+  // It looks for packages beside itself, and the first release has none.
   const script = join(tree, 'scripts', 'licenses.js')
-  copyFileSync(join(ROOT, 'scripts', 'licenses.js'), script)
+  if (!existsSync(script)) copyFileSync(join(ROOT, 'scripts', 'licenses.js'), script)
   return {
     files: Object.fromEntries(outputFiles.map(({ path, text }) => [relative(tree, path), text])),
-    licenses: require(script).licensesOf(Object.keys(metafile.inputs)),
+    licenses: require(script).licensesOf([...Object.keys(metafile.inputs), ...luaInputs]),
   }
 }
 
@@ -78,4 +96,4 @@ function compress(text) {
   })
 }
 
-main()
+main(process.argv[2])

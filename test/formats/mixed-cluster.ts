@@ -2,7 +2,7 @@ import { CassioError } from '@cassiopeia/client'
 import { Cluster, type ClusterPlan, type NodeProcess, type Secret } from '../integration/processes'
 import type { Caller } from '../integration/workload'
 import type { Cleanup } from '../integration/world'
-import { type Released, unpackReleased } from './released'
+import { type Release, type Released, unpackReleased } from './released'
 
 /** Real clusters in which some nodes run the released version and others the present build. */
 
@@ -18,10 +18,10 @@ export interface MixedCluster {
 export async function startMixedCluster(
   cleanup: Cleanup,
   releasedNodes: number,
-  plan: ClusterPlan = {},
+  { release, ...plan }: ClusterPlan & { readonly release?: Release } = {},
   secret?: Secret,
 ): Promise<MixedCluster> {
-  const released = await unpackReleased(await cleanup.directory())
+  const released = await unpackReleased(await cleanup.directory(), release)
   const cluster = await Cluster.plan(cleanup, plan, secret)
   for (const node of cluster.nodes.slice(0, releasedNodes)) node.program = released.program
   await cluster.startAll()

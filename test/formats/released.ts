@@ -3,7 +3,10 @@ import { dirname, join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import type * as sdk from '@cassiopeia/client'
 
-/** The released version as users have it. */
+/** The commits that were released. */
+export type Release = '5c8dd95' | '641741d'
+
+/** A released version as users have it. */
 export interface Released {
   /** What `node` runs as `cassio`. */
   readonly program: string
@@ -11,9 +14,12 @@ export interface Released {
   readonly sdk: Pick<typeof sdk, 'CassioClient' | 'CassioError'>
 }
 
-/** Unpacks `released/cassio.json.br` into a directory. */
-export async function unpackReleased(directory: string): Promise<Released> {
-  const packed = await readFile(join(__dirname, 'released', 'cassio.json.br'))
+/** Unpacks a release into a directory. */
+export async function unpackReleased(
+  directory: string,
+  release: Release = '5c8dd95',
+): Promise<Released> {
+  const packed = await readFile(join(__dirname, 'released', release, 'cassio.json.br'))
   const files = JSON.parse(brotliDecompressSync(packed).toString()) as Record<string, string>
   for (const [name, text] of Object.entries(files)) {
     const path = join(directory, name)
