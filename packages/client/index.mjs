@@ -9,6 +9,8 @@ export const {
   ConsistencyLevel,
   DEFAULT_PORT,
   ERROR_CODES,
+  inspectToken,
+  narrowToken,
   parseConsistencyLevel,
   StoredValue,
 } = client
