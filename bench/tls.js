@@ -31,14 +31,14 @@ const { values: flags } = parseArgs({
 })
 const ROUNDS = flags.small ? 1 : Number(flags.rounds)
 /** How long each load runs in each round. */
-const LOAD_MS = flags.small ? 30 : 1_300
+const LOAD_MS = flags.small ? 30 : 1_200
+const WARM_UP_MS = LOAD_MS / 6
 const CONNECTIONS = flags.small ? 10 : 900
 const HOST = '127.0.0.1'
 const MB = 1_000_000
 const CASSIO = join(__dirname, '../packages/cli/bin/cassio.js')
 const secret = randomBytes(24).toString('base64url')
 
-/** `guess` is a number of requests for a first run of `redis-benchmark`, which takes no duration. */
 const LOADS = [
   { by: 'SDK', what: '100 B, 256 in flight', bytes: 100, width: 256 },
   { by: 'SDK', what: '100 B, one at a time', bytes: 100, width: 1 },
@@ -49,7 +49,6 @@ const LOADS = [
     bytes: 100,
     width: 50,
     depth: 16,
-    guess: 200_000,
   },
   {
     by: 'redis-benchmark',
@@ -57,9 +56,8 @@ const LOADS = [
     bytes: 100,
     width: 1,
     depth: 1,
-    guess: 3_000,
   },
-  { by: 'redis-benchmark', what: '1 MB, 4 connections', bytes: MB, width: 4, depth: 1, guess: 80 },
+  { by: 'redis-benchmark', what: '1 MB, 4 connections', bytes: MB, width: 4, depth: 1 },
 ]
 
 /** Runs `work` with a new node, which does not sync: the disk would hide the difference. */
@@ -109,7 +107,9 @@ async function byRedisBenchmark({ port, caFile }, { bytes, width, depth }, verb,
   const requests = Math.ceil(count / (width * depth)) * width * depth
   const args = ['-h', HOST, '-p', port, '-a', secret, '-t', verb, '-c', width, '-P', depth]
   args.push('-d', bytes, '-n', requests, '--csv', ...(isTls ? ['--tls', '--cacert', caFile] : []))
-  const { stdout } = await promisify(execFile)('redis-benchmark', args.map(String))
+  const { stdout } = await promisify(execFile)('redis-benchmark', args.map(String), {
+    timeout: 60_000,
+  })
   const rate = Number(/^"[SG]ET","([\d.]+|inf)"/m.exec(stdout)?.[1].replace('inf', 'Infinity'))
   if (!(rate > 0)) throw new Error(`redis-benchmark says: ${stdout}`)
   return { requests, rate }
@@ -128,14 +128,23 @@ async function alternate(measure) {
   return { plain: spreads(runs[0]), tls: spreads(runs[1]) }
 }
 
+/** @returns how many requests fill `LOAD_MS`, for `redis-benchmark`, which takes no duration. */
+async function warmUp(run, { by }) {
+  const msOf = ({ requests, rate }) => (requests / rate) * 1000
+  // The first run has one request for each connection, and so measures mostly their handshakes.
+  const first = await run({ ms: WARM_UP_MS, count: 1 })
+  if (flags.small || by === 'SDK') return 1
+  let last = first
+  while (msOf(last) < 2 * msOf(first) + WARM_UP_MS) last = await run({ count: last.requests * 4 })
+  return last.requests * Math.max(1, LOAD_MS / (msOf(last) - msOf(first)))
+}
+
 async function measureLoad(node, load, verb) {
   const run = load.by === 'SDK' ? bySdk : byRedisBenchmark
   const sizes = []
-  // A short first run warms the node up, and shows how many requests fill the time.
   for (const isTls of [false, true]) {
-    const first = { ms: LOAD_MS / 4, count: flags.small ? 1 : load.guess }
-    const { rate } = await run(node, load, verb, isTls, first)
-    sizes.push({ ms: LOAD_MS, count: flags.small ? 1 : (rate * LOAD_MS) / 1000 })
+    const count = await warmUp((size) => run(node, load, verb, isTls, size), load)
+    sizes.push({ ms: LOAD_MS, count })
   }
   return alternate(async (isTls) => {
     const beforeMicros = cpuMicros(node.pid)
@@ -207,6 +216,7 @@ async function main() {
     await withNode(ca, async (node) => {
       for (const verb of ['set', 'get']) {
         const name = `${load.by}, ${load.what}: ${verb}`
+        if (!flags.small) console.error(name)
         requests.push({ name, ...(await measureLoad(node, load, verb)) })
       }
     })
