@@ -20,6 +20,11 @@ export interface PresentOptions {
   readonly line?: ((event: string, data: object) => string) | undefined
   /** Converts a value for `line`. Default: the notation of exports, which loses nothing. */
   readonly value?: ((kind: ValueKind, bytes: Buffer) => unknown) | undefined
+  /**
+   * When the request arrived, by the monotonic clock. Followers take the time between their request
+   * and this moment for a delay of every line. Default: when the stream begins.
+   */
+  readonly askedMs?: number | undefined
   /** Ends the stream. */
   readonly signal: AbortSignal
 }
@@ -44,7 +49,7 @@ export async function* presentStream(
 ): AsyncGenerator<string, void> {
   const { line = jsonLine, value = valueNotation, prefix, signal } = options
   const { clock, timers } = mirror.ports
-  const beganMs = clock.monotonicMs()
+  const { askedMs = clock.monotonicMs() } = options
   const reader = mirror.read(prefix && nameOfKey(prefix))
   const close = () => reader.close()
   let told: { readonly atMs: number; readonly currentMs: number } | undefined
@@ -56,7 +61,7 @@ export async function* presentStream(
     return line(event, {
       ...(Number.isFinite(staleMs) && { staleMs }),
       ...(wallMs !== undefined && { wallMs }),
-      elapsedMs: Math.floor(atMs - beganMs),
+      elapsedMs: Math.floor(atMs - askedMs),
     })
   }
   signal.addEventListener('abort', close)

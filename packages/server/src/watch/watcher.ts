@@ -1,3 +1,4 @@
+import type { Timers } from '@cassiopeia/env'
 import { cellSize } from '@cassiopeia/protocol'
 import type { Backlogs } from './backlogs'
 import type { WatchPlace } from './place'
@@ -81,6 +82,17 @@ export class Watcher {
   whenReady(wake: () => void): void {
     this.wake = wake
     if (this.waiting.length > 0 || this.hasDropped || this.error !== undefined) this.rouse()
+  }
+
+  /** Like `whenReady`, but resolves after `waitMs` at the latest. */
+  untilReady(timers: Timers, waitMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = timers.after(waitMs, resolve)
+      this.whenReady(() => {
+        timer.cancel()
+        resolve()
+      })
+    })
   }
 
   /**

@@ -20,6 +20,7 @@ import { type Headers, HttpProblem, problemDocument, problemOf } from '../exchan
 import { type Route, route } from '../exchange/route'
 import type { HttpServices } from '../exchange/services'
 import { JSON_LINES } from './list-routes'
+import type { PresentValues } from './present-values'
 
 /** If there are no changes, a heartbeat is sent after this time. */
 const HEARTBEAT_MS = 5_000
@@ -28,13 +29,14 @@ const BATCH_BYTES_MAX = 1024 * 1024
 /** How events are formatted. */
 interface Writing {
   readonly json: JsonForm
-  line(event: string, data: object, place: string | undefined): string
+  line(event: string, data: object, place?: string): string
 }
 
 /** `GET /v1/watch`: reports changes as they happen. */
 export function watchRoutes({ node }: HttpServices): readonly Route[] {
   const { watches, transport } = node
   const { timers } = transport
+  let present: PresentValues | undefined
   const watch = route({
     method: 'GET',
     path: '/v1/watch',
@@ -48,6 +50,11 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
       from: {
         type: 'text',
         doc: 'Continues after the event with this id, like the header Last-Event-ID.',
+      },
+      values: {
+        type: 'choice',
+        choices: ['present'],
+        doc: 'present: sends begin, all present values, ready, and then changes without gaps. A key that was not sent between begin and ready does not exist. Expired keys are reported as deleted. It cannot be combined with key or from.',
       },
       json: JSON_FORM,
       timeout: { type: 'duration', doc: 'Ends after this time. Default: never.' },
@@ -63,6 +70,10 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
       const { key, prefix, from = exchange.header('last-event-id'), timeout } = parameters
       if (key !== undefined && prefix !== undefined) {
         throw new HttpProblem(400, 'give key or prefix, not both', {}, INVALID)
+      }
+      if (parameters.values !== undefined && (key ?? parameters.from) !== undefined) {
+        const message = 'values=present follows a prefix from its beginning: leave out key and from'
+        throw new HttpProblem(400, message, {}, INVALID)
       }
       const { login, what } = exchange
       const asked = readFilter(key === undefined ? { prefix: prefix ?? NO_BYTES } : { key })
@@ -85,6 +96,13 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
       }
       // Without a cluster the client would wait in vain, so this throws.
       node.view
+      const writing = writingFor(exchange.hasEvents, jsonForm(parameters.json))
+      if (parameters.values !== undefined && !('key' in filter)) {
+        // Nodes that serve no such request do not load the code of mirrors.
+        const loaded = require('./present-values') as typeof import('./present-values')
+        present ??= new loaded.PresentValues(node)
+        return present.answer(exchange, { ...writing, filter, headers: type, timeoutMs: timeout })
+      }
       const watcher = await watches.open(filter, from ? readPlace(from) : undefined)
       let isEnding = false
       const end = () => {
@@ -97,7 +115,6 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         const timer = timers.after(timeout, end)
         exchange.whenOver(() => timer.cancel())
       }
-      const writing = writingFor(exchange.hasEvents, jsonForm(parameters.json))
       exchange.begin(200, type)
       try {
         await follow(exchange, watcher, writing)
@@ -115,7 +132,7 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
   async function follow(exchange: Exchange, watcher: Watcher, writing: Writing): Promise<never> {
     const tell = ({ events, place }: WatchBatch) => {
       const text = watches.textOf(place)
-      if (events.length === 0) return writing.line('heartbeat', {}, text)
+      if (events.length === 0) return writing.line('heartbeat', watches.freshnessOf(watcher), text)
       // Only the last event of a batch has a cursor: continuing after an earlier one would repeat
       // the whole batch.
       const last = events.length - 1
@@ -146,7 +163,7 @@ const EVENT_LINE = Object.freeze({
   type: 'object',
   required: ['event'],
   properties: {
-    event: { enum: ['change', 'gap', 'heartbeat', 'error'] },
+    event: { enum: ['change', 'gap', 'heartbeat', 'error', 'begin', 'ready'] },
     id: {
       type: 'string',
       description: 'With this id as the parameter from, a watch continues after this event.',
@@ -157,7 +174,18 @@ const EVENT_LINE = Object.freeze({
         'In the form that the parameter json selects. Absent if the key was deleted, or overwritten in the meantime.',
     },
     deleted: { const: true },
+    expired: { const: true, description: 'Only with values=present: why the key was deleted.' },
     overwritten: { const: true },
+    staleMs: {
+      type: 'integer',
+      description:
+        'Only for heartbeat, begin and ready: every write that was acknowledged longer ago than this has been reported. Absent if unknown.',
+    },
+    wallMs: { type: 'integer', description: "The time by the nodes' clocks, for expiresAtMs." },
+    elapsedMs: {
+      type: 'integer',
+      description: 'Only with values=present: how long after the request this event was made.',
+    },
     expiresAtMs: { type: 'integer' },
     stamp: { type: 'string' },
     reason: { type: 'string', description: 'Only for gap: why changes may be missing.' },

@@ -1,0 +1,47 @@
+import { runMirrorWorld } from './mirrors/mirror-world'
+import { runModelWorld } from './mirrors/model-world'
+import { FEED_BUGS, MIRROR_BUGS } from './mirrors/planted'
+
+const FACTOR = Number(process.env.CASSIO_SEEDS_FACTOR ?? 1)
+const only = process.env.CASSIO_SEED
+const seeds = (count: number) =>
+  only === undefined ? Array.from({ length: count * FACTOR }, (_, i) => i + 1) : [Number(only)]
+const replay = (seed: number) => `CASSIO_SEED=${seed} npx jest test/sim/mirrors`
+
+const MODEL_SEEDS_MAX = 200
+const CLUSTER_SEEDS_MAX = 20
+
+async function isFound(plant: () => () => void, seedsMax: number, run: typeof runModelWorld) {
+  const takeOut = plant()
+  try {
+    for (let seed = 1; seed <= seedsMax; seed += 1) if ((await run(seed)).length > 0) return true
+    return false
+  } finally {
+    takeOut()
+  }
+}
+
+describe('simulation: mirrors', () => {
+  test('mirrors: a source with the worst timing: never staler than claimed, equal in the end', async () => {
+    for (const seed of seeds(20)) {
+      expect([replay(seed), await runModelWorld(seed)]).toEqual([replay(seed), []])
+    }
+  }, 7_200_000)
+
+  test.each(seeds(1))('mirrors: a cluster with faults: seed %i', async (seed) => {
+    const { faults, harms, acknowledged, checks } = await runMirrorWorld(seed)
+    expect([replay(seed), harms, faults]).toEqual([replay(seed), harms, []])
+    expect([acknowledged > 50, checks > 1_000]).toEqual([true, true])
+  })
+
+  test.each(MIRROR_BUGS)('mirrors: planted bug: %s: found', async (_name, plant) => {
+    expect(await isFound(plant, MODEL_SEEDS_MAX, runModelWorld)).toBe(true)
+  })
+
+  // Each takes several clusters, so they run only when more seeds are asked for.
+  const slow = FACTOR > 1 ? test : test.skip
+  slow.each(FEED_BUGS)('mirrors: planted bug in nodes: %s: found', async (_name, plant) => {
+    const run = async (seed: number) => [...(await runMirrorWorld(seed)).faults]
+    expect(await isFound(plant, CLUSTER_SEEDS_MAX, run)).toBe(true)
+  })
+})
