@@ -48,8 +48,8 @@ export class ChangeReader {
   ) {}
 
   /**
-   * After 'ready', the changes that were taken include every write that was acknowledged before this
-   * time. Before 'ready', it holds for the values that were taken.
+   * After 'ready', the changes that were taken include every write that was acknowledged before
+   * this time. Before 'ready', it holds for the values that were taken.
    */
   get currentMs(): number {
     const { currentMs } = this.store.state

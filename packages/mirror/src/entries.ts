@@ -46,8 +46,8 @@ export function stampOf(cell: Buffer): string {
 
 /**
  * The keys of a mirror, and those that it has removed lately. It passes each change on to the sink,
- * and removes keys when they expire by the nodes' time. That time advances with the monotonic clock:
- * this host's wall clock may be wrong by hours. Pure.
+ * and removes keys when they expire by the nodes' time. That time advances with the monotonic
+ * clock: this host's wall clock may be wrong by hours. Pure.
  */
 export class Entries {
   readonly present = new Map<string, Entry>()

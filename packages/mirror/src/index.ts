@@ -7,7 +7,8 @@
  *   their stamps, but no values; `expiry-queue` orders those that expire.
  * - `mirror-driver` runs the core: it watches, scans, reads and tries again. With a sink of your
  *   own, such as a SQL view, this is all that you need.
- * - `mirror-store` is the sink that keeps the values, and `change-reader` one reader of its changes.
+ * - `mirror-store` is the sink that keeps the values, and `change-reader` one reader of its
+ *   changes.
  * - `mirror` joins driver, store and file. `mirror-file` has the file's format, and `file-keeper`
  *   decides when to write it.
  * - `present-stream` turns a mirror into the answer to `GET /v1/watch?values=present`.

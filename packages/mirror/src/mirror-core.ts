@@ -41,13 +41,14 @@ const READS_COMPARED_MAX = 1_000
  *    belong to a page that was read before.
  * 3. A key that a scan does not show, or shows with an older stamp, is read before it is removed or
  *    set back. The scan may have passed it before it was written.
- * 4. A scan shows no deletes, so the watch may bring back a deleted key by an old version. A version
- *    that may be older than the scan, of a key that the scan has not confirmed, is therefore read.
+ * 4. A scan shows no deletes, so the watch may bring back a deleted key by an old version. A
+ *    version that may be older than the scan, of a key that the scan has not confirmed, is
+ *    therefore read.
  * 5. A read may miss a write that is still on its way to a quorum, and the watch reports no version
  *    twice. So a read that contradicts a recent version is repeated after `IN_FLIGHT_MS`.
  *
- * The mirror is current up to the start of its last scan. If no gap has come since that start, it is
- * also current as far as the watch is. Keys that wait to be read hold both back.
+ * The mirror is current up to the start of its last scan. If no gap has come since that start, it
+ * is also current as far as the watch is. Keys that wait to be read hold both back.
  *
  * If the source is another mirror, none of this applies: its versions replace ours, and so does its
  * freshness.

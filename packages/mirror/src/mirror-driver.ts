@@ -29,7 +29,9 @@ export interface DriverOptions {
 
 const PAUSE_MS_MIN = 100
 const PAUSE_MS_MAX = 2_000
-/** Errors that will not pass. A node may not have learnt of a new grant yet, so they are retried. */
+/**
+ * Errors that will not pass. A node may not have learnt of a new grant yet, so they are retried.
+ */
 const FINAL: ReadonlySet<unknown> = new Set([
   'CASSIO_FORBIDDEN',
   'CASSIO_UNAUTHORIZED',
@@ -50,7 +52,8 @@ const SLEEP_MS_MAX = 30_000
 
 /**
  * Keeps a sink equal to a source. Three loops run beside each other: one follows the watch, one
- * scans, one reads single keys. Each tries again after a failure, without end. `MirrorCore` decides.
+ * scans, one reads single keys. Each tries again after a failure, without end. `MirrorCore`
+ * decides.
  */
 export class MirrorDriver {
   /**

@@ -38,9 +38,9 @@ const jsonLine = (event: string, data: object) => `${JSON.stringify({ event, ...
 
 /**
  * Turns a mirror into the body of an answer to `GET /v1/watch?values=present`: 'begin', all values,
- * 'ready', then changes and heartbeats. It yields nothing before the mirror is complete. Ask for the
- * next piece only when the connection has taken the last: a slow reader then gets the latest value
- * of each key, and costs little memory.
+ * 'ready', then changes and heartbeats. It yields nothing before the mirror is complete. Ask for
+ * the next piece only when the connection has taken the last: a slow reader then gets the latest
+ * value of each key, and costs little memory.
  * @throws the error with which the mirror has ended.
  */
 export async function* presentStream(

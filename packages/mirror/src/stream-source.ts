@@ -18,7 +18,9 @@ import {
 import { StreamDecoder, type StreamLine } from './stream-decoder'
 
 export interface StreamSourceOptions {
-  /** Agents, relays or nodes, as HOST:PORT. One is chosen at random; the next follows if it fails. */
+  /**
+   * Agents, relays or nodes, as HOST:PORT. One is chosen at random; the next follows if it fails.
+   */
   readonly addresses: readonly string[]
   readonly prefix: Buffer
   /** Returns how to encrypt a connection. Default: not at all. */
@@ -143,9 +145,7 @@ class StreamWatch implements SourceWatch {
     }
     const { event, staleMs, wallMs, elapsedMs } = line
     const sinceMs = this.madeMs(elapsedMs)
-    const isSetback = event === 'begin' && staleMs > this.options.staleMs() + SETBACK_MS_MAX
-    const isCutOff = event === 'heartbeat' && this.isReady && staleMs > STALE_MS_MAX
-    if (isSetback || (isCutOff && this.options.addresses.length > 1)) {
+    if (this.isTooStale(event, staleMs)) {
       const age = staleMs === Infinity ? 'of unknown age' : `${formatDuration(staleMs)} old`
       throw new CassioError('CASSIO_UNAVAILABLE', `its copy is ${age}`)
     }
@@ -155,6 +155,13 @@ class StreamWatch implements SourceWatch {
       currentMs: staleMs === Infinity ? NEVER : sinceMs - staleMs,
       time: wallMs === undefined ? undefined : { wallMs, sinceMs },
     })
+  }
+
+  private isTooStale(event: string, staleMs: number): boolean {
+    const isCutOff = staleMs > STALE_MS_MAX && this.options.addresses.length > 1
+    if (event !== 'begin') return isCutOff && event === 'heartbeat' && this.isReady
+    // While all senders are cut off, the mirror must not fetch the same values from each in turn.
+    return staleMs > this.options.staleMs() + (isCutOff ? -SETBACK_MS_MAX : SETBACK_MS_MAX)
   }
 
   /**

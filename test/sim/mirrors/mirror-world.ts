@@ -71,12 +71,13 @@ export class Follower {
 }
 
 /**
- * Clients write while nodes, hosts and clocks fail. Four mirrors follow: two through the SDK, one of
- * them with a file; one through the streams of nodes; one through two relays.
+ * Clients write while nodes, hosts and clocks fail. Four mirrors follow: two through the SDK, one
+ * of them with a file; one through the streams of nodes; one through two relays.
  *
  * 1. All the time, each mirror has what its `staleMs` promises.
  * 2. After the faults, each becomes fresh again.
- * 3. After a repair and its next scan, each equals a new scan, and so does the replay of its changes.
+ * 3. After a repair and its next scan, each equals a new scan, and so does the replay of its
+ *    changes.
  */
 export async function runMirrorWorld(seed: number): Promise<MirrorResult> {
   const random = new KeyedRandom(seed, 'mirror world')

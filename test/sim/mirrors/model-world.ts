@@ -9,8 +9,9 @@ const CALM_MS = 20_000
 const EXPIRY_ERROR_MS = 100
 
 /**
- * A mirror of a `ModelSource`, with a slow reader. After each step, the mirror and what the reader has
- * taken must be as fresh as they claim. In the end both must equal the source, without a periodic scan.
+ * A mirror of a `ModelSource`, with a slow reader. After each step, the mirror and what the reader
+ * has taken must be as fresh as they claim. In the end both must equal the source, without a
+ * periodic scan.
  * @returns the first fault, if any.
  */
 export async function runModelWorld(seed: number): Promise<string[]> {

@@ -43,8 +43,8 @@ const ENDED: ReadonlySet<unknown> = new Set(['CASSIO_CLOSED', 'CASSIO_ABORTED'])
  */
 export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
   /**
-   * Resolves when the mirror has all keys, from the cluster or from its file. While no node answers,
-   * it stays pending.
+   * Resolves when the mirror has all keys, from the cluster or from its file. While no node
+   * answers, it stays pending.
    * @throws CassioError: see `error`.
    */
   readonly ready: Promise<void>

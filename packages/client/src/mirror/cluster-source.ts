@@ -9,7 +9,9 @@ import { WatchRequests } from '../watch-requests'
 
 /** A node answers after this time even when nothing has changed, which renews `staleMs`. */
 const WAIT_MS = 2_000
-/** If no node answers for this long, the mirror reports it, and begins with a new watch and scan. */
+/**
+ * If no node answers for this long, the mirror reports it, and begins with a new watch and scan.
+ */
 const SILENCE_MS = 10_000
 /** The mirror takes about this many bytes of a scan without a pause. */
 const PAGE_BYTES = 256 * 1024

@@ -14,7 +14,9 @@ interface Shared {
   bytes: number
 }
 
-/** The mirrors of a node. Callers with the same filter share one, which ends with the last of them. */
+/**
+ * The mirrors of a node. Callers with the same filter share one, which ends with the last of them.
+ */
 export class NodeMirrors {
   private readonly shared = new Map<string, Shared>()
   private bytes = 0
@@ -25,8 +27,8 @@ export class NodeMirrors {
   ) {}
 
   /**
-   * Returns a mirror, for use until `signal` fires. If its first scan fails, it ends with that error
-   * instead of trying again: the caller may have another node to ask.
+   * Returns a mirror, for use until `signal` fires. If its first scan fails, it ends with that
+   * error instead of trying again: the caller may have another node to ask.
    */
   use(filter: PrefixFilter, signal: AbortSignal): Mirror {
     const name = filterName(filter)

@@ -26,7 +26,9 @@ const BATCH_BYTES_MAX = 256 * 1024
 const PAGE_CELLS = 1_000
 const PAGE_MS = 5_000
 
-/** The source for a mirror inside a node. It reads on the node's own behalf, and checks no login. */
+/**
+ * The source for a mirror inside a node. It reads on the node's own behalf, and checks no login.
+ */
 export function nodeSource(node: NodeContext, filter: PrefixFilter): MirrorSource {
   const { watches, keyspace } = node
   const { timers, time } = node.transport

@@ -16,8 +16,8 @@ export interface PresentTerms {
 }
 
 /**
- * `GET /v1/watch?values=present`: all values, then their changes. The node keeps a mirror for as long
- * as a client follows it. That closes gaps by itself, so clients get only the differences.
+ * `GET /v1/watch?values=present`: all values, then their changes. The node keeps a mirror for as
+ * long as a client follows it. That closes gaps by itself, so clients get only the differences.
  */
 export class PresentValues {
   private readonly mirrors: NodeMirrors
