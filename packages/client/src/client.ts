@@ -105,7 +105,7 @@ export class CassioClient {
     this.caller = new Caller(this.session, this.settings)
     this.atomic = new AtomicCalls(this.caller, this.settings)
     this.transactions = new TransactionCalls(this.caller, this.atomic, this.settings.timeoutMs)
-    this.leaseCalls = new ClientLeases(this.caller)
+    this.leaseCalls = new ClientLeases(this.caller, this.settings.timeoutMs)
     this.coordination = new Coordination(this, () => this.session.waitPorts)
     this.files = new ClientFiles(this, () => this.session)
     this.access = new ClientAccess(this.caller)

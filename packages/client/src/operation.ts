@@ -69,9 +69,12 @@ const CHANGING: ReadonlySet<ControlMethod> = new Set([
   'touch',
   'serial',
   'access',
+  'lease-take',
   'lease-write',
   'lease-release',
 ])
+/** Calls that nodes recognise when they are sent again. Two attempts at a time would compete. */
+const NAMED: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'lease-write'])
 /** The size that a control call is counted with. They are few and small. */
 const CALL_BYTES = 1024
 
@@ -158,7 +161,7 @@ export class Operation implements Sleeper, Weighed, RoutableRequest<PoolNode> {
   get isSerial(): boolean {
     const { body } = this
     if (body.type !== MessageType.CALL) return false
-    return body.method === 'serial' || body.method === 'lease-write'
+    return NAMED.has(body.method)
   }
 
   /**

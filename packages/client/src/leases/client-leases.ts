@@ -25,10 +25,13 @@ const LIST_NAMES = new Set(['prefix', 'timeoutMs', 'signal'])
 export class ClientLeases {
   private readonly held = new Set<HeldLease>()
 
-  constructor(private readonly caller: Caller) {}
+  constructor(
+    private readonly caller: Caller,
+    private readonly timeoutMs: number,
+  ) {}
 
   async take(shownName: string, options: LeaseOptions, scope = WHOLE): Promise<Lease> {
-    const { caller, held } = this
+    const { caller, held, timeoutMs } = this
     checkNames(options, TAKE_NAMES)
     const { min, max, standard } = LEASE_TTL_MS
     const { ttlMs = standard, onLost } = options
@@ -56,7 +59,7 @@ export class ClientLeases {
     }
     const { wholeKey } = scope
     const onOver = (lease: HeldLease) => void held.delete(lease)
-    const terms = { ...run, shownName, ttlMs, takenMs, wholeKey, onLost, onOver }
+    const terms = { ...run, shownName, ttlMs, timeoutMs, takenMs, wholeKey, onLost, onOver }
     const lease = new HeldLease(caller, terms)
     held.add(lease)
     // The client was disconnected during the call. Timers must not keep the process alive.

@@ -7,6 +7,7 @@ import {
 import { storedForm } from '../atomic-calls'
 import type { Caller } from '../caller'
 import { encodeKey, type Key } from '../keys'
+import { TIMEOUT_MS_MAX } from '../options'
 import type { Lease } from './lease'
 import { LeaseBeats } from './lease-beats'
 import { type LeaseWrite, LeaseWrites } from './lease-writes'
@@ -15,6 +16,8 @@ export interface HeldLeaseTerms extends LeaseRunParams {
   /** The name without the prefix of a `PrefixedClient`. */
   readonly shownName: string
   readonly ttlMs: number
+  /** The client's time limit for one call. */
+  readonly timeoutMs: number
   /** When the call that took the lease was sent, by the monotonic clock. */
   readonly takenMs: number
   /** Adds the prefix of a `PrefixedClient`. */
@@ -23,6 +26,9 @@ export interface HeldLeaseTerms extends LeaseRunParams {
   /** Called when the lease is lost or released. */
   readonly onOver: (lease: HeldLease) => void
 }
+
+/** A call gets the client's time limit once more for each this many writes. */
+const WRITES_PER_TIMEOUT = 80
 
 /**
  * One run of a lease. When it may be lost, it stops its beats but does not release the lease: the
@@ -127,8 +133,11 @@ export class HeldLease implements Lease {
     if (this.over !== undefined) {
       throw new CassioError('CASSIO_FENCED', this.over, { advice: 'Take the lease again.' })
     }
+    const times = 1 + Math.floor(call.writes.length / WRITES_PER_TIMEOUT)
+    const timeoutMs = Math.min(this.terms.timeoutMs * times, TIMEOUT_MS_MAX)
+    const params = { ...this.run, ...call, token: '' }
     try {
-      return await this.caller.call('lease-write', { ...this.run, ...call, token: '' }, -1)
+      return await this.caller.call('lease-write', params, -1, { timeoutMs })
     } catch (error) {
       if ((error as CassioError).code === 'CASSIO_FENCED') this.lose(error as Error)
       throw error

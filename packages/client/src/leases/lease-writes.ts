@@ -31,6 +31,13 @@ const CALL_BYTES = 256 * 1024
 const QUEUED_MAX = 20_000
 /** After this time no earlier write of a deleted key is in flight, so the lease may forget it. */
 const FORGET_AFTER_MS = 2 * LEASE_CALL_MS_MAX
+/** A node checks for these errors before it writes any key of a call. */
+const REFUSED_AS_A_WHOLE: ReadonlySet<string> = new Set([
+  'CASSIO_FENCED',
+  'CASSIO_FORBIDDEN',
+  'CASSIO_INVALID',
+  'CASSIO_VALUE_TOO_LARGE',
+])
 
 /**
  * Sends the writes of one lease in their order, many in one call and one call at a time. Calls that
@@ -62,11 +69,8 @@ export class LeaseWrites {
     const settled = await results
     const failed = settled.find((each) => each.status === 'rejected')
     if (failed === undefined) return
-    const error: unknown = failed.reason
     const isPartial = settled.some(({ status }) => status === 'fulfilled')
-    if (!isPartial || !(error instanceof CassioError)) throw error
-    const { code, message, advice, causes } = error
-    throw new CassioError(code, message, { advice, causes, applied: 'unknown' })
+    throw isPartial ? asUnknown(failed.reason) : failed.reason
   }
 
   private async sendAll(): Promise<void> {
@@ -108,8 +112,10 @@ export class LeaseWrites {
       })
     } catch (error) {
       // If the cluster is out of reach, each further batch would wait for its own timeout.
-      const isShared = (error as CassioError).code === 'CASSIO_TIMEOUT'
-      for (const { reject } of batch) reject(error)
+      const { code } = error as CassioError
+      const isShared = code === 'CASSIO_TIMEOUT'
+      const isPartial = batch.length > 1 && !REFUSED_AS_A_WHOLE.has(code)
+      for (const { reject } of batch) reject(isPartial ? asUnknown(error) : error)
       if (isShared) for (const { reject } of this.queue.splice(0)) reject(notSent())
     }
   }
@@ -123,6 +129,13 @@ export class LeaseWrites {
     }
     return names
   }
+}
+
+/** Returns the error for several writes, of which some may have been applied. */
+function asUnknown(error: unknown): unknown {
+  if (!(error instanceof CassioError)) return error
+  const { code, message, advice, causes } = error
+  return new CassioError(code, message, { advice, causes, applied: 'unknown' })
 }
 
 function keyFenced(key: Buffer): CassioError {

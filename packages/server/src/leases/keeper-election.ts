@@ -52,17 +52,15 @@ export class KeeperElection {
   private async claim(post: Post, isHeld: boolean, patienceMs: number): Promise<boolean> {
     const { store, id } = this
     const beganMs = store.nowMs()
-    const isFree = ({ value, changed }: Standing) =>
-      !value?.bytes.length ||
-      value.bytes.equals(id) ||
-      (changed === post.stamp && beganMs - post.seenMs >= patienceMs)
+    const isPatient = () => beganMs - post.seenMs < patienceMs
+    const isFree = ({ value, changed }: Standing) => {
+      if (changed !== post.stamp) Object.assign(post, { stamp: changed, seenMs: store.nowMs() })
+      return value === undefined || value.bytes.equals(id) || !isPatient()
+    }
     if (!isHeld) {
-      const found = await store.serial.read(post.key, beganMs + CALL_MS)
-      if (found.changed !== post.stamp) {
-        post.stamp = found.changed
-        post.seenMs = store.nowMs()
-      }
-      if (!isFree(found)) return false
+      // A round would compete with the holder's beats. Replicas often disagree during one of those.
+      const found = await store.serial.lookUp(post.key, beganMs + CALL_MS)
+      if (found === undefined ? isPatient() : !isFree(found)) return false
     }
     const act = (standing: Standing) =>
       isFree(standing) ? { next: bytesValue(id), result: true } : { result: false }

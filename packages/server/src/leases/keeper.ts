@@ -1,14 +1,15 @@
-import type { Logger, RepeatedLines, Timer, Timers } from '@cassiopeia/env'
+import type { Logger, Random, RepeatedLines, Timer, Timers } from '@cassiopeia/env'
 import { LEASE_CALL_MS_MAX, type Moment, type StampText } from '@cassiopeia/protocol'
 import { KeeperElection } from './keeper-election'
 import type { KeySweeper } from './key-sweeper'
-import { type LeaseRecord, type RunState, withEnded } from './lease-record'
+import { type LeaseRecord, withEnded } from './lease-record'
 import type { LeaseStore } from './lease-store'
 import { type Silence, Silences } from './silences'
 import { Slots } from './slots'
 
 export interface KeeperPorts {
   readonly timers: Timers
+  readonly random: Random
   readonly logger: Logger
   readonly repeatedLines: RepeatedLines
 }
@@ -17,11 +18,12 @@ export interface KeeperPorts {
 interface Followed {
   readonly name: string
   readonly fence: Moment
-  state: RunState
   /** Set while the run is held. */
   silence: Silence | undefined
   /** When the keeper learnt that the run is over. */
   overMs: number
+  /** For a replaced run: since when its successor has been able to write all of its keys. */
+  writableMs?: number | undefined
   isSwept: boolean
   /** When its next step is due; Infinity during a step. */
   dueMs: number
@@ -72,6 +74,8 @@ export class Keeper {
   private readonly sweeps = new Slots(SWEEPS_AT_A_TIME)
   private readonly ownBeat = { dueMs: 0 }
   private readonly scanning = { dueMs: 0 }
+  /** Records whose replicas disagreed in the last scan, usually because they were being changed. */
+  private disputed = new Set<string>()
   private wereManySilent = false
   private timer: Timer | undefined
   private closed = false
@@ -83,7 +87,8 @@ export class Keeper {
     private readonly ports: KeeperPorts,
   ) {
     this.election = new KeeperElection(store, nodeId)
-    this.tick()
+    // Keepers that begin together would compete for the same role.
+    this.timer = ports.timers.after(ports.random.unit() * OWN_BEAT_MS, () => this.tick())
   }
 
   get isLeader(): boolean {
@@ -121,7 +126,7 @@ export class Keeper {
     job.dueMs = Number.POSITIVE_INFINITY
     const retry = ({ message }: Error) => {
       if (!this.closed) this.ports.repeatedLines.warn('leases cannot be kept', { reason: message })
-      return nowMs + RETRY_MS
+      return nowMs + RETRY_MS * (0.5 + this.ports.random.unit())
     }
     void work()
       .catch(retry)
@@ -135,10 +140,19 @@ export class Keeper {
     const wasLeader = this.isLeader
     await election.beat()
     if (this.isLeader && !wasLeader) this.ports.logger.info('this node keeps the leases', {})
-    if (election.role !== 'none') this.silences.onOwnBeat(this.store.nowMs())
+    if (election.role !== 'none') this.onOwnBeat(this.store.nowMs())
     else for (const name of [...leases.keys()]) this.follow(name, [])
     // A timer may fire a little early.
     return beganMs + OWN_BEAT_MS - TICK_MS / 2
+  }
+
+  private onOwnBeat(nowMs: number): void {
+    if (!this.silences.hearsItself(nowMs)) {
+      for (const { runs } of this.leases.values()) {
+        for (const run of runs.values()) run.writableMs = undefined
+      }
+    }
+    this.silences.onOwnBeat(nowMs)
   }
 
   /** One replica is enough to find records if some partition has no majority: each is read again. */
@@ -146,9 +160,16 @@ export class Keeper {
     const stamps = await this.stampsOfRecords('QUORUM').catch(() => this.stampsOfRecords('ONE'))
     const names = new Set([...stamps.keys(), ...this.leases.keys()])
     const changed = [...names].filter((name) => stamps.get(name) !== this.leases.get(name)?.stamp)
+    const { disputed } = this
+    this.disputed = new Set()
     const reread = async (name: string) => {
       if (this.closed) return
-      this.follow(name, await this.store.read(name, this.deadlineMs()))
+      const record = await this.store[disputed.has(name) ? 'read' : 'lookUp'](
+        name,
+        this.deadlineMs(),
+      )
+      if (record === undefined) return void this.disputed.add(name)
+      this.follow(name, record)
       const lease = this.leases.get(name)
       if (lease !== undefined) lease.stamp = stamps.get(name) ?? ''
     }
@@ -174,7 +195,7 @@ export class Keeper {
     for (const { fence, ttlMs, state } of record) {
       if (runs.has(fence)) continue
       const silence = state === 'held' ? this.silences.add(ttlMs, nowMs) : undefined
-      runs.set(fence, { name, fence, state, silence, overMs: nowMs, isSwept: false, dueMs: 0 })
+      runs.set(fence, { name, fence, silence, overMs: nowMs, isSwept: false, dueMs: 0 })
     }
     const states = new Map(record.map(({ fence, state }) => [fence, state]))
     for (const run of runs.values()) {
@@ -183,7 +204,6 @@ export class Keeper {
       if (state === 'held' || run.silence === undefined) continue
       this.silences.remove(run.silence)
       run.silence = undefined
-      run.state = state ?? 'ended'
       run.overMs = nowMs
     }
     if (runs.size === 0) this.leases.delete(name)
@@ -192,8 +212,10 @@ export class Keeper {
 
   private step(run: Followed): Promise<number> {
     if (run.silence !== undefined) return this.reads.run(() => this.listen(run))
-    const waitMs = run.isSwept ? IN_FLIGHT_MS : run.state === 'replaced' ? TAKEOVER_MS : 0
-    const isDue = this.isLeader && this.store.nowMs() >= run.overMs + waitMs
+    const nowMs = this.store.nowMs()
+    const takeoverEndMs = (run.writableMs ?? Number.NEGATIVE_INFINITY) + TAKEOVER_MS
+    const startMs = run.isSwept ? run.overMs + IN_FLIGHT_MS : takeoverEndMs
+    const isDue = this.isLeader && this.silences.hearsItself(nowMs) && nowMs >= startMs
     return isDue ? this.sweeps.run(() => this.sweep(run)) : Promise.resolve(0)
   }
 
@@ -205,6 +227,8 @@ export class Keeper {
     const beganMs = store.nowMs()
     let stamp: StampText
     try {
+      // A holder's beat needs the record's partition, too.
+      if (isProbe) await store.read(name, beganMs + CALL_MS)
       stamp = await store[isProbe ? 'probeBeat' : 'readBeat'](name, fence, beganMs + CALL_MS)
     } catch (error) {
       silences.onFailedRead(silence, store.nowMs())
@@ -231,7 +255,10 @@ export class Keeper {
     const { name, fence } = followed
     const isOver = () => !this.isLeader
     if (isOver()) return 0
-    const record = await store.read(name, this.deadlineMs())
+    const record = await store.read(name, this.deadlineMs()).catch((error) => {
+      followed.writableMs = undefined
+      throw error
+    })
     const run = record.find((each) => each.fence === fence)
     if (run === undefined) {
       this.follow(name, record)
@@ -243,9 +270,17 @@ export class Keeper {
       isCut ||= isOver()
       return isCut
     }
-    await sweeper[followed.isSwept ? 'sweepAgain' : 'sweep'](run, checkOver)
+    const { writableMs, isSwept } = followed
+    // If this pass fails, the successor's writes may fail too, so its time begins again.
+    followed.writableMs = undefined
+    if (run.state === 'replaced' && !isSwept && writableMs === undefined) {
+      await sweeper.probe(run, checkOver)
+      if (!isCut) followed.writableMs = store.nowMs()
+      return 0
+    }
+    await sweeper[isSwept ? 'sweepAgain' : 'sweep'](run, checkOver)
     if (isCut) return 0
-    if (followed.isSwept) {
+    if (isSwept) {
       await store.removeBeat(name, fence, this.deadlineMs())
       const without = (runs: LeaseRecord) => runs.filter((each) => each.fence !== fence)
       this.follow(name, await store.change(name, this.deadlineMs(), without))

@@ -32,9 +32,22 @@ export class KeySweeper {
   /** The second pass. It only reads the keys that have a higher fence by now, as most do. */
   sweepAgain(run: LeaseRun, isOver: () => boolean): Promise<void> {
     return this.forEachKey(run, isOver, async (key, deadlineMs) => {
-      const found = await this.store.serial.lookUp(key, deadlineMs)
-      if (found === undefined || found.fence <= run.fence) await this.end(key, run, deadlineMs)
+      if (await this.isOpen(key, run, deadlineMs)) await this.end(key, run, deadlineMs)
     })
+  }
+
+  /** Changes nothing. @throws unless each key that the run may still have can be written. */
+  probe(run: LeaseRun, isOver: () => boolean): Promise<void> {
+    return this.forEachKey(run, isOver, async (key, deadlineMs) => {
+      const isOpen = await this.isOpen(key, run, deadlineMs)
+      if (isOpen) await this.store.run(key, () => ({ result: null }), deadlineMs)
+    })
+  }
+
+  /** False if the key is known to refuse the run's writes. */
+  private async isOpen(key: Buffer, { fence }: LeaseRun, deadlineMs: number): Promise<boolean> {
+    const found = await this.store.serial.lookUp(key, deadlineMs)
+    return found === undefined || found.fence <= fence
   }
 
   private async end(key: Buffer, { fence }: LeaseRun, deadlineMs: number): Promise<void> {

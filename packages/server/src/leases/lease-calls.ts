@@ -1,6 +1,7 @@
 import { forEachLimited } from '@cassiopeia/env'
 import {
   CassioError,
+  ConsistencyLevel,
   LEASE_CALL_MS_MAX,
   LEASE_KEYS_MAX,
   type LeaseMethod,
@@ -21,7 +22,7 @@ import type { Standing } from '../paxos/advance'
 import { FenceRules } from './fence-rules'
 import type { KeySweeper } from './key-sweeper'
 import { mayUseLease, mayUseRun, refuseLease } from './lease-access'
-import { LEADER_KEY } from './lease-keys'
+import { IN_USE_KEY } from './lease-keys'
 import { readList, readRun, readTake, readWrite } from './lease-params'
 import {
   decodeRecord,
@@ -95,9 +96,9 @@ export class LeaseCalls {
    * @throws CassioError CASSIO_REFUSED if a member may show the hidden keys to its clients.
    */
   private async enable(deadlineMs: number): Promise<void> {
-    const { store, node } = this
-    this.isInUse ||= (await store.serial.read(LEADER_KEY, deadlineMs)).value !== undefined
-    const { view } = node
+    const { keyspace, view } = this.node
+    const { QUORUM } = ConsistencyLevel
+    this.isInUse ||= (await keyspace.read(IN_USE_KEY, QUORUM, deadlineMs)) !== undefined
     const behind = view.everyone.filter((seat) => {
       const knows = seat === view.ownIndex || view.peers[seat]?.knowsLeases
       return knows === false || (knows === undefined && !this.isInUse)
@@ -109,9 +110,7 @@ export class LeaseCalls {
       throw new CassioError('CASSIO_REFUSED', message, { advice })
     }
     if (this.isInUse) return
-    const next = bytesValue(Buffer.alloc(0))
-    const act = ({ value }: Standing) => (value ? { result: null } : { next, result: null })
-    await store.run(LEADER_KEY, act, deadlineMs)
+    await keyspace.write(IN_USE_KEY, bytesValue(Buffer.alloc(0)), QUORUM, deadlineMs)
     this.isInUse = true
   }
 
@@ -139,12 +138,13 @@ export class LeaseCalls {
       if ((await store.serial.run(key, act, deadlineMs, terms)) === false) fenced.push(index)
     }
     const limit = Math.min(writes.length, WRITES_OF_ONE_CALL)
-    const [error] = await forEachLimited(writes.values(), limit, (each, index) =>
+    const errors = await forEachLimited(writes.values(), limit, (each, index) =>
       this.writes.run(() => write(each, index)),
     )
-    if (error === undefined) return { fenced }
-    if (!(error instanceof CassioError) || writes.length === 1) throw error
-    throw new CassioError(error.code, error.message, { causes: error.causes, applied: 'unknown' })
+    if (errors.length === 0) return { fenced }
+    // `applied` tells the client whether a write is still undecided, and it must wait before it
+    // tries again. That others of the call have been applied is no reason to wait.
+    throw errors.find((error) => (error as CassioError).applied === 'unknown') ?? errors[0]
   }
 
   /** Checks that the run is held, and adds the keys to its record if they are new. */

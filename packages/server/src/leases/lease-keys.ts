@@ -16,7 +16,9 @@ export function beatKeyOf(name: string, fence: Moment): Buffer {
   return keyOf(`b${fence}${name}`)
 }
 
-/** The leading keeper writes its beats here. The key exists in every cluster that has had a lease. */
+/** This key exists in every cluster that has had a lease. */
+export const IN_USE_KEY: Buffer = keyOf('u')
+/** The keepers write their own beats here. */
 export const LEADER_KEY: Buffer = keyOf('k0')
 export const STANDBY_KEY: Buffer = keyOf('k1')
 

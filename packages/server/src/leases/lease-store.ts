@@ -55,6 +55,12 @@ export class LeaseStore {
     return decodeRecord((await this.serial.read(recordKeyOf(name), deadlineMs)).value?.bytes)
   }
 
+  /** Like `read`, but it never competes with a change. @returns undefined if replicas disagree. */
+  async lookUp(name: string, deadlineMs: number): Promise<LeaseRecord | undefined> {
+    const found = await this.serial.lookUp(recordKeyOf(name), deadlineMs)
+    return found && decodeRecord(found.value?.bytes)
+  }
+
   /**
    * Changes a record atomically. A record without runs is deleted.
    * @param change May be called several times, and on a record that it has changed already.

@@ -5,7 +5,7 @@ import type { Login } from '../access/login'
 import type { NodeContext } from '../keyspace/node-context'
 import type { SerialService } from '../paxos/serial-service'
 import type { LeaseCounts } from '../reports/lease-metrics'
-import { LEADER_KEY } from './lease-keys'
+import { IN_USE_KEY } from './lease-keys'
 import type { LeaseService } from './lease-service'
 
 export interface LeasesParts {
@@ -15,14 +15,14 @@ export interface LeasesParts {
   readonly nodeId: string
 }
 
-const LEADER_HASH = keyHash(LEADER_KEY, 0, LEADER_KEY.length)
+const IN_USE_HASH = keyHash(IN_USE_KEY, 0, IN_USE_KEY.length)
 
 export function isLeaseMethod(method: string): method is LeaseMethod {
   return /^lease(s|-take|-beat|-write|-release)$/.test(method)
 }
 
 /**
- * Loads `LeaseService` when a client calls it, or when this node's store has `LEADER_KEY`. That key
+ * Loads `LeaseService` when a client calls it, or when this node's store has `IN_USE_KEY`. That key
  * is written before the first lease, so its replicas start keepers even if all nodes have restarted
  * and no holder is left. Until then the cost is one lookup a second in memory.
  */
@@ -47,10 +47,10 @@ export class Leases implements ReadSink {
     const { view } = node.coordinator.shared
     if (view === undefined || this.isReading || this.service?.isKeeping === true) return
     if (node.settings.readOnly || node.isStopping) return
-    const partition = partitionOf(LEADER_HASH, view.table.partitionBits)
+    const partition = partitionOf(IN_USE_HASH, view.table.partitionBits)
     if (!view.replicasOf(partition).includes(view.ownIndex)) return
     this.isReading = true
-    store.read(LEADER_KEY, 0, LEADER_KEY.length, partition, LEADER_HASH, this, 0)
+    store.read(IN_USE_KEY, 0, IN_USE_KEY.length, partition, IN_USE_HASH, this, 0)
   }
 
   onRead(_token: number, cell: Buffer | undefined): void {

@@ -1,8 +1,10 @@
 import type { CassioClient, WatchEvent } from '@cassiopeia/client'
-import { LEASE_KEY_PREFIX } from '@cassiopeia/protocol'
+import { cellKey, LEASE_KEY_PREFIX, ReplicaOutcome } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../src'
+import { beatKeyOf } from '../../src/leases/lease-keys'
 import { ABILITIES } from '../../src/node/abilities'
 import { Node } from '../../src/node/node'
+import { LocalReplica } from '../../src/replica/local-replica'
 import { failure, withCluster } from '../node/support'
 import { connect, keysIn, kill, leaderOf, metricOf } from './support'
 
@@ -50,9 +52,9 @@ describe('leases', () => {
       expect(metricOf(cluster, 'cassiopeia_leases_ended_total{cause="silent"}')).toBe(1)
       expect(metricOf(cluster, 'cassiopeia_lease_keys_deleted_total')).toBe(2)
       await cluster.advance(8_000)
-      // Only the beats of the keepers are left.
+      // Only the keys of the keepers are left.
       const hidden = await keysIn(cluster, client, LEASE_KEY_PREFIX)
-      expect(hidden.filter((key) => !/\0k[01]$/.test(key))).toEqual([])
+      expect(hidden.filter((key) => !/\0(k0|k1|u)$/.test(key))).toEqual([])
       expect(onLost).not.toHaveBeenCalled()
     }, nodes),
   )
@@ -137,6 +139,25 @@ describe('leases', () => {
       await cluster.advance(20_000)
       cluster.kill(leaderOf(cluster))
       await cluster.advance(12_000)
+      expect(await keysIn(cluster, client)).toEqual([])
+    }))
+
+  test("leases: only the beat's replicas refuse writes: the keys stay until that is over", () =>
+    withLeases(async (cluster, client) => {
+      const { lease } = await hold(cluster, 'web', 'web', ['a'])
+      await cluster.advance(3_000)
+      const beatKey = beatKeyOf('web', lease.fence.toString(16).padStart(16, '0'))
+      const { write } = LocalReplica.prototype
+      const spy = jest.spyOn(LocalReplica.prototype, 'write').mockImplementation(function (
+        this: LocalReplica,
+        ...call
+      ) {
+        const isStuck = beatKey.equals(cellKey(call[1], call[2]))
+        return isStuck ? ReplicaOutcome.overloaded : write.apply(this, call)
+      })
+      await cluster.advance(10_000).finally(() => spy.mockRestore())
+      expect([lease.signal.aborted, await keysIn(cluster, client)]).toEqual([true, ['a']])
+      await cluster.advance(8_000)
       expect(await keysIn(cluster, client)).toEqual([])
     }))
 

@@ -1,0 +1,30 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import {
+  beatKeyOf,
+  IN_USE_KEY,
+  LEADER_KEY,
+  recordKeyOf,
+  STANDBY_KEY,
+} from '../../packages/server/src/leases/lease-keys'
+import { decodeRecord, keysOf } from '../../packages/server/src/leases/lease-record'
+
+/** Keys and a record in hex, as the first version with leases wrote them. Never write it anew. */
+const FIXTURE = JSON.parse(readFileSync(join(__dirname, 'leases.json'), 'utf8'))
+
+describe('formats: leases', () => {
+  test('formats: leases, version 1: the keys are the same', () => {
+    const keys = [recordKeyOf('h1/wéb'), beatKeyOf('h1/wéb', '019b5a2c3d4e8f02')]
+    const all = [...keys, LEADER_KEY, STANDBY_KEY, IN_USE_KEY]
+    expect(all.map((key) => key.toString('hex'))).toEqual(FIXTURE.keys)
+  })
+
+  test('formats: leases, version 1: a record with a run in each state is read', () => {
+    const runs = decodeRecord(Buffer.from(FIXTURE.record, 'hex'))
+    expect(runs.map((run) => ({ ...run, keys: keysOf(run).map(String) }))).toEqual(FIXTURE.runs)
+  })
+
+  test('formats: leases, a later version: refused by its number', () => {
+    expect(() => decodeRecord(Buffer.from('920290', 'hex'))).toThrow('its format is 2')
+  })
+})
