@@ -1,0 +1,27 @@
+import { CHECKERS, violationsOf } from './leases/checkers'
+import { PLANTED_BUGS, planOf } from './leases/planted-bugs'
+import { drawPlan, runLeaseWorld } from './leases/world'
+
+/** `node test/sim/leases/seeds.js FIRST COUNT` runs more seeds, and replays one. */
+describe('leases: programs, nodes, links, clocks and disks fail', () => {
+  test.each([1, 2])(
+    'leases: seed %d: all promises hold',
+    async (seed) => {
+      const history = await runLeaseWorld(drawPlan(seed))
+      expect(history.scans.length).toBeGreaterThan(40)
+      expect(history.lateWrites.length).toBeGreaterThan(0)
+      expect(violationsOf(history)).toEqual([])
+    },
+    120_000,
+  )
+
+  test.each(Object.entries(PLANTED_BUGS))(
+    'leases: planted bug: %s: found',
+    async (_what, bug) => {
+      const remove = bug.plant()
+      const history = await runLeaseWorld(planOf(bug)).finally(remove)
+      expect(CHECKERS[bug.foundBy](history)).not.toEqual([])
+    },
+    120_000,
+  )
+})

@@ -1,0 +1,83 @@
+import { LeaseBeats } from '../../../packages/client/src/leases/lease-beats'
+import { FenceRules } from '../../../packages/server/src/leases/fence-rules'
+import { KeySweeper } from '../../../packages/server/src/leases/key-sweeper'
+import { Leases } from '../../../packages/server/src/leases/leases'
+import { Silences } from '../../../packages/server/src/leases/silences'
+import type { CheckerName } from './checkers'
+import type { Plan } from './world'
+
+export interface PlantedBug {
+  /** @returns a function that removes the bug. */
+  plant(): () => void
+  readonly foundBy: CheckerName
+  /** A short plan that shows it. */
+  readonly plan: Partial<Plan>
+}
+
+/** Replaces a method. @returns a function that restores it. */
+export function replace<Owner, Name extends keyof Owner>(
+  owner: Owner,
+  name: Name,
+  method: Owner[Name],
+): () => void {
+  const before = owner[name]
+  owner[name] = method
+  return () => {
+    owner[name] = before
+  }
+}
+
+const { end } = FenceRules
+const { onOwnBeat } = Silences.prototype
+
+export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
+  'the keeper ignores its own beats': {
+    plant: () =>
+      replace(Silences.prototype, 'onOwnBeat', function (this: Silences, nowMs) {
+        onOwnBeat.call(Object.assign(this, { ownBeatMs: Number.POSITIVE_INFINITY }), nowMs)
+      }),
+    foundBy: 'deleted in an outage',
+    plan: {
+      ttlsMs: [4_000, 5_000, 6_000, 7_000],
+      faults: [['pause everything, and resume the nodes first', 8_000, 2_000]],
+    },
+  },
+  'the holder does not watch its own clock': {
+    plant: () => replace(LeaseBeats.prototype, 'check', () => {}),
+    foundBy: 'ended while trusted',
+    plan: { faults: [['cut a program off', 6_000, 0]] },
+  },
+  'keys are deleted without fence + 1': {
+    plant: () => replace(FenceRules, 'afterEnd', (fence) => fence),
+    foundBy: 'late write',
+    plan: {},
+  },
+  'a key without a value gets no tombstone': {
+    plant: () =>
+      replace(FenceRules, 'end', (standing, fence) =>
+        standing.value === undefined ? { result: false } : end(standing, fence),
+      ),
+    foundBy: 'late write',
+    plan: {},
+  },
+  'keys are deleted whatever their fence': {
+    plant: () =>
+      replace(FenceRules, 'end', (standing, fence) => end({ ...standing, fence }, fence)),
+    foundBy: "another writer's key deleted",
+    plan: {},
+  },
+  'there is no second delete': {
+    plant: () => replace(KeySweeper.prototype, 'sweepAgain', async () => {}),
+    foundBy: 'outlived its lease',
+    plan: { faults: [['release during a write', 3_000, 0]] },
+  },
+  'no keeper starts after a restart': {
+    plant: () => replace(Leases.prototype, 'beat', () => {}),
+    foundBy: 'outlived its lease',
+    plan: { ending: 'kill all nodes' },
+  },
+}
+
+export function planOf({ plan }: PlantedBug, seed = 1): Plan {
+  return { seed, nodes: 3, ttlsMs: [2_000], faults: [], ...plan }
+}
