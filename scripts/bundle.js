@@ -1,6 +1,6 @@
 /**
  * Makes `packages/cli/bundle` from the sources: the `cassio` command and `cassio node` alone, each with all that it
- * needs and its bytecode, what threads run, the interpreter of Lua, the console, and the licenses of what is inside.
+ * needs and its bytecode, what threads run, the interpreter of Lua, SQLite, the console, and the licenses of what is inside.
  * Functions of other modules are then called directly, not through the modules' exports: a node spends a fifth less
  * time on each request. Run by `npm run build`, after the compiler has checked the types.
  *
@@ -13,6 +13,7 @@ const { buildSync } = require('esbuild')
 const { buildConsole, CONSOLE } = require('./console')
 const { licensesOf } = require('./licenses')
 const { copyLua, define, external, luaInputs } = require('./lua-binary')
+const { SQLITE_BINARY, SQLITE_FILE, sqliteDefine, sqliteInputs } = require('./sqlite-binary')
 
 const packages = join(__dirname, '..', 'packages')
 const source = (name, file = 'index') => join(packages, name, 'src', `${file}.ts`)
@@ -24,13 +25,14 @@ const COMMANDS = ['cassio.js', 'node.js', 'agent.js']
 function bundle(outdir, { sourcemap = 'linked' } = {}) {
   mkdirSync(outdir, { recursive: true })
   copyLua(outdir)
+  copyFileSync(require.resolve(SQLITE_BINARY), join(outdir, SQLITE_FILE))
   const options = {
     outdir,
     bundle: true,
     platform: 'node',
     target: 'node20',
-    define: { ...define, CONSOLE_PATH: '"console.html"' },
-    external,
+    define: { ...define, ...sqliteDefine, CONSOLE_PATH: '"console.html"' },
+    external: [...external, SQLITE_BINARY],
     sourcemap,
     // V8 keeps the text in memory. Names stay, and lines short enough to tell where an error was thrown.
     minifyWhitespace: true,
@@ -38,7 +40,7 @@ function bundle(outdir, { sourcemap = 'linked' } = {}) {
     lineLimit: 120,
     legalComments: 'none',
     alias: Object.fromEntries(
-      ['client', 'env', 'files', 'mirror', 'placement', 'protocol', 'server', 'storage'].map(
+      ['client', 'env', 'files', 'mirror', 'placement', 'protocol', 'server', 'sql', 'storage'].map(
         (name) => [`@cassiopeia/${name}`, source(name)],
       ),
     ),
@@ -55,7 +57,7 @@ function bundle(outdir, { sourcemap = 'linked' } = {}) {
       'worker-entry': source('storage', 'worker-entry'),
     },
     // See `bundleFor`: the commands that need this package run from agent.js.
-    external: [...external, '@cassiopeia/agent'],
+    external: [...options.external, '@cassiopeia/agent'],
   })
   const withAgent = buildSync({
     ...options,
@@ -67,6 +69,7 @@ function bundle(outdir, { sourcemap = 'linked' } = {}) {
   const inputs = [
     ...Object.keys({ ...metafile.inputs, ...withAgent.metafile.inputs }),
     ...luaInputs,
+    ...sqliteInputs,
     ...consoleInputs,
   ]
   writeFileSync(join(outdir, 'licenses.txt'), licensesOf(inputs))

@@ -12,6 +12,7 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   raft: [],
   files: ['protocol'],
   mirror: ['env', 'protocol'],
+  sql: ['env', 'mirror', 'protocol'],
   storage: ['env', 'protocol'],
   server: ['env', 'files', 'mirror', 'placement', 'protocol', 'raft', 'storage'],
   client: ['env', 'files', 'mirror', 'placement', 'protocol'],

@@ -5,6 +5,7 @@ const { builtinModules } = require('node:module')
 const { build } = require('esbuild')
 const { buildConsole, CONSOLE } = require('../console')
 const { BINARY, define, external, luaInputs } = require('../lua-binary')
+const { SQLITE_BINARY, sqliteDefine, sqliteInputs } = require('../sqlite-binary')
 
 const packages = join(__dirname, '..', '..', 'packages')
 const source = (name, file = 'index') => join(packages, name, 'src', `${file}.ts`)
@@ -14,12 +15,12 @@ const SETTINGS = {
   platform: 'node',
   target: 'node20',
   metafile: true,
-  external,
+  external: [...external, SQLITE_BINARY],
   logLevel: 'warning',
   // Modules name others beside them by these two, which a file of many modules does not need.
-  define: { __filename: '"index.js"', __dirname: '""', ...define },
+  define: { __filename: '"index.js"', __dirname: '""', ...define, ...sqliteDefine },
   alias: Object.fromEntries(
-    ['env', 'files', 'mirror', 'placement', 'protocol', 'storage'].map((name) => [
+    ['env', 'files', 'mirror', 'placement', 'protocol', 'sql', 'storage'].map((name) => [
       `@cassiopeia/${name}`,
       source(name),
     ]),
@@ -51,6 +52,7 @@ async function bundleModules(name, directory, { threads }) {
   return [
     ...inputs,
     ...(has('lua-binary.ts') ? luaInputs : []),
+    ...(has('sqlite-binary.ts') ? sqliteInputs : []),
     ...(has('console-page.ts') ? consoleInputs : []),
   ]
 }
@@ -100,6 +102,13 @@ function builtInModules(contents, textOfThread = '') {
     name: 'built-in-modules',
     setup({ onResolve, onLoad }) {
       const namespace = 'built-in'
+      // A module of its own, so that only bundles that use SQLite contain it.
+      onLoad({ filter: /env.src.node.sqlite-binary\.ts$/ }, () => {
+        const base64 = readFileSync(require.resolve(SQLITE_BINARY), 'base64')
+        return {
+          contents: `export const readSqliteBinary = () => Buffer.from('${base64}', 'base64')`,
+        }
+      })
       const texts = {
         'text-of-thread': () => textOfThread,
         'text-of-console': () => readFileSync(CONSOLE, 'utf8'),

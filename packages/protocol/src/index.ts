@@ -336,6 +336,7 @@ export { spaceBetween, spaceIn } from './secret-space'
 export * from './serial-calls'
 export * from './serial-record'
 export { checkSizes, keyLengthError, sizeFault, valueLengthError } from './sizes'
+export type * from './sql-calls'
 export {
   compareStamps,
   formatStamp,

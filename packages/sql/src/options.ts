@@ -1,0 +1,31 @@
+const MIB = 1024 * 1024
+
+export interface SqlLimits {
+  /** The memory for all tables. Beyond it, the largest table is refused. */
+  readonly bytesMax: number
+  /** The memory that a statement may use for sorting, grouping and the like. */
+  readonly queryBytesMax: number
+  /** The size of one result. */
+  readonly resultRowsMax: number
+  readonly resultBytesMax: number
+  /** For requests that name no time, and for each run of a subscription. */
+  readonly timeoutMs: number
+  /** The number of different subscriptions, and the memory for all of their results. */
+  readonly subscriptionsMax: number
+  readonly subscriptionBytesMax: number
+}
+
+export const SQL_DEFAULTS: SqlLimits = Object.freeze({
+  bytesMax: 512 * MIB,
+  queryBytesMax: 256 * MIB,
+  resultRowsMax: 1_000_000,
+  resultBytesMax: 64 * MIB,
+  timeoutMs: 10_000,
+  subscriptionsMax: 10_000,
+  subscriptionBytesMax: 256 * MIB,
+})
+
+export interface SqlOptions extends Partial<SqlLimits> {
+  /** Called with each failure after which the view tries again. */
+  readonly onProblem?: ((error: Error) => void) | undefined
+}
