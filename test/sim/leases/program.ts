@@ -13,7 +13,7 @@ export class Program {
   private run: Run | undefined
   private runs = 0
   private pause = { fromMs: 0, toMs: -1_000 }
-  /** Whether it should release its lease while a write is in flight. */
+  /** Whether it should release a lease while a write is in flight. */
   isHasty = false
 
   constructor(
@@ -59,7 +59,7 @@ export class Program {
   private async live(): Promise<void> {
     const { ports } = this.process
     const { contactPoints } = this.cluster
-    const client = new CassioClient({ contactPoints, ports, timeoutMs: 20_000 })
+    const client = new CassioClient({ contactPoints, ports })
     const onLost = ({ message }: Error) => {
       // A paused program cannot notice anything.
       const wasPaused = this.nowMs - this.pause.toMs < 50
@@ -110,7 +110,7 @@ export class Program {
       const key = `${random.chance(0.5) ? 'shared' : id}/${random.below(3)}`
       let work: Promise<unknown>
       if (run.writtenMs === never) work = register()
-      else if (this.isHasty) return this.releaseHastily(client, lease, rest)
+      else if (this.isHasty) work = this.releaseHastily(rest)
       else if (step < 3) work = giveAway(`given/${id}/${step}`)
       else work = random.chance(0.6) ? lease.set(key, id) : lease.del(key)
       await Promise.race([work.catch(() => {}), lost])
@@ -118,18 +118,21 @@ export class Program {
     }
   }
 
-  /** The write is still in flight after the first sweep, and replaces another writer's value. */
-  private async releaseHastily(
-    client: CassioClient,
-    lease: Lease,
-    rest: (ms: number) => Promise<void>,
-  ): Promise<void> {
-    const { id } = this.run!
+  /** Takes a second lease. Its write is still in flight after the first sweep, and replaces a value. */
+  private async releaseHastily(rest: (ms: number) => Promise<void>): Promise<void> {
+    const { contactPoints } = this.cluster
+    const id = `${this.run!.id}-hasty-${this.history.runs.length}`
     this.isHasty = false
-    await client.set(SLOW_PREFIX + id, 'other').catch(() => {})
+    // With the usual time limit, the node would drop the slow write.
+    const client = new CassioClient({ contactPoints, ports: this.process.ports, timeoutMs: 20_000 })
+    await client.connect()
+    await client.set(SLOW_PREFIX + id, 'other')
+    const lease = await client.lease(`hasty/${id}`, { ttlMs: this.ttlMs })
+    const { nowMs } = this
+    const times = { takenMs: nowMs, writtenMs: Number.POSITIVE_INFINITY, overMs: nowMs + 200 }
+    this.history.runs.push({ ...this.run!, ...times, id, fence: lease.fence, cause: 'released' })
     lease.set(SLOW_PREFIX + id, id).catch(() => {})
     await rest(200)
-    this.end('released', this.nowMs)
     await lease.release()
   }
 }
