@@ -11,7 +11,7 @@ import { connect, keysIn, kill, leaderOf, metricOf } from './support'
 function withLeases(
   body: (cluster: SimulatedCluster, client: CassioClient) => Promise<void>,
   nodes = 3,
-): Promise<void> {
+): Promise<unknown> {
   return withCluster({ nodes, seed: 'leases' }, async (cluster) => {
     await body(cluster, await connect(cluster, 'reader'))
   })

@@ -1,6 +1,11 @@
 import { CassioClient, type ClientOptions } from '@cassiopeia/client'
 import type { SimulatedCluster } from '../../src'
 
+/** Also fits the type of the built package, which tests outside this one see. */
+interface Reporting extends Pick<SimulatedCluster, 'contactPoints' | 'isRunning'> {
+  node(index: number): { readonly reports: { metrics(): string } }
+}
+
 /** Connects a client in a simulated process with this name. */
 export async function connect(
   cluster: SimulatedCluster,
@@ -43,13 +48,13 @@ export function metricOf(cluster: SimulatedCluster, series: string): number {
 }
 
 /** The index of the node whose keeper leads; -1 if there is none. */
-export function leaderOf(cluster: SimulatedCluster): number {
+export function leaderOf(cluster: Reporting): number {
   return cluster.contactPoints.findIndex(
     (_, index) => valueAt(cluster, index, 'cassiopeia_leases_held') !== undefined,
   )
 }
 
-function valueAt(cluster: SimulatedCluster, index: number, series: string): number | undefined {
+function valueAt(cluster: Reporting, index: number, series: string): number | undefined {
   if (!cluster.isRunning(index)) return undefined
   const lines = cluster.node(index).reports.metrics().split('\n')
   const line = lines.find((each) => each.startsWith(`${series} `))
