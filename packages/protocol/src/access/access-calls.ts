@@ -32,7 +32,7 @@ export type UserRule<Password = GivenPassword> =
 
 export const EDIT_ID_BYTES = 8
 
-/** Goes with an edit. All attempts of one edit have the same random id, and only one takes effect. */
+/** All attempts of one edit carry the same random id, so that only one of them takes effect. */
 export interface EditId {
   readonly editId: Buffer
 }

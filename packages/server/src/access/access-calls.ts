@@ -91,7 +91,7 @@ export class AccessCalls {
     return { ...decided, pending: await this.membersWithout(decided.epoch) }
   }
 
-  /** Callers that send an edit only once need no id. This node may still repeat it to the leader. */
+  /** A caller that sends an edit once needs no id. This node may still repeat it to the leader. */
   private idOf(params: unknown): Buffer {
     const { editId = this.parts.random.bytes(EDIT_ID_BYTES) } = params as Partial<EditId>
     if (editId instanceof Uint8Array && editId.length === EDIT_ID_BYTES) return Buffer.from(editId)

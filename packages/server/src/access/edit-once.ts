@@ -13,7 +13,7 @@ import { type Edited, type EditTerms, editAccess, type Hashed } from './edit-acc
  * later. The exception is a map without `access`, which nodes of earlier versions can still read.
  */
 
-/** A late attempt is recognised unless this many other edits have overtaken it. It takes 2.5 KiB. */
+/** A late attempt is recognised unless this many edits have overtaken it. The ids take 2.5 KiB. */
 export const EDITS_KEPT = 256
 
 /**
