@@ -4,6 +4,7 @@
  * of their changes, `atomic` of what a majority decides on, `transactions` of several keys, `files` of files. A new one is an
  * entry in one of these lists; `npm run simulate:sensitivity -- --name '…'` says how soon it is found.
  */
+import { ACCESS_BUGS } from './planted/access'
 import { ATOMIC_BUGS } from './planted/atomic'
 import { CLOCK_BUGS } from './planted/clocks'
 import { CONVERGENCE_BUGS } from './planted/convergence'
@@ -27,4 +28,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...ATOMIC_BUGS,
   ...TRANSACTION_BUGS,
   ...FILE_BUGS,
+  ...ACCESS_BUGS,
 ]

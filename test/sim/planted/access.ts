@@ -1,0 +1,162 @@
+import { Security } from '../../../packages/client/src/security'
+import { Permissions } from '../../../packages/protocol/src/access/permissions'
+import { AcceptorHandshake, DiallerHandshake } from '../../../packages/protocol/src/handshake'
+import { AccessCalls } from '../../../packages/server/src/access/access-calls'
+import { AccessControl } from '../../../packages/server/src/access/access-control'
+import { Directory } from '../../../packages/server/src/access/identity'
+import { Login } from '../../../packages/server/src/access/login'
+import { NodeTls } from '../../../packages/server/src/transport/node-tls'
+import { Visitor } from '../../../packages/server/src/transport/visitor'
+import { all, type PlantedBug, replace } from './planted-bug'
+
+export interface AccessBug {
+  readonly name: string
+  /** The rule of `test/sim/access` that it breaks. */
+  readonly rule: string
+  plant(): () => void
+}
+
+/** Changes what `Directory.judge` is told about a token. */
+// biome-ignore lint/suspicious/noExplicitAny: the fields of a token
+function judgeToken(change: (token: any, user: any) => object): () => void {
+  return replace(
+    Directory,
+    'judgeToken',
+    (judge) =>
+      function (this: Directory, token, user, ...rest) {
+        return judge.call(this, { ...token, ...change(token, user) }, user, ...rest)
+      },
+  )
+}
+
+/** Bugs in logins, permissions and TLS. */
+export const ACCESS_WORLD_BUGS: readonly AccessBug[] = [
+  {
+    name: 'the revocation of one token is ignored',
+    rule: 'no-permission',
+    plant: () => judgeToken(() => ({ id: '' })),
+  },
+  {
+    name: 'tokens outlive their epoch',
+    rule: 'no-permission',
+    plant: () => judgeToken((_token, { tokenEpoch }) => ({ tokenEpoch })),
+  },
+  {
+    name: 'the last caveat of a token is dropped',
+    rule: 'no-permission',
+    plant: () => judgeToken(({ caveats }) => ({ caveats: caveats.slice(0, -1) })),
+  },
+  {
+    name: 'open connections keep their permissions',
+    rule: 'no-permission',
+    plant: () => replace(AccessControl, 'follow', () => () => () => {}),
+  },
+  {
+    name: 'the connections of an expired token stay open',
+    rule: 'expired-token',
+    plant: () => replace(AccessControl, 'beat', () => () => {}),
+  },
+  {
+    name: 'scans and watches are not limited to the readable keys',
+    rule: 'foreign-key',
+    plant: () =>
+      replace(Login, 'readableWithin', () => (prefix) => Permissions.ROOT.readableWithin(prefix)),
+  },
+  {
+    name: 'a change of users counts as confirmed by all members',
+    rule: 'confirmed',
+    plant: () => replace(AccessCalls, 'membersWithout', () => async () => []),
+  },
+  {
+    name: 'the proof of the secret is not bound to the channel',
+    rule: 'unverified-node',
+    plant: () =>
+      all(
+        replace(
+          DiallerHandshake,
+          'onChallenge',
+          (onChallenge) =>
+            function (this: object, message, binding) {
+              return onChallenge.call(this, message, binding && Buffer.alloc(32))
+            },
+        ),
+        replace(
+          AcceptorHandshake,
+          'proofsOf',
+          (proofsOf) =>
+            function (this: { options: { binding?: Buffer } }, ...given) {
+              this.options.binding &&= Buffer.alloc(32)
+              return proofsOf.apply(this, given)
+            },
+        ),
+      ),
+  },
+  {
+    name: "a client does not check the node's certificate",
+    rule: 'credentials-sent',
+    plant: () =>
+      replace(
+        Security,
+        'dialTls',
+        (dialTls) =>
+          function (this: Security, node) {
+            const tls = dialTls.call(this, node)
+            return tls && { context: tls.context }
+          },
+      ),
+  },
+  {
+    name: 'a node does not renew its certificate',
+    rule: 'certificate',
+    plant: () => replace(NodeTls, 'beat', () => () => {}),
+  },
+  {
+    name: 'a node ignores that TLS is required',
+    rule: 'plain-text',
+    plant: () => replace(NodeTls, 'follow', () => () => false),
+  },
+  {
+    name: 'half a handshake may stay for ever',
+    rule: 'left-open',
+    plant: () =>
+      replace(
+        Visitor,
+        'encrypt',
+        (encrypt) =>
+          function (this: Visitor, ...given) {
+            encrypt.apply(this, given)
+            const { connection } = this
+            const destroy = connection.destroy.bind(connection)
+            connection.destroy = () => connection.channel && destroy()
+          },
+      ),
+  },
+]
+
+/** The same for `npm run simulate:sensitivity`, and one that seeds show too seldom. */
+export const ACCESS_BUGS: readonly PlantedBug[] = [
+  ...ACCESS_WORLD_BUGS.map(({ name, plant }): PlantedBug => {
+    return {
+      name: `access: ${name}`,
+      plant,
+      rig: 'tests',
+      suites: ['test/sim/access/access'],
+      tests: 'seeds',
+      seedsFactor: 10,
+    }
+  }),
+  {
+    name: 'access: each attempt of a change of users gets its own id',
+    rig: 'tests',
+    suites: ['packages/server/test/access/edit-once'],
+    plant: () =>
+      replace(
+        AccessCalls,
+        'idOf',
+        (idOf) =>
+          function (this: AccessCalls) {
+            return idOf.call(this, {})
+          },
+      ),
+  },
+]
