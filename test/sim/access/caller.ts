@@ -1,4 +1,4 @@
-import { type CassioClient, CassioError } from '@cassiopeia/client'
+import { type CassioClient, CassioError, narrowToken } from '@cassiopeia/client'
 import type { KeyedRandom, TlsFault } from '@cassiopeia/env'
 import {
   type Credential,
@@ -54,7 +54,7 @@ export class Caller {
 
   /** Keeps one client through all faults. */
   async stay(client: CassioClient, session: Session): Promise<void> {
-    while (!this.world.isOver) await this.request(client, session, [STEADY, ...PREFIXES])
+    while (!this.world.isOver) await this.request(client, session)
   }
 
   private drawSession(): Session {
@@ -75,20 +75,26 @@ export class Caller {
   /** Mostly one of the latest. Many of them have ended all the same. */
   private drawCredential(): Credential {
     const { world, random } = this
+    if (random.chance(0.15)) return this.shortToken()
     const user = pick(random, USERS)
     const kind = random.chance(0.4) ? 'password' : 'token'
     const all = world.credentials.filter((each) => each.user === user && each.kind === kind)
     return pick(random, random.chance(0.2) ? all : all.slice(kind === 'token' ? -6 : -1))
   }
 
-  private async request(
-    client: CassioClient,
-    session: Session,
-    prefixes: readonly string[] = PREFIXES,
-  ): Promise<void> {
+  /** A token that expires while its connections are open. */
+  private shortToken(): Credential {
+    const { credentials, wallMs } = this.world
+    const token = credentials.find(({ user, kind }) => user === STEADY && kind === 'token')!
+    const expiresAtMs = Math.floor(wallMs) + 1_000
+    return { ...token, text: narrowToken(token.text, { expiresAtMs }), expiresWallMs: expiresAtMs }
+  }
+
+  private async request(client: CassioClient, session: Session): Promise<void> {
     const { world, random } = this
     const verb = pick(random, VERBS)
-    const prefix = pick(random, prefixes)
+    const isOwn = session.credential.user === STEADY && random.chance(0.5)
+    const prefix = isOwn ? STEADY : pick(random, PREFIXES)
     const beginMs = world.nowMs
     const keys = {
       get: `${prefix}number`,
