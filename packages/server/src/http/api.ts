@@ -56,16 +56,19 @@ export class Api {
       const name = this.names.get(route)!
       const need = needOfRoute(name)
       if (need !== 'anyone' || changes) checkOrigin(request.headers)
+      // Also without a login: requests may queue behind a wrong password, which takes a second.
+      checkWaiting(session)
       if (need !== 'anyone') {
         if (session.exchanges.size > 1 && this.logins.hasPassword(exchange)) {
           // A connection gets one password checked at a time.
-          checkWaiting(session)
           await session.untilTurnOf(exchange)
         }
         const login = this.logins.require(exchange)
         exchange.actAs(login instanceof Login ? login : await login, name)
         checkRoute(exchange, need)
-        this.admit(session)
+        if (!session.admit()) {
+          throw new CassioError('CASSIO_OVERLOADED', 'this node has too many clients already')
+        }
       }
       if (changes) checkHeeded(route, exchange.header('if-match'))
       const parameters = readParameters(route.parameters, url.slice(queryAt + 1), request.headers)
@@ -76,17 +79,6 @@ export class Api {
     } catch (error) {
       this.fail(exchange, error, `${method} ${found?.route.path ?? ''}`)
     }
-  }
-
-  /**
-   * @throws CassioError CASSIO_OVERLOADED if the node has too many clients, or the connection too
-   *   many requests.
-   */
-  private admit(session: HttpSession): void {
-    if (!session.admit()) {
-      throw new CassioError('CASSIO_OVERLOADED', 'this node has too many clients already')
-    }
-    checkWaiting(session)
   }
 
   private notFound(method: string, path: string): HttpProblem {

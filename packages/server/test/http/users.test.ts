@@ -209,4 +209,16 @@ describe('http: users', () => {
       expect([answers[1]!.body, answers[3]!.body]).toEqual(['first', 'first'])
     })
   })
+
+  test('http: a stranger queues requests behind a wrong password: only 64 of them wait', async () => {
+    await withUsers(USERS, async (_send, cluster) => {
+      const wire = await WireClient.dial(cluster.simulation, cluster.contactPoints[0]!)
+      const text = (more = '') => `GET /v1/session HTTP/1.1\r\nHost: node\r\n${more}\r\n`
+      const wrong = text(`Authorization: ${basic('ryan', 'wrong').Authorization}\r\n`)
+      wire.write(Buffer.from(wrong + text().repeat(98) + text('Connection: close\r\n')))
+      await wire.untilClosed(30_000)
+      const statuses = parseAnswers(wire.text).map(({ status }) => status)
+      expect(statuses).toEqual([...Array(64).fill(200), ...Array(36).fill(503)])
+    })
+  })
 })
