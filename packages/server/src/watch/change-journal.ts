@@ -1,5 +1,6 @@
 import type { Random, Timer, Timers } from '@cassiopeia/env'
 import {
+  CassioError,
   CELL_STAMP_AT,
   CellFlag,
   ChangeMark,
@@ -67,6 +68,7 @@ export class ChangeJournal {
   private order: Recorder[] = []
   private orderHead = 0
   private timer: Timer | undefined
+  private isClosed = false
 
   constructor(
     private readonly timers: Timers,
@@ -95,8 +97,11 @@ export class ChangeJournal {
   /**
    * Answers the call 'changes': immediately if there are any, else when there are, or when time is
    * up.
+   * @throws CassioError CASSIO_INVALID, CASSIO_CLOSED.
    */
   async answer(params: unknown): Promise<ChangesAnswer> {
+    // Feeds still ask for a while after the node has begun to stop. A timer would outlive the node.
+    if (this.isClosed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
     const { filter: given, from, waitMs } = (params ?? {}) as Partial<ChangesParams>
     const recorder = this.recorderFor(readPeerFilter(given))
     if (from === undefined) return nothingSince(recorder)
@@ -110,6 +115,7 @@ export class ChangeJournal {
   }
 
   close(): void {
+    this.isClosed = true
     this.timer?.cancel()
     for (const recorder of this.recorders.values()) recorder.close()
     this.recorders.clear()

@@ -214,7 +214,10 @@ export class Feed {
         // waits here.
         await this.lookUp(doubtful)
         await this.telling
-      } catch {
+      } catch (error) {
+        // This node is stopping, and closes the feed next. A retry's timer would outlive it.
+        const isOwn = seat === this.ports.view()!.ownIndex
+        if (this.isClosed || (isOwn && (error as CassioError).code === 'CASSIO_CLOSED')) return
         member.isHeard = false
         this.freshness.onSilence(id)
         await sleep(this.ports.timers, RETRY_MS)

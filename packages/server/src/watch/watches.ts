@@ -65,10 +65,12 @@ export class Watches {
     return size
   }
 
-  /** Serves call 'changes' of another node. @throws CassioError CASSIO_INVALID. */
+  /** Serves call 'changes', also for this node's feeds. @throws as `ChangeJournal.answer`. */
   async changes(params: unknown): Promise<ChangesAnswer> {
-    this.checkOpen()
-    return this.ownChanges(params)
+    const askedMs = this.ports.nowMs()
+    const answer = await this.journal.answer(params)
+    const waitedMs = Math.floor(this.ports.nowMs() - askedMs)
+    return { ...answer, waitedMs, wallMs: this.ports.wallMs() }
   }
 
   /** Call it when the cluster map has changed. */
@@ -200,13 +202,6 @@ export class Watches {
     return { ...answer, waitedMs, ...this.freshnessOf(watcher) }
   }
 
-  private async ownChanges(params: unknown): Promise<ChangesAnswer> {
-    const askedMs = this.ports.nowMs()
-    const answer = await this.journal.answer(params)
-    const waitedMs = Math.floor(this.ports.nowMs() - askedMs)
-    return { ...answer, waitedMs, wallMs: this.ports.wallMs() }
-  }
-
   private untilReady(session: Session, waitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.ports.timers.after(waitMs, resolve)
@@ -231,7 +226,6 @@ export class Watches {
     })
   }
 
-  /** The node still answers other nodes for a while after it has begun to stop. */
   private checkOpen(): void {
     if (this.isClosed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
   }
@@ -323,7 +317,7 @@ export class Watches {
 
   private async ask(seat: number, params: ChangesParams): Promise<ChangesAnswer> {
     const view = this.ports.view()!
-    if (seat === view.ownIndex) return this.ownChanges(params)
+    if (seat === view.ownIndex) return this.changes(params)
     const peer = view.peers[seat]
     if (peer === undefined) throw new CassioError('CASSIO_CONNECTION', 'the node cannot be reached')
     const timeoutMs = params.waitMs + GRACE_MS
@@ -334,7 +328,8 @@ export class Watches {
 function readParams(params: unknown): WatchParams {
   const { id, filter, place, answered, waitMs } = (params ?? {}) as Partial<WatchParams>
   const isSound =
-    /^[0-9a-f]{32}$/.test(String(id)) &&
+    typeof id === 'string' &&
+    /^[0-9a-f]{32}$/.test(id) &&
     Number.isSafeInteger(answered) &&
     Number(waitMs) >= 0 &&
     (place === undefined || typeof place === 'string')

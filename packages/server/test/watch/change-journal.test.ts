@@ -23,4 +23,14 @@ describe('change journal', () => {
     const { isWatched, order, bytes } = journal as unknown as Record<string, unknown>
     expect({ isWatched, order, bytes }).toEqual({ isWatched: false, order: [], bytes: 0 })
   })
+
+  test('change journal: asked after it was closed: refuses, and starts no timer', async () => {
+    const { clock, timers, random } = new Simulation({ seed: 'closed' }).process('node').ports
+    const after = jest.spyOn(timers, 'after')
+    const journal = new ChangeJournal(timers, new LoopTime(clock), random)
+    journal.close()
+    const answer = journal.answer({ filter, waitMs: 0 })
+    await expect(answer).rejects.toMatchObject({ code: 'CASSIO_CLOSED' })
+    expect(after).not.toHaveBeenCalled()
+  })
 })
