@@ -9,6 +9,7 @@ import type { VerbCall } from '../verbs/verb'
  * a scan to the readable keys, so an export would be incomplete without any error.
  *
  * @param kind 'write' includes reading.
+ * @param what The verb or option, for the error.
  * @returns what the user may do.
  * @throws CassioError CASSIO_FORBIDDEN
  */
@@ -16,6 +17,7 @@ export async function requireKeys(
   call: VerbCall,
   kind: 'read' | 'write',
   given: Data,
+  what = call.input.verb.name,
 ): Promise<Permissions> {
   const whoami = await askWhoami(call)
   if (whoami === undefined || whoami.isRoot) return Permissions.ROOT
@@ -26,7 +28,7 @@ export async function requireKeys(
   }
   const who = `${whoami.tokenId === undefined ? '' : 'this token of '}the user ${whoami.user}`
   const keys = prefix.length === 0 ? 'keys' : `keys that begin with ${renderValue(given)}`
-  const message = `${call.input.verb.name} covers all ${keys}, but ${who} may not ${kind} them all`
+  const message = `${what} covers all ${keys}, but ${who} may not ${kind} them all`
   const advice =
     'Choose a prefix that `cassio whoami` lists, or let an administrator type: ' +
     `cassio grant ${whoami.user} ${renderGrant({ kind, prefix })}`

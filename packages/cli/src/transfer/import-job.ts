@@ -1,3 +1,4 @@
+import { requireKeys } from '../access/require-keys'
 import { renderDifference, renderKeys, renderTransfer } from '../render/transfer'
 import { toJson } from '../render/value'
 import { textOrBytes } from '../shell/parse'
@@ -90,11 +91,20 @@ export class ImportJob {
     }
     const client: TransferClient = await connect()
     const records = source.records()
+    const scope = () => prefixed(source.scope(), prefix)
+    let mustCheck = input.flag('extra')
+    // The scope is known once the source has read its header.
+    const checkScope = async () => {
+      if (mustCheck) await requireKeys(call, 'read', scope(), '--extra')
+      mustCheck = false
+    }
     const batches = async function* () {
       for await (const batch of records) {
+        await checkScope()
         yield batch
         await tell()
       }
+      await checkScope()
     }
     const totals = await runVerify(client, batches(), {
       request: readRequest,
@@ -102,7 +112,7 @@ export class ImportJob {
       knowsExpiry: () => source.isCopy() && ttlMs === undefined,
       hasUniqueKeys: () => source.isCopy(),
       prefix,
-      extra: input.flag('extra') ? { prefix: () => prefixed(source.scope(), prefix) } : undefined,
+      extra: input.flag('extra') ? { prefix: scope } : undefined,
       signal,
       times: processTimes,
       wallMs: Date.now,

@@ -135,7 +135,7 @@ describe('a user with one prefix', () => {
       'explain orders/2',
       'gate orders/gate open',
       `export ${backup} --prefix orders/`,
-      `import ${backup} --verify`,
+      `import ${backup} --verify --extra`,
       'delete-prefix orders/2 --yes',
     ]
     const { code, out, err } = await asRyan('shell', lines.join('\n'))
@@ -154,6 +154,15 @@ describe('a user with one prefix', () => {
       expect((await world.run('get orders/1')).code).toBe(0)
     },
   )
+
+  test('import --verify --extra would look at only a part: refused', async () => {
+    const path = world.write('orders.csv', 'key,value\norders/1,book\n')
+    const { code, err } = await asRyan(`import ${path} --verify --extra`)
+    expect([code, err]).toEqual([
+      2,
+      expect.stringContaining('--extra covers all keys, but the user'),
+    ])
+  })
 
   test('SDK: a forbidden call fails alone, and scans and watches leave other keys out', async () => {
     const { contactPoints } = world.cluster

@@ -1,3 +1,4 @@
+import { requireKeys } from '../../access/require-keys'
 import { readSecretFile } from '../../commands/secret'
 import { renderKeys, renderTransfer } from '../../render/transfer'
 import { renderValue, toJson } from '../../render/value'
@@ -201,11 +202,13 @@ function textOf({ totals }: RedisCopy): string {
 async function verify(call: VerbCall, login: Login, target: CopyTarget): Promise<Finding> {
   const { input, request, print } = call
   const { signal, ...readRequest } = request
+  const prefix = input.text('prefix') ?? ''
+  if (input.flag('extra')) await requireKeys(call, 'read', prefix, '--extra')
   const meter = meterOf(call)
   const run = new RedisVerify(target, {
     login,
     request: readRequest,
-    prefix: input.text('prefix') ?? '',
+    prefix,
     extra: input.flag('extra'),
     signal,
     times: processTimes,
