@@ -37,6 +37,8 @@ export function nameOfRepeat(cell: Buffer, at: number): StampText | undefined {
   if (cell.readUIntBE(at + RANDOM_AT, RANDOM_BYTES) === 0) return undefined
   if ((cellFlags(cell, at) & CellFlag.clientStamp) !== 0) return undefined
   const sinceMs = cell.readUIntBE(at + CELL_STAMP_AT, 6) - cell.readUIntBE(at + SINCE_AT, 3)
+  // `nameRepeat` never writes such a time, and a negative one would not be hexadecimal.
+  if (sinceMs <= 0) return undefined
   const random = cell.toString('hex', at + RANDOM_AT, at + RANDOM_AT + RANDOM_BYTES)
   return `${sinceMs.toString(16).padStart(12, '0')}0000${random.padStart(16, '0')}`
 }

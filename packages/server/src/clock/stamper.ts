@@ -1,5 +1,5 @@
 import type { Clock, Disk, Logger, Timer, Timers } from '@cassiopeia/env'
-import { CassioError, formatDuration, STAMP_MS_MAX } from '@cassiopeia/protocol'
+import { CassioError, formatDuration, STAMP_MS_MAX, stampMs } from '@cassiopeia/protocol'
 import { isDiskFull } from '@cassiopeia/storage'
 import { asDiskFailure } from '../common/disk-failure'
 import { ClockCheck, type ClockProblem, clockError } from './clock-check'
@@ -212,6 +212,18 @@ export class Stamper {
     // The wall clock may have been set back just now.
     this.look()
     return isFar()
+  }
+
+  /**
+   * The stricter limit for all users but root: half of `maxClockAheadMs`. A node may itself be ahead
+   * of most others by the other half. Beyond the sum, `look` continues the stamp time from the
+   * stamp and all nodes follow, so a user could move the cluster's time forward again and again.
+   * A stamp below one that this node has seen moves nothing.
+   */
+  isTooFarForUser(stamps: Buffer, at: number): boolean {
+    const ms = stampMs(stamps, at)
+    if (ms < this.clock.frontMs) return false
+    return ms > this.timeAt(this.ports.clock.wallMs()) + this.options.maxClockAheadMs / 2
   }
 
   /**

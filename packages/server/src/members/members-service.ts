@@ -129,9 +129,11 @@ export class MembersService {
     from: string,
     deadlineMs: number,
   ): Promise<unknown> {
-    const { hops = 0, by = from } = (params ?? {}) as { hops?: number; by?: string }
+    // Only nodes forward calls. A client could let one circle among the voters for ever.
+    const forwarded = (from === '' ? undefined : params) as { hops?: number; by?: string } | null
+    const { hops = 0, by = from } = forwarded ?? {}
     const { isRepeat = false, action } = (params ?? {}) as Partial<MembersParams>
-    const passed: Passed = { from: from === '' ? from : by, hops, isUnclear: isRepeat }
+    const passed: Passed = { from: by, hops, isUnclear: isRepeat }
     const mayChange = method !== 'access' && action !== 'plan' && action !== 'progress'
     for (;;) {
       try {

@@ -295,7 +295,10 @@ export class ClientSession implements LinkOwner, Requester {
     }
     const stampAt = cellAt + CELL_STAMP_AT
     const { stamper } = this.node.coordinator.shared
-    if (stamper.isTooFarAhead(buffer, stampAt)) {
+    const isTooFar =
+      stamper.isTooFarAhead(buffer, stampAt) ||
+      (!this.login.permissions.isRoot && stamper.isTooFarForUser(buffer, stampAt))
+    if (isTooFar) {
       this.refuse(id, 'CASSIO_STAMP_AHEAD', "the stamp is too far ahead of this node's clock")
       return false
     }

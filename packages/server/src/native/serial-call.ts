@@ -128,7 +128,7 @@ function isCommand(command: Record<string, unknown> | undefined): boolean {
     case 'set':
       return isCondition(command.when) && isValue(command.value as Partial<GivenValue> | undefined)
     case 'outcome':
-      return NAME.test(String(command.token))
+      return isStamp(command.token)
     case 'increment':
       return isInteger(command.by) && isKind(command.kind)
     case 'count': {
@@ -146,8 +146,8 @@ function isCondition(when: unknown): boolean {
   const { isThere, stamp, fence } = (when ?? {}) as Record<string, unknown>
   return (
     (isThere === undefined || typeof isThere === 'boolean') &&
-    (stamp === undefined || NAME.test(String(stamp))) &&
-    (fence === undefined || FENCE.test(String(fence)))
+    (stamp === undefined || isStamp(stamp)) &&
+    (fence === undefined || (typeof fence === 'string' && FENCE.test(fence)))
   )
 }
 

@@ -24,6 +24,7 @@ import {
   type MembersMethod,
   type MembersService,
 } from '../members/members-service'
+import { checkNames } from '../native/check-names'
 import { answerSerial, type SerialTerms } from '../native/serial-call'
 import { touch } from '../native/touch'
 import { answerTransaction } from '../native/transaction-call'
@@ -54,7 +55,7 @@ export interface NodeCallsParts {
   readonly calls: PeerCalls
   readonly node: NodeContext
   readonly redis: RespGateway
-  readonly stamper: Pick<Stamper, 'servingRefusal'>
+  readonly stamper: Pick<Stamper, 'servingRefusal' | 'isTooFarForUser'>
 }
 
 /** How long this node waits for a cluster map that another node already has. */
@@ -80,6 +81,7 @@ export class NodeCalls {
     login: Login,
   ): Promise<unknown> {
     checkCall(login, method, params)
+    checkNames(login, params, this.parts.stamper)
     const { membership, node, accessCalls } = this.parts
     const { reports, settings, keyspace } = node
     if (method === 'status') return reports.status()
