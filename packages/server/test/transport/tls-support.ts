@@ -13,7 +13,7 @@ export function tlsOf(cluster: SimulatedCluster, index = 0): TlsStatus {
 }
 
 export function problemsOf(cluster: SimulatedCluster, index = 0): string[] {
-  const { problems } = cluster.node(index).reports.status()
+  const { problems = [] } = cluster.node(index).reports.status()
   return problems.map(({ kind, message }) => `${kind}: ${message}`)
 }
 
