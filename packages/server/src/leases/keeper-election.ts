@@ -18,7 +18,7 @@ interface Post {
 }
 
 /**
- * Chooses the leading keeper and its standby. Each writes its node's id to the key of its role once
+ * Chooses the leading keeper and its standby. Each writes its id to the key of its role once
  * a second: these writes are the keepers' own beats. Two leaders at the same time do no harm, so the
  * election only saves work.
  */
@@ -30,9 +30,9 @@ export class KeeperElection {
 
   constructor(
     private readonly store: LeaseStore,
-    nodeId: string,
+    id: string,
   ) {
-    this.id = Buffer.from(nodeId)
+    this.id = Buffer.from(id)
   }
 
   /**

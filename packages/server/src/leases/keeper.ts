@@ -24,6 +24,7 @@ interface Followed {
   overMs: number
   /** For a replaced run: since when its successor has been able to write all of its keys. */
   writableMs?: number | undefined
+  isReplaced: boolean
   isSwept: boolean
   /** When its next step is due; Infinity during a step. */
   dueMs: number
@@ -59,7 +60,7 @@ const IN_FLIGHT_MS = LEASE_CALL_MS_MAX + 1_000
  * 4. It deletes the keys of each run that has ended or was replaced (`FenceRules.end`).
  * 5. When no write of the run can be in flight any more, it does so again, and removes the run.
  *
- * Every step may be repeated, also by another keeper. The standby takes only the first two.
+ * Every step may be repeated, also by another keeper. The standby changes nothing.
  *
  * Rejected: to follow the beats with a watch. A watch that is quiet does not show whether one
  * partition is stuck, and while any watch exists, every write of every node is recorded.
@@ -86,7 +87,8 @@ export class Keeper {
     nodeId: string,
     private readonly ports: KeeperPorts,
   ) {
-    this.election = new KeeperElection(store, nodeId)
+    // A node that has restarted must not get its role back: the standby knows the silences.
+    this.election = new KeeperElection(store, `${nodeId} ${ports.random.u32()}`)
     // Keepers that begin together would compete for the same role.
     this.timer = ports.timers.after(ports.random.unit() * OWN_BEAT_MS, () => this.tick())
   }
@@ -195,12 +197,21 @@ export class Keeper {
     for (const { fence, ttlMs, state } of record) {
       if (runs.has(fence)) continue
       const silence = state === 'held' ? this.silences.add(ttlMs, nowMs) : undefined
-      runs.set(fence, { name, fence, silence, overMs: nowMs, isSwept: false, dueMs: 0 })
+      runs.set(fence, {
+        name,
+        fence,
+        silence,
+        overMs: nowMs,
+        isReplaced: false,
+        isSwept: false,
+        dueMs: 0,
+      })
     }
     const states = new Map(record.map(({ fence, state }) => [fence, state]))
     for (const run of runs.values()) {
       const state = states.get(run.fence)
       if (state === undefined) runs.delete(run.fence)
+      run.isReplaced ||= state === 'replaced'
       if (state === 'held' || run.silence === undefined) continue
       this.silences.remove(run.silence)
       run.silence = undefined
@@ -215,7 +226,9 @@ export class Keeper {
     const nowMs = this.store.nowMs()
     const takeoverEndMs = (run.writableMs ?? Number.NEGATIVE_INFINITY) + TAKEOVER_MS
     const startMs = run.isSwept ? run.overMs + IN_FLIGHT_MS : takeoverEndMs
-    const isDue = this.isLeader && this.silences.hearsItself(nowMs) && nowMs >= startMs
+    // The standby probes too, so that a successor's time does not begin again with a new leader.
+    const isProbe = run.isReplaced && !run.isSwept && run.writableMs === undefined
+    const isDue = (this.isLeader || isProbe) && this.silences.hearsItself(nowMs) && nowMs >= startMs
     return isDue ? this.sweeps.run(() => this.sweep(run)) : Promise.resolve(0)
   }
 
@@ -253,7 +266,9 @@ export class Keeper {
   private async sweep(followed: Followed): Promise<number> {
     const { store, sweeper } = this
     const { name, fence } = followed
-    const isOver = () => !this.isLeader
+    const { writableMs, isReplaced, isSwept } = followed
+    const isProbe = isReplaced && !isSwept && writableMs === undefined
+    const isOver = () => (isProbe ? this.closed : !this.isLeader)
     if (isOver()) return 0
     const record = await store.read(name, this.deadlineMs()).catch((error) => {
       followed.writableMs = undefined
@@ -270,10 +285,9 @@ export class Keeper {
       isCut ||= isOver()
       return isCut
     }
-    const { writableMs, isSwept } = followed
     // If this pass fails, the successor's writes may fail too, so its time begins again.
     followed.writableMs = undefined
-    if (run.state === 'replaced' && !isSwept && writableMs === undefined) {
+    if (isProbe) {
       await sweeper.probe(run, checkOver)
       if (!isCut) followed.writableMs = store.nowMs()
       return 0

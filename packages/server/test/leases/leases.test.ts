@@ -129,18 +129,23 @@ describe('leases', () => {
       expect(await keysIn(cluster, client)).toEqual([])
     }))
 
-  test("leases: the leading keeper's node dies: the standby does not count anew", () =>
-    withLeases(async (cluster, client) => {
-      const holder = await connect(cluster, 'web')
-      const lease = await cluster.run(holder.lease('web', { ttlMs: 30_000 }))
-      await cluster.run(lease.set('a', 1))
-      await cluster.advance(5_000)
-      kill(cluster, 'web')
-      await cluster.advance(20_000)
-      cluster.kill(leaderOf(cluster))
-      await cluster.advance(12_000)
-      expect(await keysIn(cluster, client)).toEqual([])
-    }))
+  test.each(['dies', 'restarts'])(
+    "leases: the leading keeper's node %s: the standby does not count anew",
+    (what) =>
+      withLeases(async (cluster, client) => {
+        const holder = await connect(cluster, 'web')
+        const lease = await cluster.run(holder.lease('web', { ttlMs: 30_000 }))
+        await cluster.run(lease.set('a', 1))
+        await cluster.advance(5_000)
+        kill(cluster, 'web')
+        await cluster.advance(20_000)
+        const leader = leaderOf(cluster)
+        cluster.kill(leader)
+        if (what === 'restarts') await cluster.run(cluster.restart(leader))
+        await cluster.advance(12_000)
+        expect(await keysIn(cluster, client)).toEqual([])
+      }),
+  )
 
   test("leases: only the beat's replicas refuse writes: the keys stay until that is over", () =>
     withLeases(async (cluster, client) => {
