@@ -1,0 +1,105 @@
+import type { Datagrams, ProbeRequest, ProbeResult, Probes } from '../probes'
+
+// Node's modules are loaded when first needed, since most processes use none of this.
+
+/** How much of a check's output is kept. Consul keeps the same. */
+const OUTPUT_BYTES_MAX = 4_096
+
+export function nodeProbes(): Probes {
+  return { request, run }
+}
+
+export function nodeDatagrams(): Datagrams {
+  return {
+    serve: ({ host, port }, answer) =>
+      new Promise((resolve, reject) => {
+        const { createSocket } = require('node:dgram') as typeof import('node:dgram')
+        const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4')
+        let closed: Promise<void> | undefined
+        const close = () => {
+          closed ??= new Promise((done) => socket.close(done))
+          return closed
+        }
+        const fail = (error: Error) => void close().then(() => reject(error))
+        socket.once('error', fail)
+        socket.on('message', (datagram, sender) => {
+          const reply = sender.port === 0 ? undefined : answer(datagram)
+          // A client whose answer is lost asks again.
+          if (reply !== undefined) socket.send(reply, sender.port, sender.address, () => {})
+        })
+        socket.bind(port, host, () => {
+          socket.off('error', fail).on('error', () => {})
+          resolve({ address: { host, port: socket.address().port }, close })
+        })
+      }),
+  }
+}
+
+function request(probe: ProbeRequest, signal: AbortSignal): Promise<ProbeResult> {
+  return new Promise((resolve, reject) => {
+    const { url, method, headers, body, skipsVerification } = probe
+    const http = (
+      /^https:/i.test(url) ? require('node:https') : require('node:http')
+    ) as typeof import('node:https')
+    const options = { method, signal, agent: false, rejectUnauthorized: !skipsVerification }
+    const sent = http.request(url, options, (response) => {
+      const output = new Output()
+      response.on('data', (chunk: Buffer) => {
+        if (!output.add(chunk)) response.destroy()
+      })
+      response.on('error', reject)
+      response.on('close', () => resolve({ code: response.statusCode!, output: output.text }))
+    })
+    sent.on('error', reject)
+    for (const [name, values] of Object.entries(headers ?? {})) {
+      sent.setHeader(name, values.join(', '))
+    }
+    sent.end(body)
+  })
+}
+
+function run(commandLine: string, signal: AbortSignal): Promise<ProbeResult> {
+  return new Promise((resolve, reject) => {
+    const { spawn } = require('node:child_process') as typeof import('node:child_process')
+    const hasGroup = process.platform !== 'win32'
+    const child = spawn(commandLine, {
+      shell: true,
+      detached: hasGroup,
+      stdio: ['ignore', 'pipe', 'pipe'],
+    })
+    const output = new Output()
+    const kill = () => {
+      try {
+        process.kill(hasGroup ? -child.pid! : child.pid!, 'SIGKILL')
+      } catch {
+        // It has ended by itself.
+      }
+      child.stdout?.destroy()
+      child.stderr?.destroy()
+    }
+    child.on('error', reject)
+    for (const stream of [child.stdout, child.stderr]) {
+      stream?.on('data', (chunk: Buffer) => output.add(chunk))
+    }
+    signal.addEventListener('abort', kill)
+    child.once('close', (code) => {
+      signal.removeEventListener('abort', kill)
+      resolve({ code: code ?? 128, output: output.text })
+    })
+  })
+}
+
+class Output {
+  private bytes = Buffer.alloc(0)
+
+  /** @returns whether more would be kept. */
+  add(chunk: Buffer): boolean {
+    const kept = chunk.subarray(0, OUTPUT_BYTES_MAX - this.bytes.length)
+    if (kept.length > 0) this.bytes = Buffer.concat([this.bytes, kept])
+    return this.bytes.length < OUTPUT_BYTES_MAX
+  }
+
+  get text(): string {
+    return this.bytes.toString().trim()
+  }
+}

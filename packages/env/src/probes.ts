@@ -1,0 +1,35 @@
+import type { Address, Listener } from './network'
+
+/** How health checks reach programs. Only hosts with services need this port. */
+export interface Probes {
+  /**
+   * Sends one request on a new connection, and follows no redirect.
+   * @returns the status as `code`, and the beginning of the body.
+   */
+  request(request: ProbeRequest, signal: AbortSignal): Promise<ProbeResult>
+  /**
+   * Runs a command line with the system's shell. `signal` kills it and all that it has started.
+   * @returns the exit code, and the beginning of what it has printed.
+   */
+  run(commandLine: string, signal: AbortSignal): Promise<ProbeResult>
+}
+
+export interface ProbeRequest {
+  readonly url: string
+  readonly method?: string | undefined
+  readonly headers?: Readonly<Record<string, string[]>> | undefined
+  readonly body?: string | undefined
+  /** Accepts any certificate. */
+  readonly skipsVerification?: boolean | undefined
+}
+
+export interface ProbeResult {
+  readonly code: number
+  readonly output: string
+}
+
+/** UDP, for servers that answer each datagram with at most one. */
+export interface Datagrams {
+  /** @throws as `Network.listen` does. */
+  serve(address: Address, answer: (datagram: Buffer) => Buffer | undefined): Promise<Listener>
+}
