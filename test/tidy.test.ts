@@ -64,6 +64,14 @@ const SERVER_FOLDERS = [
 
 /** Files that decide and must stay pure; a folder stands for all of its files. */
 const PURE = [
+  'packages/agent/src/agent/status.ts',
+  'packages/agent/src/checks/check.ts',
+  'packages/agent/src/consul/forms.ts',
+  'packages/agent/src/consul/registration-form.ts',
+  'packages/agent/src/copies/indexes.ts',
+  'packages/agent/src/dns/message.ts',
+  'packages/agent/src/dns/resolve.ts',
+  'packages/agent/src/services/definition.ts',
   'packages/agent/src/catalog/catalog.ts',
   'packages/agent/src/catalog/records.ts',
   'packages/server/src/access/edit-access.ts',

@@ -16,6 +16,7 @@ import { findVerb } from './verbs'
  * - `access/`: the verbs about users, tokens and TLS
  * - `shell/`: the interactive shell, and scripts
  * - `local-cluster/`: the processes of a cluster on one machine
+ * - `hosts/`: services, hosts and the agent
  * - `transfer/`: import, export and comparison of data
  * - `render/`: formats output
  *

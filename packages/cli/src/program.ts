@@ -3,6 +3,7 @@ import { beginProgram, type Finish } from './begin-program'
 import { addCert } from './cert-command'
 import { configOption, logLevelOption, secretFileOption, withEnvironment } from './common-options'
 import { ExitCode } from './exit-codes'
+import { addHostCommands } from './hosts/commands'
 import type { Io } from './io'
 import { LOGIN_OPTIONS } from './login-options'
 import { addNode } from './node-command'
@@ -30,6 +31,7 @@ export function makeProgram(args: readonly string[], io: Io, finish: Finish): Co
   addNode(program, io, finish, isAboutNode(args))
   addCluster(program, io, finish)
   addShell(program, io, finish)
+  addHostCommands(program, io, finish, addConnectOptions, args)
   addSecret(program, io, finish)
   addCert(program, io, finish)
   program.commandsGroup('Verbs:')

@@ -5,8 +5,10 @@ import type { Catalog, CatalogChange } from './catalog'
 export interface FollowOptions {
   /** Called once, when the catalog has all records of the mirror. */
   readonly onReady?: (() => void) | undefined
-  /** Called with each change, also before `onReady`. */
-  readonly onChange?: ((change: CatalogChange) => void) | undefined
+  /** Called with each change, also before `onReady`. A promise that it returns is awaited. */
+  readonly onChange?: ((change: CatalogChange) => unknown) | undefined
+  /** Called for each key that is written or deleted, valid or not. */
+  readonly onKey?: ((key: string, exists: boolean) => void) | undefined
   /** Gets a warning for each record that is not valid. */
   readonly logger?: Pick<Logger, 'warn'> | undefined
 }
@@ -18,7 +20,7 @@ export interface FollowOptions {
 export async function followCatalog(
   mirror: Pick<Mirror, 'changes'>,
   catalog: Catalog,
-  { onReady, onChange, logger }: FollowOptions = {},
+  { onReady, onChange, onKey, logger }: FollowOptions = {},
 ): Promise<void> {
   for await (const event of mirror.changes()) {
     if (event.type === 'ready') {
@@ -29,6 +31,7 @@ export async function followCatalog(
     const change = catalog.apply(key, event.type === 'set' ? (event.value ?? null) : undefined)
     const reason = catalog.invalid.get(key)
     if (reason !== undefined) logger?.warn('ignored a record that is not valid', { key, reason })
-    if (change !== undefined) onChange?.(change)
+    onKey?.(key, event.type === 'set')
+    if (change !== undefined) await onChange?.(change)
   }
 }

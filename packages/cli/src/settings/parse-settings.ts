@@ -91,7 +91,7 @@ function entriesOf(text: string): { entry: string; line: number }[] {
  * Nesting of a thousand brackets exhausts the stack, and V8 may then end the process instead of
  * throwing an error.
  */
-function isDeep(text: string): boolean {
+export function isDeep(text: string): boolean {
   const parser = new Parser()
   for (const lexeme of new Lexer().lex(text)) {
     for (const _ of parser.next(lexeme)) {
@@ -283,7 +283,7 @@ class SettingsReader {
 }
 
 /** `memory-bytes-max`, `memoryBytesMax` and `MEMORY_BYTES_MAX` are the same name. */
-function plain(name: string): string {
+export function plain(name: string): string {
   return name.replace(/[-_]/g, '').toLowerCase()
 }
 
@@ -312,7 +312,7 @@ const EXPECTED_PAIR = `expected a name, a colon, a space and a value, such as ${
  * Describes an error without the parser's message, which repeats the text, and that may be a
  * secret.
  */
-function describe({ code }: YAMLError, lineText: string): string {
+export function describe({ code }: YAMLError, lineText: string): string {
   switch (code) {
     case 'TAB_AS_INDENT':
       return 'the line begins with a tab; YAML allows only spaces there'

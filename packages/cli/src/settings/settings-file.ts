@@ -57,7 +57,7 @@ function parse(path: string, text: string, flags: readonly NodeFlag[]): ParsedSe
   }
 }
 
-function mistakesError(path: string, mistakes: readonly Mistake[]): CassioError {
+export function mistakesError(path: string, mistakes: readonly Mistake[]): CassioError {
   const shown = mistakes.slice(0, MISTAKES_SHOWN)
   const lines = shown.map(({ line, message }) => `  line ${line}: ${message}`)
   const rest = mistakes.length - shown.length
@@ -66,7 +66,7 @@ function mistakesError(path: string, mistakes: readonly Mistake[]): CassioError 
   return config(`${path} has ${count}:\n${lines.join('\n')}`)
 }
 
-async function readFileText(path: string): Promise<string> {
+export async function readFileText(path: string): Promise<string> {
   const bytes = readBounded(path)
   const lines: string[] = []
   try {

@@ -79,6 +79,14 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'cluster status': 'metrics',
   // It sends signals to processes.
   'cluster stop': 'anyone',
+  // For services/NAME/. With --maintenance, for maintenance/NAME/.
+  service: 'write',
+  services: 'read',
+  hosts: 'read',
+  // For its host and its services. It also reads services/, hosts/ and the prefixes of --mirror.
+  agent: 'write',
+  // It asks the agent.
+  'agent status': 'anyone',
   shell: 'login',
   consistency: 'anyone',
   timing: 'anyone',

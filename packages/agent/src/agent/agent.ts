@@ -1,0 +1,250 @@
+import type { CassioClient, MirrorOptions } from '@cassiopeia/client'
+import type { Address, Datagrams, Disk, DiskLock, Listener, TlsMaterial } from '@cassiopeia/env'
+import { CassioError, formatAddress, isLoopbackHost } from '@cassiopeia/protocol'
+import { hostKey, hostProblems } from '../catalog/records'
+import { catalogRoutes } from '../consul/catalog-routes'
+import { kvRoutes } from '../consul/kv-routes'
+import { localRoutes } from '../consul/local-routes'
+import { Registered } from '../consul/registered'
+import { Copies } from '../copies/copies'
+import { keyRoutes } from '../copies/key-routes'
+import { answerDns } from '../dns/resolve'
+import { serveDns } from '../dns/serve'
+import { HttpError, isSameSecret, json, refuseWebPages, router } from '../http/exchange'
+import { serveHttp } from '../http/serve'
+import type { Definition, Place } from '../services/definition'
+import { LocalServices } from '../services/local-services'
+import { followMaintenance } from '../services/maintenance'
+import { Registrar } from '../services/registrar'
+import type { HostPorts } from '../services/registration'
+import { type AgentStatus, metricsOf } from './status'
+
+export interface AgentPorts extends HostPorts {
+  readonly disk: Disk
+  readonly datagrams: Datagrams
+}
+
+export interface AgentOptions extends Place {
+  readonly labels?: Readonly<Record<string, string>> | undefined
+  readonly services?: readonly Definition[] | undefined
+  /** For HTTP; on loopback. */
+  readonly listen: Address
+  /** For DNS; on loopback. Undefined: no DNS. */
+  readonly dns?: Address | undefined
+  /** Default: consul. */
+  readonly dnsDomain?: string | undefined
+  /** The name that Consul's clients see. Default: dc1. */
+  readonly datacenter?: string | undefined
+  /** For the copies and the registrations. Undefined: nothing survives a restart. */
+  readonly directory?: string | undefined
+  /** Further prefixes that programs on the host may read. */
+  readonly mirror?: readonly string[] | undefined
+  /** Prefixes that they may also write. */
+  readonly writable?: readonly string[] | undefined
+  /** The time to live of the lease. */
+  readonly ttlMs?: number | undefined
+  /** Serves the copies to other agents. Beyond loopback it needs `token` and `tls`. */
+  readonly relay?:
+    | { readonly listen: Address; readonly token?: string; readonly tls?: TlsMaterial }
+    | undefined
+  /** Follows relays instead of the cluster. */
+  readonly from?:
+    | ({ readonly addresses: readonly string[] } & Pick<MirrorOptions, 'token' | 'tls'>)
+    | undefined
+}
+
+const INVALID_SHOWN = 10
+/** A problem of a mirror is shown for this long after it was reported. */
+const PROBLEM_SHOWN_MS = 30_000
+const DOMAIN = /^(?=.{1,128}$)[a-z0-9-]{1,63}(\.[a-z0-9-]{1,63})*$/
+const TOKEN = /^[!-~]{16,}$/
+
+/** @returns what is wrong with the options, in the words of the flags. Pure. */
+export function agentProblems(options: AgentOptions): string[] {
+  const { host, address, labels = {}, relay, from, dnsDomain = 'consul' } = options
+  const problems = hostProblems({ name: host, address, labels })
+  for (const name of ['listen', 'dns'] as const) {
+    if (options[name] === undefined || isLoopbackHost(options[name].host)) continue
+    problems.push(`${name} must be on loopback, because its clients do not log in`)
+  }
+  if (!DOMAIN.test(dnsDomain)) problems.push('dns-domain must be a domain in lower case')
+  if (relay && from) problems.push('a relay follows the cluster: give relay or from, not both')
+  const isGuarded = relay?.token !== undefined && relay.tls !== undefined
+  if (relay && !isGuarded && (!isLoopbackHost(relay.listen.host) || relay.token || relay.tls)) {
+    problems.push(
+      'a relay needs relay-token-file, relay-cert and relay-key; on loopback it may have none',
+    )
+  }
+  if ([relay?.token, from?.token].some((token) => token !== undefined && !TOKEN.test(token))) {
+    problems.push('the relay token must have 16 or more visible ASCII characters: cassio secret')
+  }
+  const ids = (options.services ?? []).map(({ id }) => id)
+  for (const id of new Set(ids.filter((each, i) => ids.indexOf(each) !== i))) {
+    problems.push(`two services have the id ${id}; give one of them another`)
+  }
+  return problems
+}
+
+/** Registers a host and its services, and answers the host's programs from its copies. */
+export class Agent {
+  /** Resolves if the agent cannot continue, because it may not read a prefix or that is too big. */
+  readonly failed: Promise<CassioError>
+  readonly copies: Copies
+  /** The addresses that it listens on, with the actual ports. */
+  readonly addresses: { listen?: string; dns?: string; relay?: string } = {}
+  private readonly registrar: Registrar
+  private readonly services: LocalServices
+  private readonly registered: Registered
+  private readonly listeners: Listener[] = []
+  private closing: Promise<void> | undefined
+
+  /**
+   * Starts an agent. It does not wait for the cluster.
+   * @param client `connect` must have been called, but may have failed. The caller disconnects it.
+   * @throws CassioError CASSIO_CONFIG; the system's error for a port or the directory.
+   */
+  static async start(
+    client: CassioClient,
+    ports: AgentPorts,
+    options: AgentOptions,
+  ): Promise<Agent> {
+    const problems = agentProblems(options)
+    if (problems.length > 0) throw new CassioError('CASSIO_CONFIG', problems.join('; '))
+    const { directory } = options
+    if (directory !== undefined) await ports.disk.makeDirectory(directory)
+    const lock = directory === undefined ? undefined : await ports.disk.lock(`${directory}/LOCK`)
+    const agent = new Agent(client, ports, options, lock)
+    try {
+      await agent.open()
+    } catch (error) {
+      await agent.close()
+      throw error
+    }
+    return agent
+  }
+
+  private constructor(
+    private readonly client: CassioClient,
+    private readonly ports: AgentPorts,
+    private readonly options: AgentOptions,
+    private readonly lock: DiskLock | undefined,
+  ) {
+    const { host, address, directory, ttlMs, from, mirror = [], writable = [] } = options
+    let onFailure!: (error: CassioError) => void
+    this.failed = new Promise((resolve) => {
+      onFailure = resolve
+    })
+    const source = { from: from?.addresses, token: from?.token, tls: from?.tls }
+    const prefixes = [...mirror, ...writable]
+    this.copies = new Copies(client, ports, { ...source, prefixes, directory, onFailure })
+    this.registrar = new Registrar(client, ports, { leaseName: hostKey(host), ttlMs })
+    this.services = new LocalServices({ host, address }, this.registrar, ports)
+    const path = directory && `${directory}/registered.json`
+    this.registered = new Registered(this.services, this.registrar, ports, path)
+  }
+
+  status(): AgentStatus {
+    const { host, address, from } = this.options
+    const { registrar } = this
+    const { invalid } = this.copies.catalog
+    const nowMs = this.ports.clock.monotonicMs()
+    const first = [...invalid].slice(0, INVALID_SHOWN).map(([key, reason]) => ({ key, reason }))
+    return {
+      host,
+      address,
+      isRegistered: registrar.isWritten(hostKey(host)),
+      from: from?.addresses ?? [],
+      copies: this.copies.all.map(({ prefix, isComplete, mirror, cells, problem }) => {
+        const isRecent = problem !== undefined && nowMs - problem.atMs < PROBLEM_SHOWN_MS
+        return {
+          prefix,
+          isComplete,
+          keys: cells.size,
+          staleMs: Number.isFinite(mirror.staleMs) ? mirror.staleMs : null,
+          problem: mirror.error?.message ?? (isRecent ? problem.message : undefined),
+        }
+      }),
+      services: this.services.all().map(({ definition, key, record, monitors }) => ({
+        id: definition.id,
+        name: definition.name,
+        status: record?.status ?? null,
+        isRegistered: registrar.isWritten(key),
+        problem:
+          registrar.failures.get(key)?.message ??
+          monitors.find(({ status }) => status !== 'passing')?.output,
+      })),
+      invalid: { count: invalid.size, first },
+    }
+  }
+
+  /** Stops answering, removes the host and its services, and writes the files. */
+  close(): Promise<void> {
+    this.closing ??= (async () => {
+      await Promise.all(this.listeners.map((listener) => listener.close()))
+      await this.registered.close()
+      this.services.close()
+      await Promise.all([this.copies.close(), this.registrar.close()])
+      await this.lock?.release()
+    })()
+    return this.closing
+  }
+
+  private async open(): Promise<void> {
+    const { host, address, labels = {}, services = [] } = this.options
+    for (const definition of services) this.services.add(definition)
+    await this.registered.load()
+    // A second agent on a host must fail before it takes over the lease of the first.
+    await this.listen()
+    this.registrar.put(hostKey(host), { name: host, address, labels })
+    void followMaintenance(this.copies.maintenance.mirror, this.services, this.ports.logger)
+  }
+
+  private async listen(): Promise<void> {
+    const { client, copies, ports, options, services, registered } = this
+    const { datacenter = 'dc1', dnsDomain: domain = 'consul', labels = {}, writable = [] } = options
+    const route = router({
+      ...keyRoutes(copies),
+      ...catalogRoutes({ copies, ports, datacenter }),
+      ...kvRoutes({ copies, ports, datacenter, client, writable }),
+      ...localRoutes({ services, registered, datacenter, labels }),
+      'GET /v1/agent/status': () => json(this.status()),
+      'GET /metrics': () => ({
+        headers: { 'Content-Type': 'text/plain; version=0.0.4; charset=utf-8' },
+        body: metricsOf(this.status()),
+      }),
+    })
+    const local = await serveHttp(ports, options.listen, (request) => {
+      refuseWebPages(request.headers)
+      return route(request)
+    })
+    this.keep('listen', local)
+    if (options.dns !== undefined) {
+      const zone = () => ({ domain, datacenter, catalog: copies.completeCatalog, ...ports })
+      const dns = await serveDns(ports, options.dns, (bytes, by) => answerDns(bytes, zone(), by))
+      this.keep('dns', dns)
+    }
+    if (options.relay !== undefined) this.keep('relay', await this.serveRelay(options.relay))
+  }
+
+  private serveRelay({ listen, token, tls }: NonNullable<AgentOptions['relay']>) {
+    const route = router(keyRoutes(this.copies))
+    const context = tls && this.ports.network.tls!.context(tls)
+    return serveHttp(
+      this.ports,
+      listen,
+      (request) => {
+        if (token === undefined) refuseWebPages(request.headers)
+        else if (!isSameSecret(String(request.headers.authorization), `Bearer ${token}`)) {
+          throw new HttpError(401, 'this relay needs its token; give it with --relay-token-file')
+        }
+        return route(request)
+      },
+      context,
+    )
+  }
+
+  private keep(name: keyof Agent['addresses'], listener: Listener): void {
+    this.listeners.push(listener)
+    this.addresses[name] = formatAddress(listener.address)
+  }
+}

@@ -1,0 +1,63 @@
+import { STATUSES, type Status } from '../catalog/records'
+
+/** What `GET /v1/agent/status` returns. */
+export interface AgentStatus {
+  readonly host: string
+  readonly address: string
+  /** Whether the cluster has the record of this host. */
+  readonly isRegistered: boolean
+  /** The relays that it follows; none if it follows the cluster. */
+  readonly from: readonly string[]
+  readonly copies: readonly CopyStatus[]
+  readonly services: readonly ServiceStatus[]
+  /** How many records are ignored because they are not valid, and the first of them. */
+  readonly invalid: {
+    readonly count: number
+    readonly first: readonly { readonly key: string; readonly reason: string }[]
+  }
+}
+
+export interface CopyStatus {
+  readonly prefix: string
+  readonly isComplete: boolean
+  readonly keys: number
+  /** Null before it is complete. */
+  readonly staleMs: number | null
+  readonly problem?: string | undefined
+}
+
+export interface ServiceStatus {
+  readonly id: string
+  readonly name: string
+  /** Null until each check has had a result. */
+  readonly status: Status | null
+  readonly isRegistered: boolean
+  /** Why it is not registered, or the output of a check that does not pass. */
+  readonly problem?: string | undefined
+}
+
+/** Formats the status for Prometheus. Pure. */
+export function metricsOf({ copies, services, invalid, isRegistered }: AgentStatus): string {
+  const ofCopies = (value: (copy: CopyStatus) => number | string) =>
+    copies.map((copy) => `{prefix="${escapeLabel(copy.prefix)}"} ${value(copy)}`)
+  const ages = ofCopies(({ staleMs }) => (staleMs === null ? '+Inf' : staleMs / 1_000))
+  const counts = STATUSES.map(
+    (status) => `{status="${status}"} ${services.filter((each) => each.status === status).length}`,
+  )
+  const gauges: readonly (readonly [string, string, readonly string[]])[] = [
+    ['stale_seconds', 'The copy has all writes that are older than this', ages],
+    ['keys', 'Keys in the copy', ofCopies(({ keys }) => keys)],
+    ['services', 'Services of this host', counts],
+    ['registered', 'Whether the cluster has the record of this host', [` ${Number(isRegistered)}`]],
+    ['invalid_records', 'Records of services and hosts that are ignored', [` ${invalid.count}`]],
+  ]
+  const lines = gauges.flatMap(([short, help, samples]) => {
+    const name = `cassiopeia_agent_${short}`
+    return [`# HELP ${name} ${help}.`, `# TYPE ${name} gauge`, ...samples.map((s) => name + s)]
+  })
+  return `${lines.join('\n')}\n`
+}
+
+function escapeLabel(text: string): string {
+  return text.replace(/["\\]/g, '\\$&').replaceAll('\n', '\\n')
+}

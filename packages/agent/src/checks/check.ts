@@ -1,0 +1,109 @@
+import type { ProbeRequest } from '@cassiopeia/env'
+import { type HostPort, parseAddress, parseDuration } from '@cassiopeia/protocol'
+import { quoted } from '../catalog/records'
+
+/** What a check is, and how its results become a status. Pure. */
+
+export type CheckStatus = 'passing' | 'warning' | 'critical'
+
+export type CheckTarget =
+  | ({ readonly type: 'http' } & ProbeRequest)
+  | { readonly type: 'tcp'; readonly address: HostPort }
+  | { readonly type: 'run'; readonly command: string }
+  | { readonly type: 'ttl'; readonly ttlMs: number }
+
+export interface Check {
+  /** Unique on its host. */
+  readonly id: string
+  readonly target: CheckTarget
+  readonly everyMs: number
+  readonly timeoutMs: number
+  /** The status becomes critical after this number of failures in a row. */
+  readonly failures: number
+  /** The status of a ttl check before its first report. Default: critical. */
+  readonly initial?: CheckStatus | undefined
+}
+
+export interface CheckResult {
+  readonly status: CheckStatus
+  readonly output: string
+}
+
+export const CHECK_DEFAULTS = Object.freeze({ everyMs: 5_000, timeoutMs: 2_000, failures: 2 })
+/** Shorter intervals would keep the host busy. */
+export const INTERVAL_MS_MIN = 100
+/** Timers take at most 2^31 ms. */
+const DURATION_MS_MAX = 24 * 86_400_000
+
+/** A program that has just started is checked this often, so that it is listed soon. */
+const STARTING_EVERY_MS = 250
+const STARTING_MS = 10_000
+
+/** @throws RangeError that says what was expected. */
+export function readDuration(text: unknown, minMs: number): number {
+  const ms = parseDuration(String(text), minMs)
+  if (ms > DURATION_MS_MAX) throw new RangeError(`${quoted(text)} is longer than 24d`)
+  return ms
+}
+
+/** @throws Error that says what was expected. */
+export function parseTarget(text: string): CheckTarget {
+  if (/^https?:\/\//i.test(text) && URL.canParse(text)) return { type: 'http', url: text }
+  if (text.startsWith('tcp://')) return { type: 'tcp', address: parseAddress(text.slice(6)) }
+  if (text.startsWith('ttl:')) {
+    return { type: 'ttl', ttlMs: readDuration(text.slice(4), INTERVAL_MS_MIN) }
+  }
+  if (/^run:\s*\S/.test(text)) return { type: 'run', command: text.slice(4) }
+  throw new RangeError(
+    `expected http://HOST:PORT/PATH, tcp://HOST:PORT, run:COMMAND or ttl:15s, not ${quoted(text)}`,
+  )
+}
+
+export function statusOfHttp(code: number): CheckStatus {
+  if (code >= 200 && code < 300) return 'passing'
+  return code === 429 ? 'warning' : 'critical'
+}
+
+/** These are the exit codes of Nagios's plugins. */
+export function statusOfExit(code: number): CheckStatus {
+  return code === 0 ? 'passing' : code === 1 ? 'warning' : 'critical'
+}
+
+export function worstOf(statuses: readonly CheckStatus[]): CheckStatus {
+  if (statuses.includes('critical')) return 'critical'
+  return statuses.includes('warning') ? 'warning' : 'passing'
+}
+
+/**
+ * Turns the results of one check into its status. The first result counts at once, and so does each
+ * that is not critical.
+ */
+export class CheckCore {
+  /** Undefined before the first result. */
+  status: CheckStatus | undefined
+  output = ''
+  private failures = 0
+  private hasBeenHealthy = false
+
+  constructor(
+    private readonly check: Pick<Check, 'everyMs' | 'failures'>,
+    private readonly startedMs: number,
+  ) {}
+
+  /** @returns whether the status has changed. */
+  take({ status, output }: CheckResult): boolean {
+    const before = this.status
+    this.output = output
+    this.failures = status === 'critical' ? this.failures + 1 : 0
+    this.hasBeenHealthy ||= status !== 'critical'
+    const isTolerated = before !== undefined && this.failures < this.check.failures
+    if (status !== 'critical' || !isTolerated) this.status = status
+    return this.status !== before
+  }
+
+  /** The time between the end of one check and the start of the next. */
+  pauseMs(nowMs: number): number {
+    const isStarting = !this.hasBeenHealthy && nowMs - this.startedMs < STARTING_MS
+    return isStarting ? Math.min(STARTING_EVERY_MS, this.check.everyMs) : this.check.everyMs
+  }
+}

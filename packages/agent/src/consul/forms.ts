@@ -1,0 +1,80 @@
+import type { Catalog } from '../catalog/catalog'
+import type { Host, Service } from '../catalog/records'
+import type { CheckStatus } from '../checks/check'
+
+/** Records in the JSON of Consul's API. Pure. */
+
+/** Consul knows only the three statuses of checks. */
+export function consulStatus({ status }: Pick<Service, 'status'>): CheckStatus {
+  return status === 'passing' || status === 'warning' ? status : 'critical'
+}
+
+/** A host without an agent is known only from its services. */
+export function hostOf(service: Service, catalog: Catalog): Host {
+  return catalog.host(service.host) ?? { name: service.host, address: service.address, labels: {} }
+}
+
+export function nodeForm({ name, address, labels }: Host, datacenter: string) {
+  return {
+    ID: name,
+    Node: name,
+    Address: address,
+    Datacenter: datacenter,
+    TaggedAddresses: { lan: address, wan: address },
+    Meta: labels,
+  }
+}
+
+export function serviceForm(service: Omit<Service, 'host' | 'status'>, datacenter: string) {
+  return {
+    ID: service.id,
+    Service: service.name,
+    Tags: service.tags,
+    Address: service.address,
+    Meta: service.meta,
+    Port: service.port,
+    Weights: { Passing: 1, Warning: 1 },
+    EnableTagOverride: false,
+    Datacenter: datacenter,
+  }
+}
+
+/** Other hosts know one status of an instance, so it appears with one check. */
+export function checkForm(service: Service) {
+  const isMaintained = service.status === 'maintenance'
+  return {
+    Node: service.host,
+    CheckID: `${isMaintained ? '_service_maintenance' : 'service'}:${service.id}`,
+    Name: isMaintained ? 'Service Maintenance Mode' : `Service '${service.name}' check`,
+    Status: consulStatus(service),
+    Notes: service.reason ?? '',
+    Output: '',
+    ServiceID: service.id,
+    ServiceName: service.name,
+    ServiceTags: service.tags,
+  }
+}
+
+export function healthForm(service: Service, host: Host, datacenter: string) {
+  return {
+    Node: nodeForm(host, datacenter),
+    Service: serviceForm(service, datacenter),
+    Checks: [checkForm(service)],
+  }
+}
+
+export function catalogForm(service: Service, host: Host, datacenter: string) {
+  const { Meta, ...node } = nodeForm(host, datacenter)
+  return {
+    ...node,
+    NodeMeta: Meta,
+    ServiceID: service.id,
+    ServiceName: service.name,
+    ServiceTags: service.tags,
+    ServiceAddress: service.address,
+    ServiceMeta: service.meta,
+    ServicePort: service.port,
+    ServiceWeights: { Passing: 1, Warning: 1 },
+    ServiceEnableTagOverride: false,
+  }
+}

@@ -1,0 +1,60 @@
+/**
+ * The indexes of Consul's blocking queries. Pure.
+ *
+ * Each topic, such as one service, has its own index, so that a change wakes only those that follow
+ * it. An index is the wall clock in microseconds at the topic's last change, or the previous index
+ * plus one if that is more. So indexes rise while the agent runs, whatever the clock does, and also
+ * across restarts unless the clock is set back. In that case the index differs, which ends a wait
+ * as well.
+ */
+export class Indexes {
+  private readonly byTopic = new Map<string, number>()
+  private readonly waiting = new Map<string, Set<() => void>>()
+  private last = 0
+  /** The index of all topics that do not exist, so that those that are gone take no memory. */
+  private absent: number
+
+  constructor(wallMs: number) {
+    this.absent = this.next(wallMs)
+  }
+
+  of(topic: string): number {
+    return this.byTopic.get(topic) ?? this.absent
+  }
+
+  /** Records a change, and calls those that wait for the topic. */
+  raise(topic: string, wallMs: number, exists = true): void {
+    if (exists) this.byTopic.set(topic, this.next(wallMs))
+    else {
+      this.byTopic.delete(topic)
+      this.absent = this.next(wallMs)
+    }
+    for (const wake of [...(this.waiting.get(topic) ?? [])]) wake()
+  }
+
+  /** Calls `wake` at each change of the topic. @returns a function that ends this. */
+  follow(topic: string, wake: () => void): () => void {
+    const all = this.waiting.get(topic) ?? new Set()
+    this.waiting.set(topic, all.add(wake))
+    return () => {
+      if (all.delete(wake) && all.size === 0) this.waiting.delete(topic)
+    }
+  }
+
+  private next(wallMs: number): number {
+    this.last = Math.max(this.last + 1, wallMs * 1_000)
+    return this.last
+  }
+}
+
+export const Topic = Object.freeze({
+  /** The names of the services, and their tags. */
+  names: 'names',
+  /** Any instance of any service. */
+  health: 'health',
+  hosts: 'hosts',
+  service: (name: string) => `service ${name}`,
+  key: (key: string) => `key ${key}`,
+  /** Any key of the mirror with this prefix. */
+  mirror: (prefix: string) => `mirror ${prefix}`,
+})

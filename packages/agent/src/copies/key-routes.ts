@@ -1,0 +1,77 @@
+import { presentStream } from '@cassiopeia/mirror'
+import type { CassioError } from '@cassiopeia/protocol'
+import { type Answer, HttpError, type Request, type Routes } from '../http/exchange'
+import type { Copies, Copy } from './copies'
+
+const LINES = 'application/jsonl'
+/** The approximate size of one piece of a list. */
+const PIECE_CHARACTERS = 64 * 1024
+
+/** The routes of a node that read keys, answered from the copies. A relay serves only these. */
+export function keyRoutes(copies: Copies): Routes {
+  const complete = (prefix: string) => {
+    const copy = copies.covering(prefix)
+    copy.demandComplete()
+    return copy
+  }
+  return {
+    'GET /v1/keys/*': (request, key) => {
+      allowOnly(request, [])
+      const copy = complete(key)
+      const stored = copy.stored(key)
+      if (stored === undefined) return { status: 404, headers: copy.headers() }
+      const headers = { 'Content-Type': stored.type, ETag: `"${stored.stamp}"`, ...copy.headers() }
+      return { headers, body: stored.bytes }
+    },
+    'GET /v1/keys': (request) => {
+      allowOnly(request, ['prefix'])
+      const prefix = request.query.get('prefix') ?? ''
+      const copy = complete(prefix)
+      return { headers: { 'Content-Type': LINES, ...copy.headers() }, body: listOf(copy, prefix) }
+    },
+    'GET /v1/watch': (request) => {
+      allowOnly(request, ['prefix', 'values'])
+      if (request.query.get('values') !== 'present') {
+        throw new HttpError(400, 'an agent serves watches only with values=present')
+      }
+      return watch(complete(request.query.get('prefix') ?? ''), request)
+    },
+  }
+}
+
+function allowOnly({ query }: Request, names: readonly string[]): void {
+  const other = [...query.keys()].find((name) => !names.includes(name))
+  if (other === undefined) return
+  throw new HttpError(400, `an agent does not take the parameter ${other} here; ask a node`)
+}
+
+async function* listOf(copy: Copy, prefix: string): AsyncGenerator<string> {
+  let text = ''
+  for (const key of copy.keys(prefix)) {
+    const stored = copy.stored(key)
+    if (stored === undefined) continue
+    text += `${JSON.stringify({ key, value: stored.notation(), stamp: stored.stamp })}\n`
+    if (text.length < PIECE_CHARACTERS) continue
+    yield text
+    text = ''
+  }
+  yield text
+}
+
+function watch(copy: Copy, { search, signal }: Request): Answer {
+  // A prefix may end in the middle of a character, which `query` would replace.
+  const escaped = /(?:^|&)prefix=([^&]*)/.exec(search)?.[1] ?? ''
+  const bytes = escaped
+    .replaceAll('+', ' ')
+    .replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16)))
+  async function* body() {
+    try {
+      yield* presentStream(copy.cells, { prefix: Buffer.from(bytes, 'latin1'), signal })
+    } catch (error) {
+      // The follower must try another source, and not take this agent's refusal for its own.
+      const detail = (error as CassioError).message
+      yield `${JSON.stringify({ event: 'error', status: 503, detail })}\n`
+    }
+  }
+  return { headers: { 'Content-Type': LINES, ...copy.headers() }, body: body() }
+}

@@ -1,0 +1,122 @@
+import { type CassioError, isLoopbackHost } from '@cassiopeia/protocol'
+
+/** Requests and answers of the agent, apart from any connection. Pure. */
+
+export interface Request {
+  readonly method: string
+  /** Still escaped. */
+  readonly path: string
+  /** The text after the question mark, still escaped. */
+  readonly search: string
+  readonly query: URLSearchParams
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>
+  readonly body: Buffer
+  /** Fires when the client has gone. */
+  readonly signal: AbortSignal
+}
+
+export interface Answer {
+  readonly status?: number
+  readonly headers?: Readonly<Record<string, string | number>>
+  readonly body?: string | Buffer | AsyncIterable<string>
+}
+
+export type Handler = (request: Request) => Answer | Promise<Answer>
+
+/** A path that ends in `*` takes any rest, which the handler gets unescaped. */
+export type Routes = Readonly<
+  Record<
+    `${'GET' | 'PUT' | 'DELETE'} /${string}`,
+    (request: Request, rest: string) => Answer | Promise<Answer>
+  >
+>
+
+export class HttpError extends Error {
+  constructor(
+    readonly status: number,
+    message: string,
+  ) {
+    super(message)
+  }
+}
+
+const STATUS_OF_CODE: Readonly<Record<string, number>> = {
+  CASSIO_INVALID: 400,
+  CASSIO_FORBIDDEN: 403,
+  CASSIO_UNAUTHORIZED: 403,
+  CASSIO_REFUSED: 429,
+}
+
+export function json(value: unknown, headers: Answer['headers'] = {}, status = 200): Answer {
+  const body = `${JSON.stringify(value)}\n`
+  return { status, headers: { 'Content-Type': 'application/json', ...headers }, body }
+}
+
+/** Consul's clients show the body as text, and mirrors read `detail`. */
+export function answerOfError(error: unknown): Answer {
+  const { code, message } = error as CassioError
+  const status = error instanceof HttpError ? error.status : (STATUS_OF_CODE[code] ?? 500)
+  const headers = { 'Content-Type': 'application/problem+json' }
+  return json({ status, detail: message, code }, headers, status)
+}
+
+/** @throws HttpError 404, 405 or 400 from the returned handler. */
+export function router(routes: Routes): Handler {
+  const table = Object.entries(routes).map(([route, handle]) => {
+    const [method, path] = route.split(' ') as [string, string]
+    return { method, start: path.replace(/\*$/, ''), takesRest: path.endsWith('*'), handle }
+  })
+  return (request) => {
+    const { path } = request
+    const rows = table.filter(({ start, takesRest }) =>
+      takesRest ? path.startsWith(start) : path === start,
+    )
+    if (rows.length === 0) throw new HttpError(404, `this agent has no route ${path}`)
+    const row = rows.find(({ method }) => method === request.method)
+    if (row !== undefined) return row.handle(request, unescaped(path.slice(row.start.length)))
+    throw new HttpError(405, `this route takes ${rows.map(({ method }) => method).join(' or ')}`)
+  }
+}
+
+function unescaped(text: string): string {
+  try {
+    return decodeURIComponent(text)
+  } catch {
+    throw new HttpError(400, 'the path is not escaped UTF-8; write a % as %25')
+  }
+}
+
+/**
+ * Refuses what a web page may have sent. The agent holds a credential, and serves no page itself.
+ * A browser names the page in `Origin` or `Sec-Fetch-Site`; but a site can also let its own name
+ * point to this machine, so `Host` must be a name that always means this machine.
+ * @throws HttpError 403 or 421.
+ */
+export function refuseWebPages(headers: Request['headers']): void {
+  const { origin, host = '', 'sec-fetch-site': site = 'none' } = headers
+  if (origin !== undefined || site !== 'none') {
+    throw new HttpError(403, 'web pages may not send requests to an agent')
+  }
+  const name = String(host).replace(/:\d+$/, '')
+  if (/\.localhost$/i.test(name) || isLoopbackHost(name)) return
+  const message = `an agent only accepts requests to localhost, not to ${JSON.stringify(host)}`
+  throw new HttpError(421, message)
+}
+
+/** Compares in a time that does not depend on where the texts differ. */
+export function isSameSecret(given: string, secret: string): boolean {
+  let difference = given.length ^ secret.length
+  for (let i = 0; i < given.length; i += 1) {
+    difference |= given.charCodeAt(i) ^ secret.charCodeAt(i % secret.length)
+  }
+  return difference === 0
+}
+
+/** @throws HttpError 400. */
+export function jsonBody({ body }: Request): unknown {
+  try {
+    return JSON.parse(body.toString().replace(/^\ufeff/, ''))
+  } catch (error) {
+    throw new HttpError(400, `the body is not JSON: ${(error as Error).message}`)
+  }
+}

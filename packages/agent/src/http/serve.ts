@@ -1,0 +1,177 @@
+import {
+  type Address,
+  type Connection,
+  type ConnectionHandlers,
+  type HttpRequest,
+  type HttpResponse,
+  HttpServer,
+  type HttpStream,
+  type Listener,
+  type Ports,
+  type Timer,
+  TLS_FIRST_BYTE,
+  type TlsContext,
+} from '@cassiopeia/env'
+import { type Answer, answerOfError, type Handler, HttpError, type Request } from './exchange'
+
+export type ServerPorts = Pick<Ports, 'clock' | 'timers' | 'network'>
+
+/** consul-template keeps a connection for each service that it follows. */
+const CONNECTIONS_MAX = 10_000
+/** The largest value of Consul's store. */
+const BODY_BYTES_MAX = 512 * 1024
+const HEADER_BYTES_MAX = 16 * 1024
+/** A connection is closed after this time without a complete request. Go's clients keep 90 s. */
+const IDLE_MS = 120_000
+/** The same before its first request. */
+const FIRST_REQUEST_MS = 10_000
+/** A reader of a stream that takes nothing for this long is disconnected. */
+const STALL_MS = 60_000
+
+interface Peer {
+  connection: Connection
+  stream?: HttpStream
+  deadline: Timer
+  readonly requests: Set<AbortController>
+}
+
+/**
+ * Serves HTTP. Closing the listener also closes its connections.
+ * @param tls If given, only encrypted connections are served.
+ */
+export async function serveHttp(
+  ports: ServerPorts,
+  address: Address,
+  handler: Handler,
+  tls?: TlsContext,
+): Promise<Listener> {
+  const server = new Server(ports, handler, tls)
+  const listener = await ports.network.listen(address, (connection) => server.accept(connection))
+  return {
+    address: listener.address,
+    close() {
+      for (const { connection } of server.peers) connection.destroy()
+      return listener.close()
+    },
+  }
+}
+
+class Server {
+  readonly peers = new Set<Peer>()
+  private readonly peerOf = new WeakMap<HttpStream, Peer>()
+  private readonly http: HttpServer
+
+  constructor(
+    private readonly ports: ServerPorts,
+    private readonly handler: Handler,
+    private readonly tls: TlsContext | undefined,
+  ) {
+    this.http = new HttpServer(
+      (request, response, stream) => void this.serve(request, response, this.peerOf.get(stream)!),
+      (stream, status, reason) => stream.refuse(`${status} Bad Request`, 'text/plain', reason),
+      { headerBytesMax: HEADER_BYTES_MAX, idleMs: IDLE_MS },
+      ports.clock,
+    )
+  }
+
+  accept(connection: Connection): void {
+    const deadline = this.ports.timers.after(FIRST_REQUEST_MS, () => peer.connection.destroy())
+    const peer: Peer = { connection, deadline, requests: new Set() }
+    const handlers: ConnectionHandlers = {
+      onData: (chunk) => {
+        peer.stream ??= this.http.serve(peer.connection)
+        this.peerOf.set(peer.stream, peer)
+        peer.stream.receive(chunk)
+      },
+      onDrain: () => peer.stream?.drained(),
+      onClose: () => {
+        this.peers.delete(peer)
+        peer.deadline.cancel()
+        peer.stream?.destroy()
+        for (const request of peer.requests) request.abort()
+      },
+    }
+    const { tls } = this
+    const encrypt = (chunk: Buffer) => {
+      if (chunk[0] === TLS_FIRST_BYTE)
+        peer.connection = connection.acceptTls!(chunk, tls!, handlers)
+      else {
+        connection.write(Buffer.from('HTTP/1.1 426 TLS Required\r\nContent-Length: 0\r\n\r\n'))
+        connection.end()
+      }
+    }
+    connection.setHandlers(tls === undefined ? handlers : { ...handlers, onData: encrypt })
+    this.peers.add(peer)
+    if (this.peers.size > CONNECTIONS_MAX) connection.destroy()
+  }
+
+  private async serve(incoming: HttpRequest, response: HttpResponse, peer: Peer): Promise<void> {
+    const gone = new AbortController()
+    peer.requests.add(gone)
+    let answer: Answer
+    try {
+      const request = await readRequest(incoming, response, gone.signal)
+      peer.deadline.cancel()
+      answer = await this.handler(request)
+    } catch (error) {
+      answer = answerOfError(error)
+    }
+    await this.send(answer, response, gone.signal).catch(() => peer.connection.reset())
+    peer.requests.delete(gone)
+    peer.deadline.cancel()
+    if (peer.requests.size > 0 || !this.peers.has(peer)) return
+    peer.deadline = this.ports.timers.after(IDLE_MS, () => peer.connection.destroy())
+  }
+
+  private async send(answer: Answer, response: HttpResponse, gone: AbortSignal): Promise<void> {
+    const { status = 200, headers = {}, body = '' } = answer
+    response.statusCode = status
+    // A browser must never take a stored value for a page.
+    response.setHeader('X-Content-Type-Options', 'nosniff')
+    for (const [name, value] of Object.entries(headers)) response.setHeader(name, value)
+    if (typeof body === 'string' || Buffer.isBuffer(body)) {
+      response.end(body)
+      return
+    }
+    for await (const piece of body) {
+      if (gone.aborted) return
+      if (!response.write(piece)) await this.drained(response, gone)
+    }
+    response.end()
+  }
+
+  private drained(response: HttpResponse, gone: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const timer = this.ports.timers.after(STALL_MS, () => reject(new Error('stalled')))
+      const end = () => {
+        timer.cancel()
+        gone.removeEventListener('abort', end)
+        resolve()
+      }
+      gone.addEventListener('abort', end)
+      response.once('drain', end)
+    })
+  }
+}
+
+async function readRequest(
+  incoming: HttpRequest,
+  response: HttpResponse,
+  signal: AbortSignal,
+): Promise<Request> {
+  const { method = 'GET', url = '/', headers } = incoming
+  if (headers.expect !== undefined) response.writeContinue()
+  const parts: Buffer[] = []
+  let bytes = 0
+  for await (const part of incoming as AsyncIterable<Buffer>) {
+    bytes += part.length
+    // The rest is read and dropped, so that the client gets to read the answer.
+    if (bytes <= BODY_BYTES_MAX) parts.push(part)
+  }
+  if (bytes > BODY_BYTES_MAX) {
+    throw new HttpError(413, `the body has more than ${BODY_BYTES_MAX} bytes`)
+  }
+  const [path = '', search = ''] = url.split(/\?(.*)/s)
+  const query = new URLSearchParams(search)
+  return { method, path, search, query, headers, body: Buffer.concat(parts), signal }
+}

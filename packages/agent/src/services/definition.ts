@@ -1,0 +1,98 @@
+import { isObject, quoted, type Service, serviceProblems } from '../catalog/records'
+import {
+  CHECK_DEFAULTS,
+  type Check,
+  INTERVAL_MS_MIN,
+  parseTarget,
+  readDuration,
+} from '../checks/check'
+
+/** A service of this host, as flags, settings or a request define it. Pure. */
+export interface Definition extends Omit<Service, 'host' | 'status' | 'reason'> {
+  readonly checks: readonly Check[]
+  /** The service is not listed after it has been critical for this long. */
+  readonly removeAfterMs?: number | undefined
+}
+
+/** The host on which services run. */
+export interface Place {
+  readonly host: string
+  /** The address of services that name none. */
+  readonly address: string
+}
+
+export const CHECKS_MAX = 16
+
+const FIELDS = 'name id address port tags meta check every timeout failures remove-after'.split(' ')
+
+/** Checks get the ids that Consul gives them, by which programs report to ttl checks. */
+export function checkId(serviceId: string, index: number, count: number): string {
+  return count === 1 ? `service:${serviceId}` : `service:${serviceId}:${index + 1}`
+}
+
+/** Collects the mistakes of several fields, so that all are reported at once. */
+export class Mistakes {
+  readonly all: string[] = []
+
+  /** @returns what `read` returns; undefined if the value is absent, or if `read` throws. */
+  read<T>(name: string, value: unknown, read: (value: unknown) => T): T | undefined {
+    try {
+      return value === undefined ? undefined : read(value)
+    } catch (error) {
+      this.all.push(`${name}: ${(error as Error).message}`)
+      return undefined
+    }
+  }
+
+  duration(name: string, value: unknown, minMs = INTERVAL_MS_MIN): number | undefined {
+    return this.read(name, value, (text) => readDuration(text, minMs))
+  }
+}
+
+/**
+ * Reads a service from the fields of a settings file, or from flags. Numbers may be text.
+ * @returns the definition, or all its mistakes.
+ */
+export function readDefinition(fields: unknown, place: Place): Definition | string[] {
+  if (!isObject(fields)) return ['expected a service, such as { name: web, port: 8080 }']
+  const mistakes = new Mistakes()
+  for (const name of Object.keys(fields).filter((each) => !FIELDS.includes(each))) {
+    mistakes.all.push(`unknown field ${quoted(name)}; a service has ${FIELDS.join(', ')}`)
+  }
+  const { name, address = place.address, tags = [], meta = {}, check = [] } = fields
+  const port = numberOf(fields.port ?? 0)
+  const id = fields.id ?? (port === 0 ? name : `${name}-${port}`)
+  const record = { id, name, address, port, tags: listOf(tags), meta }
+  const problems = serviceProblems({ ...record, host: place.host, status: 'passing' })
+  // A mistake in the name or the port is not reported again for the id that is made of them.
+  const isOwn = (problem: string) => fields.id !== undefined || !problem.startsWith('id ')
+  mistakes.all.push(...problems.filter(isOwn))
+  const terms = {
+    everyMs: mistakes.duration('every', fields.every) ?? CHECK_DEFAULTS.everyMs,
+    timeoutMs: mistakes.duration('timeout', fields.timeout, 1) ?? CHECK_DEFAULTS.timeoutMs,
+    failures: mistakes.read('failures', fields.failures, readFailures) ?? CHECK_DEFAULTS.failures,
+  }
+  const texts = listOf(check)
+  if (texts.length > CHECKS_MAX) mistakes.all.push(`a service has at most ${CHECKS_MAX} checks`)
+  const checks = texts.flatMap((text, i) => {
+    const target = mistakes.read('check', text, (each) => parseTarget(String(each)))
+    return target ? [{ id: checkId(String(id), i, texts.length), target, ...terms }] : []
+  })
+  const removeAfterMs = mistakes.duration('remove-after', fields['remove-after'])
+  if (mistakes.all.length > 0) return mistakes.all
+  return { ...record, checks, removeAfterMs } as Definition
+}
+
+export function readFailures(value: unknown): number {
+  const count = numberOf(value) as number
+  if (Number.isInteger(count) && count >= 1 && count <= 1_000) return count
+  throw new RangeError(`expected a whole number from 1 to 1000, not ${quoted(value)}`)
+}
+
+function numberOf(value: unknown): unknown {
+  return typeof value === 'string' && /^\d{1,9}$/.test(value) ? Number(value) : value
+}
+
+function listOf(value: unknown): unknown[] {
+  return Array.isArray(value) ? value : [value]
+}

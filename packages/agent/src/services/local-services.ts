@@ -1,0 +1,179 @@
+import type { Logger, Timer } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
+import { type Service, type Status, serviceKey } from '../catalog/records'
+import { worstOf } from '../checks/check'
+import { type CheckPorts, Monitor } from '../checks/monitor'
+import type { Definition, Place } from './definition'
+import type { Registrar } from './registrar'
+
+/** A lease has at most 10,000 keys, and deleted ones count for some seconds. */
+export const SERVICES_MAX = 5_000
+
+export interface LocalService {
+  readonly definition: Definition
+  readonly key: string
+  readonly monitors: readonly Monitor[]
+  /** Undefined until each check has had a result. */
+  record: Service | undefined
+  /** The reason, if this one instance is in maintenance. */
+  maintenance: string | undefined
+  /** Whether it has been critical for `removeAfterMs`, and so is not listed. */
+  isOverdue: boolean
+}
+
+interface Entry extends LocalService {
+  removal: Timer | undefined
+  readonly onOverdue: (() => void) | undefined
+}
+
+/** The services of this process: it runs their checks, and gives their records to the registrar. */
+export class LocalServices {
+  private readonly entries = new Map<string, Entry>()
+  private readonly reasonsByName = new Map<string, string>()
+  private isOpen = false
+  private isDraining = false
+
+  constructor(
+    readonly place: Place,
+    private readonly registrar: Pick<Registrar, 'put'>,
+    private readonly ports: CheckPorts & { readonly logger: Logger },
+  ) {}
+
+  get(id: string): LocalService | undefined {
+    return this.entries.get(id)
+  }
+
+  all(): LocalService[] {
+    return [...this.entries.values()]
+  }
+
+  monitor(checkId: string): Monitor | undefined {
+    for (const { monitors } of this.entries.values()) {
+      const found = monitors.find(({ check }) => check.id === checkId)
+      if (found !== undefined) return found
+    }
+    return undefined
+  }
+
+  /**
+   * Adds a service, or replaces the one with its id. The old record stays listed until the new
+   * checks have results, and a ttl check keeps its status.
+   * @param onOverdue Called when the service has been critical for `removeAfterMs`.
+   * @throws CassioError CASSIO_REFUSED beyond `SERVICES_MAX`.
+   */
+  add(definition: Definition, onOverdue?: () => void): LocalService {
+    const before = this.entries.get(definition.id)
+    if (before && JSON.stringify(before.definition) === JSON.stringify(definition)) return before
+    if (before === undefined && this.entries.size >= SERVICES_MAX) {
+      throw new CassioError('CASSIO_REFUSED', `a host has at most ${SERVICES_MAX} services`)
+    }
+    const key = serviceKey({ ...definition, host: this.place.host })
+    if (before?.key === key) stop(before)
+    else this.remove(definition.id)
+    const monitors = definition.checks.map((check) => {
+      const last = before?.monitors.find((each) => each.check.id === check.id)
+      const initial = last?.status ?? check.initial
+      return new Monitor({ ...check, initial }, this.ports, () => this.publish(entry))
+    })
+    const entry: Entry = {
+      definition,
+      key,
+      monitors,
+      record: undefined,
+      maintenance: before?.maintenance,
+      isOverdue: false,
+      removal: undefined,
+      onOverdue,
+    }
+    this.entries.set(definition.id, entry)
+    for (const monitor of monitors) monitor.start()
+    this.publish(entry)
+    return entry
+  }
+
+  remove(id: string): void {
+    const entry = this.entries.get(id)
+    if (entry === undefined) return
+    stop(entry)
+    this.entries.delete(id)
+    this.registrar.put(entry.key, undefined)
+  }
+
+  /** @param reason Undefined ends the maintenance. */
+  maintain(id: string, reason: string | undefined): void {
+    const entry = this.entries.get(id)
+    if (entry === undefined) return
+    entry.maintenance = reason
+    this.publish(entry)
+  }
+
+  /** Like `maintain`, for all present and later instances of a service. */
+  maintainAll(name: string, reason: string | undefined): void {
+    if (reason === undefined) this.reasonsByName.delete(name)
+    else this.reasonsByName.set(name, reason)
+    this.publishAll()
+  }
+
+  /** Begins to register. Before this, a service in maintenance could be listed as healthy. */
+  open(): void {
+    this.isOpen = true
+    this.publishAll()
+  }
+
+  drain(): void {
+    this.isDraining = true
+    this.publishAll()
+  }
+
+  /** Stops the checks. The keys stay until the lease ends. */
+  close(): void {
+    for (const entry of this.entries.values()) stop(entry)
+    this.entries.clear()
+  }
+
+  private publishAll(): void {
+    for (const entry of this.entries.values()) this.publish(entry)
+  }
+
+  private publish(entry: Entry): void {
+    const statuses = entry.monitors.flatMap(({ status }) => status ?? [])
+    if (statuses.length < entry.monitors.length) return
+    const { id, name, address, port, tags, meta } = entry.definition
+    const reason = entry.maintenance ?? this.reasonsByName.get(name)
+    let status: Status = reason === undefined ? worstOf(statuses) : 'maintenance'
+    if (this.isDraining) status = 'draining'
+    if (status !== entry.record?.status) {
+      const output = entry.monitors.find((each) => each.status !== 'passing')?.output
+      this.ports.logger.info(`${id} is ${status === 'maintenance' ? 'in ' : ''}${status}`, {
+        service: name,
+        ...(output && { output }),
+      })
+    }
+    const { host } = this.place
+    const why = status === 'maintenance' && reason ? { reason } : {}
+    entry.record = { id, name, host, address, port, tags, meta, status, ...why }
+    this.timeRemoval(entry, status)
+    if (this.isOpen) this.registrar.put(entry.key, entry.isOverdue ? undefined : entry.record)
+  }
+
+  private timeRemoval(entry: Entry, status: Status): void {
+    const { removeAfterMs, id } = entry.definition
+    if (status !== 'critical' || removeAfterMs === undefined) {
+      entry.removal?.cancel()
+      entry.removal = undefined
+      entry.isOverdue = false
+      return
+    }
+    entry.removal ??= this.ports.timers.after(removeAfterMs, () => {
+      this.ports.logger.warn(`${id} has been critical for too long, and is removed`)
+      entry.isOverdue = true
+      this.publish(entry)
+      entry.onOverdue?.()
+    })
+  }
+}
+
+function stop({ monitors, removal }: Entry): void {
+  removal?.cancel()
+  for (const monitor of monitors) monitor.close()
+}

@@ -1,0 +1,59 @@
+import type { CassioClient, Mirror } from '@cassiopeia/client'
+import type { Logger } from '@cassiopeia/env'
+import { refuseProblems, serviceProblems } from '../catalog/records'
+import type { LocalServices } from './local-services'
+
+/**
+ * A service is in maintenance on a host while the key `maintenance/NAME/HOST` exists. The key is
+ * under no lease, so it outlasts restarts. The holder of the service's lease follows the whole
+ * prefix, because nodes accept only a limited number of different watches.
+ */
+export const MAINTENANCE_PREFIX = 'maintenance/'
+
+/**
+ * @param reason Undefined ends the maintenance.
+ * @throws CassioError CASSIO_INVALID, and the errors of writes.
+ */
+export async function setMaintenance(
+  client: Pick<CassioClient, 'set' | 'del'>,
+  { name, host }: { readonly name: string; readonly host: string },
+  reason: string | undefined,
+): Promise<void> {
+  refuseProblems(problemsOf(name, host, reason))
+  const key = `${MAINTENANCE_PREFIX}${name}/${host}`
+  await (reason === undefined ? client.del(key) : client.set(key, reason))
+}
+
+/** Whether a text may stand in a record as the reason. */
+export function isReason(reason: unknown): reason is string {
+  return typeof reason === 'string' && problemsOf('x', 'x', reason).length === 0
+}
+
+/** Applies the keys of this host to its services, and lets them register once it knows all keys. */
+export async function followMaintenance(
+  mirror: Pick<Mirror, 'changes'>,
+  services: LocalServices,
+  logger: Logger,
+): Promise<void> {
+  try {
+    for await (const event of mirror.changes()) {
+      if (event.type === 'ready') {
+        services.open()
+        continue
+      }
+      const [, name, host] = event.key.split('/')
+      if (host !== services.place.host) continue
+      if (event.type === 'delete') services.maintainAll(name!, undefined)
+      else services.maintainAll(name!, isReason(event.value) ? event.value : '')
+    }
+  } catch (error) {
+    const reason = (error as Error).message
+    logger.info(`cassio service --maintenance has no effect here`, { reason })
+    services.open()
+  }
+}
+
+function problemsOf(name: string, host: string, reason: string | undefined): string[] {
+  const rest = { id: 'x', address: 'x', port: 0, tags: [], meta: {}, status: 'maintenance' }
+  return serviceProblems({ ...rest, name, host, reason })
+}

@@ -1,0 +1,195 @@
+import type { CassioClient, Lease } from '@cassiopeia/client'
+import { forEachLimited, type Ports, Rest } from '@cassiopeia/env'
+import type { CassioError } from '@cassiopeia/protocol'
+
+export interface RegistrarOptions {
+  readonly leaseName: string
+  readonly ttlMs?: number | undefined
+  /** Called for each key that the cluster has refused because of the login or its grants. */
+  readonly onRefused?: ((error: CassioError) => void) | undefined
+}
+
+const BACKOFF_MS_MIN = 250
+const BACKOFF_MS_MAX = 3_000
+/** Grants rarely change, and each refusal is a line in the audit log. */
+const REFUSED_PAUSE_MS = 30_000
+/** A new run of a lease must write its keys within 5 s, or they vanish for a moment. */
+const WRITES_IN_FLIGHT_MAX = 32
+
+export function isRefusal(error: unknown): boolean {
+  const code = (error as CassioError | undefined)?.code
+  return code === 'CASSIO_FORBIDDEN' || code === 'CASSIO_UNAUTHORIZED'
+}
+
+/**
+ * Keeps the keys of one lease equal to the values that it is given. It writes a key only when its
+ * value differs, tries again after failures, and writes all keys again under a new run of a lease
+ * that was lost. One key that fails does not delay the others.
+ */
+export class Registrar {
+  /** The keys whose last write has failed. */
+  readonly failures = new Map<string, CassioError>()
+  /** Whether any write has succeeded. */
+  hasWritten = false
+  private readonly wanted = new Map<string, object>()
+  private readonly unwritten = new Set<string>()
+  private readonly rest: Rest
+  private lease: Lease | undefined
+  /** Whether the next pass must take the lease again, because the last run cannot write. */
+  private needsRun = true
+  private isRunning = false
+  private hasNews = false
+  private isLeaving = false
+  private isClosed = false
+  private waiting: (() => void)[] = []
+
+  constructor(
+    private readonly client: Pick<CassioClient, 'lease'>,
+    private readonly ports: Pick<Ports, 'timers' | 'random' | 'logger'>,
+    private readonly options: RegistrarOptions,
+  ) {
+    this.rest = new Rest(ports.timers)
+  }
+
+  /** Whether the cluster has the wanted value of this key, as far as this host knows. */
+  isWritten(key: string): boolean {
+    return this.wanted.has(key) && !this.needsRun && !this.unwritten.has(key)
+  }
+
+  /** @param value Undefined deletes the key. */
+  put(key: string, value: object | undefined): void {
+    if (JSON.stringify(this.wanted.get(key)) === JSON.stringify(value)) return
+    if (value === undefined) this.wanted.delete(key)
+    else this.wanted.set(key, value)
+    // A key that may not be written may not be deleted either.
+    if (value === undefined && isRefusal(this.failures.get(key))) this.markDone(key)
+    else this.unwritten.add(key)
+    this.wake()
+  }
+
+  /** Resolves when each value that was put has been tried once, or after `ms`. */
+  tried(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.ports.timers.after(ms, () => {
+        this.waiting = this.waiting.filter((each) => each !== done)
+        resolve()
+      })
+      const done = () => {
+        timer.cancel()
+        resolve()
+      }
+      this.waiting.push(done)
+      this.wake()
+    })
+  }
+
+  /** From now on a lost lease is not taken again: a successor may have taken it over. */
+  leave(): void {
+    this.isLeaving = true
+  }
+
+  /** Releases the lease. If that fails, its keys are deleted after its time to live. */
+  async close(): Promise<void> {
+    this.isClosed = true
+    this.rest.wake()
+    if (this.lease?.signal.aborted === false) await this.lease.release().catch(() => {})
+  }
+
+  private wake(): void {
+    this.hasNews = true
+    this.rest.wake()
+    if (!this.isRunning) void this.run()
+  }
+
+  private async run(): Promise<void> {
+    this.isRunning = true
+    let backoffMs = BACKOFF_MS_MIN
+    while (!this.isClosed && (this.hasNews || this.unwritten.size > 0)) {
+      const waiting = this.waiting.splice(0)
+      this.hasNews = false
+      await this.pass()
+      for (const done of waiting) done()
+      if (this.hasNews || this.unwritten.size === 0 || this.isClosed) continue
+      const isRefused = [...this.unwritten].every((key) => isRefusal(this.failures.get(key)))
+      // The random part spreads the hosts that have lost their leases in the same outage.
+      const pauseMs = (isRefused ? REFUSED_PAUSE_MS : backoffMs) * (0.5 + this.ports.random.unit())
+      await this.rest.sleep(pauseMs)
+      backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)
+    }
+    for (const done of this.waiting.splice(0)) done()
+    this.isRunning = false
+  }
+
+  private async pass(): Promise<void> {
+    if (this.needsRun && this.isLeaving) this.unwritten.clear()
+    if (this.unwritten.size === 0) return
+    try {
+      if (this.needsRun) await this.takeLease()
+    } catch (error) {
+      for (const key of this.unwritten) this.fail(key, error as CassioError)
+      return
+    }
+    if (this.isClosed) return this.close()
+    await forEachLimited([...this.unwritten].values(), WRITES_IN_FLIGHT_MAX, (key) =>
+      this.write(key),
+    )
+  }
+
+  private async takeLease(): Promise<void> {
+    const { leaseName, ttlMs } = this.options
+    // The run before is lost when the new one begins, which is no reason for a third.
+    this.lease = undefined
+    const lease: Lease = await this.client.lease(leaseName, {
+      ttlMs,
+      onLost: ({ message }) => {
+        if (this.lease !== lease || this.isClosed) return
+        this.ports.logger.warn('lost the lease', { lease: leaseName, reason: message })
+        this.startOver()
+        this.wake()
+      },
+    })
+    this.lease = lease
+    this.needsRun = false
+  }
+
+  private async write(key: string): Promise<void> {
+    if (this.needsRun || this.isClosed) return
+    const value = this.wanted.get(key)
+    try {
+      await (value === undefined ? this.lease!.del(key) : this.lease!.set(key, value))
+      this.hasWritten = true
+      if (this.failures.has(key)) this.ports.logger.info('registered after a failure', { key })
+      this.failures.delete(key)
+      if (this.wanted.get(key) === value && !this.needsRun) this.markDone(key)
+    } catch (caught) {
+      const error = caught as CassioError
+      const isFenced = error.code === 'CASSIO_FENCED'
+      // The key belongs to another holder, or never was ours.
+      if (value === undefined && (isFenced || isRefusal(error)) && !this.wanted.has(key)) {
+        this.markDone(key)
+        return
+      }
+      this.fail(key, error)
+      if (isFenced) this.startOver()
+    }
+  }
+
+  private markDone(key: string): void {
+    this.unwritten.delete(key)
+    this.failures.delete(key)
+  }
+
+  private startOver(): void {
+    this.needsRun = true
+    for (const key of this.wanted.keys()) this.unwritten.add(key)
+  }
+
+  private fail(key: string, error: CassioError): void {
+    if (this.isClosed) return
+    if (this.failures.get(key)?.code !== error.code) {
+      this.ports.logger.warn('cannot register yet', { key, reason: error.message })
+    }
+    this.failures.set(key, error)
+    if (isRefusal(error)) this.options.onRefused?.(error)
+  }
+}

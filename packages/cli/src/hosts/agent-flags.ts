@@ -1,0 +1,60 @@
+/** The flags of `cassio agent`, which are also the names in its settings file. Pure. */
+
+export interface AgentFlag {
+  readonly name: string
+  /** Absent for a switch. Paths in a file are resolved from the file's directory. */
+  readonly value?: string
+  readonly summary: string
+  /** Whether the flag may be repeated, and the setting may be a list. */
+  readonly many?: boolean
+}
+
+export const AGENT_DEFAULT = '127.0.0.1:8500'
+export const DNS_DEFAULT = '127.0.0.1:8600'
+
+/** `cassio service` has these, too. */
+export const PLACE_FLAGS: readonly AgentFlag[] = [
+  { name: 'host', value: 'NAME', summary: "name of this host (default: the system's)" },
+  {
+    name: 'address',
+    value: 'ADDRESS',
+    summary: 'where others reach it (default: its first IPv4 address that is not loopback)',
+  },
+  {
+    name: 'ttl',
+    value: 'DURATION',
+    summary: 'the cluster removes it after it was silent for this long (default 15s)',
+  },
+  { name: 'log-level', value: 'LEVEL', summary: 'debug, info, warn, error or silent' },
+  { name: 'log-format', value: 'FORMAT', summary: 'text, json or auto (default)' },
+]
+
+export const AGENT_FLAGS: readonly AgentFlag[] = [
+  ...PLACE_FLAGS,
+  { name: 'label', value: 'NAME=VALUE', summary: 'a label of this host', many: true },
+  { name: 'listen', value: 'HOST:PORT', summary: `for HTTP (default ${AGENT_DEFAULT})` },
+  { name: 'dns', value: 'HOST:PORT', summary: `for DNS, or off (default ${DNS_DEFAULT})` },
+  { name: 'dns-domain', value: 'DOMAIN', summary: 'the end of all names (default consul)' },
+  {
+    name: 'datacenter',
+    value: 'NAME',
+    summary: "the name that Consul's clients see (default dc1)",
+  },
+  {
+    name: 'data',
+    value: 'PATH',
+    summary: 'directory for copies and registrations; without it none survives a restart',
+  },
+  { name: 'mirror', value: 'PREFIX', summary: 'keys that programs here may read', many: true },
+  { name: 'writable', value: 'PREFIX', summary: 'keys that they may also write', many: true },
+  { name: 'relay', value: 'HOST:PORT', summary: 'serve the copies to other agents there' },
+  { name: 'relay-cert', value: 'PATH', summary: "the relay's certificate" },
+  { name: 'relay-key', value: 'PATH', summary: 'its private key' },
+  { name: 'from', value: 'HOST:PORT,...', summary: 'follow these relays', many: true },
+  { name: 'relay-token-file', value: 'PATH', summary: 'what relays and their followers share' },
+  {
+    name: 'relay-ca',
+    value: 'PATH',
+    summary: "the CAs of the relays' certificates (default: those of --tls-ca, or of the secret)",
+  },
+]
