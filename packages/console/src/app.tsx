@@ -9,12 +9,13 @@ import { type Shortcut, Shortcuts } from './parts/shortcuts'
 import { ThemeChoice } from './parts/theme'
 import { usePoll } from './parts/use-poll'
 import { useSession } from './parts/use-session'
-import { isReadOnly, type Permits, permitsOf } from './permits'
+import { covers, isReadOnly, type Permits, permitsOf } from './permits'
 import { ChangesView } from './views/changes-view'
 import { ClusterView } from './views/cluster-view'
 import { FilesView } from './views/files-view'
 import { KeysView, type Selection } from './views/keys-view'
 import { PlacementView } from './views/placement-view'
+import { SqlView } from './views/sql-view'
 import { UsersView } from './views/users-view'
 
 const VIEWS = {
@@ -24,6 +25,7 @@ const VIEWS = {
   changes: 'Changes',
   files: 'Files',
   users: 'Users',
+  sql: 'SQL',
 }
 type View = keyof typeof VIEWS
 
@@ -44,6 +46,7 @@ function viewsFor({ read, write, abilities }: Permits, hasUsers: boolean): reado
     changes: read.length > 0,
     files: abilities.includes('read-files'),
     users: hasUsers && abilities.includes('users'),
+    sql: read.some((prefix) => covers([prefix], 'sql/') || covers(['sql/'], prefix)),
   }
   return (Object.keys(VIEWS) as View[]).filter((view) => isShown[view])
 }
@@ -175,6 +178,7 @@ export function App() {
             {view === 'changes' && <ChangesView onKey={openKey} />}
             {view === 'files' && <FilesView mayWrite={permits.abilities.includes('write-files')} />}
             {view === 'users' && isIn && <UsersView />}
+            {view === 'sql' && isIn && <SqlView />}
           </div>
         )}
       </main>
