@@ -36,7 +36,7 @@ class InlineRunner implements JobRunner {
     private readonly ports: WorkerPorts,
   ) {}
 
-  perform(job: unknown, { onProgress }: JobOptions): Promise<unknown> {
+  perform(job: unknown, { onProgress, onStart }: JobOptions): Promise<unknown> {
     const { timers } = this.ports
     const context = new InlineContext(this.ports, onProgress)
     this.context = context
@@ -52,6 +52,12 @@ class InlineRunner implements JobRunner {
           (result) => settle(() => resolve(result)),
           (error) => settle(() => reject(restoreError(describeError(error)))),
         )
+      })
+      onStart?.((message) => {
+        const plain = plainData(message)
+        timers.soon(() => {
+          if (!context.settled) context.onMessage?.(plain)
+        })
       })
     })
   }
@@ -77,6 +83,7 @@ class InlineContext implements WorkerContext {
   cancelled = false
   /** Set when the caller has the result. Later progress messages of the job are dropped. */
   settled = false
+  onMessage?: (message: unknown) => void
 
   constructor(
     { disk, clock, timers }: WorkerPorts,

@@ -48,6 +48,8 @@ export interface WorkerContext extends WorkerPorts {
    * Whether the caller no longer needs the result. A job should check this now and then, and throw.
    */
   readonly cancelled: boolean
+  /** Gets what the caller sends, in order. A job must set it before its first `await`. */
+  onMessage?: (message: unknown) => void
 }
 
 export interface JobOptions {
@@ -55,6 +57,11 @@ export interface JobOptions {
   readonly transfer?: readonly ArrayBuffer[]
   /** Called in order, and never after the job's promise has settled. */
   readonly onProgress?: (message: unknown) => void
+  /**
+   * Called when the job is passed to the worker. `send` passes plain data to the job's `onMessage`,
+   * and does nothing once the job has ended. The caller must limit how much it sends.
+   */
+  readonly onStart?: (send: (message: unknown) => void) => void
 }
 
 export interface WorkerHandle {

@@ -7,6 +7,7 @@ import type { MemberRole, MoveProgress } from './members'
 import { pack, unpack } from './message-pack'
 import type { Problem } from './problem'
 import type { RepairMethod } from './repair-calls'
+import type { SqlMethod } from './sql-wire'
 import type { TlsStatus } from './tls-status'
 
 /**
@@ -35,6 +36,7 @@ import type { TlsStatus } from './tls-status'
  * | repair-*    | see `repair-calls.ts`; node to node | |
  * | access, …   | see `access/access-calls.ts` | |
  * | lease-*, leases | see `lease-calls.ts` | |
+ * | sql-*       | see `sql-wire.ts` | |
  * | watch       | `WatchParams`       | `WatchAnswer`                                         |
  * | changes     | `ChangesParams`     | `ChangesAnswer`; node to node                         |
  */
@@ -71,6 +73,7 @@ export type ControlMethod =
   | RepairMethod
   | AccessMethod
   | LeaseMethod
+  | SqlMethod
 
 export interface NodeLoad {
   /**

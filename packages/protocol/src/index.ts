@@ -337,6 +337,7 @@ export * from './serial-calls'
 export * from './serial-record'
 export { checkSizes, keyLengthError, sizeFault, valueLengthError } from './sizes'
 export type * from './sql-calls'
+export * from './sql-wire'
 export {
   compareStamps,
   formatStamp,

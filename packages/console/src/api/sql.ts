@@ -51,7 +51,7 @@ export async function runQuery(
 
 /** Returns the CREATE statements of the tables. @throws Problem. */
 export async function readSchema(signal: AbortSignal): Promise<string> {
-  return (await askJson<{ readonly text: string }>('/v1/schema', { signal })).text
+  return (await askJson<{ readonly sql: string }>('/v1/schema', { signal })).sql
 }
 
 function exactInteger(_: string, value: unknown, context?: { readonly source?: string }): unknown {

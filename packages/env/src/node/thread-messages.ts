@@ -18,6 +18,12 @@ export interface ThreadRequest {
   readonly job: unknown
 }
 
+/** A message for the running job. */
+export interface ThreadMessage {
+  readonly id: number
+  readonly message: unknown
+}
+
 export type ThreadReply =
   | { readonly type: 'progress'; readonly id: number; readonly message: unknown }
   | { readonly type: 'done'; readonly id: number; readonly result: unknown }

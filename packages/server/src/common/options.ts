@@ -138,6 +138,13 @@ export interface NodeOptions {
   readonly repairShare?: number | undefined
   /** Clients can only read through this node. Writes from other nodes are stored. Default false. */
   readonly readOnly?: boolean | undefined
+  /**
+   * Keeps the SQL view open from the start. Default false: it opens with the first request, and
+   * closes ten minutes after the last.
+   */
+  readonly sql?: boolean | undefined
+  /** The memory for the tables of the SQL view, in bytes. 1 MiB to 1.5 GiB; default 512 MiB. */
+  readonly sqlBytesMax?: number | undefined
   /** Largest value, in bytes. 1 to 16 MiB; default 1 MiB. */
   readonly maxValueBytes?: number | undefined
   /**
@@ -409,6 +416,12 @@ export const NODE_OPTIONS: OptionTable<NodeOptions> = Object.freeze({
     default: false,
     doc: 'Clients can only read here; writes from other nodes are stored.',
   },
+  sql: {
+    type: 'flag',
+    default: false,
+    doc: 'Keeps the SQL view open, instead of closing it ten minutes after its last use.',
+  },
+  sqlBytesMax: integer(512 * MIB, MIB, 1536 * MIB, 'Bytes of memory for the tables of SQL.'),
   maxValueBytes: integer(VALUE_BYTES_DEFAULT, 1, VALUE_BYTES_MAX, 'Largest value, in bytes.'),
   maxClockAheadMs: integer(
     10_000,

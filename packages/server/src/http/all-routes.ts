@@ -1,4 +1,5 @@
 import type { NodeContext } from '../keyspace/node-context'
+import type { SqlService } from '../sql/sql-service'
 import { type Route, route } from './exchange/route'
 import { HttpServices } from './exchange/services'
 import { fileRoutes } from './files/file-routes'
@@ -10,13 +11,14 @@ import { counterRoutes } from './routes/counter-routes'
 import { keyRoutes } from './routes/key-routes'
 import { listRoutes } from './routes/list-routes'
 import { sessionRoutes } from './routes/session-routes'
+import { sqlRoutes } from './routes/sql-routes'
 import { tokenRoutes } from './routes/token-routes'
 import { trafficRoutes } from './routes/traffic-routes'
 import { userRoutes } from './routes/user-routes'
 import { watchRoutes } from './routes/watch-routes'
 
 /** All routes except those for health checks. */
-export function allRoutes(node: NodeContext): readonly Route[] {
+export function allRoutes(node: NodeContext, sql: () => SqlService): readonly Route[] {
   const services = new HttpServices(node)
   const routes: Route[] = [
     ...keyRoutes(services),
@@ -29,6 +31,7 @@ export function allRoutes(node: NodeContext): readonly Route[] {
     ...userRoutes(services),
     ...tokenRoutes(services),
     ...watchRoutes(services),
+    ...sqlRoutes(services, sql),
     ...consoleRoutes(),
     ...trafficRoutes(services),
     route({

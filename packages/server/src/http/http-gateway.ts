@@ -7,6 +7,7 @@ import {
   type HttpStream,
 } from '@cassiopeia/env'
 import type { NodeContext } from '../keyspace/node-context'
+import type { SqlService } from '../sql/sql-service'
 import type { Api } from './api'
 import { HttpSession } from './exchange/http-session'
 import { INVALID } from './exchange/parameters'
@@ -41,6 +42,7 @@ export class HttpGateway {
     private readonly health: HealthSource,
     private readonly node: NodeContext,
     clock: Clock,
+    private readonly sql: () => SqlService,
   ) {
     const options = { headerBytesMax: HEADER_BYTES_MAX, idleMs: node.settings.httpIdleMs }
     this.server = new HttpServer(
@@ -146,6 +148,6 @@ export class HttpGateway {
     // Loads the routes and the libraries that they need.
     const { Api } = require('./api') as typeof import('./api')
     const { allRoutes } = require('./all-routes') as typeof import('./all-routes')
-    return new Api(allRoutes(this.node), this.node)
+    return new Api(allRoutes(this.node, this.sql), this.node)
   }
 }

@@ -30,6 +30,7 @@ export interface DrainParts {
   readonly coordinator: Coordinator
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
+  readonly sql: { readonly writesInFlight: number } | undefined
 }
 
 /**
@@ -55,7 +56,8 @@ export async function drain(parts: DrainParts): Promise<void> {
     const mayLeave = elapsedMs < GOODBYES_MS_MAX
     redis.endSessions(mayLeave ? SILENCE_MS : 0)
     const leaving = [...clients].filter(({ knowsLeaving }) => knowsLeaving).length
-    const requests = coordinator.unanswered + serial.inFlight + transactions.size + http.exchanges
+    const changes = serial.inFlight + transactions.size + (parts.sql?.writesInFlight ?? 0)
+    const requests = coordinator.unanswered + changes + http.exchanges
     isBusy =
       (mayLeave && leaving + http.size + redis.sessions.size > 0) ||
       (elapsedMs < ANSWERS_MS_MAX && requests > 0)

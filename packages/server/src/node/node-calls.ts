@@ -3,6 +3,7 @@ import {
   CassioError,
   encodeMapForClients,
   type HotKeysReport,
+  isSqlMethod,
   keyHash,
   type ScanParams,
   type SerialParams,
@@ -35,6 +36,7 @@ import { carryOutPassed } from '../redis/commands/passed-commands'
 import type { RespGateway } from '../redis/resp-gateway'
 import type { RepairService } from '../repair/repair-service'
 import { answerPage } from '../replica/page-reader'
+import type { SqlService } from '../sql/sql-service'
 import { answerFences } from '../streaming/move-fences'
 import { LEVELS, type LevelCode, SERIAL, Verb } from '../telemetry/request-times'
 import type { ClusterView } from '../topology/cluster-view'
@@ -52,6 +54,7 @@ export interface NodeCallsParts {
   readonly members: MembersService
   readonly accessCalls: AccessCalls
   readonly leases: Leases
+  readonly sql: () => SqlService
   readonly calls: PeerCalls
   readonly node: NodeContext
   readonly redis: RespGateway
@@ -106,6 +109,7 @@ export class NodeCalls {
     if (method === 'explain') return this.explainer.explain(view, params, deadlineMs)
     const answer = this.ofRequest(view, method, params, deadlineMs, login)
     if (answer !== undefined) return answer
+    if (isSqlMethod(method)) return this.parts.sql().answer(method, params, deadlineMs, login)
     if (!isLeaseMethod(method)) return unknownMethod(method)
     return this.parts.leases.answer(method, params, deadlineMs, login)
   }

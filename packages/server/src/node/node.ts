@@ -42,6 +42,7 @@ import { RespGateway } from '../redis/resp-gateway'
 import { RepairService } from '../repair/repair-service'
 import { ReplicaService } from '../replica/replica-service'
 import { NodeReports } from '../reports/node-reports'
+import type { SqlService } from '../sql/sql-service'
 import { type Mover, openMover } from '../streaming/open-mover'
 import type { ClusterView } from '../topology/cluster-view'
 import { readFoundedNode } from '../topology/founded-node'
@@ -111,6 +112,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
   private readonly clients = new Set<ClientSession>()
   private readonly files: FileSweeper
   private readonly leases: Leases
+  private sqlService: SqlService | undefined
   private readonly regular: SharedTimer
   private regularWork: Timer | undefined
   private settleFormed!: { resolve(map: ClusterMap): void; reject(error: CassioError): void }
@@ -232,7 +234,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       () => time.refresh(),
     )
     this.redis = new RespGateway(this.context, others, findCommand)
-    this.http = new HttpGateway(this, this.context, clock)
+    this.http = new HttpGateway(this, this.context, clock, () => this.sql)
     const files = {
       isReadOnly: settings.readOnly,
       wallMs: () => clock.wallMs(),
@@ -244,6 +246,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.leases = new Leases({ node: this.context, store, serial, nodeId: identity.nodeId })
     this.nodeCalls = new NodeCalls({
       leases: this.leases,
+      sql: () => this.sql,
       node: this.context,
       redis: this.redis,
       members: this.members,
@@ -505,6 +508,13 @@ export class Node implements AcceptorOwner, MembershipOwner {
     return this.context.isStopping
   }
 
+  /** Nodes that get no SQL do not load its code. */
+  private get sql(): SqlService {
+    const loaded = require('../sql/sql-service') as typeof import('../sql/sql-service')
+    this.sqlService ??= new loaded.SqlService(this.context, this.ports)
+    return this.sqlService
+  }
+
   private async open(): Promise<void> {
     // A restarted node must not accept plain text until its other parts have read the map.
     const { dataDirectory } = this.settings
@@ -534,6 +544,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       tls: this.parts.tls,
     })
     void this.join()
+    if (this.settings.sql) this.formed.then(() => this.sql.keepOpen()).catch(() => {})
   }
 
   /** Makes this node a member of the cluster that it joins, if it joins one. */
@@ -554,11 +565,13 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.settleFormed.reject(new CassioError('CASSIO_CLOSED', 'the node was stopped'))
     this.watches.close()
     this.leases.close()
+    this.sqlService?.endStreams()
     const { acceptor, gossipService, clients, redis, http, coordinator, timers, time } = this
     const gateways = { acceptor, clients, redis, http }
     const { serial, transactions } = this.parts
-    const requests = { coordinator, serial, transactions }
+    const requests = { coordinator, serial, transactions, sql: this.sqlService }
     if (!this.failed) await drain({ ...gateways, ...requests, gossipService, timers, time })
+    const sqlClosed = this.sqlService?.close()
     this.gossipService.close()
     this.regularWork?.cancel()
     this.coordinator.close()
@@ -567,7 +580,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.parts.calls.close()
     this.parts.joining?.close()
     this.membership.close()
-    await Promise.all([this.mover.close(), this.repair.close()])
+    await Promise.all([this.mover.close(), this.repair.close(), sqlClosed])
     await this.acceptor.close()
     this.repeatedLines.close()
     await Promise.all([this.parts.hints.close(), promisesKept, this.parts.audit.close()])

@@ -23,6 +23,18 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'lease-write': 'login',
   'lease-release': 'login',
   leases: 'login',
+  // These need 'read' for each table that they read, and 'update' for each row that they change.
+  'sql-query': 'login',
+  'sql-write': 'login',
+  'sql-subscribe': 'login',
+  'sql-changes': 'login',
+  'sql-unsubscribe': 'login',
+  // These two show only the tables that the caller may read.
+  'sql-schema': 'login',
+  'sql-state': 'login',
+  // These two need 'update' for the key sql/.schema.
+  'sql-plan-schema': 'login',
+  'sql-apply-schema': 'login',
   map: 'login',
   whoami: 'login',
   // Tokens of others need 'users'.

@@ -28,6 +28,16 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   // Lines that set or delete need 'write' instead.
   'POST /v1/batch': 'read',
 
+  // These need 'read' for each table that they read, and 'update' for each row that they change.
+  'POST /v1/queries': 'read',
+  'POST /v1/transactions': 'update',
+  'POST /v1/subscriptions': 'read',
+  'GET /v1/subscriptions/{id}': 'read',
+  'POST /v1/updates/{table}': 'read',
+  'GET /v1/schema': 'read',
+  // The key is sql/.schema.
+  'PUT /v1/schema': 'update',
+
   // It is computed from the map that every client gets.
   'GET /v1/placement': 'login',
   'GET /v1/status': 'metrics',

@@ -17,6 +17,8 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   // These two leave out the keys that the user may not read.
   scan: 'read',
   watch: 'read',
+  // For each table that it reads. Changed rows, and sql/.schema with --schema, need 'update'.
+  sql: 'read',
   // With --prefix it needs 'read' for all keys with that prefix.
   export: 'read-all',
   // With --verify it needs 'read' instead.

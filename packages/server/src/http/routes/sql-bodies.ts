@@ -1,0 +1,75 @@
+import { isUtf8 } from 'node:buffer'
+import {
+  InexactNumberError,
+  readJson,
+  type SqlParameter,
+  type SqlStatement,
+  writeJson,
+} from '@cassiopeia/protocol'
+import { invalid, isObject } from '../exchange/json-body'
+
+/**
+ * Reads the bodies of SQL requests: Corrosion's JSON, or plain SQL, which never begins as that
+ * does. Pure. All functions throw CassioError CASSIO_INVALID.
+ */
+
+const FORMS = '"SQL", ["SQL", [1, 2]], ["SQL", {":name": 1}] or {"query": "SQL", "params": [1]}'
+
+export function readStatement(body: Buffer): SqlStatement {
+  return statementOf(readBody(body))
+}
+
+export function readStatements(body: Buffer): SqlStatement[] {
+  const json = readBody(body)
+  return Array.isArray(json) ? json.map(statementOf) : [statementOf(json)]
+}
+
+/** A schema is SQL, or a list of its statements. */
+export function readSchema(body: Buffer): string {
+  return readStatements(body)
+    .map(({ sql }) => sql)
+    .join('\n;\n')
+}
+
+function readBody(body: Buffer): unknown {
+  if (!isUtf8(body) || (body.length > 1 && (body[0] === 0 || body[1] === 0))) {
+    throw invalid('the body is not in UTF-8; if it is UTF-16, save it as UTF-8')
+  }
+  const text = body.toString('utf8').replace(/^\ufeff/, '')
+  if (!/^\s*["[{]/.test(text)) return text
+  try {
+    return readJson(text)
+  } catch (error) {
+    if (error instanceof InexactNumberError) throw invalid(error.message)
+    throw invalid(`the body is not valid JSON; a statement is ${FORMS}`)
+  }
+}
+
+function statementOf(json: unknown): SqlStatement {
+  const [sql, params, surplus]: unknown[] = Array.isArray(json)
+    ? json
+    : isObject(json)
+      ? [json.query, json.params ?? json.named_params]
+      : [json]
+  if (typeof sql === 'string' && surplus === undefined) {
+    if (params === undefined || params === null) return { sql }
+    if (Array.isArray(params)) return { sql, params: params.map(parameterOf) }
+    if (isObject(params)) {
+      const named = Object.entries(params).map(([name, each]) => [name, parameterOf(each)])
+      return { sql, params: Object.fromEntries(named) }
+    }
+  }
+  throw invalid(`a statement must be ${FORMS}`)
+}
+
+/** A list of bytes is a BLOB. Other lists and objects are their JSON, as text. */
+function parameterOf(json: unknown): SqlParameter {
+  if (typeof json !== 'object' || json === null) return json as SqlParameter
+  const isByte = (each: unknown) => typeof each === 'number' && (each & 0xff) === each
+  if (Array.isArray(json) && json.every(isByte)) return Buffer.from(json)
+  try {
+    return writeJson(json)
+  } catch {
+    throw invalid('a parameter is nested too deeply')
+  }
+}

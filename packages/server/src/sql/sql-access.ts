@@ -1,0 +1,56 @@
+import type { SqlAccess, TransactionParams } from '@cassiopeia/protocol'
+import type { Login } from '../access/login'
+
+/**
+ * Permissions in SQL. The view shows a table only to a caller that may read all of its keys. The
+ * node checks each row that is changed, by the caller's login at the time of the commit.
+ */
+
+export const SQL_PREFIX = Buffer.from('sql/')
+const SCHEMA_KEY = Buffer.from('sql/.schema')
+/** The view's own keys, which it writes along with rows. No table has such a name. */
+const OWN_PREFIX = Buffer.from('sql/.')
+const SLASH = 0x2f
+
+/** A grant to write some rows of a table counts for the table here, as `checkCommit` follows. */
+export function accessOf({ permissions }: Login): SqlAccess {
+  const write = permissions.write.prefixes.map((prefix) => {
+    const end = startsWith(prefix, SQL_PREFIX) ? prefix.indexOf(SLASH, SQL_PREFIX.length) : -1
+    return end < 0 ? prefix : prefix.subarray(0, end + 1)
+  })
+  return { read: permissions.read.prefixes, write }
+}
+
+/**
+ * Checks the prefixes that a request reads as tables, and records its reads in the audit log.
+ * @throws as `Login.check`.
+ */
+export function checkReads(login: Login, what: string, params: unknown): void {
+  if (login.isUnchecked) return
+  login.check('login', what)
+  const { permissions } = login
+  if (!permissions.readableWithin(SQL_PREFIX).isEmpty) login.readableWithin(SQL_PREFIX, what)
+  const { tables } = (params ?? {}) as { readonly tables?: object }
+  for (const text of Object.values(tables ?? {})) {
+    const prefix = Buffer.from(String(text))
+    if (!permissions.mayRead(prefix)) throw login.refuse('read', what, prefix)
+    login.readableWithin(prefix, what)
+  }
+}
+
+/** @throws as `Login.checkKey`. */
+export function checkSchemaChange(login: Login, what: string): void {
+  if (!login.permissions.mayWrite(SCHEMA_KEY)) throw login.refuse('write', what, SCHEMA_KEY)
+}
+
+/** @throws as `Login.checkKey`. */
+export function checkCommit(login: Login, what: string, { writes }: TransactionParams): void {
+  for (const { key } of writes) {
+    if (key.equals(SCHEMA_KEY)) login.checkKey('write', what, key)
+    else if (!startsWith(key, OWN_PREFIX)) login.checkKey('update', what, key)
+  }
+}
+
+function startsWith(bytes: Buffer, prefix: Buffer): boolean {
+  return prefix.equals(bytes.subarray(0, prefix.length))
+}

@@ -1,0 +1,119 @@
+import type { Timers } from '@cassiopeia/env'
+import {
+  CassioError,
+  errorToWire,
+  type SqlAccess,
+  type WireError,
+} from '@cassiopeia/protocol'
+
+/** The messages between a node and the thread of its view. Times are those of the node's clock. */
+
+/** The job that the thread runs for as long as the view is open. */
+export interface ViewJob {
+  readonly sqlite: Uint8Array
+  readonly bytesMax: number
+  readonly seed: string
+}
+
+/** The encoding of answers and events: `PackedSql` for the SDK, or the JSON of HTTP. */
+export type Form = 'packed' | 'json'
+
+/** An answer or event, ready to be sent. */
+export type Encoded = readonly Buffer[]
+
+export type Question = 'query' | 'write' | 'schema' | 'planSchema' | 'applySchema' | 'state'
+export type Following = 'subscribe' | 'resume' | 'followTable'
+
+export interface ViewRequest {
+  readonly type: 'request'
+  readonly id: number
+  readonly method: Question | Following
+  /** Not checked yet. */
+  readonly params: unknown
+  readonly form: Form
+  readonly access: SqlAccess
+  readonly deadlineMs: number
+}
+
+export type ToView =
+  | ViewRequest
+  /** The permissions of a subscriber have changed. */
+  | { readonly type: 'recheck'; readonly id: number; readonly access: SqlAccess }
+  | { readonly type: 'unsubscribe'; readonly id: number }
+  | { readonly type: 'result'; readonly id: number; readonly result: unknown }
+  | { readonly type: 'fault'; readonly id: number; readonly error: WireError }
+  | { readonly type: 'close' }
+
+/** What the view asks of the cluster. `cursor` names one watch or scan. */
+export type StoreCall =
+  | { readonly do: 'watch' | 'scan'; readonly cursor: number; readonly prefix: Buffer }
+  | { readonly do: 'end'; readonly cursor: number }
+  | { readonly do: 'get'; readonly key: Buffer }
+  | { readonly do: 'read'; readonly key: Buffer; readonly timeoutMs: number }
+  | {
+      readonly do: 'commit'
+      /** The id of the request that writes. */
+      readonly request: number | undefined
+      readonly params: unknown
+      readonly timeoutMs: number
+    }
+
+export type FromView =
+  | { readonly type: 'started' }
+  | { readonly type: 'answer'; readonly id: number; readonly answer: Encoded }
+  /** `name` is the view's id of the subscription. Null: there is none to resume. */
+  | { readonly type: 'following'; readonly id: number; readonly name: string | null }
+  | { readonly type: 'event'; readonly id: number; readonly event: Encoded }
+  /** Ends a request or a subscription. */
+  | { readonly type: 'failed'; readonly id: number; readonly error: WireError }
+  | { readonly type: 'call'; readonly id: number; readonly call: StoreCall }
+  | { readonly type: 'problem'; readonly reason: string }
+
+/** The messages of one turn of the node's event loop. */
+export interface Delivery {
+  readonly sentMs: number
+  readonly messages: readonly ToView[]
+}
+
+/** Collects the messages of one turn, and sends them together. */
+export class Outbox<Message> {
+  private waiting: Message[] = []
+
+  constructor(
+    private readonly timers: Timers,
+    private readonly send: (messages: Message[]) => void,
+  ) {}
+
+  add(message: Message): void {
+    if (this.waiting.push(message) === 1) this.timers.soon(() => this.flush())
+  }
+
+  flush(): void {
+    if (this.waiting.length > 0) this.send(this.waiting.splice(0))
+  }
+}
+
+/** Prepares data for the other thread. A view of a larger buffer would take all of that along. */
+export function withOwnBytes<Data>(data: Data): Data {
+  const own = (bytes: Uint8Array) =>
+    bytes.length === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes)
+  return mapBytes(data, own) as Data
+}
+
+/** Restores the Buffers in data from the other thread. */
+export function withBuffers<Data>(data: Data): Data {
+  return mapBytes(data, (bytes) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)) as Data
+}
+
+function mapBytes(data: unknown, map: (bytes: Uint8Array) => Uint8Array): unknown {
+  if (ArrayBuffer.isView(data)) return map(data as Uint8Array)
+  if (Array.isArray(data)) return data.map((each) => mapBytes(each, map))
+  if (Object.prototype.toString.call(data) !== '[object Object]') return data
+  const fields = Object.entries(data as object)
+  return Object.fromEntries(fields.map(([name, each]) => [name, mapBytes(each, map)]))
+}
+
+export function wireErrorOf(error: unknown): WireError {
+  if (error instanceof CassioError) return errorToWire(error)
+  return errorToWire(new CassioError('CASSIO_INTERNAL', `SQL has failed: ${String(error)}`))
+}

@@ -1,0 +1,159 @@
+import { KeyedRandom, type WorkerContext } from '@cassiopeia/env'
+import type { SqlEvent, SqlResumeParams, SqlTableEvent } from '@cassiopeia/protocol'
+import { SqlEngine, type SqlSubscription } from '@cassiopeia/sql'
+import { ENCODINGS } from './encodings'
+import {
+  type Delivery,
+  type Encoded,
+  type Following,
+  type FromView,
+  Outbox,
+  type Question,
+  type ToView,
+  type ViewJob,
+  type ViewRequest,
+  wireErrorOf,
+  withBuffers,
+  withOwnBytes,
+} from './messages'
+import { RemoteStore } from './remote-store'
+
+/** The thread's only job. It holds the view and serves the node's requests, until 'close'. */
+export function runSqlView(job: unknown, context: WorkerContext): Promise<void> {
+  return new Promise((resolve) => {
+    const thread = new ViewThread(job as ViewJob, context, resolve)
+    context.onMessage = (delivery) => thread.receive(withBuffers(delivery as Delivery))
+  })
+}
+
+/** A step of the clock that is longer than any time limit. */
+const BEYOND_DEADLINES_MS = 3_600_000
+
+class ViewThread {
+  private readonly outbox: Outbox<FromView>
+  private readonly store = new RemoteStore((message) => this.send(message))
+  private engine: SqlEngine | undefined
+  /** By the id of their request. Undefined until the engine has returned the subscription. */
+  private readonly subscriptions = new Map<number, SqlSubscription | undefined>()
+  /** The node's clock is ahead of the thread's by at least this. Each delivery improves it. */
+  private offsetMs = Number.NEGATIVE_INFINITY
+
+  constructor(
+    private readonly job: ViewJob,
+    private readonly context: WorkerContext,
+    private readonly end: () => void,
+  ) {
+    this.outbox = new Outbox(context.timers, (messages) => context.progress(messages))
+    this.send({ type: 'started' })
+  }
+
+  receive({ sentMs, messages }: Delivery): void {
+    this.offsetMs = Math.max(this.offsetMs, sentMs - this.context.clock.monotonicMs())
+    this.engine ??= this.openEngine()
+    for (const message of messages) this.take(message, this.engine)
+  }
+
+  private openEngine(): SqlEngine {
+    const { clock, timers } = this.context
+    const { sqlite, bytesMax, seed } = this.job
+    const ports = {
+      clock: { monotonicMs: () => this.nowMs(), wallMs: () => clock.wallMs() },
+      timers,
+      random: new KeyedRandom(seed, 'sql'),
+    }
+    const onProblem = ({ message }: Error) => this.send({ type: 'problem', reason: message })
+    return new SqlEngine(this.store, sqlite, ports, { bytesMax, onProblem })
+  }
+
+  /** The node's time. When the node cancels the job it jumps, which ends a running statement. */
+  private nowMs(): number {
+    const { clock, cancelled } = this.context
+    return clock.monotonicMs() + this.offsetMs + (cancelled ? BEYOND_DEADLINES_MS : 0)
+  }
+
+  private take(message: ToView, engine: SqlEngine): void {
+    if (message.type === 'close') {
+      engine.close()
+      this.end()
+    } else if (message.type === 'request') void this.serve(message, engine)
+    else if (message.type === 'recheck') this.subscriptions.get(message.id)?.recheck(message.access)
+    else if (message.type === 'unsubscribe') this.unsubscribe(message.id)
+    else this.store.settle(message)
+  }
+
+  private async serve(request: ViewRequest, engine: SqlEngine): Promise<void> {
+    const { id, method, access, deadlineMs } = request
+    const timeoutMs = Math.floor(deadlineMs - this.nowMs())
+    // The request has waited behind others for too long. The node answers it by its own timer.
+    if (timeoutMs < 1 || this.context.cancelled) return
+    const params = { ...(request.params as object), timeoutMs }
+    this.store.requests.set(access, id)
+    try {
+      if (method === 'subscribe' || method === 'resume' || method === 'followTable') {
+        await this.follow(method, { ...request, params }, engine)
+      } else {
+        const answer = await this.answer(method, { ...request, params }, engine)
+        this.send({ type: 'answer', id, answer })
+      }
+    } catch (error) {
+      this.unsubscribe(id)
+      this.send({ type: 'failed', id, error: wireErrorOf(error) })
+    }
+    // The next request may run for long, and must not hold back this answer.
+    this.outbox.flush()
+  }
+
+  private async answer(method: Question, request: ViewRequest, engine: SqlEngine): Promise<Encoded> {
+    const { access, form } = request
+    // The engine checks requests.
+    const params = request.params as never
+    const encoding = ENCODINGS[form]
+    const sinceMs = this.nowMs()
+    if (method === 'query') return encoding.query(await engine.query(params, access))
+    if (method === 'state') return encoding.other(engine.state(access))
+    if (method === 'schema') return encoding.other(await engine.schema(access))
+    if (method !== 'write') return encoding.other(await engine[method](params, access))
+    const answer = await engine.write(params, access)
+    return encoding.write(answer, this.nowMs() - sinceMs)
+  }
+
+  private async follow(method: Following, request: ViewRequest, engine: SqlEngine): Promise<void> {
+    const { id, access, form } = request
+    const params = request.params as SqlResumeParams & { sql: string; table: string }
+    const sinceMs = this.nowMs()
+    const listener = (event: SqlEvent | SqlTableEvent) => {
+      if (!this.subscriptions.has(id)) return
+      try {
+        if (event.type === 'error') return this.fail(id, event.error)
+        const tookMs = this.nowMs() - sinceMs
+        const encoded = ENCODINGS[form].event(event, tookMs, params.skipsRows === true)
+        this.send({ type: 'event', id, event: encoded })
+      } catch (error) {
+        this.fail(id, wireErrorOf(error))
+      }
+    }
+    this.subscriptions.set(id, undefined)
+    const subscription = await (method === 'followTable'
+      ? engine.followTable(params.table, listener, access)
+      : engine[method](params, listener, access))
+    if (!this.subscriptions.has(id)) return subscription?.close()
+    if (subscription === undefined) this.subscriptions.delete(id)
+    else this.subscriptions.set(id, subscription)
+    this.send({ type: 'following', id, name: subscription?.id ?? null })
+  }
+
+  private fail(id: number, error: ReturnType<typeof wireErrorOf>): void {
+    this.unsubscribe(id)
+    this.send({ type: 'failed', id, error })
+  }
+
+  private unsubscribe(id: number): void {
+    const subscription = this.subscriptions.get(id)
+    this.subscriptions.delete(id)
+    subscription?.close()
+  }
+
+  private send(message: FromView): void {
+    this.outbox.add(withOwnBytes(message))
+  }
+}

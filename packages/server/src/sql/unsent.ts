@@ -1,0 +1,63 @@
+import { CassioError } from '@cassiopeia/protocol'
+import type { Encoded } from './thread/messages'
+
+/** The limit for the results and events that all clients together have not read yet. */
+const BYTES_MAX = 256 * 1024 * 1024
+/** A reader may be this far behind, not counting the largest of its events. */
+const BEHIND_BYTES_MAX = 16 * 1024 * 1024
+/** What an event takes besides its bytes. */
+const EVENT_BYTES = 200
+
+/** Counts what waits in all `Unsent` queues of a node. */
+export interface UnsentTotal {
+  bytes: number
+}
+
+/** The results or events that one client has not read yet. */
+export class Unsent<Item> {
+  private readonly items: { readonly item: Item; readonly bytes: number }[] = []
+  private bytes = 0
+  private largest = 0
+
+  constructor(private readonly total: UnsentTotal) {}
+
+  get isEmpty(): boolean {
+    return this.items.length === 0
+  }
+
+  /** @returns an error instead, if too much waits already. */
+  add(item: Item, content: Encoded): CassioError | undefined {
+    const bytes = content.reduce((sum, part) => sum + part.length, EVENT_BYTES)
+    if (this.bytes - this.largest > BEHIND_BYTES_MAX || this.total.bytes > BYTES_MAX) {
+      const advice = 'Read faster, or select less. Then ask again.'
+      return new CassioError('CASSIO_OVERLOADED', 'too many rows wait to be read', { advice })
+    }
+    this.items.push({ item, bytes })
+    this.largest = Math.max(this.largest, bytes)
+    this.count(bytes)
+    return undefined
+  }
+
+  /** The oldest items: at least one, and more up to this size. They count until `drop`. */
+  peek(bytesMax: number): Item[] {
+    const taken: Item[] = []
+    let sum = 0
+    for (const { item, bytes } of this.items) {
+      sum += bytes
+      if (sum > bytesMax && taken.length > 0) break
+      taken.push(item)
+    }
+    return taken
+  }
+
+  /** Removes the oldest items. Default: all. */
+  drop(count = this.items.length): void {
+    for (const { bytes } of this.items.splice(0, count)) this.count(-bytes)
+    if (this.isEmpty) this.largest = 0
+  }
+
+  private count(bytes: number): void {
+    this.bytes += bytes
+    this.total.bytes += bytes
+  }
+}
