@@ -1,0 +1,67 @@
+import type { SqlRows, SqlValue } from '@cassiopeia/protocol'
+import type { Style } from '../render/style'
+import { renderText, toJson } from '../render/value'
+import { FORMULA } from '../transfer/table-notation'
+import { lineOf } from '../transfer/write-table'
+
+/** Renders the results of SQL. Pure. */
+
+/** A longer value does not widen its column for all rows. */
+const WIDTH_MAX = 60
+/** Characters that take two columns of a terminal, and those that take none. */
+const WIDE = /[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Hangul}\p{Emoji_Presentation}！-｠]/gu
+const MARKS = /\p{M}/gu
+
+/** The header, then a line for each row. `renderTable` is too slow for thousands of rows. */
+export function tableLines({ columns, rows }: SqlRows, style: Style): string[] {
+  const cells = [columns.map(cellText), ...rows.map((row) => row.map(cellText))]
+  const layout = columns.map((_, i) => ({
+    width: cells.reduce((most, row) => Math.max(most, Math.min(widthOf(row[i]!), WIDTH_MAX)), 0),
+    isRight: rows.some((row) => typeof row[i] === 'number' || typeof row[i] === 'bigint'),
+  }))
+  const pad = (text: string, i: number) => {
+    const { width, isRight } = layout[i]!
+    const space = ' '.repeat(Math.max(0, width - widthOf(text)))
+    return isRight ? space + text : text + space
+  }
+  const lines = cells.map((row) => row.map(pad).join('  ').trimEnd())
+  return [style.dim(lines[0]!), ...lines.slice(1)]
+}
+
+/** Text is quoted if it could be taken for something else, or could control a terminal. */
+export function cellText(value: SqlValue): string {
+  if (value === null) return 'NULL'
+  if (typeof value !== 'string') return plainText(value)
+  const quoted = renderText(value)
+  const isEscaped = /\\[^"\\]/.test(quoted.replaceAll('\\\\', ''))
+  return isEscaped || /^$|^NULL$|^["\s]|^x'|\s$/.test(value) ? quoted : value
+}
+
+/** A line of CSV with its CRLF. Text that a spreadsheet would run gets an apostrophe before it. */
+export function csvLine(values: readonly SqlValue[]): string {
+  const cells = values.map((value) => {
+    if (typeof value !== 'string') return value === null ? '' : plainText(value)
+    return value.startsWith("'") || FORMULA.test(value) ? `'${value}` : value
+  })
+  return lineOf(cells, ',')
+}
+
+/** A row for `--json`. A second column with the same name is called `name:2`. */
+export function rowJson(columns: readonly string[], values: readonly SqlValue[]): object {
+  const fields = new Map<string, unknown>()
+  for (const [i, column] of columns.entries()) {
+    let name = column
+    for (let n = 2; fields.has(name); n += 1) name = `${column}:${n}`
+    fields.set(name, toJson(values[i]))
+  }
+  return Object.fromEntries(fields)
+}
+
+function plainText(value: number | bigint | Uint8Array): string {
+  return typeof value === 'object' ? `x'${Buffer.from(value).toString('hex')}'` : String(value)
+}
+
+function widthOf(text: string): number {
+  if (/^[ -~]*$/.test(text)) return text.length
+  return [...text.replace(MARKS, '').replace(WIDE, '  ')].length
+}

@@ -1,0 +1,37 @@
+import type { Verb } from './verb'
+
+export const sql: Verb = {
+  name: 'sql',
+  summary: 'query and change tables with SQL',
+  operands: [
+    { name: 'STATEMENT', optional: true },
+    { name: 'PARAMETER', optional: true, many: true },
+  ],
+  options: [
+    { name: 'follow', summary: 'print the changes of the result, until Ctrl-C' },
+    { name: 'csv', summary: 'print CSV for spreadsheets' },
+    { name: 'table', value: 'NAME=PREFIX', many: true, summary: 'read existing keys as a table' },
+    { name: 'file', value: 'FILE', summary: 'read the statements from this file; - for stdin' },
+    { name: 'schema', value: 'FILE', summary: 'replace the schema by the one in this file' },
+    { name: 'plan', summary: 'with --schema: only print what would change' },
+    { name: 'drop', summary: 'with --schema: allow the removal of tables and columns' },
+    { name: 'state', summary: "print the sizes of the tables in the node's view" },
+  ],
+  examples: [
+    'sql --schema shop.sql',
+    `sql "INSERT INTO items (id, name) VALUES (?, ?)" 7 lamp`,
+    'sql "SELECT * FROM items" --follow',
+    'sql --table users=user/ "SELECT count(*) FROM users"',
+  ],
+  notes:
+    'Without a statement it prints the schema. Parameters fill the ? of a statement: a number or ' +
+    'null is that value, any other word is text. Several statements that change rows, separated ' +
+    'by semicolons, take effect together or not at all.',
+  takesConsistency: false,
+  endsInOrder: true,
+  endsByInterrupt: true,
+  run(call) {
+    // Other commands do not load this code.
+    return (require('../sql/run-sql') as typeof import('../sql/run-sql')).runSql(call)
+  },
+}

@@ -1,0 +1,92 @@
+import { pack } from '@cassiopeia/protocol'
+
+type Values = readonly unknown[]
+
+export interface RowChange {
+  readonly id: number
+  /** Undefined for an insert. */
+  readonly before: Values | undefined
+  /** Undefined for a delete. */
+  readonly values: Values | undefined
+}
+
+/**
+ * The result of a subscription, and how it differs from what the reader has. A row keeps its id
+ * through changes of the node. A slow reader gets only the latest values of each row, so the memory
+ * is bounded by the result. Pure.
+ */
+export class SqlResult {
+  private rows = new Map<number, Values>()
+  /** Our id for each of the node's. */
+  private ids = new Map<unknown, number>()
+  /** For the rows that have changed: what the reader has. */
+  private told = new Map<number, Values | undefined>()
+  private lastId = 0
+
+  get hasChanges(): boolean {
+    return this.told.size > 0
+  }
+
+  /** @param changes Each has the node's id of the row, the type of the change, and the values. */
+  change(changes: readonly Values[]): void {
+    for (const [given, type, ...values] of changes) {
+      const id = this.ids.get(given) ?? ++this.lastId
+      if (type === 'delete') this.ids.delete(given)
+      else this.ids.set(given, id)
+      this.set(id, type === 'delete' ? undefined : values)
+    }
+  }
+
+  /**
+   * Takes a whole result. Its rows are matched with the present ones first by all their values,
+   * then by their keys.
+   * @param rows Each has the node's id of the row, and the values.
+   * @param key The positions of the columns that identify a row.
+   */
+  replace(rows: readonly Values[], key: readonly number[]): void {
+    const left = new Map(this.rows)
+    let fresh = rows.map(([given, ...values]) => ({ given, values }))
+    this.ids = new Map()
+    const byKey = (values: Values) => textOf(key.map((at) => values[at]))
+    for (const nameOf of key.length > 0 ? [textOf, byKey] : [textOf]) {
+      if (left.size === 0) break
+      const byName = new Map<string, number[]>()
+      for (const [id, values] of left) {
+        const name = nameOf(values)
+        if (!byName.get(name)?.push(id)) byName.set(name, [id])
+      }
+      fresh = fresh.filter(({ given, values }) => {
+        const id = byName.get(nameOf(values))?.pop()
+        if (id === undefined) return true
+        left.delete(id)
+        this.ids.set(given, id)
+        if (nameOf === byKey) this.set(id, values)
+        return false
+      })
+    }
+    for (const id of left.keys()) this.set(id, undefined)
+    this.change(fresh.map(({ given, values }) => [given, 'insert', ...values]))
+  }
+
+  /** Returns what the reader lacks: deletes first, as a key may have moved to another row. */
+  take(): RowChange[] {
+    const changes = [...this.told]
+      .map(([id, before]) => ({ id, before, values: this.rows.get(id) }))
+      .filter(({ before, values }) => !(before && values && textOf(before) === textOf(values)))
+    this.told = new Map()
+    return [...changes.filter(({ values }) => !values), ...changes.filter(({ values }) => values)]
+  }
+
+  private set(id: number, values: Values | undefined): void {
+    if (!this.told.has(id)) this.told.set(id, this.rows.get(id))
+    if (values !== undefined) this.rows.set(id, values)
+    else {
+      this.rows.delete(id)
+      if (this.told.get(id) === undefined) this.told.delete(id)
+    }
+  }
+}
+
+function textOf(values: Values): string {
+  return pack(values).toString('latin1')
+}

@@ -1,0 +1,41 @@
+import {
+  CassioError,
+  type SqlParameter,
+  type SqlParameters,
+  type SqlStatement,
+} from '@cassiopeia/protocol'
+
+/** Copies a statement, so that the caller may change its parameters. @throws TypeError. Pure. */
+export function statementOf(sql: string, params: SqlParameters | undefined): SqlStatement {
+  if (typeof sql !== 'string') throw new TypeError('a statement must be text')
+  if (params === undefined) return { sql }
+  if (Array.isArray(params)) return { sql, params: Array.from(params, (p, i) => copy(p, i + 1)) }
+  if (Object.prototype.toString.call(params) !== '[object Object]') {
+    throw new TypeError('parameters must be a list, or an object with their names')
+  }
+  const named = Object.entries(params).map(([name, each]) => [name, copy(each, name)])
+  return { sql, params: Object.fromEntries(named) }
+}
+
+function copy(value: unknown, name: string | number): SqlParameter {
+  if (value instanceof Uint8Array) return Buffer.from(value)
+  if (typeof value === 'bigint' && BigInt.asIntN(64, value) !== value) {
+    throw new RangeError(`parameter ${name} does not fit into 64 bits`)
+  }
+  const isPlain = value === null || ['string', 'number', 'bigint', 'boolean'].includes(typeof value)
+  if (isPlain) return value as SqlParameter
+  throw new TypeError(`parameter ${name} must be text, a number, a boolean, bytes or null`)
+}
+
+/**
+ * Returns a function that makes an object of a row's values. Pure.
+ * @throws CassioError CASSIO_INVALID if two columns have the same name, as one would be lost.
+ */
+export function rowMaker<Row>(columns: readonly string[]): (values: readonly unknown[]) => Row {
+  const twice = columns.find((name, i) => columns.indexOf(name) !== i)
+  if (twice !== undefined) {
+    const message = `the result has two columns with the name ${JSON.stringify(twice)}`
+    throw new CassioError('CASSIO_INVALID', message, { advice: 'Rename one of them with AS.' })
+  }
+  return (values) => Object.fromEntries(columns.map((name, i) => [name, values[i]])) as Row
+}
