@@ -5,6 +5,7 @@ const { builtinModules } = require('node:module')
 const { build } = require('esbuild')
 const { buildConsole, CONSOLE } = require('../console')
 const { BINARY, define, external, luaInputs } = require('../lua-binary')
+const sqlite = require('../sqlite-binary')
 const { SQLITE_BINARY, sqliteDefine, sqliteInputs } = require('../sqlite-binary')
 
 const packages = join(__dirname, '..', '..', 'packages')
@@ -34,10 +35,12 @@ const SETTINGS = {
  * @returns the paths of the modules inside, from the root of the repository.
  */
 async function bundleModules(name, directory, { threads }) {
-  const thread = threads ? await bundleThread() : { text: '', inputs: [] }
+  const bundleIf = (entry) => (threads ? bundleThread(entry) : { text: '', inputs: [] })
+  const thread = await bundleIf(source('storage', 'worker-entry'))
+  const sqlThread = await bundleIf(source('server', 'sql/thread/sql-thread'))
   const common = { ...SETTINGS, entryPoints: [source(name)] }
   const consoleInputs = buildConsole()
-  const builtIn = builtInModules(STARTING_THREADS, thread.text)
+  const builtIn = builtInModules(STARTING_THREADS, thread.text, sqlThread.text)
   const results = await Promise.all([
     build({ ...common, outfile: join(directory, 'index.js'), plugins: [builtIn] }),
     build({
@@ -47,24 +50,25 @@ async function bundleModules(name, directory, { threads }) {
       plugins: [builtIn, importNodeModules],
     }),
   ])
-  const inputs = [...thread.inputs, ...results.flatMap(inputsOf)]
+  const inputs = [...thread.inputs, ...sqlThread.inputs, ...results.flatMap(inputsOf)]
   const has = (file) => inputs.some((path) => path.endsWith(file))
   return [
     ...inputs,
     ...(has('lua-binary.ts') ? luaInputs : []),
     ...(has('sqlite-binary.ts') ? sqliteInputs : []),
+    ...(has('sqlite-binary.ts') ? sqlite.inputs : []),
     ...(has('console-page.ts') ? consoleInputs : []),
   ]
 }
 
 /** All that a thread runs, as a text: then it also starts where a program was bundled into one file. */
-async function bundleThread() {
+async function bundleThread(entry) {
   const result = await build({
     ...SETTINGS,
     entryPoints: [source('env', 'node/worker-thread')],
     write: false,
     minifyWhitespace: true,
-    plugins: [builtInModules(INSIDE_THREADS)],
+    plugins: [builtInModules(insideThread(entry))],
   })
   return { text: result.outputFiles[0].text, inputs: inputsOf(result) }
 }
@@ -78,18 +82,21 @@ function inputsOf({ metafile }) {
 const STARTING_THREADS = `
 import { Worker } from 'node:worker_threads'
 import text from 'text-of-thread'
+import sqlText from 'text-of-sql-thread'
 import page from 'text-of-console'
 import lua from 'base64-of-lua'
+import sqlite from 'base64-of-sqlite'
 export const isOneFile = false
 export const readBuiltIn = () => page
-export const readBuiltInBytes = () => Buffer.from(lua, 'base64')
+export const readBuiltInBytes = (path) =>
+  Buffer.from(path.endsWith('${sqlite.FILE}') ? sqlite : lua, 'base64')
 // Node's flags are the program's: --input-type=module would have the text read as another kind of module.
 export const startBuiltIn = (path, options) =>
-  new Worker(text, { ...options, eval: true, execArgv: [] })
+  new Worker(options.name === 'runSqlView' ? sqlText : text, { ...options, eval: true, execArgv: [] })
 `
 
-const INSIDE_THREADS = `
-import * as entry from ${JSON.stringify(source('storage', 'worker-entry'))}
+const insideThread = (entry) => `
+import * as entry from ${JSON.stringify(entry)}
 export const loadBuiltIn = () => entry
 // A thread needs neither these, nor the modules that import them: only their names must exist.
 export const isOneFile = false
@@ -97,7 +104,7 @@ export const [readBuiltIn, readBuiltInBytes, startBuiltIn] = []
 `
 
 /** Puts `contents` in the place of `packages/env/src/node/built-in.ts`, which looks for files. */
-function builtInModules(contents, textOfThread = '') {
+function builtInModules(contents, textOfThread = '', textOfSqlThread = '') {
   return {
     name: 'built-in-modules',
     setup({ onResolve, onLoad }) {
@@ -111,11 +118,13 @@ function builtInModules(contents, textOfThread = '') {
       })
       const texts = {
         'text-of-thread': () => textOfThread,
+        'text-of-sql-thread': () => textOfSqlThread,
+        'base64-of-sqlite': () => readFileSync(require.resolve(sqlite.BINARY), 'base64'),
         'text-of-console': () => readFileSync(CONSOLE, 'utf8'),
         'base64-of-lua': () => readFileSync(require.resolve(BINARY), 'base64'),
       }
       onResolve(
-        { filter: /(\/built-in|^text-of-(thread|console)|^base64-of-lua)$/ },
+        { filter: /(\/built-in|^text-of-(thread|sql-thread|console)|^base64-of-(lua|sqlite))$/ },
         ({ path }) => ({
           path,
           namespace,

@@ -44,6 +44,7 @@ export class FakeClient implements VerbClient {
   onMembers: (params: MembersParams) => MembersAnswer = () => ({ epoch: 1, move: null })
 
   /** Tests of users have real nodes. */
+  readonly sql = {} as VerbClient['sql']
   readonly access = { whoami: async () => ({ isRoot: true }) } as unknown as VerbClient['access']
 
   async set(key: Data, value: unknown, options: WriteRequest): Promise<WriteReceipt> {

@@ -57,6 +57,7 @@ import { repairCluster } from './repair-run'
 import type { RepairSummary } from './repair-summary'
 import { readKey, readScanEntry, type ScanEntry } from './scan'
 import { beginScan, type ScanCaller } from './scan-request'
+import { ClientSql } from './sql'
 import { Session } from './session'
 import { type TouchOptions, touchParams } from './touch'
 import { type Transaction, TransactionCalls } from './transaction'
@@ -94,6 +95,8 @@ export class CassioClient {
   readonly files: ClientFiles
   /** Users, their permissions and their tokens. */
   readonly access: ClientAccess
+  /** Tables, queries and subscriptions to them. */
+  readonly sql: ClientSql
 
   /**
    * Opens no connection yet.
@@ -109,6 +112,7 @@ export class CassioClient {
     this.coordination = new Coordination(this, () => this.session.waitPorts)
     this.files = new ClientFiles(this, () => this.session)
     this.access = new ClientAccess(this.caller)
+    this.sql = new ClientSql(this.caller, this.settings.timeoutMs)
   }
 
   /**

@@ -39,6 +39,7 @@ type Whole =
   | 'coordination'
   | 'files'
   | 'access'
+  | 'sql'
 type KeyCalls = Omit<CassioClient, Whole | typeof Symbol.asyncDispose>
 
 /** The scan options that are keys, or beginnings of keys. */

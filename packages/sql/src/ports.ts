@@ -1,6 +1,6 @@
 import type { Clock, Random, Timers } from '@cassiopeia/env'
 import type { MirrorSource } from '@cassiopeia/mirror'
-import type { StampText, StoredValue, TransactionParams } from '@cassiopeia/protocol'
+import type { SqlAccess, StampText, StoredValue, TransactionParams } from '@cassiopeia/protocol'
 
 export interface SqlPorts {
   readonly clock: Clock
@@ -23,7 +23,9 @@ export interface SqlStore {
   read(key: Buffer, timeoutMs: number): Promise<FoundKey>
   /**
    * Does what the call 'transaction' does.
+   * @param access The very object that `write` or `applySchema` got. A node finds the caller by it,
+   *   and refuses a commit without it.
    * @returns false if a key is no longer as it was read. Nothing was written then.
    */
-  commit(params: TransactionParams, timeoutMs: number): Promise<boolean>
+  commit(params: TransactionParams, timeoutMs: number, access?: SqlAccess): Promise<boolean>
 }

@@ -37,7 +37,7 @@ const UNTYPED = '$untyped'
 const LIST_SEPARATOR = ', '
 
 /** The characters that begin a formula, also in full width, after any spaces. */
-const FORMULA = /^\s*[=+\-@＝＋－＠]|^[\t\r\n]/
+export const FORMULA = /^\s*[=+\-@＝＋－＠]|^[\t\r\n]/
 
 /** A line of an export, with key and value in its notation. */
 export interface NotedEntry {

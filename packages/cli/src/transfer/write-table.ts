@@ -170,7 +170,7 @@ interface Layout {
   readonly needsTypes: boolean
 }
 
-function lineOf(cells: readonly string[], separator: string): string {
+export function lineOf(cells: readonly string[], separator: string): string {
   return `${cells.map((cell) => quoted(cell, separator)).join(separator)}\r\n`
 }
 

@@ -1,6 +1,7 @@
 import type {
   ClientAccess,
   ClientFiles,
+  ClientSql,
   Coordination,
   Entry,
   IncrementOptions,
@@ -78,6 +79,7 @@ export interface VerbClient {
   readonly coordination: Coordination
   readonly files: Pick<ClientFiles, 'put' | 'get' | 'info' | 'list' | 'delete'>
   readonly access: Pick<ClientAccess, keyof ClientAccess>
+  readonly sql: ClientSql
   touch(key: Data, options: TouchRequest): Promise<boolean>
   getEntry(key: Data, options: RequestOptions): Promise<Entry | undefined>
   has(key: Data, options: RequestOptions): Promise<boolean>

@@ -13,6 +13,7 @@ import { members } from './members'
 import { repair } from './repair'
 import { scan } from './scan'
 import { del, mset, set } from './set'
+import { sql } from './sql'
 import { status } from './status'
 import { touch } from './touch'
 import type { Verb } from './verb'
@@ -32,6 +33,7 @@ export const VERBS: readonly Verb[] = Object.freeze([
   incr,
   scan,
   watch,
+  sql,
   exportVerb,
   importVerb,
   put,

@@ -59,8 +59,8 @@ export interface VerbOption {
   readonly value?: string
   readonly summary: string
   /**
-   * Whether it may have several values, after one option or several. Only for verbs without
-   * operands.
+   * Whether it may have several values, after one option or several. It takes all words up to
+   * the next option, also those that were meant as operands.
    */
   readonly many?: boolean
   /** Whether the value is a key or part of one: text or bytes. */

@@ -1,6 +1,6 @@
 import { KeyedRandom, type WorkerContext } from '@cassiopeia/env'
 import type { SqlEvent, SqlResumeParams, SqlTableEvent } from '@cassiopeia/protocol'
-import { SqlEngine, type SqlSubscription } from '@cassiopeia/sql'
+import type { SqlEngine, SqlSubscription } from '@cassiopeia/sql'
 import { ENCODINGS } from './encodings'
 import {
   type Delivery,
@@ -62,7 +62,8 @@ class ViewThread {
       random: new KeyedRandom(seed, 'sql'),
     }
     const onProblem = ({ message }: Error) => this.send({ type: 'problem', reason: message })
-    return new SqlEngine(this.store, sqlite, ports, { bytesMax, onProblem })
+    const loaded = require('@cassiopeia/sql') as { SqlEngine: typeof SqlEngine }
+    return new loaded.SqlEngine(this.store, sqlite, ports, { bytesMax, onProblem })
   }
 
   /** The node's time. When the node cancels the job it jumps, which ends a running statement. */
