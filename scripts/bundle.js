@@ -13,7 +13,6 @@ const { buildSync } = require('esbuild')
 const { buildConsole, CONSOLE } = require('./console')
 const { licensesOf } = require('./licenses')
 const { copyLua, define, external, luaInputs } = require('./lua-binary')
-const sqlite = require('./sqlite-binary')
 const { SQLITE_BINARY, SQLITE_FILE, sqliteDefine, sqliteInputs } = require('./sqlite-binary')
 
 const packages = join(__dirname, '..', 'packages')
@@ -26,7 +25,6 @@ const COMMANDS = ['cassio.js', 'node.js', 'agent.js']
 function bundle(outdir, { sourcemap = 'linked' } = {}) {
   mkdirSync(outdir, { recursive: true })
   copyLua(outdir)
-  sqlite.copy(outdir)
   copyFileSync(require.resolve(SQLITE_BINARY), join(outdir, SQLITE_FILE))
   const options = {
     outdir,
@@ -49,6 +47,13 @@ function bundle(outdir, { sourcemap = 'linked' } = {}) {
     metafile: true,
     logLevel: 'warning',
   }
+  // Only the view's thread has the engine of SQL, so that nothing else is slower to start.
+  const withSql = buildSync({
+    ...options,
+    entryPoints: { 'sql-thread': source('server', 'sql/thread/sql-thread') },
+  })
+  delete options.alias['@cassiopeia/sql']
+  options.external.push('@cassiopeia/sql')
   const { metafile } = buildSync({
     ...options,
     entryPoints: {
@@ -66,19 +71,12 @@ function bundle(outdir, { sourcemap = 'linked' } = {}) {
     entryPoints: { agent: source('cli') },
     alias: { ...options.alias, '@cassiopeia/agent': source('agent') },
   })
-  const withSql = buildSync({
-    ...options,
-    entryPoints: { 'sql-thread': source('server', 'sql/thread/sql-thread') },
-    external: [...external, sqlite.BINARY],
-    alias: { ...options.alias, '@cassiopeia/sql': source('sql') },
-  })
   const consoleInputs = buildConsole()
   copyFileSync(CONSOLE, join(outdir, 'console.html'))
   const inputs = [
     ...Object.keys({ ...metafile.inputs, ...withAgent.metafile.inputs }),
     ...Object.keys(withSql.metafile.inputs),
     ...luaInputs,
-    ...sqlite.inputs,
     ...sqliteInputs,
     ...consoleInputs,
   ]

@@ -5,7 +5,6 @@ const { builtinModules } = require('node:module')
 const { build } = require('esbuild')
 const { buildConsole, CONSOLE } = require('../console')
 const { BINARY, define, external, luaInputs } = require('../lua-binary')
-const sqlite = require('../sqlite-binary')
 const { SQLITE_BINARY, sqliteDefine, sqliteInputs } = require('../sqlite-binary')
 
 const packages = join(__dirname, '..', '..', 'packages')
@@ -56,7 +55,6 @@ async function bundleModules(name, directory, { threads }) {
     ...inputs,
     ...(has('lua-binary.ts') ? luaInputs : []),
     ...(has('sqlite-binary.ts') ? sqliteInputs : []),
-    ...(has('sqlite-binary.ts') ? sqlite.inputs : []),
     ...(has('console-page.ts') ? consoleInputs : []),
   ]
 }
@@ -85,11 +83,9 @@ import text from 'text-of-thread'
 import sqlText from 'text-of-sql-thread'
 import page from 'text-of-console'
 import lua from 'base64-of-lua'
-import sqlite from 'base64-of-sqlite'
 export const isOneFile = false
 export const readBuiltIn = () => page
-export const readBuiltInBytes = (path) =>
-  Buffer.from(path.endsWith('${sqlite.FILE}') ? sqlite : lua, 'base64')
+export const readBuiltInBytes = () => Buffer.from(lua, 'base64')
 // Node's flags are the program's: --input-type=module would have the text read as another kind of module.
 export const startBuiltIn = (path, options) =>
   new Worker(options.name === 'runSqlView' ? sqlText : text, { ...options, eval: true, execArgv: [] })
@@ -119,12 +115,11 @@ function builtInModules(contents, textOfThread = '', textOfSqlThread = '') {
       const texts = {
         'text-of-thread': () => textOfThread,
         'text-of-sql-thread': () => textOfSqlThread,
-        'base64-of-sqlite': () => readFileSync(require.resolve(sqlite.BINARY), 'base64'),
         'text-of-console': () => readFileSync(CONSOLE, 'utf8'),
         'base64-of-lua': () => readFileSync(require.resolve(BINARY), 'base64'),
       }
       onResolve(
-        { filter: /(\/built-in|^text-of-(thread|sql-thread|console)|^base64-of-(lua|sqlite))$/ },
+        { filter: /(\/built-in|^text-of-(thread|sql-thread|console)|^base64-of-lua)$/ },
         ({ path }) => ({
           path,
           namespace,

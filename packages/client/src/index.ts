@@ -116,7 +116,14 @@ export type { PrefixedClient } from './prefixed-client'
 export type { RepairFailure, RepairReport, RepairSummary } from './repair-summary'
 export type { ScanEntry } from './scan'
 export type { ClientTlsOptions } from './security'
-export type { ClientSql, SqlOptions, SqlRow, SqlSchemaOptions, SqlSubscribeOptions, SqlWrite } from './sql'
+export type {
+  ClientSql,
+  SqlOptions,
+  SqlRow,
+  SqlSchemaOptions,
+  SqlSubscribeOptions,
+  SqlWrite,
+} from './sql'
 export type { SqlSubscription, SqlSubscriptionEvent } from './sql-subscription'
 export { type StoredKind, StoredValue } from './stored-value'
 export type { TouchOptions } from './touch'

@@ -181,7 +181,11 @@ export class SqlFeed implements SubscriptionOwner {
     run.starts += 1
     try {
       const { signal } = run.aborter
-      const options = { ...query.options, timeoutMs: this.requests.timeoutOf(query.options), signal }
+      const options = {
+        ...query.options,
+        timeoutMs: this.requests.timeoutOf(query.options),
+        signal,
+      }
       const params = { ...query.statement, feed: run.id, number }
       await this.requests.call(run.node, 'sql-subscribe', params, options)
     } catch (given) {

@@ -85,7 +85,8 @@ export class SqlRequests {
         const { ready } = session.dispatcher().pool
         const isLast = (each: PoolNode) => older.has(each) || (isWrite && each.isReadOnly)
         // Just after connecting, other nodes are not ready yet.
-        const isHopeless = ready.length > 0 && ready.every(isLast) && !this.mayFindOthers(untilMs, options)
+        const isHopeless =
+          ready.length > 0 && ready.every(isLast) && !this.mayFindOthers(untilMs, options)
         if (isHopeless || !(isPassing || error !== given)) throw error
         await sleep(timers, PAUSE_MS)
       }
@@ -101,7 +102,8 @@ export class SqlRequests {
     isWrite = false,
   ): Promise<Answer> {
     if (node === undefined) throw new CassioError('CASSIO_CONNECTION', 'no node can be reached')
-    const isStatement = method === 'sql-query' || method === 'sql-write' || method === 'sql-subscribe'
+    const isStatement =
+      method === 'sql-query' || method === 'sql-write' || method === 'sql-subscribe'
     const own = [...this.writes].flatMap(([seen, at]) => (at !== node && isStatement ? [seen] : []))
     const awaited = own.concat(after)
     const whole = {

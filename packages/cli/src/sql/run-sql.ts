@@ -124,7 +124,8 @@ async function follow(
       columns = event.columns
       const header = ['change', 'row', ...columns]
       if (input.flag('csv')) await call.printRaw(Buffer.from(csvHeader(header)))
-      else await call.print(style.dim(header.map(cellText).join('\t')), { type: 'columns', columns })
+      else
+        await call.print(style.dim(header.map(cellText).join('\t')), { type: 'columns', columns })
       for (const [i, row] of event.rows.entries()) await print('row', event.ids[i]!, row)
       if (input.flag('json')) await call.print('', { type: 'ready' })
     }
@@ -139,7 +140,9 @@ async function changeSchema(call: VerbCall, text: string, limits: SqlOptions): P
   const options = { ...limits, drop: input.flag('drop') }
   const isPlan = input.flag('plan')
   const plan = await (isPlan ? sql.planSchema(text, options) : sql.applySchema(text, options))
-  const verbs = isPlan ? { add: 'would add', drop: 'would drop' } : { add: 'added', drop: 'dropped' }
+  const verbs = isPlan
+    ? { add: 'would add', drop: 'would drop' }
+    : { add: 'added', drop: 'dropped' }
   const lines = plan.steps.map(({ action, kind, table, name }) => {
     const whole = kind === 'column' ? `${table}.${name}` : name
     return `${verbs[action]} ${kind} ${cellText(whole)}`

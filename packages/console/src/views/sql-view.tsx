@@ -33,7 +33,7 @@ export function SqlView() {
     const timer = setInterval(show, SHOWN_EVERY_MS)
     setShown(undefined)
     setProblem(undefined)
-    runQuery(run.text, run.isLive, aborter.signal, (lines) => {
+    void runQuery(run.text, run.isLive, aborter.signal, (lines) => {
       for (const line of lines) result.take(line)
       isChanged = true
     })
@@ -91,7 +91,8 @@ export function SqlView() {
 }
 
 function summaryOf({ rows, changes }: SqlResult): string {
-  const cut = rows.size > ROWS_SHOWN_MAX ? `; the first ${plural(ROWS_SHOWN_MAX, 'row')} are shown` : ''
+  const cut =
+    rows.size > ROWS_SHOWN_MAX ? `; the first ${plural(ROWS_SHOWN_MAX, 'row')} are shown` : ''
   return `${plural(rows.size, 'row')}${changes > 0 ? `, ${plural(changes, 'change')}` : ''}${cut}.`
 }
 

@@ -204,7 +204,8 @@ export class NodeView {
     else if (message.type === 'call') void this.serve(message.id, message.call)
     else if (message.type === 'answer') this.settle(message.id)?.resolve(message.answer)
     else if (message.type === 'following') this.settle(message.id)?.resolve(message.name)
-    else if (message.type === 'event') this.followed.get(message.id)?.listener.onEvent(message.event)
+    else if (message.type === 'event')
+      this.followed.get(message.id)?.listener.onEvent(message.event)
     else if (message.type === 'failed') this.onFailed(message.id, errorFromWire(message.error))
     else {
       const { reason } = message
@@ -214,7 +215,8 @@ export class NodeView {
 
   private onFailed(id: number, error: CassioError): void {
     const request = this.pending.get(id) ?? this.followed.get(id)?.request
-    if (error.code === 'CASSIO_FORBIDDEN') request?.login.note('refusal', request.what, {}, error.code)
+    if (error.code === 'CASSIO_FORBIDDEN')
+      request?.login.note('refusal', request.what, {}, error.code)
     this.end(id, error)
   }
 
@@ -287,7 +289,8 @@ export class NodeView {
   }
 
   private deliver(messages: readonly ToView[]): void {
-    if (this.error === undefined) this.post({ sentMs: this.node.transport.time.refresh(), messages })
+    if (this.error === undefined)
+      this.post({ sentMs: this.node.transport.time.refresh(), messages })
   }
 }
 

@@ -21,7 +21,9 @@ export class StoreCalls {
     if (call.do === 'end') return this.end(call.cursor)
     if (call.do === 'get') return this.source(call.key).reads!.get(call.key, NEVER_ABORTED)
     if (call.do === 'read') return this.read(call.key, call.timeoutMs)
-    return call.do === 'scan' ? this.page(call.cursor, call.prefix) : this.next(call.cursor, call.prefix)
+    return call.do === 'scan'
+      ? this.page(call.cursor, call.prefix)
+      : this.next(call.cursor, call.prefix)
   }
 
   /** @returns false if a key is no longer as it was read. */

@@ -69,7 +69,11 @@ export function sqlRoutes(services: HttpServices, sql: () => SqlService): readon
       needsBody: true,
       answers: { 200: { doc: 'Lines of JSON: columns, each row, and eoq.', content: LINES } },
       async run(exchange, terms) {
-        await answers.answer(exchange, 'query', await answers.receive(exchange, terms, readStatement))
+        await answers.answer(
+          exchange,
+          'query',
+          await answers.receive(exchange, terms, readStatement),
+        )
       },
     }),
     route({

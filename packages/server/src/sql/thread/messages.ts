@@ -1,10 +1,5 @@
 import type { Timers } from '@cassiopeia/env'
-import {
-  CassioError,
-  errorToWire,
-  type SqlAccess,
-  type WireError,
-} from '@cassiopeia/protocol'
+import { CassioError, errorToWire, type SqlAccess, type WireError } from '@cassiopeia/protocol'
 
 /** The messages between a node and the thread of its view. Times are those of the node's clock. */
 
@@ -102,7 +97,9 @@ export function withOwnBytes<Data>(data: Data): Data {
 
 /** Restores the Buffers in data from the other thread. */
 export function withBuffers<Data>(data: Data): Data {
-  return mapBytes(data, (bytes) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)) as Data
+  return mapBytes(data, (bytes) =>
+    Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),
+  ) as Data
 }
 
 function mapBytes(data: unknown, map: (bytes: Uint8Array) => Uint8Array): unknown {

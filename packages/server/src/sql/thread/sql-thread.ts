@@ -104,7 +104,11 @@ class ViewThread {
     this.outbox.flush()
   }
 
-  private async answer(method: Question, request: ViewRequest, engine: SqlEngine): Promise<Encoded> {
+  private async answer(
+    method: Question,
+    request: ViewRequest,
+    engine: SqlEngine,
+  ): Promise<Encoded> {
     const { access, form } = request
     // The engine checks requests.
     const params = request.params as never
