@@ -2,6 +2,7 @@ import { Rest, type Timer } from '@cassiopeia/env'
 import {
   CassioError,
   errorFromWire,
+  formatDuration,
   type SqlChangesAnswer,
   type SqlChangesParams,
   type SqlStatement,
@@ -21,7 +22,7 @@ const PAUSE_MS_MIN = 50
 const PAUSE_MS_MAX = 2_000
 /** How many subscriptions may be starting at a time. A connection takes 256 calls. */
 const STARTS_MAX = 32
-/** The feed leaves a node that has been cut off from the cluster for this long. */
+/** The feed leaves a node that has been cut off for this long. */
 const STALE_MS_MAX = 20_000
 
 /** The feed at one node. */
@@ -162,7 +163,7 @@ export class SqlFeed implements SubscriptionOwner {
       else query?.end(errorFromWire(event))
     }
     if (staleMs < STALE_MS_MAX || run.starts > 0) return
-    const message = `${run.node.address} has been cut off from the cluster for ${staleMs} ms`
+    const message = `${run.node.address} has been cut off from the cluster for ${formatDuration(staleMs)}`
     throw new CassioError('CASSIO_UNAVAILABLE', message)
   }
 

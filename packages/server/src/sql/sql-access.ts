@@ -29,9 +29,13 @@ export function checkReads(login: Login, what: string, params: unknown): void {
   if (login.isUnchecked) return
   login.check('login', what)
   const { permissions } = login
-  if (!permissions.readableWithin(SQL_PREFIX).isEmpty) login.readableWithin(SQL_PREFIX, what)
   const { tables } = (params ?? {}) as { readonly tables?: object }
-  for (const text of Object.values(tables ?? {})) {
+  const prefixes = Object.values(tables ?? {})
+  // A caller that can read no table must not make the node open its view.
+  if (prefixes.length === 0 || !permissions.readableWithin(SQL_PREFIX).isEmpty) {
+    login.readableWithin(SQL_PREFIX, what)
+  }
+  for (const text of prefixes) {
     const prefix = Buffer.from(String(text))
     if (!permissions.mayRead(prefix)) throw login.refuse('read', what, prefix)
     login.readableWithin(prefix, what)

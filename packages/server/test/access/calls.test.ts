@@ -31,7 +31,9 @@ describe('permissions of calls', () => {
         ...{ partition: 0, limit: 1, do: 'remove-users', names: ['ryan'], user: 'anna', ttlMs: 9 },
       }
       // Calls of leases name a lease, not a key: see `leases/permissions.test.ts`.
-      const methods = Object.keys(CALL_NEEDS).filter((each) => !/^(map$|whoami$|lease)/.test(each))
+      // Those of SQL's subscriptions name a feed: see `sql/permissions.test.ts`.
+      const others = /^(map$|whoami$|lease|sql-(changes|subscribe|unsubscribe))/
+      const methods = Object.keys(CALL_NEEDS).filter((each) => !others.test(each))
       const answers = async () => {
         const all: string[] = []
         for (const method of [...methods, 'constructor']) {

@@ -73,7 +73,10 @@ async function begin(cluster: SimulatedCluster, line: string, headers: Headers) 
 describe('http: permissions', () => {
   test('http: the table of needs: a row for each route, and no other', () => {
     const node = { settings: {}, transport: {} } as NodeContext
-    const routes = [...allRoutes(node).map(nameOf), ...HEALTH_PATHS.map((path) => `GET ${path}`)]
+    const routes = [
+      ...allRoutes(node, () => null!).map(nameOf),
+      ...HEALTH_PATHS.map((path) => `GET ${path}`),
+    ]
     expect([...NAMES].sort()).toEqual(routes.sort())
     expect(needOfRoute('GET /v1/new')).toBe('root')
   })
@@ -123,7 +126,8 @@ describe('http: permissions', () => {
       expect(namesWith(writer, 403)).toEqual(NAMES.filter(isNew))
       const reader = await sweep(send, bearer(makeToken(SECRET, 'read', untilMs)))
       const writes = NAMES.filter(
-        (name) => !/^(GET|OPTIONS)|session|batch/.test(name) && !isNew(name),
+        (name) =>
+          !/^(GET|OPTIONS)|session|batch|queries|subscriptions|updates/.test(name) && !isNew(name),
       )
       expect(namesWith(reader, 403).filter((name) => !isNew(name))).toEqual(writes)
       for (const name of writes) expect(jsonOf(reader[name]!).code).toBe('CASSIO_UNAUTHORIZED')

@@ -19,6 +19,7 @@ export interface SqlParameters {
 interface Known {
   readonly user: string
   readonly name: string
+  readonly tables: unknown
 }
 
 /** Twice what a transaction may write. */
@@ -68,11 +69,12 @@ export class SqlAnswers {
     }
   }
 
-  /** Returns the view's name of a subscription. @throws HttpProblem 404, also for another user. */
-  nameOf(exchange: Exchange, id: string): string {
+  /** Returns what the view needs to resume a subscription. That of another user has no id there. */
+  placeOf(exchange: Exchange, id: string): object {
     const known = this.ids.get(id)
-    if (known?.user !== exchange.login.user) throw forgotten()
-    return known.name
+    return known?.user === exchange.login.user
+      ? { id: known.name, tables: known.tables }
+      : { id: '' }
   }
 
   /**
@@ -100,7 +102,9 @@ export class SqlAnswers {
         stream.close()
         wake()
       })
-      if (method !== 'followTable') this.remember(id, exchange.login.user, stream.name)
+      const { tables } = request.params as { readonly tables?: unknown }
+      const known = { user: exchange.login.user, name: stream.name, tables }
+      if (method !== 'followTable') this.remember(id, known)
       const headers = { 'Content-Type': JSON_LINES, 'X-Accel-Buffering': 'no' }
       exchange.begin(200, { ...headers, 'Corro-Query-Id': id, 'Corro-Query-Hash': id })
       exchange.response.flushHeaders()
@@ -122,10 +126,10 @@ export class SqlAnswers {
     }
   }
 
-  private remember(id: string, user: string, name: string): void {
+  private remember(id: string, known: Known): void {
     const { ids } = this
     ids.delete(id)
-    ids.set(id, { user, name })
+    ids.set(id, known)
     if (ids.size > IDS_MAX) ids.delete(ids.keys().next().value!)
   }
 

@@ -20,9 +20,15 @@ import { RemoteStore } from './remote-store'
 
 /** The thread's only job. It holds the view and serves the node's requests, until 'close'. */
 export function runSqlView(job: unknown, context: WorkerContext): Promise<void> {
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
     const thread = new ViewThread(job as ViewJob, context, resolve)
-    context.onMessage = (delivery) => thread.receive(withBuffers(delivery as Delivery))
+    context.onMessage = (delivery) => {
+      try {
+        thread.receive(withBuffers(delivery as Delivery))
+      } catch (error) {
+        reject(error)
+      }
+    }
   })
 }
 
