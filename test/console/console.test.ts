@@ -378,6 +378,21 @@ describeWithChromium('console', () => {
     expect(Number(said[2]!.replace(',', ''))).toBeLessThan(total)
   })
 
+  test('console: services: they follow their keys, and what a record says stays text', async () => {
+    await logIn()
+    await page.getByRole('link', { name: 'Services' }).click()
+    await page.getByText('0 services, 0 instances, 0 healthy.').waitFor()
+    const web = { name: 'web', host: 'h1', id: 'a', address: '::1', port: 80, tags: [SCRIPT] }
+    await client.set('services/web/h1/broken', { ...web, tags: [{}] })
+    await client.set('services/web/h1/a', { ...web, status: 'passing' })
+    await page.getByText('1 service, 1 instance, 1 healthy.').waitFor()
+    await client.set('services/web/h1/a', { ...web, status: 'maintenance', reason: 'new disk' })
+    const row = page.getByRole('row').filter({ hasText: 'maintenance new disk' })
+    expect(await row.textContent()).toContain(`[::1]:80${SCRIPT}`)
+    await Promise.all(['a', 'broken'].map((id) => client.del(`services/web/h1/${id}`)))
+    await row.waitFor({ state: 'detached' })
+  })
+
   test('console: files: uploaded, opened as what they are, and deleted', async () => {
     await logIn()
     await page.getByRole('link', { name: 'Files' }).click()

@@ -15,6 +15,7 @@ import { ClusterView } from './views/cluster-view'
 import { FilesView } from './views/files-view'
 import { KeysView, type Selection } from './views/keys-view'
 import { PlacementView } from './views/placement-view'
+import { ServicesView } from './views/services-view'
 import { SqlView } from './views/sql-view'
 import { UsersView } from './views/users-view'
 
@@ -26,6 +27,7 @@ const VIEWS = {
   files: 'Files',
   users: 'Users',
   sql: 'SQL',
+  services: 'Services',
 }
 type View = keyof typeof VIEWS
 
@@ -47,6 +49,7 @@ function viewsFor({ read, write, abilities }: Permits, hasUsers: boolean): reado
     files: abilities.includes('read-files'),
     users: hasUsers && abilities.includes('users'),
     sql: read.some((prefix) => covers([prefix], 'sql/') || covers(['sql/'], prefix)),
+    services: read.some((prefix) => covers([prefix], 'services/') || covers(['services/'], prefix)),
   }
   return (Object.keys(VIEWS) as View[]).filter((view) => isShown[view])
 }
@@ -177,6 +180,7 @@ export function App() {
             )}
             {view === 'changes' && <ChangesView onKey={openKey} />}
             {view === 'files' && <FilesView mayWrite={permits.abilities.includes('write-files')} />}
+            {view === 'services' && isIn && <ServicesView onKey={openKey} />}
             {view === 'users' && isIn && <UsersView />}
             {view === 'sql' && isIn && <SqlView />}
           </div>

@@ -43,7 +43,7 @@ export function watchKeys(watched: Watched, listener: WatchListener): () => void
  * An `EventSource` does not say why it was refused, so the same request is sent once more with
  * `fetch`.
  */
-async function whyRefused(path: string): Promise<Problem> {
+export async function whyRefused(path: string): Promise<Problem> {
   const question = new AbortController()
   try {
     await ask(path, { signal: question.signal })
