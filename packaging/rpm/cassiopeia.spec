@@ -24,11 +24,13 @@ cp -a %{laid_files}/. %{buildroot}
 %files
 /usr/bin/cassio
 /usr/lib/systemd/system/cassiopeia.service
+/usr/lib/systemd/system/cassiopeia-agent.service
 /usr/share/cassiopeia
 %doc /usr/share/doc/cassiopeia
 %doc /usr/share/man/man1/cassio.1.gz
 %dir /etc/cassiopeia
 %config(noreplace) /etc/cassiopeia/cassiopeia.yaml
+%config(noreplace) /etc/cassiopeia/agent.yaml
 %dir %attr(700, cassiopeia, cassiopeia) /var/lib/cassiopeia
 
 %pre
@@ -44,12 +46,12 @@ if [ -d /run/systemd/system ]; then systemctl daemon-reload || :; fi
 %preun
 # 0 packages of this name will be left: it is removed, not upgraded.
 if [ "$1" = 0 ] && command -v systemctl > /dev/null; then
-  if [ -d /run/systemd/system ]; then systemctl stop cassiopeia || :; fi
-  systemctl --quiet disable cassiopeia || :
+  if [ -d /run/systemd/system ]; then systemctl stop cassiopeia-agent cassiopeia || :; fi
+  systemctl --quiet disable cassiopeia-agent cassiopeia || :
 fi
 
 %postun
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || :
-  if [ "$1" != 0 ]; then systemctl try-restart cassiopeia || :; fi
+  if [ "$1" != 0 ]; then systemctl try-restart cassiopeia cassiopeia-agent || :; fi
 fi

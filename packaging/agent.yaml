@@ -1,0 +1,33 @@
+# Settings of the agent. Each flag of `cassio agent --help` can stand here, without its dashes.
+# Start it with: systemctl enable --now cassiopeia-agent
+# After a change: systemctl restart cassiopeia-agent
+
+# Some nodes of the cluster.
+contact:
+  - 127.0.0.1:9000
+
+# On a host with a node, the secret is there already. Other hosts should log in as a user instead:
+#   user: web-hosts
+#   password-file: /etc/cassiopeia/agent-password
+#   tls-ca: /etc/cassiopeia/ca.crt
+secret-file: /etc/cassiopeia/secret
+
+# The copies from which the agent answers while it is cut off.
+data: /var/lib/cassiopeia-agent
+
+# Where other hosts reach this one. Default: its first IPv4 address that is not loopback.
+# address: 10.0.0.5
+# labels: { disk: ssd }
+
+# Consul's routes and DNS, for the programs on this host.
+listen: 127.0.0.1:8500
+dns: 127.0.0.1:8600
+
+# Keys that all users of this host may read through the agent, besides services and hosts.
+# mirror: [config/]
+
+# services:
+#   - name: web
+#     port: 8080
+#     check: http://localhost:8080/health
+#     tags: [v2]
