@@ -94,6 +94,16 @@ test(
   TIMEOUT_MS,
 )
 
+test('benchmarks: hosts, small: changes reach the followers of the nodes and of an agent', () => {
+  const { results } = JSON.parse(run('bench/hosts.js', '--small', '--json')) as {
+    results: { agent: { residentMib: number }; delayMs: { median: number } }[]
+  }
+  expect(results).toHaveLength(3)
+  for (const { agent, delayMs } of results) {
+    expect(Math.min(agent.residentMib, delayMs.median)).toBeGreaterThan(0)
+  }
+})
+
 test(
   'benchmarks: idle, small: what a node costs alone, and one of three, beside Redis where it is installed',
   () => {
