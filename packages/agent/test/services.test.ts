@@ -1,5 +1,5 @@
 import type { CassioClient } from '@cassiopeia/client'
-import type { SimulatedCluster } from '@cassiopeia/server'
+import type { SimulatedCluster } from '../../server/src'
 import { grant, passwordOf, SECRET, withAccess } from '../../server/test/access/support'
 import { connectClient, withCluster } from '../../server/test/node/support'
 import { Registration, type Service, setMaintenance } from '../src'

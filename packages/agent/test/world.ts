@@ -1,7 +1,7 @@
 import { CassioClient, type ClientOptions } from '@cassiopeia/client'
 import type { ProbeResult } from '@cassiopeia/env'
 import { parseAddress } from '@cassiopeia/protocol'
-import type { SimulatedCluster } from '@cassiopeia/server'
+import type { SimulatedCluster } from '../../server/src'
 import { Agent, type AgentOptions, type AgentPorts, type Definition, readDefinition } from '../src'
 
 export const THREE = { nodes: 3, seed: 'agent', node: { partitionBits: 10 } }
