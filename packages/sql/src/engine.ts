@@ -1,30 +1,38 @@
-import type {
-  SqlAccess,
-  SqlEvent,
-  SqlQueryAnswer,
-  SqlQueryParams,
-  SqlResumeParams,
-  SqlSchemaAnswer,
-  SqlSchemaParams,
-  SqlSchemaPlan,
-  SqlState,
-  SqlSubscribeParams,
-  SqlTableEvent,
-  SqlWriteAnswer,
-  SqlWriteParams,
+import {
+  CassioError,
+  type SqlAccess,
+  type SqlEvent,
+  type SqlQueryAnswer,
+  type SqlQueryParams,
+  type SqlResumeParams,
+  type SqlSchemaAnswer,
+  type SqlSchemaParams,
+  type SqlSchemaPlan,
+  type SqlState,
+  type SqlSubscribeParams,
+  type SqlTableEvent,
+  type SqlTerms,
+  type SqlWriteAnswer,
+  type SqlWriteParams,
 } from '@cassiopeia/protocol'
-import type { SqlOptions } from './options'
+import { allows, demand } from './access'
+import { invalid } from './errors'
+import type { SqlSubscription } from './live/listeners'
+import { SQL_DEFAULTS, type SqlLimits, type SqlOptions } from './options'
 import type { SqlPorts, SqlStore } from './ports'
+import { prefixOf, SCHEMA_KEY } from './rows'
+import { infoOf, statementsOf } from './schema/schema'
+import { sqliteOpener } from './sqlite/sqlite-database'
+import { checkStatement, keyTablesOf, limitOf, timeoutOf } from './statements/requests'
+import { budgetOf, type Deadline, type Statements } from './statements/statements'
+import { upper } from './tokens'
+import { type Needs, ViewKeeper } from './view-keeper'
+import { applyChange, planChange } from './writes/schema-changes'
+import { formatSeen, parseAfter } from './writes/seen'
+import { Writer } from './writes/writer'
 
-/** A listener's hold on a subscription. */
-export interface SqlSubscription {
-  /** For `resume`. Callers with the same query share it. */
-  readonly id: string
-  /** Call it when the caller's permissions change. Without them, the listener gets 'error'. */
-  recheck(access: SqlAccess | undefined): void
-  /** May be called twice. */
-  close(): void
-}
+/** A write of more statements is refused. */
+const STATEMENTS_MAX = 10_000
 
 /**
  * A view of the cluster's tables, with all that can be done on it. It begins to fill when it is
@@ -33,36 +41,208 @@ export interface SqlSubscription {
  * Requests are checked here, so they may come straight from the wire. `access` undefined allows
  * everything. All failures are CassioErrors: CASSIO_INVALID for wrong SQL and violated constraints,
  * CASSIO_FORBIDDEN, CASSIO_TIMEOUT, CASSIO_REFUSED for a limit of size, and those of the store.
- * Listeners are called synchronously, the first time before the promise resolves.
+ * Listeners are called synchronously, the first time before the promise resolves. They share the
+ * events, and must not change them.
  */
-export declare class SqlEngine {
+export class SqlEngine {
+  private readonly keeper: ViewKeeper
+  private readonly writer: Writer
+
   /** @param sqlite The result of `readSqliteBinary` of packages/env. */
-  constructor(store: SqlStore, sqlite: Uint8Array, ports: SqlPorts, options?: SqlOptions)
-  /** Resolves when the view has all rows. Requests wait for this by themselves. */
-  ready(timeoutMs?: number): Promise<void>
-  query(params: SqlQueryParams, access?: SqlAccess): Promise<SqlQueryAnswer>
-  write(params: SqlWriteParams, access?: SqlAccess): Promise<SqlWriteAnswer>
-  subscribe(
+  constructor(store: SqlStore, sqlite: Uint8Array, ports: SqlPorts, options: SqlOptions = {}) {
+    const limits = { ...SQL_DEFAULTS }
+    for (const name of Object.keys(limits) as (keyof SqlLimits)[]) {
+      limits[name] = options[name] ?? limits[name]
+    }
+    this.keeper = new ViewKeeper(
+      store,
+      sqliteOpener(sqlite, ports),
+      ports,
+      limits,
+      options.onProblem,
+    )
+    this.writer = new Writer(this.keeper)
+  }
+
+  /** Why the engine has ended. All requests fail with this; make a new engine to try again. */
+  get error(): Error | undefined {
+    return this.keeper.view.error
+  }
+
+  /**
+   * Resolves when the view has all rows, also of these tables over keys. Requests wait for this by
+   * themselves.
+   */
+  async ready(timeoutMs?: number, tables?: SqlTerms['tables']): Promise<void> {
+    await this.keeper.whenReady(this.needsOf({ timeoutMs, tables }, undefined), () => {})
+  }
+
+  async query(params: SqlQueryParams, access?: SqlAccess): Promise<SqlQueryAnswer> {
+    checkStatement(params)
+    const needs = this.needsOf(params, access)
+    return this.keeper.whenReady(needs, (statements) => this.run(statements, params, needs, access))
+  }
+
+  /**
+   * Like `query`, without waiting. It ignores `after`.
+   * @throws CassioError CASSIO_UNAVAILABLE while the view is being filled.
+   */
+  queryNow(params: SqlQueryParams, access?: SqlAccess): SqlQueryAnswer {
+    checkStatement(params)
+    const needs = this.needsOf(params, access)
+    const statements = this.keeper.readyFor(needs.tables)
+    if (statements !== undefined) return this.run(statements, params, needs, access)
+    const advice = 'Wait for `ready()`, then try again.'
+    throw new CassioError('CASSIO_UNAVAILABLE', 'the view is being filled', { advice })
+  }
+
+  /** Resolves when the view has the write. If it is cut off, that is at the deadline. */
+  async write(params: SqlWriteParams, access?: SqlAccess): Promise<SqlWriteAnswer> {
+    const statements = params?.statements
+    if (!Array.isArray(statements) || statements.length > STATEMENTS_MAX) {
+      throw invalid(`a write needs a list of up to ${STATEMENTS_MAX} statements`)
+    }
+    for (const statement of statements) checkStatement(statement)
+    const { tables, deadline, after } = this.needsOf(params, access)
+    if (after.length > 0) await this.keeper.whenReady({ tables, deadline, after }, () => {})
+    return this.writer.write({ statements, tables, deadline, access })
+  }
+
+  async subscribe(
     params: SqlSubscribeParams,
     listener: (event: SqlEvent) => void,
     access?: SqlAccess,
-  ): Promise<SqlSubscription>
+  ): Promise<SqlSubscription> {
+    checkStatement(params)
+    const { keeper } = this
+    const needs = this.needsOf(params, access)
+    return keeper.whenReady(needs, (statements) =>
+      keeper.subscriptions.subscribe(statements, params, { ...needs, access }, listener),
+    )
+  }
+
   /** @returns undefined if the id is unknown, or the changes after `from` are forgotten. */
   resume(
     params: SqlResumeParams,
     listener: (event: SqlEvent) => void,
     access?: SqlAccess,
-  ): SqlSubscription | undefined
+  ): SqlSubscription | undefined {
+    return this.keeper.subscriptions.resume(params, listener, access)
+  }
+
   /** Reports the primary keys of the rows of a table that change from now on. */
-  followTable(
+  async followTable(
     table: string,
     listener: (event: SqlTableEvent) => void,
     access?: SqlAccess,
-  ): Promise<SqlSubscription>
-  schema(access?: SqlAccess): Promise<SqlSchemaAnswer>
-  planSchema(params: SqlSchemaParams, access?: SqlAccess): Promise<SqlSchemaPlan>
-  applySchema(params: SqlSchemaParams, access?: SqlAccess): Promise<SqlSchemaPlan>
-  state(access?: SqlAccess): SqlState
+  ): Promise<SqlSubscription> {
+    const { keeper } = this
+    return keeper.whenReady(this.needsOf({}, access), ({ view }) => {
+      const names = [...view.tables.schema.tables.keys()]
+      const name = names.find((each) => upper(each) === upper(String(table)))
+      if (name === undefined) throw invalid(`no such table: ${table}`)
+      demand(access, 'read', [prefixOf(name)])
+      keeper.oversized.check(name)
+      return keeper.feeds.follow(name, listener, access)
+    })
+  }
+
+  async schema(access?: SqlAccess, terms: SqlTerms = {}): Promise<SqlSchemaAnswer> {
+    return this.keeper.whenReady(this.needsOf(terms, access), ({ view }) => {
+      const { sql, tables } = view.tables.schema
+      if (allows(access, 'read', Buffer.from(SCHEMA_KEY))) {
+        return { sql, tables: [...tables.values()].map(infoOf) }
+      }
+      const own = [...tables.values()].filter(({ name }) => mayRead(access, name))
+      const statements = own.flatMap(statementsOf).map((statement) => `${statement};\n`)
+      return { sql: statements.join(''), tables: own.map(infoOf) }
+    })
+  }
+
+  /** Needs the permission to read `sql/.schema`. */
+  async planSchema(params: SqlSchemaParams, access?: SqlAccess): Promise<SqlSchemaPlan> {
+    return (await planChange(this.keeper, params, access, this.deadlineOf(params))).plan
+  }
+
+  /** Needs the permission to write `sql/.schema`, and the tables of which it drops something. */
+  async applySchema(params: SqlSchemaParams, access?: SqlAccess): Promise<SqlSchemaPlan> {
+    const { keeper } = this
+    if (this.error !== undefined) throw this.error
+    const deadline = this.deadlineOf(params)
+    const { plan, seen } = await applyChange(keeper, params, access, deadline)
+    await keeper.untilSeen(seen, deadline)
+    // After a drop, a new view is filled.
+    await keeper.whenReady({ tables: [], deadline }, () => {}).catch(() => {})
+    return { ...plan, seen: formatSeen(seen) }
+  }
+
+  /** It lists only the tables that the caller may read. */
+  state(access?: SqlAccess): SqlState {
+    const { view, oversized, limits, subscriptions, problem } = this.keeper
+    const { isComplete: isReady, currentMs } = view.state
+    const names = new Set([...view.tables.names, ...oversized.tables.keys()])
+    const tables = [...names]
+      .filter((name) => mayRead(access, name))
+      .map((name) => {
+        const size = oversized.tables.get(name)
+        const refusal = size && { rows: size.rows, bytes: size.storedBytes, isRefused: true }
+        return { ...view.tables.stateOf(name), ...refusal }
+      })
+    return {
+      isReady,
+      ...(isReady && { staleMs: Math.ceil(this.nowMs() - currentMs) }),
+      bytes: view.bytes,
+      bytesMax: limits.bytesMax,
+      heapBytes: view.db.heapBytes,
+      subscriptions: subscriptions.size,
+      tables,
+      ...(problem !== undefined && { problem }),
+    }
+  }
+
   /** May be called twice. */
-  close(): void
+  close(): void {
+    this.keeper.view.close(new CassioError('CASSIO_CLOSED', 'the SQL view has been closed'))
+  }
+
+  private run(
+    statements: Statements,
+    params: SqlQueryParams,
+    { tables, deadline }: Needs,
+    access: SqlAccess | undefined,
+  ): SqlQueryAnswer {
+    const { view, limits } = this.keeper
+    const { resultRowsMax, resultBytesMax } = limits
+    const budget = budgetOf(
+      limitOf('rowsMax', params.rowsMax, resultRowsMax, resultRowsMax),
+      limitOf('bytesMax', params.bytesMax, resultBytesMax, resultBytesMax),
+    )
+    const startMs = this.nowMs()
+    const { columns, rows } = statements.guarded(deadline, () =>
+      statements.run(params, { tables, access, mayWrite: false }, budget),
+    )
+    const states = [view.state, ...tables.map(([, prefix]) => view.keyTable(prefix).state)]
+    const staleMs = Math.ceil(startMs - Math.min(...states.map(({ currentMs }) => currentMs)))
+    return { columns, rows, tookMs: this.nowMs() - startMs, staleMs }
+  }
+
+  private needsOf(terms: SqlTerms, access: SqlAccess | undefined): Required<Needs> {
+    const tables = keyTablesOf(terms)
+    const prefixes = tables.map(([, prefix]) => prefix)
+    demand(access, 'read', prefixes)
+    return { tables, deadline: this.deadlineOf(terms), after: parseAfter(terms.after, access) }
+  }
+
+  private deadlineOf(terms: Pick<SqlTerms, 'timeoutMs'>): Deadline {
+    const timeoutMs = timeoutOf(terms, this.keeper.limits.timeoutMs)
+    return { endMs: this.nowMs() + timeoutMs, timeoutMs }
+  }
+
+  private nowMs(): number {
+    return this.keeper.ports.clock.monotonicMs()
+  }
+}
+
+function mayRead(access: SqlAccess | undefined, table: string): boolean {
+  return allows(access, 'read', Buffer.from(prefixOf(table)))
 }

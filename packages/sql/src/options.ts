@@ -29,3 +29,11 @@ export interface SqlOptions extends Partial<SqlLimits> {
   /** Called with each failure after which the view tries again. */
   readonly onProblem?: ((error: Error) => void) | undefined
 }
+
+/** The length of one statement, or of a schema. */
+export const SQL_BYTES_MAX = MIB
+/** The size of a text, a BLOB or a row, also while a statement computes it. */
+export const VALUE_BYTES_MAX = 4 * MIB
+/** A write is one transaction of the cluster, and has its limits. */
+export const WRITE_ROWS_MAX = 1_024
+export const WRITE_BYTES_MAX = MIB

@@ -1,0 +1,75 @@
+import type { SqlValue } from '@cassiopeia/protocol'
+
+/** An empty SQLite database in memory. Its methods throw `DatabaseError`. */
+export interface Database {
+  /** Prepares one statement. The caller must `free` it. */
+  prepare(sql: string): Statement
+  /** Runs one statement, and returns its rows. */
+  run(sql: string, values?: readonly SqlValue[]): SqlValue[][]
+  /** Applies the guard to all that `run` prepares and executes. Calls do not nest. */
+  guarded<Result>(guard: Guard, run: () => Result): Result
+  readonly isInTransaction: boolean
+  /** The rows that the last INSERT, UPDATE or DELETE has changed. */
+  readonly changes: number
+  /** How many times statements have read the time. */
+  readonly clockReads: number
+  /** All memory that the database has taken. It never shrinks. */
+  readonly heapBytes: number
+  /** Whether a call has ended in the middle, so that the database must not be used any more. */
+  readonly isBroken: boolean
+}
+
+export interface Statement {
+  readonly columns: readonly string[]
+  /** For each column, the table and column that it shows unchanged, if any. */
+  origins(): (readonly [string, string] | undefined)[]
+  /** The names of the parameters with their signs. A plain `?` has an empty name. */
+  readonly parameters: readonly string[]
+  /** Runs the statement. Values beyond its parameters are ignored. */
+  each(values: readonly SqlValue[], onRow?: (row: SqlValue[]) => void): void
+  free(): void
+}
+
+/** Limits for statements that come from users. */
+export interface Guard {
+  /** @see https://sqlite.org/c3ref/set_authorizer.html */
+  allows(action: number, first: string, second: string): boolean
+  /** Asked every few microseconds. True ends the statement. */
+  isLate(): boolean
+  /** The heap does not grow beyond this. */
+  readonly heapBytesMax: number
+  /**
+   * Called for each row that is about to change: once for an insert or a delete, and for an update
+   * with the old and the new row. If it throws, the statement fails with that error.
+   */
+  onChange?(table: string, valueAt: (column: number) => SqlValue, isDelete: boolean): void
+}
+
+/** Actions that SQLite asks a guard about. */
+export const Action = Object.freeze({
+  createIndex: 1,
+  createTable: 2,
+  delete: 9,
+  insert: 18,
+  read: 20,
+  select: 21,
+  update: 23,
+  reindex: 27,
+  function: 31,
+  recursive: 33,
+})
+
+export type Failure = 'late' | 'memory' | 'size' | 'denied' | 'other'
+
+export class DatabaseError extends Error {
+  constructor(
+    readonly failure: Failure,
+    message: string,
+  ) {
+    super(message)
+  }
+}
+
+export function quoted(name: string): string {
+  return `"${name.replaceAll('"', '""')}"`
+}

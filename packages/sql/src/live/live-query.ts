@@ -1,0 +1,129 @@
+import type { SqlValue } from '@cassiopeia/protocol'
+import { invalid } from '../errors'
+import { fingerprint, type Row } from '../rows'
+import type { Compiled } from '../statements/compile'
+import { notAQuery, type ResultBudget, type Statements } from '../statements/statements'
+import type { RowChange } from '../view/tables'
+import { byValues, type LiveResult } from './live-result'
+import { planRows, type RowPlan } from './row-plan'
+
+const RANDOM_FUNCTIONS = ['random', 'randomblob']
+
+/** The parameters of one subscription, and its rows. */
+export interface Member {
+  readonly values: readonly SqlValue[]
+  readonly result: LiveResult
+}
+
+/**
+ * The statements for one text, which all subscriptions with this text share. Its methods that run
+ * them need `Statements.guarded` around them.
+ */
+export class LiveQuery<Each extends Member> {
+  readonly compiled: Compiled
+  readonly members = new Set<Each>()
+  private readonly byRows: { plan: RowPlan; all: Compiled; one: Compiled } | undefined
+  private readonly pairing: readonly number[]
+  /** The members by the value that the plan's column must have; under '' those for any value. */
+  private readonly routes = new Map<string, Set<Each>>()
+
+  /** @throws CassioError CASSIO_INVALID, DatabaseError. */
+  constructor(
+    private readonly statements: Statements,
+    readonly sql: string,
+  ) {
+    const compiled = statements.compile(sql)
+    this.compiled = compiled
+    const { statement, writes, functions } = compiled
+    const random = RANDOM_FUNCTIONS.find((name) => functions.has(name))
+    if (writes.size > 0 || random !== undefined) {
+      statement.free()
+      const advice = 'Store the random value in a column, or use a query.'
+      throw random ? invalid(`a result with ${random}() would never settle`, advice) : notAQuery()
+    }
+    const { tables } = statements.view.tables.schema
+    const keys = [...statement.origins().entries()].filter(([, origin]) => {
+      const table = origin && tables.get(origin[0])
+      return table?.key.some((at) => table.columns[at]!.name === origin![1])
+    })
+    this.pairing = keys.length > 0 ? keys.map(([at]) => at) : [0]
+    this.byRows = this.compileByRows(planRows(compiled, tables))
+  }
+
+  /** Whether `update` can be used. */
+  get isIncremental(): boolean {
+    return this.byRows !== undefined
+  }
+
+  add(member: Each): void {
+    const route = this.routeOf(member)
+    this.members.add(member)
+    this.routes.set(route, (this.routes.get(route) ?? new Set<Each>()).add(member))
+  }
+
+  remove(member: Each): void {
+    const route = this.routeOf(member)
+    this.members.delete(member)
+    this.routes.get(route)?.delete(member)
+    if (this.routes.get(route)?.size === 0) this.routes.delete(route)
+  }
+
+  /** The members whose rows a change may concern. */
+  concerned({ before, after }: RowChange): Each[] {
+    const column = this.byRows!.plan.route?.column
+    const rows = column === undefined ? [] : [before, after].filter((row) => row !== undefined)
+    const routes = new Set(['', ...rows.map((row) => fingerprint([row[column!]!]))])
+    return [...routes].flatMap((route) => [...(this.routes.get(route) ?? [])])
+  }
+
+  /** Runs the whole query for a member. */
+  refresh({ values, result }: Member, budget: ResultBudget): void {
+    const { byRows, statements, compiled } = this
+    const rows = statements.collect(byRows?.all ?? compiled, values, budget)
+    if (byRows === undefined) {
+      result.replace(byValues(rows), rows.length === 1 && result.size === 1 ? [] : this.pairing)
+      return
+    }
+    const { length } = compiled.statement.columns
+    const keyed = rows.map((row) => [fingerprint(row.slice(length)), row.slice(0, length)] as const)
+    result.replace(keyed, undefined)
+  }
+
+  /** Runs the query for one row of the table. */
+  update({ values, result }: Member, key: readonly SqlValue[]): void {
+    let found: Row | undefined
+    this.byRows!.one.statement.each([...values, ...key], (row) => {
+      found = row.slice(0, -key.length)
+    })
+    result.set(fingerprint(key), found)
+  }
+
+  free(): void {
+    for (const each of [this.compiled, this.byRows?.all, this.byRows?.one]) each?.statement.free()
+  }
+
+  private compileByRows(plan: RowPlan | undefined): LiveQuery<Each>['byRows'] {
+    if (plan === undefined) return undefined
+    let all: Compiled | undefined
+    try {
+      all = this.statements.compile(plan.allSql)
+      return { plan, all, one: this.statements.compile(plan.oneSql) }
+    } catch {
+      // The added columns or conditions have passed a limit of SQLite.
+      all?.statement.free()
+      return undefined
+    }
+  }
+
+  /** SQLite converts a parameter of another type than the column's, so that one may match any. */
+  private routeOf({ values }: Member): string {
+    const plan = this.byRows?.plan
+    if (plan?.route === undefined) return ''
+    const { type } = plan.table.columns[plan.route.column]!
+    const value = values[plan.route.parameter]!
+    const isExact = type.startsWith('INT')
+      ? Number.isSafeInteger(value)
+      : type === 'TEXT' && typeof value === 'string'
+    return isExact ? fingerprint([value]) : ''
+  }
+}

@@ -1,0 +1,134 @@
+import type { SqlChange, SqlValue } from '@cassiopeia/protocol'
+import { bytesOf, fingerprint, type Row } from '../rows'
+
+interface Entry {
+  readonly rowId: number
+  readonly values: Row
+}
+
+/** A caller can resume after this many changes, as in Corrosion, if they fit into `LOG_BYTES`. */
+export const LOG_CHANGES = 500
+const LOG_BYTES = 8 * 1024 * 1024
+/** The memory of an entry or a change besides its values. */
+const OVERHEAD_BYTES = 120
+
+/**
+ * The rows of a subscription, and their latest changes. Each row has an identity: its primary key
+ * if it comes from one row of a table, else its values. Pure.
+ */
+export class LiveResult {
+  changeId = 0
+  /** Whether the rows are in the order of the query. Single changes do not keep it. */
+  isOrdered = true
+  rowBytes = 0
+  private entries = new Map<string, Entry>()
+  private lastRowId = 0
+  private log: SqlChange[] = []
+  private logBytes = 0
+  /** The changes that `take` has not returned yet. */
+  private fresh: SqlChange[] = []
+
+  get size(): number {
+    return this.entries.size
+  }
+
+  get bytes(): number {
+    return this.rowBytes + this.logBytes + (2 * this.size + this.log.length) * OVERHEAD_BYTES
+  }
+
+  get rows(): Entry[] {
+    return [...this.entries.values()]
+  }
+
+  /** Sets or removes one row. */
+  set(identity: string, values: Row | undefined): void {
+    const old = this.entries.get(identity)
+    if (old === undefined && values === undefined) return
+    // The row may have moved even if the selected values are the same.
+    this.isOrdered = false
+    if (values === undefined) {
+      this.entries.delete(identity)
+      this.note('delete', old!)
+    } else this.entries.set(identity, this.changed(old, values))
+    this.rowBytes += (values ? bytesOf(values) : 0) - (old ? bytesOf(old.values) : 0)
+  }
+
+  /**
+   * Replaces all rows.
+   * @param pairing The columns by which a row that went and one that came count as an update.
+   */
+  replace(rows: readonly (readonly [string, Row])[], pairing: readonly number[] | undefined): void {
+    const old = this.entries
+    const identities = new Set(rows.map(([identity]) => identity))
+    const pairOf = (values: Row) => fingerprint(pairing?.map((at) => values[at] ?? null) ?? [])
+    const gone = new Map<string, Entry[]>()
+    for (const [identity, entry] of old) {
+      if (identities.has(identity)) continue
+      const pair = pairOf(entry.values)
+      if (!gone.has(pair)) gone.set(pair, [])
+      gone.get(pair)!.push(entry)
+    }
+    this.entries = new Map()
+    this.rowBytes = 0
+    for (const [identity, values] of rows) {
+      const before = old.get(identity) ?? (pairing && gone.get(pairOf(values))?.pop())
+      this.entries.set(identity, this.changed(before, values))
+      this.rowBytes += bytesOf(values)
+    }
+    for (const entry of [...gone.values()].flat()) this.note('delete', entry)
+    this.isOrdered = true
+  }
+
+  /** Makes the present rows the beginning: the next change is the first. */
+  begin(): void {
+    this.fresh = []
+    this.changeId = 0
+  }
+
+  /** Returns the changes since the last call, and adds them to the log. */
+  take(): SqlChange[] {
+    const { fresh } = this
+    if (fresh.length === 0) return fresh
+    this.fresh = []
+    if (fresh.length > LOG_CHANGES) [this.log, this.logBytes] = [[], 0]
+    for (const change of fresh.slice(-LOG_CHANGES)) {
+      this.log.push(change)
+      this.logBytes += bytesOf(change.values)
+    }
+    while (this.log.length > LOG_CHANGES || this.logBytes > LOG_BYTES) {
+      this.logBytes -= bytesOf(this.log.shift()!.values)
+    }
+    return fresh
+  }
+
+  /** @returns undefined if some changes after this one are forgotten, or it never was. */
+  changesAfter(changeId: number): SqlChange[] | undefined {
+    const count = this.changeId - changeId
+    if (!Number.isInteger(count) || count < 0 || count > this.log.length) return undefined
+    return this.log.slice(this.log.length - count)
+  }
+
+  private changed(old: Entry | undefined, values: Row): Entry {
+    if (old !== undefined && fingerprint(old.values) === fingerprint(values)) return old
+    if (old === undefined) this.lastRowId += 1
+    const entry = { rowId: old?.rowId ?? this.lastRowId, values }
+    this.note(old === undefined ? 'insert' : 'update', entry)
+    return entry
+  }
+
+  private note(type: SqlChange['type'], { rowId, values }: Entry): void {
+    this.changeId += 1
+    this.fresh.push({ type, rowId, values, changeId: this.changeId })
+  }
+}
+
+/** Identifies rows by their values, and equal ones by their number among them. */
+export function byValues(rows: readonly SqlValue[][]): [string, Row][] {
+  const counts = new Map<string, number>()
+  return rows.map((values) => {
+    const print = fingerprint(values)
+    const count = counts.get(print) ?? 0
+    counts.set(print, count + 1)
+    return [`${count}#${print}`, values]
+  })
+}

@@ -1,0 +1,112 @@
+import { quoted } from '../database'
+import type { Table } from '../schema/schema'
+import type { Compiled } from '../statements/compile'
+import { nameIn, splitAt, type Token, textOf, tokenize, upper } from '../tokens'
+import { keyCondition } from '../view/table-rows'
+
+/**
+ * How to update a result by looking at the changed rows alone.
+ *
+ * That is right if each row of the result comes from one row of a table, and depends on nothing
+ * else. A query has this property if it is `SELECT … FROM table [WHERE …] [ORDER BY …]` with no
+ * other SELECT, nothing that combines or counts rows, and no function that reads the time. All
+ * other queries run again as a whole, which is slower but never wrong.
+ */
+export interface RowPlan {
+  readonly table: Table
+  /** The query with the primary key after its own columns. */
+  readonly allSql: string
+  /** The same for one row, whose key follows the query's own parameters. */
+  readonly oneSql: string
+  /** Set if the query finds only rows whose column equals a parameter. Both count from 0. */
+  readonly route: { readonly column: number; readonly parameter: number } | undefined
+}
+
+const OTHER_ROWS =
+  /^(SELECT|VALUES|WITH|JOIN|DISTINCT|GROUP|HAVING|LIMIT|OVER|WINDOW|UNION|INTERSECT|EXCEPT)$/
+const TIME_FUNCTIONS = /date|time|julianday|unixepoch/
+
+/** @returns undefined unless the query is known to have the property. Pure. */
+export function planRows(
+  { sql, statement, reads, functions, combinesRows }: Compiled,
+  tables: ReadonlyMap<string, Table>,
+): RowPlan | undefined {
+  const table = reads.size === 1 ? tables.get([...reads][0]!) : undefined
+  if (table === undefined || combinesRows) return undefined
+  if ([...functions].some((name) => TIME_FUNCTIONS.test(name))) return undefined
+  const tokens = tokenize(sql)
+  if (tokens[0]!.text !== 'SELECT' || tokens.some(looksAtOtherRows)) return undefined
+  const find = (word: string, otherwise: number) => {
+    const at = tokens.findIndex(({ text, depth }) => depth === 0 && text === word)
+    return at < 0 ? otherwise : at
+  }
+  const fromAt = find('FROM', tokens.length)
+  const orderAt = find('ORDER', tokens.length)
+  const whereAt = find('WHERE', orderAt)
+  const source = tokens.slice(fromAt + 1, whereAt)
+  if (!isOneTable(source, table)) return undefined
+
+  const key = table.key.map((at) => quoted(table.columns[at]!.name)).join(', ')
+  const select = `${textOf(sql, tokens.slice(0, fromAt))}, ${key}`
+  const where = tokens.slice(whereAt + 1, orderAt)
+  const filter = where.length === 0 ? '' : `(${textOf(sql, where)}) AND `
+  const one = keyCondition(table, statement.parameters.length + 1)
+  return {
+    table,
+    allSql: `${select} ${textOf(sql, tokens.slice(fromAt))}`,
+    oneSql: `${select} FROM ${textOf(sql, source)} WHERE ${filter}${one}`,
+    route: routeOf(where, table, numberParameters(tokens)),
+  }
+}
+
+function looksAtOtherRows({ kind, text }: Token, i: number, tokens: readonly Token[]): boolean {
+  if (kind !== 'word' || i === 0) return false
+  // `x IN table` is a subquery.
+  return OTHER_ROWS.test(text) || (text === 'IN' && tokens[i + 1]?.text !== '(')
+}
+
+/** Whether the tokens are the table's name and at most an alias. */
+function isOneTable(source: readonly Token[], table: Table): boolean {
+  const names = source.filter(({ text }) => text !== 'AS')
+  if (names.length === 0 || names.length > 2) return false
+  const areNames = names.every(({ kind }) => kind === 'word' || kind === 'name')
+  return areNames && nameIn(names[0]!) === upper(table.name)
+}
+
+/** Finds `column = parameter` among the conditions that AND joins. */
+function routeOf(
+  where: readonly Token[],
+  { columns }: Table,
+  numbers: ReadonlyMap<Token, number>,
+): RowPlan['route'] {
+  // With these, an AND may not be the outermost operator.
+  const isMixed = where.some(({ text, depth }) => depth === 0 && /^(OR|BETWEEN|CASE)$/.test(text))
+  for (const part of isMixed ? [] : splitAt(where, 'AND', 0)) {
+    const [name, sign, value, more] = part[1]?.text === '.' ? part.slice(2) : part
+    const parameter = value && numbers.get(value)
+    if (parameter === undefined || more !== undefined || !/^==?$/.test(sign!.text)) continue
+    if (name!.kind !== 'name' && (name!.kind !== 'word' || name!.text === 'NULL')) continue
+    const column = columns.findIndex((each) => upper(each.name) === nameIn(name!))
+    if (column >= 0 && !columns[column]!.definition.includes('COLLATE'))
+      return { column, parameter }
+  }
+  return undefined
+}
+
+/** @see https://sqlite.org/lang_expr.html#parameters */
+function numberParameters(tokens: readonly Token[]): Map<Token, number> {
+  const numbers = new Map<Token, number>()
+  const named = new Map<string, number>()
+  let count = 0
+  for (const [i, token] of tokens.entries()) {
+    const { kind, text, to } = token
+    if (kind !== 'parameter') continue
+    // SQLite reads Tcl's `$a::b` and `$a(b)` as one name.
+    if (tokens[i + 1]?.from === to && /^[:(]/.test(tokens[i + 1]!.text)) return new Map()
+    const number = /^\?\d/.test(text) ? Number(text.slice(1)) - 1 : (named.get(text) ?? count)
+    if (text !== '?') named.set(text, number)
+    numbers.set(token, number)
+    count = Math.max(count, number + 1)
+  }
+  return numbers
+}

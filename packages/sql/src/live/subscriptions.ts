@@ -1,0 +1,413 @@
+import type { Timer } from '@cassiopeia/env'
+import type { SqlAccess, SqlEvent, SqlResumeParams, SqlSubscribeParams } from '@cassiopeia/protocol'
+import { formatBytes, invalid, refused } from '../errors'
+import { fingerprint } from '../rows'
+import { bindValues, type KeyTableNames } from '../statements/requests'
+import { budgetOf, type Deadline, resultTooLarge, type Statements } from '../statements/statements'
+import type { RowChange } from '../view/tables'
+import type { ViewOwner } from '../view/view'
+import { Listeners, type SqlSubscription } from './listeners'
+import { LiveQuery, type Member } from './live-query'
+import { LiveResult } from './live-result'
+
+/** What subscriptions need of their engine. */
+export interface SubscriptionsOwner extends Pick<ViewOwner, 'ports' | 'limits'> {
+  /** @returns undefined while the view, or one of these tables, is being filled. */
+  readyFor(tables: KeyTableNames): Statements | undefined
+}
+
+/** One text with one list of parameters. */
+interface Live extends Member {
+  readonly name: string
+  readonly sql: string
+  readonly tables: KeyTableNames
+  readonly columns: readonly string[]
+  readonly listeners: Listeners<SqlEvent>
+  /** Undefined after a change of the schema, until the next run. */
+  query: LiveQuery<Live> | undefined
+  /** The next whole run begins no earlier. */
+  restUntilMs: number
+  /** Its share of `Subscriptions.bytes`. */
+  bytes: number
+  idleTimer: Timer | undefined
+}
+
+type Listener = (event: SqlEvent) => void
+
+/** After a whole run that took t, the next one of that subscription waits for 10 t, or 50 ms. */
+const REST_FACTOR = 10
+const REST_MS_MIN = 50
+/** A query that has read the time runs at this interval, also without changes. */
+const CLOCK_MS = 1_000
+/** Whole runs pause after this long, for as long as they took. */
+const SLICE_MS = 20
+/** If a batch needs more runs for single rows than this, one text's queries run as a whole. */
+const ROW_RUNS_MAX = 10_000
+/** A subscription without listeners can be resumed for this long. */
+const IDLE_MS = 60_000
+
+/**
+ * Keeps the results of queries current. A change either updates the rows that it concerns at once
+ * (`RowPlan`), or makes the subscription due for a whole run, whose result is compared.
+ */
+export class Subscriptions {
+  private readonly byName = new Map<string, Live>()
+  private readonly byId = new Map<string, Live>()
+  private readonly queries = new Map<string, LiveQuery<Live>>()
+  /** The queries that read each table. */
+  private readonly readers = new Map<string, Set<LiveQuery<Live>>>()
+  /** Those that wait for a whole run. */
+  private readonly due = new Set<Live>()
+  private bytes = 0
+  private next: { readonly timer: Timer; readonly atMs: number } | undefined
+  private pauseUntilMs = 0
+
+  constructor(private readonly owner: SubscriptionsOwner) {}
+
+  get size(): number {
+    return this.byId.size
+  }
+
+  isFollowed(table: string): boolean {
+    return this.readers.has(table)
+  }
+
+  subscribe(
+    statements: Statements,
+    params: SqlSubscribeParams,
+    terms: { tables: KeyTableNames; access: SqlAccess | undefined; deadline: Deadline },
+    listener: Listener,
+  ): SqlSubscription {
+    const { tables, access, deadline } = terms
+    const sql = statements.expand(params.sql, tables)
+    const query = this.queryFor(statements, sql, deadline)
+    let live: Live | undefined
+    try {
+      statements.check(query.compiled, access)
+      const values = bindValues(query.compiled.statement.parameters, params.params)
+      const name = fingerprint([sql, ...values])
+      live = this.byName.get(name)
+      if (live !== undefined && !hasColumns(live, query)) {
+        this.end(live, otherColumns())
+        live = undefined
+      }
+      if (live === undefined)
+        live = this.open(statements, query, { name, values, tables }, deadline)
+      else this.bringUpToDate(live, statements, deadline)
+    } finally {
+      this.release(query)
+    }
+    return this.join(live, listener, access, rowsOf(live, params.skipsRows))
+  }
+
+  resume(
+    { id, from, skipsRows }: SqlResumeParams,
+    listener: Listener,
+    access: SqlAccess | undefined,
+  ): SqlSubscription | undefined {
+    const live = this.byId.get(id)
+    if (live === undefined) return undefined
+    live.listeners.check(access)
+    if (from === undefined) {
+      const statements = this.owner.readyFor(live.tables)
+      if (statements !== undefined) this.bringUpToDate(live, statements, this.deadline())
+      return this.join(live, listener, access, rowsOf(live, skipsRows))
+    }
+    const changes = live.result.changesAfter(from)
+    if (changes === undefined) return undefined
+    const first = changes.length > 0 ? ({ type: 'changes', changes } as const) : undefined
+    return this.join(live, listener, access, first)
+  }
+
+  onChanges(statements: Statements, changes: readonly RowChange[], keyTable?: string): void {
+    const tables = new Set(keyTable === undefined ? changes.map(({ table }) => table) : [keyTable])
+    const updated = new Set<Live>()
+    for (const table of tables) {
+      const own = changes.filter((change) => change.table === table)
+      for (const query of this.readers.get(table) ?? []) {
+        if (query.isIncremental && this.update(statements, query, own, updated)) continue
+        for (const live of query.members) this.due.add(live)
+      }
+    }
+    for (const live of updated) {
+      // A whole run will complete its changes.
+      if (!this.due.has(live)) this.attempt(live, () => this.publish(live))
+    }
+    this.schedule()
+  }
+
+  /** Call it when the schema or the view has changed. All queries are compiled and run again. */
+  reset(): void {
+    for (const query of this.queries.values()) query.free()
+    this.queries.clear()
+    this.readers.clear()
+    for (const live of this.byId.values()) {
+      live.query = undefined
+      this.due.add(live)
+    }
+    this.schedule()
+  }
+
+  /** Ends all subscriptions. */
+  fail(error: unknown): void {
+    for (const live of [...this.byId.values()]) this.end(live, error)
+    this.next?.timer.cancel()
+    this.next = undefined
+  }
+
+  private open(
+    statements: Statements,
+    query: LiveQuery<Live>,
+    given: Pick<Live, 'name' | 'values' | 'tables'>,
+    deadline: Deadline,
+  ): Live {
+    const { ports, limits } = this.owner
+    if (this.size >= limits.subscriptionsMax) this.endIdle()
+    if (this.size >= limits.subscriptionsMax) {
+      const advice = 'Close some, or use another node.'
+      throw refused(`the view already has ${limits.subscriptionsMax} subscriptions`, advice)
+    }
+    const id = uuidOf(ports.random.bytes(16))
+    const onEmpty = () => {
+      if (!this.byId.has(id)) return
+      live.idleTimer = ports.timers.after(IDLE_MS, () => this.end(live, undefined))
+    }
+    const live: Live = {
+      ...given,
+      sql: query.sql,
+      columns: query.compiled.statement.columns,
+      result: new LiveResult(),
+      listeners: new Listeners(id, statements.prefixesOf(query.compiled), onEmpty),
+      query,
+      restUntilMs: 0,
+      bytes: 0,
+      idleTimer: undefined,
+    }
+    query.add(live)
+    this.byName.set(live.name, live)
+    this.byId.set(id, live)
+    try {
+      this.run(live, statements, deadline)
+      live.result.begin()
+      this.publish(live)
+    } catch (error) {
+      this.end(live, error)
+      throw error
+    }
+    this.schedule()
+    return live
+  }
+
+  private join(
+    live: Live,
+    listener: Listener,
+    access: SqlAccess | undefined,
+    first: SqlEvent | undefined,
+  ): SqlSubscription {
+    live.listeners.check(access)
+    live.idleTimer?.cancel()
+    return live.listeners.add(listener, access, first)
+  }
+
+  /** A new listener gets the rows that a query would return now, in its order. */
+  private bringUpToDate(live: Live, statements: Statements, deadline: Deadline): void {
+    if (live.result.isOrdered && !this.due.has(live)) return
+    this.run(live, statements, deadline)
+    this.attempt(live, () => this.publish(live), true)
+    this.schedule()
+  }
+
+  /** @returns false if the rows are too many, or a run has failed. */
+  private update(
+    statements: Statements,
+    query: LiveQuery<Live>,
+    changes: readonly RowChange[],
+    updated: Set<Live>,
+  ): boolean {
+    let runs = 0
+    const updateAll = () =>
+      changes.every((change) => {
+        const lives = query.concerned(change).filter((live) => !this.due.has(live))
+        runs += lives.length
+        if (runs > ROW_RUNS_MAX) return false
+        for (const live of lives) {
+          query.update(live, change.key)
+          updated.add(live)
+        }
+        return true
+      })
+    try {
+      return statements.guarded(this.deadline(), updateAll)
+    } catch {
+      // The whole runs find out whose parameters cause the error.
+      return false
+    }
+  }
+
+  /** Runs the whole query. `publish` must follow. */
+  private run(live: Live, statements: Statements, deadline: Deadline): void {
+    const { limits } = this.owner
+    const { db } = statements.view
+    const query = live.query ?? this.attach(live, statements, deadline)
+    const [startMs, clockReads] = [this.nowMs(), db.clockReads]
+    statements.check(query.compiled, undefined)
+    const budget = budgetOf(limits.resultRowsMax, limits.resultBytesMax)
+    statements.guarded(deadline, () => query.refresh(live, budget))
+    const hasReadTime = db.clockReads > clockReads
+    const restMs = Math.max(REST_MS_MIN, (this.nowMs() - startMs) * REST_FACTOR)
+    live.restUntilMs = this.nowMs() + Math.max(restMs, hasReadTime ? CLOCK_MS : 0)
+    this.due.delete(live)
+    if (hasReadTime) this.due.add(live)
+  }
+
+  private attach(live: Live, statements: Statements, deadline: Deadline): LiveQuery<Live> {
+    const query = this.queryFor(statements, live.sql, deadline)
+    live.query = query
+    query.add(live)
+    if (!hasColumns(live, query)) {
+      this.end(live, otherColumns())
+      throw otherColumns()
+    }
+    live.listeners.show(statements.prefixesOf(query.compiled))
+    return query
+  }
+
+  /** Sends the changes that a subscription has had. @throws if it has become too large. */
+  private publish(live: Live): void {
+    const { limits } = this.owner
+    const { result } = live
+    if (!this.byId.has(live.listeners.id)) return
+    const changes = result.take()
+    const bytes = result.bytes + 2 * live.name.length
+    const hasGrown = bytes > live.bytes
+    this.bytes += bytes - live.bytes
+    live.bytes = bytes
+    if (result.size > limits.resultRowsMax) throw resultTooLarge(`${limits.resultRowsMax} rows`)
+    if (result.rowBytes > limits.resultBytesMax) {
+      throw resultTooLarge(formatBytes(limits.resultBytesMax))
+    }
+    if (hasGrown && this.bytes > limits.subscriptionBytesMax) this.endIdle()
+    if (hasGrown && this.bytes > limits.subscriptionBytesMax) {
+      const limit = formatBytes(limits.subscriptionBytesMax)
+      throw refused(`the subscriptions need more than ${limit}`, 'Select fewer rows or columns.')
+    }
+    if (changes.length > 0) live.listeners.send({ type: 'changes', changes })
+  }
+
+  private schedule(): void {
+    if (this.due.size === 0) return
+    const soonestMs = Math.max(this.nowMs(), this.pauseUntilMs)
+    if (this.next !== undefined && this.next.atMs <= soonestMs + REST_MS_MIN) return
+    let firstMs = Number.POSITIVE_INFINITY
+    for (const { restUntilMs } of this.due) firstMs = Math.min(firstMs, restUntilMs)
+    const atMs = Math.max(soonestMs, firstMs)
+    if (this.next !== undefined && this.next.atMs <= atMs) return
+    this.next?.timer.cancel()
+    const timer = this.owner.ports.timers.after(Math.ceil(atMs - this.nowMs()), () => this.runDue())
+    this.next = { timer, atMs }
+  }
+
+  private runDue(): void {
+    const startMs = this.nowMs()
+    this.next = undefined
+    for (const live of [...this.due]) {
+      if (this.nowMs() - startMs >= SLICE_MS) break
+      if (live.restUntilMs > startMs || !this.due.has(live)) continue
+      this.attempt(live, () => {
+        const statements = this.owner.readyFor(live.tables)
+        if (statements === undefined) live.restUntilMs = startMs + REST_MS_MIN
+        else {
+          this.run(live, statements, this.deadline())
+          this.publish(live)
+        }
+      })
+    }
+    this.pauseUntilMs = 2 * this.nowMs() - startMs
+    this.schedule()
+  }
+
+  /** Ends the subscription if the step fails. */
+  private attempt(live: Live, step: () => void, rethrows = false): void {
+    try {
+      step()
+    } catch (error) {
+      this.end(live, error)
+      if (rethrows) throw error
+    }
+  }
+
+  /** The caller must add a member, or `release` the query. */
+  private queryFor(statements: Statements, sql: string, deadline: Deadline): LiveQuery<Live> {
+    let query = this.queries.get(sql)
+    if (query !== undefined) return query
+    query = statements.guarded(deadline, () => new LiveQuery<Live>(statements, sql))
+    this.queries.set(sql, query)
+    for (const table of query.compiled.reads) {
+      this.readers.set(table, (this.readers.get(table) ?? new Set<LiveQuery<Live>>()).add(query))
+    }
+    return query
+  }
+
+  private release(query: LiveQuery<Live>): void {
+    if (query.members.size > 0 || this.queries.get(query.sql) !== query) return
+    this.queries.delete(query.sql)
+    query.free()
+    for (const table of query.compiled.reads) {
+      const readers = this.readers.get(table)!
+      readers.delete(query)
+      if (readers.size === 0) this.readers.delete(table)
+    }
+  }
+
+  private endIdle(): void {
+    for (const live of [...this.byId.values()]) {
+      if (live.idleTimer !== undefined && live.listeners.size === 0) this.end(live, undefined)
+    }
+  }
+
+  private end(live: Live, error: unknown): void {
+    if (!this.byId.delete(live.listeners.id)) return
+    this.byName.delete(live.name)
+    this.due.delete(live)
+    this.bytes -= live.bytes
+    live.idleTimer?.cancel()
+    live.query?.remove(live)
+    if (live.query !== undefined) this.release(live.query)
+    live.listeners.fail(error)
+  }
+
+  private deadline(): Deadline {
+    const { timeoutMs } = this.owner.limits
+    return { endMs: this.nowMs() + timeoutMs, timeoutMs }
+  }
+
+  private nowMs(): number {
+    return this.owner.ports.clock.monotonicMs()
+  }
+}
+
+function hasColumns({ columns }: Live, { compiled }: LiveQuery<Live>): boolean {
+  return fingerprint(compiled.statement.columns) === fingerprint(columns)
+}
+
+function otherColumns(): Error {
+  const advice = 'Subscribe again. A query that names its columns outlasts new ones.'
+  return invalid('the columns of the query have changed with the schema', advice)
+}
+
+function rowsOf({ listeners, columns, result }: Live, skipsRows: boolean | undefined): SqlEvent {
+  const entries = skipsRows === true ? [] : result.rows
+  return {
+    type: 'rows',
+    id: listeners.id,
+    columns: [...columns],
+    rows: entries.map(({ values }) => values),
+    rowIds: entries.map(({ rowId }) => rowId),
+    changeId: result.changeId,
+  }
+}
+
+/** Corrosion's clients parse the id as a UUID. */
+function uuidOf(bytes: Buffer): string {
+  return bytes.toString('hex').replace(/^(.{8})(.{4}).(.{3}).(.{3})/, '$1-$2-4$3-8$4-')
+}

@@ -1,0 +1,278 @@
+import { isUtf8 } from 'node:buffer'
+import type { SqlValue } from '@cassiopeia/protocol'
+import {
+  Action,
+  type Database,
+  DatabaseError,
+  type Failure,
+  type Guard,
+  type Statement,
+} from '../database'
+import { SQL_BYTES_MAX, VALUE_BYTES_MAX } from '../options'
+import type { SqlPorts } from '../ports'
+import { C, type CApi } from './c-api'
+import { compile, Host, I32, I64 } from './host'
+
+/** A guard is asked for the time after this many steps of SQLite's machine. */
+const PROGRESS_STEPS = 200
+/** Values up to this size are bound without an allocation. */
+const SCRATCH_BYTES = 16 * 1024
+const LIMITS = [
+  [C.limitLength, VALUE_BYTES_MAX],
+  [C.limitSqlLength, 2 * SQL_BYTES_MAX],
+  // SQLite recurses over these two, on a small stack.
+  [C.limitExpressionDepth, 200],
+  [C.limitCompoundSelect, 100],
+  [C.limitProgramLength, 1_000_000],
+  [C.limitAttached, 0],
+  // One comparison cannot be interrupted, and its time grows with the pattern.
+  [C.limitLikePattern, 1_000],
+] as const
+const FAILURES: Readonly<Record<number, Failure>> = {
+  [C.interrupt]: 'late',
+  [C.noMemory]: 'memory',
+  [C.tooBig]: 'size',
+  [C.auth]: 'denied',
+}
+
+/**
+ * Returns a function that opens databases. Each has its own instance of SQLite, so its memory is
+ * freed when nothing refers to it any more.
+ */
+export function sqliteOpener(binary: Uint8Array, ports: SqlPorts): () => Database {
+  const module = compile(binary)
+  return () => new SqliteDatabase(new Host(module, ports))
+}
+
+class SqliteDatabase implements Database {
+  isBroken = false
+  private readonly c: CApi
+  private readonly db: number
+  private readonly scratch: number
+  /** Where SQLite puts the pointers that it returns. */
+  private readonly out: number
+  private guard: Guard | undefined
+  /** What a guard has thrown. It must not unwind SQLite's stack. */
+  private thrown: unknown
+
+  constructor(private readonly host: Host) {
+    const c = host.exports as unknown as CApi
+    this.c = c
+    c.sqlite3_initialize()
+    this.scratch = c.sqlite3_malloc(SCRATCH_BYTES)
+    this.out = c.sqlite3_malloc(8)
+    host.heap.write(':memory:\0', this.scratch)
+    c.sqlite3_open_v2(this.scratch, this.out, C.openReadWriteCreate, 0)
+    const db = host.heap.readUInt32LE(this.out)
+    this.db = db
+    for (const [limit, value] of LIMITS) c.sqlite3_limit(db, limit, value)
+    c.sqlite3__wasm_db_config_ip(db, C.configDefensive, 1, 0)
+    // The plan, and so the tables that a statement opens, must not depend on its parameters.
+    c.sqlite3__wasm_db_config_ip(db, C.configStablePlans, 1, 0)
+    // Removes dbstat, sqlite_dbpage, bytecode, sqlite_stmt, fts5 and rtree.
+    c.sqlite3_drop_modules(db, 0)
+    this.run('PRAGMA auto_vacuum = NONE')
+    this.run('PRAGMA temp_store = MEMORY')
+    this.installCallbacks()
+  }
+
+  get isInTransaction(): boolean {
+    return !this.isBroken && this.c.sqlite3_get_autocommit(this.db) === 0
+  }
+
+  get changes(): number {
+    return this.c.sqlite3_changes(this.db)
+  }
+
+  get clockReads(): number {
+    return this.host.clockReads
+  }
+
+  get heapBytes(): number {
+    return this.host.heap.length
+  }
+
+  guarded<Result>(guard: Guard, run: () => Result): Result {
+    this.guard = guard
+    this.host.heapBytesMax = guard.heapBytesMax
+    // It would show the key of a row that another caller has written.
+    this.c.sqlite3_set_last_insert_rowid(this.db, 0n)
+    try {
+      return run()
+    } finally {
+      this.guard = undefined
+      this.host.heapBytesMax = Number.POSITIVE_INFINITY
+    }
+  }
+
+  run(sql: string, values: readonly SqlValue[] = []): SqlValue[][] {
+    const statement = this.prepare(sql)
+    const rows: SqlValue[][] = []
+    try {
+      statement.each(values, (row) => rows.push(row))
+    } finally {
+      statement.free()
+    }
+    return rows
+  }
+
+  prepare(sql: string): Statement {
+    const { c, db, host, out } = this
+    const code = this.withBytes(sql, (at, bytes) =>
+      this.enter(() => c.sqlite3_prepare_v2(db, at, bytes, out, 0)),
+    )
+    if (code !== C.ok) throw this.error(code)
+    let at = host.heap.readUInt32LE(out)
+    const list = <Item>(length: number, item: (index: number) => Item) =>
+      Array.from({ length }, (_, i) => item(i))
+    const columns = list(c.sqlite3_column_count(at), (i) => host.text(c.sqlite3_column_name(at, i)))
+    const parameters = list(c.sqlite3_bind_parameter_count(at), (i) =>
+      host.text(c.sqlite3_bind_parameter_name(at, i + 1)),
+    )
+    return {
+      columns,
+      parameters,
+      origins: () =>
+        list(columns.length, (i) => {
+          const table = host.text(c.sqlite3_column_table_name(at, i))
+          if (table === '') return undefined
+          return [table, host.text(c.sqlite3_column_origin_name(at, i))] as const
+        }),
+      each: (values, onRow) => this.each(at, parameters.length, values, onRow),
+      free: () => {
+        if (!this.isBroken) c.sqlite3_finalize(at)
+        at = 0
+      },
+    }
+  }
+
+  private each(
+    statement: number,
+    parameterCount: number,
+    values: readonly SqlValue[],
+    onRow: ((row: SqlValue[]) => void) | undefined,
+  ): void {
+    const { c } = this
+    const step = () => c.sqlite3_step(statement)
+    try {
+      for (let i = 0; i < parameterCount; i += 1) {
+        const code = this.bind(statement, i + 1, values[i] ?? null)
+        if (code !== C.ok) throw this.error(code)
+      }
+      for (;;) {
+        const code = this.enter(step)
+        if (this.thrown !== undefined) throw this.thrown
+        if (code === C.done) return
+        if (code !== C.row) throw this.error(code)
+        if (onRow === undefined) continue
+        const row: SqlValue[] = []
+        const count = c.sqlite3_column_count(statement)
+        for (let i = 0; i < count; i += 1) row.push(this.read(c.sqlite3_column_value(statement, i)))
+        onRow(row)
+      }
+    } finally {
+      this.thrown = undefined
+      if (!this.isBroken) {
+        c.sqlite3_reset(statement)
+        c.sqlite3_clear_bindings(statement)
+      }
+    }
+  }
+
+  /** Calls SQLite. A trap or an overflow of the stack leaves its memory in an unknown state. */
+  private enter(call: () => number): number {
+    if (this.isBroken) throw new DatabaseError('other', 'SQLite has failed in an earlier statement')
+    try {
+      return call()
+    } catch (error) {
+      this.isBroken = true
+      throw new DatabaseError('other', `SQLite has failed: ${(error as Error).message}`)
+    }
+  }
+
+  private bind(statement: number, index: number, value: SqlValue): number {
+    const { c } = this
+    if (value === null) return c.sqlite3_bind_null(statement, index)
+    if (typeof value === 'bigint') return c.sqlite3_bind_int64(statement, index, value)
+    if (typeof value === 'number') {
+      if ((value | 0) === value) return c.sqlite3_bind_int(statement, index, value)
+      if (Number.isSafeInteger(value)) return c.sqlite3_bind_int64(statement, index, BigInt(value))
+      return c.sqlite3_bind_double(statement, index, value)
+    }
+    const bind = typeof value === 'string' ? c.sqlite3_bind_text : c.sqlite3_bind_blob
+    return this.withBytes(value, (at, bytes) => bind(statement, index, at, bytes, C.transient))
+  }
+
+  /** Copies a value into SQLite's memory for the time of a call. */
+  private withBytes(
+    value: string | Uint8Array,
+    use: (at: number, bytes: number) => number,
+  ): number {
+    const { c, host } = this
+    const isSmall = value.length * 3 <= SCRATCH_BYTES
+    const at = isSmall ? this.scratch : c.sqlite3_malloc(Buffer.byteLength(value))
+    if (at === 0) throw new DatabaseError('memory', 'out of memory')
+    try {
+      if (typeof value === 'string') return use(at, host.heap.write(value, at))
+      host.heap.set(value, at)
+      return use(at, value.length)
+    } finally {
+      if (!isSmall && !this.isBroken) c.sqlite3_free(at)
+    }
+  }
+
+  /** @param isExact Refuses text that is not UTF-8, instead of replacing its wrong bytes. */
+  private read(value: number, isExact = false): SqlValue {
+    const { c } = this
+    const type = c.sqlite3_value_type(value)
+    if (type === C.integer || type === C.float) {
+      const number = c.sqlite3_value_double(value)
+      return type === C.float || Number.isSafeInteger(number)
+        ? number
+        : c.sqlite3_value_int64(value)
+    }
+    if (type !== C.text && type !== C.blob) return null
+    const bytes = c.sqlite3_value_bytes(value)
+    const at = c.sqlite3_value_blob(value)
+    if (at === 0 && bytes > 0) throw new DatabaseError('memory', 'out of memory')
+    const { heap } = this.host
+    if (type === C.blob) return Buffer.from(heap.subarray(at, at + bytes))
+    if (isExact && !isUtf8(heap.subarray(at, at + bytes))) {
+      throw new DatabaseError('other', 'a primary key has text that is not UTF-8; use a BLOB')
+    }
+    return heap.toString('utf8', at, at + bytes)
+  }
+
+  private error(code: number): DatabaseError {
+    const message = this.host.text(this.c.sqlite3_errmsg(this.db))
+    return new DatabaseError(FAILURES[code] ?? 'other', message)
+  }
+
+  /** They stay installed, because a new authorizer would invalidate all prepared statements. */
+  private installCallbacks(): void {
+    const { c, db, host, out } = this
+    const authorize = (_: number, action: number, first: number, second: number) =>
+      (this.guard?.allows(action, host.text(first), host.text(second)) ?? true) ? C.ok : C.deny
+    const progress = () => Number(this.thrown !== undefined || (this.guard?.isLate() ?? false))
+    const reader = (find: CApi['sqlite3_preupdate_old']) => (column: number) => {
+      if (find(db, column, out) !== C.ok) throw new DatabaseError('memory', 'out of memory')
+      return this.read(host.heap.readUInt32LE(out), true)
+    }
+    const [oldAt, newAt] = [reader(c.sqlite3_preupdate_old), reader(c.sqlite3_preupdate_new)]
+    const change = (_: number, _db: number, action: number, _schema: number, name: number) => {
+      const { guard } = this
+      if (guard?.onChange === undefined || this.thrown !== undefined) return
+      try {
+        const table = host.text(name)
+        if (action !== Action.insert) guard.onChange(table, oldAt, action === Action.delete)
+        if (action !== Action.delete) guard.onChange(table, newAt, false)
+      } catch (error) {
+        this.thrown = error
+      }
+    }
+    const pointers = (count: number) => new Array<number>(count).fill(I32)
+    c.sqlite3_set_authorizer(db, host.pointerTo(authorize, pointers(6), [I32]), 0)
+    c.sqlite3_progress_handler(db, PROGRESS_STEPS, host.pointerTo(progress, [I32], [I32]), 0)
+    c.sqlite3_preupdate_hook(db, host.pointerTo(change, [...pointers(5), I64, I64], []), 0)
+  }
+}

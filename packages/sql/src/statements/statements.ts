@@ -1,0 +1,218 @@
+import {
+  CassioError,
+  type SqlAccess,
+  type SqlRows,
+  type SqlStatement,
+  type SqlValue,
+} from '@cassiopeia/protocol'
+import { demand } from '../access'
+import { DatabaseError, type Guard } from '../database'
+import { formatBytes, invalid, refused } from '../errors'
+import { VALUE_BYTES_MAX } from '../options'
+import { bytesOf, prefixOf } from '../rows'
+import type { View, ViewOwner } from '../view/view'
+import { Authorizer, type Compiled, compile, statementIn } from './compile'
+import { bindValues, type KeyTableNames } from './requests'
+
+/** When a request must end, by the monotonic clock, and the time that it was given. */
+export interface Deadline {
+  readonly endMs: number
+  readonly timeoutMs: number
+}
+
+/** The size that results may still have. `collect` lowers it. */
+export interface ResultBudget {
+  readonly rowsMax: number
+  readonly bytesMax: number
+  rows: number
+  bytes: number
+}
+
+/** This many compiled statements are kept, if their texts are no longer than this. */
+const CACHED_MAX = 200
+const CACHED_LENGTH_MAX = 8_192
+/** SQLite takes this much more memory than its pages have. */
+const PAGE_FACTOR = 1.1
+const BASE_BYTES = 8 * 1024 * 1024
+
+export function budgetOf(rowsMax: number, bytesMax: number): ResultBudget {
+  return { rowsMax, bytesMax, rows: 0, bytes: 0 }
+}
+
+/** Runs the statements of users on a view, within their permissions and limits. */
+export class Statements {
+  private readonly authorizer: Authorizer
+  private readonly cache = new Map<string, Compiled>()
+  private roots = new Map<number, string>()
+  /** How many tables of keys `roots` has. -1: it is outdated. */
+  private rootsKeyTables = -1
+
+  constructor(
+    readonly view: View,
+    private readonly owner: Pick<ViewOwner, 'ports' | 'limits' | 'oversized'>,
+  ) {
+    const isWritable = (table: string) => view.tables.schema.tables.has(table)
+    const isReadable = (table: string) => this.prefixOf(table) !== undefined
+    this.authorizer = new Authorizer({ isReadable, isWritable })
+  }
+
+  /** Call it when tables have changed. */
+  forget(): void {
+    for (const { statement } of this.cache.values()) statement.free()
+    this.cache.clear()
+    this.rootsKeyTables = -1
+  }
+
+  /**
+   * Runs a function under the limits for users. All other methods need this around them.
+   * @throws CassioError for each failure of a statement.
+   */
+  guarded<Result>(deadline: Deadline, run: () => Result, onChange?: Guard['onChange']): Result {
+    const { authorizer, view } = this
+    const { ports, limits } = this.owner
+    if (this.rootsKeyTables !== view.keyTables.size) this.findRoots()
+    authorizer.refusal = undefined
+    const guard: Guard = {
+      allows: (action, first, second) => authorizer.allows(action, first, second),
+      isLate: () => ports.clock.monotonicMs() >= deadline.endMs,
+      heapBytesMax: BASE_BYTES + view.databaseBytes * PAGE_FACTOR + limits.queryBytesMax,
+      ...(onChange && { onChange }),
+    }
+    try {
+      return view.db.guarded(guard, run)
+    } catch (error) {
+      throw error instanceof DatabaseError ? this.explain(error, deadline) : error
+    }
+  }
+
+  /** Returns the text to compile for a statement. */
+  expand(sql: string, tables: KeyTableNames): string {
+    const { keyTables } = this.view
+    return statementIn(
+      sql,
+      tables.map(([name, prefix]) => [name, keyTables.get(prefix)!.select]),
+    )
+  }
+
+  /** The caller must free the statement. */
+  compile(expanded: string): Compiled {
+    return compile(this.view.db, expanded, this.authorizer, this.roots)
+  }
+
+  /** The prefixes of the keys that a statement reads. */
+  prefixesOf({ reads }: Compiled): string[] {
+    return [...reads].map((table) => this.prefixOf(table)!)
+  }
+
+  /** @throws CassioError unless the caller may run the statement, and the view has its tables. */
+  check(compiled: Compiled, access: SqlAccess | undefined): void {
+    if (access !== undefined) {
+      // A write shows rows, too: by RETURNING, by its conflicts, by the number of changed rows.
+      demand(access, 'read', this.prefixesOf(compiled))
+      demand(access, 'write', [...compiled.writes].map(prefixOf))
+    }
+    for (const table of compiled.reads) this.owner.oversized.check(table)
+    for (const { name, error, state } of this.view.keyTables.values()) {
+      if (!compiled.reads.has(name)) continue
+      if (error !== undefined) throw error
+      if (!state.isComplete) throw invalid(`no such table: ${name}`)
+    }
+  }
+
+  /** Compiles a statement unless it is known, checks it, and runs it. */
+  run(
+    { sql, params }: SqlStatement,
+    terms: { tables: KeyTableNames; access: SqlAccess | undefined; mayWrite: boolean },
+    budget: ResultBudget,
+  ): SqlRows & { readonly isWrite: boolean } {
+    const text = terms.tables.length === 0 ? sql : this.expand(sql, terms.tables)
+    const compiled = this.cache.get(text) ?? this.compile(this.expand(text, []))
+    try {
+      const { statement, writes } = compiled
+      const isWrite = writes.size > 0
+      if (isWrite && !terms.mayWrite) throw notAQuery()
+      this.check(compiled, terms.access)
+      const rows = this.collect(compiled, bindValues(statement.parameters, params), budget)
+      return { columns: [...statement.columns], rows, isWrite }
+    } finally {
+      this.keep(text, compiled)
+    }
+  }
+
+  collect(
+    { statement }: Compiled,
+    values: readonly SqlValue[],
+    budget: ResultBudget,
+  ): SqlValue[][] {
+    const rows: SqlValue[][] = []
+    statement.each(values, (row) => {
+      budget.rows += 1
+      budget.bytes += bytesOf(row)
+      if (budget.rows > budget.rowsMax) throw resultTooLarge(`${budget.rowsMax} rows`)
+      if (budget.bytes > budget.bytesMax) throw resultTooLarge(formatBytes(budget.bytesMax))
+      rows.push(row)
+    })
+    return rows
+  }
+
+  private keep(text: string, compiled: Compiled): void {
+    const { cache } = this
+    if (cache.has(text)) return
+    if (text.length > CACHED_LENGTH_MAX) {
+      compiled.statement.free()
+      return
+    }
+    cache.set(text, compiled)
+    if (cache.size <= CACHED_MAX) return
+    const [oldest] = cache
+    oldest![1].statement.free()
+    cache.delete(oldest![0])
+  }
+
+  private prefixOf(table: string): string | undefined {
+    const { tables, keyTables } = this.view
+    if (tables.schema.tables.has(table)) return prefixOf(table)
+    return [...keyTables.values()].find(({ name }) => name === table)?.prefix
+  }
+
+  private findRoots(): void {
+    const rows = this.view.db.run('SELECT rootpage, tbl_name FROM sqlite_schema')
+    const known = rows.filter(([, table]) => this.prefixOf(table as string) !== undefined)
+    this.roots = new Map(known as [number, string][])
+    this.rootsKeyTables = this.view.keyTables.size
+  }
+
+  private explain({ failure, message }: DatabaseError, { timeoutMs }: Deadline): CassioError {
+    const { view, authorizer, owner } = this
+    if (view.db.isBroken) return invalid(message, 'Use a simpler statement.')
+    if (authorizer.refusal !== undefined) return authorizer.refusal
+    if (failure === 'late') {
+      const advice = 'Add an index or a LIMIT, or allow more time.'
+      const text = `the statement was stopped after ${Math.round(timeoutMs)} ms`
+      return new CassioError('CASSIO_TIMEOUT', text, { advice })
+    }
+    if (failure === 'memory') {
+      const limit = formatBytes(owner.limits.queryBytesMax)
+      const advice = 'Sort or group fewer rows, or add an index that has them in order.'
+      return refused(`the statement needs more than ${limit} of memory`, advice)
+    }
+    if (failure === 'size') {
+      const limit = formatBytes(VALUE_BYTES_MAX)
+      return refused(`a value or row is larger than ${limit}`, 'Store large values as files.')
+    }
+    if (!message.startsWith('no such table')) return invalid(message)
+    const advice =
+      'Declare tables by `cassio sql --schema FILE`. Tables over existing keys are read-only.'
+    return invalid(message, view.schemaProblem ?? advice)
+  }
+}
+
+export function notAQuery(): CassioError {
+  const advice = 'Send it as a write: `sql.write`, or POST /v1/transactions.'
+  return invalid('the statement changes rows, which a query cannot do', advice)
+}
+
+export function resultTooLarge(limit: string): CassioError {
+  const advice = 'Select fewer rows or columns, or read them in parts with WHERE and LIMIT.'
+  return refused(`the result has more than ${limit}`, advice)
+}

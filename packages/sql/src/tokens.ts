@@ -1,0 +1,115 @@
+/** A token of SQL. Spaces and comments are left out. */
+export interface Token {
+  readonly kind: 'word' | 'name' | 'literal' | 'parameter' | 'sign'
+  /** As it is written; a word in upper case. */
+  readonly text: string
+  readonly from: number
+  readonly to: number
+  /** How many parentheses are open around it. A parenthesis does not count itself. */
+  readonly depth: number
+}
+
+const CLOSERS: Readonly<Record<string, string>> = { "'": "'", '"': '"', '`': '`', '[': ']' }
+const SPACE = /[ \t\n\f\r\ufeff]/
+const NUMBER = /(?:\d|\.\d)(?:[eE][+-]\d|[\w.])*/y
+const WORD = /[\w\u0080-\uffff][\w$\u0080-\uffff]*/y
+const PARAMETER = /\?\d*|[:@$#][\w$\u0080-\uffff]+/y
+const SIGN = /->>|->|<=|>=|<>|!=|==|<<|>>|\|\||[\s\S]/y
+const PATTERNS = [
+  ['literal', NUMBER],
+  ['word', WORD],
+  ['parameter', PARAMETER],
+  ['sign', SIGN],
+] as const
+
+/**
+ * Splits SQL as SQLite does. It accepts any text, and leaves errors to SQLite. Permissions do not
+ * rest on it: they are checked on the compiled statement.
+ */
+export function tokenize(sql: string): Token[] {
+  const tokens: Token[] = []
+  let depth = 0
+  for (let from = skipSpace(sql, 0); from < sql.length; ) {
+    const [kind, to] = tokenAt(sql, from)
+    const written = sql.slice(from, to)
+    const text = kind === 'word' ? upper(written) : written
+    if (text === ')') depth -= 1
+    tokens.push({ kind, text, from, to, depth })
+    if (text === '(') depth += 1
+    from = skipSpace(sql, to)
+  }
+  return tokens
+}
+
+/** SQLite ignores the case of ASCII letters only. */
+export function upper(text: string): string {
+  return text.replace(/[a-z]+/g, (letters) => letters.toUpperCase())
+}
+
+/** The name that a token stands for, in upper case. */
+export function nameIn({ kind, text }: Token): string {
+  if (kind === 'word' || CLOSERS[text[0]!] === undefined) return text
+  const closer = text.at(-1)!
+  return upper(text.slice(1, -1).replaceAll(closer + closer, closer))
+}
+
+/** Splits at each token with this text and depth. Empty parts are left out. */
+export function splitAt(tokens: readonly Token[], text: string, depth: number): Token[][] {
+  const parts: Token[][] = [[]]
+  for (const token of tokens) {
+    if (token.text === text && token.depth === depth) parts.push([])
+    else parts.at(-1)!.push(token)
+  }
+  return parts.filter((part) => part.length > 0)
+}
+
+/** The text from the first token to the last. */
+export function textOf(sql: string, tokens: readonly Token[]): string {
+  return tokens.length === 0 ? '' : sql.slice(tokens[0]!.from, tokens.at(-1)!.to)
+}
+
+/** Splits a text of several statements. */
+export function splitStatements(sql: string): string[] {
+  return splitAt(tokenize(sql), ';', 0).map((tokens) => textOf(sql, tokens))
+}
+
+/** Whether the text is an INSERT, REPLACE, UPDATE or DELETE, possibly after a WITH. */
+export function isWrite(sql: string): boolean {
+  const outer = tokenize(sql).filter(({ depth }) => depth === 0)
+  const verb = outer[0]?.text !== 'WITH' ? outer[0] : outer.find(isVerbAfterWith)
+  return ['INSERT', 'REPLACE', 'UPDATE', 'DELETE'].includes(verb?.text ?? '')
+}
+
+function isVerbAfterWith({ kind, text }: Token, i: number, outer: readonly Token[]): boolean {
+  return kind === 'word' && text !== 'AS' && outer[i - 1]?.text === ')'
+}
+
+function tokenAt(sql: string, from: number): [Token['kind'], number] {
+  const opener = sql[from]!
+  const closer = CLOSERS[opener]
+  if (closer !== undefined) {
+    let to = endOf(sql, closer, from + 1)
+    while (opener === closer && sql[to] === closer) to = endOf(sql, closer, to + 1)
+    return [opener === "'" ? 'literal' : 'name', to]
+  }
+  for (const [kind, pattern] of PATTERNS) {
+    pattern.lastIndex = from
+    if (pattern.test(sql)) return [kind, pattern.lastIndex]
+  }
+  return ['sign', sql.length]
+}
+
+function skipSpace(sql: string, from: number): number {
+  let at = from
+  for (;;) {
+    if (SPACE.test(sql[at] ?? '')) at += 1
+    else if (sql.startsWith('--', at)) at = endOf(sql, '\n', at + 2)
+    else if (sql.startsWith('/*', at)) at = endOf(sql, '*/', at + 2)
+    else return at
+  }
+}
+
+function endOf(sql: string, closer: string, from: number): number {
+  const at = sql.indexOf(closer, from)
+  return at < 0 ? sql.length : at + closer.length
+}

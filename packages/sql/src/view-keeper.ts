@@ -1,0 +1,143 @@
+import { CassioError } from '@cassiopeia/protocol'
+import type { Database } from './database'
+import { Subscriptions, type SubscriptionsOwner } from './live/subscriptions'
+import { TableFeeds } from './live/table-feeds'
+import type { SqlLimits } from './options'
+import type { SqlPorts, SqlStore } from './ports'
+import type { KeyTableNames } from './statements/requests'
+import { type Deadline, Statements } from './statements/statements'
+import { Oversized } from './view/oversized'
+import type { RowChange } from './view/tables'
+import { View, type ViewOwner } from './view/view'
+import { Waiters } from './waiters'
+import { hasSeen, type Seen } from './writes/seen'
+import type { WriterOwner } from './writes/writer'
+
+/** What a request waits for. */
+export interface Needs {
+  readonly tables: KeyTableNames
+  readonly deadline: Deadline
+  readonly after?: readonly Seen[]
+}
+
+/** A failure to reach the cluster is reported for this long. */
+const PROBLEM_MS = 10_000
+
+/** Has the present view, replaces it when needed, and connects it with those who wait for it. */
+export class ViewKeeper implements ViewOwner, WriterOwner, SubscriptionsOwner {
+  readonly oversized: Oversized
+  readonly subscriptions = new Subscriptions(this)
+  readonly feeds = new TableFeeds()
+  private readonly waiters: Waiters
+  private statements: Statements
+  private lastProblem: { readonly message: string; readonly atMs: number } | undefined
+
+  constructor(
+    readonly store: SqlStore,
+    readonly openDatabase: () => Database,
+    readonly ports: SqlPorts,
+    readonly limits: SqlLimits,
+    private readonly report: ((error: Error) => void) | undefined,
+  ) {
+    this.oversized = new Oversized(limits.bytesMax)
+    this.waiters = new Waiters(ports)
+    this.statements = new Statements(new View(this), this)
+  }
+
+  get view(): View {
+    return this.statements.view
+  }
+
+  get problem(): string | undefined {
+    const { lastProblem, view } = this
+    const isRecent = lastProblem !== undefined && this.nowMs() - lastProblem.atMs < PROBLEM_MS
+    return view.error?.message ?? view.schemaProblem ?? (isRecent ? lastProblem.message : undefined)
+  }
+
+  /** @throws the error with which the view, or one of the tables, has ended. */
+  readyFor(tables: KeyTableNames): Statements | undefined {
+    if (this.view.db.isBroken) this.view.outdate()
+    const { view } = this
+    if (view.error !== undefined) throw view.error
+    let isReady = view.state.isComplete
+    for (const [, prefix] of tables) {
+      const { error, state } = view.keyTable(prefix)
+      if (error !== undefined) throw error
+      isReady &&= state.isComplete
+    }
+    return isReady ? this.statements : undefined
+  }
+
+  /** Calls `run` in the same step in which it has found the view ready. */
+  async whenReady<Result>(needs: Needs, run: (statements: Statements) => Result): Promise<Result> {
+    const { tables, deadline, after = [] } = needs
+    const askedMs = this.nowMs()
+    const isReady = () =>
+      this.readyFor(tables) !== undefined &&
+      after.every((seen) => hasSeen(this.view, seen, askedMs))
+    while (!isReady()) {
+      if (!(await this.waiters.until(isReady, deadline.endMs))) throw this.late(needs)
+    }
+    return run(this.statements)
+  }
+
+  async untilSeen(seen: Seen, { endMs }: Deadline): Promise<void> {
+    const askedMs = this.nowMs()
+    const isOver = () => this.view.error !== undefined || hasSeen(this.view, seen, askedMs)
+    await this.waiters.until(isOver, endMs).catch(() => {})
+  }
+
+  isFollowed(table: string): boolean {
+    return this.subscriptions.isFollowed(table) || this.feeds.has(table)
+  }
+
+  onChanges(changes: readonly RowChange[], keyTable?: string): void {
+    this.subscriptions.onChanges(this.statements, changes, keyTable)
+    this.feeds.onChanges(changes)
+  }
+
+  onSchema(): void {
+    this.statements.forget()
+    this.subscriptions.reset()
+  }
+
+  onProgress(): void {
+    const { error } = this.view
+    if (error !== undefined) {
+      this.subscriptions.fail(error)
+      this.feeds.fail(error)
+    }
+    this.waiters.wake()
+  }
+
+  onOutdated(): void {
+    const old = this.view
+    this.statements = new Statements(new View(this), this)
+    this.subscriptions.reset()
+    old.close()
+    const advice = 'Follow the table again, and read its rows again.'
+    const message = 'the view is being filled again, so changes may be missing'
+    this.feeds.fail(new CassioError('CASSIO_UNAVAILABLE', message, { advice }))
+  }
+
+  onProblem(error: Error): void {
+    this.lastProblem = { message: error.message, atMs: this.nowMs() }
+    try {
+      this.report?.(error)
+    } catch {
+      // The view must continue.
+    }
+  }
+
+  private late({ tables, deadline }: Needs): CassioError {
+    const what = this.readyFor(tables) ? 'the earlier write' : 'all rows'
+    const cause = this.problem === undefined ? '' : `: ${this.problem}`
+    const message = `the view has not got ${what} within ${deadline.timeoutMs} ms${cause}`
+    const advice = 'It keeps loading: try again, or allow more time.'
+    return new CassioError('CASSIO_TIMEOUT', message, { advice })
+  }
+
+  private nowMs(): number {
+    return this.ports.clock.monotonicMs()
+  }
+}

@@ -1,0 +1,143 @@
+import type { StampText, StoredValue } from '@cassiopeia/protocol'
+import type { Fields, Mark } from '../rows'
+
+/** A new version of a key. */
+export interface Version {
+  readonly name: string
+  /** Undefined if the key has expired, or was found to be missing. */
+  readonly stamp: StampText | undefined
+  /** Undefined if the key has no value. */
+  readonly value: StoredValue | undefined
+  readonly fields: Fields | undefined
+  readonly mark: Mark | undefined
+}
+
+interface Write {
+  readonly id: string
+  missing: number
+  /** Whether one of its rows has replaced a version that never came. */
+  hasSkipped: boolean
+  /** Whether it has waited long enough. */
+  isGivenUp: boolean
+}
+
+interface Held {
+  readonly version: Version
+  readonly write: Write | undefined
+  readonly sinceMs: number
+}
+
+/** No version waits longer than this. */
+export const HOLD_MS = 500
+/** This many writes are remembered after their first rows were released. */
+const RELEASED_MAX = 20_000
+
+/**
+ * Holds the rows of a write back until all of them have come, so that they appear together. Pure.
+ *
+ * A version waits while its write is incomplete, while an earlier version of its key waits, or
+ * while another row of its write waits. The second rule matters: if a later write showed its row,
+ * that row would include the effect of the earlier write, whose other rows are still hidden.
+ *
+ * A watch may skip a version. The write of that version never becomes complete, and the next
+ * version of the key cannot name it. So both wait for `HOLD_MS`, by when the other rows have come.
+ */
+export class HoldBack {
+  /** Versions that came before this many others have all been released. */
+  releasedCount = 0
+  addedCount = 0
+  private held: (Held & { readonly number: number })[] = []
+  private readonly waiting = new Map<string, Write>()
+  private readonly released = new Map<string, Write>()
+  /** The stamp of the last held version of each key. */
+  private stamps = new Map<string, StampText>()
+
+  /** When `take` must be called at the latest. */
+  get dueMs(): number {
+    return (this.held[0]?.sinceMs ?? Number.POSITIVE_INFINITY) + HOLD_MS
+  }
+
+  /** Whether all rows of a write have been released. */
+  hasReleased(writeId: string): boolean {
+    const write = this.released.get(writeId)
+    if (write === undefined || write.missing > 0) return false
+    return !this.held.some((each) => each.write === write)
+  }
+
+  /** @param shown The stamp of the key's last released version. */
+  add(version: Version, shown: StampText | undefined, nowMs: number): void {
+    const { name, stamp, mark } = version
+    const write = mark && this.writeOf(mark)
+    if (write !== undefined) {
+      write.missing -= 1
+      write.hasSkipped ||= mark!.replaced > (this.stamps.get(name) ?? shown ?? '')
+    }
+    if (stamp !== undefined) this.stamps.set(name, stamp)
+    this.held.push({ version, write, sinceMs: nowMs, number: this.addedCount })
+    this.addedCount += 1
+  }
+
+  /** @returns the versions that may appear now, in the order in which they came. */
+  take(nowMs: number): Version[] {
+    // Writes that wait for each other came at about the same time, and are given up together.
+    const overdueMs = nowMs >= this.dueMs ? nowMs - HOLD_MS / 2 : Number.NEGATIVE_INFINITY
+    const blocked = new Set<Write>()
+    for (const { write, sinceMs } of this.held) {
+      if (write === undefined) continue
+      if (sinceMs <= overdueMs) write.isGivenUp = true
+      if (!write.isGivenUp && (write.missing > 0 || write.hasSkipped)) blocked.add(write)
+    }
+    const kept = this.blockedBy(blocked)
+    const free = this.held.filter((each) => !kept.has(each))
+    this.held = this.held.filter((each) => kept.has(each))
+    this.releasedCount = this.held[0]?.number ?? this.addedCount
+    this.stamps = new Map()
+    for (const { version } of this.held) {
+      if (version.stamp !== undefined) this.stamps.set(version.name, version.stamp)
+    }
+    for (const { write } of free) if (write !== undefined) this.remember(write)
+    return free.map(({ version }) => version)
+  }
+
+  /** Returns the versions that wait. It adds their writes to `blocked`, until nothing changes. */
+  private blockedBy(blocked: Set<Write>): Set<Held> {
+    const kept = new Set<Held>()
+    for (let size = 0; size < blocked.size; ) {
+      size = blocked.size
+      const names = new Set<string>()
+      for (const each of this.held) {
+        const { version, write } = each
+        if (!names.has(version.name) && !(write !== undefined && blocked.has(write))) continue
+        kept.add(each)
+        names.add(version.name)
+        if (write !== undefined && !write.isGivenUp) blocked.add(write)
+      }
+    }
+    return kept
+  }
+
+  private writeOf({ writeId: id, count }: Mark): Write {
+    let write = this.waiting.get(id) ?? this.released.get(id)
+    if (write === undefined) {
+      write = { id, missing: count, hasSkipped: false, isGivenUp: false }
+      this.waiting.set(id, write)
+    }
+    return write
+  }
+
+  private remember(write: Write): void {
+    if (!this.waiting.delete(write.id)) return
+    write.isGivenUp = true
+    this.released.set(write.id, write)
+    if (this.released.size > RELEASED_MAX) forgetOlderHalf(this.released)
+  }
+}
+
+/** Deleting one entry at a time would step over all deleted entries each time. */
+export function forgetOlderHalf(map: Map<string, unknown>): void {
+  const size = map.size / 2
+  for (const key of map.keys()) {
+    if (map.size <= size) return
+    map.delete(key)
+  }
+}

@@ -1,0 +1,228 @@
+import type { SqlTableState, SqlValue, StampText, StoredValue } from '@cassiopeia/protocol'
+import { type Database, DatabaseError, quoted } from '../database'
+import {
+  type Fields,
+  fieldsOf,
+  type Parsed,
+  parseRow,
+  parseRowKey,
+  type Row,
+  tableIn,
+} from '../rows'
+import { EMPTY_SCHEMA, type Schema, type Table } from '../schema/schema'
+import { forgetOlderHalf, type Version } from './hold-back'
+import { TableRows } from './table-rows'
+
+export interface RowChange {
+  readonly table: string
+  readonly key: readonly SqlValue[]
+  readonly before: Row | undefined
+  readonly after: Row | undefined
+}
+
+/** What is known of the keys of one table, whether the schema has it or not. */
+interface Keys {
+  /** Of all keys that have a value. */
+  readonly stamps: Map<string, StampText>
+  /**
+   * The values that their rows do not fully describe: those with an expiry or with other fields,
+   * and those that are not rows. Writes and later schemas need them.
+   */
+  readonly loose: Map<string, Loose>
+  looseBytes: number
+  /** The number and size of all versions so far, for an average. */
+  versions: number
+  versionBytes: number
+}
+
+interface Loose {
+  readonly value: StoredValue
+  readonly isRow: boolean
+  /** Why it is skipped. Undefined for a row, and for a deleted row. */
+  readonly reason: string | undefined
+}
+
+/** The memory of a key outside SQLite: its name, and its stamp here and in the mirror. */
+export const KEY_BYTES = 300
+const LOOSE_BYTES = 250
+/** The stamps of this many deleted keys are remembered. */
+const DELETED_MAX = 20_000
+const EXAMPLES_MAX = 5
+
+/** The declared tables in the database, and the versions of the keys that they show. */
+export class Tables {
+  schema: Schema = EMPTY_SCHEMA
+  private readonly rows = new Map<string, TableRows>()
+  private readonly keys = new Map<string, Keys>()
+  private readonly deleted = new Map<string, StampText>()
+
+  constructor(private readonly db: Database) {}
+
+  /** The memory that is not in the database. */
+  get bytes(): number {
+    let bytes = 0
+    for (const keys of this.keys.values()) bytes += keys.stamps.size * KEY_BYTES + keys.looseBytes
+    return bytes
+  }
+
+  /** The names of all tables that have keys or are declared. */
+  get names(): string[] {
+    return [...new Set([...this.schema.tables.keys(), ...this.keys.keys()])]
+  }
+
+  rowsOf(table: string): TableRows | undefined {
+    return this.rows.get(table)
+  }
+
+  /** The stamp of a key's value. */
+  stampOf(name: string): StampText | undefined {
+    return this.keys.get(tableIn(name))?.stamps.get(name)
+  }
+
+  /** The stamp of a key's value, or of its recent delete. */
+  lastStampOf(name: string): StampText | undefined {
+    return this.stampOf(name) ?? this.deleted.get(name)
+  }
+
+  wasDeleted(name: string): boolean {
+    return this.deleted.has(name)
+  }
+
+  /** The value of a key, unless its row says all about it. */
+  looseValueOf(name: string): StoredValue | undefined {
+    return this.keys.get(tableIn(name))?.loose.get(name)?.value
+  }
+
+  /** About the size of a table's keys and values in the cluster, and its memory here. */
+  sizeOf(table: string): { readonly storedBytes: number; readonly bytes: number } {
+    const keys = this.keys.get(table)
+    if (keys === undefined) return { storedBytes: 0, bytes: 0 }
+    const storedBytes = Math.round((keys.stamps.size * keys.versionBytes) / keys.versions)
+    return { storedBytes, bytes: storedBytes + keys.stamps.size * KEY_BYTES + keys.looseBytes }
+  }
+
+  stateOf(name: string): SqlTableState {
+    const keys = this.keys.get(name)
+    const examples: { key: string; reason: string }[] = []
+    let rows = keys?.stamps.size ?? 0
+    let skipped = 0
+    for (const [key, { isRow, reason }] of keys?.loose ?? []) {
+      if (!isRow) rows -= 1
+      if (reason === undefined) continue
+      skipped += 1
+      if (examples.length < EXAMPLES_MAX) examples.push({ key, reason })
+    }
+    return { name, rows, bytes: this.sizeOf(name).bytes, isRefused: false, skipped, examples }
+  }
+
+  /**
+   * Shows a version. Call it within a transaction of the database.
+   * @param changes Gets the change of the row, if given.
+   */
+  apply({ name, stamp, value, fields }: Version, changes: RowChange[] | undefined): void {
+    const table = tableIn(name)
+    const keys = this.keysOf(table)
+    if (value === undefined) {
+      keys.stamps.delete(name)
+      if (stamp !== undefined) this.deleted.set(name, stamp)
+      if (this.deleted.size > DELETED_MAX) forgetOlderHalf(this.deleted)
+    } else {
+      keys.stamps.set(name, stamp!)
+      keys.versions += 1
+      keys.versionBytes += name.length + value.bytes.length
+      this.deleted.delete(name)
+    }
+    const rows = this.rows.get(table)
+    const key = changes && rows && parseRowKey(rows.table, name)
+    const before = key && rows!.get(key)
+    const parsed = this.show(name, value, fields)
+    this.keep(keys, name, value, parsed)
+    if (keys.stamps.size === 0) this.keys.delete(table)
+    if (key !== undefined && (before ?? parsed.row) !== undefined) {
+      changes!.push({ table, key, before, after: parsed.row })
+    }
+  }
+
+  /** Puts a value into the database, and notes nothing else. A trial run can roll this back. */
+  show(name: string, value: StoredValue | undefined, fields: Fields | undefined): Parsed {
+    const rows = this.rows.get(tableIn(name))
+    if (rows === undefined) return { reason: 'the schema has no such table' }
+    let parsed: Parsed = value ? parseRow(rows.table, name, fields) : { reason: undefined }
+    try {
+      if (parsed.row !== undefined) rows.put(parsed.row)
+    } catch (error) {
+      const isOfRow = error instanceof DatabaseError && error.failure !== 'memory'
+      if (!isOfRow || this.db.isBroken) throw error
+      parsed = { reason: error.message }
+    }
+    const key = parsed.row === undefined ? parseRowKey(rows.table, name) : undefined
+    if (key !== undefined) rows.remove(key)
+    return parsed
+  }
+
+  /**
+   * Changes to a schema that drops no table and no column. Call it within a transaction.
+   * @throws DatabaseError if a row does not fit. The tables must not be used after that.
+   */
+  migrate(next: Schema): void {
+    const { db } = this
+    const old = this.schema.tables
+    const isSame = (table: Table) => old.get(table.name)?.sql === table.sql
+    const keptIndexes = new Set<string>()
+    for (const { name, indexes } of old.values()) {
+      const table = next.tables.get(name)!
+      for (const index of indexes) {
+        const isKept = isSame(table) && table.indexes.some(({ sql }) => sql === index.sql)
+        if (isKept) keptIndexes.add(index.name)
+        else db.run(`DROP INDEX ${quoted(index.name)}`)
+      }
+    }
+    this.schema = next
+    for (const table of next.tables.values()) {
+      if (!isSame(table)) this.replace(old.get(table.name), table)
+      for (const { name, sql } of table.indexes) if (!keptIndexes.has(name)) db.run(sql)
+      this.rows.get(table.name)?.free()
+      this.rows.set(table.name, new TableRows(db, table))
+      const keys = this.keys.get(table.name)
+      for (const [name, { value }] of [...(keys?.loose ?? [])]) {
+        this.keep(keys!, name, value, this.show(name, value, fieldsOf(value)))
+      }
+    }
+  }
+
+  /** Copies the rows, because ALTER TABLE could add columns only at the end. */
+  private replace(old: Table | undefined, table: Table): void {
+    const { db } = this
+    const name = quoted(table.name)
+    if (old !== undefined) db.run(`ALTER TABLE ${name} RENAME TO cassio_old`)
+    db.run(table.sql)
+    if (old === undefined) return
+    const columns = old.columns.map((column) => quoted(column.name)).join(', ')
+    db.run(`INSERT INTO ${name} (${columns}) SELECT ${columns} FROM cassio_old`)
+    db.run('DROP TABLE cassio_old')
+  }
+
+  private keep(keys: Keys, name: string, value: StoredValue | undefined, parsed: Parsed): void {
+    const old = keys.loose.get(name)
+    if (old !== undefined) {
+      keys.loose.delete(name)
+      keys.looseBytes -= old.value.bytes.length + LOOSE_BYTES
+    }
+    const isRow = parsed.row !== undefined
+    if (value === undefined || (isRow && parsed.isWhole && value.expiryMs === 0)) return
+    // A small Buffer would keep the whole pool alive of which it is a part.
+    const bytes = Buffer.from(new Uint8Array(value.bytes).buffer)
+    const reason = isRow ? undefined : parsed.reason
+    keys.loose.set(name, { value: { ...value, bytes }, isRow, reason })
+    keys.looseBytes += bytes.length + LOOSE_BYTES
+  }
+
+  private keysOf(table: string): Keys {
+    let keys = this.keys.get(table)
+    if (keys === undefined) {
+      keys = { stamps: new Map(), loose: new Map(), looseBytes: 0, versions: 0, versionBytes: 0 }
+      this.keys.set(table, keys)
+    }
+    return keys
+  }
+}

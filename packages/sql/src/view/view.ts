@@ -1,0 +1,317 @@
+import type { Timer } from '@cassiopeia/env'
+import {
+  MIRROR_DEFAULTS,
+  MirrorDriver,
+  type MirrorSink,
+  type MirrorState,
+  type Removal,
+} from '@cassiopeia/mirror'
+import {
+  CELL_STAMP_AT,
+  cellExpiryMs,
+  cellKind,
+  cellValue,
+  parseStamp,
+  type StampText,
+  type StoredValue,
+  stampMs,
+  stampText,
+  type ValueKind,
+} from '@cassiopeia/protocol'
+import type { Database } from '../database'
+import { formatBytes, refused } from '../errors'
+import type { SqlLimits } from '../options'
+import type { SqlPorts, SqlStore } from '../ports'
+import { fieldsOf, markIn, SCHEMA_KEY, SQL_PREFIX, tableIn } from '../rows'
+import { parseSchema } from '../schema/parse-schema'
+import { planSchema } from '../schema/plan-schema'
+import { EMPTY_SCHEMA, type Schema } from '../schema/schema'
+import { HoldBack, type Version } from './hold-back'
+import { KeyTable } from './key-table'
+import { type Oversized, tooLarge } from './oversized'
+import { type RowChange, Tables } from './tables'
+
+/** What a view needs of its engine. */
+export interface ViewOwner {
+  readonly store: SqlStore
+  readonly ports: SqlPorts
+  readonly limits: SqlLimits
+  readonly oversized: Oversized
+  openDatabase(): Database
+  /** Whether `onChanges` wants the changes of this table. */
+  isFollowed(table: string): boolean
+  /** The database has had these changes. None is given for a `KeyTable`, which is only named. */
+  onChanges(changes: readonly RowChange[], keyTable?: string): void
+  /** Tables have been created, changed or dropped. */
+  onSchema(): void
+  /** The view may have become ready, fresher, or may have failed. */
+  onProgress(): void
+  /** This view is closed, and a new one must be filled. */
+  onOutdated(): void
+  onProblem(error: Error): void
+}
+
+/** While the view fills, rows that are older than this do not wait for others of their write. */
+const SETTLED_MS = 5_000
+/** The memory is measured again after this many bytes have come. */
+const MEASURE_BYTES = 32 * 1024
+const KEY_TABLES_MAX = 32
+/** A table of keys is dropped when it has not been used for this long. */
+const KEY_TABLE_IDLE_MS = 600_000
+/** Each table that is refused costs a new scan. With more than this, the view fails. */
+const OVERSIZED_MAX = 16
+
+/**
+ * One database with all tables, which a mirror keeps current. Each batch of the mirror is applied
+ * in one step between statements. New tables, columns and indexes are added in place. Rarer events
+ * need a new view: a dropped table or column, a table that does not fit, a failure of SQLite.
+ */
+export class View implements MirrorSink {
+  readonly db: Database
+  readonly tables: Tables
+  readonly holdBack = new HoldBack()
+  /** By their prefixes. */
+  readonly keyTables = new Map<string, KeyTable>()
+  /** As far as the database has the versions. */
+  state: MirrorState = { isComplete: false, currentMs: Number.NEGATIVE_INFINITY }
+  /** The stamp of the last schema that has come, and why it is not used, if so. */
+  schemaStamp: StampText | undefined
+  schemaProblem: string | undefined
+  /** The size of the database, as last measured. */
+  databaseBytes = 0
+  private readonly driver: MirrorDriver
+  /** The mirror's state, which holds here once that many versions have been released. */
+  private next: { readonly state: MirrorState; readonly count: number } | undefined
+  private mirrorState = this.state
+  private timer: Timer | undefined
+  private unmeasuredBytes = 0
+
+  constructor(private readonly owner: ViewOwner) {
+    const { store, ports, oversized } = owner
+    this.db = owner.openDatabase()
+    this.tables = new Tables(this.db)
+    const source = oversized.measuring(store.source(Buffer.from(SQL_PREFIX)), () => this.outdate())
+    this.driver = new MirrorDriver(source, this, ports, {
+      bytesMax: Number.POSITIVE_INFINITY,
+      rescanMs: MIRROR_DEFAULTS.rescanMs,
+      accepts: (key) => oversized.accepts(key),
+      onProblem: (error) => owner.onProblem(error),
+      onEnd: () => {
+        this.timer?.cancel()
+        for (const table of this.keyTables.values()) table.close(this.error)
+        owner.onProgress()
+      },
+    })
+    this.driver.start()
+  }
+
+  /** Why the view has ended. */
+  get error(): Error | undefined {
+    return this.driver.error
+  }
+
+  /** An estimate of the memory that all tables take. */
+  get bytes(): number {
+    let bytes = this.databaseBytes + this.tables.bytes
+    for (const table of this.keyTables.values()) bytes += table.bytes
+    return bytes
+  }
+
+  /** The stamp of the last version of a key that the view shows, as far as it is remembered. */
+  lastStampOf(name: string): StampText | undefined {
+    return name === SCHEMA_KEY ? this.schemaStamp : this.tables.lastStampOf(name)
+  }
+
+  put(name: string, cell: Buffer): void {
+    const kind = cellKind(cell, 0) as ValueKind
+    const value = { kind, bytes: Buffer.from(cellValue(cell, 0)), expiryMs: cellExpiryMs(cell, 0) }
+    const fields = fieldsOf(value)
+    const ageMs = (this.driver.wallMs ?? Number.POSITIVE_INFINITY) - stampMs(cell, CELL_STAMP_AT)
+    const mark = this.mirrorState.isComplete || ageMs < SETTLED_MS ? markIn(fields) : undefined
+    this.unmeasuredBytes += cell.length
+    this.add({ name, stamp: stampText(cell, CELL_STAMP_AT), value, fields, mark })
+  }
+
+  remove(name: string, removal: Removal): void {
+    const stamp = removal.stamp === undefined ? undefined : stampText(parseStamp(removal.stamp), 0)
+    this.add({ name, stamp, value: undefined, fields: undefined, mark: undefined })
+  }
+
+  flush(state: MirrorState): void {
+    this.mirrorState = state
+    this.release()
+  }
+
+  /** Returns the table of a prefix. A new one begins to fill. */
+  keyTable(prefix: string): KeyTable {
+    const { owner, db } = this
+    let table = this.keyTables.get(prefix)
+    if (table === undefined) {
+      if (this.keyTables.size >= KEY_TABLES_MAX) this.dropKeyTables(this.nowMs() - 60_000)
+      if (this.keyTables.size >= KEY_TABLES_MAX) {
+        const advice = 'Use a shorter prefix for several of them, or try again in a minute.'
+        throw refused(`the view already has tables over ${KEY_TABLES_MAX} prefixes`, advice)
+      }
+      table = new KeyTable(prefix, owner.store.source(Buffer.from(prefix)), db, owner.ports, {
+        change: (changed, change) => {
+          this.transact(change)
+          this.checkMemory()
+          owner.onChanges([], changed.name)
+        },
+        onFlush: () => owner.onProgress(),
+        onProblem: (error) => owner.onProblem(error),
+      })
+      this.keyTables.set(prefix, table)
+    }
+    // A table that has failed is dropped after a while even if it is asked for, and tried again.
+    if (table.error === undefined) table.usedMs = this.nowMs()
+    return table
+  }
+
+  /** Ends this view, and has the owner fill a new one. */
+  outdate(): void {
+    if (this.error === undefined) this.owner.onOutdated()
+  }
+
+  /** May be called twice. */
+  close(error?: Error): void {
+    this.driver.close(error)
+  }
+
+  private add(version: Version): void {
+    this.holdBack.add(version, this.lastStampOf(version.name), this.nowMs())
+  }
+
+  private release(): void {
+    const { holdBack, owner } = this
+    const changes: RowChange[] = []
+    const versions = holdBack.take(this.nowMs())
+    const schema = versions.findLast(({ name }) => name === SCHEMA_KEY)
+    if (schema !== undefined) this.changeSchema(schema)
+    if (this.db.isBroken) this.outdate()
+    if (this.error !== undefined) return
+    if (versions.length > 0) {
+      this.transact(() => {
+        for (const version of versions) {
+          if (version.name === SCHEMA_KEY) continue
+          this.tables.apply(version, owner.isFollowed(tableIn(version.name)) ? changes : undefined)
+        }
+      })
+    }
+    if (this.unmeasuredBytes >= MEASURE_BYTES) this.checkMemory()
+    if (this.error !== undefined) return
+    this.dropKeyTables(this.nowMs() - KEY_TABLE_IDLE_MS)
+    this.advance()
+    this.armTimer()
+    if (changes.length > 0) owner.onChanges(changes)
+    owner.onProgress()
+  }
+
+  private advance(): void {
+    const { addedCount, releasedCount } = this.holdBack
+    if (this.next !== undefined && this.next.count <= releasedCount) {
+      this.state = this.next.state
+      this.next = undefined
+    }
+    if (addedCount === releasedCount) this.state = this.mirrorState
+    else this.next ??= { state: this.mirrorState, count: addedCount }
+  }
+
+  private armTimer(): void {
+    const { dueMs } = this.holdBack
+    if (this.timer !== undefined || dueMs === Number.POSITIVE_INFINITY) return
+    this.timer = this.owner.ports.timers.after(Math.max(1, dueMs - this.nowMs()), () => {
+      this.timer = undefined
+      try {
+        this.release()
+      } catch (error) {
+        this.close(error as Error)
+      }
+    })
+  }
+
+  private changeSchema({ stamp, value }: Version): void {
+    this.schemaStamp = stamp
+    this.schemaProblem = undefined
+    let next: Schema
+    try {
+      next = readSchema(value, this.owner)
+    } catch (error) {
+      this.schemaProblem = `${SCHEMA_KEY} cannot be used: ${(error as Error).message}`
+      return
+    }
+    const old = this.tables.schema
+    try {
+      if (planSchema(old, next).needsDrop) this.outdate()
+      else this.transact(() => this.tables.migrate(next))
+    } catch (error) {
+      // A new view would fail in the same way.
+      if (old.tables.size === 0) throw error
+      this.outdate()
+    }
+    if (this.error !== undefined) return
+    this.unmeasuredBytes = MEASURE_BYTES
+    this.owner.onSchema()
+  }
+
+  private transact(change: () => void): void {
+    const { db } = this
+    db.run('BEGIN')
+    try {
+      change()
+      db.run('COMMIT')
+    } finally {
+      if (db.isInTransaction) db.run('ROLLBACK')
+    }
+  }
+
+  /** Gives up the largest table if all together need too much memory. Tables of keys go first. */
+  private checkMemory(): void {
+    const { db, tables } = this
+    const { limits, oversized } = this.owner
+    const pragma = (name: string) => Number(db.run(`PRAGMA ${name}`)[0]![0])
+    this.unmeasuredBytes = 0
+    this.databaseBytes = (pragma('page_count') - pragma('freelist_count')) * pragma('page_size')
+    if (this.bytes <= limits.bytesMax) return
+    const [keyTable] = [...this.keyTables.values()].sort((a, b) => b.bytes - a.bytes)
+    if (keyTable !== undefined && keyTable.bytes > 0) {
+      const { prefix, rows, bytes } = keyTable
+      const has = `at least ${rows} keys with ${formatBytes(bytes)}`
+      keyTable.close(tooLarge(`the prefix ${JSON.stringify(prefix)} has ${has}`, limits.bytesMax))
+      keyTable.empty()
+      this.checkMemory()
+      return
+    }
+    const [name] = tables.names.sort((a, b) => tables.sizeOf(b).bytes - tables.sizeOf(a).bytes)
+    if (name === undefined || tables.bytes === 0 || oversized.tables.size >= OVERSIZED_MAX) {
+      this.close(tooLarge(`the tables need ${formatBytes(this.bytes)}`, limits.bytesMax))
+      return
+    }
+    oversized.add(name, { rows: tables.stateOf(name).rows, ...tables.sizeOf(name) })
+    this.outdate()
+  }
+
+  private dropKeyTables(usedBeforeMs: number): void {
+    for (const table of this.keyTables.values()) {
+      const isUsed = table.error === undefined && this.owner.isFollowed(table.name)
+      if (isUsed || table.usedMs >= usedBeforeMs) continue
+      this.keyTables.delete(table.prefix)
+      table.close()
+      table.drop()
+      this.owner.onSchema()
+    }
+  }
+
+  private nowMs(): number {
+    return this.owner.ports.clock.monotonicMs()
+  }
+}
+
+/** @throws CassioError CASSIO_INVALID if the stored value is not a schema. */
+export function readSchema(
+  value: StoredValue | undefined,
+  databases: Pick<ViewOwner, 'openDatabase'>,
+): Schema {
+  if (value === undefined) return EMPTY_SCHEMA
+  return parseSchema(value.bytes.toString('utf8'), databases.openDatabase())
+}

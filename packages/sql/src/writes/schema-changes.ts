@@ -1,0 +1,108 @@
+import {
+  CassioError,
+  cellKey,
+  type SqlAccess,
+  type SqlSchemaParams,
+  type SqlSchemaPlan,
+  unpackCells,
+  ValueKind,
+} from '@cassiopeia/protocol'
+import { demand } from '../access'
+import { invalid } from '../errors'
+import type { FoundKey } from '../ports'
+import { prefixOf, SCHEMA_KEY } from '../rows'
+import { parseSchema } from '../schema/parse-schema'
+import { planSchema } from '../schema/plan-schema'
+import { EMPTY_SCHEMA, type Schema } from '../schema/schema'
+import type { Deadline } from '../statements/statements'
+import { readSchema, type ViewOwner } from '../view/view'
+import type { Seen } from './seen'
+
+type Owner = Pick<ViewOwner, 'store' | 'ports' | 'limits' | 'openDatabase'>
+
+/** The rows of a dropped table are deleted in transactions of this many. */
+const DELETES_PER_COMMIT = 256
+
+/** Compares a schema with the stored one. It needs no view. */
+export async function planChange(
+  owner: Owner,
+  params: SqlSchemaParams,
+  access: SqlAccess | undefined,
+  deadline: Deadline,
+): Promise<{ plan: SqlSchemaPlan; found: FoundKey }> {
+  if (typeof params?.sql !== 'string') throw invalid('the schema must be a text')
+  demand(access, 'read', [SCHEMA_KEY])
+  const next = parseSchema(params.sql, owner.openDatabase())
+  const found = await owner.store.read(Buffer.from(SCHEMA_KEY), leftMs(owner, deadline))
+  let old: Schema = EMPTY_SCHEMA
+  try {
+    old = readSchema(found.value, owner)
+  } catch {
+    // A value that is not a schema declares no tables, and may be replaced.
+  }
+  return { plan: planSchema(old, next), found }
+}
+
+/** Replaces the stored schema if it is still the one that the plan was made for. */
+export async function applyChange(
+  owner: Owner,
+  params: SqlSchemaParams,
+  access: SqlAccess | undefined,
+  deadline: Deadline,
+): Promise<{ plan: SqlSchemaPlan; seen: Seen }> {
+  demand(access, 'write', [SCHEMA_KEY])
+  const key = Buffer.from(SCHEMA_KEY)
+  for (;;) {
+    const { plan, found } = await planChange(owner, params, access, deadline)
+    const drops = plan.steps.filter(({ action, kind }) => action === 'drop' && kind !== 'index')
+    if (drops.length > 0 && params.drop !== true) {
+      const names = drops.map(({ kind, table, name }) =>
+        kind === 'table' ? `the table ${name}` : `the column ${table}.${name}`,
+      )
+      const advice = 'Add them to the schema again, or confirm with --drop (in the SDK: drop).'
+      throw invalid(`the schema would drop ${names.join(', ')}`, advice)
+    }
+    demand(
+      access,
+      'write',
+      drops.map(({ table }) => prefixOf(table)),
+    )
+    const reads = [{ key, stamp: found.stamp, isThere: found.value !== undefined }]
+    const value = { kind: ValueKind.text, bytes: Buffer.from(params.sql), expiryMs: 0 }
+    const transaction = { reads, writes: [{ key, value }] }
+    if (!(await owner.store.commit(transaction, leftMs(owner, deadline), access))) continue
+    for (const { kind, table } of drops)
+      if (kind === 'table') await deleteRows(owner, table, access)
+    return { plan, seen: { writeId: '', keys: [[SCHEMA_KEY, found.stamp]] } }
+  }
+}
+
+/** It takes as long as the table needs, whatever the deadline. */
+async function deleteRows(
+  { store, limits }: Owner,
+  table: string,
+  access: SqlAccess | undefined,
+): Promise<void> {
+  const prefix = prefixOf(table)
+  try {
+    const { reads } = store.source(Buffer.from(prefix))
+    for await (const cells of reads!.scan(new AbortController().signal)) {
+      const all = unpackCells(cells).map((cell) => ({ key: cellKey(cell, 0), value: null }))
+      for (let at = 0; at < all.length; at += DELETES_PER_COMMIT) {
+        const writes = all.slice(at, at + DELETES_PER_COMMIT)
+        await store.commit({ reads: [], writes }, limits.timeoutMs, access)
+      }
+    }
+  } catch (cause) {
+    const { code = 'CASSIO_INTERNAL', message } = cause as CassioError
+    const text = `the schema is applied, but rows of the dropped table ${table} remain: ${message}`
+    const advice = `Delete the keys that begin with ${prefix}.`
+    throw new CassioError(code, text, { advice, applied: 'unknown' }, { cause })
+  }
+}
+
+function leftMs({ ports }: Owner, { endMs }: Deadline): number {
+  const ms = Math.floor(endMs - ports.clock.monotonicMs())
+  if (ms > 0) return ms
+  throw new CassioError('CASSIO_TIMEOUT', 'the schema could not be changed in time')
+}

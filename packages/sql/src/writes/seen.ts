@@ -1,0 +1,71 @@
+import { NO_STAMP, type SqlAccess, type SqlTerms, type StampText } from '@cassiopeia/protocol'
+import { allows } from '../access'
+import { invalid } from '../errors'
+import type { View } from '../view/view'
+
+/**
+ * Names a write, so that any view can wait for it. A transaction does not report its stamps, but it
+ * has confirmed those that its keys had before, and no version lies between. So a view has the
+ * write when it shows a newer version of each key.
+ */
+export interface Seen {
+  /** That of the write's mark. Empty for a single row. */
+  readonly writeId: string
+  /** The keys, each with the stamp that it had before. */
+  readonly keys: readonly (readonly [name: string, before: StampText])[]
+}
+
+/** The text for a write of more keys has only its id. */
+const LISTED_KEYS_MAX = 8
+const AFTER_MAX = 100
+
+export const NOTHING_SEEN: Seen = { writeId: '', keys: [] }
+
+export function formatSeen({ writeId, keys }: Seen): string {
+  const listed = keys.length > LISTED_KEYS_MAX ? [] : keys
+  return Buffer.from(JSON.stringify([writeId, ...listed])).toString('base64url')
+}
+
+/**
+ * Keys that the caller may not read are left out: the wait would show when they have changed.
+ * @throws CassioError CASSIO_INVALID.
+ */
+export function parseAfter(after: SqlTerms['after'], access: SqlAccess | undefined): Seen[] {
+  const texts: unknown[] = [after ?? []].flat()
+  if (texts.length > AFTER_MAX) throw invalid(`after may name ${AFTER_MAX} writes`)
+  return texts.map((text) => {
+    const [writeId, ...keys] = listIn(text)
+    if (typeof writeId !== 'string' || !keys.every(isKey)) {
+      throw invalid('after is not what a write has returned as seen')
+    }
+    return { writeId, keys: keys.filter(([name]) => allows(access, 'read', Buffer.from(name))) }
+  })
+}
+
+/**
+ * @param askedMs A time after the write was acknowledged. If the stamps prove nothing, as for a row
+ *   that came and went unseen, the view has the write when it is current up to then.
+ */
+export function hasSeen(view: View, { writeId, keys }: Seen, askedMs: number): boolean {
+  if (view.state.currentMs >= askedMs) return true
+  if (writeId !== '' && view.holdBack.hasReleased(writeId)) return true
+  if (keys.length === 0) return writeId === ''
+  return keys.every(([name, before]) => {
+    // A key has no stamp again once its tombstone is purged, so a known delete may be the older one.
+    const isDoubtful = before === NO_STAMP && view.tables.wasDeleted(name)
+    return !isDoubtful && (view.lastStampOf(name) ?? '') > before
+  })
+}
+
+function listIn(text: unknown): unknown[] {
+  try {
+    const list: unknown = JSON.parse(Buffer.from(text as string, 'base64url').toString())
+    return Array.isArray(list) && list.length <= LISTED_KEYS_MAX + 1 ? list : []
+  } catch {
+    return []
+  }
+}
+
+function isKey(key: unknown): key is [string, string] {
+  return Array.isArray(key) && key.length === 2 && key.every((part) => typeof part === 'string')
+}

@@ -1,0 +1,169 @@
+import { forEachLimited, sleep } from '@cassiopeia/env'
+import { CassioError, type SqlAccess, type SqlWriteAnswer } from '@cassiopeia/protocol'
+import { WRITE_ID_BYTES } from '../rows'
+import type { Deadline, Statements } from '../statements/statements'
+import type { ViewOwner } from '../view/view'
+import { formatSeen, NOTHING_SEEN, type Seen } from './seen'
+import { type Correction, runTrial, type Trial, transactionOf, type WriteRequest } from './trial'
+
+/** What writes need of their engine. */
+export interface WriterOwner extends Pick<ViewOwner, 'store' | 'ports' | 'limits'> {
+  /** Calls `run` as soon as the view is ready for the request. */
+  whenReady<Result>(request: WriteRequest, run: (statements: Statements) => Result): Promise<Result>
+  /** Resolves when the view has a write, or at the deadline. It never fails. */
+  untilSeen(seen: Seen, deadline: Deadline): Promise<void>
+}
+
+/** More writes than this at a time are refused. */
+const WRITES_MAX = 10_000
+const READS_IN_FLIGHT_MAX = 64
+/** After this many conflicts a write pauses between its runs, up to `PAUSE_MS_MAX`. */
+const CONFLICTS_WITHOUT_PAUSE = 2
+const PAUSE_MS_MAX = 100
+
+/**
+ * Turns statements into a transaction of the cluster.
+ *
+ * 1. Run them on trial. This gives the new rows, and the stamps of those that they replace.
+ * 2. Commit the rows, on the condition that their keys still have these stamps. Nothing is read
+ *    first, so a single row is one atomic operation.
+ * 3. If a stamp differs, read the keys, and go back to 1 with these rows in place of the view's.
+ * 4. Wait until the view has the write.
+ *
+ * Writes of this view that change the same key take turns, since all but one would lose step 2.
+ */
+export class Writer {
+  /** The keys of the writes between steps 2 and 4, with the end of each write's turn. */
+  private readonly claims = new Map<string, Promise<void>>()
+  private running = 0
+
+  constructor(private readonly owner: WriterOwner) {}
+
+  async write(request: WriteRequest): Promise<SqlWriteAnswer> {
+    if (this.running >= WRITES_MAX) {
+      throw new CassioError('CASSIO_OVERLOADED', `${WRITES_MAX} writes are already running`)
+    }
+    this.running += 1
+    try {
+      return await this.runAll(request)
+    } finally {
+      this.running -= 1
+    }
+  }
+
+  private async runAll(request: WriteRequest): Promise<SqlWriteAnswer> {
+    const { owner } = this
+    const { deadline } = request
+    const corrections = new Map<string, Correction>()
+    let conflicts = 0
+    let endTurn: (() => void) | undefined
+    try {
+      for (let runs = 1; ; runs += 1) {
+        const [trial, viewStamps] = await owner.whenReady(request, (statements) => {
+          const trial = runTrial(statements, request, corrections, owner)
+          endTurn?.()
+          endTurn = this.claim(trial)
+          return [
+            trial,
+            trial.touched.map(({ name }) => statements.view.lastStampOf(name)),
+          ] as const
+        })
+        const { results, touched } = trial
+        const names = touched.map(({ name }) => name)
+        if (names.length === 0) return { results, seen: formatSeen(NOTHING_SEEN), runs }
+        if (endTurn === undefined) {
+          await this.untilFree(names, deadline)
+          continue
+        }
+        const seen = await this.commit(trial, this.leftMs(deadline, conflicts), request.access)
+        if (seen !== undefined) {
+          await owner.untilSeen(seen, deadline)
+          return { results, seen: formatSeen(seen), runs }
+        }
+        conflicts += 1
+        await this.pause(conflicts)
+        const errors = await forEachLimited(
+          names.values(),
+          READS_IN_FLIGHT_MAX,
+          async (name, i) => {
+            const found = await owner.store.read(
+              Buffer.from(name),
+              this.leftMs(deadline, conflicts),
+            )
+            corrections.set(name, { ...found, viewStamp: viewStamps[i] })
+          },
+        )
+        if (errors.length > 0) throw errors[0]
+      }
+    } finally {
+      endTurn?.()
+    }
+  }
+
+  /** @returns undefined after a conflict. */
+  private async commit(
+    { touched }: Trial,
+    timeoutMs: number,
+    access: SqlAccess | undefined,
+  ): Promise<Seen | undefined> {
+    const { store, ports } = this.owner
+    const writeId = touched.length > 1 ? ports.random.bytes(WRITE_ID_BYTES).toString('hex') : ''
+    if (!(await store.commit(transactionOf(touched, writeId), timeoutMs, access))) return undefined
+    return { writeId, keys: touched.map(({ name, stamp }) => [name, stamp]) }
+  }
+
+  /** @returns the function that ends the turn; undefined if another write has one of the keys. */
+  private claim({ touched }: Trial): (() => void) | undefined {
+    const { claims } = this
+    if (touched.some(({ name }) => claims.has(name))) return undefined
+    let wake: () => void
+    const ended = new Promise<void>((resolve) => {
+      wake = resolve
+    })
+    for (const { name } of touched) claims.set(name, ended)
+    return () => {
+      for (const { name } of touched) claims.delete(name)
+      wake()
+    }
+  }
+
+  private async untilFree(names: readonly string[], deadline: Deadline): Promise<void> {
+    const { clock, timers } = this.owner.ports
+    let isLate = false
+    let wake = () => {}
+    const timer = timers.after(Math.max(0, deadline.endMs - clock.monotonicMs()), () => {
+      isLate = true
+      wake()
+    })
+    while (!isLate) {
+      const name = names.find((each) => this.claims.has(each))
+      if (name === undefined) break
+      await new Promise<void>((resolve) => {
+        wake = resolve
+        void this.claims.get(name)!.then(resolve)
+      })
+    }
+    timer.cancel()
+    if (isLate) throw late('it has waited for other writes of the same rows')
+  }
+
+  private async pause(conflicts: number): Promise<void> {
+    const { timers, random } = this.owner.ports
+    if (conflicts <= CONFLICTS_WITHOUT_PAUSE) return
+    await sleep(timers, random.unit() * Math.min(PAUSE_MS_MAX, 2 ** conflicts))
+  }
+
+  /** @throws CassioError CASSIO_TIMEOUT if no time is left. */
+  private leftMs({ endMs }: Deadline, conflicts: number): number {
+    const leftMs = Math.floor(endMs - this.owner.ports.clock.monotonicMs())
+    if (leftMs > 0) return leftMs
+    throw late(
+      conflicts > 0 ? `others have changed its rows ${conflicts} times` : 'it ran too long',
+    )
+  }
+}
+
+function late(why: string): CassioError {
+  const advice = 'Nothing was written. Try again, or allow more time.'
+  return new CassioError('CASSIO_TIMEOUT', `the write's time is up: ${why}`, { advice })
+}
