@@ -47,6 +47,25 @@ export function workersConformance(name: string, makeHarness: () => Promise<Work
 
   const cancelled = { code: 'ECANCELED' }
 
+  check('send: messages: reach their job in order, and no later one', async (handle) => {
+    let sendFirst = (_: unknown) => {}
+    const first = handle.run(
+      { type: 'collect' },
+      {
+        onStart: (send) => {
+          sendFirst = send
+          for (const each of [1, { a: 2 }, 'end']) send(each)
+        },
+      },
+    )
+    expect(await first).toEqual([1, { a: 2 }])
+    const onStart = (send: (message: unknown) => void) => {
+      sendFirst('late')
+      send('end')
+    }
+    expect(await handle.run({ type: 'collect' }, { onStart })).toEqual([])
+  })
+
   check('run: plain data: arrives, and comes back', async (handle) => {
     const value = { list: [1, 'two', null, { three: 3n }], map: new Map([['a', 1]]), nothing: {} }
     expect(await handle.run({ type: 'echo', value })).toEqual(value)
