@@ -37,6 +37,18 @@ test(
 )
 
 test(
+  'benchmarks: SQL, small: on real threads all rows and events come, and an endless query ends',
+  () => {
+    const { results } = JSON.parse(run('bench/sql.js', '--small', '--json')) as {
+      results: { node: { events: Record<string, { p99: number }> } }[]
+    }
+    const times = Object.values(results[0]!.node.events)
+    expect(times.map(({ p99 }) => p99 > 0)).toEqual([true, true, true, true])
+  },
+  TIMEOUT_MS,
+)
+
+test(
   'benchmarks: scan, small: every key comes once, before and after a flush',
   () => {
     const { results } = JSON.parse(run('bench/scan.js', '--small', '--json')) as {

@@ -450,6 +450,26 @@ describeWithChromium('console', () => {
     await page.getByText('This key has no value.').waitFor()
   })
 
+  test('console: SQL: rows stay text and keep their digits, and a followed result changes', async () => {
+    await client.sql.applySchema('CREATE TABLE items (id INTEGER PRIMARY KEY, name TEXT) STRICT')
+    await client.sql.write(['INSERT INTO items VALUES (9007199254740993, ?), (2, NULL)', [SCRIPT]])
+    await logIn()
+    await page.getByRole('link', { name: 'SQL' }).click()
+    await page.getByLabel('Query').fill('SELECT * FROM nothing_here')
+    await page.getByRole('button', { name: 'Run' }).click()
+    await page.getByRole('alert').getByText('nothing_here').waitFor()
+    await page.getByLabel('Query').fill('SELECT * FROM items')
+    await page.getByRole('button', { name: 'Follow' }).click()
+    await page.getByRole('cell', { name: SCRIPT }).waitFor()
+    await page.getByRole('cell', { name: '9007199254740993' }).waitFor()
+    await page.getByText('Tables', { exact: true }).click()
+    await page.getByText('CREATE TABLE items').waitFor()
+    await client.sql.write('DELETE FROM items WHERE id = 2')
+    await page.getByText('1 row, 1 change.').waitFor()
+    await page.getByRole('button', { name: 'Stop' }).click()
+    await client.deletePrefix('sql/')
+  })
+
   test('console: changes: gaps are told, what comes once more is not', async () => {
     const change = 'event: change\ndata: {"key":"a","stamp":"1797615765678-0-00","value":1}\n\n'
     const gap = 'event: gap\ndata: {"reason":"the node was too slow"}\n\n'

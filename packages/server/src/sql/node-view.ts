@@ -49,6 +49,7 @@ export interface SqlStream {
 }
 
 interface Pending extends SqlRequest {
+  readonly method: Question | Following
   readonly timer: Timer
   readonly bytes: number
   /** Whether a commit of this request has begun, and is not known to have failed. */
@@ -190,9 +191,10 @@ export class NodeView {
       if (this.pending.size >= REQUESTS_MAX || this.pendingBytes > REQUEST_BYTES_MAX) {
         throw overloaded(`${this.pending.size} requests that wait`)
       }
-      this.send({ type: 'request', id, method, params, form, access: accessOf(login), deadlineMs })
-      const timer = timers.after(deadlineMs + GRACE_MS - time.refresh(), () => this.end(id, late()))
-      this.pending.set(id, { ...request, timer, bytes, mayBeApplied: false, resolve, reject })
+      const access = accessOf(login, method === 'write')
+      this.send({ type: 'request', id, method, params, form, access, deadlineMs })
+      const timer = timers.after(deadlineMs + GRACE_MS - time.refresh(), () => this.onLate(id))
+      this.pending.set(id, { ...request, method, timer, bytes, mayBeApplied: false, resolve, reject })
       this.pendingBytes += bytes
     })
   }
@@ -243,7 +245,7 @@ export class NodeView {
     const before = request.mayBeApplied
     request.mayBeApplied = true
     try {
-      const untilMs = Math.min(request.deadlineMs, this.node.nowMs() + call.timeoutMs)
+      const untilMs = this.node.transport.time.refresh() + call.timeoutMs
       const isApplied = await this.store.commit(params, untilMs)
       request.mayBeApplied = before || isApplied
       return isApplied
@@ -251,6 +253,15 @@ export class NodeView {
       request.mayBeApplied = before || (error as CassioError).applied !== 'none'
       throw error
     }
+  }
+
+  private onLate(id: number): void {
+    const request = this.pending.get(id)
+    if (request?.method !== 'applySchema' || !request.mayBeApplied) return this.end(id, late())
+    // The request stays, so that the view can still delete the rows of dropped tables.
+    const message = 'the change of the schema has not ended in time; the node continues with it'
+    const advice = 'Wait, then look at the schema: cassio sql'
+    request.reject(new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown', advice }))
   }
 
   /** Fails a request, or ends a subscription that has begun. */

@@ -8,15 +8,16 @@ import type { Login } from '../access/login'
 
 export const SQL_PREFIX = Buffer.from('sql/')
 const SCHEMA_KEY = Buffer.from('sql/.schema')
-/** The view's own keys, which it writes along with rows. No table has such a name. */
-const OWN_PREFIX = Buffer.from('sql/.')
 const SLASH = 0x2f
 
-/** A grant to write some rows of a table counts for the table here, as `checkCommit` follows. */
-export function accessOf({ permissions }: Login): SqlAccess {
+/**
+ * @param isByRow Whether `checkCommit` will see all that the request changes. Then a grant to write
+ *   some rows of a table counts for the table.
+ */
+export function accessOf({ permissions }: Login, isByRow = false): SqlAccess {
   const write = permissions.write.prefixes.map((prefix) => {
     const end = startsWith(prefix, SQL_PREFIX) ? prefix.indexOf(SLASH, SQL_PREFIX.length) : -1
-    return end < 0 ? prefix : prefix.subarray(0, end + 1)
+    return end < 0 || !isByRow ? prefix : prefix.subarray(0, end + 1)
   })
   return { read: permissions.read.prefixes, write }
 }
@@ -49,10 +50,7 @@ export function checkSchemaChange(login: Login, what: string): void {
 
 /** @throws as `Login.checkKey`. */
 export function checkCommit(login: Login, what: string, { writes }: TransactionParams): void {
-  for (const { key } of writes) {
-    if (key.equals(SCHEMA_KEY)) login.checkKey('write', what, key)
-    else if (!startsWith(key, OWN_PREFIX)) login.checkKey('update', what, key)
-  }
+  for (const { key } of writes) login.checkKey('update', what, key)
 }
 
 function startsWith(bytes: Buffer, prefix: Buffer): boolean {

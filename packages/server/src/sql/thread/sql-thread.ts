@@ -1,6 +1,6 @@
 import { KeyedRandom, type WorkerContext } from '@cassiopeia/env'
 import type { SqlEvent, SqlResumeParams, SqlTableEvent } from '@cassiopeia/protocol'
-import type { SqlEngine, SqlSubscription } from '@cassiopeia/sql'
+import { SqlEngine, type SqlSubscription } from '@cassiopeia/sql'
 import { ENCODINGS } from './encodings'
 import {
   type Delivery,
@@ -56,6 +56,8 @@ class ViewThread {
   receive({ sentMs, messages }: Delivery): void {
     this.offsetMs = Math.max(this.offsetMs, sentMs - this.context.clock.monotonicMs())
     this.engine ??= this.openEngine()
+    // The job fails, so the node replaces the thread.
+    if (this.engine.error !== undefined) throw this.engine.error
     for (const message of messages) this.take(message, this.engine)
   }
 
@@ -68,8 +70,7 @@ class ViewThread {
       random: new KeyedRandom(seed, 'sql'),
     }
     const onProblem = ({ message }: Error) => this.send({ type: 'problem', reason: message })
-    const loaded = require('@cassiopeia/sql') as { SqlEngine: typeof SqlEngine }
-    return new loaded.SqlEngine(this.store, sqlite, ports, { bytesMax, onProblem })
+    return new SqlEngine(this.store, sqlite, ports, { bytesMax, onProblem })
   }
 
   /** The node's time. When the node cancels the job it jumps, which ends a running statement. */
@@ -122,7 +123,7 @@ class ViewThread {
     const sinceMs = this.nowMs()
     if (method === 'query') return encoding.query(await engine.query(params, access))
     if (method === 'state') return encoding.other(engine.state(access))
-    if (method === 'schema') return encoding.other(await engine.schema(access))
+    if (method === 'schema') return encoding.other(await engine.schema(access, params))
     if (method !== 'write') return encoding.other(await engine[method](params, access))
     const answer = await engine.write(params, access)
     return encoding.write(answer, this.nowMs() - sinceMs)
