@@ -75,7 +75,14 @@ async function main() {
 async function measure(rows, directory) {
   const members = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
   const start = (i) => {
-    const place = ['--listen', members[i], '--members', members.join(), '--data', join(directory, `${i}`)]
+    const place = [
+      '--listen',
+      members[i],
+      '--members',
+      members.join(),
+      '--data',
+      join(directory, `${i}`),
+    ]
     const settings = ['--sync', 'none', '--log-level', 'error', '--anti-entropy', 'false']
     const stdio = ['ignore', 'ignore', 'inherit']
     return spawn(process.execPath, [launcher, 'node', ...place, ...settings], { stdio })
@@ -154,7 +161,9 @@ async function measureNode(client, pid, address, rows) {
  * @param queries How many different parameters the subscribers have.
  */
 async function eventTimes(client, subscribers, queries, write) {
-  const all = Array.from({ length: subscribers }, (_, i) => client.sql.subscribe(FOLLOWED, [i % queries]))
+  const all = Array.from({ length: subscribers }, (_, i) =>
+    client.sql.subscribe(FOLLOWED, [i % queries]),
+  )
   await Promise.all(all.map((each) => each.next()))
   const times = []
   for (let i = 0; i < WRITES; i += 1) {
@@ -250,7 +259,10 @@ function render({ machine, results }) {
   ]
   const tableOf = (figures, titles, sidesOf) =>
     table(
-      ['figure', ...results.flatMap(({ rows }) => titles.map((title) => `${whole(rows)} rows, ${title}`))],
+      [
+        'figure',
+        ...results.flatMap(({ rows }) => titles.map((title) => `${whole(rows)} rows, ${title}`)),
+      ],
       figures.map(([name, show]) => [name, ...results.flatMap((each) => sidesOf(each).map(show))]),
     )
   return [

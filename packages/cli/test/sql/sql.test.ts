@@ -8,7 +8,8 @@ import { parameterOf, splitStatements } from '../../src/sql/statements'
 import { runVerb } from '../../src/verbs/run'
 import { sql } from '../../src/verbs/sql'
 
-const SCHEMA = '-- für alle\r\nCREATE TABLE items (id INTEGER PRIMARY KEY,\r\n name TEXT) STRICT;\r\n'
+const SCHEMA =
+  '-- für alle\r\nCREATE TABLE items (id INTEGER PRIMARY KEY,\r\n name TEXT) STRICT;\r\n'
 const FILES: Readonly<Record<string, Buffer>> = {
   'utf8.sql': Buffer.from(`\ufeff${SCHEMA}`),
   'utf16.sql': Buffer.from(`\ufeff${SCHEMA}`, 'utf16le'),
@@ -65,7 +66,9 @@ describe('cassio sql', () => {
     const rows = "(-2, '=1+1'), (3, char(27) || '[2J'), (4, NULL)"
     await run(`"INSERT INTO items VALUES ${rows}; INSERT INTO items VALUES (10, 'a;b')"`)
     const query = '"SELECT * FROM items ORDER BY id"'
-    expect(await run(query)).toBe('id  name\n-2  =1+1\n 1  007\n 3  "\\u001b[2J"\n 4  NULL\n10  a;b\n')
+    expect(await run(query)).toBe(
+      'id  name\n-2  =1+1\n 1  007\n 3  "\\u001b[2J"\n 4  NULL\n10  a;b\n',
+    )
     expect(await run(`${query} --csv`)).toBe(
       '\ufeffid,name\r\n-2,\'=1+1\r\n1,007\r\n3,\u001b[2J\r\n4,\r\n10,"a;b"\r\n',
     )
@@ -74,7 +77,9 @@ describe('cassio sql', () => {
 
   test('cassio sql: --table before the statement: reads existing keys', async () => {
     await client.set('user/1', { age: 36 })
-    expect(await run('--table users=user/ "SELECT age FROM users WHERE age > ?" 7')).toBe('age\n 36\n')
+    expect(await run('--table users=user/ "SELECT age FROM users WHERE age > ?" 7')).toBe(
+      'age\n 36\n',
+    )
   })
 
   test('cassio sql: --follow: prints changes until Ctrl-C', async () => {
@@ -100,8 +105,21 @@ describe('cassio sql', () => {
   })
 
   test('cassio sql: statements, by seed: split only at their own semicolons', () => {
-    const heads = ['SELECT', 'delete', 'WITH a AS (SELECT 1) UPDATE', 'WITH a AS (VALUES (1)) SELECT']
-    const parts = ["'a;''b'", '"c;"', '[d;]', '`e;`', '/* ; */ 1', '-- ; DELETE\n1', "replace(a, ';', b)"]
+    const heads = [
+      'SELECT',
+      'delete',
+      'WITH a AS (SELECT 1) UPDATE',
+      'WITH a AS (VALUES (1)) SELECT',
+    ]
+    const parts = [
+      "'a;''b'",
+      '"c;"',
+      '[d;]',
+      '`e;`',
+      '/* ; */ 1',
+      '-- ; DELETE\n1',
+      "replace(a, ';', b)",
+    ]
     for (let seed = 0; seed < 300; seed += 1) {
       const random = new KeyedRandom(seed, 'statements')
       const pick = (all: string[]) => all[random.u32() % all.length]!

@@ -194,7 +194,15 @@ export class NodeView {
       const access = accessOf(login, method === 'write')
       this.send({ type: 'request', id, method, params, form, access, deadlineMs })
       const timer = timers.after(deadlineMs + GRACE_MS - time.refresh(), () => this.onLate(id))
-      this.pending.set(id, { ...request, method, timer, bytes, mayBeApplied: false, resolve, reject })
+      this.pending.set(id, {
+        ...request,
+        method,
+        timer,
+        bytes,
+        mayBeApplied: false,
+        resolve,
+        reject,
+      })
       this.pendingBytes += bytes
     })
   }
@@ -257,7 +265,10 @@ export class NodeView {
 
   private onLate(id: number): void {
     const request = this.pending.get(id)
-    if (request?.method !== 'applySchema' || !request.mayBeApplied) return this.end(id, late())
+    if (request?.method !== 'applySchema' || !request.mayBeApplied) {
+      this.end(id, late())
+      return
+    }
     // The request stays, so that the view can still delete the rows of dropped tables.
     const message = 'the change of the schema has not ended in time; the node continues with it'
     const advice = 'Wait, then look at the schema: cassio sql'

@@ -5,7 +5,10 @@ import { linesOf } from '../http/http-client'
 import { jsonOf, ROOT, withUsers } from '../http/users-support'
 import { SCHEMA, stream } from './support'
 
-type Root = (line: string, body?: unknown) => ReturnType<Parameters<Parameters<typeof withUsers>[1]>[0]>
+type Root = (
+  line: string,
+  body?: unknown,
+) => ReturnType<Parameters<Parameters<typeof withUsers>[1]>[0]>
 
 function withSchema(body: (send: Root, cluster: SimulatedCluster) => Promise<void>) {
   return withUsers({}, async (send, cluster) => {
@@ -32,7 +35,10 @@ describe('sql: by HTTP', () => {
         { query: `${sql} :id`, params: null, named_params: { ':id': 1 } },
       ]
       for (const form of forms) {
-        const answer = await send(`POST /v1/queries?after=${encodeURIComponent(written.seen)}`, form)
+        const answer = await send(
+          `POST /v1/queries?after=${encodeURIComponent(written.seen)}`,
+          form,
+        )
         expect(answer.body.split('\n').slice(0, 2)).toEqual([
           '{"columns":["id","name","data"]}',
           '{"row":[1,[9007199254740993,"{\\"a\\":1}",[0,255]]]}',

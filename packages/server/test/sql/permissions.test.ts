@@ -8,7 +8,10 @@ import { SCHEMA, stream } from './support'
 
 const RYAN = basic('ryan')
 
-function withRyan(grants: string[], body: (send: Send, cluster: SimulatedCluster) => Promise<void>) {
+function withRyan(
+  grants: string[],
+  body: (send: Send, cluster: SimulatedCluster) => Promise<void>,
+) {
   return withUsers({ ryan: grants, anna: ['read sql/'] }, async (send, cluster) => {
     await send(ROOT, 'PUT /v1/schema', SCHEMA)
     await send(ROOT, 'POST /v1/transactions', 'INSERT INTO wages VALUES (1, 4711)')
@@ -26,7 +29,11 @@ describe('sql: permissions', () => {
         'WITH items AS (SELECT * FROM wages) SELECT * FROM items',
       ]
       const answers = [
-        await send(RYAN, 'POST /v1/transactions', 'INSERT INTO items (id) SELECT amount FROM wages'),
+        await send(
+          RYAN,
+          'POST /v1/transactions',
+          'INSERT INTO items (id) SELECT amount FROM wages',
+        ),
         await send(RYAN, 'POST /v1/updates/wages'),
         await send(RYAN, 'POST /v1/queries?table=w=sql/wages/', 'SELECT * FROM w'),
         await send(RYAN, 'POST /v1/queries?table=u=user/', 'SELECT * FROM u'),
@@ -36,7 +43,9 @@ describe('sql: permissions', () => {
         answers.push(await send(RYAN, 'POST /v1/queries', sql))
         answers.push(await send(RYAN, 'POST /v1/subscriptions', sql))
       }
-      expect(answers.filter(({ status, body }) => status < 400 || body.includes('4711'))).toEqual([])
+      expect(answers.filter(({ status, body }) => status < 400 || body.includes('4711'))).toEqual(
+        [],
+      )
       expect((await send(RYAN, 'GET /v1/schema')).body).not.toContain('wages')
       await send(ROOT, 'PUT /v1/keys/user/anna', 'x')
       const own = await send(RYAN, 'POST /v1/queries?table=u=user/a', 'SELECT key FROM u')
@@ -80,7 +89,9 @@ describe('sql: permissions', () => {
         await poll(0)
         await world.call('sql-subscribe', { feed: 'f', number: 1, sql: 'SELECT 1' }, own)
         for (const each of [0, 1]) expect((await failure(poll(each, other))).code).toBeDefined()
-        expect((await failure(world.call('sql-unsubscribe', { feed: 'f' }, other))).code).toBeDefined()
+        expect(
+          (await failure(world.call('sql-unsubscribe', { feed: 'f' }, other))).code,
+        ).toBeDefined()
         expect((await poll(1)).events).toHaveLength(1)
       },
       { nodes: 1 },

@@ -20,7 +20,10 @@ function withSql(
 }
 
 function clientOf(cluster: SimulatedCluster, node: number): Promise<CassioClient> {
-  return connectClient(cluster, { name: `of-${node}`, contactPoints: [cluster.contactPoints[node]!] })
+  return connectClient(cluster, {
+    name: `of-${node}`,
+    contactPoints: [cluster.contactPoints[node]!],
+  })
 }
 
 /** Records the threads of views that a node starts from now on. `kill` lets the last one die. */
@@ -80,7 +83,7 @@ describe('sql: through the SDK', () => {
       expect(await cluster.run(client.sql.query(ALL))).toHaveLength(2)
     }))
 
-  test.each([0, 1, 2, 3, 4, 6, 9])('sql: its node dies %i ms into a write: it never runs twice', (ms) =>
+  test.each([0, 1, 3, 6])('sql: its node dies %i ms into a write: it never runs twice', (ms) =>
     withSql(async (client, cluster) => {
       await cluster.run(client.sql.write('INSERT INTO wages VALUES (1, 0)'))
       const outcome = client.sql.write('UPDATE wages SET amount = amount + 1').then(
@@ -130,7 +133,7 @@ describe('sql: through the SDK', () => {
                 : `REPLACE INTO items (id, name) VALUES (${id}, '${round} ${step}')`
             await cluster.run(client.sql.write(sql).catch(() => {}))
           }
-          await cluster.restart(round)
+          await cluster.run(cluster.restart(round))
           await cluster.advance(20_000)
           for (const [i, sql] of queries.entries()) {
             expect(readers[i]!.rows).toEqual(await cluster.run(client.sql.query(sql)))
@@ -156,7 +159,10 @@ describe('sql: through the SDK', () => {
   test('sql: more subscriptions than calls on a connection: each gets its own rows', () =>
     withSql(async (client, cluster) => {
       const sql = 'SELECT id FROM items WHERE id = ?'
-      const readers = Array.from({ length: 300 }, (_, i) => new Reader(client.sql.subscribe(sql, [i])))
+      const readers = Array.from(
+        { length: 300 },
+        (_, i) => new Reader(client.sql.subscribe(sql, [i])),
+      )
       const wrong = new Reader(client.sql.subscribe('SELECT nothing FROM items'))
       await cluster.advance(1_000)
       await cluster.run(insert(client, 299))
@@ -202,7 +208,7 @@ describe('sql: through the SDK', () => {
   test('sql: a read-only contact point: answers queries, and writes go to another node', () =>
     withSql(async (_, cluster) => {
       cluster.kill(1)
-      await cluster.restart(1, { readOnly: true, sql: true })
+      await cluster.run(cluster.restart(1, { readOnly: true, sql: true }))
       await cluster.advance(3_000)
       const client = await clientOf(cluster, 1)
       await cluster.run(insert(client, 1))

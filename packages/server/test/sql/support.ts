@@ -1,4 +1,9 @@
-import type { CassioClient, SqlRow, SqlSubscription, SqlSubscriptionEvent } from '@cassiopeia/client'
+import type {
+  CassioClient,
+  SqlRow,
+  SqlSubscription,
+  SqlSubscriptionEvent,
+} from '@cassiopeia/client'
 import type { SimulatedCluster } from '../../src'
 import type { Headers } from '../http/users-support'
 import { WireClient } from '../node/wire-client'
@@ -40,9 +45,19 @@ export function insert(client: CassioClient, id: number, name = `item ${id}`) {
 }
 
 /** Begins a request whose answer is a stream. */
-export async function stream(cluster: SimulatedCluster, line: string, body = '', given: Headers = {}) {
+export async function stream(
+  cluster: SimulatedCluster,
+  line: string,
+  body = '',
+  given: Headers = {},
+) {
   const wire = await WireClient.dial(cluster.simulation, cluster.contactPoints[0]!)
-  const headers = { Host: 'localhost', Connection: 'close', 'Content-Length': body.length, ...given }
+  const headers = {
+    Host: 'localhost',
+    Connection: 'close',
+    'Content-Length': body.length,
+    ...given,
+  }
   const head = Object.entries(headers).map((each) => `${each.join(': ')}\r\n`)
   wire.write(Buffer.from(`${line} HTTP/1.1\r\n${head.join('')}\r\n${body}`))
   await cluster.advance(1_500)
