@@ -173,3 +173,13 @@ test(
   },
   TIMEOUT_MS,
 )
+
+test(
+  'benchmarks: rendered files, small: a delay is measured, and no host stays broken',
+  () => {
+    const output = run('bench/render.js', '--small')
+    expect(output).toMatch(/\| +3 \| +[\d.,]+ \| +[\d.,]+ \|/)
+    expect(output).toMatch(/\| yes +\| +1s \| +[1-3] \| +0 \|/)
+  },
+  TIMEOUT_MS,
+)

@@ -7,10 +7,12 @@
  * - `services/` has the services of this process, and keeps their keys under a lease.
  * - `copies/` has the agent's mirrors, their indexes, and the routes that read keys.
  * - `consul/` and `dns/` answer as Consul does.
+ * - `render/` keeps files equal to their templates.
  * - `agent/` puts these together.
  */
 
 export { Agent, type AgentOptions, type AgentPorts } from './agent/agent'
+export type { RenderedFile } from './agent/files'
 export type { AgentStatus } from './agent/status'
 export { Catalog, type CatalogChange } from './catalog/catalog'
 export { type FollowOptions, followCatalog } from './catalog/follow'
@@ -26,6 +28,10 @@ export {
   type Status,
   serviceKey,
 } from './catalog/records'
+export { preview } from './render/preview'
+export { type FileStatus, type RenderEvent, Renderer } from './render/renderer'
+export { FILE_FIELDS, type FileSettings, readFileSettings } from './render/settings'
+export { Template } from './render/template'
 export { type Definition, type Place, readDefinition } from './services/definition'
 export { setMaintenance } from './services/maintenance'
 export { Registration } from './services/registration'

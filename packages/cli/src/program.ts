@@ -4,6 +4,7 @@ import { addCert } from './cert-command'
 import { configOption, logLevelOption, secretFileOption, withEnvironment } from './common-options'
 import { ExitCode } from './exit-codes'
 import { addHostCommands } from './hosts/commands'
+import { addRender } from './hosts/render-command'
 import type { Io } from './io'
 import { LOGIN_OPTIONS } from './login-options'
 import { addNode } from './node-command'
@@ -34,6 +35,7 @@ export function makeProgram(args: readonly string[], io: Io, finish: Finish): Co
   addHostCommands(program, io, finish, addConnectOptions, args)
   addSecret(program, io, finish)
   addCert(program, io, finish)
+  addConnectOptions(addRender(program, io, finish))
   program.commandsGroup('Verbs:')
   for (const verb of VERBS) addVerb(program, verb, args, io, finish)
   program.addHelpText('after', PROGRAM_HELP)

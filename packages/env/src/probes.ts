@@ -11,7 +11,14 @@ export interface Probes {
    * Runs a command line with the system's shell. `signal` kills it and all that it has started.
    * @returns the exit code, and the beginning of what it has printed.
    */
-  run(commandLine: string, signal: AbortSignal): Promise<ProbeResult>
+  run(commandLine: string, signal: AbortSignal, options?: RunOptions): Promise<ProbeResult>
+}
+
+export interface RunOptions {
+  /** Variables besides those of this process. */
+  readonly environment?: Readonly<Record<string, string>>
+  /** Does not wait for processes that the command leaves running, such as a server. */
+  readonly leavesChildren?: boolean
 }
 
 export interface ProbeRequest {

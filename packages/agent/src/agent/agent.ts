@@ -1,5 +1,13 @@
 import type { CassioClient, MirrorOptions } from '@cassiopeia/client'
-import type { Address, Datagrams, Disk, DiskLock, Listener, TlsMaterial } from '@cassiopeia/env'
+import type {
+  Address,
+  ConfigFiles,
+  Datagrams,
+  Disk,
+  DiskLock,
+  Listener,
+  TlsMaterial,
+} from '@cassiopeia/env'
 import { CassioError, formatAddress, isLoopbackHost } from '@cassiopeia/protocol'
 import { hostKey, hostProblems } from '../catalog/records'
 import { catalogRoutes } from '../consul/catalog-routes'
@@ -12,21 +20,26 @@ import { answerDns } from '../dns/resolve'
 import { serveDns } from '../dns/serve'
 import { HttpError, isSameSecret, json, refuseWebPages, router } from '../http/exchange'
 import { serveHttp } from '../http/serve'
+import type { Renderer } from '../render/renderer'
 import type { Definition, Place } from '../services/definition'
 import { LocalServices } from '../services/local-services'
 import { followMaintenance } from '../services/maintenance'
 import { Registrar } from '../services/registrar'
 import type { HostPorts } from '../services/registration'
+import { openFile, type RenderedFile } from './files'
 import { type AgentStatus, metricsOf } from './status'
 
 export interface AgentPorts extends HostPorts {
   readonly disk: Disk
   readonly datagrams: Datagrams
+  /** Needed for the option `files`. */
+  readonly files?: ConfigFiles
 }
 
 export interface AgentOptions extends Place {
   readonly labels?: Readonly<Record<string, string>> | undefined
   readonly services?: readonly Definition[] | undefined
+  readonly files?: readonly RenderedFile[] | undefined
   /** For HTTP; on loopback. */
   readonly listen: Address
   /** For DNS; on loopback. Undefined: no DNS. */
@@ -96,6 +109,7 @@ export class Agent {
   private readonly services: LocalServices
   private readonly registered: Registered
   private readonly listeners: Listener[] = []
+  private readonly renderers: Renderer[] = []
   private closing: Promise<void> | undefined
 
   /**
@@ -173,6 +187,7 @@ export class Agent {
           registrar.failures.get(key)?.message ??
           monitors.find(({ status }) => status !== 'passing')?.output,
       })),
+      files: this.renderers.map(({ status }) => status),
       invalid: { count: invalid.size, first },
     }
   }
@@ -181,6 +196,7 @@ export class Agent {
   close(): Promise<void> {
     this.closing ??= (async () => {
       await Promise.all(this.listeners.map((listener) => listener.close()))
+      await Promise.all(this.renderers.map((renderer) => renderer.close()))
       await this.registered.close()
       this.services.close()
       await Promise.all([this.copies.close(), this.registrar.close()])
@@ -195,6 +211,11 @@ export class Agent {
     await this.registered.load()
     // A second agent on a host must fail before it takes over the lease of the first.
     await this.listen()
+    for (const file of this.options.files ?? []) {
+      const ports = { ...this.ports, files: this.ports.files! }
+      this.renderers.push(await openFile(file, host, this.client, this.copies, ports))
+    }
+    for (const renderer of this.renderers) void renderer.run()
     this.registrar.put(hostKey(host), { name: host, address, labels })
     void followMaintenance(this.copies.maintenance.mirror, this.services, this.ports.logger)
   }

@@ -1,4 +1,6 @@
 import { STATUSES, type Status } from '../catalog/records'
+import type { FileStatus } from '../render/renderer'
+import { OBSTACLES } from '../render/rollout'
 
 /** What `GET /v1/agent/status` returns. */
 export interface AgentStatus {
@@ -10,6 +12,7 @@ export interface AgentStatus {
   readonly from: readonly string[]
   readonly copies: readonly CopyStatus[]
   readonly services: readonly ServiceStatus[]
+  readonly files: readonly FileStatus[]
   /** How many records are ignored because they are not valid, and the first of them. */
   readonly invalid: {
     readonly count: number
@@ -37,23 +40,35 @@ export interface ServiceStatus {
 }
 
 /** Formats the status for Prometheus. Pure. */
-export function metricsOf({ copies, services, invalid, isRegistered }: AgentStatus): string {
+export function metricsOf(status: AgentStatus): string {
+  const { copies, services, files, invalid, isRegistered } = status
+  const labelOf = ({ file }: FileStatus) => `file="${escapeLabel(file)}"`
+  const ofFiles = (count: 'written' | 'failed') => files.map((f) => `{${labelOf(f)}} ${f[count]}`)
+  const obstacles = files.flatMap((file) =>
+    OBSTACLES.map(
+      (kind) => `{${labelOf(file)},reason="${kind}"} ${Number(file.obstacle?.kind === kind)}`,
+    ),
+  )
   const ofCopies = (value: (copy: CopyStatus) => number | string) =>
     copies.map((copy) => `{prefix="${escapeLabel(copy.prefix)}"} ${value(copy)}`)
   const ages = ofCopies(({ staleMs }) => (staleMs === null ? '+Inf' : staleMs / 1_000))
   const counts = STATUSES.map(
     (status) => `{status="${status}"} ${services.filter((each) => each.status === status).length}`,
   )
-  const gauges: readonly (readonly [string, string, readonly string[]])[] = [
+  const metrics: readonly (readonly [string, string, readonly string[]])[] = [
     ['stale_seconds', 'The copy has all writes that are older than this', ages],
     ['keys', 'Keys in the copy', ofCopies(({ keys }) => keys)],
     ['services', 'Services of this host', counts],
     ['registered', 'Whether the cluster has the record of this host', [` ${Number(isRegistered)}`]],
     ['invalid_records', 'Records of services and hosts that are ignored', [` ${invalid.count}`]],
+    ['file_behind', 'Whether the file lacks changes for this reason', obstacles],
+    ['file_writes_total', 'Times that the file was replaced', ofFiles('written')],
+    ['file_failures_total', 'Changes of the file that have failed', ofFiles('failed')],
   ]
-  const lines = gauges.flatMap(([short, help, samples]) => {
+  const lines = metrics.flatMap(([short, help, samples]) => {
     const name = `cassiopeia_agent_${short}`
-    return [`# HELP ${name} ${help}.`, `# TYPE ${name} gauge`, ...samples.map((s) => name + s)]
+    const type = short.endsWith('_total') ? 'counter' : 'gauge'
+    return [`# HELP ${name} ${help}.`, `# TYPE ${name} ${type}`, ...samples.map((s) => name + s)]
   })
   return `${lines.join('\n')}\n`
 }

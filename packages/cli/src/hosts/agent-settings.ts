@@ -22,7 +22,7 @@ export interface AgentFile {
 }
 
 /** The settings that are lists of maps, and have no flag. */
-const LISTS = ['services'] as const
+const LISTS = ['services', 'files'] as const
 
 const SETTINGS: readonly AgentFlag[] = [
   ...AGENT_FLAGS,

@@ -31,7 +31,8 @@ export async function runAgentStatus(flags: StatusFlags, io: Io): Promise<number
     // An agent works without the grant for this prefix.
     staleMs === null ? prefix === 'maintenance/' : staleMs <= CURRENT_MS_MAX,
   )
-  return isCurrent && status.isRegistered ? ExitCode.ok : ExitCode.no
+  const areWritten = status.files.every(({ obstacle }) => !obstacle || obstacle.kind === 'spread')
+  return isCurrent && areWritten && status.isRegistered ? ExitCode.ok : ExitCode.no
 }
 
 async function ask(address: string): Promise<AgentStatus> {
@@ -51,7 +52,7 @@ async function ask(address: string): Promise<AgentStatus> {
 }
 
 function render(status: AgentStatus, style: Style): string {
-  const { host, address, isRegistered, from, copies, services, invalid } = status
+  const { host, address, isRegistered, from, copies, services, files, invalid } = status
   const short = (text = '') => renderMessage(text.split('\n')[0]!.slice(0, 120))
   const table = (titles: string[], rows: string[][]) => {
     const columns = titles.map((title) => ({ title }))
@@ -66,11 +67,15 @@ function render(status: AgentStatus, style: Style): string {
     const listed = each.isRegistered ? 'yes' : 'no'
     return [each.name, each.id, each.status ?? 'starting', listed, short(each.problem)]
   })
+  const fileRows = files.map(({ file, written, failed, obstacle }) => {
+    return [file, String(written), String(failed), renderMessage(obstacle?.message ?? '')]
+  })
   const invalidRows = invalid.first.map(({ key, reason }) => [short(key), short(reason)])
   return [
     `${host} (${address}) follows ${source}, and is ${isRegistered ? '' : 'not '}registered.`,
     ...table(['PREFIX', 'KEYS', 'AGE AT MOST', 'PROBLEM'], copyRows),
     ...table(['SERVICE', 'ID', 'STATUS', 'REGISTERED', 'PROBLEM'], serviceRows),
+    ...table(['FILE', 'WRITTEN', 'FAILED', 'LACKS CHANGES BECAUSE'], fileRows),
     ...table([`IGNORED RECORDS (${invalid.count})`, 'REASON'], invalidRows),
   ].join('\n\n')
 }

@@ -18,6 +18,7 @@ import { mistakesError } from '../settings/settings-file'
 import { StopRequest } from '../signals'
 import { AGENT_DEFAULT, DNS_DEFAULT } from './agent-flags'
 import { type AgentFile, readAgentFile } from './agent-settings'
+import { readFiles } from './templates'
 import { hostPorts, leaseTtlMs, type PlaceFlags, placeOf, readPairs } from './this-host'
 
 export interface AgentFlags extends ConnectFlags, PlaceFlags {
@@ -43,10 +44,11 @@ export async function runAgent({ config: path, ...given }: AgentFlags, io: Io): 
     path === undefined ? { flags: {}, lists: {}, mistakes: [] } : await readAgentFile(path)
   const flags: AgentFlags = { ...file.flags, ...given }
   const services = readServices(file, flags)
+  const files = await readFiles(file, path)
   const mistakes = file.mistakes.sort((a, b) => a.line - b.line)
   if (mistakes.length > 0) throw mistakesError(path!, mistakes)
   const settings = await findConnection(flags, io.environment, askHiddenOnTerminal(io))
-  const options = { ...(await readOptions(flags, settings)), services }
+  const options = { ...(await readOptions(flags, settings)), services, files }
   const ports = hostPorts(flags, io)
   const stop = new StopRequest(['SIGINT', 'SIGTERM'])
   const stopped = once(stop.signal, 'abort').then(() => undefined)

@@ -89,7 +89,7 @@ export function addHostCommands(
     .summary("register this host's services, and answer its programs by Consul's API and DNS")
     .description(
       'Keeps copies of all services and hosts, and answers from them, also while it is cut off. ' +
-        'The settings file takes each flag without its dashes, and a list of services.',
+        'The settings file takes each flag without its dashes, and lists of services and files.',
     )
     .action(async (flags) => {
       const { runAgent } = require('./agent') as typeof import('./agent')

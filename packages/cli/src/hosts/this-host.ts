@@ -1,6 +1,6 @@
 import { hostname, networkInterfaces } from 'node:os'
 import type { AgentPorts, Place } from '@cassiopeia/agent'
-import { nodeDatagrams, nodePorts, nodeProbes } from '@cassiopeia/env'
+import { NodeConfigFiles, nodeDatagrams, nodePorts, nodeProbes } from '@cassiopeia/env'
 import { type LogFlags, openNodeLog } from '../commands/node-log'
 import { config } from '../commands/secret'
 import type { Io } from '../io'
@@ -20,7 +20,12 @@ export function placeOf({ host, address }: PlaceFlags): Place {
 
 export function hostPorts(flags: PlaceFlags, io: Io): AgentPorts {
   const { logger } = openNodeLog({ ...flags, ...(flags.json && { logFormat: 'json' }) }, io)
-  return { ...nodePorts({ logger }), probes: nodeProbes(), datagrams: nodeDatagrams() }
+  return {
+    ...nodePorts({ logger }),
+    probes: nodeProbes(),
+    datagrams: nodeDatagrams(),
+    files: new NodeConfigFiles(),
+  }
 }
 
 /** @throws CassioError CASSIO_CONFIG */

@@ -1,9 +1,12 @@
-import type { Datagrams, ProbeRequest, ProbeResult, Probes } from '../probes'
+import type { Datagrams, ProbeRequest, ProbeResult, Probes, RunOptions } from '../probes'
 
 // Node's modules are loaded when first needed, since most processes use none of this.
 
 /** How much of a check's output is kept. Consul keeps the same. */
 const OUTPUT_BYTES_MAX = 4_096
+
+/** What a command has printed may arrive after its exit. */
+const LAST_OUTPUT_MS = 100
 
 export function nodeProbes(): Probes {
   return { request, run }
@@ -58,13 +61,18 @@ function request(probe: ProbeRequest, signal: AbortSignal): Promise<ProbeResult>
   })
 }
 
-function run(commandLine: string, signal: AbortSignal): Promise<ProbeResult> {
+function run(
+  commandLine: string,
+  signal: AbortSignal,
+  options: RunOptions = {},
+): Promise<ProbeResult> {
   return new Promise((resolve, reject) => {
     const { spawn } = require('node:child_process') as typeof import('node:child_process')
     const hasGroup = process.platform !== 'win32'
     const child = spawn(commandLine, {
       shell: true,
       detached: hasGroup,
+      env: { ...process.env, ...options.environment },
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     const output = new Output()
@@ -82,10 +90,13 @@ function run(commandLine: string, signal: AbortSignal): Promise<ProbeResult> {
       stream?.on('data', (chunk: Buffer) => output.add(chunk))
     }
     signal.addEventListener('abort', kill)
-    child.once('close', (code) => {
+    const end = (code: number | null) => {
       signal.removeEventListener('abort', kill)
       resolve({ code: code ?? 128, output: output.text })
-    })
+    }
+    child.once('close', end)
+    // Its children keep the pipes open.
+    if (options.leavesChildren) child.once('exit', (code) => setTimeout(end, LAST_OUTPUT_MS, code))
   })
 }
 

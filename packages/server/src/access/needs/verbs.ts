@@ -39,6 +39,8 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   event: 'update',
   barrier: 'update',
   workers: 'update',
+  // With --probe it also needs 'write', for its verdicts.
+  render: 'read',
   where: 'login',
   explain: 'read',
   status: 'metrics',

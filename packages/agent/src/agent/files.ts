@@ -1,0 +1,57 @@
+import type { CassioClient } from '@cassiopeia/client'
+import type { Logger } from '@cassiopeia/env'
+import type { Copies } from '../copies/copies'
+import type { RenderPorts } from '../render/program'
+import { type RenderEvent, Renderer } from '../render/renderer'
+import type { FileSettings } from '../render/settings'
+import type { SourceMirror } from '../render/sources'
+import type { Template } from '../render/template'
+
+/** An item of the agent's `files:`. */
+export interface RenderedFile {
+  readonly settings: FileSettings
+  readonly template: Template
+}
+
+/** Opens a renderer that reads from the agent's copies, and from the cluster where it has none. */
+export function openFile(
+  { settings, template }: RenderedFile,
+  host: string,
+  client: CassioClient,
+  copies: Copies,
+  ports: RenderPorts,
+): Promise<Renderer> {
+  const logger = ports.logger.child({ file: settings.file })
+  const mirror = (prefix: string): SourceMirror => {
+    const shared = copies.find(prefix)?.mirror
+    if (shared === undefined) return client.mirror(prefix)
+    return {
+      changes: () => shared.changes(),
+      getEntry: (key) => shared.getEntry(key),
+      keys: () => shared.keys(),
+      get staleMs() {
+        return shared.staleMs
+      },
+      async close() {},
+    }
+  }
+  const follow = [...settings.follow, ...copies.all.map(({ prefix }) => prefix)]
+  return Renderer.open({
+    settings: { ...settings, follow },
+    template,
+    host,
+    client,
+    mirror,
+    ports: { ...ports, logger },
+    onEvent: (event) => log(logger, event),
+  })
+}
+
+function log(logger: Logger, event: RenderEvent): void {
+  if (event.type === 'written') logger.info('a file was written', { bytes: event.bytes })
+  else if (event.type === 'current') logger.info('a file is current')
+  else {
+    const { kind, message: reason, exitCode } = event
+    logger[kind === 'spread' ? 'info' : 'warn']('a file lacks changes', { kind, reason, exitCode })
+  }
+}

@@ -1,0 +1,89 @@
+import { type Service, serviceKey } from '../catalog/records'
+
+/**
+ * The data that a template has read, and how it differs from the data of the last good file. Pure.
+ *
+ * A change is either a *health change*, when an instance enters or leaves a service's list, or a
+ * *value change*. Only value changes wait, and only they get verdicts.
+ */
+
+/** Something that a template can read. 'names' is the list of all services. */
+export type Source = `${'service' | 'key' | 'prefix' | 'host'}:${string}` | 'names:'
+
+export interface Reading {
+  /** Plain JSON data; undefined if there is none. */
+  readonly value?: unknown
+  /** The keys that the value was made of, each with a text that changes when the key does. */
+  readonly versions: readonly (readonly [key: string, version: string])[]
+}
+
+export type Data = ReadonlyMap<Source, Reading>
+
+/** The version of a key that does not exist. */
+export const ABSENT = 'absent'
+
+export function partsOf(source: Source): [kind: string, name: string] {
+  const colon = source.indexOf(':')
+  return [source.slice(0, colon), source.slice(colon + 1)]
+}
+
+/**
+ * Applies only the health changes of the current reading to `good`. Without this, a bad value that waits
+ * would reach all hosts together with the next failing server.
+ */
+export function withHealthOnly(source: Source, read: () => Reading, good?: Reading): Reading {
+  if (good === undefined || source === 'names:') return read()
+  if (partsOf(source)[0] !== 'service') return good
+  const current = read()
+  const known = new Map((good.value as Service[]).map((each) => [serviceKey(each), each]))
+  const versions = new Map(good.versions)
+  return {
+    value: (current.value as Service[]).map((each) => {
+      return { ...(known.get(serviceKey(each)) ?? each), status: each.status }
+    }),
+    versions: current.versions.map(([key, version]) => [key, versions.get(key) ?? version]),
+  }
+}
+
+/** @returns the new version of each key that has had a value change. */
+export function valueChanges(data: Data, good: Data): Map<string, string> {
+  const changes = new Map<string, string>()
+  for (const [source, reading] of data) {
+    const isService = partsOf(source)[0] === 'service'
+    const before = new Map(good.get(source)?.versions)
+    for (const [key, version] of reading.versions) {
+      const isHealthChange = isService && !before.has(key)
+      if (!isHealthChange && before.get(key) !== version) changes.set(key, version)
+      before.delete(key)
+    }
+    if (!isService) for (const key of before.keys()) changes.set(key, ABSENT)
+  }
+  return changes
+}
+
+export interface Shrinkage {
+  readonly source: Source
+  readonly before: number
+  readonly after: number
+}
+
+/** @returns the services and prefixes that have lost more than half of their entries. */
+export function shrinkages(data: Data, good: Data): Shrinkage[] {
+  return [...data].flatMap(([source, { value }]) => {
+    const old = good.get(source)?.value
+    const isList = partsOf(source)[0] !== 'key' && Array.isArray(value) && Array.isArray(old)
+    return isList && value.length * 2 < old.length
+      ? [{ source, before: old.length, after: value.length }]
+      : []
+  })
+}
+
+/** A short name for a text: two 32-bit multiplicative hashes. It does not resist forgery. */
+export function fingerprint(text: string): string {
+  let [first, second] = [0x811c9dc5, text.length]
+  for (let i = 0; i < text.length; i += 1) {
+    first = Math.imul(first ^ text.charCodeAt(i), 0x01000193)
+    second = Math.imul(second ^ (second >>> 15) ^ text.charCodeAt(i), 0x5bd1e995)
+  }
+  return [first, second].map((each) => (each >>> 0).toString(16).padStart(8, '0')).join('')
+}

@@ -1,0 +1,127 @@
+import type { ConfigFiles } from '@cassiopeia/env'
+import { valueChanges } from './data'
+import type { Program } from './program'
+import type { Obstacle } from './rollout'
+import type { Change, Origin, Target } from './target'
+import { VERDICT_KEYS_MAX, type Verdict } from './verdict'
+
+/**
+ * Replaces the file, and puts the old one back if the program does not take the new one.
+ *
+ *     prepare -> [checking] -> reloading -> done
+ *                    |             |
+ *                    |             +-> restoring -> done
+ *                    +-> done
+ *
+ * Each step is saved before it begins and may be repeated, so `finish` continues after a crash.
+ *
+ * - prepare: the new text and a copy of the old one are written beside the file. A check that takes
+ *   $FILE runs now.
+ * - checking: only for a check such as `nginx -t`, which reads the real name. The new text gets that
+ *   name for as long as the check runs. This is the only time at which the file is unchecked, so a
+ *   second process stands by to undo it if this one dies. A private mount would hide the text from
+ *   other programs, but needs Linux and root.
+ * - reloading: the new text gets the name, the program reloads, and the probe watches it.
+ * - restoring: the old text gets the name, and the program reloads again.
+ *
+ * A verdict stops all hosts, so a host gives one only if the values are to blame: the template is
+ * the same, and the probe passed with the old file, before the change or after it.
+ */
+export class Installer {
+  /** @param onVerdict Called when the state has a new verdict. */
+  constructor(
+    private readonly target: Target,
+    private readonly program: Program,
+    private readonly files: ConfigFiles,
+    private readonly host: string,
+    private readonly onVerdict: () => void,
+  ) {}
+
+  /** @returns what has failed. @throws the system's error; call `finish` before the next change. */
+  async install(text: string, origin: Origin): Promise<Obstacle | undefined> {
+    const { target, program } = this
+    const [hadFile, unwell] = await Promise.all([target.prepare(text), program.probe()])
+    const change: Change = { step: 'checking', origin, hadFile, wasWell: unwell === undefined }
+    const failure = await (program.checksInPlace
+      ? this.checkInPlace(change)
+      : program.check(target.newPath))
+    if (failure === undefined) await target.save({ change: { ...change, step: 'reloading' } })
+    return (await this.finish()) ?? failure
+  }
+
+  /** Completes the change that has begun, if there is one. @returns what has failed. */
+  async finish(): Promise<Obstacle | undefined> {
+    const { target } = this
+    const { change } = target.state
+    let failure: Obstacle | undefined
+    if (change?.step === 'checking') {
+      await target.restore(change.hadFile)
+      await target.save({ change: undefined })
+    }
+    if (change?.step === 'reloading') failure = await this.reload(change)
+    if (change?.step === 'restoring') await this.restore(change)
+    await target.tidy()
+    return failure
+  }
+
+  /** Repeats a reload that has failed. */
+  async reloadAgain(): Promise<Obstacle | undefined> {
+    const failure = await this.program.reload()
+    if (failure === undefined) await this.target.save({ owesReload: false })
+    return failure
+  }
+
+  private async checkInPlace(change: Change): Promise<Obstacle | undefined> {
+    const { target } = this
+    await target.save({ change })
+    const backup = change.hadFile ? target.oldPath : undefined
+    const cancel = await this.files.restoreAtDeath(target.path, backup)
+    try {
+      await target.advance()
+      const failure = await this.program.check(target.path)
+      if (failure !== undefined) await target.restore(change.hadFile)
+      return failure
+    } finally {
+      await cancel()
+    }
+  }
+
+  private async reload(change: Change): Promise<Obstacle | undefined> {
+    const { target, program } = this
+    await target.advance()
+    const failure = (await program.reload()) ?? (await program.observe())
+    // A first file stays in any case: the program may be unable to start without one.
+    if (failure === undefined || !change.hadFile) {
+      const owesReload = failure?.kind === 'reload'
+      await target.save({ good: change.origin, change: undefined, owesReload })
+      return failure
+    }
+    const verdict = failure.kind === 'probe' ? this.verdictOn(change, failure) : undefined
+    await target.save({ change: { ...change, step: 'restoring' } })
+    if (change.wasWell) await this.give(verdict)
+    await this.restore(change)
+    if (verdict && !change.wasWell && !(await program.observe())) await this.give(verdict)
+    return failure
+  }
+
+  private async restore({ hadFile }: Change): Promise<void> {
+    await this.target.restore(hadFile)
+    const failure = await this.program.reload()
+    await this.target.save({ change: undefined, owesReload: failure !== undefined })
+  }
+
+  private verdictOn({ origin }: Change, { message }: Obstacle): Verdict | undefined {
+    const { good } = this.target.state
+    if (good?.template !== origin.template) return undefined
+    const all = [...valueChanges(new Map(origin.data), new Map(good.data))]
+    const changes = all.slice(0, VERDICT_KEYS_MAX)
+    if (changes.length === 0) return undefined
+    return { host: this.host, template: origin.template, changes, reason: message }
+  }
+
+  private async give(verdict: Verdict | undefined): Promise<void> {
+    if (verdict === undefined) return
+    await this.target.save({ verdict })
+    this.onVerdict()
+  }
+}

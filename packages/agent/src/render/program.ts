@@ -1,0 +1,110 @@
+import { type ConfigFiles, type Ports, type ProbeResult, type Probes, sleep } from '@cassiopeia/env'
+import { formatDuration } from '@cassiopeia/protocol'
+import type { Obstacle } from './rollout'
+import type { FileSettings } from './settings'
+
+export interface RenderPorts
+  extends Pick<Ports, 'clock' | 'timers' | 'random' | 'disk' | 'logger'> {
+  readonly probes: Probes
+  readonly files: ConfigFiles
+}
+
+const PROBE_EVERY_MS = 100
+const PROBE_TIMEOUT_MS = 2_000
+/** A program that has passed and then fails this often in a row is broken: no need to wait. */
+const PROBE_FAILURES_MAX = 3
+
+/**
+ * The program that reads the file: its check, its reload and its probe. Each returns what has
+ * failed, or undefined. Commands are run as the user typed them; the path reaches them only in the
+ * variable FILE, and data not at all.
+ */
+export class Program {
+  constructor(
+    private readonly settings: FileSettings,
+    private readonly path: string,
+    private readonly ports: RenderPorts,
+  ) {}
+
+  /** Whether the check finds the text only under the file's real name, as `nginx -t` does. */
+  get checksInPlace(): boolean {
+    const { check } = this.settings
+    return check !== undefined && !/\$\{?FILE\b|%FILE%/.test(check)
+  }
+
+  async check(path: string): Promise<Obstacle | undefined> {
+    const { check, timeoutMs } = this.settings
+    return check === undefined ? undefined : this.run('check', check, path, timeoutMs)
+  }
+
+  async reload(): Promise<Obstacle | undefined> {
+    const { run, signal, timeoutMs } = this.settings
+    if (run !== undefined) return this.run('reload', run, this.path, timeoutMs)
+    try {
+      if (signal !== undefined) await this.ports.files.signal(signal.pidFile, signal.name)
+      return undefined
+    } catch (error) {
+      return { kind: 'reload', message: `the signal was not sent: ${(error as Error).message}` }
+    }
+  }
+
+  /** Probes for `probeMs`. The program may be down at first, as in a restart, but not at the end. */
+  async observe(): Promise<Obstacle | undefined> {
+    if (this.settings.probe === undefined) return undefined
+    const { clock, timers } = this.ports
+    const endMs = clock.monotonicMs() + this.settings.probeMs
+    let hasPassed = false
+    for (let failures = 0; ; await sleep(timers, PROBE_EVERY_MS)) {
+      const failure = await this.probe()
+      hasPassed ||= failure === undefined
+      failures = failure === undefined ? 0 : failures + 1
+      const isOver = clock.monotonicMs() >= endMs
+      if (failure === undefined && isOver) return undefined
+      if (failures >= PROBE_FAILURES_MAX && (hasPassed || isOver)) return failure
+    }
+  }
+
+  async probe(): Promise<Obstacle | undefined> {
+    const { probe: url } = this.settings
+    if (url === undefined) return undefined
+    if (url.startsWith('run:')) return this.run('probe', url.slice(4), this.path, PROBE_TIMEOUT_MS)
+    const ask = (signal: AbortSignal) => this.ports.probes.request({ url }, signal)
+    const result = await this.within(PROBE_TIMEOUT_MS, ask)
+    if (typeof result !== 'string' && result.code >= 200 && result.code < 300) return undefined
+    const why = typeof result === 'string' ? result : `status ${result.code}`
+    return { kind: 'probe', message: `the probe failed: ${why}` }
+  }
+
+  private async run(
+    kind: 'check' | 'reload' | 'probe',
+    command: string,
+    path: string,
+    timeoutMs: number,
+  ): Promise<Obstacle | undefined> {
+    const options = { environment: { FILE: path }, leavesChildren: kind === 'reload' }
+    const ask = (signal: AbortSignal) => this.ports.probes.run(command, signal, options)
+    const result = await this.within(timeoutMs, ask)
+    if (typeof result === 'string') return { kind, message: `the ${kind} failed: ${result}` }
+    const { code: exitCode, output } = result
+    if (exitCode === 0) return undefined
+    const said = output && `: ${output.replace(/\p{Cc}+/gu, ' ').slice(0, 1_000)}`
+    return { kind, message: `the ${kind} failed with exit code ${exitCode}${said}`, exitCode }
+  }
+
+  /** @returns the result, or why there is none. */
+  private within(
+    timeoutMs: number,
+    ask: (signal: AbortSignal) => Promise<ProbeResult>,
+  ): Promise<ProbeResult | string> {
+    return new Promise((resolve) => {
+      const running = new AbortController()
+      const timer = this.ports.timers.after(timeoutMs, () => {
+        resolve(`no result in ${formatDuration(timeoutMs)}`)
+        running.abort()
+      })
+      void ask(running.signal)
+        .then(resolve, (error: NodeJS.ErrnoException) => resolve(error.message || `${error.code}`))
+        .finally(() => timer.cancel())
+    })
+  }
+}

@@ -1,0 +1,289 @@
+import type { CassioClient } from '@cassiopeia/client'
+import { type DiskLock, Rest } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
+import { makeDraft, type Unrendered } from './drafts'
+import { Installer } from './installer'
+import { Program, type RenderPorts } from './program'
+import { type Draft, isDraft, type Obstacle, Quiet, RECHECK_MS, Rollout } from './rollout'
+import type { FileSettings } from './settings'
+import { type SourceMirror, Sources } from './sources'
+import { Target } from './target'
+import type { Template } from './template'
+import { RENDERS_PREFIX } from './verdict'
+import { VerdictBoard } from './verdict-board'
+
+/**
+ * Keeps one file equal to its template. Its parts:
+ * - `template`, `quote`: turn data into text
+ * - `sources`: reads the data from mirrors; `drafts` joins both
+ * - `data`, `verdict`, `rollout`: decide which text becomes the file, and when
+ * - `installer`: the steps of a change, on the `target` and its `program`
+ * - `verdict-board`: shares verdicts with other hosts
+ */
+
+/** The pause before a reload that has failed is repeated. */
+const RELOAD_AGAIN_MS = 30_000
+
+export interface RendererOptions {
+  readonly settings: FileSettings
+  readonly template: Template
+  readonly host: string
+  readonly client: Pick<CassioClient, 'set' | 'del'>
+  /** Opens a mirror. The renderer closes it. */
+  readonly mirror: (prefix: string) => SourceMirror
+  readonly ports: RenderPorts
+  /** Lets the first text pass verdicts and shrinkages. */
+  readonly accept?: boolean | undefined
+  readonly onEvent?: ((event: RenderEvent) => void) | undefined
+}
+
+/** 'current' and 'kept' are reported only when they differ from the event before. */
+export type RenderEvent =
+  | { readonly type: 'written'; readonly bytes: number }
+  | { readonly type: 'current' }
+  | ({ readonly type: 'kept' } & Obstacle)
+
+export interface FileStatus {
+  readonly name: string
+  readonly file: string
+  /** Why the file does not have the current data. Absent if it does. */
+  readonly obstacle?: Obstacle
+  /** How often the file was replaced since the start, and how often that has failed. */
+  readonly written: number
+  readonly failed: number
+  /** By the wall clock. */
+  readonly writtenAtMs?: number
+}
+
+export class Renderer {
+  private readonly sources: Sources
+  private readonly board: VerdictBoard
+  private readonly installer: Installer
+  private readonly rollout: Rollout
+  private readonly quiet: Quiet
+  private readonly rest: Rest
+  private obstacle: Unrendered | undefined = { kind: 'incomplete', message: 'it has just started' }
+  private counts: Pick<FileStatus, 'written' | 'failed' | 'writtenAtMs'> = { written: 0, failed: 0 }
+  private reported = ''
+  private againMs = 0
+  private reloadFailure: { readonly obstacle: Obstacle; readonly againMs: number } | undefined
+  private needsFinish = true
+  private isClosed = false
+  private running: Promise<unknown> = Promise.resolve()
+
+  private constructor(
+    private readonly options: RendererOptions,
+    private readonly target: Target,
+    private readonly lock: DiskLock,
+  ) {
+    const { settings, ports, host, mirror, client, template } = options
+    const wake = () => {
+      this.againMs = 0
+      this.rest.wake()
+    }
+    const onChange = (key: string) => {
+      if (key.startsWith(RENDERS_PREFIX)) return wake()
+      this.quiet.changed(ports.clock.monotonicMs())
+      this.rest.wake()
+    }
+    const { follow, name, probe } = settings
+    const { logger } = ports
+    this.rest = new Rest(ports.timers)
+    this.quiet = new Quiet(settings.waitMinMs, settings.waitMaxMs)
+    this.rollout = new Rollout({ spreadMs: settings.spreadMs, accept: options.accept === true })
+    this.sources = new Sources({ mirror, follow, logger, onChange, onSettled: wake })
+    const names = { name, host, template: template.fingerprint, isNeeded: probe !== undefined }
+    this.board = new VerdictBoard(names, this.sources, target, client, logger)
+    const program = new Program(settings, target.path, ports)
+    this.installer = new Installer(target, program, ports.files, host, () => this.board.publish())
+    lock.onLost?.(() => {
+      this.obstacle = { kind: 'write', message: 'another process has taken over the file' }
+      this.report({ type: 'kept', ...this.obstacle })
+      this.stop()
+    })
+  }
+
+  /**
+   * Locks the file for this process, and loads its state.
+   * @throws CassioError CASSIO_LOCKED, CASSIO_CORRUPT, or CASSIO_CONFIG for a path that is no use.
+   */
+  static async open(options: RendererOptions): Promise<Renderer> {
+    const { settings, ports } = options
+    let lock: DiskLock | undefined
+    try {
+      const path = await ports.files.resolve(settings.file)
+      const target = new Target(path, settings.state, ports.disk, ports.files)
+      await ports.disk.makeDirectory(target.stateDirectory)
+      lock = await ports.disk.lock(`${target.stateDirectory}/lock`)
+      await target.load()
+      return new Renderer(options, target, lock)
+    } catch (cause) {
+      await lock?.release()
+      if (cause instanceof CassioError) throw cause
+      const { code, message } = cause as NodeJS.ErrnoException
+      if (code !== 'ELOCKED') {
+        throw new CassioError('CASSIO_CONFIG', `${settings.file} cannot be written: ${message}`)
+      }
+      throw new CassioError('CASSIO_LOCKED', `another process renders ${settings.file}`, {
+        advice: 'Stop it first. To see the text without writing it, use --dry-run.',
+      })
+    }
+  }
+
+  get status(): FileStatus {
+    const { name, file } = this.options.settings
+    const { obstacle } = this
+    return { name, file, ...(obstacle && { obstacle: plain(obstacle) }), ...this.counts }
+  }
+
+  /** Follows the data until `close`. It never fails: `status` and `onEvent` have the problems. */
+  run(): Promise<void> {
+    return this.loop(() => false)
+  }
+
+  /**
+   * Waits for complete data, and makes one attempt. `status` has the outcome.
+   * @throws the error of a mirror that has failed.
+   */
+  async once(): Promise<void> {
+    await this.loop(() => this.obstacle?.kind !== 'incomplete' || !!this.obstacle.failure)
+    if (this.obstacle?.failure) throw this.obstacle.failure
+  }
+
+  /** Lets a change that has begun end. May be called twice. */
+  async close(): Promise<void> {
+    this.stop()
+    await this.running
+    await this.board.settled
+    this.sources.close()
+    await this.lock.release()
+  }
+
+  private stop(): void {
+    this.isClosed = true
+    this.rest.wake()
+  }
+
+  private loop(isDone: () => boolean): Promise<void> {
+    const { clock } = this.options.ports
+    const loop = async () => {
+      while (!this.isClosed) {
+        const nextMs = Math.min(this.quiet.dueMs ?? this.againMs, this.rollout.dueMs ?? Infinity)
+        const pauseMs = nextMs - clock.monotonicMs()
+        if (pauseMs > 0) {
+          await this.rest.sleep(Math.min(Math.ceil(pauseMs), RELOAD_AGAIN_MS))
+          continue
+        }
+        this.againMs = Number.POSITIVE_INFINITY
+        this.conclude(await this.pass().catch((error: Error) => this.failedToWrite(error)))
+        if (isDone()) return
+      }
+    }
+    this.running = loop()
+    return this.running as Promise<void>
+  }
+
+  private async pass(): Promise<Unrendered | undefined> {
+    const { template, host, ports } = this.options
+    const { target, sources } = this
+    if (this.needsFinish) {
+      const failure = await this.installer.finish()
+      this.needsFinish = false
+      if (failure !== undefined) return this.countFailure(failure)
+    }
+    await this.board.keepUp()
+    const present = (await target.read())?.toString()
+    const good = new Map(target.state.good?.data)
+    this.quiet.taken()
+    sources.begin()
+    const verdicts = this.board.read()
+    const full = makeDraft(template, host, sources)
+    const health = target.state.good && makeDraft(template, host, sources, good)
+    if (isDraft(full)) sources.closeUnused()
+    if (!Array.isArray(verdicts)) {
+      this.rollout.dueMs = undefined
+      return verdicts
+    }
+    const facts = { full, health, present, good, verdicts, staleMs: sources.staleMs }
+    const decision = this.rollout.decide(facts, ports.clock.monotonicMs(), ports.random.unit())
+    const failure = decision.draft && (await this.put(decision.draft, present))
+    if (failure === undefined && decision.obstacle === undefined) this.board.withdraw()
+    return failure ?? (await this.reloadIfOwed()) ?? decision.obstacle
+  }
+
+  private async put({ text, data }: Draft, present?: string): Promise<Obstacle | undefined> {
+    const { template, ports } = this.options
+    const good = { template: template.fingerprint, data: [...data] }
+    if (present !== undefined && Buffer.from(text).toString() === present) {
+      const isSame = JSON.stringify(good) === JSON.stringify(this.target.state.good)
+      if (!isSame) await this.target.save({ good })
+      return undefined
+    }
+    const fromMs = ports.clock.monotonicMs()
+    const failure = await this.installer.install(text, good)
+    this.rollout.took(ports.clock.monotonicMs() - fromMs)
+    if (failure !== undefined) {
+      this.rollout.failed(text, failure, ports.clock.monotonicMs())
+      this.reloadFailure = { obstacle: failure, againMs: ports.clock.monotonicMs() + RECHECK_MS }
+      // The health draft may be waiting behind this one.
+      this.againAt(0)
+      return this.countFailure(failure)
+    }
+    this.rollout.succeeded(text)
+    const written = this.counts.written + 1
+    this.counts = { ...this.counts, written, writtenAtMs: ports.clock.wallMs() }
+    this.report({ type: 'written', bytes: Buffer.byteLength(text) })
+    return undefined
+  }
+
+  private async reloadIfOwed(): Promise<Obstacle | undefined> {
+    const { clock } = this.options.ports
+    if (!this.target.state.owesReload) return undefined
+    if (clock.monotonicMs() >= (this.reloadFailure?.againMs ?? 0)) {
+      const obstacle = await this.installer.reloadAgain()
+      this.reloadFailure = obstacle && { obstacle, againMs: clock.monotonicMs() + RELOAD_AGAIN_MS }
+    }
+    return this.reloadFailure?.obstacle
+  }
+
+  /** A change may be half done, and an unchecked file must not wait for the next pass. */
+  private async failedToWrite({ message }: Error): Promise<Obstacle> {
+    this.quiet.taken()
+    this.rollout.dueMs = undefined
+    this.needsFinish = true
+    await this.installer.finish().catch(() => {})
+    return this.countFailure({ kind: 'write', message: `it cannot be written: ${message}` })
+  }
+
+  private countFailure(failure: Obstacle): Obstacle {
+    this.counts = { ...this.counts, failed: this.counts.failed + 1 }
+    return failure
+  }
+
+  private conclude(obstacle: Unrendered | undefined): void {
+    this.obstacle = obstacle
+    if (obstacle === undefined) {
+      if (this.reported !== 'written') this.report({ type: 'current' })
+      return
+    }
+    if (obstacle.kind !== 'spread')
+      this.againAt(this.options.ports.clock.monotonicMs() + RECHECK_MS)
+    if (obstacle.failure) this.sources.forgetFailures()
+    const isLoading = obstacle.kind === 'incomplete' && !obstacle.failure
+    if (!isLoading) this.report({ type: 'kept', ...plain(obstacle) })
+  }
+
+  private againAt(timeMs: number): void {
+    this.againMs = Math.min(this.againMs, timeMs)
+  }
+
+  private report(event: RenderEvent): void {
+    const text = event.type === 'kept' ? event.message : event.type
+    if (event.type === 'written' || text !== this.reported) this.options.onEvent?.(event)
+    this.reported = text
+  }
+}
+
+function plain({ failure: _, ...obstacle }: Unrendered): Obstacle {
+  return obstacle
+}

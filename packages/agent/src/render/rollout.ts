@@ -1,0 +1,210 @@
+import { formatDuration } from '@cassiopeia/protocol'
+import { quoted } from '../catalog/records'
+import { type Data, partsOf, type Source, shrinkages } from './data'
+import { findVerdict, type Verdict } from './verdict'
+
+/**
+ * Decides which text becomes the file, and when. Pure.
+ *
+ * There are two drafts: `full` has all current data, and `health` has the values of the last good
+ * file with the current servers. `full` must pass these gates, in this order:
+ *
+ *     rendered -> no verdict -> not shrunk -> not failed lately -> its random time has come
+ *
+ * While one of them stops it, `health` goes instead, so that a failing server is still removed.
+ *
+ * The random time is the last gate, and is drawn again whenever an earlier gate has closed.
+ * Otherwise the times of all hosts would pass while they wait there, and the next value would
+ * reach them all together.
+ */
+
+/** Older data changes no file. Mirrors of nodes of earlier versions are up to 30 s old. */
+export const STALE_MS_MAX = 60_000
+/** How long a shrinkage must last before it is believed. */
+export const SHRINK_PATIENCE_MS = 300_000
+/** How often the gates are tried while one is closed. Far below `STALE_MS_MAX`. */
+export const RECHECK_MS = 5_000
+/** The pause after a failed change doubles from `RECHECK_MS` up to this. */
+const RETRY_MS_MAX = 300_000
+/** The failed texts that are remembered: both drafts, and those of a server that flaps. */
+const FAILURES_MAX = 8
+
+export const OBSTACLES = [
+  'incomplete',
+  'stale',
+  'template',
+  'verdict',
+  'shrunk',
+  'spread',
+  'write',
+  'check',
+  'reload',
+  'probe',
+] as const
+
+/** Why the file does not have the current data. */
+export interface Obstacle {
+  readonly kind: (typeof OBSTACLES)[number]
+  readonly message: string
+  /** Of the command that has failed. */
+  readonly exitCode?: number
+}
+
+export interface Draft {
+  readonly text: string
+  readonly data: Data
+}
+
+export interface Facts {
+  readonly full: Draft | Obstacle
+  /** Absent until there has been a good file. */
+  readonly health: Draft | Obstacle | undefined
+  /** The text of the file; undefined if there is no file. */
+  readonly present: string | undefined
+  readonly good: Data
+  readonly verdicts: readonly Verdict[]
+  readonly staleMs: number
+}
+
+export interface Decision {
+  /** The draft to make the good file. Its text may be the present one. */
+  readonly draft?: Draft | undefined
+  /** What stops the full draft. */
+  readonly obstacle?: Obstacle
+}
+
+export interface RolloutOptions {
+  readonly spreadMs: number
+  /** Lets the first text pass verdicts and shrinkages. */
+  readonly accept: boolean
+}
+
+interface Failure {
+  readonly obstacle: Obstacle
+  readonly pauseMs: number
+  readonly untilMs: number
+}
+
+export function isDraft(each: Draft | Obstacle | undefined): each is Draft {
+  return each !== undefined && 'text' in each
+}
+
+export class Rollout {
+  /**
+   * When the waiting values go. The caller must decide at this time even while it gathers changes:
+   * all hosts gather at the same time, so those that had waited for it would go together.
+   */
+  dueMs: number | undefined
+  private isAccepting: boolean
+  private shrunkSinceMs = new Map<Source, number>()
+  private readonly failures = new Map<string, Failure>()
+
+  constructor(private readonly options: RolloutOptions) {
+    this.isAccepting = options.accept
+  }
+
+  /** @param chance A random number in [0, 1). */
+  decide(facts: Facts, nowMs: number, chance: number): Decision {
+    const { full, health, present, staleMs } = facts
+    if (staleMs > STALE_MS_MAX && present !== undefined) {
+      this.dueMs = undefined
+      this.shrunkSinceMs.clear()
+      const message = `the data is more than ${formatDuration(STALE_MS_MAX)} old`
+      return { obstacle: { kind: 'stale', message } }
+    }
+    this.noteShrinkages(facts, nowMs)
+    const fallback = isDraft(health) && !this.gate(health, facts, nowMs) ? health : undefined
+    const obstacle = isDraft(full) ? this.gate(full, facts, nowMs) : full
+    if (obstacle !== undefined) {
+      this.dueMs = undefined
+      return { draft: fallback, obstacle }
+    }
+    const draft = full as Draft
+    const isOnlyHealth = isDraft(health) && health.text === draft.text
+    if (health !== undefined && !isOnlyHealth && draft.text !== present && !this.isAccepting) {
+      this.dueMs ??= nowMs + chance * this.options.spreadMs
+      if (nowMs < this.dueMs) {
+        const message = `new values wait for up to ${formatDuration(this.options.spreadMs)}`
+        return { draft: fallback, obstacle: { kind: 'spread', message } }
+      }
+    }
+    this.dueMs = undefined
+    this.isAccepting = false
+    return { draft }
+  }
+
+  /** Records that a text could not be put into use. It is tried again after a pause. */
+  failed(text: string, obstacle: Obstacle, nowMs: number): void {
+    const before = this.failures.get(text)?.pauseMs
+    const pauseMs = before === undefined ? RECHECK_MS : Math.min(before * 2, RETRY_MS_MAX)
+    this.failures.delete(text)
+    this.failures.set(text, { obstacle, pauseMs, untilMs: nowMs + pauseMs })
+    if (this.failures.size > FAILURES_MAX) this.failures.delete(this.failures.keys().next().value!)
+  }
+
+  /** Records that a change took this long. Waiting values wait longer by as much; see `dueMs`. */
+  took(ms: number): void {
+    if (this.dueMs !== undefined) this.dueMs += ms
+  }
+
+  succeeded(text: string): void {
+    this.failures.delete(text)
+  }
+
+  private noteShrinkages({ full, health, good }: Facts, nowMs: number): void {
+    const all = [full, health].filter(isDraft).flatMap(({ data }) => shrinkages(data, good))
+    const since = this.shrunkSinceMs
+    this.shrunkSinceMs = new Map(all.map(({ source }) => [source, since.get(source) ?? nowMs]))
+  }
+
+  private gate(draft: Draft, facts: Facts, nowMs: number): Obstacle | undefined {
+    const failure = this.failures.get(draft.text)
+    const lately = failure !== undefined && nowMs < failure.untilMs ? failure.obstacle : undefined
+    if (this.isAccepting) return lately
+    return verdictOn(draft, facts) ?? this.shrinkageOf(draft, facts, nowMs) ?? lately
+  }
+
+  private shrinkageOf({ data }: Draft, { good }: Facts, nowMs: number): Obstacle | undefined {
+    const shrunk = shrinkages(data, good).find(
+      ({ source }) => nowMs - this.shrunkSinceMs.get(source)! < SHRINK_PATIENCE_MS,
+    )
+    if (shrunk === undefined) return undefined
+    const [kind, name] = partsOf(shrunk.source)
+    const what = kind === 'names' ? 'the list of services' : `the ${kind} ${quoted(name)}`
+    const message =
+      `${what} has shrunk from ${shrunk.before} to ${shrunk.after}; ` +
+      'it is accepted after 5 minutes, or with --accept'
+    return { kind: 'shrunk', message }
+  }
+}
+
+function verdictOn({ data }: Draft, { verdicts, good }: Facts): Obstacle | undefined {
+  const verdict = findVerdict(verdicts, data, good)
+  if (verdict === undefined) return undefined
+  const keys = verdict.changes.slice(0, 3).map(([key]) => quoted(key))
+  const message =
+    `the change of ${keys.join(', ')} broke the program on ${verdict.host}; ` +
+    'write a better value, or delete the verdict'
+  return { kind: 'verdict', message }
+}
+
+/** Gathers changes until none has come for `minMs`, but for `maxMs` at most. */
+export class Quiet {
+  /** When the gathered changes are due; undefined if there are none. */
+  dueMs: number | undefined
+  private firstMs = 0
+
+  constructor(
+    private readonly minMs: number,
+    private readonly maxMs: number,
+  ) {}
+
+  changed(nowMs: number): void {
+    if (this.dueMs === undefined) this.firstMs = nowMs
+    this.dueMs = Math.min(nowMs + this.minMs, this.firstMs + this.maxMs)
+  }
+
+  taken(): void {
+    this.dueMs = undefined
+  }
+}

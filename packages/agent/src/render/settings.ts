@@ -1,0 +1,107 @@
+import { parseDuration } from '@cassiopeia/protocol'
+import { isObject, quoted } from '../catalog/records'
+import { PREFIXES_MAX } from './sources'
+
+/** The settings of one rendered file, from flags or from the agent's `files:`. Pure. */
+export interface FileSettings {
+  readonly template: string
+  readonly file: string
+  /** Hosts with the same name share their verdicts. */
+  readonly name: string
+  readonly check: string | undefined
+  readonly run: string | undefined
+  readonly signal: { readonly name: string; readonly pidFile: string } | undefined
+  readonly timeoutMs: number
+  readonly probe: string | undefined
+  readonly probeMs: number
+  readonly waitMinMs: number
+  readonly waitMaxMs: number
+  readonly spreadMs: number
+  readonly follow: readonly string[]
+  readonly state: string | undefined
+}
+
+export const FILE_FIELDS = (
+  'template file name check run signal pid-file command-timeout probe probe-for wait spread ' +
+  'follow state'
+).split(' ')
+
+const SIGNALS = ['HUP', 'USR1', 'USR2', 'INT', 'QUIT', 'TERM', 'WINCH']
+const DURATION_MS_MAX = 86_400_000
+
+/**
+ * @param given Texts by the names of `FILE_FIELDS`; `follow` may be a list.
+ * @param label Names a field in a problem, such as `--wait`.
+ * @returns the settings, or all that is wrong with them.
+ */
+export function readFileSettings(
+  given: unknown,
+  label: (field: string) => string = (field) => field,
+): FileSettings | string[] {
+  if (!isObject(given)) return ['a file must be a map with template and file']
+  const problems = Object.keys(given)
+    .filter((field) => !FILE_FIELDS.includes(field))
+    .map((field) => `${quoted(field)} is not a setting of a file: ${FILE_FIELDS.join(', ')}`)
+  const demand = (isMet: boolean, field: string, rule: string) => {
+    if (!isMet) problems.push(`${label(field)} ${rule}`)
+  }
+  const text = (field: string) => {
+    const value = given[field]
+    if (value === undefined) return undefined
+    const isText = typeof value === 'number' || (typeof value === 'string' && /\S/.test(value))
+    demand(isText, field, `must be text that is not empty, not ${quoted(value)}`)
+    return isText ? String(value) : undefined
+  }
+  const duration = (field: string, value: string, minMs: number) => {
+    try {
+      const ms = parseDuration(value === '0' ? '0s' : value, minMs)
+      demand(ms <= DURATION_MS_MAX, field, 'must be at most 1d')
+      return ms
+    } catch (error) {
+      problems.push(`${label(field)}: ${(error as Error).message}`)
+      return minMs
+    }
+  }
+  for (const field of ['template', 'file']) demand(given[field] !== undefined, field, 'is missing')
+  const [template = '', file = '', run, probe] = ['template', 'file', 'run', 'probe'].map(text)
+  const ownName = /[^/\\]*$/.exec(file)![0].replace(/[^\w.-]/g, '_')
+  const name = text('name') ?? ownName.slice(0, 128)
+  demand(/^[\w.-]{0,128}$/.test(name), 'name', 'must be at most 128 letters, digits and . - _')
+
+  const [signal, pidFile] = [text('signal')?.toUpperCase().replace(/^SIG/, ''), text('pid-file')]
+  if (signal !== undefined) {
+    demand(SIGNALS.includes(signal), 'signal', `must be one of ${SIGNALS.join(', ')}`)
+    demand(pidFile !== undefined, 'signal', `needs ${label('pid-file')}`)
+    demand(run === undefined, 'signal', `cannot be used with ${label('run')}`)
+  } else demand(pidFile === undefined, 'pid-file', `needs ${label('signal')}`)
+  if (probe !== undefined) {
+    const isValid = /^https?:\/\//i.test(probe) ? URL.canParse(probe) : /^run:\s*\S/.test(probe)
+    demand(isValid, 'probe', `must be http://HOST:PORT/PATH or run:COMMAND, not ${quoted(probe)}`)
+  } else demand(given['probe-for'] === undefined, 'probe-for', `needs ${label('probe')}`)
+
+  const [least = '', ...most] = (text('wait') ?? '1s:10s').split(':')
+  const waitMinMs = duration('wait', least, 0)
+  const waitMaxMs = most.length > 0 ? duration('wait', most.join(':'), 0) : waitMinMs * 10
+  demand(waitMinMs <= waitMaxMs, 'wait', 'must be MIN:MAX, such as 1s:10s')
+  const follow = [given.follow ?? []].flat()
+  const arePrefixes = follow.every((each) => typeof each === 'string' && each !== '')
+  const followRule = `must be at most ${PREFIXES_MAX} prefixes`
+  demand(arePrefixes && follow.length <= PREFIXES_MAX, 'follow', followRule)
+  const settings: FileSettings = {
+    template,
+    file,
+    name,
+    check: text('check'),
+    run,
+    signal: signal === undefined ? undefined : { name: `SIG${signal}`, pidFile: pidFile! },
+    timeoutMs: duration('command-timeout', text('command-timeout') ?? '30s', 1),
+    probe,
+    probeMs: duration('probe-for', text('probe-for') ?? '2s', 0),
+    waitMinMs,
+    waitMaxMs,
+    spreadMs: duration('spread', text('spread') ?? '30s', 0),
+    follow: follow as string[],
+    state: text('state'),
+  }
+  return problems.length > 0 ? problems : settings
+}

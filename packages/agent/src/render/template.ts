@@ -1,0 +1,157 @@
+import { CassioError } from '@cassiopeia/protocol'
+import type { Liquid, Template as Parsed } from 'liquidjs'
+import { isObject } from '../catalog/records'
+import { fingerprint, type Reading, type Source } from './data'
+import { QUOTE_FILTERS } from './quote'
+import type { Draft } from './rollout'
+
+const TEMPLATE_CHARACTERS_MAX = 1024 * 1024
+/** Limits the file, and the characters and list items that one rendering may make. */
+const TEXT_CHARACTERS_MAX = 16 * 1024 * 1024
+/** Rendering blocks the process, and an agent must not miss its beats. */
+const RENDER_MS_MAX = 3_000
+
+const FILE_TAGS = ['include', 'render', 'layout', 'block']
+
+/**
+ * A Liquid template that can do nothing but turn data into text: it reaches no prototype, function
+ * or file, and its time and memory are limited. The same data always gives the same text.
+ */
+export class Template {
+  readonly fingerprint: string
+  private readonly liquid = makeLiquid()
+  private readonly parsed: Parsed[]
+
+  /**
+   * @param text Any line ends; the result has line feeds.
+   * @param name Names the template in errors.
+   * @throws CassioError CASSIO_INVALID with line and column.
+   */
+  constructor(
+    text: string,
+    private readonly name: string,
+  ) {
+    const source = text.replace(/\r\n?/g, '\n')
+    this.fingerprint = fingerprint(source)
+    try {
+      this.parsed = this.liquid.parse(source)
+    } catch (error) {
+      const advice = /\{\{-?\s*(range|with|end|key|\.\w+)\b/.test(source)
+        ? 'This looks like a Go template. Write it in Liquid, or point consul-template at cassio agent.'
+        : undefined
+      throw new CassioError('CASSIO_INVALID', this.explain(error), advice ? { advice } : {})
+    }
+  }
+
+  /**
+   * @param read Called once for each source that the template uses.
+   * @throws CassioError CASSIO_INVALID, also for what `read` throws.
+   */
+  render(host: string, read: (source: Source) => Reading): Draft {
+    const data = new Map<Source, Reading>()
+    const lookUp = (source: Source) => {
+      if (!data.has(source)) data.set(source, read(source))
+      return data.get(source)!.value
+    }
+    const noList = (): never => {
+      throw new Error('all keys cannot be listed; use prefix["config/"]')
+    }
+    const ofHost = (field: string) => (lookUp(`host:${host}`) as Record<string, unknown>)?.[field]
+    const scope = {
+      services: onDemand(
+        (name) => lookUp(`service:${name}`),
+        () => lookUp('names:') as string[],
+      ),
+      keys: onDemand((key) => lookUp(`key:${key}`), noList),
+      prefix: onDemand((prefix) => lookUp(`prefix:${prefix}`), noList),
+      host: {
+        name: host,
+        get address() {
+          return ofHost('address')
+        },
+        get labels() {
+          return ofHost('labels')
+        },
+      },
+    }
+    try {
+      // As globals, they are also visible in the expressions of filters such as where_exp.
+      const text: string = this.liquid.renderSync(this.parsed, {}, { globals: scope })
+      if (text.length > TEXT_CHARACTERS_MAX) throw new Error('the text is longer than 16 MiB')
+      return { text, data }
+    } catch (error) {
+      throw new CassioError('CASSIO_INVALID', this.explain(error))
+    }
+  }
+
+  private explain(error: unknown): string {
+    const message = (error as Error).message.replace(/\p{Cc}+/gu, ' ')
+    const [, what, line, column] = /^(.*), line:(\d+), col:(\d+)$/.exec(message) ?? []
+    const where = what === undefined ? '' : `, line ${line}, column ${column}`
+    return `${this.name}${where}: ${(what ?? message).slice(0, 300)}`
+  }
+}
+
+function makeLiquid(): Liquid {
+  // An agent without files does not load the engine.
+  const { Drop, Liquid, filters } = require('liquidjs') as typeof import('liquidjs')
+  const liquid = new Liquid({
+    ownPropertyOnly: true,
+    strictVariables: true,
+    strictFilters: true,
+    lenientIf: true,
+    parseLimit: TEMPLATE_CHARACTERS_MAX,
+    renderLimit: RENDER_MS_MAX,
+    memoryLimit: TEXT_CHARACTERS_MAX,
+    // An empty file system, in case a later version has another tag that reads files.
+    templates: {},
+    timezoneOffset: 0,
+    locale: 'en-US',
+    outputEscape(value: unknown) {
+      if ([value].flat().some((each) => isObject(each) && !(each instanceof Drop))) {
+        throw new Error('a map cannot be printed; name one of its fields, or add | json')
+      }
+      return value as string
+    },
+  })
+  for (const name of FILE_TAGS) {
+    liquid.registerTag(name, {
+      parse() {
+        throw new Error(`templates cannot read files, so there is no tag ${name}`)
+      },
+      render() {},
+    })
+  }
+  // With chance or the time in it, a file would differ, and be reloaded, at each rendering.
+  delete liquid.filters.sample
+  for (const [name, filter] of Object.entries(filters)) {
+    if (!name.startsWith('date') || typeof filter !== 'function') continue
+    liquid.registerFilter(name, function (value: unknown, ...rest: unknown[]) {
+      if (value === 'now' || value === 'today') throw new Error('templates cannot read the clock')
+      return filter.call(this, value, ...rest)
+    })
+  }
+  for (const [name, filter] of Object.entries(QUOTE_FILTERS)) liquid.registerFilter(name, filter)
+  liquid.registerFilter('parse_json', (text: unknown) => {
+    try {
+      return JSON.parse(text as string)
+    } catch {
+      throw new Error('the filter parse_json takes only text that is JSON')
+    }
+  })
+  return liquid
+}
+
+/**
+ * A map whose entries are read when a template names them. With `ownPropertyOnly`, LiquidJS asks
+ * whether a property exists before it reads it; its own probes, such as `then`, do not.
+ */
+function onDemand(read: (name: string) => unknown, list: () => string[]): object {
+  return new Proxy(Object.create(null), {
+    ownKeys: list,
+    getOwnPropertyDescriptor(entries, name) {
+      if (typeof name === 'string') entries[name] = read(name)
+      return Object.getOwnPropertyDescriptor(entries, name)
+    },
+  })
+}

@@ -1,0 +1,86 @@
+import type { CassioClient } from '@cassiopeia/client'
+import type { Logger } from '@cassiopeia/env'
+import type { Unrendered } from './drafts'
+import { Incomplete, type Sources } from './sources'
+import type { Target } from './target'
+import { RENDERS_PREFIX, readVerdict, type Verdict } from './verdict'
+
+export interface BoardNames {
+  readonly name: string
+  readonly host: string
+  readonly template: string
+  /** Without it, a user who may not read verdicts renders without them. */
+  readonly isNeeded: boolean
+}
+
+/** The verdicts on one file, at `renders/NAME/HOST`. */
+export class VerdictBoard {
+  /** Resolves when no write is under way. */
+  settled: Promise<void> = Promise.resolve()
+  private readonly prefix: string
+  private isWriting = false
+  private isForbidden = false
+  /** This host's verdict in the cluster, as of the last `read`. */
+  private own: Verdict | undefined
+
+  constructor(
+    private readonly names: BoardNames,
+    private readonly sources: Sources,
+    private readonly target: Target,
+    private readonly client: Pick<CassioClient, 'set' | 'del'>,
+    private readonly logger: Logger,
+  ) {
+    this.prefix = `${RENDERS_PREFIX}${names.name}/`
+  }
+
+  /** @returns the verdicts on this template, or why they are not known. */
+  read(): Verdict[] | Unrendered {
+    if (this.isForbidden) return []
+    try {
+      const entries = this.sources.read(`prefix:${this.prefix}`).value as { value: unknown }[]
+      const shared = entries.flatMap(({ value }) => readVerdict(value) ?? [])
+      this.own = shared.find(({ host }) => host === this.names.host)
+      const all = [...shared, this.target.state.verdict]
+      return all.filter((each): each is Verdict => each?.template === this.names.template)
+    } catch (error) {
+      const { message } = error as Error
+      if (!(error instanceof Incomplete)) return { kind: 'verdict', message }
+      const { code } = (error.failure ?? {}) as { code?: string }
+      this.isForbidden = code === 'CASSIO_FORBIDDEN' && !this.names.isNeeded
+      return this.isForbidden ? [] : { kind: 'incomplete', message, failure: error.failure }
+    }
+  }
+
+  /** Sends the saved verdict until the cluster has it, and then forgets it. */
+  async keepUp(): Promise<void> {
+    const { verdict } = this.target.state
+    if (verdict === undefined) return
+    const hasArrived = JSON.stringify(verdict) === JSON.stringify(this.own)
+    if (hasArrived) await this.target.save({ verdict: undefined })
+    else this.publish()
+  }
+
+  /** Begins to write the saved verdict. A host that is cut off must not wait for this. */
+  publish(): void {
+    const { verdict } = this.target.state
+    this.write(() => this.client.set(this.prefix + this.names.host, verdict))
+  }
+
+  /** Removes this host's verdict, because its file has all current data. */
+  withdraw(): void {
+    if (this.own !== undefined) this.write(() => this.client.del(this.prefix + this.names.host))
+  }
+
+  private write(request: () => Promise<unknown>): void {
+    if (this.isWriting) return
+    this.isWriting = true
+    this.settled = (async () => {
+      try {
+        await request()
+      } catch (error) {
+        this.logger.warn('the verdict cannot be written', { reason: (error as Error).message })
+      }
+      this.isWriting = false
+    })()
+  }
+}

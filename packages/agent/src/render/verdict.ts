@@ -1,0 +1,52 @@
+import { isHostName, isObject } from '../catalog/records'
+import { ABSENT, type Data, valueChanges } from './data'
+
+/** A host's report that some value changes have broken its program. Pure. */
+export interface Verdict {
+  readonly host: string
+  /** The fingerprint of the template. Another template may cope with the same values. */
+  readonly template: string
+  readonly changes: readonly (readonly [key: string, version: string])[]
+  readonly reason: string
+}
+
+export const RENDERS_PREFIX = 'renders/'
+
+/** Keeps a verdict small. With fewer keys it applies to more data, never to less. */
+export const VERDICT_KEYS_MAX = 64
+
+/** @returns undefined for a value that is not a verdict. */
+export function readVerdict(value: unknown): Verdict | undefined {
+  if (!isObject(value)) return undefined
+  const { host, template, changes, reason } = value
+  const isPair = (each: unknown) =>
+    Array.isArray(each) && each.length === 2 && each.every((part) => typeof part === 'string')
+  const isValid =
+    isHostName(host) &&
+    typeof template === 'string' &&
+    typeof reason === 'string' &&
+    Array.isArray(changes) &&
+    changes.every(isPair)
+  return isValid ? { host, template, changes, reason } : undefined
+}
+
+/**
+ * Finds a verdict whose changes are all in `data`, and not all in the good file already.
+ *
+ * A hash of all data would not do: the next health change would alter it, and release the value.
+ * Nor may one matching key be enough: after the bad key is mended, the others must be free.
+ */
+export function findVerdict(
+  verdicts: readonly Verdict[],
+  data: Data,
+  good: Data,
+): Verdict | undefined {
+  if (verdicts.length === 0) return undefined
+  const versions = new Map([...data.values()].flatMap((reading) => reading.versions))
+  const pending = valueChanges(data, good)
+  return verdicts.find(
+    ({ changes }) =>
+      changes.every(([key, version]) => (versions.get(key) ?? ABSENT) === version) &&
+      changes.some(([key]) => pending.has(key)),
+  )
+}

@@ -1,0 +1,231 @@
+import { FILE, type Host, World } from './world'
+
+const ALL = ' s1 s2 s3 s4'
+const PROBE = { probe: 'http://program.invalid/health' }
+
+async function settled(fields: object = {}, template?: string): Promise<[World, Host]> {
+  const world = await World.start()
+  const host = await world.host(fields, template)
+  await world.advance(4_000)
+  return [world, host]
+}
+
+describe('render', () => {
+  test('changes: are gathered, and only those that alter the text cause a reload', async () => {
+    const [world, host] = await settled()
+    await world.set('config/other', 1)
+    await world.set('config/mode', 'a')
+    await world.advance(3_000)
+    expect(host.loaded).toEqual([`a:${ALL}`])
+    await world.set('config/mode', 'b')
+    await world.advance(500)
+    await world.fail('s2')
+    await world.advance(1_200)
+    expect(host.loaded).toEqual([`a:${ALL}`, 'b: s1 s3 s4'])
+    expect(host.mirrored).toEqual(['renders/', 'config/', 'services/'])
+  })
+
+  test('data that is never quiet: is written after the longest wait', async () => {
+    const [world, host] = await settled({ wait: '1s:3s' })
+    for (let i = 0; i < 8; i += 1) {
+      await world.set('config/mode', i)
+      await world.advance(450)
+    }
+    expect(host.loaded).toEqual([`a:${ALL}`, `6:${ALL}`])
+  })
+
+  test('no node answers: no file until the data is complete, and no change by old data', async () => {
+    const world = await World.start()
+    world.cluster.kill(0)
+    const host = await world.host({}, '{{ prefix["jobs/"].size }}')
+    await world.advance(20_000)
+    expect([await host.text(), host.obstacle]).toEqual([undefined, 'incomplete'])
+    await world.cluster.run(world.cluster.restart(0))
+    await world.advance(10_000)
+    await world.set('jobs/1', 1)
+    await world.cluster.run(world.client.set('jobs/2', 2, { ttlMs: 90_000 }))
+    await world.advance(2_000)
+    world.cluster.kill(0)
+    await world.advance(100_000)
+    expect([host.loaded, host.obstacle]).toEqual([['0', '2'], 'stale'])
+  })
+
+  test('many keys: share a mirror; too many prefixes are refused', async () => {
+    const reads = (key: string) =>
+      `{% for i in (1..200) %}{% assign k = ${key} %}{{ keys[k] | default: "" }}{% endfor %}`
+    const [world, host] = await settled({}, reads('"app:" | append: i'))
+    expect([host.mirrored, host.obstacle]).toEqual([['renders/', 'app:'], undefined])
+    const other = await world.host({}, reads('i | append: "/x"'))
+    await world.advance(20_000)
+    expect(other.mirrored).toHaveLength(16)
+    expect(other.renderer.status.obstacle?.message).toContain('at most 16 prefixes')
+  })
+
+  test('a mass failure: is refused, also after a restart, until it has lasted', async () => {
+    const [world, host] = await settled()
+    await world.fail('s1', 's2', 's3')
+    await world.advance(5_000)
+    await host.restart()
+    await world.advance(290_000)
+    expect(await host.text()).toBe(`a:${ALL}`)
+    expect(host.events.at(-1)).toMatchObject({ message: expect.stringContaining('from 4 to 1') })
+    await world.advance(20_000)
+    expect(await host.text()).toBe('a: s4')
+  })
+
+  test('--accept: lets one shrinkage pass, and not the next', async () => {
+    const [world, host] = await settled()
+    await world.fail('s1', 's2', 's3')
+    await host.restart(true)
+    await world.advance(2_000)
+    await world.fail('s4')
+    await world.advance(5_000)
+    expect([await host.text(), host.obstacle]).toEqual(['a: s4', 'shrunk'])
+  })
+
+  test.each(['check', 'check $FILE'])('%s fails: servers are still removed', async (check) => {
+    const [world, host] = await settled({ check })
+    await world.set('config/mode', 'typo')
+    await world.advance(2_000)
+    expect(host.checked.at(-1)).toBe(`typo:${ALL}`)
+    const message = 'the check failed with exit code 7: bad word'
+    expect(host.events.at(-1)).toEqual({ type: 'kept', kind: 'check', message, exitCode: 7 })
+    await world.fail('s1')
+    await world.advance(2_000)
+    expect(host.loaded).toEqual([`a:${ALL}`, 'a: s2 s3 s4'])
+    expect(await host.text()).toBe('a: s2 s3 s4')
+  })
+
+  test.each(['clash', 'hang'])('a reload fails by a %s: the old file is back', async (mode) => {
+    const [world, host] = await settled({ 'command-timeout': '1s' })
+    await world.set('config/mode', mode)
+    await world.advance(3_000)
+    expect([await host.text(), host.obstacle]).toEqual([`a:${ALL}`, 'reload'])
+    await world.advance(120_000)
+    expect(host.renderer.status.failed).toBeLessThan(7)
+    await world.set('config/mode', 'b')
+    await world.advance(2_000)
+    expect([host.loaded.at(-1), host.obstacle]).toEqual([`b:${ALL}`, undefined])
+  })
+
+  test('the first reload fails: the file stays, so that the program can start', async () => {
+    const [world, host] = await settled({}, 'clash')
+    await world.advance(60_000)
+    expect([await host.text(), host.obstacle]).toEqual(['clash', 'reload'])
+  })
+
+  test('a key is deleted: the message names the line, and servers are still removed', async () => {
+    const [world, host] = await settled()
+    await world.cluster.run(world.client.del('config/mode'))
+    await world.fail('s1')
+    await world.advance(2_000)
+    expect(await host.text()).toBe('a: s2 s3 s4')
+    expect(host.renderer.status.obstacle?.message).toMatch(/line 1.*keys.config\/mode/)
+  })
+
+  test('--spread: a health change goes at once, and takes no waiting value along', async () => {
+    const template = '{{ keys["config/mode"] }}{% for s in services.web %} {{ s.port }}{% endfor %}'
+    const [world, host] = await settled({ spread: '1h' }, template)
+    await world.set('config/mode', 'b')
+    await world.server('s2', { port: 81 })
+    await world.fail('s1')
+    await world.advance(1_200)
+    expect([await host.text(), host.obstacle]).toEqual(['a 80 80 80', 'spread'])
+    await host.restart()
+    await world.server('s5', { port: 85 })
+    await world.advance(1_500)
+    expect(await host.text()).toBe('a 80 80 80 85')
+  })
+
+  test('a verdict: outlasts health changes, and ends with a better value', async () => {
+    const [world, first] = await settled(PROBE)
+    const second = await world.host({ wait: '5s' })
+    await world.advance(1_000)
+    await world.set('config/mode', 'poison')
+    await world.advance(7_000)
+    const verdict = () => world.cluster.run(world.client.get('renders/web.conf/h1'))
+    expect(await verdict()).toMatchObject({ changes: [['config/mode', expect.any(String)]] })
+    await world.fail('s1')
+    await world.advance(7_000)
+    expect(second.loaded).toEqual([`a:${ALL}`, 'a: s2 s3 s4'])
+    expect(first.loaded).toEqual([`a:${ALL}`, `poison:${ALL}`, `a:${ALL}`, 'a: s2 s3 s4'])
+    await world.set('config/mode', 'b')
+    await world.advance(7_000)
+    expect([await first.text(), await second.text()]).toEqual(['b: s2 s3 s4', 'b: s2 s3 s4'])
+    expect(await verdict()).toBeUndefined()
+  })
+
+  test('a program that is down anyway: gives no verdict, and gets the value later', async () => {
+    const [world, host] = await settled(PROBE)
+    host.isDown = true
+    await world.set('config/mode', 'b')
+    await world.advance(8_000)
+    expect(await world.cluster.run(world.client.get('renders/web.conf/h1'))).toBeUndefined()
+    host.isDown = false
+    await world.advance(30_000)
+    expect([await host.text(), host.obstacle]).toEqual([`b:${ALL}`, undefined])
+  })
+
+  test('a second renderer of the file: is refused', async () => {
+    const [, host] = await settled()
+    await expect(host.start()).rejects.toMatchObject({ code: 'CASSIO_LOCKED' })
+  })
+
+  const cases = [
+    ['check', 'typo'],
+    ['check', 'poison'],
+    ['check $FILE', 'b'],
+  ]
+  test.each(cases)('a power cut after each step of %s with %s: ends well', async (check, mode) => {
+    const world = await World.start()
+    const host = await world.host({ ...PROBE, check, wait: '0', 'probe-for': '400ms' })
+    await world.advance(2_000)
+    const { simulation } = world.cluster
+    let good = `a:${ALL}`
+    let cuts = 0
+    for (let isOver = false; !isOver; cuts += 1) {
+      expect(cuts).toBeLessThan(100)
+      const text = `${mode}${cuts}:${ALL}`
+      const attempts = () => host.renderer.status.written + host.renderer.status.failed
+      const earlier = attempts()
+      await world.set('config/mode', `${mode}${cuts}`)
+      const before = host.machine.disk.ioCalls
+      await simulation.runUntil(() => {
+        isOver = attempts() > earlier
+        return isOver || host.machine.disk.ioCalls > before + cuts
+      })
+      host.machine.powerCut()
+      host.machine.restart()
+      const allowed = mode === 'typo' && check !== 'check' ? [good] : [good, text]
+      expect(allowed).toContain(await host.text())
+      await host.start()
+      await world.advance(1_500)
+      if (mode === 'b') good = text
+      expect([cuts, await host.text(), host.loaded.at(-1)]).toEqual([cuts, good, good])
+      const names = await world.cluster.run(host.machine.ports.disk.list('/etc'))
+      expect(names).toEqual(['.web.conf.cassio', FILE.slice(5)])
+    }
+    expect(cuts).toBeGreaterThan(12)
+    expect(host.loaded.join()).not.toContain('typo')
+  })
+
+  test.each([
+    ['nothing', {}, 40, 40, 40],
+    ['a probe', PROBE, 40, 40, 0],
+    ['both', { ...PROBE, spread: '30s' }, 1, 5, 0],
+  ])('one bad value on 40 hosts, with %s', async (_, fields, least, most, broken) => {
+    const world = await World.start()
+    const hosts: Host[] = []
+    for (let i = 0; i < 40; i += 1) hosts.push(await world.host(fields))
+    await world.advance(4_000)
+    await world.set('config/mode', 'poison')
+    await world.advance(1_500)
+    await world.fail('s1')
+    await world.advance('spread' in fields ? 35_000 : 4_000)
+    const reached = hosts.filter(({ loaded }) => loaded.join().includes('poison')).length
+    expect(reached).toBeGreaterThanOrEqual(least)
+    expect(reached).toBeLessThanOrEqual(most)
+    expect(hosts.filter(({ isBroken }) => isBroken)).toHaveLength(broken)
+    expect(hosts.filter(({ loaded }) => loaded.at(-1)!.includes('s1'))).toEqual([])
+  })
+})

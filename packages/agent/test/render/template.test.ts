@@ -1,0 +1,98 @@
+import { spawnSync } from 'node:child_process'
+import { KeyedRandom } from '@cassiopeia/env'
+import { parse } from 'yaml'
+import { QUOTE_FILTERS } from '../../src/render/quote'
+import { readFileSettings } from '../../src/render/settings'
+import { Template } from '../../src/render/template'
+
+const DATA: Record<string, unknown> = {
+  'service:web': [{ address: '::1', port: 80, meta: {} }],
+  'names:': ['web'],
+  'key:size': 3,
+  'key:map': { a: 1 },
+  'key:liquid': '{{ keys.size }}',
+  'key:text': 'a; b',
+  'host:h1': { labels: { disk: 'ssd' } },
+}
+
+function render(text: string) {
+  return new Template(text, 't').render('h1', (source) => ({ value: DATA[source], versions: [] }))
+}
+
+describe('templates', () => {
+  test.each([
+    ['{{ services.web.first | host_port }}', '[::1]:80', ['service:web']],
+    [
+      '{% for p in services %}{{ p[0] }}{{ p[1].size }}{% endfor %}',
+      'web1',
+      ['names:', 'service:web'],
+    ],
+    ['{{ services.web[0].meta.weight | default: 1 }}', '1', ['service:web']],
+    ['{{ keys.size }}{% if keys.none %}!{% endif %}', '3', ['key:size', 'key:none']],
+    [
+      '{{ keys.liquid }} {{ keys.map | json }}',
+      '{{ keys.size }} {"a":1}',
+      ['key:liquid', 'key:map'],
+    ],
+    ['{{ host.name }}\r\n', 'h1\n', []],
+    ['{{ host.labels.disk }}', 'ssd', ['host:h1']],
+    ['{{ 86400 | date: "%F %H" }} {{ keys.text | nginx }}', '1970-01-02 00 "a; b"', ['key:text']],
+  ])('%j: gives its text, and reads only what it names', (template, text, sources) => {
+    const draft = render(template)
+    expect([draft.text, [...draft.data.keys()]]).toEqual([text, sources])
+  })
+
+  test.each([
+    ['{% include "other" %}', 'cannot read files'],
+    ['{% if false %}{% render "other" %}{% endif %}', 'cannot read files'],
+    ['{% liquid\nlayout "other" %}', 'cannot read files'],
+    ['{{ keys.map.constructor }}', 'undefined variable'],
+    ['{{ keys.text.constructor.constructor }}', 'undefined variable'],
+    ['{{ keys.__proto__.toString }}', 'undefined variable'],
+    ['{{ process.env }}', 'undefined variable'],
+    ['{% for i in (1..999999999) %}{% endfor %}', 'limit exceeded'],
+    [
+      '{% assign a = "x" %}{% for i in (1..40) %}{% assign a = a | append: a %}{% endfor %}',
+      'limit',
+    ],
+    [
+      '{% assign r = (1..9999) %}{% for a in r %}{% for b in r %}{% for c in r %}{% endfor %}{% endfor %}{% endfor %}',
+      'limit',
+    ],
+    ['{{ "now" | date: "%s" }}', 'cannot read the clock'],
+    ['{{ services.web | sample }}', 'undefined filter'],
+    ['{{ keys.map }}', 'add | json'],
+    ['{% for k in keys %}{% endfor %}', 'use prefix'],
+    ['\n {{ keys.text | word }}', 't, line 2, column 2: the filter word takes only'],
+    ['{% for s in services.web %}', 't, line 1'],
+  ])('%j: is refused', (template, message) => {
+    expect(() => render(template)).toThrow(message)
+  })
+
+  const seed = Number(process.env.CASSIO_SEED ?? Date.now())
+  test(`filters: sh and YAML read random texts back (CASSIO_SEED=${seed})`, () => {
+    const random = new KeyedRandom(seed, 'quote')
+    const alphabet = [...'a \'"\\$`;#:{}%\n\r\t\x7f\x85\u2028é😀']
+    const character = () => alphabet[random.u32() % alphabet.length]
+    const texts = Array.from({ length: 200 }, (_, i) =>
+      Array.from({ length: i % 9 }, character).join(''),
+    )
+    const { shell, yaml, nginx } = QUOTE_FILTERS
+    const printed = spawnSync('sh', ['-c', `printf '%s\\0' ${texts.map(shell!).join(' ')}`])
+    expect(String(printed.stdout).split('\0').slice(0, -1)).toEqual(texts)
+    expect(parse(texts.map((text) => `- ${yaml!(text)}\n`).join(''))).toEqual(texts)
+    expect(() => nginx!('$host')).toThrow('no $')
+  })
+
+  test('settings: all mistakes are reported together', () => {
+    const given = { template: 't', wait: '5s:1s', signal: 'KILL', probe: 'localhost', spred: '1s' }
+    expect(readFileSettings(given)).toEqual([
+      expect.stringContaining('"spred" is not a setting'),
+      'file is missing',
+      expect.stringContaining('signal must be one of HUP'),
+      'signal needs pid-file',
+      expect.stringContaining('probe must be http://'),
+      'wait must be MIN:MAX, such as 1s:10s',
+    ])
+  })
+})
