@@ -143,6 +143,26 @@ describe('conformance: rendered files', () => {
     expect(statSync(path('link')).mode & 0o777).toBe(0o640)
   })
 
+  test('a query: the file follows its rows, in their order', async () => {
+    const { client, path, contact, read } = await setUp()
+    await client.sql.applySchema('CREATE TABLE apps (name TEXT PRIMARY KEY, region TEXT)')
+    const insert = (...row: string[]) => client.sql.write(['INSERT INTO apps VALUES (?, ?)', row])
+    await insert('a', "o'")
+    await insert('x', 'other')
+    const query = 'SELECT name FROM apps WHERE region = ? ORDER BY name DESC'
+    writeFileSync(path('t'), `{{ "${query}" | sql: "o'" | map: "name" | join }}`)
+    const flags = ['--wait', '0', '--spread', '0', ...contact]
+    const render = startCassio(['render', path('t'), path('out'), ...flags], cleanup)
+    await until('the first row', () => read('out') === 'a')
+    await insert('b', "o'")
+    await until('both rows, before the query is repeated', () => read('out') === 'b a', 15_000)
+    await client.sql.write('DELETE FROM apps')
+    await said(render, 'the result of a query has shrunk from 2 to 0')
+    writeFileSync(path('t'), '{{ "DROP TABLE apps" | sql | json }}')
+    const refused = await cassio(['render', path('t'), '--dry-run', ...contact], cleanup)
+    expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining('CASSIO_INVALID')])
+  })
+
   test('an agent with files: writes them, and reports one that it keeps', async () => {
     const { client, path, contact, read } = await setUp()
     await client.set('config/motd', 'hello')

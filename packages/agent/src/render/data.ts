@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import { type Service, serviceKey } from '../catalog/records'
 
 /**
@@ -8,7 +9,7 @@ import { type Service, serviceKey } from '../catalog/records'
  */
 
 /** Something that a template can read. 'names' is the list of all services. */
-export type Source = `${'service' | 'key' | 'prefix' | 'host'}:${string}` | 'names:'
+export type Source = `${'service' | 'key' | 'prefix' | 'host' | 'sql'}:${string}` | 'names:'
 
 export interface Reading {
   /** Plain JSON data; undefined if there is none. */
@@ -86,4 +87,19 @@ export function fingerprint(text: string): string {
     second = Math.imul(second ^ (second >>> 15) ^ text.charCodeAt(i), 0x5bd1e995)
   }
   return [first, second].map((each) => (each >>> 0).toString(16).padStart(8, '0')).join('')
+}
+
+/** Turns a value into JSON data, which has no methods and is the same after it was saved. */
+export function plainValue(value: unknown, what: string): unknown {
+  const json = JSON.stringify(value ?? null, function (this: Record<string, unknown>, name, each) {
+    const original = this[name]
+    if (original instanceof Uint8Array) {
+      if (isUtf8(original)) return Buffer.from(original).toString()
+      throw new Error(`${what} has bytes that are not text`)
+    }
+    if (original instanceof Map) return Object.fromEntries(original)
+    if (original instanceof Set) return [...original]
+    return typeof each === 'bigint' ? String(each) : each
+  })
+  return JSON.parse(json)
 }

@@ -1,6 +1,6 @@
-import type { Logger } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { makeDraft } from './drafts'
+import type { QueryPorts } from './query'
 import type { RendererOptions } from './renderer'
 import { type Draft, isDraft } from './rollout'
 import { Sources } from './sources'
@@ -13,7 +13,7 @@ import { Sources } from './sources'
 export async function preview(
   options: Pick<RendererOptions, 'template' | 'host' | 'mirror'> & {
     readonly follow: readonly string[]
-    readonly logger: Logger
+    readonly ports: QueryPorts
   },
   signal: AbortSignal,
 ): Promise<Draft> {

@@ -15,7 +15,7 @@ import { VerdictBoard } from './verdict-board'
 /**
  * Keeps one file equal to its template. Its parts:
  * - `template`, `quote`: turn data into text
- * - `sources`: reads the data from mirrors; `drafts` joins both
+ * - `sources`: reads the data from mirrors and from each `query`; `drafts` joins both
  * - `data`, `verdict`, `rollout`: decide which text becomes the file, and when
  * - `installer`: the steps of a change, on the `target` and its `program`
  * - `verdict-board`: shares verdicts with other hosts
@@ -28,7 +28,7 @@ export interface RendererOptions {
   readonly settings: FileSettings
   readonly template: Template
   readonly host: string
-  readonly client: Pick<CassioClient, 'set' | 'del'>
+  readonly client: Pick<CassioClient, 'set' | 'del' | 'sql'>
   /** Opens a mirror. The renderer closes it. */
   readonly mirror: (prefix: string) => SourceMirror
   readonly ports: RenderPorts
@@ -91,7 +91,8 @@ export class Renderer {
     this.rest = new Rest(ports.timers)
     this.quiet = new Quiet(settings.waitMinMs, settings.waitMaxMs)
     this.rollout = new Rollout({ spreadMs: settings.spreadMs, accept: options.accept === true })
-    this.sources = new Sources({ mirror, follow, logger, onChange, onSettled: wake })
+    const queryPorts = { ...ports, sql: client.sql }
+    this.sources = new Sources({ mirror, follow, ports: queryPorts, onChange, onSettled: wake })
     const names = { name, host, template: template.fingerprint, isNeeded: probe !== undefined }
     this.board = new VerdictBoard(names, this.sources, target, client, logger)
     const program = new Program(settings, target.path, ports)

@@ -29,6 +29,11 @@ const RETRY_MS_MAX = 300_000
 /** The failed texts that are remembered: both drafts, and those of a server that flaps. */
 const FAILURES_MAX = 8
 
+const SOURCE_NAMES: Readonly<Record<string, string>> = {
+  names: 'the list of services',
+  sql: 'the result of a query',
+}
+
 export const OBSTACLES = [
   'incomplete',
   'stale',
@@ -170,7 +175,7 @@ export class Rollout {
     )
     if (shrunk === undefined) return undefined
     const [kind, name] = partsOf(shrunk.source)
-    const what = kind === 'names' ? 'the list of services' : `the ${kind} ${quoted(name)}`
+    const what = SOURCE_NAMES[kind] ?? `the ${kind} ${quoted(name)}`
     const message =
       `${what} has shrunk from ${shrunk.before} to ${shrunk.after}; ` +
       'it is accepted after 5 minutes, or with --accept'

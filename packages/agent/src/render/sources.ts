@@ -1,13 +1,14 @@
-import { isUtf8 } from 'node:buffer'
 import type { Mirror } from '@cassiopeia/client'
-import type { Logger } from '@cassiopeia/env'
 import { Catalog } from '../catalog/catalog'
 import { followCatalog } from '../catalog/follow'
 import { HOSTS_PREFIX, hostKey, quoted, SERVICES_PREFIX, serviceKey } from '../catalog/records'
-import { fingerprint, partsOf, type Reading, type Source } from './data'
+import { fingerprint, partsOf, plainValue, type Reading, type Source } from './data'
+import { Query, type QueryPorts } from './query'
 
 /** A node accepts 4,096 different watches, so each template may cause only a few. */
 export const PREFIXES_MAX = 16
+/** Each query is a subscription at a node. */
+const QUERIES_MAX = 32
 
 export type SourceMirror = Pick<Mirror, 'changes' | 'getEntry' | 'keys' | 'staleMs' | 'close'>
 
@@ -15,7 +16,7 @@ export interface SourcesOptions {
   readonly mirror: (prefix: string) => SourceMirror
   /** Prefixes to follow in place of the common ones. */
   readonly follow: readonly string[]
-  readonly logger: Logger
+  readonly ports: QueryPorts
   /** Called when something has changed that was read since `begin`. */
   readonly onChange: (key: string) => void
   /** Called when a mirror has become complete, or has failed. */
@@ -25,13 +26,13 @@ export interface SourcesOptions {
 /** Thrown by `read` while the source's mirror does not have all keys. */
 export class Incomplete extends Error {
   constructor(
-    prefix: string,
+    what: string,
     /** Why the mirror has failed. Without it, the mirror is still loading. */
     readonly failure?: Error,
   ) {
     const why =
       failure === undefined ? 'have not arrived yet' : `cannot be read: ${failure.message}`
-    super(`the keys of ${quoted(prefix)} ${why}`)
+    super(`${what} ${why}`)
   }
 }
 
@@ -44,9 +45,10 @@ interface Followed {
   failure?: Error
 }
 
-/** Reads sources from mirrors, which it opens on demand, and reports changes of what was read. */
+/** Reads sources from mirrors and queries, which it opens on demand, and reports changes of what was read. */
 export class Sources {
   private readonly followed = new Map<string, Followed>()
+  private readonly queries = new Map<string, Query>()
   private readonly keysRead = new Set<string>()
   private readonly prefixesRead = new Set<string>()
 
@@ -55,14 +57,15 @@ export class Sources {
   /** The age of the oldest mirror that was read. */
   get staleMs(): number {
     const used = [...this.followed.values()].filter((each) => each.isUsed && each.isReady)
-    return Math.max(0, ...used.map(({ mirror }) => mirror.staleMs))
+    const queries = [...this.queries.values()].filter(({ isUsed }) => isUsed)
+    return Math.max(0, ...[...used.map(({ mirror }) => mirror), ...queries].map((s) => s.staleMs))
   }
 
   /** Forgets what was read. */
   begin(): void {
     this.keysRead.clear()
     this.prefixesRead.clear()
-    for (const each of this.followed.values()) each.isUsed = false
+    for (const each of [...this.followed.values(), ...this.queries.values()]) each.isUsed = false
   }
 
   /** Closes the mirrors that were not read since `begin`. */
@@ -84,6 +87,7 @@ export class Sources {
     const [kind, name] = partsOf(source)
     if (kind === 'key') return this.readKey(name)
     if (kind === 'prefix') return this.readPrefix(name)
+    if (kind === 'sql') return this.readQuery(name)
     if (kind === 'host') {
       this.keysRead.add(hostKey(name))
       const value = this.ready(HOSTS_PREFIX).catalog.host(name)
@@ -102,7 +106,7 @@ export class Sources {
     this.keysRead.add(key)
     const entry = this.ready(key).mirror.getEntry(key)
     if (entry === undefined) return { versions: [] }
-    return { value: plainValue(entry), versions: [[key, entry.stamp]] }
+    return { value: valueIn(entry), versions: [[key, entry.stamp]] }
   }
 
   private readPrefix(prefix: string): Reading {
@@ -112,10 +116,29 @@ export class Sources {
     const entries = keys.flatMap((key) => mirror.getEntry(key) ?? [])
     return {
       value: entries.map((entry) => {
-        return { key: entry.key, name: entry.key.slice(prefix.length), value: plainValue(entry) }
+        return { key: entry.key, name: entry.key.slice(prefix.length), value: valueIn(entry) }
       }),
       versions: entries.map(({ key, stamp }) => [key, stamp]),
     }
+  }
+
+  /** @param statement The JSON of its text and parameters. */
+  private readQuery(statement: string): Reading {
+    const { queries, options } = this
+    const [text, ...params] = JSON.parse(statement) as [string, ...string[]]
+    if (!queries.has(statement)) {
+      if (queries.size >= QUERIES_MAX)
+        this.closeWhere((each) => each instanceof Query && !each.isUsed)
+      if (queries.size >= QUERIES_MAX) {
+        throw new Error(`a template can run at most ${QUERIES_MAX} queries; use a JOIN, not a loop`)
+      }
+      const onChange = (isFirst: boolean) => (isFirst ? options.onSettled() : options.onChange(''))
+      queries.set(statement, new Query(text, params, options.ports, onChange))
+    }
+    const query = queries.get(statement)!
+    query.isUsed = true
+    if (query.reading !== undefined && query.failure === undefined) return query.reading
+    throw new Incomplete(`the rows of ${quoted(text)}`, query.failure)
   }
 
   /** Finds the mirror of a key or prefix: that of its first part, which other hosts follow, too. */
@@ -125,7 +148,7 @@ export class Sources {
     const prefix = chosen ?? /^[^/:]*[/:]?/.exec(name)![0]
     const followed = this.followed.get(prefix) ?? this.open(prefix)
     followed.isUsed = true
-    if (!followed.isReady) throw new Incomplete(prefix, followed.failure)
+    if (!followed.isReady) throw new Incomplete(`the keys of ${quoted(prefix)}`, followed.failure)
     return followed
   }
 
@@ -151,7 +174,7 @@ export class Sources {
       if (this.followed.get(prefix) === followed) this.options.onSettled()
     }
     const changes = () => this.reported(followed)
-    const options = { logger: this.options.logger, onReady: () => settle() }
+    const options = { logger: this.options.ports.logger, onReady: () => settle() }
     followCatalog({ changes }, followed.catalog, options).catch(settle)
     return followed
   }
@@ -170,7 +193,10 @@ export class Sources {
     return false
   }
 
-  private closeWhere(isMeant: (followed: Followed) => boolean): void {
+  private closeWhere(isMeant: (each: Followed | Query) => boolean): void {
+    for (const [statement, query] of this.queries) {
+      if (isMeant(query) && this.queries.delete(statement)) query.close()
+    }
     for (const [prefix, followed] of this.followed) {
       if (!isMeant(followed)) continue
       this.followed.delete(prefix)
@@ -181,18 +207,7 @@ export class Sources {
   }
 }
 
-/** Turns a value into JSON data, which has no methods and is the same after it was saved. */
-function plainValue({ key, value, error }: NonNullable<ReturnType<SourceMirror['getEntry']>>) {
+function valueIn({ key, value, error }: NonNullable<ReturnType<SourceMirror['getEntry']>>) {
   if (error !== undefined) throw new Error(`${quoted(key)} cannot be read: ${error.message}`)
-  const json = JSON.stringify(value ?? null, function (this: Record<string, unknown>, name, each) {
-    const original = this[name]
-    if (original instanceof Uint8Array) {
-      if (isUtf8(original)) return Buffer.from(original).toString()
-      throw new Error(`${quoted(key)} has bytes that are not text`)
-    }
-    if (original instanceof Map) return Object.fromEntries(original)
-    if (original instanceof Set) return [...original]
-    return typeof each === 'bigint' ? String(each) : each
-  })
-  return JSON.parse(json) as unknown
+  return plainValue(value, quoted(key))
 }

@@ -21,6 +21,8 @@ export class Template {
   readonly fingerprint: string
   private readonly liquid = makeLiquid()
   private readonly parsed: Parsed[]
+  /** Reads a source for the rendering that is under way. */
+  private lookUp: (source: Source) => unknown = () => undefined
 
   /**
    * @param text Any line ends; the result has line feeds.
@@ -33,6 +35,12 @@ export class Template {
   ) {
     const source = text.replace(/\r\n?/g, '\n')
     this.fingerprint = fingerprint(source)
+    this.liquid.registerFilter('sql', (text: unknown, ...params: unknown[]) => {
+      if (typeof text !== 'string' || params.some((each) => typeof each === 'object')) {
+        throw new Error('the filter sql takes a SELECT, and a text or number for each ?')
+      }
+      return this.lookUp(`sql:${JSON.stringify([text, ...params])}`)
+    })
     try {
       this.parsed = this.liquid.parse(source)
     } catch (error) {
@@ -74,6 +82,7 @@ export class Template {
         },
       },
     }
+    this.lookUp = lookUp
     try {
       // As globals, they are also visible in the expressions of filters such as where_exp.
       const text: string = this.liquid.renderSync(this.parsed, {}, { globals: scope })

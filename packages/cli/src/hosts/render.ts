@@ -70,13 +70,19 @@ export async function runRender(
       if (isShort || REFUSALS.includes(error.code)) throw error
       onProblem(error)
     })
+    const ports = { ...nodePorts({ logger }), probes: nodeProbes(), files: new NodeConfigFiles() }
     if (flags.dryRun) {
-      const options = { template, host, mirror, logger, follow: settings.follow }
+      const options = {
+        template,
+        host,
+        mirror,
+        ports: { ...ports, sql: client.sql },
+        follow: settings.follow,
+      }
       const { text, data } = await preview(options, AbortSignal.any([stop.signal, late]))
       await write(io, flags.json ? `${JSON.stringify({ text, read: [...data.keys()] })}\n` : text)
       return ExitCode.ok
     }
-    const ports = { ...nodePorts({ logger }), probes: nodeProbes(), files: new NodeConfigFiles() }
     const onEvent = (event: RenderEvent) => void write(io, lineOf(event, settings, flags))
     const { accept } = flags
     const options = { settings, template, host, client, mirror, ports, accept, onEvent }
