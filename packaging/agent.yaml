@@ -31,3 +31,10 @@ dns: 127.0.0.1:8600
 #     port: 8080
 #     check: http://localhost:8080/health
 #     tags: [v2]
+
+# Files that follow the services. The unit must allow this: see User= and ReadWritePaths=.
+# files:
+#   - template: nginx.liquid
+#     file: /etc/nginx/upstreams.conf
+#     check: nginx -t
+#     run: systemctl reload nginx

@@ -123,7 +123,7 @@ describe('conformance: rendered files', () => {
     const template = Buffer.from('\ufeff{{ keys["config/motd"] }}\r\n', 'utf16le')
     writeFileSync(path('t'), template)
     writeFileSync(path('real file'), 'good')
-    chmodSync(path('real file'), 0o640)
+    chmodSync(path('real file'), 0o664)
     symlinkSync('real file', path('link'))
     const args = ['render', path('t'), path('link'), '--once', ...contact]
     // It ends with the renderer, when its output has no reader.
@@ -140,12 +140,12 @@ describe('conformance: rendered files', () => {
     const done = await cassio([...args, '--run', `cp "$FILE" ${path('loaded')}`], cleanup)
     expect([done.code, read('real file')]).toEqual([0, '$(exit 1) é\n'])
     expect(read('loaded')).toBe(read('link'))
-    expect(statSync(path('link')).mode & 0o777).toBe(0o640)
+    expect(statSync(path('link')).mode & 0o777).toBe(0o664)
   })
 
   test('a query: the file follows its rows, in their order', async () => {
     const { client, path, contact, read } = await setUp()
-    await client.sql.applySchema('CREATE TABLE apps (name TEXT PRIMARY KEY, region TEXT)')
+    await client.sql.applySchema('CREATE TABLE apps (name TEXT PRIMARY KEY, region TEXT) STRICT')
     const insert = (...row: string[]) => client.sql.write(['INSERT INTO apps VALUES (?, ?)', row])
     await insert('a', "o'")
     await insert('x', 'other')

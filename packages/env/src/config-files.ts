@@ -5,6 +5,8 @@ export interface ConfigFiles {
    * @throws ENOENT if its directory does not exist; EINVAL if it is not a regular file.
    */
   resolve(path: string): Promise<string>
+  /** Reads a whole file. Unlike a `Disk`, it does not make the file private. */
+  read(path: string): Promise<Buffer>
   /**
    * Gives `to` the mode and owner of `from`; if `from` is missing, the mode of an ordinary new file.
    * @throws EPERM if this process may not give a file to that owner.

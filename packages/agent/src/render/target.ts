@@ -56,7 +56,7 @@ export class Target {
 
   /** @returns undefined if there is no such file. */
   read(path = this.path): Promise<Buffer | undefined> {
-    return unlessMissing(this.disk.readFile(path))
+    return unlessMissing(this.files.read(path))
   }
 
   /** @throws CassioError CASSIO_CORRUPT */

@@ -11,6 +11,15 @@ const TEXT_CHARACTERS_MAX = 16 * 1024 * 1024
 /** Rendering blocks the process, and an agent must not miss its beats. */
 const RENDER_MS_MAX = 3_000
 
+/** Likely causes, which are added to a template's errors. */
+const HINTS: readonly (readonly [RegExp, string])[] = [
+  [
+    /\{\{-?\s*(range |with |key |end\s*-?\}\}|\.[A-Z])/,
+    '; this looks like a Go template: write it in Liquid, or point consul-template at an agent',
+  ],
+  [/\{[{%][^}"']*[\u2018-\u201f]/, '; curly quotes are not quotes in Liquid: type " or \''],
+]
+
 const FILE_TAGS = ['include', 'render', 'layout', 'block']
 
 /**
@@ -20,6 +29,7 @@ const FILE_TAGS = ['include', 'render', 'layout', 'block']
 export class Template {
   readonly fingerprint: string
   private readonly liquid = makeLiquid()
+  private readonly hint: string
   private readonly parsed: Parsed[]
   /** Reads a source for the rendering that is under way. */
   private lookUp: (source: Source) => unknown = () => undefined
@@ -35,6 +45,8 @@ export class Template {
   ) {
     const source = text.replace(/\r\n?/g, '\n')
     this.fingerprint = fingerprint(source)
+    this.hint = HINTS.find(([pattern]) => pattern.test(source))?.[1] ?? ''
+    if (source === '') throw new CassioError('CASSIO_INVALID', `the template ${name} is empty`)
     this.liquid.registerFilter('sql', (text: unknown, ...params: unknown[]) => {
       if (typeof text !== 'string' || params.some((each) => typeof each === 'object')) {
         throw new Error('the filter sql takes a SELECT, and a text or number for each ?')
@@ -44,10 +56,7 @@ export class Template {
     try {
       this.parsed = this.liquid.parse(source)
     } catch (error) {
-      const advice = /\{\{-?\s*(range|with|end|key|\.\w+)\b/.test(source)
-        ? 'This looks like a Go template. Write it in Liquid, or point consul-template at cassio agent.'
-        : undefined
-      throw new CassioError('CASSIO_INVALID', this.explain(error), advice ? { advice } : {})
+      throw new CassioError('CASSIO_INVALID', this.explain(error))
     }
   }
 
@@ -97,7 +106,7 @@ export class Template {
     const message = (error as Error).message.replace(/\p{Cc}+/gu, ' ')
     const [, what, line, column] = /^(.*), line:(\d+), col:(\d+)$/.exec(message) ?? []
     const where = what === undefined ? '' : `, line ${line}, column ${column}`
-    return `${this.name}${where}: ${(what ?? message).slice(0, 300)}`
+    return `${this.name}${where}: ${(what ?? message).slice(0, 300)}${this.hint}`
   }
 }
 

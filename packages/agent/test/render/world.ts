@@ -114,7 +114,11 @@ export class Host {
         this.mirrored.push(prefix)
         return client.mirror(prefix)
       },
-      ports: { ...ports, probes: this.probes(ports), files: FILES },
+      ports: {
+        ...ports,
+        probes: this.probes(ports),
+        files: { ...FILES, read: (path: string) => ports.disk.readFile(path) },
+      },
       accept,
       onEvent: (event: RenderEvent) => this.events.push(event),
     }
@@ -148,7 +152,7 @@ export class Host {
 }
 
 /** As after a power cut, nothing is restored when a process dies. */
-const FILES: ConfigFiles = {
+const FILES: Omit<ConfigFiles, 'read'> = {
   resolve: async (path) => path,
   copyAccess: async () => {},
   restoreAtDeath: async () => async () => {},

@@ -20,6 +20,10 @@ export class NodeConfigFiles implements ConfigFiles {
     return this.resolve(resolve(directory, link))
   }
 
+  read(path: string): Promise<Buffer> {
+    return readFile(path)
+  }
+
   async copyAccess(from: string, to: string): Promise<void> {
     const model = await stat(from).catch(ignoreMissing)
     if (model === undefined) return chmod(to, 0o644 & ~process.umask())
