@@ -165,8 +165,11 @@ describe('processes: upgrade of a released cluster', () => {
     const steps = [
       [first, CASSIO],
       [second, CASSIO],
-      [third, CASSIO],
+      // A node can go back only until all are upgraded. From then on a write that is sent again is
+      // completed as an atomic operation, whose cell the release cannot read.
       [first, released.program],
+      [third, CASSIO],
+      [first, CASSIO],
     ] as const
     const expected = new Map<string, string | undefined>()
     for (const [step, [node, program]] of steps.entries()) {
