@@ -30,11 +30,9 @@ const { values } = parseArgs({
   },
 })
 const SIZE = values.small
-  ? { services: 20, followers: 3, settleMs: 0, idleMs: 300, changes: 5 }
-  : { services: 1_000, followers: 300, settleMs: 5_000, idleMs: 10_000, changes: 100 }
+  ? { services: 20, followers: 3, settleMs: 0, idleMs: 300, busyMs: 300 }
+  : { services: 1_000, followers: 300, settleMs: 3_000, idleMs: 8_000, busyMs: 8_000 }
 const SERVICES_PER_HOST = 10
-/** Changes are made one at a time, so that no two share a message. */
-const CHANGE_PAUSE_MS = 50
 const CASSIO = resolve(__dirname, '../packages/cli/bin/cassio.js')
 
 const children = []
@@ -113,7 +111,9 @@ async function measure(pids, instances, mirrors) {
   const idle = await spent(pids, () => pause(SIZE.idleMs))
   const delays = []
   const busy = await spent(pids, async () => {
-    for (let i = 0; i < SIZE.changes; i += 1) {
+    // Changes are made one at a time, so that no two share a message.
+    const endMs = performance.now() + SIZE.busyMs
+    for (let i = 0; performance.now() < endMs; i += 1) {
       const instance = instances[(i * 7) % instances.length]
       const status = instance.record.status === 'passing' ? 'critical' : 'passing'
       instance.record = { ...instance.record, status }
@@ -121,16 +121,16 @@ async function measure(pids, instances, mirrors) {
       await instance.lease.set(instance.key, instance.record)
       while (!mirrors.every((mirror) => mirror.get(instance.key)?.status === status)) await pause(1)
       delays.push(performance.now() - startedMs)
-      await pause(CHANGE_PAUSE_MS)
     }
   })
   const costs = (who) => {
     const idleMsPerSecond = idle[who] / idle.seconds
-    const msPerChange = (busy[who] - idleMsPerSecond * busy.seconds) / SIZE.changes
+    const msPerChange = (busy[who] - idleMsPerSecond * busy.seconds) / delays.length
     return { idleMsPerSecond, msPerChange }
   }
   delays.sort((a, b) => a - b)
   return {
+    changes: delays.length,
     nodes: costs('nodes'),
     agent: { ...costs('agent'), residentMib: residentBytes(pids.agent) / 2 ** 20 },
     delayMs: { median: delays[delays.length >> 1], max: delays.at(-1) },

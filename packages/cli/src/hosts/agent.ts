@@ -55,7 +55,15 @@ export async function runAgent({ config: path, ...given }: AgentFlags, io: Io): 
   const { client } = openClient(settings)
   let agent: Agent | undefined
   try {
-    agent = await Agent.start(client, ports, options).catch(explainStart)
+    agent = await Agent.start(client, ports, options).catch((error: NodeJS.ErrnoException) => {
+      if (error instanceof CassioError) throw error
+      const advice = 'Is another agent or Consul running? Stop it, or change --listen and --dns.'
+      const fields = { reason: error.message, ...(error.code === 'EADDRINUSE' && { advice }) }
+      // This is no mistake in the settings, so a service manager should try again.
+      ports.logger.error('the agent cannot start', fields)
+      return undefined
+    })
+    if (agent === undefined) return ExitCode.fatal
     const { host } = options
     ports.logger.info('the agent listens', { host, ...agent.addresses })
     if (flags.json || io.output.isTTY !== true) {
@@ -131,11 +139,4 @@ function readListen(name: string, text: string) {
   } catch (error) {
     throw config(`${name}: ${(error as Error).message}`)
   }
-}
-
-function explainStart(error: NodeJS.ErrnoException): never {
-  if (error instanceof CassioError) throw error
-  const advice = 'Is another agent or Consul running? Stop it, or change --listen and --dns.'
-  const message = `the agent cannot start: ${error.message}`
-  throw config(message, error.code === 'EADDRINUSE' ? advice : undefined)
 }
