@@ -4,7 +4,7 @@
  *
  *   node scripts/pack.js [--folders]
  *
- * --folders: only the folders of client, server and storage, which `package.json` exports: what npm installs
+ * --folders: only the folders of client, server, sql and storage, which `package.json` exports: what npm installs
  * from the URL of this repository. `npm run build` comes first.
  */
 const { execFileSync } = require('node:child_process')
@@ -140,6 +140,7 @@ async function main() {
   const libraries = await Promise.all([
     makeLibrary('client', { threads: false }),
     makeLibrary('server', { threads: true }),
+    makeLibrary('sql', { threads: false }),
     makeLibrary('storage', { threads: true }),
   ])
   if (!process.argv.includes('--folders')) pack([...libraries, makeCommand('cli')])

@@ -36,6 +36,7 @@ const BUILT = [
   'packages/cli/bundle/cassio.js',
   'dist/packages/client/package.json',
   'dist/packages/server/package.json',
+  'dist/packages/sql/package.json',
   'dist/packages/storage/package.json',
 ]
 

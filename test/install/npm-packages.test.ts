@@ -131,6 +131,23 @@ describe('npm packages', () => {
     expect(await node(directory, '-e', required)).toBe('jiang\n')
   })
 
+  test('client and sql: a view in the process; the client alone has no SQLite', async () => {
+    const directory = await emptyProject()
+    await install(directory, [packed.client!, packed.sql!])
+    await using cluster = await clusterWithKey()
+    const program = `
+      import { CassioClient, CassioError } from '@cassiopeia/client'
+      import { sqlite } from '@cassiopeia/sql'
+      const client = new CassioClient({ contactPoints: ${JSON.stringify(cluster.contactPoints)} })
+      const view = await client.sql.view(sqlite, { tables: { r: 'r' } })
+      const error = await view.write('wrong').catch((error) => error)
+      console.log(view.query('SELECT key FROM r')[0].key, error instanceof CassioError)
+      await client.disconnect()`
+    expect(await node(directory, '--input-type=module', '-e', program)).toBe('ryan true\n')
+    const client = join(directory, 'node_modules', '@cassiopeia', 'client', 'index.js')
+    expect(await readFile(client, 'utf8')).not.toMatch(/sqlite3_|AGFzbQ/)
+  })
+
   test('the command, installed for all: asks a cluster', async () => {
     const directory = await emptyProject()
     await install(directory, [packed.cli!], '--global', '--prefix', directory)

@@ -112,7 +112,11 @@ export class CassioClient {
     this.coordination = new Coordination(this, () => this.session.waitPorts)
     this.files = new ClientFiles(this, () => this.session)
     this.access = new ClientAccess(this.caller)
-    this.sql = new ClientSql(this.caller, this.settings.timeoutMs)
+    this.sql = new ClientSql(this.caller, this.settings.timeoutMs, () => ({
+      caller: this.caller,
+      scans: this.scanCaller,
+      atomic: this.atomic,
+    }))
   }
 
   /**

@@ -125,6 +125,7 @@ export type {
   SqlWrite,
 } from './sql'
 export type { SqlSubscription, SqlSubscriptionEvent } from './sql-subscription'
+export type { SqlView, SqlViewOptions, SqlViewTerms } from './sql-view'
 export { type StoredKind, StoredValue } from './stored-value'
 export type { TouchOptions } from './touch'
 export type { Transaction, TransactionWriteOptions } from './transaction'

@@ -17,6 +17,22 @@ export function statementOf(sql: string, params: SqlParameters | undefined): Sql
   return { sql, params: Object.fromEntries(named) }
 }
 
+/** Splits the arguments of a write: options may follow the last statement. @throws TypeError. */
+export function writeOf<Options>(given: readonly unknown[]): {
+  statements: SqlStatement[]
+  options: Options
+} {
+  const last = given.at(-1)
+  const hasOptions = typeof last === 'object' && !Array.isArray(last)
+  const statements = given.slice(0, hasOptions ? -1 : undefined).map((each) => {
+    if (typeof each === 'string') return statementOf(each, undefined)
+    const isPair = Array.isArray(each) && each.length === 2 && typeof each[1] === 'object'
+    if (isPair) return statementOf(each[0], each[1])
+    throw new TypeError("a statement is 'SQL' or ['SQL', parameters]")
+  })
+  return { statements, options: (hasOptions ? last : {}) as Options }
+}
+
 function copy(value: unknown, name: string | number): SqlParameter {
   if (value instanceof Uint8Array) return Buffer.from(value)
   if (typeof value === 'bigint' && BigInt.asIntN(64, value) !== value) {

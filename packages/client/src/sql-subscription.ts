@@ -95,15 +95,24 @@ export class LiveQuery<Row> implements SqlSubscription<Row> {
   take(event: PackedSql): void {
     try {
       const { head, rows } = unpackSql<{ readonly columns?: readonly string[] }>(event)
-      if (head.columns === undefined) this.result.change(rows)
-      else this.takeRows(head.columns, rows)
+      this.takeRows(head.columns, rows)
+    } catch (error) {
+      this.end(error as Error)
+    }
+  }
+
+  /** Takes a whole result, or without `columns` a batch of changes, as `SqlResult` does. */
+  takeRows(columns: readonly string[] | undefined, rows: readonly unknown[][]): void {
+    try {
+      if (columns === undefined) this.result.change(rows)
+      else this.replace(columns, rows)
       this.wake()
     } catch (error) {
       this.end(error as Error)
     }
   }
 
-  private takeRows(columns: readonly string[], rows: readonly unknown[][]): void {
+  private replace(columns: readonly string[], rows: readonly unknown[][]): void {
     const key = [this.options.key ?? []].flat().map((name) => {
       if (columns.includes(name)) return columns.indexOf(name)
       throw new CassioError('CASSIO_INVALID', `key: the result has no column ${name}`)

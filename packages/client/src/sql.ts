@@ -7,12 +7,15 @@ import type {
   SqlValue,
   SqlWriteAnswer,
 } from '@cassiopeia/protocol'
+import type { Sqlite } from '@cassiopeia/sql'
 import { type CallOptions, checkNames, OptionNames } from './call-options'
 import type { Caller } from './caller'
 import type { SqlFeed } from './sql-feed'
 import { SqlRequests } from './sql-requests'
-import { rowMaker, statementOf } from './sql-rows'
+import { rowMaker, statementOf, writeOf } from './sql-rows'
+import type { ViewCallers } from './sql-store'
 import type { SqlSubscription } from './sql-subscription'
+import type { SqlView, SqlViewOptions } from './sql-view'
 
 /** A row by the names of its columns. */
 export type SqlRow = Record<string, SqlValue>
@@ -57,7 +60,11 @@ export class ClientSql {
   private readonly requests: SqlRequests
   private feed: SqlFeed | undefined
 
-  constructor(caller: Caller, timeoutMs: number) {
+  constructor(
+    caller: Caller,
+    timeoutMs: number,
+    private readonly viewCallers: () => ViewCallers,
+  ) {
     this.requests = new SqlRequests(caller, timeoutMs)
   }
 
@@ -89,15 +96,8 @@ export class ClientSql {
    *   repeated then.
    */
   async write(...given: SqlWrite[] | [...SqlWrite[], SqlOptions]): Promise<SqlWriteAnswer> {
-    const last = given.at(-1)
-    const hasOptions = typeof last === 'object' && !Array.isArray(last)
-    const options = hasOptions ? (last as SqlOptions) : {}
+    const { statements, options } = writeOf<SqlOptions>(given)
     checkNames(options, NAMES)
-    const statements = (given.slice(0, hasOptions ? -1 : undefined) as SqlWrite[]).map((each) => {
-      if (typeof each === 'string') return statementOf(each, undefined)
-      if (each?.length === 2 && typeof each[1] === 'object') return statementOf(...each)
-      throw new TypeError("a statement is 'SQL' or ['SQL', parameters]")
-    })
     return (await this.requests.ask<SqlWriteAnswer>('sql-write', { statements }, options)).head
   }
 
@@ -116,6 +116,16 @@ export class ClientSql {
     const feeds = require('./sql-feed') as typeof import('./sql-feed')
     this.feed ??= new feeds.SqlFeed(this.requests)
     return this.feed.subscribe<Row>(statement, options)
+  }
+
+  /**
+   * Makes a copy of all tables in this process, and resolves when it has all rows. Its queries are
+   * answered without waiting, and no node needs a view for it.
+   * @param sqlite An export of `cassiopeia/sql`, so that other programs do not load it.
+   */
+  view(sqlite: Sqlite, options: SqlViewOptions = {}): Promise<SqlView> {
+    const views = require('./sql-view') as typeof import('./sql-view')
+    return views.SqlView.open(sqlite, this.viewCallers(), options)
   }
 
   /** Returns the tables that this user may read. */

@@ -54,19 +54,18 @@ export class SqlEngine {
     for (const name of Object.keys(limits) as (keyof SqlLimits)[]) {
       limits[name] = options[name] ?? limits[name]
     }
-    this.keeper = new ViewKeeper(
-      store,
-      sqliteOpener(sqlite, ports),
-      ports,
-      limits,
-      options.onProblem,
-    )
+    this.keeper = new ViewKeeper(store, sqliteOpener(sqlite, ports), ports, limits, options)
     this.writer = new Writer(this.keeper)
   }
 
   /** Why the engine has ended. All requests fail with this; make a new engine to try again. */
   get error(): Error | undefined {
     return this.keeper.view.error
+  }
+
+  /** The view has every write that was acknowledged longer ago than this. May be Infinity. */
+  get staleMs(): number {
+    return Math.ceil(this.nowMs() - this.keeper.view.state.currentMs)
   }
 
   /**
@@ -179,7 +178,7 @@ export class SqlEngine {
   /** It lists only the tables that the caller may read. */
   state(access?: SqlAccess): SqlState {
     const { view, oversized, limits, subscriptions, problem } = this.keeper
-    const { isComplete: isReady, currentMs } = view.state
+    const isReady = view.state.isComplete
     const names = new Set([...view.tables.names, ...oversized.tables.keys()])
     const tables = [...names]
       .filter((name) => mayRead(access, name))
@@ -190,7 +189,7 @@ export class SqlEngine {
       })
     return {
       isReady,
-      ...(isReady && { staleMs: Math.ceil(this.nowMs() - currentMs) }),
+      ...(isReady && { staleMs: this.staleMs }),
       bytes: view.bytes,
       bytesMax: limits.bytesMax,
       heapBytes: view.db.heapBytes,

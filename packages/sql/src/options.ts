@@ -26,6 +26,8 @@ export const SQL_DEFAULTS: SqlLimits = Object.freeze({
 })
 
 export interface SqlOptions extends Partial<SqlLimits> {
+  /** Tables over these prefixes stay open while they are not used, so `queryNow` has them. */
+  readonly keptTables?: Readonly<Record<string, string>> | undefined
   /** Called with each failure after which the view tries again. */
   readonly onProblem?: ((error: Error) => void) | undefined
 }

@@ -1,11 +1,12 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, formatDuration } from '@cassiopeia/protocol'
 import type { Database } from './database'
 import { Subscriptions, type SubscriptionsOwner } from './live/subscriptions'
 import { TableFeeds } from './live/table-feeds'
-import type { SqlLimits } from './options'
+import type { SqlLimits, SqlOptions } from './options'
 import type { SqlPorts, SqlStore } from './ports'
 import type { KeyTableNames } from './statements/requests'
 import { type Deadline, Statements } from './statements/statements'
+import type { KeyTable } from './view/key-table'
 import { Oversized } from './view/oversized'
 import type { RowChange } from './view/tables'
 import { View, type ViewOwner } from './view/view'
@@ -37,7 +38,7 @@ export class ViewKeeper implements ViewOwner, WriterOwner, SubscriptionsOwner {
     readonly openDatabase: () => Database,
     readonly ports: SqlPorts,
     readonly limits: SqlLimits,
-    private readonly report: ((error: Error) => void) | undefined,
+    private readonly options: SqlOptions,
   ) {
     this.oversized = new Oversized(limits.bytesMax)
     this.waiters = new Waiters(ports)
@@ -91,6 +92,10 @@ export class ViewKeeper implements ViewOwner, WriterOwner, SubscriptionsOwner {
     return this.subscriptions.isFollowed(table) || this.feeds.has(table)
   }
 
+  isKept({ name, prefix }: KeyTable): boolean {
+    return this.isFollowed(name) || Object.values(this.options.keptTables ?? {}).includes(prefix)
+  }
+
   onChanges(changes: readonly RowChange[], keyTable?: string): void {
     this.subscriptions.onChanges(this.statements, changes, keyTable)
     this.feeds.onChanges(changes)
@@ -123,7 +128,7 @@ export class ViewKeeper implements ViewOwner, WriterOwner, SubscriptionsOwner {
   onProblem(error: Error): void {
     this.lastProblem = { message: error.message, atMs: this.nowMs() }
     try {
-      this.report?.(error)
+      this.options.onProblem?.(error)
     } catch {
       // The view must continue.
     }
@@ -132,7 +137,7 @@ export class ViewKeeper implements ViewOwner, WriterOwner, SubscriptionsOwner {
   private late({ tables, deadline }: Needs): CassioError {
     const what = this.readyFor(tables) ? 'the earlier write' : 'all rows'
     const cause = this.problem === undefined ? '' : `: ${this.problem}`
-    const message = `the view has not got ${what} within ${deadline.timeoutMs} ms${cause}`
+    const message = `the view has not got ${what} within ${formatDuration(deadline.timeoutMs)}${cause}`
     const advice = 'It keeps loading: try again, or allow more time.'
     return new CassioError('CASSIO_TIMEOUT', message, { advice })
   }

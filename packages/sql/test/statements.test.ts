@@ -69,7 +69,7 @@ describe('sql: queries', () => {
         ).toMatch('CASSIO_REFUSED')
         world.tickMs = 1
         expect(await query(`${ENDLESS} SELECT count(*) FROM n`, { timeoutMs: 200 })).toMatch(
-          'CASSIO_TIMEOUT: the statement was stopped after 200 ms',
+          'CASSIO_TIMEOUT: the statement was stopped after 200ms',
         )
         world.tickMs = 0
         await world.write("INSERT INTO users (name) VALUES ('a')")

@@ -125,6 +125,25 @@ describe('sql: subscriptions', () => {
       { resultRowsMax: 2, subscriptionsMax: 3 },
     ))
 
+  test('sql: resume while a batch is half done: each change comes once', () =>
+    inWorld(async (world) => {
+      const replay = new Replay()
+      const first = await world.sql.subscribe({ sql: 'SELECT id FROM users' }, replay.listener)
+      first.close()
+      await world.write("INSERT INTO users (name) VALUES ('a')")
+      const { update } = LiveQuery.prototype
+      jest
+        .spyOn(LiveQuery.prototype, 'update')
+        .mockImplementationOnce(update)
+        .mockImplementationOnce(() => {
+          throw new Error('too slow')
+        })
+      await world.write("INSERT INTO users (name) VALUES ('b'), ('c')")
+      expect(world.sql.resume({ id: first.id, from: 0 }, replay.listener)).toBeDefined()
+      await world.sleep(200)
+      expect([replay.rows.flat().sort(), replay.faults]).toEqual([[1, 2, 3], []])
+    }))
+
   test('sql: a table is followed: its keys are reported; so are tables over keys', () =>
     inWorld(async (world) => {
       const events: SqlTableEvent[] = []

@@ -36,6 +36,11 @@ export class LiveResult {
     return this.rowBytes + this.logBytes + (2 * this.size + this.log.length) * OVERHEAD_BYTES
   }
 
+  /** Whether the rows have changes that `take` has not returned yet. */
+  get isAhead(): boolean {
+    return this.fresh.length > 0
+  }
+
   get rows(): Entry[] {
     return [...this.entries.values()]
   }
@@ -103,7 +108,7 @@ export class LiveResult {
 
   /** @returns undefined if some changes after this one are forgotten, or it never was. */
   changesAfter(changeId: number): SqlChange[] | undefined {
-    const count = this.changeId - changeId
+    const count = this.changeId - this.fresh.length - changeId
     if (!Number.isInteger(count) || count < 0 || count > this.log.length) return undefined
     return this.log.slice(this.log.length - count)
   }

@@ -111,6 +111,7 @@ export class Subscriptions {
     if (from === undefined) {
       const statements = this.owner.readyFor(live.tables)
       if (statements !== undefined) this.bringUpToDate(live, statements, this.deadline())
+      if (live.result.isAhead) return undefined
       return this.join(live, listener, access, rowsOf(live, skipsRows))
     }
     const changes = live.result.changesAfter(from)

@@ -1,5 +1,6 @@
 import {
   CassioError,
+  formatDuration,
   type SqlAccess,
   type SqlRows,
   type SqlStatement,
@@ -188,7 +189,7 @@ export class Statements {
     if (authorizer.refusal !== undefined) return authorizer.refusal
     if (failure === 'late') {
       const advice = 'Add an index or a LIMIT, or allow more time.'
-      const text = `the statement was stopped after ${Math.round(timeoutMs)} ms`
+      const text = `the statement was stopped after ${formatDuration(timeoutMs)}`
       return new CassioError('CASSIO_TIMEOUT', text, { advice })
     }
     if (failure === 'memory') {

@@ -37,6 +37,7 @@ export interface KeyTableOwner {
   /** Runs `change` in a transaction of the database, and reports the table as changed. */
   change(table: KeyTable, change: () => void): void
   onFlush(): void
+  onEnd(table: KeyTable): void
   onProblem(error: Error): void
 }
 
@@ -71,7 +72,7 @@ export class KeyTable implements MirrorSink {
       rescanMs: MIRROR_DEFAULTS.rescanMs,
       accepts: isUtf8,
       onProblem: (error) => owner.onProblem(error),
-      onEnd: () => owner.onFlush(),
+      onEnd: () => owner.onEnd(this),
     })
     this.driver.start()
   }

@@ -40,6 +40,8 @@ export interface ViewOwner {
   openDatabase(): Database
   /** Whether `onChanges` wants the changes of this table. */
   isFollowed(table: string): boolean
+  /** Whether the table must stay although no request has used it. */
+  isKept(table: KeyTable): boolean
   /** The database has had these changes. None is given for a `KeyTable`, which is only named. */
   onChanges(changes: readonly RowChange[], keyTable?: string): void
   /** Tables have been created, changed or dropped. */
@@ -159,6 +161,11 @@ export class View implements MirrorSink {
           owner.onChanges([], changed.name)
         },
         onFlush: () => owner.onProgress(),
+        // Its subscriptions run again, and find the error.
+        onEnd: ({ name }) => {
+          if (this.error === undefined) owner.onChanges([], name)
+          owner.onProgress()
+        },
         onProblem: (error) => owner.onProblem(error),
       })
       this.keyTables.set(prefix, table)
@@ -293,7 +300,7 @@ export class View implements MirrorSink {
 
   private dropKeyTables(usedBeforeMs: number): void {
     for (const table of this.keyTables.values()) {
-      const isUsed = table.error === undefined && this.owner.isFollowed(table.name)
+      const isUsed = table.error === undefined && this.owner.isKept(table)
       if (isUsed || table.usedMs >= usedBeforeMs) continue
       this.keyTables.delete(table.prefix)
       table.close()

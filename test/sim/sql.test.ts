@@ -1,0 +1,38 @@
+import { runClusterWorld } from './sql/cluster-world'
+import { runModelWorld } from './sql/model-world'
+import { SQL_BUGS } from './sql/planted'
+
+const FACTOR = Number(process.env.CASSIO_SEEDS_FACTOR ?? 1)
+const only = process.env.CASSIO_SEED
+const seeds = (count: number) =>
+  only === undefined ? Array.from({ length: count * FACTOR }, (_, i) => i + 1) : [Number(only)]
+const replay = (seed: number) => `CASSIO_SEED=${seed} npx jest test/sim/sql`
+
+const PLANTED_SEEDS_MAX = 20
+
+describe('simulation: SQL', () => {
+  test.each(seeds(2))('sql: many writers on a store in memory: seed %i', async (seed) => {
+    const { faults, acknowledged, totalsChecked } = await runModelWorld(seed)
+    expect([replay(seed), faults.slice(0, 3)]).toEqual([replay(seed), []])
+    expect([acknowledged > 200, totalsChecked > 30]).toEqual([true, true])
+  })
+
+  test.each(seeds(1))('sql: a cluster with kills, partitions and gaps: seed %i', async (seed) => {
+    const { faults, acknowledged, totalsChecked } = await runClusterWorld(seed)
+    expect([replay(seed), faults.slice(0, 3)]).toEqual([replay(seed), []])
+    expect([acknowledged > 50, totalsChecked > 10]).toEqual([true, true])
+  })
+
+  test.each(SQL_BUGS)('sql: planted bug: %s: found', async (_name, fault, plant) => {
+    const takeOut = plant()
+    let faults: string[] = []
+    try {
+      for (let seed = 1; seed <= PLANTED_SEEDS_MAX && faults.length === 0; seed += 1) {
+        faults = (await runModelWorld(seed)).faults
+      }
+    } finally {
+      takeOut()
+    }
+    expect(faults.join('\n')).toMatch(fault)
+  })
+})

@@ -1,0 +1,94 @@
+import { CassioClient } from '@cassiopeia/client'
+import { KeyedRandom, sleep } from '@cassiopeia/env'
+import { startCluster } from '@cassiopeia/server'
+import { sqlite, type ViewEngine } from '@cassiopeia/sql'
+import { Judge } from './judge'
+import { FIRST_ROWS, SCHEMA } from './workload'
+
+const HOSTS = ['view0', 'view1']
+const WRITERS = 6
+const CALM_MS = 2_000
+/** After the last fault, the views must have all writes within this time. */
+const SETTLE_MS_MAX = 120_000
+
+/**
+ * Writers work through the views of two clients: first in a calm cluster, where the total must be
+ * right at all times, then while nodes are killed and cut off. In the end the views equal a new
+ * scan, no update is lost, and the subscriptions equal new runs.
+ */
+export async function runClusterWorld(seed: number): Promise<Judge> {
+  const random = new KeyedRandom(seed, 'sql world')
+  const node = { partitionBits: 10 }
+  const cluster = await startCluster({ nodes: 3, simulated: true, seed: `sql ${seed}`, node })
+  const { simulation, contactPoints } = cluster
+  const { timers } = cluster.clientPorts('judge')
+  const nodes = [...contactPoints.keys()]
+  const last = () => sleep(timers, 300 + random.below(6_000))
+  const restart = async (some: readonly number[], pause?: Promise<void>) => {
+    for (const each of some) cluster.kill(each)
+    await pause
+    await Promise.all(some.map((each) => cluster.restart(each)))
+  }
+  const harms = [
+    (one: number) => restart([one], last()),
+    async (one: number) => {
+      cluster.partition([[one], nodes.filter((each) => each !== one)])
+      await last()
+      cluster.heal()
+    },
+    // The view misses changes that no node remembers: a gap.
+    async (one: number) => {
+      cluster.partition([[HOSTS[one % 2]!], nodes])
+      await last()
+      await restart(nodes)
+      cluster.heal()
+    },
+  ]
+  const open = async (name: string): Promise<ViewEngine> => {
+    const client = new CassioClient({ contactPoints, ports: cluster.clientPorts(name) })
+    let engine: ViewEngine | undefined
+    await client.sql.view({
+      open(...terms) {
+        engine = sqlite.open(...terms)
+        return engine
+      },
+    })
+    return engine!
+  }
+
+  return cluster.run(async () => {
+    const views = await Promise.all(HOSTS.map(open))
+    await views[0]!.applySchema({ sql: SCHEMA })
+    const { seen } = await views[0]!.write({ statements: FIRST_ROWS })
+    await views[1]!.query({ sql: 'SELECT 1', after: seen })
+    await sleep(timers, 3_000)
+    const judge = new Judge(views, random)
+    await judge.subscribe()
+    let isWriting = true
+    const writing = Array.from({ length: WRITERS }, async (_, writer) => {
+      while (isWriting) {
+        await judge.write(writer)
+        await sleep(timers, random.below(judge.isCalm ? 50 : 600))
+      }
+    })
+    await sleep(timers, CALM_MS)
+    judge.isCalm = false
+    for (let i = 0; i < harms.length; i += 1) {
+      await harms[(seed + i) % harms.length]!(random.below(nodes.length))
+      await sleep(timers, random.below(3_000))
+    }
+    isWriting = false
+    await Promise.all(writing)
+    // A write whose outcome is unknown is finished by the next one that needs its keys.
+    await sleep(timers, 20_000)
+    const endedMs = simulation.nowMs
+    while (views.some(({ staleMs }) => staleMs >= simulation.nowMs - endedMs)) {
+      if (simulation.nowMs > endedMs + SETTLE_MS_MAX) throw new Error('a view stays stale')
+      await sleep(timers, 500)
+    }
+    const fresh = await open('judge')
+    await sleep(timers, 3_000)
+    judge.checkEnd(fresh)
+    return judge
+  }, 7_200_000)
+}

@@ -1,0 +1,78 @@
+import { LiveQuery } from '../../../packages/sql/src/live/live-query'
+import { Statements } from '../../../packages/sql/src/statements/statements'
+import { HoldBack } from '../../../packages/sql/src/view/hold-back'
+import { ViewKeeper } from '../../../packages/sql/src/view-keeper'
+import { Writer } from '../../../packages/sql/src/writes/writer'
+import { replace } from '../planted/planted-bug'
+
+// biome-ignore lint/suspicious/noExplicitAny: bugs reach into private fields
+type Inside = any
+
+const around = (
+  on: { readonly prototype: object },
+  name: string,
+  change: (original: (...given: Inside[]) => Inside, self: Inside, ...given: Inside[]) => Inside,
+) =>
+  replace(
+    on,
+    name,
+    (original) =>
+      function (this: Inside, ...given: Inside[]) {
+        return change(original.bind(this), this, ...given)
+      },
+  )
+
+/** Each with a part of the fault that it must cause. */
+export const SQL_BUGS: readonly (readonly [string, RegExp, () => () => void])[] = [
+  [
+    'the stamps of rows are looked up after a wait',
+    /increments|the total/,
+    () =>
+      around(Writer, 'commit', async (commit, { owner }, trial, ...rest) => {
+        await new Promise((resolve) => owner.ports.timers.after(5, resolve))
+        const touched = trial.touched.map((row: Inside) => {
+          const shown = owner.view.lastStampOf(row.name) ?? ''
+          return shown > row.stamp ? { ...row, stamp: shown } : row
+        })
+        return commit({ ...trial, touched }, ...rest)
+      }),
+  ],
+  [
+    'an aggregate is updated by rows',
+    /count\(\*\)|max\(score\)/,
+    () =>
+      around(Statements, 'compile', (compile, _, sql) => ({
+        ...compile(sql),
+        combinesRows: false,
+      })),
+  ],
+  [
+    'a row that leaves a result is not looked at',
+    /instead of/,
+    () =>
+      around(LiveQuery, 'concerned', (find, _, change) => find({ ...change, before: undefined })),
+  ],
+  [
+    'deletes do not wait for the other rows of their write',
+    /the total/,
+    () =>
+      around(HoldBack, 'add', (add, _, version, ...rest) => {
+        const isDelete = Object.keys(version.fields ?? {}).length === 1
+        return add(isDelete ? { ...version, mark: undefined } : version, ...rest)
+      }),
+  ],
+  [
+    'a later write does not wait for an earlier one of the same row',
+    /the total/,
+    () =>
+      around(HoldBack, 'blockedBy', (_, { held }, blocked) => {
+        return new Set(held.filter(({ write }: Inside) => blocked.has(write)))
+      }),
+  ],
+  [
+    'a query does not wait for `after`',
+    /is read after/,
+    () =>
+      around(ViewKeeper, 'whenReady', (wait, _, needs, run) => wait({ ...needs, after: [] }, run)),
+  ],
+]
