@@ -26,13 +26,12 @@ const { values } = parseArgs({
   options: { small: { type: 'boolean', default: false }, out: { type: 'string' } },
 })
 const CASSIO = join(__dirname, '../packages/cli/bin/cassio.js')
-const SAMPLES = values.small ? 3 : 120
+const SAMPLES = values.small ? 3 : 100
 const HOSTS = values.small ? 3 : 40
 const ROLLOUTS = values.small
   ? [{ probe: true, spread: '1s' }]
   : [
       { probe: false, spread: '0' },
-      { probe: false, spread: '5s' },
       { probe: true, spread: '0' },
       { probe: true, spread: '5s' },
       { probe: true, spread: '30s' },
@@ -146,6 +145,7 @@ function report({ cpu, cores, node, load, commit }, delay, rollouts) {
   ].join('\n\n')
 }
 
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 process.once('exit', () => {
   for (const child of children) child.kill('SIGKILL')
   killAll()

@@ -30,8 +30,7 @@ async function badValue({ client, addresses, directory: parent, hosts }, { probe
   await client.set('config/mode', 'good')
   const template = new Template('{{ keys["config/mode"] }}', 'template')
   const ports = { ...nodePorts(), probes: nodeProbes(), files: new NodeConfigFiles() }
-  const all = []
-  for (let i = 0; i < hosts; i += 1) {
+  const start = async (_, i) => {
     const host = `h${i}`
     const own = new CassioClient({ contactPoints: addresses })
     const settings = readFileSettings({
@@ -45,8 +44,9 @@ async function badValue({ client, addresses, directory: parent, hosts }, { probe
     const mirror = (prefix) => own.mirror(prefix)
     const renderer = await Renderer.open({ settings, template, host, client: own, mirror, ports })
     void renderer.run()
-    all.push({ host, own, renderer })
+    return { host, own, renderer }
   }
+  const all = await Promise.all(Array.from({ length: hosts }, start))
   await until(() => all.every(({ renderer }) => renderer.status.written === 1))
   await client.set('config/mode', 'bad')
   const hasDecided = ({ written, obstacle }) => written === 2 || obstacle?.kind === 'verdict'

@@ -38,6 +38,8 @@ export interface RenderFlags extends ConnectFlags {
 const DATA_TIMEOUT_MS = 30_000
 /** A mirror reports each attempt to connect. */
 const SAME_WARNING_MS = 60_000
+/** How many different warnings are remembered. */
+const WARNINGS_MAX = 100
 
 /** Runs `cassio render`. */
 export async function runRender(
@@ -130,13 +132,17 @@ function lineOf(event: RenderEvent, { file }: FileSettings, { json }: RenderFlag
 }
 
 function warningsTo(io: Io, isJson: boolean): Logger {
-  let last = { line: '', atMs: 0 }
+  const said = new Set<string>()
+  let sinceMs = performance.now()
   const warn = (message: string, fields?: LogFields) => {
     const text = fields === undefined ? message : `${message}: ${JSON.stringify(fields)}`
     const line = isJson ? JSON.stringify({ type: 'warning', message, ...fields }) : text
-    if (line === last.line && performance.now() < last.atMs + SAME_WARNING_MS) return
-    last = { line, atMs: performance.now() }
-    say(io, line)
+    if (performance.now() > sinceMs + SAME_WARNING_MS || said.size >= WARNINGS_MAX) {
+      said.clear()
+      sinceMs = performance.now()
+    }
+    if (!said.has(line)) say(io, line)
+    said.add(line)
   }
   return { ...silentLogger, warn, error: warn }
 }
