@@ -84,6 +84,7 @@ async function measure(rows, directory) {
       join(directory, `${i}`),
     ]
     const settings = ['--sync', 'none', '--log-level', 'error', '--anti-entropy', 'false']
+    settings.push('--sql-bytes-max', '1GiB')
     const stdio = ['ignore', 'ignore', 'inherit']
     return spawn(process.execPath, [launcher, 'node', ...place, ...settings], { stdio })
   }
@@ -118,20 +119,27 @@ async function measureNode(client, pid, address, rows) {
     return cpuMicros(pid) - before
   }
   const rewritten = Math.min(rows, 20_000)
-  const costs = async (version) => ({
+  const rewrite = async (version, hasView) => {
+    await forAll(rewritten, (id) => setRow(id, version))
+    const behind = 'SELECT 1 FROM items WHERE id < ? AND version != ? LIMIT 1'
+    while (hasView && (await client.sql.query(behind, [rewritten, version])).length > 0) {
+      await sleep(100)
+    }
+  }
+  const costs = async (version, hasView) => ({
+    readMs: await readsDuring(address, sleep(WATCHED_MS)),
     idleShare: (await cpuOf(() => sleep(WATCHED_MS))) / WATCHED_MS / 10,
     bytes: residentBytes(pid),
-    readMs: await readsDuring(address, sleep(WATCHED_MS / 3)),
-    writeMicros: (await cpuOf(() => forAll(rewritten, (id) => setRow(id, version)))) / rewritten,
+    writeMicros: (await cpuOf(() => rewrite(version, hasView))) / rewritten,
   })
   await forAll(rows, (id) => setRow(id, 0))
   await client.repair()
-  const without = await costs(-1)
+  const without = await costs(-1, false)
   const fillMs = await timeOf(async () => {
     const [{ count }] = await client.sql.query('SELECT count(*) AS count FROM items')
     if (count !== rows) throw new Error(`the view has ${count} of ${rows} rows`)
   })
-  const withView = await costs(-2)
+  const withView = await costs(-2, true)
   const { bytes: tableBytes } = await client.sql.state()
   const queries = {}
   for (const [name, { sql, count }] of Object.entries(QUERIES)) {

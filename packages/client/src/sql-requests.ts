@@ -120,10 +120,13 @@ export class SqlRequests {
       for (const seen of own) if (this.writes.has(seen)) this.writes.set(seen, node)
       return answer
     } catch (error) {
+      if (!(error instanceof CassioError)) throw error
+      const { code, message, advice } = error
       // `isOnce` makes the dispatcher fail at the first loss, and report it as that of a write.
-      if (isWrite || !(error instanceof CassioError)) throw error
-      const { code, message, causes, advice } = error
-      throw new CassioError(code, message, { causes, advice }, { cause: error.cause })
+      const applied = isWrite ? error.applied : 'none'
+      // A mistake in SQL does not depend on the node that has found it.
+      const causes = code === 'CASSIO_INVALID' ? [] : error.causes
+      throw new CassioError(code, message, { applied, causes, advice }, { cause: error.cause })
     }
   }
 

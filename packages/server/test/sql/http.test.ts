@@ -67,6 +67,8 @@ describe('sql: by HTTP', () => {
       expect(first.id).toMatch(/^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/)
       const path = `GET /v1/subscriptions/${first.id}`
       const bare = await stream(cluster, `${path}?skip_rows=true`, '', ROOT)
+      // Streams have no heartbeat, and must outlast the limit for idle connections.
+      await cluster.advance(400_000)
       await write('UPDATE wages SET amount = 11')
       await write('DELETE FROM wages')
       await cluster.advance(1_000)
