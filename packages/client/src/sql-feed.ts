@@ -29,6 +29,7 @@ const STALE_MS_MAX = 20_000
 interface Run {
   readonly node: PoolNode
   readonly id: string
+  readonly sinceMs: number
   readonly aborter: AbortController
   /** The queries that the node has, or is starting. */
   readonly numbers: Map<Query, number>
@@ -124,6 +125,7 @@ export class SqlFeed implements SubscriptionOwner {
     const run: Run = {
       node,
       id: caller.session.ports.random.bytes(16).toString('hex'),
+      sinceMs: caller.session.ports.clock.monotonicMs(),
       aborter: new AbortController(),
       numbers: new Map(),
       queries: new Map(),
@@ -162,7 +164,9 @@ export class SqlFeed implements SubscriptionOwner {
       else if (PASSING.has(event.code)) throw errorFromWire(event)
       else query?.end(errorFromWire(event))
     }
-    if (staleMs < STALE_MS_MAX || run.starts > 0) return
+    // If all nodes are stale, each gets its time, so that the feed does not move without pause.
+    const lastedMs = this.requests.caller.session.ports.clock.monotonicMs() - run.sinceMs
+    if (Math.min(staleMs, lastedMs) < STALE_MS_MAX) return
     const message = `${run.node.address} has been cut off from the cluster for ${formatDuration(staleMs)}`
     throw new CassioError('CASSIO_UNAVAILABLE', message)
   }

@@ -51,7 +51,12 @@ export class SqlService {
   /** Opens the view now, and never closes it for lack of use. */
   keepOpen(): void {
     this.isKept = true
-    this.open()
+    try {
+      this.open()
+    } catch (error) {
+      const reason = (error as Error).message
+      this.node.transport.repeatedLines.warn('the SQL view cannot be opened', { reason })
+    }
   }
 
   /** Serves a call of the SDK. */
@@ -137,8 +142,9 @@ export class SqlService {
     this.look = undefined
     if (node.isStopping || view === undefined) return
     const nowMs = node.transport.time.refresh()
-    if (this.isKept || view.isUsed) this.open()
-    else if (view.error === undefined && nowMs - this.usedMs < IDLE_MS) {
+    if (this.isKept) this.keepOpen()
+    else if (view.isUsed || (view.error === undefined && nowMs - this.usedMs < IDLE_MS)) {
+      if (view.isUsed) this.usedMs = nowMs
       this.look = node.transport.timers.after(LOOK_EVERY_MS, () => this.onLook())
     } else {
       this.view = undefined
