@@ -21,6 +21,8 @@ export interface LeaseWritesOwner {
 interface Queued extends LeaseWrite {
   /** The key as latin1. */
   readonly name: string
+  /** Shared by the writes of one `add`. `isApart`: they are not sent together with others. */
+  readonly group: { isApart: boolean }
   resolve(): void
   reject(error: unknown): void
 }
@@ -31,17 +33,19 @@ const CALL_BYTES = 256 * 1024
 const QUEUED_MAX = 20_000
 /** After this time no earlier write of a deleted key is in flight, so the lease may forget it. */
 const FORGET_AFTER_MS = 2 * LEASE_CALL_MS_MAX
-/** A node checks for these errors before it writes any key of a call. */
-const REFUSED_AS_A_WHOLE: ReadonlySet<string> = new Set([
-  'CASSIO_FENCED',
+/** A single write can cause these errors, and the node then refuses all writes of the call. */
+const REFUSED_FOR_ONE: ReadonlySet<string> = new Set([
   'CASSIO_FORBIDDEN',
   'CASSIO_INVALID',
   'CASSIO_VALUE_TOO_LARGE',
 ])
+/** A node checks for these errors before it writes any key of a call. */
+const REFUSED_AS_A_WHOLE: ReadonlySet<string> = new Set([...REFUSED_FOR_ONE, 'CASSIO_FENCED'])
 
 /**
  * Sends the writes of one lease in their order, many in one call and one call at a time. Calls that
- * add keys all change the lease's record, so several at a time would only compete.
+ * add keys all change the lease's record, so several at a time would only compete. If a node
+ * refuses a call because of one write, the writes of each `add` are sent again on their own.
  */
 export class LeaseWrites {
   private readonly queue: Queued[] = []
@@ -60,9 +64,10 @@ export class LeaseWrites {
       const message = `at most ${QUEUED_MAX} writes of a lease can wait`
       throw new CassioError('CASSIO_OVERLOADED', message, { advice: 'Await earlier writes first.' })
     }
+    const group = { isApart: false }
     const enqueue = (write: LeaseWrite) =>
       new Promise<void>((resolve, reject) => {
-        this.queue.push({ ...write, name: write.key.toString('latin1'), resolve, reject })
+        this.queue.push({ ...write, name: write.key.toString('latin1'), group, resolve, reject })
       })
     const results = Promise.allSettled(writes.map(enqueue))
     if (!this.isSending) void this.sendAll()
@@ -84,7 +89,9 @@ export class LeaseWrites {
   private takeBatch(): Queued[] {
     const names = new Set<string>()
     let bytes = 0
-    for (const { name, key, value } of this.queue) {
+    const first = this.queue[0]!.group
+    for (const { name, key, value, group } of this.queue) {
+      if (group !== first && (group.isApart || first.isApart)) break
       bytes += key.length + (value?.bytes.length ?? 0)
       const isFull = names.size === LEASE_WRITES_MAX || (names.size > 0 && bytes > CALL_BYTES)
       if (isFull || names.has(name)) break
@@ -111,8 +118,13 @@ export class LeaseWrites {
         else resolve()
       })
     } catch (error) {
-      // If the cluster is out of reach, each further batch would wait for its own timeout.
       const { code } = error as CassioError
+      if (REFUSED_FOR_ONE.has(code) && batch.some(({ group }) => group !== batch[0]!.group)) {
+        for (const { group } of batch) group.isApart = true
+        this.queue.unshift(...batch)
+        return
+      }
+      // If the cluster is out of reach, each further batch would wait for its own timeout.
       const isShared = code === 'CASSIO_TIMEOUT'
       const isPartial = batch.length > 1 && !REFUSED_AS_A_WHOLE.has(code)
       for (const { reject } of batch) reject(isPartial ? asUnknown(error) : error)

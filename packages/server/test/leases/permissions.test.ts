@@ -10,6 +10,19 @@ async function logIn(cluster: SimulatedCluster, user: string) {
 }
 
 describe('leases: permissions', () => {
+  test('leases: a refused write beside others of the same turn: only that call fails', () =>
+    withAccess(async (world, cluster) => {
+      await world.add('web', grant('read', 'web/'), grant('write', 'web/'))
+      const web = await logIn(cluster, 'web')
+      const lease = await cluster.run(web.lease('h1'))
+      const both = Object.entries({ 'web/c': 1, 'db/c': 1 })
+      const calls = [lease.set('web/a', 1), lease.setMany(both), lease.set('web/b', 1)]
+      const codes = calls.map((call) => call.catch(({ code }) => code))
+      const expected = [undefined, 'CASSIO_FORBIDDEN', undefined]
+      expect(await cluster.run(Promise.all(codes))).toEqual(expected)
+      expect(await keysIn(cluster, web)).toEqual(['web/a', 'web/b'])
+    }))
+
   test('leases: a grant for a prefix: covers leases for its keys, and no others', () =>
     withAccess(async (world, cluster) => {
       await world.add('web', grant('write', 'services/web/'))
