@@ -2,6 +2,7 @@ import { Simulation } from '@cassiopeia/env'
 import { ChangeMark } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../src/topology/cluster-view'
 import { Feed, type FeedPorts } from '../../src/watch/feed'
+import type { WatchBatch, Watcher } from '../../src/watch/watcher'
 import { cellOf } from '../node/wire-client'
 
 /** A cluster of one node, which holds everything. */
@@ -15,7 +16,55 @@ const view = {
   table: { partitionBits: 4 },
 } as unknown as ClusterView
 
+const IDS = ['a', 'b', 'c']
+const rowOfThree = { holders: [0, 1, 2], targets: [0, 1, 2], factor: 3, quorums: [] }
+const viewOfThree = {
+  ...view,
+  everyone: [0, 1, 2],
+  memberAt: (seat: number) => ({ id: IDS[seat] }),
+  seatOf: (id: string) => IDS.indexOf(id),
+  rowOf: () => rowOfThree,
+  allRows: [rowOfThree],
+} as unknown as ClusterView
+
 describe('feed', () => {
+  // Member c first answers at 5 s. A write to b and c before that is in neither of their journals.
+  test.each([
+    ['another has lost changes: a gap', true],
+    ['the others have lost nothing: no gap', false],
+  ])('feed: a member first answers late, and %s', async (_, isLost) => {
+    const simulation = new Simulation({ seed: 'late' })
+    const { clock, timers } = simulation.process('node').ports
+    const startMs = clock.monotonicMs()
+    let isCutOff = isLost
+    const ports: FeedPorts = {
+      timers,
+      view: () => viewOfThree,
+      nowMs: () => clock.monotonicMs(),
+      stampTimeMs: () => 0,
+      ask: async (seat) => {
+        await new Promise<void>((resolve) => timers.after(100, resolve))
+        const ms = clock.monotonicMs() - startMs
+        const isSilent = [false, ms > 1_000 && ms < 7_000, ms < 5_000][seat]
+        if (isSilent) throw new Error('no answer')
+        const none = Buffer.alloc(0)
+        const answer = { next: { journal: 'j', number: 0 }, cells: none, marks: none }
+        if (seat !== 1 || ms < 7_000 || !isCutOff) return answer
+        isCutOff = false
+        return { ...answer, isCutOff: true }
+      },
+      read: () => new Promise(() => {}),
+    }
+    const feed = new Feed({ prefix: Buffer.alloc(0) }, undefined, ports, () => {})
+    const events: unknown[] = []
+    const watcher = { tell: (batch: WatchBatch) => events.push(...batch.events), fail() {} }
+    feed.watchers.add(watcher as unknown as Watcher)
+    await simulation.run(feed.started)
+    await simulation.advance(30_000)
+    expect(events).toHaveLength(isLost ? 1 : 0)
+    feed.close()
+  })
+
   test('feed: values that cannot be read for long: no more changes are asked for meanwhile', async () => {
     const simulation = new Simulation({ seed: 'feed' })
     const { clock, timers } = simulation.process('node').ports
