@@ -3,6 +3,8 @@ import type {
   Entry,
   IncrementOptions,
   KeyLocation,
+  LeaseInfo,
+  LeaseListOptions,
   RepairSummary,
   ScanEntry,
   WatchEvent,
@@ -46,6 +48,13 @@ export class FakeClient implements VerbClient {
   /** Tests of users have real nodes. */
   readonly sql = {} as VerbClient['sql']
   readonly access = { whoami: async () => ({ isRoot: true }) } as unknown as VerbClient['access']
+
+  async leases(options: LeaseListOptions): Promise<LeaseInfo[]> {
+    await this.note('leases', options)
+    const terms = { state: 'held', fence: 2n ** 60n, ttlMs: 15_000, user: 'web', keys: 2 } as const
+    const names = ['h1/web', 'h2/web'].filter((name) => name.startsWith(options.prefix ?? ''))
+    return names.map((name) => ({ name, ...terms }))
+  }
 
   async set(key: Data, value: unknown, options: WriteRequest): Promise<WriteReceipt> {
     await this.note('set', options)

@@ -6,6 +6,8 @@ import type {
   Entry,
   IncrementOptions,
   KeyLocation,
+  LeaseInfo,
+  LeaseListOptions,
   RepairReport,
   RepairSummary,
   ScanEntry,
@@ -92,6 +94,7 @@ export interface VerbClient {
   keys(options: ScanRequest): AsyncIterable<Buffer>
   scan(options: ScanRequest): AsyncIterable<ScanEntry<unknown, Buffer>>
   watch(options: WatchRequest): AsyncIterable<WatchEvent<unknown, Buffer>>
+  leases(options: LeaseListOptions): Promise<LeaseInfo[]>
   status(address: string | undefined, options: CallRequest): Promise<NodeStatus>
   hotKeys(options: CallRequest): Promise<HotKeysReport>
   explain(key: Data, options: CallRequest): Promise<Explanation>

@@ -8,6 +8,7 @@ import { lead, leader, lock, once, semaphore } from './hold'
 import { hotKeys } from './hot-keys'
 import { importVerb } from './import'
 import { incr } from './incr'
+import { leases } from './leases'
 import { barrier, event, gate, workers } from './meet'
 import { members } from './members'
 import { repair } from './repair'
@@ -50,6 +51,7 @@ export const VERBS: readonly Verb[] = Object.freeze([
   event,
   barrier,
   workers,
+  leases,
   where,
   explain,
   status,

@@ -442,3 +442,12 @@ describe('verbs: all of them', () => {
     await expect(run('get a', new FakeClient(), failed)).rejects.toThrow('nobody there')
   })
 })
+
+test('leases: with and without a prefix: a table, lines of JSON, or the answer no', async () => {
+  expect((await run('leases')).text).toBe(
+    'NAME    STATE  KEYS  TTL  USER\nh1/web  held   2     15s  web\nh2/web  held   2     15s  web\n',
+  )
+  const lease = JSON.parse((await run('leases h2/ --json')).text)
+  expect(lease).toMatchObject({ name: 'h2/web', fence: '1152921504606846976' })
+  expect((await run('leases h3/')).finding).toBe('missing')
+})
