@@ -122,3 +122,18 @@ test('service: a user that may only write services/web/: it registers web, and n
     expect([web.wasRegistered, db.wasRegistered]).toEqual([true, false])
   })
 })
+
+test('service: two processes with one id: the older waits until the newer has ended', async () => {
+  await withCluster(THREE, async (cluster) => {
+    const seen = await statuses(cluster, await connectClient(cluster))
+    const host = new SimHost(cluster, 'h1')
+    register(host, CHECK)
+    await cluster.advance(1_000)
+    const second = register(host, { check: 'ttl:1h' })
+    await cluster.advance(20_000)
+    expect(seen.splice(0)).toEqual(['passing', 'critical'])
+    await cluster.run(second.close())
+    await cluster.advance(6_000)
+    expect(seen).toEqual(['gone', 'passing'])
+  })
+})

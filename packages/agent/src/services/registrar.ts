@@ -1,6 +1,6 @@
 import type { CassioClient, Lease } from '@cassiopeia/client'
 import { forEachLimited, type Ports, Rest } from '@cassiopeia/env'
-import type { CassioError } from '@cassiopeia/protocol'
+import { CassioError } from '@cassiopeia/protocol'
 
 export interface RegistrarOptions {
   readonly leaseName: string
@@ -25,6 +25,9 @@ export function isRefusal(error: unknown): boolean {
  * Keeps the keys of one lease equal to the values that it is given. It writes a key only when its
  * value differs, tries again after failures, and writes all keys again under a new run of a lease
  * that was lost. One key that fails does not delay the others.
+ *
+ * If another process has taken the lease over, it waits until that run has ended. Otherwise the two
+ * would take the lease from each other at every beat, and all hosts would see the keys flap.
  */
 export class Registrar {
   /** The keys whose last write has failed. */
@@ -37,6 +40,8 @@ export class Registrar {
   private lease: Lease | undefined
   /** Whether the next pass must take the lease again, because the last run cannot write. */
   private needsRun = true
+  /** The fence of the run that was lost, while another process may hold the lease. */
+  private lostFence: bigint | undefined
   private isRunning = false
   private hasNews = false
   private isLeaving = false
@@ -44,7 +49,7 @@ export class Registrar {
   private waiting: (() => void)[] = []
 
   constructor(
-    private readonly client: Pick<CassioClient, 'lease'>,
+    private readonly client: Pick<CassioClient, 'lease' | 'leases'>,
     private readonly ports: Pick<Ports, 'timers' | 'random' | 'logger'>,
     private readonly options: RegistrarOptions,
   ) {
@@ -137,19 +142,37 @@ export class Registrar {
 
   private async takeLease(): Promise<void> {
     const { leaseName, ttlMs } = this.options
-    // The run before is lost when the new one begins, which is no reason for a third.
+    await this.refuseIfTakenOver()
+    if (this.isLeaving || this.isClosed) return
+    // The new run replaces the previous one, and that loss must not start a third.
     this.lease = undefined
     const lease: Lease = await this.client.lease(leaseName, {
       ttlMs,
       onLost: ({ message }) => {
         if (this.lease !== lease || this.isClosed) return
         this.ports.logger.warn('lost the lease', { lease: leaseName, reason: message })
+        this.lostFence = lease.fence
         this.startOver()
         this.wake()
       },
     })
     this.lease = lease
     this.needsRun = false
+  }
+
+  /** @throws CassioError CASSIO_LOCKED. */
+  private async refuseIfTakenOver(): Promise<void> {
+    const { lostFence } = this
+    if (lostFence === undefined) return
+    const { leaseName } = this.options
+    const leases = await this.client.leases({ prefix: leaseName }).catch(() => [])
+    const lease = leases.find(({ name }) => name === leaseName)
+    if (lease?.state === 'held' && lease.fence > lostFence) {
+      const message = `another process has taken over ${leaseName}; stop one, or change its --host or --id`
+      throw new CassioError('CASSIO_LOCKED', message)
+    }
+    // From now on a later run may be our own, from a call whose answer was lost.
+    this.lostFence = undefined
   }
 
   private async write(key: string): Promise<void> {
