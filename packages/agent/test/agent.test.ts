@@ -201,3 +201,30 @@ test('agent: two relays, and one ends: followers go on; a wrong token is refused
     expect(agent.status().copies[0]!.staleMs).toBeGreaterThan(30_000)
   })
 })
+
+test('agent: a service of its settings has no grant: the others are still kept current', async () => {
+  await withAccess(async (world, cluster) => {
+    const reads = [grant('read', 'services/'), grant('read', 'hosts/')]
+    await world.add('host', ...reads, grant('write', 'hosts/h1'), grant('write', 'services/web/'))
+    const host = new SimHost(cluster, 'h1')
+    const ca = await cluster.run(cluster.ca())
+    const login = { user: 'host', password: passwordOf('host'), tls: { ca } }
+    await host.agent({ services: [host.define(CHECK), host.define({ name: 'db' })] }, login)
+    await cluster.advance(5_000)
+    expect((await host.ask(`${WEB}?passing`)).json).toHaveLength(1)
+    host.code = 503
+    await cluster.advance(2_000)
+    expect((await host.ask(`${WEB}?passing`)).json).toEqual([])
+  })
+})
+
+test('agent: a request with a body to a relay: refused, and the body is not kept', async () => {
+  await withCluster(THREE, async (cluster) => {
+    const host = new SimHost(cluster, 'h1')
+    await host.agent({ relay: { listen: { host: 'localhost', port: 8502 } } })
+    await cluster.advance(1_000)
+    const ask = (body: string) =>
+      cluster.run(host.send('GET /v1/keys?prefix=hosts/', body, [], 'localhost:8502'))
+    expect([(await ask('')).status, (await ask('x')).status]).toEqual([200, 413])
+  })
+})

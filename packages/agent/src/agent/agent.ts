@@ -260,7 +260,7 @@ export class Agent {
         }
         return route(request)
       },
-      context,
+      { tls: context, bodyBytesMax: 0 },
     )
   }
 

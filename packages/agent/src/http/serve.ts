@@ -35,17 +35,21 @@ interface Peer {
   readonly requests: Set<AbortController>
 }
 
-/**
- * Serves HTTP. Closing the listener also closes its connections.
- * @param tls If given, only encrypted connections are served.
- */
+export interface ServeOptions {
+  /** If given, only encrypted connections are served. */
+  readonly tls?: TlsContext | undefined
+  /** A body is read before the handler can check who has sent it. Default: 512 KiB. */
+  readonly bodyBytesMax?: number
+}
+
+/** Serves HTTP. Closing the listener also closes its connections. */
 export async function serveHttp(
   ports: ServerPorts,
   address: Address,
   handler: Handler,
-  tls?: TlsContext,
+  options: ServeOptions = {},
 ): Promise<Listener> {
-  const server = new Server(ports, handler, tls)
+  const server = new Server(ports, handler, options)
   const listener = await ports.network.listen(address, (connection) => server.accept(connection))
   return {
     address: listener.address,
@@ -64,7 +68,7 @@ class Server {
   constructor(
     private readonly ports: ServerPorts,
     private readonly handler: Handler,
-    private readonly tls: TlsContext | undefined,
+    private readonly options: ServeOptions,
   ) {
     this.http = new HttpServer(
       (request, response, stream) => void this.serve(request, response, this.peerOf.get(stream)!),
@@ -91,7 +95,7 @@ class Server {
         for (const request of peer.requests) request.abort()
       },
     }
-    const { tls } = this
+    const { tls } = this.options
     const encrypt = (chunk: Buffer) => {
       if (chunk[0] === TLS_FIRST_BYTE)
         peer.connection = connection.acceptTls!(chunk, tls!, handlers)
@@ -110,7 +114,8 @@ class Server {
     peer.requests.add(gone)
     let answer: Answer
     try {
-      const request = await readRequest(incoming, response, gone.signal)
+      const { bodyBytesMax = BODY_BYTES_MAX } = this.options
+      const request = await readRequest(incoming, response, bodyBytesMax, gone.signal)
       peer.deadline.cancel()
       answer = await this.handler(request)
     } catch (error) {
@@ -157,6 +162,7 @@ class Server {
 async function readRequest(
   incoming: HttpRequest,
   response: HttpResponse,
+  bytesMax: number,
   signal: AbortSignal,
 ): Promise<Request> {
   const { method = 'GET', url = '/', headers } = incoming
@@ -166,11 +172,9 @@ async function readRequest(
   for await (const part of incoming as AsyncIterable<Buffer>) {
     bytes += part.length
     // The rest is read and dropped, so that the client gets to read the answer.
-    if (bytes <= BODY_BYTES_MAX) parts.push(part)
+    if (bytes <= bytesMax) parts.push(part)
   }
-  if (bytes > BODY_BYTES_MAX) {
-    throw new HttpError(413, `the body has more than ${BODY_BYTES_MAX} bytes`)
-  }
+  if (bytes > bytesMax) throw new HttpError(413, `the body has more than ${bytesMax} bytes`)
   const [path = '', search = ''] = url.split(/\?(.*)/s)
   const query = new URLSearchParams(search)
   return { method, path, search, query, headers, body: Buffer.concat(parts), signal }
