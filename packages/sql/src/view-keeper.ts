@@ -137,7 +137,8 @@ export class ViewKeeper implements ViewOwner, WriterOwner, SubscriptionsOwner {
   private late({ tables, deadline }: Needs): CassioError {
     const what = this.readyFor(tables) ? 'the earlier write' : 'all rows'
     const cause = this.problem === undefined ? '' : `: ${this.problem}`
-    const message = `the view has not got ${what} within ${formatDuration(deadline.timeoutMs)}${cause}`
+    const time = formatDuration(deadline.timeoutMs)
+    const message = `the view has not got ${what} within ${time}${cause}`
     const advice = 'It keeps loading: try again, or allow more time.'
     return new CassioError('CASSIO_TIMEOUT', message, { advice })
   }

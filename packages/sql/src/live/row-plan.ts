@@ -8,7 +8,7 @@ import { keyCondition } from '../view/table-rows'
  * How to update a result by looking at the changed rows alone.
  *
  * That is right if each row of the result comes from one row of a table, and depends on nothing
- * else. A query has this property if it is `SELECT … FROM table [WHERE …] [ORDER BY …]` with no
+ * else. That holds for `SELECT … FROM table [WHERE …] [ORDER BY …]` with no
  * other SELECT, nothing that combines or counts rows, and no function that reads the time. All
  * other queries run again as a whole, which is slower but never wrong.
  */

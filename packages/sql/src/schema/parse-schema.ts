@@ -207,7 +207,8 @@ function checkKey(table: string, key: readonly Column[], scratch: Database): voi
     throw invalid(`${table}.${name} is in the primary key, and has the type ${type}`, advice)
   }
   const collated =
-    "SELECT 1 FROM pragma_index_list(?) AS l, pragma_index_xinfo(l.name) AS x WHERE x.key AND upper(x.coll) <> 'BINARY'"
+    'SELECT 1 FROM pragma_index_list(?) AS l, pragma_index_xinfo(l.name) AS x ' +
+    "WHERE x.key AND upper(x.coll) <> 'BINARY'"
   const hasCollation = key.some(({ definition }) => /\bCOLLATE (?!BINARY)/.test(definition))
   if (hasCollation || scratch.run(collated, [table]).length > 0) {
     const advice = 'Remove COLLATE, and store the key in one form, such as lower(…).'

@@ -51,7 +51,7 @@ export function hasSeen(view: View, { writeId, keys }: Seen, askedMs: number): b
   if (writeId !== '' && view.holdBack.hasReleased(writeId)) return true
   if (keys.length === 0) return writeId === ''
   return keys.every(([name, before]) => {
-    // A key has no stamp again once its tombstone is purged, so a known delete may be the older one.
+    // A key loses its stamp when its tombstone is purged, so a known delete may be an older one.
     const isDoubtful = before === NO_STAMP && view.tables.wasDeleted(name)
     return !isDoubtful && (view.lastStampOf(name) ?? '') > before
   })
