@@ -29,8 +29,8 @@ export function partsOf(source: Source): [kind: string, name: string] {
 }
 
 /**
- * Applies only the health changes of the current reading to `good`. Without this, a bad value that waits
- * would reach all hosts together with the next failing server.
+ * Applies only the health changes of the current reading to `good`. Without this, a bad value that
+ * waits would reach all hosts together with the next failing server.
  */
 export function withHealthOnly(source: Source, read: () => Reading, good?: Reading): Reading {
   if (good === undefined || source === 'names:') return read()
@@ -70,13 +70,14 @@ export interface Shrinkage {
 
 /** @returns the services and prefixes that have lost more than half of their entries. */
 export function shrinkages(data: Data, good: Data): Shrinkage[] {
-  return [...data].flatMap(([source, { value }]) => {
-    const old = good.get(source)?.value
-    const isList = partsOf(source)[0] !== 'key' && Array.isArray(value) && Array.isArray(old)
-    return isList && value.length * 2 < old.length
-      ? [{ source, before: old.length, after: value.length }]
-      : []
-  })
+  return [...data].flatMap(([source, now]) => shrinkageOf(source, now, good.get(source)) ?? [])
+}
+
+export function shrinkageOf(source: Source, now: Reading, good?: Reading): Shrinkage | undefined {
+  const [value, old] = [now.value, good?.value]
+  const isList = partsOf(source)[0] !== 'key' && Array.isArray(value) && Array.isArray(old)
+  if (!isList || value.length * 2 >= old.length) return undefined
+  return { source, before: old.length, after: value.length }
 }
 
 /** A short name for a text: two 32-bit multiplicative hashes. It does not resist forgery. */

@@ -1,6 +1,7 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { type DiskLock, Rest } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
+import type { Source } from './data'
 import { makeDraft, type Unrendered } from './drafts'
 import { Installer } from './installer'
 import { Program, type RenderPorts } from './program'
@@ -199,14 +200,16 @@ export class Renderer {
     sources.begin()
     const verdicts = this.board.read()
     const full = makeDraft(template, host, sources)
-    const health = target.state.good && makeDraft(template, host, sources, good)
+    const nowMs = ports.clock.monotonicMs()
+    const mayShrink = (source: Source) => this.rollout.mayShrink(source, nowMs)
+    const health = target.state.good && makeDraft(template, host, sources, { good, mayShrink })
     if (isDraft(full)) sources.closeUnused()
     if (!Array.isArray(verdicts)) {
       this.rollout.dueMs = undefined
       return verdicts
     }
     const facts = { full, health, present, good, verdicts, staleMs: sources.staleMs }
-    const decision = this.rollout.decide(facts, ports.clock.monotonicMs(), ports.random.unit())
+    const decision = this.rollout.decide(facts, nowMs, ports.random.unit())
     const failure = decision.draft && (await this.put(decision.draft, present))
     if (failure === undefined && decision.obstacle === undefined) this.board.withdraw()
     return failure ?? (await this.reloadIfOwed()) ?? decision.obstacle

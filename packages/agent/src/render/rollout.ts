@@ -11,7 +11,8 @@ import { findVerdict, type Verdict } from './verdict'
  *
  *     rendered -> no verdict -> not shrunk -> not failed lately -> its random time has come
  *
- * While one of them stops it, `health` goes instead, so that a failing server is still removed.
+ * While one of them stops it, `health` goes instead, so that a failing server is still removed. In
+ * `health`, a service that has shrunk keeps its old servers, so that it does not stop the others.
  *
  * The random time is the last gate, and is drawn again whenever an earlier gate has closed.
  * Otherwise the times of all hosts would pass while they wait there, and the next value would
@@ -58,6 +59,8 @@ export interface Obstacle {
 export interface Draft {
   readonly text: string
   readonly data: Data
+  /** The sources that have shrunk, and for which `data` has the entries of the last good file. */
+  readonly heldBack?: readonly Source[]
 }
 
 export interface Facts {
@@ -138,6 +141,12 @@ export class Rollout {
     return { draft }
   }
 
+  /** Whether a shrinkage of this source is accepted, or has lasted long enough to be believed. */
+  mayShrink(source: Source, nowMs: number): boolean {
+    const sinceMs = this.shrunkSinceMs.get(source) ?? nowMs
+    return this.isAccepting || nowMs - sinceMs >= SHRINK_PATIENCE_MS
+  }
+
   /** Records that a text could not be put into use. It is tried again after a pause. */
   failed(text: string, obstacle: Obstacle, nowMs: number): void {
     const before = this.failures.get(text)?.pauseMs
@@ -157,9 +166,11 @@ export class Rollout {
   }
 
   private noteShrinkages({ full, health, good }: Facts, nowMs: number): void {
-    const all = [full, health].filter(isDraft).flatMap(({ data }) => shrinkages(data, good))
+    const all = [full, health].filter(isDraft).flatMap(({ data, heldBack = [] }) => {
+      return [...heldBack, ...shrinkages(data, good).map(({ source }) => source)]
+    })
     const since = this.shrunkSinceMs
-    this.shrunkSinceMs = new Map(all.map(({ source }) => [source, since.get(source) ?? nowMs]))
+    this.shrunkSinceMs = new Map(all.map((source) => [source, since.get(source) ?? nowMs]))
   }
 
   private gate(draft: Draft, facts: Facts, nowMs: number): Obstacle | undefined {
@@ -170,9 +181,7 @@ export class Rollout {
   }
 
   private shrinkageOf({ data }: Draft, { good }: Facts, nowMs: number): Obstacle | undefined {
-    const shrunk = shrinkages(data, good).find(
-      ({ source }) => nowMs - this.shrunkSinceMs.get(source)! < SHRINK_PATIENCE_MS,
-    )
+    const shrunk = shrinkages(data, good).find(({ source }) => !this.mayShrink(source, nowMs))
     if (shrunk === undefined) return undefined
     const [kind, name] = partsOf(shrunk.source)
     const what = SOURCE_NAMES[kind] ?? `the ${kind} ${quoted(name)}`

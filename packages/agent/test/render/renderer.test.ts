@@ -73,6 +73,25 @@ describe('render', () => {
     expect(await host.text()).toBe('a: s4')
   })
 
+  test('one service has shrunk: the servers of others still come and go', async () => {
+    const world = await World.start()
+    const db = { id: 'db', name: 'db', host: 'd1', address: 'd1', port: 1, status: 'passing' }
+    await world.set('services/db/d1/db', db)
+    const lists = ['db', 'web'].map((name) => `{{ services.${name} | map: "host" | join: " " }}`)
+    const host = await world.host({}, `${lists.join('/')}{{ keys["config/mode"] | word }}`)
+    await world.advance(3_000)
+    await world.set('services/db/d1/db', { ...db, status: 'critical' })
+    await world.fail('s1')
+    await world.advance(3_000)
+    expect([await host.text(), host.obstacle]).toEqual(['d1/s2 s3 s4a', 'shrunk'])
+    // The five minutes also pass while the current values cannot be rendered.
+    await world.set('config/mode', 'not a word')
+    await world.advance(290_000)
+    expect([await host.text(), host.obstacle]).toEqual(['d1/s2 s3 s4a', 'template'])
+    await world.advance(15_000)
+    expect(await host.text()).toBe('/s2 s3 s4a')
+  })
+
   test('--accept: lets one shrinkage pass, and not the next', async () => {
     const [world, host] = await settled()
     await world.fail('s1', 's2', 's3')
