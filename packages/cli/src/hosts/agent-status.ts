@@ -5,7 +5,7 @@ import { ExitCode } from '../exit-codes'
 import { type Io, write } from '../io'
 import type { Style } from '../render/style'
 import { renderTable } from '../render/table'
-import { renderMessage } from '../render/value'
+import { renderJson, renderMessage } from '../render/value'
 import { formatDuration } from '../units'
 import { AGENT_DEFAULT } from './agent-flags'
 import { readAgentFile } from './agent-settings'
@@ -26,7 +26,7 @@ export async function runAgentStatus(flags: StatusFlags, io: Io): Promise<number
   const inFile = flags.config && (await readAgentFile(flags.config)).flags.listen
   const given = flags.listen ?? flags.agent ?? String(inFile || AGENT_DEFAULT)
   const status = await ask(readAddresses('--agent', given)[0]!)
-  await write(io, `${flags.json ? JSON.stringify(status) : render(status, io.outputStyle)}\n`)
+  await write(io, `${flags.json ? renderJson(status) : render(status, io.outputStyle)}\n`)
   const isCurrent = status.copies.every(({ prefix, staleMs }) =>
     // An agent works without the grant for this prefix.
     staleMs === null ? prefix === 'maintenance/' : staleMs <= CURRENT_MS_MAX,

@@ -24,6 +24,7 @@ import { attributeName } from '../commands/node-flags'
 import { config } from '../commands/secret'
 import { ExitCode } from '../exit-codes'
 import { type Io, say, write } from '../io'
+import { renderJson, renderMessage } from '../render/value'
 import { StopRequest } from '../signals'
 import { readTemplate } from './templates'
 
@@ -36,7 +37,7 @@ export interface RenderFlags extends ConnectFlags {
 }
 
 const DATA_TIMEOUT_MS = 30_000
-/** A mirror reports each attempt to connect. */
+/** A warning is not repeated within this time: a mirror reports each attempt to connect. */
 const SAME_WARNING_MS = 60_000
 /** How many different warnings are remembered. */
 const WARNINGS_MAX = 100
@@ -67,7 +68,7 @@ export async function runRender(
   )
   let renderer: Renderer | undefined
   try {
-    // A renderer that keeps running waits for the cluster, but not for a wrong password to mend.
+    // A renderer that keeps running waits for the cluster, but ends at a wrong password.
     await connected.catch((error: CassioError) => {
       if (isShort || REFUSALS.includes(error.code)) throw error
       onProblem(error)
@@ -126,17 +127,18 @@ function readFlags(template: string, file: string | undefined, flags: RenderFlag
 }
 
 function lineOf(event: RenderEvent, { file }: FileSettings, { json }: RenderFlags): string {
-  if (json) return `${JSON.stringify({ ...event, file })}\n`
-  if (event.type === 'kept') return `${file} lacks changes: ${event.message}\n`
+  if (json) return `${renderJson({ ...event, file })}\n`
+  if (event.type === 'kept') return `${file} lacks changes: ${renderMessage(event.message)}\n`
   return event.type === 'written' ? `wrote ${file}\n` : `${file} is current\n`
 }
 
-function warningsTo(io: Io, isJson: boolean): Logger {
+/** Warnings name the keys of records that are not valid, which may contain any character. */
+export function warningsTo(io: Io, isJson: boolean): Logger {
   const said = new Set<string>()
   let sinceMs = performance.now()
   const warn = (message: string, fields?: LogFields) => {
     const text = fields === undefined ? message : `${message}: ${JSON.stringify(fields)}`
-    const line = isJson ? JSON.stringify({ type: 'warning', message, ...fields }) : text
+    const line = isJson ? renderJson({ type: 'warning', message, ...fields }) : renderMessage(text)
     if (performance.now() > sinceMs + SAME_WARNING_MS || said.size >= WARNINGS_MAX) {
       said.clear()
       sinceMs = performance.now()
