@@ -29,9 +29,7 @@ export interface DriverOptions {
 
 const PAUSE_MS_MIN = 100
 const PAUSE_MS_MAX = 2_000
-/**
- * Errors that will not pass. A node may not have learnt of a new grant yet, so they are retried.
- */
+/** These errors end the mirror after `FINAL_TRIES`: a node may not know of a new grant yet. */
 const FINAL: ReadonlySet<unknown> = new Set([
   'CASSIO_FORBIDDEN',
   'CASSIO_UNAUTHORIZED',

@@ -27,7 +27,7 @@ export class Monitor {
     private readonly ports: CheckPorts,
     private readonly onChange: () => void,
   ) {
-    // A program that reports its own failure means it.
+    // A failure that the program reports itself counts at once.
     const failures = check.target.type === 'ttl' ? 1 : check.failures
     this.core = new CheckCore({ ...check, failures }, ports.clock.monotonicMs())
   }

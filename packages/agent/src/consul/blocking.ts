@@ -9,11 +9,11 @@ export interface Reading {
   readonly datacenter: string
 }
 
-/** These are Consul's. */
+/** The default and the limit of the parameter `wait`, as in Consul. */
 const WAIT_MS_DEFAULT = 300_000
 const WAIT_MS_MAX = 600_000
 
-/** Ignoring one of these would return something else than was asked for. */
+/** These parameters are refused, because an answer that ignored them would be wrong. */
 const UNSUPPORTED = ['filter', 'peer', 'acquire', 'release']
 
 /** @throws HttpError for parameters that the agent cannot honour. */

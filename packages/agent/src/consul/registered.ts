@@ -6,7 +6,7 @@ import { isRefusal, type Registrar } from '../services/registrar'
 import { readRegistration } from './registration-form'
 
 /** A registration waits this long for the cluster, so that a missing grant can be reported. */
-const VERDICT_MS = 1_000
+const REFUSAL_WAIT_MS = 1_000
 
 interface Saved {
   readonly bodies: readonly unknown[]
@@ -57,7 +57,7 @@ export class Registered {
   /** @throws CassioError CASSIO_INVALID, CASSIO_FORBIDDEN, CASSIO_REFUSED; HttpError 403. */
   async add(body: unknown): Promise<void> {
     const { key, definition } = this.register(body)
-    await Promise.all([this.save(), this.registrar.tried(VERDICT_MS)])
+    await Promise.all([this.save(), this.registrar.tried(REFUSAL_WAIT_MS)])
     const failure = this.registrar.failures.get(key)
     if (!isRefusal(failure)) return
     await this.remove(definition.id)

@@ -34,7 +34,7 @@ export interface Stored {
   readonly notation: () => unknown
 }
 
-/** A mirror that is cut off reports each of its attempts. */
+/** A mirror that is cut off reports each attempt. At most one is logged in this time. */
 const PROBLEM_EVERY_MS = 60_000
 
 /** One mirror of the agent. */

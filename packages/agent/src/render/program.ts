@@ -48,7 +48,7 @@ export class Program {
     }
   }
 
-  /** Probes for `probeMs`. The program may be down at first, as in a restart, but not at the end. */
+  /** Probes for `probeMs`. The program may be down at first, but not at the end. */
   async observe(): Promise<Obstacle | undefined> {
     if (this.settings.probe === undefined) return undefined
     const { clock, timers } = this.ports

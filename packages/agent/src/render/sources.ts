@@ -45,7 +45,7 @@ interface Followed {
   failure?: Error
 }
 
-/** Reads sources from mirrors and queries, which it opens on demand, and reports changes of what was read. */
+/** Reads sources from mirrors and queries, opens them on demand, and reports their changes. */
 export class Sources {
   private readonly followed = new Map<string, Followed>()
   private readonly queries = new Map<string, Query>()

@@ -34,7 +34,7 @@ export function readVerdict(value: unknown): Verdict | undefined {
  * Finds a verdict whose changes are all in `data`, and not all in the good file already.
  *
  * A hash of all data would not do: the next health change would alter it, and release the value.
- * Nor may one matching key be enough: after the bad key is mended, the others must be free.
+ * Nor may one matching key be enough: after the bad key is fixed, the others must go out.
  */
 export function findVerdict(
   verdicts: readonly Verdict[],

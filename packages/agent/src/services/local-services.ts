@@ -6,7 +6,7 @@ import { type CheckPorts, Monitor } from '../checks/monitor'
 import type { Definition, Place } from './definition'
 import type { Registrar } from './registrar'
 
-/** A lease has at most 10,000 keys, and deleted ones count for some seconds. */
+/** The services of one host. It is half the keys of a lease, where deleted ones count for 10 s. */
 export const SERVICES_MAX = 5_000
 
 export interface LocalService {

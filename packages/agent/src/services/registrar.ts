@@ -43,7 +43,7 @@ export class Registrar {
   /** The fence of the run that was lost, while another process may hold the lease. */
   private lostFence: bigint | undefined
   private isRunning = false
-  private hasNews = false
+  private hasChanged = false
   private isLeaving = false
   private isClosed = false
   private waiting: (() => void)[] = []
@@ -101,7 +101,7 @@ export class Registrar {
   }
 
   private wake(): void {
-    this.hasNews = true
+    this.hasChanged = true
     this.rest.wake()
     if (!this.isRunning) void this.run()
   }
@@ -109,12 +109,12 @@ export class Registrar {
   private async run(): Promise<void> {
     this.isRunning = true
     let backoffMs = BACKOFF_MS_MIN
-    while (!this.isClosed && (this.hasNews || this.unwritten.size > 0)) {
+    while (!this.isClosed && (this.hasChanged || this.unwritten.size > 0)) {
       const waiting = this.waiting.splice(0)
-      this.hasNews = false
+      this.hasChanged = false
       await this.pass()
       for (const done of waiting) done()
-      if (this.hasNews || this.unwritten.size === 0 || this.isClosed) continue
+      if (this.hasChanged || this.unwritten.size === 0 || this.isClosed) continue
       const isRefused = [...this.unwritten].every((key) => isRefusal(this.failures.get(key)))
       // The random part spreads the hosts that have lost their leases in the same outage.
       const pauseMs = (isRefused ? REFUSED_PAUSE_MS : backoffMs) * (0.5 + this.ports.random.unit())

@@ -20,7 +20,7 @@ export interface RegistrationOptions extends Omit<RegistrarOptions, 'leaseName'>
   readonly place: Place
 }
 
-/** The last words of the routes by which programs report to ttl checks. */
+/** The status that a program reports to a ttl check, by the last part of the route. */
 export const REPORTS: Readonly<Record<string, CheckStatus>> = Object.freeze({
   pass: 'passing',
   warn: 'warning',

@@ -27,7 +27,7 @@ export interface HeldLeaseTerms extends LeaseRunParams {
   readonly onOver: (lease: HeldLease) => void
 }
 
-/** A call gets the client's time limit once more for each this many writes. */
+/** A call's time limit grows by the client's `timeoutMs` for every 80 writes. */
 const WRITES_PER_TIMEOUT = 80
 
 /**

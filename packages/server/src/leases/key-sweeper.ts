@@ -5,7 +5,7 @@ import { keysOf, type LeaseRun } from './lease-record'
 import type { LeaseStore } from './lease-store'
 import { Slots } from './slots'
 
-/** At most this many keys are deleted at a time, over all leases. Beats queue behind no more. */
+/** At most this many keys are deleted at a time, over all leases, so that beats get through. */
 const KEYS_AT_A_TIME = 96
 /** Each of them takes at least this long, which limits the rate to 8,000 keys a second. */
 const KEY_MS_MIN = 12

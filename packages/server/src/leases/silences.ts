@@ -4,7 +4,7 @@ const OWN_BEAT_LATE_MS = 2_500
 const READ_EVERY_MS = { min: 250, max: 2_000 }
 /** A holder beats three times within its time to live. After half of that time a beat is overdue. */
 const OVERDUE_SHARE = 0.5
-/** With fewer leases, it says nothing about the network that most of them are silent. */
+/** Below this number of leases, the silence of most of them does not indicate a network fault. */
 const MANY_LEASES = 10
 /** The extra wait for many silent leases. A longer one would keep dead programs listed too long. */
 const MANY_SILENT_MS_MAX = 5_000
