@@ -10,6 +10,14 @@ export const ELEMENTS_MAX = 1_000_000
 /** How deeply arrays and maps may nest. */
 export const DEPTH_MAX = 64
 
+/** The decoder reads texts of up to this size by itself. */
+const SHORT_TEXT_BYTES = 64
+/** The types of texts whose length takes one byte, and four. */
+const TEXT_8 = 0xd9
+const TEXT_32 = 0xdb
+/** U+FEFF in UTF-8. */
+const MARK = [0xef, 0xbb, 0xbf] as const
+
 /**
  * The packer for control messages and users' values. `moreTypes` preserves Set, Date, bigint and
  * typed arrays. Records are off, so each message can be read without any other.
@@ -40,10 +48,11 @@ export function unpack(
   bytes: Buffer,
   limits?: { elementsMax?: number; depthMax?: number },
 ): unknown {
-  const fault = messagePackFault(bytes, limits)
+  const marked: number[] = []
+  const fault = messagePackFault(bytes, limits, marked)
   if (fault !== undefined) throw new RangeError(`not a valid MessagePack value: ${fault}`)
   try {
-    return packr.unpack(bytes)
+    return packr.unpack(marked.length === 0 ? bytes : withSpareMarks(bytes, marked))
   } catch (error) {
     throw new RangeError('not a valid MessagePack value', { cause: error })
   }
@@ -53,12 +62,14 @@ export function unpack(
  * Checks bytes without decoding them and without recursion. This protects the decoder, which
  * allocates memory for every announced element: 73 KB of nested array headers once grew to 1.4 GB
  * (msgpackr's pull request 200). The limit applies to the whole message, not to each array.
+ * @param marked Gets the offsets of the texts for which `losesMark` holds.
  * @returns undefined if the bytes are exactly one value within the limits, otherwise what is wrong.
  * @see https://github.com/msgpack/msgpack/blob/master/spec.md
  */
 export function messagePackFault(
   bytes: Buffer,
   { elementsMax = ELEMENTS_MAX, depthMax = DEPTH_MAX } = {},
+  marked?: number[],
 ): string | undefined {
   const end = bytes.length
   /**
@@ -82,6 +93,7 @@ export function messagePackFault(
     pending[level]! -= 1
     const head = at < end ? readHead(bytes, at, end) : undefined
     if (head === undefined) return 'it ends in the middle or has an unknown type'
+    if (head.next - at > SHORT_TEXT_BYTES && losesMark(bytes, at, head.next)) marked?.push(at)
     at = head.next
     elements += 1
     outstanding += head.children - 1
@@ -93,6 +105,33 @@ export function messagePackFault(
     }
   }
   return at === end ? undefined : 'bytes follow the value'
+}
+
+/**
+ * Whether a value is a text whose first character, U+FEFF, the decoder would drop. It reads long
+ * texts by a TextDecoder, which takes this character for a byte order mark.
+ */
+function losesMark(bytes: Buffer, at: number, next: number): boolean {
+  const type = bytes[at]!
+  if (type < TEXT_8 || type > TEXT_32) return false
+  const body = at + 1 + 2 ** (type - TEXT_8)
+  const isMark =
+    bytes[body] === MARK[0] && bytes[body + 1] === MARK[1] && bytes[body + 2] === MARK[2]
+  return isMark && next - body > SHORT_TEXT_BYTES
+}
+
+/** Puts another mark in front of each text at these offsets, for the decoder to drop. */
+function withSpareMarks(bytes: Buffer, offsets: readonly number[]): Buffer {
+  const parts: Buffer[] = []
+  let from = 0
+  for (const at of offsets) {
+    const lengthBytes = 2 ** (bytes[at]! - TEXT_8)
+    const head = Buffer.from([TEXT_32, 0, 0, 0, 0, ...MARK])
+    head.writeUInt32BE(bytes.readUIntBE(at + 1, lengthBytes) + MARK.length, 1)
+    parts.push(bytes.subarray(from, at), head)
+    from = at + 1 + lengthBytes
+  }
+  return Buffer.concat([...parts, bytes.subarray(from)])
 }
 
 export interface Head {

@@ -202,3 +202,11 @@ describe('message pack', () => {
     expect(copy.toString()).toBe('abc')
   })
 })
+
+test('message pack: texts that begin with U+FEFF: keep it at every length', () => {
+  for (const length of [0, 28, 29, 60, 61, 62, 63, 252, 253, 65_532, 65_533]) {
+    const text = `\ufeff${'x'.repeat(length)}`
+    const value = { [text]: [text, `\ufeff${text}`, 7] }
+    expect([length, unpack(pack(value))]).toEqual([length, value])
+  }
+})
