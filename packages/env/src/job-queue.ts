@@ -1,5 +1,5 @@
 import { canceledError } from './job-errors'
-import type { Timers } from './timers'
+import type { Timer, Timers } from './timers'
 import type { JobOptions, WorkerHandle } from './workers'
 
 /** Runs the jobs of one handle, on the event loop or on a thread. */
@@ -8,7 +8,7 @@ export interface JobRunner {
   perform(job: unknown, options: JobOptions): Promise<unknown>
   /** Asks the running job to end. */
   cancel(): void
-  /** Frees what the jobs ran on. Called once, when no job is running. */
+  /** Frees what the jobs ran on. A job that is still running on a thread fails. */
   stop(): Promise<void>
 }
 
@@ -25,6 +25,7 @@ export class JobQueue implements WorkerHandle {
   private working = false
   private closed: Promise<void> | undefined
   private whenIdle: (() => void) | undefined
+  private grace: Timer | undefined
 
   constructor(
     private readonly runner: JobRunner,
@@ -43,9 +44,12 @@ export class JobQueue implements WorkerHandle {
     })
   }
 
-  cancel(): void {
+  cancel(graceMs?: number): void {
     for (const queued of this.waiting.splice(0)) this.drop(queued)
-    if (this.working) this.runner.cancel()
+    if (!this.working) return
+    this.runner.cancel()
+    if (graceMs === undefined) return
+    this.grace ??= this.timers.after(graceMs, () => void this.runner.stop())
   }
 
   close(): Promise<void> {
@@ -63,6 +67,8 @@ export class JobQueue implements WorkerHandle {
       } catch (error) {
         queued.reject(error)
       }
+      this.grace?.cancel()
+      this.grace = undefined
     }
     this.working = false
     this.whenIdle?.()

@@ -73,8 +73,11 @@ export interface WorkerHandle {
    *   named 'DataCloneError' when the job is not plain data.
    */
   run(job: unknown, options?: JobOptions): Promise<unknown>
-  /** Asks the running job to end, and drops those that wait. All promises still settle. */
-  cancel(): void
+  /**
+   * Asks the running job to end, and drops those that wait. All promises still settle.
+   * @param graceMs If the job has not ended after this time, its thread is ended by force.
+   */
+  cancel(graceMs?: number): void
   /**
    * Cancels all jobs, waits until the running one has settled, and ends the thread. May be called
    * twice.

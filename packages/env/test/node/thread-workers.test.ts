@@ -52,6 +52,12 @@ describe('thread workers', () => {
     expect(begun).toEqual(['begun'])
   })
 
+  it('thread workers: a job ignores cancel: its thread is ended after the grace', async () => {
+    const running = handle.run({ type: 'busyForEver' }, { onProgress: () => handle.cancel(10) })
+    await expect(running).rejects.toMatchObject({ code: 'EWORKER' })
+    expect(await handle.run({ type: 'echo', value: 1 })).toBe(1)
+  })
+
   it('thread workers: transfer: the bytes have left', async () => {
     const bytes = new Uint8Array(8).fill(1)
     const summing = handle.run({ type: 'sum', bytes }, { transfer: [bytes.buffer] })

@@ -70,6 +70,10 @@ const REQUEST_BYTES_MAX = 64 * 1024 * 1024
 const STREAMS_MAX = 50_000
 /** The thread reports a timeout with its cause. The node's own timer leaves it this long to. */
 const GRACE_MS = 200
+/** A thread is stuck if it stays busy this long after all deadlines. A new index may need that. */
+const STUCK_MS = 30_000
+/** A thread that has not ended this long after `close` is ended by force. */
+const CLOSE_MS = 1_000
 
 /**
  * A view on its thread, from the node's side. The node answers each request by its deadline, even
@@ -88,13 +92,15 @@ export class NodeView {
   private readonly followed = new Map<number, Followed>()
   private pendingBytes = 0
   private lastId = 0
+  /** When the thread must have answered the last ping. Undefined if it has. */
+  private pongByMs: number | undefined
   private post: (message: unknown) => void = () => {}
 
   constructor(
     private readonly node: NodeContext,
     { workers, random }: Pick<Ports, 'workers' | 'random'>,
   ) {
-    const { timers, repeatedLines } = node.transport
+    const { timers } = node.transport
     this.store = new StoreCalls(node)
     this.outbox = new Outbox(timers, (messages) => this.deliver(messages))
     const job: ViewJob = {
@@ -111,12 +117,7 @@ export class NodeView {
         for (const message of withBuffers(messages as FromView[])) this.take(message)
       },
     })
-    const onDeath = ({ message: reason }: Error) => {
-      if (this.error === undefined) repeatedLines.warn('the SQL view has failed', { reason })
-      const message = `this node's SQL view has failed: ${reason}`
-      const advice = 'Try again: the node opens a new view.'
-      this.fail(new CassioError('CASSIO_UNAVAILABLE', message, { advice }))
-    }
+    const onDeath = ({ message }: Error) => this.fail(this.error ?? this.failure(message))
     this.ended = running.catch(onDeath).then(() => this.worker.close())
   }
 
@@ -167,6 +168,21 @@ export class NodeView {
     }
   }
 
+  /**
+   * Call it every few seconds. It closes the view if its thread is stuck. SQLite cannot stop within
+   * one call of a function, and `instr` on megabytes takes many minutes.
+   */
+  checkThread(): void {
+    const nowMs = this.node.nowMs()
+    if (this.pongByMs === undefined) {
+      const deadlines = [...this.pending.values()].map(({ deadlineMs }) => deadlineMs)
+      this.pongByMs = Math.max(nowMs, ...deadlines) + STUCK_MS
+      this.send({ type: 'ping' })
+    } else if (nowMs >= this.pongByMs && this.error === undefined) {
+      void this.close(this.failure('a statement could not be stopped'))
+    }
+  }
+
   /** Ends all subscriptions. */
   endStreams(error: CassioError): void {
     for (const id of [...this.followed.keys()]) this.end(id, error)
@@ -176,7 +192,7 @@ export class NodeView {
   close(error: CassioError): Promise<void> {
     if (this.error === undefined) {
       this.deliver([{ type: 'close' }])
-      this.worker.cancel()
+      this.worker.cancel(CLOSE_MS)
       this.fail(error)
     }
     return this.ended
@@ -211,6 +227,7 @@ export class NodeView {
     if (this.error !== undefined) return
     // The view opens with the first delivery, which also sets the thread's clock.
     if (message.type === 'started') this.deliver([])
+    else if (message.type === 'pong') this.pongByMs = undefined
     else if (message.type === 'call') void this.serve(message.id, message.call)
     else if (message.type === 'answer') this.settle(message.id)?.resolve(message.answer)
     else if (message.type === 'following') this.settle(message.id)?.resolve(message.name)
@@ -282,6 +299,14 @@ export class NodeView {
     if (request === undefined) followed?.listener.onEnd(error)
     else if (!request.mayBeApplied) request.reject(error)
     else request.reject(errorFromWire({ ...errorToWire(error), ...MAY_BE_APPLIED }))
+  }
+
+  /** Logs a failure of the thread, and returns the error for callers. */
+  private failure(reason: string): CassioError {
+    this.node.transport.repeatedLines.warn('the SQL view has failed', { reason })
+    const message = `this node's SQL view has failed: ${reason}`
+    const advice = 'Try again: the node opens a new view.'
+    return new CassioError('CASSIO_UNAVAILABLE', message, { advice })
   }
 
   private fail(error: CassioError): void {

@@ -11,7 +11,7 @@ import { Unsent, type UnsentTotal } from './unsent'
 
 /** A view is closed when it has had no request and no subscriber for this long. */
 const IDLE_MS = 600_000
-/** How often the service looks whether to close the view, or to replace one that has failed. */
+/** How often the service checks whether the view is idle, stuck or has failed. */
 const LOOK_EVERY_MS = 5_000
 
 const QUESTIONS = {
@@ -142,6 +142,7 @@ export class SqlService {
     this.look = undefined
     if (node.isStopping || view === undefined) return
     const nowMs = node.transport.time.refresh()
+    view.checkThread()
     if (this.isKept) this.keepOpen()
     else if (view.isUsed || (view.error === undefined && nowMs - this.usedMs < IDLE_MS)) {
       if (view.isUsed) this.usedMs = nowMs

@@ -30,22 +30,30 @@ function clientOf(cluster: SimulatedCluster, node: number): Promise<CassioClient
 function watchThreads(cluster: SimulatedCluster, node: number) {
   const { workers } = cluster.machine(node).ports
   const start = workers.start.bind(workers)
-  const threads = { started: 0, closed: 0, kill: () => {} }
+  const threads = { started: 0, closed: 0, kill: () => {}, freeze: () => {} }
   workers.start = (entry) => {
     const handle = start(entry)
     if (entry.name !== 'runSqlView') return handle
     threads.started += 1
     let isDead = false
+    let kill = () => {}
     return {
       run: (job, options) =>
         new Promise((resolve, reject) => {
-          threads.kill = () => {
+          kill = () => {
             isDead = true
             reject(new Error('EWORKER: the thread died'))
           }
-          handle.run(job, options).then(resolve, reject)
+          threads.kill = kill
+          let isFrozen = false
+          threads.freeze = () => {
+            isFrozen = true
+          }
+          const onStart = (send: (message: unknown) => void) =>
+            options?.onStart?.((message) => isFrozen || send(message))
+          handle.run(job, { ...options, onStart }).then(resolve, reject)
         }),
-      cancel: () => handle.cancel(),
+      cancel: (graceMs) => (graceMs === undefined ? handle.cancel() : kill()),
       close: async () => {
         threads.closed += 1
         if (!isDead) await handle.close()
@@ -203,6 +211,18 @@ describe('sql: through the SDK', () => {
       await cluster.advance(3_000)
       expect(reader.events.map(({ type }) => type)).toEqual(['rows', 'insert'])
       expect(threads.started).toBe(2)
+    }))
+
+  test('sql: the thread is stuck in a statement: it is ended, and a new one takes over', () =>
+    withCluster({ nodes: 1 }, async (cluster) => {
+      const threads = watchThreads(cluster, 0)
+      const client = await connectClient(cluster)
+      await cluster.run(client.sql.query('SELECT 1'))
+      threads.freeze()
+      expect((await failure(cluster.run(client.sql.query('SELECT 1')))).code).toBe('CASSIO_TIMEOUT')
+      await cluster.advance(40_000)
+      expect(await cluster.run(client.sql.query('SELECT 1 AS one'))).toEqual([{ one: 1 }])
+      expect(threads).toMatchObject({ started: 2, closed: 1 })
     }))
 
   test('sql: a read-only contact point: answers queries, and writes go to another node', () =>

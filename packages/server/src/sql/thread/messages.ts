@@ -37,6 +37,7 @@ export type ToView =
   | { readonly type: 'unsubscribe'; readonly id: number }
   | { readonly type: 'result'; readonly id: number; readonly result: unknown }
   | { readonly type: 'fault'; readonly id: number; readonly error: WireError }
+  | { readonly type: 'ping' }
   | { readonly type: 'close' }
 
 /** What the view asks of the cluster. `cursor` names one watch or scan. */
@@ -55,6 +56,7 @@ export type StoreCall =
 
 export type FromView =
   | { readonly type: 'started' }
+  | { readonly type: 'pong' }
   | { readonly type: 'answer'; readonly id: number; readonly answer: Encoded }
   /** `name` is the view's id of the subscription. Null: there is none to resume. */
   | { readonly type: 'following'; readonly id: number; readonly name: string | null }

@@ -83,6 +83,9 @@ class ViewThread {
     if (message.type === 'close') {
       engine.close()
       this.end()
+    } else if (message.type === 'ping') {
+      this.send({ type: 'pong' })
+      this.outbox.flush()
     } else if (message.type === 'request') void this.serve(message, engine)
     else if (message.type === 'recheck') this.subscriptions.get(message.id)?.recheck(message.access)
     else if (message.type === 'unsubscribe') this.unsubscribe(message.id)
