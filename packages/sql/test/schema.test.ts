@@ -105,6 +105,26 @@ describe('sql: schemas', () => {
       expect(world.stored('sql/apps/a')).toBeUndefined()
     }))
 
+  test('sql: a new column or index that the rows do not fit: refused, and no row vanishes', () =>
+    inWorld(async (world) => {
+      const apply = (sql: string) => failure(world.sql.applySchema({ sql, drop: true }))
+      await apply(withColumn('age TEXT'))
+      await world.write("INSERT INTO users (name, age) VALUES ('a', 'old')")
+      await apply(SHOP)
+      for (const [sql, expected] of [
+        [withColumn('age INTEGER'), 'the column age is not of the type INTEGER'],
+        [withColumn("age TEXT CHECK (age <> 'old')"), 'CHECK constraint failed'],
+        [withColumn('rank INT DEFAULT 0 CHECK (rank > 0)'), 'CHECK constraint failed'],
+        [`${SHOP} CREATE INDEX i ON users (name ->> 'a')`, 'malformed JSON'],
+      ] as const) {
+        expect(await apply(sql)).toMatch(new RegExp(`^CASSIO_INVALID: rows of users.*${expected}`))
+        expect(await failure(world.sql.planSchema({ sql }))).toMatch(expected)
+        expect(await world.rows('SELECT * FROM users')).toEqual([[1, 'a', 0]])
+      }
+      expect(await apply(withColumn('age TEXT'))).toBe('no error')
+      expect(await world.rows('SELECT age FROM users')).toEqual([['old']])
+    }))
+
   test('sql: a stored value that is not a schema: reported, and can be replaced', () =>
     inWorld(async (world) => {
       world.store.set('sql/.schema', 'hello')

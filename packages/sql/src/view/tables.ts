@@ -151,8 +151,7 @@ export class Tables {
     try {
       if (parsed.row !== undefined) rows.put(parsed.row)
     } catch (error) {
-      const isOfRow = error instanceof DatabaseError && error.failure !== 'memory'
-      if (!isOfRow || this.db.isBroken) throw error
+      if (!this.isFaultOfRow(error)) throw error
       parsed = { reason: error.message }
     }
     const key = parsed.row === undefined ? parseRowKey(rows.table, name) : undefined
@@ -190,6 +189,44 @@ export class Tables {
     }
   }
 
+  /**
+   * Gives a table its next definition on trial, and rolls back.
+   * @returns why one of its rows would then be skipped; undefined if all fit.
+   */
+  misfitOf(next: Table): string | undefined {
+    const { db } = this
+    const old = this.schema.tables.get(next.name)
+    if (old === undefined) return undefined
+    let rows: TableRows | undefined
+    db.run('BEGIN')
+    try {
+      this.replace(old, next)
+      for (const { name, sql } of next.indexes) {
+        db.run(`DROP INDEX IF EXISTS ${quoted(name)}`)
+        db.run(sql)
+      }
+      rows = new TableRows(db, next)
+      // These values have fields that may be the new columns.
+      for (const [name, { value, isRow }] of this.keys.get(next.name)?.loose ?? []) {
+        if (!isRow) continue
+        const parsed = parseRow(next, name, fieldsOf(value))
+        if (parsed.row === undefined) return parsed.reason
+        rows.put(parsed.row)
+      }
+      return undefined
+    } catch (error) {
+      if (!this.isFaultOfRow(error)) throw error
+      return error.message
+    } finally {
+      rows?.free()
+      if (db.isInTransaction) db.run('ROLLBACK')
+    }
+  }
+
+  private isFaultOfRow(error: unknown): error is DatabaseError {
+    return error instanceof DatabaseError && error.failure !== 'memory' && !this.db.isBroken
+  }
+
   /** Copies the rows, because ALTER TABLE could add columns only at the end. */
   private replace(old: Table | undefined, table: Table): void {
     const { db } = this
@@ -197,7 +234,8 @@ export class Tables {
     if (old !== undefined) db.run(`ALTER TABLE ${name} RENAME TO cassio_old`)
     db.run(table.sql)
     if (old === undefined) return
-    const columns = old.columns.map((column) => quoted(column.name)).join(', ')
+    const kept = old.columns.filter((a) => table.columns.some((b) => a.name === b.name))
+    const columns = kept.map((column) => quoted(column.name)).join(', ')
     db.run(`INSERT INTO ${name} (${columns}) SELECT ${columns} FROM cassio_old`)
     db.run('DROP TABLE cassio_old')
   }

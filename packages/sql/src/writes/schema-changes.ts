@@ -13,17 +13,23 @@ import type { FoundKey } from '../ports'
 import { prefixOf, SCHEMA_KEY } from '../rows'
 import { parseSchema } from '../schema/parse-schema'
 import { planSchema } from '../schema/plan-schema'
-import { EMPTY_SCHEMA, type Schema } from '../schema/schema'
-import type { Deadline } from '../statements/statements'
+import { EMPTY_SCHEMA, type Schema, type Table } from '../schema/schema'
+import type { KeyTableNames } from '../statements/requests'
+import type { Deadline, Statements } from '../statements/statements'
 import { readSchema, type ViewOwner } from '../view/view'
 import type { Seen } from './seen'
 
-type Owner = Pick<ViewOwner, 'store' | 'ports' | 'limits' | 'openDatabase'>
+interface Owner extends Pick<ViewOwner, 'store' | 'ports' | 'limits' | 'openDatabase'> {
+  whenReady<Result>(
+    needs: { readonly tables: KeyTableNames; readonly deadline: Deadline },
+    run: (statements: Statements) => Result,
+  ): Promise<Result>
+}
 
 /** The rows of a dropped table are deleted in transactions of this many. */
 const DELETES_PER_COMMIT = 256
 
-/** Compares a schema with the stored one. It needs no view. */
+/** Compares a schema with the stored one, and with the rows of the view. */
 export async function planChange(
   owner: Owner,
   params: SqlSchemaParams,
@@ -40,7 +46,24 @@ export async function planChange(
   } catch {
     // A value that is not a schema declares no tables, and may be replaced.
   }
-  return { plan: planSchema(old, next), found }
+  const plan = planSchema(old, next)
+  for (const table of next.tables.values()) {
+    const grows = plan.steps.some((step) => step.table === table.name && step.action === 'add')
+    if (grows && old.tables.has(table.name)) await checkRows(owner, table, deadline)
+  }
+  return { plan, found }
+}
+
+/** Views skip a row that does not fit its table, so a new column or index could hide rows. */
+async function checkRows(owner: Owner, table: Table, deadline: Deadline): Promise<void> {
+  const reason = await owner.whenReady({ tables: [], deadline }, ({ view }) =>
+    view.tables.misfitOf(table),
+  )
+  if (reason === undefined) return
+  const advice =
+    'Change these rows first, or the new column or index. The values of a dropped column stay ' +
+    'in the rows, so a column of another type needs another name.'
+  throw invalid(`rows of ${table.name} do not fit the new schema: ${reason}`, advice)
 }
 
 /** Replaces the stored schema if it is still the one that the plan was made for. */
