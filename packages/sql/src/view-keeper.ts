@@ -24,7 +24,7 @@ export interface Needs {
 /** A failure to reach the cluster is reported for this long. */
 const PROBLEM_MS = 10_000
 
-/** Has the present view, replaces it when needed, and connects it with those who wait for it. */
+/** Owns the view, replaces it when it is outdated, and wakes the requests that wait for it. */
 export class ViewKeeper implements ViewOwner, WriterOwner, SubscriptionsOwner {
   readonly oversized: Oversized
   readonly subscriptions = new Subscriptions(this)

@@ -2,6 +2,9 @@ import type { SqlTableEvent } from '@cassiopeia/protocol'
 import { LiveQuery } from '../src/live/live-query'
 import { failure, inWorld, Replay } from './world'
 
+const insertUsers = (count: number) =>
+  `INSERT INTO users (name) VALUES ${new Array(count).fill("('a')").join()}`
+
 describe('sql: subscriptions', () => {
   afterEach(() => jest.restoreAllMocks())
 
@@ -142,6 +145,43 @@ describe('sql: subscriptions', () => {
       expect(world.sql.resume({ id: first.id, from: 0 }, replay.listener)).toBeDefined()
       await world.sleep(200)
       expect([replay.rows.flat().sort(), replay.faults]).toEqual([[1, 2, 3], []])
+    }))
+
+  test('sql: at the limit, with an idle subscription of the same text: a new one replaces it', () =>
+    inWorld(
+      async (world) => {
+        const replay = new Replay()
+        const idle = await world.sql.subscribe({ sql: 'SELECT ?', params: [1] }, () => {})
+        idle.close()
+        await world.sql.subscribe({ sql: 'SELECT ?', params: [2] }, replay.listener)
+        expect(replay.rows).toEqual([[2]])
+      },
+      { subscriptionsMax: 1 },
+    ))
+
+  test('sql: one write makes a result far too large: the runs for its rows stop at the limit', () =>
+    inWorld(
+      async (world) => {
+        const replay = new Replay()
+        await world.sql.subscribe({ sql: 'SELECT zeroblob(400000) FROM users' }, replay.listener)
+        const update = jest.spyOn(LiveQuery.prototype, 'update')
+        await world.write(insertUsers(100))
+        await world.sleep(200)
+        expect(update.mock.calls.length).toBe(3)
+        expect(replay.faults).toEqual(['CASSIO_REFUSED: the result has more than 1 MiB'])
+      },
+      { resultBytesMax: 2 ** 20 },
+    ))
+
+  test("sql: a quote in a parameter of Tcl's kind: it hides no subquery", () =>
+    inWorld(async (world) => {
+      const replay = new Replay()
+      await world.write(insertUsers(1))
+      const sql = "SELECT $a('), (SELECT name FROM users ORDER BY id DESC), $b(') FROM users"
+      await world.sql.subscribe({ sql, params: [7, 1] }, replay.listener)
+      await world.write("INSERT INTO users (name) VALUES ('b')")
+      await world.sleep(200)
+      expect(replay.rows.join(' ')).toBe('7,b,1 7,b,1')
     }))
 
   test('sql: a table is followed: its keys are reported; so are tables over keys', () =>

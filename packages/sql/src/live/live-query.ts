@@ -1,6 +1,6 @@
 import type { SqlValue } from '@cassiopeia/protocol'
 import { invalid } from '../errors'
-import { fingerprint, type Row } from '../rows'
+import { fingerprint } from '../rows'
 import type { Compiled } from '../statements/compile'
 import { notAQuery, type ResultBudget, type Statements } from '../statements/statements'
 import type { RowChange } from '../view/tables'
@@ -16,8 +16,8 @@ export interface Member {
 }
 
 /**
- * The statements for one text, which all subscriptions with this text share. Its methods that run
- * them need `Statements.guarded` around them.
+ * The compiled statements of one text. All subscriptions with this text share them. Call the
+ * constructor, `refresh` and `update` within `Statements.guarded`.
  */
 export class LiveQuery<Each extends Member> {
   readonly compiled: Compiled
@@ -90,12 +90,9 @@ export class LiveQuery<Each extends Member> {
   }
 
   /** Runs the query for one row of the table. */
-  update({ values, result }: Member, key: readonly SqlValue[]): void {
-    let found: Row | undefined
-    this.byRows!.one.statement.each([...values, ...key], (row) => {
-      found = row.slice(0, -key.length)
-    })
-    result.set(fingerprint(key), found)
+  update({ values, result }: Member, key: readonly SqlValue[], budget: ResultBudget): void {
+    const [row] = this.statements.collect(this.byRows!.one, [...values, ...key], budget)
+    result.set(fingerprint(key), row?.slice(0, -key.length))
   }
 
   free(): void {
@@ -115,7 +112,7 @@ export class LiveQuery<Each extends Member> {
     }
   }
 
-  /** SQLite converts a parameter of another type than the column's, so that one may match any. */
+  /** SQLite converts a parameter whose type is not the column's, so such a member has no route. */
   private routeOf({ values }: Member): string {
     const plan = this.byRows?.plan
     if (plan?.route === undefined) return ''

@@ -98,11 +98,9 @@ function numberParameters(tokens: readonly Token[]): Map<Token, number> {
   const numbers = new Map<Token, number>()
   const named = new Map<string, number>()
   let count = 0
-  for (const [i, token] of tokens.entries()) {
-    const { kind, text, to } = token
+  for (const token of tokens) {
+    const { kind, text } = token
     if (kind !== 'parameter') continue
-    // SQLite reads Tcl's `$a::b` and `$a(b)` as one name.
-    if (tokens[i + 1]?.from === to && /^[:(]/.test(tokens[i + 1]!.text)) return new Map()
     const number = /^\?\d/.test(text) ? Number(text.slice(1)) - 1 : (named.get(text) ?? count)
     if (text !== '?') named.set(text, number)
     numbers.set(token, number)

@@ -56,7 +56,7 @@ export class Subscriptions {
   private readonly queries = new Map<string, LiveQuery<Live>>()
   /** The queries that read each table. */
   private readonly readers = new Map<string, Set<LiveQuery<Live>>>()
-  /** Those that wait for a whole run. */
+  /** The subscriptions that wait for a whole run. */
   private readonly due = new Set<Live>()
   private bytes = 0
   private next: { readonly timer: Timer; readonly atMs: number } | undefined
@@ -163,12 +163,7 @@ export class Subscriptions {
     deadline: Deadline,
   ): Live {
     const { ports, limits } = this.owner
-    if (this.size >= limits.subscriptionsMax) this.endIdle()
-    if (this.size >= limits.subscriptionsMax) {
-      const advice = 'Close some, or use another node.'
-      throw refused(`the view already has ${limits.subscriptionsMax} subscriptions`, advice)
-    }
-    const id = uuidOf(ports.random.bytes(16))
+    const id = ports.random.bytes(16).toString('hex')
     const onEmpty = () => {
       if (!this.byId.has(id)) return
       live.idleTimer = ports.timers.after(IDLE_MS, () => this.end(live, undefined))
@@ -188,6 +183,12 @@ export class Subscriptions {
     this.byName.set(live.name, live)
     this.byId.set(id, live)
     try {
+      // The query has its new member by now, so the end of an idle one cannot free it.
+      if (this.size > limits.subscriptionsMax) this.endIdle()
+      if (this.size > limits.subscriptionsMax) {
+        const advice = 'Close some, or use another node.'
+        throw refused(`the view already has ${limits.subscriptionsMax} subscriptions`, advice)
+      }
       this.run(live, statements, deadline)
       live.result.begin()
       this.publish(live)
@@ -218,13 +219,14 @@ export class Subscriptions {
     this.schedule()
   }
 
-  /** @returns false if the rows are too many, or a run has failed. */
+  /** @returns false if the rows are too many or too large, or a run has failed. */
   private update(
     statements: Statements,
     query: LiveQuery<Live>,
     changes: readonly RowChange[],
     updated: Set<Live>,
   ): boolean {
+    const budget = budgetOf(ROW_RUNS_MAX, this.owner.limits.resultBytesMax)
     let runs = 0
     const updateAll = () =>
       changes.every((change) => {
@@ -232,7 +234,7 @@ export class Subscriptions {
         runs += lives.length
         if (runs > ROW_RUNS_MAX) return false
         for (const live of lives) {
-          query.update(live, change.key)
+          query.update(live, change.key, budget)
           updated.add(live)
         }
         return true
@@ -406,9 +408,4 @@ function rowsOf({ listeners, columns, result }: Live, skipsRows: boolean | undef
     rowIds: entries.map(({ rowId }) => rowId),
     changeId: result.changeId,
   }
-}
-
-/** Corrosion's clients parse the id as a UUID. */
-function uuidOf(bytes: Buffer): string {
-  return bytes.toString('hex').replace(/^(.{8})(.{4}).(.{3}).(.{3})/, '$1-$2-4$3-8$4-')
 }
