@@ -79,6 +79,41 @@ describe('sql: queries', () => {
       { queryBytesMax: 8 * 2 ** 20, resultBytesMax: 2 ** 20 },
     ))
 
+  test('sql: one row that repeats a large parameter: refused before all of it is copied', () =>
+    inWorld(async (world) => {
+      const sql = `SELECT ${new Array(100).fill('?1').join()}`
+      expect(await failure(world.rows(sql, [Buffer.alloc(2 ** 20)]))).toMatch('a value or row')
+    }))
+
+  test('sql: the plan of a write: it is a query, and changes no rows', () =>
+    inWorld(async (world) => {
+      const sql = 'EXPLAIN QUERY PLAN DELETE FROM apps WHERE user_id = 1'
+      expect(String(await world.rows(sql))).toMatch('apps_by_user')
+      const { results } = await world.write("INSERT INTO apps (id) VALUES ('a')", sql)
+      expect(results.map(({ rowsAffected }) => rowsAffected)).toEqual([1, 0])
+    }))
+
+  test('sql: a write to a table over keys that has the name of a declared one: refused', () =>
+    inWorld(async (world) => {
+      await world.write("INSERT INTO users (name) VALUES ('a')")
+      const params = { statements: [{ sql: 'DELETE FROM users' }], tables: { Users: 'user/' } }
+      expect(await failure(world.sql.write(params))).toMatch('read-only')
+      expect(await world.rows('SELECT count(*) FROM users')).toEqual([[1]])
+    }))
+
+  test('sql: text that is not UTF-8: a write refuses it instead of storing other text', () =>
+    inWorld(async (world) => {
+      const sql = "INSERT INTO users (name) VALUES (CAST(x'ff' AS TEXT))"
+      expect(await failure(world.write(sql))).toMatch(/CASSIO_INVALID.*not UTF-8/)
+      await world.write('INSERT INTO users (name) VALUES (char(65533))')
+    }))
+
+  test('sql: an object in the place of a seen: it is not taken for bytes', () =>
+    inWorld(async (world) => {
+      const after = [{ length: 4, ...[...Buffer.from('[""]')] }] as never
+      expect(await failure(world.sql.query({ sql: 'SELECT 1', after }))).toMatch('CASSIO_INVALID')
+    }))
+
   test('sql: a text: split into statements, and known as a write', () => {
     const text = `SELECT ';', "a;""b" -- ;\n; /* ; */ WITH replace(a) AS (SELECT 1) SELECT [;];;`
     expect(splitStatements(text)).toEqual([`SELECT ';', "a;""b"`, expect.stringMatching(/^WITH/)])

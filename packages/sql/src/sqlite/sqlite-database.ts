@@ -17,6 +17,8 @@ import { compile, Host, I32, I64 } from './host'
 const PROGRESS_STEPS = 200
 /** Values up to this size are bound without an allocation. */
 const SCRATCH_BYTES = 16 * 1024
+/** SQLite does not limit a row of a result, and its columns may all show one large value. */
+const ROW_BYTES_MAX = 4 * VALUE_BYTES_MAX
 const LIMITS = [
   [C.limitLength, VALUE_BYTES_MAX],
   [C.limitSqlLength, 2 * SQL_BYTES_MAX],
@@ -164,11 +166,7 @@ class SqliteDatabase implements Database {
         if (this.thrown !== undefined) throw this.thrown
         if (code === C.done) return
         if (code !== C.row) throw this.error(code)
-        if (onRow === undefined) continue
-        const row: SqlValue[] = []
-        const count = c.sqlite3_column_count(statement)
-        for (let i = 0; i < count; i += 1) row.push(this.read(c.sqlite3_column_value(statement, i)))
-        onRow(row)
+        onRow?.(this.readRow(statement))
       }
     } finally {
       this.thrown = undefined
@@ -177,6 +175,20 @@ class SqliteDatabase implements Database {
         c.sqlite3_clear_bindings(statement)
       }
     }
+  }
+
+  private readRow(statement: number): SqlValue[] {
+    const { c } = this
+    const row: SqlValue[] = []
+    const count = c.sqlite3_column_count(statement)
+    let bytes = 0
+    for (let i = 0; i < count; i += 1) {
+      const value = this.read(c.sqlite3_column_value(statement, i))
+      if (typeof value === 'string' || value instanceof Uint8Array) bytes += value.length
+      if (bytes > ROW_BYTES_MAX) throw new DatabaseError('size', 'a row is too large')
+      row.push(value)
+    }
+    return row
   }
 
   /** Calls SQLite. A trap or an overflow of the stack leaves its memory in an unknown state. */
@@ -238,7 +250,7 @@ class SqliteDatabase implements Database {
     const { heap } = this.host
     if (type === C.blob) return Buffer.from(heap.subarray(at, at + bytes))
     if (isExact && !isUtf8(heap.subarray(at, at + bytes))) {
-      throw new DatabaseError('other', 'a primary key has text that is not UTF-8; use a BLOB')
+      throw new DatabaseError('other', 'a row has text that is not UTF-8; store it as a BLOB')
     }
     return heap.toString('utf8', at, at + bytes)
   }

@@ -141,9 +141,10 @@ export function compile(
   Object.assign(authorizer, { writes, functions })
   const statement = db.prepare(sql)
   const reads = new Set(writes)
+  const isPlan = sql.startsWith(PLAN)
   let combinesRows = false
   try {
-    const program = db.prepare(`EXPLAIN ${sql.startsWith(PLAN) ? sql.slice(PLAN.length) : sql}`)
+    const program = db.prepare(`EXPLAIN ${isPlan ? sql.slice(PLAN.length) : sql}`)
     try {
       program.each([], ([, opcode, , root, database]) => {
         combinesRows ||= COMBINES.test(opcode as string)
@@ -161,6 +162,7 @@ export function compile(
   } finally {
     Object.assign(authorizer, { writes: new Set(), functions: new Set() })
   }
+  if (isPlan) writes.clear()
   return { sql, statement, reads, writes, functions, combinesRows }
 }
 

@@ -11,6 +11,7 @@ import { DatabaseError, type Guard } from '../database'
 import { formatBytes, invalid, refused } from '../errors'
 import { VALUE_BYTES_MAX } from '../options'
 import { bytesOf, prefixOf } from '../rows'
+import { upper } from '../tokens'
 import type { View, ViewOwner } from '../view/view'
 import { Authorizer, type Compiled, compile, statementIn } from './compile'
 import { bindValues, type KeyTableNames } from './requests'
@@ -132,6 +133,7 @@ export class Statements {
       const { statement, writes } = compiled
       const isWrite = writes.size > 0
       if (isWrite && !terms.mayWrite) throw notAQuery()
+      if (isWrite) checkTargets(writes, terms.tables)
       this.check(compiled, terms.access)
       const rows = this.collect(compiled, bindValues(statement.parameters, params), budget)
       return { columns: [...statement.columns], rows, isWrite }
@@ -205,6 +207,15 @@ export class Statements {
     const advice =
       'Declare tables by `cassio sql --schema FILE`. Tables over existing keys are read-only.'
     return invalid(message, view.schemaProblem ?? advice)
+  }
+}
+
+/** SQLite would change the declared table that has the same name as a table over keys. */
+function checkTargets(writes: ReadonlySet<string>, tables: KeyTableNames): void {
+  for (const [name] of tables) {
+    if (![...writes].some((table) => upper(table) === upper(name))) continue
+    const advice = 'To change the declared table of this name, give the keys another name.'
+    throw invalid(`${name} is a table over existing keys, and read-only`, advice)
   }
 }
 

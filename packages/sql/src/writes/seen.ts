@@ -58,8 +58,9 @@ export function hasSeen(view: View, { writeId, keys }: Seen, askedMs: number): b
 }
 
 function listIn(text: unknown): unknown[] {
+  if (typeof text !== 'string') return []
   try {
-    const list: unknown = JSON.parse(Buffer.from(text as string, 'base64url').toString())
+    const list: unknown = JSON.parse(Buffer.from(text, 'base64url').toString())
     return Array.isArray(list) && list.length <= LISTED_KEYS_MAX + 1 ? list : []
   } catch {
     return []

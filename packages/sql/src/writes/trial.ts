@@ -11,7 +11,7 @@ import {
 import { formatBytes, refused } from '../errors'
 import { type SqlLimits, WRITE_BYTES_MAX, WRITE_ROWS_MAX } from '../options'
 import type { FoundKey, SqlPorts } from '../ports'
-import { encodeRow, type Fields, fieldsOf, parseRow, type Row, rowKey } from '../rows'
+import { encodeRow, type Fields, fieldsOf, keyValues, parseRow, type Row, rowKey } from '../rows'
 import type { Table } from '../schema/schema'
 import type { KeyTableNames } from '../statements/requests'
 import { budgetOf, type Deadline, type Statements } from '../statements/statements'
@@ -62,8 +62,8 @@ const SPLIT = 'Split it into several writes, for example with WHERE … IN (SELE
  * All of this happens in one step, and includes the stamps of the rows: a stamp that was looked up
  * later could belong to a version that the statements never saw, whose update would be lost.
  *
- * SQLite's hook for changes reports the rows, not a session's changeset. That leaves out an UPDATE
- * that changes nothing in the view, although the view may be stale.
+ * The rows come from SQLite's hook for changes. A session's changeset would omit an UPDATE that
+ * changes nothing in the view, and that update would be lost if the view is stale.
  */
 export function runTrial(
   statements: Statements,
@@ -75,7 +75,9 @@ export function runTrial(
   const noted = new Map<string, Noted>()
   const onChange = (name: string, valueAt: (column: number) => SqlValue, isDelete: boolean) => {
     const table = tables.schema.tables.get(name)!
-    const key = table.key.map(valueAt)
+    // All columns are read, because that refuses text which a key could not store.
+    const values = table.columns.map((_, at) => valueAt(at))
+    const key = keyValues(table, values)
     const row = rowKey(table, key)
     noted.set(row, { table, key, wasDeleted: isDelete || (noted.get(row)?.wasDeleted ?? false) })
     if (noted.size > WRITE_ROWS_MAX) {
