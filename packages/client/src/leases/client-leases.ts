@@ -8,7 +8,7 @@ import { checkNames } from '../call-options'
 import type { Caller } from '../caller'
 import { withoutCall } from '../failures'
 import type { Key } from '../keys'
-import { HeldLease } from './held-lease'
+import type { HeldLease } from './held-lease'
 import type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './lease'
 
 /** The prefix of a `PrefixedClient`, which applies to the names of leases and to their keys. */
@@ -44,6 +44,8 @@ export class ClientLeases {
     if (onLost !== undefined && typeof onLost !== 'function') {
       throw new TypeError('onLost must be a function')
     }
+    // Programs without leases do not load this code.
+    const loaded = require('./held-lease') as typeof import('./held-lease')
     const { clock, random } = caller.session.ports
     const params = { name, id: random.bytes(16).toString('hex'), ttlMs }
     let takenMs = clock.monotonicMs()
@@ -60,7 +62,7 @@ export class ClientLeases {
     const { wholeKey } = scope
     const onOver = (lease: HeldLease) => void held.delete(lease)
     const terms = { ...run, shownName, ttlMs, timeoutMs, takenMs, wholeKey, onLost, onOver }
-    const lease = new HeldLease(caller, terms)
+    const lease = new loaded.HeldLease(caller, terms)
     held.add(lease)
     // The client was disconnected during the call. Timers must not keep the process alive.
     if (caller.session.isClosed) lease.lose(disconnected())
