@@ -158,12 +158,12 @@ export class SqlEngine {
     })
   }
 
-  /** Needs the permission to read `sql/.schema`. */
+  /** Needs the permission to read `sql/.schema`, and the tables that get a column or index. */
   async planSchema(params: SqlSchemaParams, access?: SqlAccess): Promise<SqlSchemaPlan> {
     return (await planChange(this.keeper, params, access, this.deadlineOf(params))).plan
   }
 
-  /** Needs the permission to write `sql/.schema`, and the tables of which it drops something. */
+  /** Also needs the permission to write `sql/.schema`, and the tables that lose something. */
   async applySchema(params: SqlSchemaParams, access?: SqlAccess): Promise<SqlSchemaPlan> {
     const { keeper } = this
     if (this.error !== undefined) throw this.error

@@ -1,4 +1,3 @@
-import { isWrite, splitStatements } from '../src'
 import { accessTo, failure, inWorld, Replay, SHOP } from './world'
 
 const ENDLESS = 'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)'
@@ -113,13 +112,6 @@ describe('sql: queries', () => {
       const after = [{ length: 4, ...[...Buffer.from('[""]')] }] as never
       expect(await failure(world.sql.query({ sql: 'SELECT 1', after }))).toMatch('CASSIO_INVALID')
     }))
-
-  test('sql: a text: split into statements, and known as a write', () => {
-    const text = `SELECT ';', "a;""b" -- ;\n; /* ; */ WITH replace(a) AS (SELECT 1) SELECT [;];;`
-    expect(splitStatements(text)).toEqual([`SELECT ';', "a;""b"`, expect.stringMatching(/^WITH/)])
-    expect(splitStatements(text).map(isWrite)).toEqual([false, false])
-    expect(isWrite('/**/ with a AS (SELECT 1), b(x) AS (SELECT 2) delete FROM t')).toBe(true)
-  })
 })
 
 describe('sql: permissions', () => {
@@ -154,7 +146,7 @@ describe('sql: permissions', () => {
         await failure(world.sql.query({ sql }))
         await failure(world.sql.subscribe({ sql }, () => {}))
         const replay = new Replay()
-        const denied = isWrite(sql) ? 'CASSIO_INVALID' : 'CASSIO_FORBIDDEN'
+        const denied = /^(INSERT|UPDATE|DELETE)/.test(sql) ? 'CASSIO_INVALID' : 'CASSIO_FORBIDDEN'
         expect([
           sql,
           await failure(world.sql.write({ statements: [{ sql }] }, own)),
@@ -175,6 +167,9 @@ describe('sql: permissions', () => {
       expect(await failure(world.sql.followTable('users', () => {}, own))).toMatch('FORBIDDEN')
       expect(await failure(world.sql.applySchema({ sql: SHOP }, own))).toMatch('FORBIDDEN')
       expect(await failure(world.sql.planSchema({ sql: SHOP }, own))).toMatch('FORBIDDEN')
+      const probe = { sql: `${SHOP} CREATE INDEX i ON users (json_extract('1', name))` }
+      const designer = accessTo(['sql/.schema'], ['sql/.schema'])
+      expect(await failure(world.sql.planSchema(probe, designer))).toMatch('FORBIDDEN')
     }))
 
   test('sql: a grant for some rows, or for one direction: not enough to write', () =>

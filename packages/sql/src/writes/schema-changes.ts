@@ -49,7 +49,10 @@ export async function planChange(
   const plan = planSchema(old, next)
   for (const table of next.tables.values()) {
     const grows = plan.steps.some((step) => step.table === table.name && step.action === 'add')
-    if (grows && old.tables.has(table.name)) await checkRows(owner, table, deadline)
+    if (!grows || !old.tables.has(table.name)) continue
+    // Whether the rows pass a CHECK of the caller's choice shows what they contain.
+    demand(access, 'read', [prefixOf(table.name)])
+    await checkRows(owner, table, deadline)
   }
   return { plan, found }
 }
