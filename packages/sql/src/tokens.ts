@@ -69,22 +69,6 @@ export function textOf(sql: string, tokens: readonly Token[]): string {
   return tokens.length === 0 ? '' : sql.slice(tokens[0]!.from, tokens.at(-1)!.to)
 }
 
-/** Splits a text of several statements. */
-export function splitStatements(sql: string): string[] {
-  return splitAt(tokenize(sql), ';', 0).map((tokens) => textOf(sql, tokens))
-}
-
-/** Whether the text is an INSERT, REPLACE, UPDATE or DELETE, possibly after a WITH. */
-export function isWrite(sql: string): boolean {
-  const outer = tokenize(sql).filter(({ depth }) => depth === 0)
-  const verb = outer[0]?.text !== 'WITH' ? outer[0] : outer.find(isVerbAfterWith)
-  return ['INSERT', 'REPLACE', 'UPDATE', 'DELETE'].includes(verb?.text ?? '')
-}
-
-function isVerbAfterWith({ kind, text }: Token, i: number, outer: readonly Token[]): boolean {
-  return kind === 'word' && text !== 'AS' && outer[i - 1]?.text === ')'
-}
-
 function tokenAt(sql: string, from: number): [Token['kind'], number] {
   const opener = sql[from]!
   const closer = CLOSERS[opener]

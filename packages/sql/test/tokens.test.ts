@@ -1,9 +1,12 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import { splitStatements } from '../src'
+import { splitAt, textOf, tokenize } from '../src/tokens'
 import { failure, inWorld } from './world'
 
 const SEED = Number(process.env.CASSIO_SEED ?? 1)
 const PIECES = [';', "'", '"', '`', '[', ']', '--', '/*', '*/', '(', ')', '\n', ' ', '?', 'é', 'x']
+
+const splitStatements = (sql: string) =>
+  splitAt(tokenize(sql), ';', 0).map((tokens) => textOf(sql, tokens))
 
 test(`sql: texts and comments with any content: split as SQLite does (CASSIO_SEED=${SEED})`, () =>
   inWorld(async (world) => {
