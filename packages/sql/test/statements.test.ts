@@ -109,7 +109,7 @@ describe('sql: queries', () => {
 
   test('sql: an object in the place of a seen: it is not taken for bytes', () =>
     inWorld(async (world) => {
-      const after = [{ length: 4, ...[...Buffer.from('[""]')] }] as never
+      const after = [{ ...Buffer.from('[""]'), length: 4 }] as never
       expect(await failure(world.sql.query({ sql: 'SELECT 1', after }))).toMatch('CASSIO_INVALID')
     }))
 })
