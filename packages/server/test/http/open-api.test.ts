@@ -26,6 +26,14 @@ const QUESTIONS: readonly (readonly [string, string, number, string?, object?])[
   ['get', '/v1/keys', 200],
   ['get', '/v1/watch', 200, '', { 'Cassio-Timeout': '1s' }],
   ['post', '/v1/batch', 200, '{"do":"get","key":"k"}'],
+  ['put', '/v1/schema', 200, 'CREATE TABLE t (id INTEGER PRIMARY KEY) STRICT'],
+  ['get', '/v1/schema', 200],
+  ['post', '/v1/transactions', 200, '["INSERT INTO t VALUES (1)"]'],
+  ['post', '/v1/queries', 200, '"SELECT * FROM t"'],
+  // The successful answers of these three never end. `test/sql` checks their lines.
+  ['post', '/v1/subscriptions', 400, '"SELECT * FROM missing"'],
+  ['get', '/v1/subscriptions/{id}', 404],
+  ['post', '/v1/updates/{table}', 400],
   ['get', '/v1/status', 200],
   ['get', '/v1/members', 200],
   ['get', '/v1/where/{key}', 200],
@@ -108,6 +116,7 @@ describe('http: description', () => {
         const place = places.get(path.replace('/{key}', '')) ?? path.replace('{key}', 'k')
         const url = (path.endsWith('{key}') ? place : path)
           .replace('{name}', 'ryan')
+          .replace('{table}', 'missing')
           .replace('{id}', 'f'.repeat(32))
         const answer = await ask(cluster, method.toUpperCase(), url, {
           body,

@@ -33,7 +33,7 @@ describe('resp: errors', () => {
     await withCluster({ nodes: 3, seed: 3 }, async (cluster) => {
       const other = await RespClient.dial(cluster, 1)
       const told = new Set<string>()
-      for (let afterMs = 0; afterMs < 10; afterMs += 2) {
+      for (let afterMs = 0; afterMs < 10; afterMs += 1) {
         const client = await RespClient.dial(cluster, 0, `client-${afterMs}`)
         const asked = client.ask('INCR', `n${afterMs}`)
         await cluster.advance(afterMs)
