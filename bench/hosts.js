@@ -30,8 +30,15 @@ const { values } = parseArgs({
   },
 })
 const SIZE = values.small
-  ? { services: 20, followers: 3, settleMs: 0, idleMs: 300, busyMs: 300 }
-  : { services: 1_000, followers: 300, settleMs: 3_000, idleMs: 8_000, busyMs: 8_000 }
+  ? { services: 20, followers: 3, warmUpMs: 0, settleMs: 0, idleMs: 300, busyMs: 300 }
+  : {
+      services: 1_000,
+      followers: 300,
+      warmUpMs: 90_000,
+      settleMs: 3_000,
+      idleMs: 8_000,
+      busyMs: 8_000,
+    }
 const SERVICES_PER_HOST = 10
 const CASSIO = resolve(__dirname, '../packages/cli/bin/cassio.js')
 
@@ -70,6 +77,8 @@ async function run(directory) {
     'listening',
   )
   const pids = { nodes: nodes.map(({ pid }) => pid), agent: [agent.pid] }
+  // A new cluster first compares all its partitions, which costs more than the services do.
+  await pause(SIZE.warmUpMs)
   const results = []
   for (const [name, count, from] of [
     ['the agent alone follows the nodes', 0, undefined],
@@ -174,7 +183,9 @@ function report(all) {
     name,
     ...[nodes, agent, delayMs].flatMap(Object.values).map((figure) => figure.toFixed(1)),
   ])
-  const markdown = `${table(titles, rows)}\n`
+  const { cores, cpu, node, commit } = all.machine
+  const method = `\`node bench/hosts.js\` on ${cores} cores (${cpu}), Node ${node}, ${commit}. Processor time of three nodes together, and of one agent.`
+  const markdown = `# Services and their followers\n\n${method}\n\n${table(titles, rows)}\n`
   const json = `${JSON.stringify(all, undefined, 2)}\n`
   if (values.out !== undefined) writeResults(values.out, markdown, json)
   process.stdout.write(values.json ? json : markdown)

@@ -107,6 +107,8 @@ async function byRedisBenchmark({ port, caFile }, { bytes, width, depth }, verb,
   const requests = Math.ceil(count / (width * depth)) * width * depth
   const args = ['-h', HOST, '-p', port, '-a', secret, '-t', verb, '-c', width, '-P', depth]
   args.push('-d', bytes, '-n', requests, '--csv', ...(isTls ? ['--tls', '--cacert', caFile] : []))
+  // Writes of a single key would wait for each other. Few keys, so that the sets reach them all.
+  args.push('-r', bytes > 1_000 ? 8 : 1_000)
   const { stdout } = await promisify(execFile)('redis-benchmark', args.map(String), {
     timeout: 60_000,
   })
