@@ -19,7 +19,7 @@ export class SqlResult {
   private rows = new Map<number, Values>()
   /** Our id for each of the node's. */
   private ids = new Map<unknown, number>()
-  /** For the rows that have changed: what the reader has. */
+  /** The reader's version of each row that has changed. */
   private told = new Map<number, Values | undefined>()
   private lastId = 0
 

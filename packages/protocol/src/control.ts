@@ -145,7 +145,7 @@ export interface MemberStatus {
 }
 
 export interface NodeStatus {
-  /** Of the node that answers; undefined if it has no TLS. Members have theirs in `load`. */
+  /** The answering node's TLS; undefined if it has none. Members have theirs in `load`. */
   readonly tls?: TlsStatus
   readonly nodeId: string
   readonly address: string

@@ -51,7 +51,7 @@ export interface LeaseWriteParams extends LeaseRunParams {
    * unless it has seen a higher `sequence`.
    */
   readonly forget?: { readonly sequence: number; readonly keys: readonly Buffer[] }
-  /** As in `SerialParams`. */
+  /** See `SerialParams`. */
   readonly token: StampText
   readonly isRepeat?: boolean
 }

@@ -124,7 +124,7 @@ export interface SqlColumnInfo {
   readonly name: string
   readonly type: string
   readonly isNullable: boolean
-  /** As SQL text. */
+  /** An expression in SQL. */
   readonly default: string | null
 }
 

@@ -47,9 +47,9 @@ export interface SqlChangesParams {
 }
 
 export interface SqlChangesAnswer {
-  /** For each subscription in order. An error is its last event. */
+  /** The events of each subscription, in order. An error is its last event. */
   readonly events: readonly (readonly [number: number, event: PackedSql | WireError])[]
-  /** For how long the node has been unable to follow the cluster's changes. */
+  /** How long the node has been unable to follow the cluster's changes. */
   readonly staleMs: number
 }
 

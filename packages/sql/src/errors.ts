@@ -4,7 +4,7 @@ export function invalid(message: string, advice?: string): CassioError {
   return new CassioError('CASSIO_INVALID', message, advice === undefined ? {} : { advice })
 }
 
-/** For a limit of size. */
+/** The error for something that exceeds a limit of size. */
 export function refused(message: string, advice: string): CassioError {
   return new CassioError('CASSIO_REFUSED', message, { advice })
 }

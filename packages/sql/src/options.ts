@@ -8,7 +8,7 @@ export interface SqlLimits {
   /** The size of one result. */
   readonly resultRowsMax: number
   readonly resultBytesMax: number
-  /** For requests that name no time, and for each run of a subscription. */
+  /** The time limit of requests that name none, and of each run of a subscription. */
   readonly timeoutMs: number
   /** The number of different subscriptions, and the memory for all of their results. */
   readonly subscriptionsMax: number

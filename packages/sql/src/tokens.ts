@@ -1,7 +1,7 @@
 /** A token of SQL. Spaces and comments are left out. */
 export interface Token {
   readonly kind: 'word' | 'name' | 'literal' | 'parameter' | 'sign'
-  /** As it is written; a word in upper case. */
+  /** The token's text. Words are in upper case. */
   readonly text: string
   readonly from: number
   readonly to: number

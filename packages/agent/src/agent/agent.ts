@@ -40,15 +40,15 @@ export interface AgentOptions extends Place {
   readonly labels?: Readonly<Record<string, string>> | undefined
   readonly services?: readonly Definition[] | undefined
   readonly files?: readonly RenderedFile[] | undefined
-  /** For HTTP; on loopback. */
+  /** The loopback address for HTTP. */
   readonly listen: Address
-  /** For DNS; on loopback. Undefined: no DNS. */
+  /** The loopback address for DNS. Undefined: no DNS. */
   readonly dns?: Address | undefined
   /** Default: consul. */
   readonly dnsDomain?: string | undefined
   /** The name that Consul's clients see. Default: dc1. */
   readonly datacenter?: string | undefined
-  /** For the copies and the registrations. Undefined: nothing survives a restart. */
+  /** Holds the copies and registrations. Undefined: nothing survives a restart. */
   readonly directory?: string | undefined
   /** Further prefixes that programs on the host may read. */
   readonly mirror?: readonly string[] | undefined

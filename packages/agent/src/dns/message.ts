@@ -31,7 +31,7 @@ export interface Query {
   /** In lower case. */
   readonly labels: readonly string[]
   readonly type: number
-  /** As it was sent: some resolvers compare the case of its letters. */
+  /** The name unchanged: some resolvers compare the case of its letters. */
   readonly question: Buffer
   /** The size of datagrams that the client takes, if it has said so. */
   readonly datagramBytes?: number | undefined

@@ -52,7 +52,7 @@ export const OBSTACLES = [
 export interface Obstacle {
   readonly kind: (typeof OBSTACLES)[number]
   readonly message: string
-  /** Of the command that has failed. */
+  /** Comes from the command that has failed. */
   readonly exitCode?: number
 }
 

@@ -31,7 +31,7 @@ export interface CreateFlags {
   readonly dir: string
   readonly days: string
   readonly caKey?: string
-  /** Of the files, without their endings. */
+  /** The name of the files, without their endings. */
   readonly name?: string
   readonly json?: boolean
 }

@@ -6,7 +6,7 @@ import { type Issuer, issuerOf, keyIdOf, newIssuer, type Subject, writeCertifica
 /** Makes a CA, and certificates that it signs. Every certificate gets a new P-256 key. */
 
 export interface CertificateTerms {
-  /** For how many days it is valid. */
+  /** The number of days for which it is valid. */
   readonly days: number
   /** From when the days count, in milliseconds since 1970. Default: now. */
   readonly nowMs?: number | undefined

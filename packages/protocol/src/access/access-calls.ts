@@ -129,7 +129,7 @@ export interface AuditEntry {
   readonly what: string
   /** The key or prefix, as `keyText` writes it. */
   readonly key?: string
-  /** For a refusal: the permission that was missing, such as 'write' or 'metrics'. */
+  /** The permission that a refused request lacked, such as 'write' or 'metrics'. */
   readonly need?: string
   /** 'ok', or an error code. For a read or write, 'ok' means that it was permitted. */
   readonly outcome: string

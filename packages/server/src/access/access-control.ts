@@ -62,7 +62,7 @@ const HTTP_TOKEN_WRITER = Permissions.of({
   abilities: ['read-files', 'write-files', 'metrics'],
 })
 const HTTP_TOKEN_PERMISSIONS = { write: HTTP_TOKEN_WRITER, read: HTTP_TOKEN_WRITER.readOnly() }
-/** For a browser that has logged in with the secret. */
+/** The permissions of a browser that has logged in with the secret. */
 const BROWSER_PERMISSIONS = Permissions.of({
   ...HTTP_TOKEN_WRITER.list,
   abilities: [...HTTP_TOKEN_WRITER.abilities, 'users'],
@@ -106,7 +106,7 @@ export class AccessControl implements LoginOwner {
     return this.secrets.length > 0
   }
 
-  /** For a caller that has proven the secret in the handshake, and for all if there is none. */
+  /** Logs in a caller that has proven the secret in the handshake, or any if there is none. */
   rootLogin(origin: Origin): Login {
     return this.admit(this.rootIdentity, origin)
   }

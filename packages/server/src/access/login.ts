@@ -44,7 +44,7 @@ export class Login {
   constructor(
     readonly identity: Identity,
     readonly origin: Origin,
-    /** As of the login. They stay current only while the login is followed. */
+    /** They are those of the login's moment, unless the login is followed. */
     public permissions: Permissions,
     private readonly owner: LoginOwner,
   ) {
@@ -68,8 +68,8 @@ export class Login {
   }
 
   /**
-   * For logins that last: connections and streams. From now on `permissions` and `ended` follow the
-   * cluster map and the clock, and `onChange` is called when they may have changed.
+   * Keeps the login of a connection or stream current. From now on `permissions` and `ended`
+   * follow the cluster map and the clock, and `onChange` is called when they may have changed.
    * @returns a function that ends this. Call it when the connection closes.
    */
   follow(onChange: () => void): () => void {

@@ -9,7 +9,7 @@ import {
 
 /** Hashes share their threads with the disk, which must keep some. */
 const RUNNING_MAX = 2
-/** For each host. This many hashes take some seconds, as long as a handshake may. */
+/** The most hashes that wait for one host. They take about as long as a handshake may. */
 const WAITING_MAX = 256
 const HOSTS_MAX = 1_024
 /** Enough for all passwords of all users. Beyond it the oldest entry is dropped. */

@@ -22,7 +22,7 @@ interface Followed {
   silence: Silence | undefined
   /** When the keeper learnt that the run is over. */
   overMs: number
-  /** For a replaced run: since when its successor has been able to write all of its keys. */
+  /** Since when the successor of a replaced run has been able to write all of its keys. */
   writableMs?: number | undefined
   isReplaced: boolean
   isSwept: boolean

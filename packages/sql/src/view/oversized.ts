@@ -5,7 +5,7 @@ import { SCHEMA_KEY, tableIn } from '../rows'
 
 interface Size {
   rows: number
-  /** Of the keys and values in the cluster. */
+  /** The size of the keys and values in the cluster. */
   storedBytes: number
 }
 

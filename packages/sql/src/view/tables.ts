@@ -22,7 +22,7 @@ export interface RowChange {
 
 /** What is known of the keys of one table, whether the schema has it or not. */
 interface Keys {
-  /** Of all keys that have a value. */
+  /** Covers all keys that have a value. */
   readonly stamps: Map<string, StampText>
   /**
    * The values that their rows do not fully describe: those with an expiry or with other fields,

@@ -54,7 +54,7 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'DELETE /v1/users/{name}': 'users',
   'GET /v1/refusals': 'users',
   'DELETE /v1/tokens/{id}': 'users',
-  // For the tokens of other users, these two need 'users'.
+  // These two need 'users' if the tokens are another user's.
   'POST /v1/tokens': 'login',
   'DELETE /v1/users/{name}/tokens': 'login',
 

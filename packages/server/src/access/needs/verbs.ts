@@ -17,7 +17,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   // These two leave out the keys that the user may not read.
   scan: 'read',
   watch: 'read',
-  // For each table that it reads. Changed rows, and sql/.schema with --schema, need 'update'.
+  // It needs this on each table. Changed rows, and sql/.schema with --schema, need 'update'.
   sql: 'read',
   // With --prefix it needs 'read' for all keys with that prefix.
   export: 'read-all',
@@ -85,11 +85,11 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'cluster status': 'metrics',
   // It sends signals to processes.
   'cluster stop': 'anyone',
-  // For services/NAME/. With --maintenance, for maintenance/NAME/.
+  // It writes services/NAME/, or with --maintenance, maintenance/NAME/.
   service: 'write',
   services: 'read',
   hosts: 'read',
-  // For its host and its services. It also reads services/, hosts/ and the prefixes of --mirror.
+  // It writes its host and services, and reads services/, hosts/ and the prefixes of --mirror.
   agent: 'write',
   // It asks the agent.
   'agent status': 'anyone',

@@ -23,7 +23,7 @@ export type ViewEvent = Exclude<SqlEvent | SqlTableEvent, { readonly type: 'erro
 /** Lines are sent in parts of about this many characters. */
 const PART_LENGTH = 256 * 1024
 
-/** For the SDK. A row of an event begins with its id; that of a change, then with its type. */
+/** The SDK's encoding. A row of an event begins with its id, and a change's then has its type. */
 const packed: Encoding = {
   query: ({ rows, ...head }) => packSql(head, rows),
   write: (answer) => packSql(answer),
