@@ -1,11 +1,11 @@
 import type { Permissions } from '@cassiopeia/protocol'
 import { isMet, type KeyNeed, type Need } from '../access/needs/need'
 import { REDIS_NEEDS, type RedisNeed } from '../access/needs/redis'
+import { isEventChannel, mayMatch, maySubscribe } from './channel-access'
 import type { CommandSpec } from './command'
 import { Glob } from './glob'
 import { keysOf } from './keys-at-once'
 import { findSubcommand } from './subcommands'
-import { isEventChannel, mayMatch, maySubscribe } from './channel-access'
 
 /**
  * Works out which permissions a request needs, from its words and the table `REDIS_NEEDS`. The data
