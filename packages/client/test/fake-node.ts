@@ -119,7 +119,7 @@ export class FakeSession {
   private onData(chunk: Buffer): void {
     if (this.isReady) this.node.chunks += 1
     if (this.preamble.length === 0 && chunk[0] === TLS_FIRST_BYTE) {
-      // As a node without TLS does, which takes this for a Redis command.
+      // A node without TLS takes this for a Redis command.
       this.connection.write(Buffer.from('-ERR unknown command\r\n'))
       this.connection.pause()
     } else if (this.preamble.length < PREAMBLE.length) {

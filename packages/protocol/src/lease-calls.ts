@@ -47,7 +47,7 @@ export interface LeaseWriteParams extends LeaseRunParams {
   /** Each key occurs once. A null value deletes the key. */
   readonly writes: readonly { readonly key: Buffer; readonly value: GivenValue | null }[]
   /**
-   * Keys that were deleted so long ago that no write of them is in flight. The record drops them,
+   * Deleted keys of which no write can be in flight any more. The record drops them,
    * unless it has seen a higher `sequence`.
    */
   readonly forget?: { readonly sequence: number; readonly keys: readonly Buffer[] }

@@ -88,7 +88,7 @@ export class Nemesis {
     for (const each of victims) await this.logIn('certificate', each, this.steady[0])
   }
 
-  /** All machines sleep for so long that the certificates of the nodes expire. */
+  /** All machines sleep until the certificates of the nodes have expired. */
   private async jump(victim: number): Promise<void> {
     const { simulation, history, nowMs } = this.world
     for (const process of simulation.processes) process.skewClock(JUMP_MS)

@@ -93,7 +93,7 @@ export class Template {
     }
     this.lookUp = lookUp
     try {
-      // As globals, they are also visible in the expressions of filters such as where_exp.
+      // The variables are globals, so that the expressions of filters such as where_exp see them.
       const text: string = this.liquid.renderSync(this.parsed, {}, { globals: scope })
       if (text.length > TEXT_CHARACTERS_MAX) throw new Error('the text is longer than 16 MiB')
       return { text, data }

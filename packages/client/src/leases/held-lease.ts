@@ -107,8 +107,7 @@ export class HeldLease implements Lease {
     try {
       this.terms.onLost?.(reason)
     } catch {
-      // As with the client's listeners, an exception must not end a call that has nothing to do
-      // with it.
+      // An exception of the callback must not end an unrelated call.
     }
   }
 
