@@ -7,10 +7,10 @@
  * itself; a test that hangs counts as failed, and its file runs again without it. `--quick` leaves out what Redis calls slow.
  */
 import { spawn } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { join, relative, resolve } from 'node:path'
 import { parseArgs, stripVTControlCharacters } from 'node:util'
 
 const ROOT = resolve(import.meta.dirname, '..', '..')
@@ -75,7 +75,7 @@ async function freePort() {
   return port
 }
 
-/** @returns its port, and how to end it. */
+/** @returns its port and directory, and how to end it. */
 async function startNode() {
   const port = await freePort()
   const address = `${HOST}:${port}`
@@ -97,7 +97,24 @@ async function startNode() {
     await ended
     rmSync(directory, { recursive: true })
   }
-  return { port, stop }
+  return { port, directory, stop }
+}
+
+/**
+ * Tests of scripts run twice: as functions, which a node does not have, and with EVAL. As a
+ * function, this test takes the error of FUNCTION LOAD for the first of two lines, and waits for
+ * the second one for ever. `--skiptest` would leave out its run with EVAL, too.
+ */
+const READS_RAW = 'test {Script return recursive object} {'
+
+/** @returns the name under which the suite finds a copy of a file in which that run fails. */
+function withoutHang(file, directory) {
+  const text = readFileSync(join(source, 'tests', `${file}.tcl`), 'latin1')
+  if (!text.includes(READS_RAW)) return file
+  const failing = `${READS_RAW} if {!$is_eval} { fail "functions are not supported" }`
+  const copy = join(directory, 'copy')
+  writeFileSync(`${copy}.tcl`, text.split(READS_RAW).join(failing), 'latin1')
+  return relative(join(source, 'tests'), copy)
 }
 
 /** The suite's own process, while there is one. */
@@ -134,11 +151,12 @@ async function run(port, file, skipped) {
 }
 
 /** @returns what has become of the tests of one file. */
-async function judge(port, file) {
+async function judge({ port, directory }, file) {
+  const name = withoutHang(file, directory)
   const hanging = []
   for (;;) {
     // A summary at the end repeats all failures.
-    const [output] = stripVTControlCharacters(await run(port, file, hanging)).split('The End\n')
+    const [output] = stripVTControlCharacters(await run(port, name, hanging)).split('The End\n')
     if (!output.includes('[ready]')) throw new Error(`the suite has not begun:\n${output}`)
     const named = (mark) => [...output.matchAll(new RegExp(`^\\[${mark}\\]: (.*)$`, 'gm'))]
     const [, stuck] = /IN PROGRESS\) (.*)$/m.exec(output) ?? []
@@ -149,8 +167,13 @@ async function judge(port, file) {
     const failures = output
       .split(/^(?=\[)/m)
       .filter((part) => /^\[(err|exception)\]/.test(part))
-      .map((part) => part.replace(/^\[\w+\]: /, '').trim())
-    failures.push(...hanging.map((name) => `${name}\nhangs`))
+      .map((part) =>
+        part
+          .replace(/^\[\w+\]: /, '')
+          .replaceAll(name, file)
+          .trim(),
+      )
+    failures.push(...hanging.map((test) => `${test}\nhangs`))
     return { file, passed: named('ok').length, ignored: named('ignore').length, failures }
   }
 }
@@ -166,7 +189,7 @@ for (const signal of ['SIGINT', 'SIGTERM']) {
 const results = []
 try {
   for (const file of values.file) {
-    const result = await judge(node.port, file)
+    const result = await judge(node, file)
     results.push(result)
     if (values.json) continue
     const { passed, ignored, failures } = result

@@ -23,6 +23,11 @@ const SAME: readonly (readonly [expression: string, answer: unknown])[] = [
   [String.raw`{ cmsgpack.unpack_limit('\1\2\3', 5) }`, [-1, 1, 2, 3]],
   [String.raw`string.format('%d', cmsgpack.unpack('\211\255\255\255\255\0\0\0\0'))`, '-4294967296'],
   [String.raw`cmsgpack.unpack('\163a')`, /Missing bytes in input/],
+  [
+    String.raw`cmsgpack.unpack(('\145'):rep(100000))`,
+    /stack overflow \(in function mp_decode_to_lua_array/,
+  ],
+  ["cjson.decode(('['):rep(100000))", /too many nested data structures \(1001\) at character 1001/],
   ["struct.pack('>Hs', 258, 'ab')", '\x01\x02ab\0'],
   [String.raw`{ struct.unpack('<Bc0', '\2abc') }`, ['ab', 4]],
   ['{ bit.bswap(1), bit.band(-1, 255), bit.tohex(255, -4) }', [16777216, 255, '00FF']],
@@ -122,6 +127,20 @@ describe('scripts: libraries', () => {
       expect(textOf(run(`${long} return ${large}`))).toMatch(/^ERR .*not enough memory/)
     }
     expect(run('return 5')).toBe(5)
+  })
+
+  test.each([
+    ['a list that contains itself', 'local a = {} a[1] = { a }'],
+    ['a list that contains itself twice', 'local a = {} a[1], a[2] = a, a'],
+    ['a map that contains itself', 'local a = {} a.map = { key = a }'],
+    ['a set that contains itself', 'local a = { set = {} } a.set[1] = a a.set[a] = a'],
+    ['a list that is 50,000 deep', 'local a = 1 for i = 1, 50000 do a = { a } end'],
+  ])('scripts: %s: no reply and no JSON, MessagePack cuts it off', (_, table) => {
+    const run = scripts()
+    expect(() => run(`${table} return a`)).toThrow('ERR reached lua stack limit')
+    const json = run(`${table} cjson.encode_max_depth(2 ^ 30) return cjson.encode(a)`)
+    expect(textOf(json)).toMatch(/Cannot serialise, excessive nesting/)
+    expect(textOf(run(`${table} return cmsgpack.pack(a):sub(-1)`))).toBe('\xc0')
   })
 
   test('scripts: many different ones: the state stays small', () => {

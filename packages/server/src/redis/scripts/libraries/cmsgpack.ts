@@ -12,6 +12,7 @@ const UNPACKED_DEPTH_MAX = 2_000
 const INSTRUCTIONS_EACH = 10
 const TOO_MANY =
   'stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)'
+const TOO_DEEP = 'stack overflow (in function mp_decode_to_lua_array)'
 
 const NIL = 0xc0
 const FALSE = 0xc2
@@ -243,7 +244,7 @@ class Unpacker {
   }
 
   private pushList(length: number, depth: number): void {
-    this.descend(depth)
+    this.descend(depth, TOO_DEEP)
     for (let index = 1; index <= length; index += 1) {
       this.push(depth)
       this.lua.setIndex(index)
@@ -251,7 +252,7 @@ class Unpacker {
   }
 
   private pushMap(length: number, depth: number): void {
-    this.descend(depth)
+    this.descend(depth, TOO_MANY)
     for (let i = 0; i < length; i += 1) {
       this.push(depth)
       this.push(depth)
@@ -259,8 +260,8 @@ class Unpacker {
     }
   }
 
-  private descend(depth: number): void {
-    if (depth > UNPACKED_DEPTH_MAX) throw new LuaError(TOO_MANY)
+  private descend(depth: number, tooDeep: string): void {
+    if (depth > UNPACKED_DEPTH_MAX) throw new LuaError(tooDeep)
     this.lua.reserve(4, TOO_MANY)
     this.lua.pushTable()
   }
