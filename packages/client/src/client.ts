@@ -395,7 +395,7 @@ export class CassioClient {
    * Takes a lease: keys that are written through it are deleted when this program releases it or
    * dies. It does not wait for an earlier holder of the name, but takes the lease over. Keys of that
    * holder that are not written again within 5 s are deleted.
-   * @throws CassioError CASSIO_FORBIDDEN if the lease has keys that this user may not write;
+   * @throws CassioError CASSIO_FORBIDDEN unless this user may write the name and the lease's keys;
    *   CASSIO_REFUSED or CASSIO_INVALID while a member runs a version without leases.
    */
   lease(name: string, options: LeaseOptions = NO_OPTIONS): Promise<Lease> {

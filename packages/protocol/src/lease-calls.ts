@@ -3,7 +3,7 @@ import type { Moment, StampText } from './serial-record'
 
 /**
  * The control calls of leases. Clients never write the hidden keys of leases: the node does, after
- * it has checked the caller's permission for each key of the lease.
+ * it has checked the caller's permission for the lease's name and for each of its keys.
  *
  * | method        | params             | result            |
  * | ------------- | ------------------ | ----------------- |

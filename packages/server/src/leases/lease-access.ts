@@ -1,19 +1,30 @@
+import { CassioError } from '@cassiopeia/protocol'
+import { keyText } from '../access/key-text'
 import type { Login } from '../access/login'
-import { keysOf, type LeaseRecord, type LeaseRun } from './lease-record'
+import { keysOf, type LeaseRun } from './lease-record'
 
 /**
- * A lease belongs to the callers that may write all of its keys. While it has none, it belongs to
- * the user that took it. Only they may take it over, keep it alive, release it or see it in a list.
+ * A lease belongs to the callers that may write its name, as if that were a key, and all of its
+ * keys. Only they may take it, keep it alive, release it or see it in a list.
+ *
+ * The name is checked before the record is read, so a refusal does not show whether a lease exists.
  */
-export function mayUseRun({ permissions, user }: Login, run: LeaseRun): boolean {
-  if (permissions.isRoot) return true
-  if (run.keys.length === 0) return run.user === user && !permissions.write.isEmpty
-  return keysOf(run).every((key) => permissions.mayWrite(key))
+export function mayUseName({ permissions }: Login, name: string): boolean {
+  return permissions.isRoot || permissions.mayWrite(Buffer.from(name))
 }
 
-export function mayUseLease(login: Login, record: LeaseRecord): boolean {
-  const isVoid = ({ state, keys }: LeaseRun) => state !== 'held' && keys.length === 0
-  return record.every((run) => isVoid(run) || mayUseRun(login, run))
+export function mayUseRun({ permissions }: Login, run: LeaseRun): boolean {
+  return permissions.isRoot || keysOf(run).every((key) => permissions.mayWrite(key))
+}
+
+/** @throws CassioError CASSIO_FORBIDDEN; CASSIO_UNAUTHORIZED once the login has ended. */
+export function checkName(login: Login, name: string): void {
+  if (mayUseName(login, name)) return
+  const refusal = login.refuse('write', 'a lease of this name', Buffer.from(name))
+  const [prefix] = login.permissions.write.prefixes
+  if (prefix === undefined) throw refusal
+  const advice = `Begin the name with a prefix that you may write, such as "${keyText(prefix)}". ${refusal.advice}`
+  throw new CassioError(refusal.code, refusal.message, { advice })
 }
 
 /** Records a refusal. It names no key, because the caller may not know the lease's keys. */

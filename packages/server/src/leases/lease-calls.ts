@@ -21,9 +21,9 @@ import { expiring } from '../native/serial-call'
 import type { Standing } from '../paxos/advance'
 import { FenceRules } from './fence-rules'
 import type { KeySweeper } from './key-sweeper'
-import { mayUseLease, mayUseRun, refuseLease } from './lease-access'
+import { checkName, mayUseName, mayUseRun, refuseLease } from './lease-access'
 import { IN_USE_KEY } from './lease-keys'
-import { readList, readRun, readTake, readWrite } from './lease-params'
+import { readList, readName, readRun, readTake, readWrite } from './lease-params'
 import {
   decodeRecord,
   heldRun,
@@ -64,6 +64,7 @@ export class LeaseCalls {
   ): Promise<unknown> {
     const { readOnly, maxValueBytes } = this.node.settings
     if (method === 'leases') return this.list(readList(params), deadlineMs, login)
+    checkName(login, readName(params))
     if (readOnly) throw readOnlyError()
     if (method === 'lease-take') return this.take(readTake(params), deadlineMs, login)
     if (method === 'lease-release') return this.release(readRun(params), deadlineMs, login)
@@ -78,11 +79,10 @@ export class LeaseCalls {
     deadlineMs: number,
     login: Login,
   ): Promise<LeaseTakeAnswer> {
-    if (login.permissions.write.isEmpty) throw login.refuse('write', 'a lease')
     await this.enable(deadlineMs)
     const random = this.node.transport.random.u32()
     const record = await this.store.change(name, deadlineMs, (before, stamp) => {
-      if (!mayUseLease(login, before)) throw refuseLease(login, name)
+      if (!before.every((run) => mayUseRun(login, run))) throw refuseLease(login, name)
       if (before.some((run) => run.id === id)) return before
       const fence = FenceRules.next(stamp, random, before.at(-1)?.fence)
       return withNewRun(before, { id, fence, ttlMs, user: login.user })
@@ -201,7 +201,7 @@ export class LeaseCalls {
     const records = this.store.scan({ prefix, after, level: 'QUORUM', keysOnly: false, pageMs })
     for await (const { name, bytes } of records) {
       const run = decodeRecord(bytes).at(-1)
-      if (run === undefined || !mayUseRun(login, run)) continue
+      if (run === undefined || !mayUseName(login, name) || !mayUseRun(login, run)) continue
       const { fence, ttlMs, user } = run
       const state = run.state === 'held' ? 'held' : 'ended'
       leases.push({ name, state, fence, ttlMs, user, keys: keysOf(run).length })

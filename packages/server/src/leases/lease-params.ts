@@ -18,6 +18,10 @@ import { isFence } from './lease-record'
 
 /** Checks the parameters of clients' calls. All functions throw CASSIO_INVALID. */
 
+export function readName(params: unknown): string {
+  return named(params).name!
+}
+
 export function readTake(params: unknown): LeaseTakeParams {
   const { id, ttlMs } = named<LeaseTakeParams>(params)
   const { min, max } = LEASE_TTL_MS

@@ -39,7 +39,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   event: 'update',
   barrier: 'update',
   workers: 'update',
-  // It leaves out the leases that have a key which the user may not write.
+  // It leaves out the leases that have a name or a key which the user may not write.
   leases: 'login',
   // With --probe it also needs 'write', for its verdicts.
   render: 'read',
