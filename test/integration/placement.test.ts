@@ -98,18 +98,22 @@ describe('processes: five nodes', () => {
     const found: string[] = []
     for await (const key of client.keys()) found.push(key)
     expect(found.sort()).toEqual([...some].sort())
-    for (const key of some.slice(0, 50)) {
+    const check = async (key: string) => {
       const isReplica = client.where(key).replicas.some(({ address }) => address === dead.address)
       const { votes } = await client.explain(key)
       const silent = votes.filter(({ state }) => state === 'silent')
       expect(silent.map(({ address }) => address)).toEqual(isReplica ? [dead.address] : [])
       // A call that misses a replica goes on until its time is up.
-      const options = { consistency: 'ALL', ...(isReplica ? { timeoutMs: 300 } : {}) } as const
+      const options = {
+        consistency: 'ALL',
+        ...(isReplica ? { timeoutMs: PATIENT_MS } : {}),
+      } as const
       const outcome = await client.get(key, options).then(
         (value) => value,
         (error) => error.code,
       )
       expect(outcome).toBe(isReplica ? 'CASSIO_UNAVAILABLE' : `${key} again`)
     }
+    await Promise.all(some.slice(0, 50).map(check))
   })
 })

@@ -233,6 +233,7 @@ export class Dispatcher implements PoolOwner {
       const momentMs = Math.max(0, this.pool.stampFloor(nowMs) - NAMED_BEFORE_MS)
       nameOperation(operation.body, momentMs, operation.mayBeApplied, this.ports.random)
     }
+    if (leftMs >= attemptTimeoutMs) operation.hasFullAttempt = true
     operation.sentCount += 1
     this.setAlarm(operation, nowMs)
   }

@@ -20,6 +20,11 @@ export function expiredError(
 ): CassioError {
   const { timeout, sentCount, verb, waiting, refusal, newest } = operation
   const time = formatDuration(operation.timeoutMs)
+  // A call that misses replicas is repeated until its time is up, so the deadline may cut its last
+  // attempt short. The refusal is still the cause, unless that attempt may have written something.
+  if (operation.isShortOfReplicas && !operation.hasFullAttempt && operation.outcome === 'none') {
+    return operation.failureFrom(refusal!)
+  }
   if (timeout !== undefined) {
     return operation.failureFrom(timeout, `no success within ${time}: ${timeout.message}`)
   }

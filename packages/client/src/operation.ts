@@ -110,6 +110,8 @@ export class Operation implements Sleeper, Weighed, RoutableRequest<PoolNode> {
    * was any, else the last.
    */
   refusal: CassioError | undefined
+  /** Whether an attempt has had its full time since the last refusal. */
+  hasFullAttempt = false
   private refusedBy: PoolNode[] | undefined
   private isForgiving = false
   private lastNode: PoolNode | undefined
@@ -242,6 +244,7 @@ export class Operation implements Sleeper, Weighed, RoutableRequest<PoolNode> {
   refuse(node: PoolNode, error: CassioError): void {
     // A refusal for missing replicas is kept: while there is one, all nodes are worth asking again.
     if (this.refusedBy === undefined || !this.isShortOfReplicas) this.refusal = error
+    this.hasFullAttempt = false
     this.refusedBy ??= []
     this.refusedBy.push(node)
   }

@@ -13,6 +13,12 @@ function ignoreReads(request: FakeRequest): boolean {
   return request.type === GET
 }
 
+function answerTooLate(request: FakeRequest): boolean {
+  if (request.type !== GET) return false
+  request.fault(new CassioError('CASSIO_TIMEOUT', 'the deadline has passed'))
+  return true
+}
+
 describe('client: reads', () => {
   it('client: a read unanswered after hedgeAfterMs: a second node answers', async () => {
     const world = await World.make()
@@ -160,6 +166,30 @@ describe('client: reads', () => {
       expect(left).toBeGreaterThan(1_225)
     }
   })
+
+  it.each([
+    ['its last attempt is not answered', 5_000, ignoreReads, 'CASSIO_UNAVAILABLE'],
+    ['its last attempt comes too late', 5_000, answerTooLate, 'CASSIO_UNAVAILABLE'],
+    ['later attempts have their full time', 100, ignoreReads, 'CASSIO_TIMEOUT'],
+  ])(
+    'client: a read misses replicas, and %s: says why it ended',
+    async (_, attemptTimeoutMs, later, code) => {
+      const world = await World.make()
+      const client = await world.connected({ attemptTimeoutMs })
+      const cause = { node: 'n4:9000', code: 'CASSIO_CONNECTION', message: 'down' } as const
+      const away = new CassioError('CASSIO_UNAVAILABLE', '2 of 3 are live', { causes: [cause] })
+      const changeMs = world.nowMs + 100
+      for (const node of world.all) {
+        node.script = (request) => {
+          if (request.type !== GET || world.nowMs >= changeMs) return later(request)
+          request.fault(away)
+          return true
+        }
+      }
+      const error = await world.failure(client.get('k', { timeoutMs: 2_000 }))
+      expect(error).toMatchObject({ code, applied: 'none' })
+    },
+  )
 
   it('client: CASSIO_UNAVAILABLE from one node: another one is asked', async () => {
     const world = await World.make()
