@@ -189,6 +189,8 @@ describeWithChromium('console', () => {
     await page.getByLabel('Begin with').fill('page/')
     await page.getByLabel('Begin with').press('Enter')
     const rows = page.getByRole('region', { name: 'Table of keys' }).getByRole('rowheader')
+    // The first page of all keys, which is shown before, has the same numbers.
+    await rows.getByText('page/049').waitFor()
     const shown: string[][] = []
     for (const [said, button] of [
       ['Keys 1 to 50', 'Next'],
@@ -204,6 +206,28 @@ describeWithChromium('console', () => {
     expect(shown[3]).toEqual(shown[1])
   })
 
+  test('console: a page of keys is slow to come: the one that is shown keeps its numbers', async () => {
+    const names = Array.from({ length: 120 }, (_, i) => `slow/${String(i).padStart(3, '0')}`)
+    await client.setMany(names.map((name) => [name, name]))
+    await logIn()
+    await page.getByRole('link', { name: 'Keys' }).click()
+    await page.getByLabel('Begin with').fill('slow/')
+    await page.getByLabel('Begin with').press('Enter')
+    const rows = page.getByRole('region', { name: 'Table of keys' }).getByRole('rowheader')
+    await rows.getByText('slow/049').waitFor()
+    let release = () => {}
+    const released = new Promise<void>((resolve) => {
+      release = resolve
+    })
+    await page.route('**/v1/keys?*', (route) => released.then(() => route.continue()))
+    await page.getByRole('button', { name: 'Next' }).click()
+    await page.getByRole('button', { name: 'Next' }).click()
+    expect(await page.getByText(/^Keys \d+ to/).innerText()).toBe('Keys 1 to 50')
+    release()
+    await rows.getByText('slow/050').waitFor()
+    expect(await page.getByText(/^Keys \d+ to/).innerText()).toBe('Keys 51 to 100')
+  })
+
   test('console: values in a list: cut only where there is no space left', async () => {
     await page.setViewportSize({ width: 1400, height: 900 })
     await client.setMany([
@@ -214,7 +238,7 @@ describeWithChromium('console', () => {
     await page.getByRole('link', { name: 'Keys' }).click()
     await page.getByLabel('Begin with').fill('cut/')
     await page.getByLabel('Begin with').press('Enter')
-    await page.getByText('whole').waitFor()
+    await page.getByText('2 keys', { exact: true }).waitFor()
     const isCut = await page
       .locator('.preview')
       .evaluateAll((all) => all.map((each) => each.scrollWidth > each.clientWidth))

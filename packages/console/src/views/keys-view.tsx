@@ -32,13 +32,19 @@ export function KeysView({ permits, selection, onSelect, onPlacement }: KeysView
   const after = before.at(-1)
   // One key more than is shown tells whether there is another page.
   const query = { prefix, order, after, limit: PAGE_KEYS + 1 }
+  // A page stays while the next one loads, so its numbers and buttons follow its own question.
+  const loadPage = async (signal: AbortSignal) => {
+    return { found: await listKeys(query, signal), prefix, order, before }
+  }
   const { answer, problem, isPending, again } = useAnswer(
-    permits.read.length > 0 ? (signal) => listKeys(query, signal) : undefined,
+    permits.read.length > 0 ? loadPage : undefined,
     [prefix, order, before, permits],
   )
-  const lines = answer?.slice(0, PAGE_KEYS) ?? []
-  const hasMore = (answer?.length ?? 0) > PAGE_KEYS
-  const first = before.length * PAGE_KEYS + 1
+  const lines = answer?.found.slice(0, PAGE_KEYS) ?? []
+  const hasMore = (answer?.found.length ?? 0) > PAGE_KEYS
+  const earlier = answer?.before ?? []
+  const first = earlier.length * PAGE_KEYS + 1
+  const isOtherList = answer?.prefix !== prefix || answer.order !== order
 
   const show = (event: Event) => {
     event.preventDefault()
@@ -95,8 +101,8 @@ export function KeysView({ permits, selection, onSelect, onPlacement }: KeysView
           {problem !== undefined && <ProblemNote problem={problem} />}
           {answer !== undefined && lines.length === 0 && (
             <p class="empty">
-              {prefix === '' ? 'There are no keys yet.' : 'No key begins with this.'}
-              {mayWrite && prefix === '' && ' “New key” creates the first one.'}
+              {answer.prefix === '' ? 'There are no keys yet.' : 'No key begins with this.'}
+              {mayWrite && answer.prefix === '' && ' “New key” creates the first one.'}
             </p>
           )}
           {lines.length > 0 && (
@@ -109,20 +115,20 @@ export function KeysView({ permits, selection, onSelect, onPlacement }: KeysView
               <nav class="pages" aria-label="Pages of keys">
                 <button
                   type="button"
-                  disabled={before.length === 0}
-                  onClick={() => setBefore(before.slice(0, -1))}
+                  disabled={isOtherList || earlier.length === 0}
+                  onClick={() => setBefore(earlier.slice(0, -1))}
                 >
                   Previous
                 </button>
                 <span role="status">
-                  {before.length === 0 && !hasMore
+                  {earlier.length === 0 && !hasMore
                     ? plural(lines.length, 'key')
                     : `Keys ${first} to ${first + lines.length - 1}`}
                 </span>
                 <button
                   type="button"
-                  disabled={!hasMore}
-                  onClick={() => setBefore([...before, lines.at(-1)!.key])}
+                  disabled={isOtherList || !hasMore}
+                  onClick={() => setBefore([...earlier, lines.at(-1)!.key])}
                 >
                   Next
                 </button>
