@@ -36,6 +36,8 @@ export interface Guard {
   allows(action: number, first: string, second: string): boolean
   /** Asked every few microseconds. True ends the statement. */
   isLate(): boolean
+  /** Asked while a late statement goes on. True ends it by force, and breaks the database. */
+  isOverdue(): boolean
   /** The heap does not grow beyond this. */
   readonly heapBytesMax: number
   /**

@@ -169,8 +169,8 @@ export class NodeView {
   }
 
   /**
-   * Call it every few seconds. It closes the view if its thread is stuck. SQLite cannot stop within
-   * one call of a function, and `instr` on megabytes takes many minutes.
+   * Call it every few seconds. It closes the view if its thread is stuck. The view stops the
+   * statements of users by itself, but not the CHECKs and indexes of the rows that it loads.
    */
   checkThread(): void {
     const nowMs = this.node.nowMs()

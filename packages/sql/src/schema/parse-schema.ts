@@ -117,6 +117,7 @@ function guardOf(onFunction?: (name: string) => void): Guard {
       return ACTIONS.has(action)
     },
     isLate: () => ++work > WORK_MAX,
+    isOverdue: () => work > 2 * WORK_MAX,
     heapBytesMax: HEAP_BYTES_MAX,
   }
 }
@@ -192,7 +193,7 @@ function constantOf(expression: string, type: string, scratch: Database): SqlVal
     const advice = "Give a value of the column's type; text goes in single quotes."
     throw invalid(`the default ${expression} is not a value of the type ${type}`, advice)
   } finally {
-    scratch.run('DROP TABLE cassio_default')
+    if (!scratch.isBroken) scratch.run('DROP TABLE cassio_default')
   }
 }
 

@@ -12,6 +12,7 @@ export interface CApi {
   sqlite3_preupdate_hook(db: number, callback: number, context: number): number
   sqlite3_preupdate_old(db: number, column: number, valueAt: number): number
   sqlite3_preupdate_new(db: number, column: number, valueAt: number): number
+  sqlite3_interrupt(db: number): void
   sqlite3_errmsg(db: number): number
   sqlite3_changes(db: number): number
   sqlite3_get_autocommit(db: number): number
@@ -39,6 +40,13 @@ export interface CApi {
   sqlite3_value_double(value: number): number
   sqlite3_value_blob(value: number): number
   sqlite3_value_bytes(value: number): number
+  sqlite3_result_int64(context: number, value: bigint): void
+  sqlite3_result_text(context: number, at: number, bytes: number, f: number): void
+  sqlite3_result_blob(context: number, at: number, bytes: number, f: number): void
+  sqlite3_result_subtype(context: number, subtype: number): void
+  sqlite3_result_error(context: number, at: number, bytes: number): void
+  sqlite3_result_error_code(context: number, code: number): void
+  sqlite3_result_error_nomem(context: number): void
 }
 
 export const C = Object.freeze({

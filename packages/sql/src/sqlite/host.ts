@@ -1,4 +1,5 @@
 import type { SqlPorts } from '../ports'
+import { withMetering } from './metering'
 
 /**
  * Runs SQLite's official WebAssembly file without the JavaScript that comes with it. That is an ES
@@ -23,6 +24,7 @@ interface Memory {
 }
 
 interface FunctionTable {
+  get(index: number): (...values: number[]) => unknown
   set(index: number, value: unknown): void
   grow(count: number): number
 }
@@ -38,12 +40,14 @@ const PAGES = { initial: 128, maximum: 32_768 }
 const GROWTH_BYTES = 4 * 1024 * 1024
 const ENOSYS = 52
 const RANDOM_FD = 3
+/** The passes through loops between two calls of `onTick`: a millisecond at most. */
+const FUEL_PER_TICK = 100_000
 
 export const I32 = 0x7f
 export const I64 = 0x7e
 
 export function compile(binary: Uint8Array): object {
-  return new wasm.Module(binary)
+  return new wasm.Module(withMetering(binary))
 }
 
 /** One instance of SQLite, with a memory of its own. */
@@ -53,6 +57,8 @@ export class Host {
   heap: Buffer
   heapBytesMax = Number.POSITIVE_INFINITY
   clockReads = 0
+  /** Called regularly while SQLite runs. If it throws, the instance must not be used again. */
+  onTick: () => void = () => {}
   private readonly memory = new wasm.Memory(PAGES)
 
   constructor(module: object, ports: SqlPorts) {
@@ -63,6 +69,11 @@ export class Host {
     }
     Object.assign(calls, this.systemCalls(ports), { memory: this.memory })
     this.exports = new wasm.Instance(module, { env: calls, wasi_snapshot_preview1: calls }).exports
+    const refuel = () => {
+      this.onTick()
+      return FUEL_PER_TICK
+    }
+    this.pointerTo(refuel, [], [I32])
     ;(this.exports.__wasm_call_ctors as () => void)()
   }
 
@@ -77,11 +88,19 @@ export class Host {
     const header = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0]
     // The sections that import the function as "e"."f", and export it as "f".
     const passOn = [2, 7, 1, 1, 0x65, 1, 0x66, 0, 0, 7, 5, 1, 1, 0x66, 0, 0]
-    const module = compile(Uint8Array.from([...header, 1, type.length, ...type, ...passOn]))
-    const table = this.exports.__indirect_function_table as FunctionTable
+    const module = new wasm.Module(Uint8Array.from([...header, 1, type.length, ...type, ...passOn]))
+    const { table } = this
     const index = table.grow(1)
     table.set(index, new wasm.Instance(module, { e: { f: run } }).exports.f)
     return index
+  }
+
+  functionAt(pointer: number): (...values: number[]) => unknown {
+    return this.table.get(pointer)
+  }
+
+  private get table(): FunctionTable {
+    return this.exports.__indirect_function_table as FunctionTable
   }
 
   private systemCalls({ clock, random }: SqlPorts): object {

@@ -12,6 +12,7 @@ import { SQL_BYTES_MAX, VALUE_BYTES_MAX } from '../options'
 import type { SqlPorts } from '../ports'
 import { C, type CApi } from './c-api'
 import { compile, Host, I32, I64 } from './host'
+import { type Instance, wrapSlowFunctions } from './slow-functions'
 
 /** A guard is asked for the time after this many steps of SQLite's machine. */
 const PROGRESS_STEPS = 200
@@ -27,7 +28,7 @@ const LIMITS = [
   [C.limitCompoundSelect, 100],
   [C.limitProgramLength, 1_000_000],
   [C.limitAttached, 0],
-  // One comparison cannot be interrupted, and its time grows with the pattern.
+  // SQLite recurses over the wildcards of a pattern.
   [C.limitLikePattern, 1_000],
 ] as const
 const FAILURES: Readonly<Record<number, Failure>> = {
@@ -43,31 +44,42 @@ const FAILURES: Readonly<Record<number, Failure>> = {
  */
 export function sqliteOpener(binary: Uint8Array, ports: SqlPorts): () => Database {
   const module = compile(binary)
-  return () => new SqliteDatabase(new Host(module, ports))
+  return () => new SqliteDatabase(() => openInstance(new Host(module, ports)))
+}
+
+function openInstance(host: Host): Instance {
+  const c = host.exports as unknown as CApi
+  c.sqlite3_initialize()
+  const at = c.sqlite3_malloc(16)
+  host.heap.write(':memory:\0', at + 4)
+  c.sqlite3_open_v2(at + 4, at, C.openReadWriteCreate, 0)
+  const db = host.heap.readUInt32LE(at)
+  for (const [limit, value] of LIMITS) c.sqlite3_limit(db, limit, value)
+  return { host, c, db }
 }
 
 class SqliteDatabase implements Database {
   isBroken = false
+  private readonly host: Host
   private readonly c: CApi
   private readonly db: number
   private readonly scratch: number
   /** Where SQLite puts the pointers that it returns. */
   private readonly out: number
   private guard: Guard | undefined
+  /** Whether SQLite is compiling or running a statement. */
+  private isEntered = false
   /** What a guard has thrown. It must not unwind SQLite's stack. */
   private thrown: unknown
 
-  constructor(private readonly host: Host) {
-    const c = host.exports as unknown as CApi
+  constructor(open: () => Instance) {
+    const instance = open()
+    const { host, c, db } = instance
+    this.host = host
     this.c = c
-    c.sqlite3_initialize()
+    this.db = db
     this.scratch = c.sqlite3_malloc(SCRATCH_BYTES)
     this.out = c.sqlite3_malloc(8)
-    host.heap.write(':memory:\0', this.scratch)
-    c.sqlite3_open_v2(this.scratch, this.out, C.openReadWriteCreate, 0)
-    const db = host.heap.readUInt32LE(this.out)
-    this.db = db
-    for (const [limit, value] of LIMITS) c.sqlite3_limit(db, limit, value)
     c.sqlite3__wasm_db_config_ip(db, C.configDefensive, 1, 0)
     // The plan, and so the tables that a statement opens, must not depend on its parameters.
     c.sqlite3__wasm_db_config_ip(db, C.configStablePlans, 1, 0)
@@ -76,6 +88,8 @@ class SqliteDatabase implements Database {
     this.run('PRAGMA auto_vacuum = NONE')
     this.run('PRAGMA temp_store = MEMORY')
     this.installCallbacks()
+    wrapSlowFunctions(instance, open, () => this.guard?.isLate())
+    host.onTick = () => this.stopIfLate()
   }
 
   get isInTransaction(): boolean {
@@ -194,12 +208,27 @@ class SqliteDatabase implements Database {
   /** Calls SQLite. A trap or an overflow of the stack leaves its memory in an unknown state. */
   private enter(call: () => number): number {
     if (this.isBroken) throw new DatabaseError('other', 'SQLite has failed in an earlier statement')
+    this.isEntered = true
     try {
       return call()
     } catch (error) {
       this.isBroken = true
+      if (error instanceof DatabaseError) throw error
       throw new DatabaseError('other', `SQLite has failed: ${(error as Error).message}`)
+    } finally {
+      this.isEntered = false
     }
+  }
+
+  /**
+   * Stops a statement whose steps are too slow for the progress handler. SQLite is first asked to
+   * stop, which it does before the next row. Stopping it by force breaks the database.
+   */
+  private stopIfLate(): void {
+    const { guard } = this
+    if (!this.isEntered || !guard?.isLate()) return
+    if (guard.isOverdue()) throw new DatabaseError('late', 'interrupted')
+    this.c.sqlite3_interrupt(this.db)
   }
 
   private bind(statement: number, index: number, value: SqlValue): number {
@@ -279,6 +308,8 @@ class SqliteDatabase implements Database {
         if (action !== Action.insert) guard.onChange(table, oldAt, action === Action.delete)
         if (action !== Action.delete) guard.onChange(table, newAt, false)
       } catch (error) {
+        // `stopIfLate` has unwound a part of SQLite's stack, so the rest must follow.
+        if (error instanceof DatabaseError && error.failure === 'late') throw error
         this.thrown = error
       }
     }

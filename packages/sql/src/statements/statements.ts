@@ -36,6 +36,11 @@ const CACHED_LENGTH_MAX = 8_192
 /** SQLite takes this much more memory than its pages have. */
 const PAGE_FACTOR = 1.1
 const BASE_BYTES = 8 * 1024 * 1024
+/**
+ * The time that a late statement gets to stop by itself, for example to finish a sort. Force means
+ * that the view is filled again, so this time grows with the view, at about the speed of filling.
+ */
+const GRACE = { minMs: 500, maxMs: 10_000, bytesPerMs: 2_000 }
 
 export function budgetOf(rowsMax: number, bytesMax: number): ResultBudget {
   return { rowsMax, bytesMax, rows: 0, bytes: 0 }
@@ -74,9 +79,11 @@ export class Statements {
     const { ports, limits } = this.owner
     if (this.rootsKeyTables !== view.keyTables.size) this.findRoots()
     authorizer.refusal = undefined
+    const graceMs = Math.min(GRACE.maxMs, GRACE.minMs + view.databaseBytes / GRACE.bytesPerMs)
     const guard: Guard = {
       allows: (action, first, second) => authorizer.allows(action, first, second),
       isLate: () => ports.clock.monotonicMs() >= deadline.endMs,
+      isOverdue: () => ports.clock.monotonicMs() >= deadline.endMs + graceMs,
       heapBytesMax: BASE_BYTES + view.databaseBytes * PAGE_FACTOR + limits.queryBytesMax,
       ...(onChange && { onChange }),
     }
@@ -187,7 +194,7 @@ export class Statements {
 
   private explain({ failure, message }: DatabaseError, { timeoutMs }: Deadline): CassioError {
     const { view, authorizer, owner } = this
-    if (view.db.isBroken) return invalid(message, 'Use a simpler statement.')
+    if (view.db.isBroken && failure !== 'late') return invalid(message, 'Use a simpler statement.')
     if (authorizer.refusal !== undefined) return authorizer.refusal
     if (failure === 'late') {
       const advice = 'Add an index or a LIMIT, or allow more time.'
