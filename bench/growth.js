@@ -1,6 +1,6 @@
 /**
  * What it takes a cluster to grow, simulated without data: from 3 to 100 nodes one by one, and by 30 at once. The
- * product's own planner, conductor and encodings do the work; nodes report a copy as soon as they are asked for it.
+ * product's own planner, rebalancer and encodings do the work; nodes report a copy as soon as they are asked for it.
  * Run after `npm run build`:
  *
  *   node bench/growth.js [--partition-bits 12] [--small] [--json] [--out bench/results/growth]

@@ -1,6 +1,6 @@
 const { balance, PlacementTable } = require('../../packages/placement/dist')
 const { encodeClusterMap } = require('../../packages/protocol/dist')
-const { Conductor } = require('../../packages/server/dist/members/conductor')
+const { Rebalancer } = require('../../packages/server/dist/members/rebalancer')
 const { workerOf } = require('../../packages/server/dist/members/row-moves')
 const { planChange } = require('../../packages/server/dist/members/plan')
 const { foundCluster } = require('../../packages/server/dist/topology/found-cluster')
@@ -36,11 +36,11 @@ function grow(start, count) {
   const wish = { add: newcomers.map(({ address }) => address) }
   const { change, plan } = planChange(map, wish, PLAN_FACTS)
   commit(change)
-  const conductor = new Conductor()
+  const rebalancer = new Rebalancer()
   while (map.before !== undefined) {
-    const next = conductor.next(map, EVERYBODY_ANSWERS)
+    const next = rebalancer.next(map, EVERYBODY_ANSWERS)
     if (next === undefined) {
-      report(conductor, map)
+      report(rebalancer, map)
       continue
     }
     for (const [, { move }] of next.rows ?? []) if (move?.stage === 'copying') figures.moved += 1
@@ -68,7 +68,7 @@ function spread(map, change, { changeBytes, changeMs }) {
 }
 
 /** Every node is ready with all that it has been asked for. */
-function report(conductor, map) {
+function report(rebalancer, map) {
   const reports = new Map()
   for (const [partition, row] of [...map.rows].sort(([a], [b]) => a - b)) {
     const seat = workerOf(row, EVERYBODY_ANSWERS.isLive)
@@ -79,7 +79,7 @@ function report(conductor, map) {
     reports.set(seat, { partitions, versions })
   }
   if (reports.size === 0) throw new Error('nothing moves any more, and the change has not ended')
-  for (const [seat, each] of reports) conductor.onReport(seat, each)
+  for (const [seat, each] of reports) rebalancer.onReport(seat, each)
 }
 
 function memberOf(index) {

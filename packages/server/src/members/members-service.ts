@@ -27,7 +27,6 @@ import type { Membership } from '../topology/membership'
 import { chooseVoters, votersOf } from '../topology/voters'
 import type { LoopTime } from '../transport/loop-time'
 import type { PeerCalls } from '../transport/peer-calls'
-import { Conductor, type ConductorFacts } from './conductor'
 import type { DamageWatch } from './damage-watch'
 import { DamagedReplicas } from './damaged-replicas'
 import { isFulfilled } from './fulfilled'
@@ -35,6 +34,7 @@ import { joinedMap } from './join'
 import { MoveWatch } from './move-watch'
 import { cancelChange, type PlanFacts, planChange } from './plan'
 import { readWish } from './plan-input'
+import { Rebalancer, type RebalancerFacts } from './rebalancer'
 import { Recovery } from './recovery'
 
 /** A voter that has been silent for this long is replaced by another member. */
@@ -84,9 +84,9 @@ interface Passed {
  * partitions until they are where the placement has them.
  */
 export class MembersService {
-  private readonly conductor = new Conductor()
+  private readonly rebalancer = new Rebalancer()
   private readonly damaged = new DamagedReplicas()
-  private isConducting = false
+  private isRebalancing = false
   private term = 0
   /** By seat: when the node last answered. */
   private readonly seenMs: number[] = []
@@ -195,7 +195,7 @@ export class MembersService {
     this.recovery.beat(view)
     if (!membership.changes.authority.isLeader) return
     this.tendVoters(view)
-    void this.conduct()
+    void this.rebalance()
   }
 
   private async toLeader(method: MembersMethod, params: unknown, passed: Passed): Promise<unknown> {
@@ -255,9 +255,9 @@ export class MembersService {
         'CASSIO_INVALID',
         'the report is malformed, or its sender is not a member',
       )
-    const to = method === 'move-damage' ? this.damaged : this.conductor
+    const to = method === 'move-damage' ? this.damaged : this.rebalancer
     to.onReport(seat, report)
-    void this.conduct()
+    void this.rebalance()
     return null
   }
 
@@ -319,7 +319,7 @@ export class MembersService {
       ...wish,
       ...(lost === undefined ? {} : { lost }),
     })
-    void this.conduct()
+    void this.rebalance()
     return { epoch: changed.epoch, ...(plan && { plan }), move: watch.progressOf(changed) }
   }
 
@@ -367,22 +367,22 @@ export class MembersService {
   }
 
   /** Moves rows towards the placement, until it has to wait for reports. */
-  private async conduct(): Promise<void> {
+  private async rebalance(): Promise<void> {
     const { membership, logger } = this.parts
     const { authority } = membership.changes
-    if (this.isConducting) return
-    this.isConducting = true
+    if (this.isRebalancing) return
+    this.isRebalancing = true
     try {
       while (authority.isLeader) {
         const map = authority.map!
         if (this.term !== authority.term) {
-          this.conductor.reset()
+          this.rebalancer.reset()
           // Plans of an earlier term may be based on other members.
           this.goalEpoch = map.epoch
         }
         this.term = authority.term
-        const facts = this.conductorFacts(membership.view!)
-        const change = this.damaged.next(map, facts.isLive) ?? this.conductor.next(map, facts)
+        const facts = this.rebalancerFacts(membership.view!)
+        const change = this.damaged.next(map, facts.isLive) ?? this.rebalancer.next(map, facts)
         if (change === undefined) break
         const changed = await authority.propose(change)
         this.tellOfMove(changed)
@@ -392,7 +392,7 @@ export class MembersService {
       const isUsual = ['CASSIO_STALE_MAP', 'CASSIO_UNAVAILABLE', 'CASSIO_CLOSED'].includes(code)
       if (!isUsual) logger.error('members cannot change', { code, reason: message })
     } finally {
-      this.isConducting = false
+      this.isRebalancing = false
     }
   }
 
@@ -444,7 +444,7 @@ export class MembersService {
     return nowMs - this.seenMs[seat]
   }
 
-  private conductorFacts(view: ClusterView): ConductorFacts {
+  private rebalancerFacts(view: ClusterView): RebalancerFacts {
     const { authority } = this.parts.membership.changes
     return {
       isLive: (seat) => view.isLive(seat),

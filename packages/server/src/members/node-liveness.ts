@@ -1,5 +1,5 @@
 import { type ClusterMap, type ReplicaRow, replicaBits } from '@cassiopeia/protocol'
-import type { ConductorFacts } from './conductor'
+import type { RebalancerFacts } from './rebalancer'
 import { majoritiesOf, replicasOf } from './row-moves'
 
 /** Which nodes answer, looked up once for each decision. */
@@ -12,7 +12,7 @@ export class NodeLiveness {
   /** By seat: whether the node is being drained. */
   readonly isDraining: readonly boolean[]
 
-  constructor({ members, seats }: ClusterMap, facts: ConductorFacts) {
+  constructor({ members, seats }: ClusterMap, facts: RebalancerFacts) {
     const phases = new Map(members.map(({ id, phase }) => [id, phase]))
     this.silences = seats.map((id, seat) => {
       if (!phases.has(id)) return Number.POSITIVE_INFINITY

@@ -34,7 +34,7 @@ type Sharing = Pick<MapGoal, 'members' | 'replicationFactor'>
 
 /**
  * The change of the cluster map that begins a requested change of members, and an estimate of what
- * it will move. It contains only the new placement: `Conductor` moves the rows afterwards.
+ * it will move. It contains only the new placement: `Rebalancer` moves the rows afterwards.
  *
  * @param wish May come unchecked from a client.
  * @throws CassioError CASSIO_REFUSED when the change is impossible; the message says why, and what

@@ -17,7 +17,7 @@ const COMPARISONS_MAX = 2
 const LATER_MS = 1_000
 
 /**
- * Moves this node's partitions. Every step follows from the cluster map, in which the `Conductor`
+ * Moves this node's partitions. Every step follows from the cluster map, in which the `Rebalancer`
  * writes the stages of each move:
  *
  * 1. **Empty** (`RowOpener`): a node that joins or has left a partition deletes what it has of it.

@@ -5,8 +5,8 @@ import { cancelChange, planChange } from '../../src/members/plan'
 import { PlanProgressCount, planProgress } from '../../src/members/plan-progress'
 import { ClusterView } from '../../src/topology/cluster-view'
 import { allRows } from '../../src/topology/map-change'
-import { ConductorWorld } from './conductor-world'
 import { drawCluster, drawJoins, drawWish } from './plan-draw'
+import { RebalancerWorld } from './rebalancer-world'
 import { factsOf } from './support'
 
 /** Seeds from CASSIO_SEEDS on, CASSIO_SEEDS_COUNT of them. */
@@ -47,7 +47,7 @@ describe('plan under random wishes', () => {
 function live(seed: number, settled: Moved, underWay: Moved): void {
   const random = new KeyedRandom(seed, 'plan')
   const { map: founded, drawn } = drawCluster(random)
-  const world = new ConductorWorld(founded)
+  const world = new RebalancerWorld(founded)
   const follower = new Follower(random)
   for (let step = 0; step < STEPS; step += 1) {
     if (random.chance(0.5)) world.map = drawJoins(world.map, random, drawn)

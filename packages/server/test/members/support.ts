@@ -69,7 +69,7 @@ export function joined(map: ClusterMap, ...newcomers: readonly ClusterMember[]):
 }
 
 /**
- * As a conductor does: takes rows one stage further towards where they are to be, all or a part of them. When
+ * As a rebalancer does: takes rows one stage further towards where they are to be, all or a part of them. When
  * none is left, who was drained leaves, and the change has ended.
  */
 export function advance(map: ClusterMap, random?: KeyedRandom): ClusterMap {

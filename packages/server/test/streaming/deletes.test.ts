@@ -8,7 +8,7 @@ import { RowCopier } from '../../src/streaming/row-copier'
 import { Leadership } from '../../src/topology/leadership'
 import { connectClient, withCluster } from '../node/support'
 import { contentsOf, partitionOfKey, storeOf } from './contents'
-import { HandConductor } from './hand-conductor'
+import { ManualRebalancer } from './manual-rebalancer'
 
 /**
  * The five conditions under which nothing that was deleted comes back with a newcomer (docs/MOVING.md): each story
@@ -29,7 +29,7 @@ const AGREEMENT_MS = 8_000
 interface Story {
   readonly cluster: SimulatedCluster
   readonly client: CassioClient
-  readonly conductor: HandConductor
+  readonly rebalancer: ManualRebalancer
   /** Keys that the leaver holds, and the joiner does not. */
   readonly keys: readonly string[]
   readonly partitions: ReadonlySet<number>
@@ -42,14 +42,14 @@ async function tell(story: (parts: Story) => Promise<Ending>): Promise<Ending> {
   let ending: Ending = {}
   await withCluster({ nodes: NODES.length, seed: 1, node: NODE }, async (cluster) => {
     const client = await connectClient(cluster, { timeoutMs: 5_000 })
-    const conductor = new HandConductor(cluster)
-    const [joiner, leaver] = [conductor.seatOf(JOINER), conductor.seatOf(LEAVER)]
+    const rebalancer = new ManualRebalancer(cluster)
+    const [joiner, leaver] = [rebalancer.seatOf(JOINER), rebalancer.seatOf(LEAVER)]
     const keys = Array.from({ length: 100 }, (_, i) => `key-${i}`).filter((key) => {
-      const holders = conductor.holdersOf(partitionOfKey(key))
+      const holders = rebalancer.holdersOf(partitionOfKey(key))
       return holders.includes(leaver) && !holders.includes(joiner)
     })
     const partitions = new Set(keys.map(partitionOfKey))
-    ending = await cluster.run(story({ cluster, client, conductor, keys, partitions }))
+    ending = await cluster.run(story({ cluster, client, rebalancer, keys, partitions }))
   })
   return ending
 }
@@ -85,17 +85,17 @@ async function endingOf({ cluster, client }: Story, node: number, key: string): 
 describe('a node comes back to a partition that it gave away', () => {
   const comeBack = (key: 'deleted' | 'kept', plant?: (parts: Story) => void) =>
     tell(async (parts) => {
-      const { client, cluster, conductor, keys, partitions } = parts
+      const { client, cluster, rebalancer, keys, partitions } = parts
       const [deleted, kept] = keys
       await Promise.all([client.set(deleted!, 'old'), client.set(kept!, 'old')])
       plant?.(parts)
       await cluster.simulation.sleep(AGREEMENT_MS)
-      conductor.begin(LEAVER, JOINER, partitions)
-      await conductor.finish()
+      rebalancer.begin(LEAVER, JOINER, partitions)
+      await rebalancer.finish()
       await cluster.simulation.sleep(1_000)
       await deleteForGood(parts, deleted!)
-      conductor.begin(JOINER, LEAVER, partitions)
-      await conductor.finish()
+      rebalancer.begin(JOINER, LEAVER, partitions)
+      await rebalancer.finish()
       return endingOf(parts, LEAVER, key === 'deleted' ? deleted! : kept!)
     })
 
@@ -122,16 +122,16 @@ describe('a node comes back to a partition that it gave away', () => {
 test('a write as old as a forgotten tombstone comes late: the newcomer refuses it like the others', async () => {
   const writeLate = () =>
     tell(async (parts) => {
-      const { client, cluster, conductor, keys, partitions } = parts
+      const { client, cluster, rebalancer, keys, partitions } = parts
       const key = keys[0]!
       const { stamp } = await client.set(key, 'old')
       await deleteForGood(parts, key)
-      conductor.isPaused = true
-      conductor.begin(LEAVER, JOINER, partitions)
+      rebalancer.isPaused = true
+      rebalancer.begin(LEAVER, JOINER, partitions)
       await cluster.simulation.sleep(2_000)
       await expect(client.set(key, 'old', { timestamp: stamp })).rejects.toThrow()
-      conductor.isPaused = false
-      await conductor.finish()
+      rebalancer.isPaused = false
+      await rebalancer.finish()
       return endingOf(parts, JOINER, key)
     })
   expect(await writeLate()).toEqual({ onNode: undefined, read: undefined })
@@ -147,19 +147,19 @@ test('a write as old as a forgotten tombstone comes late: the newcomer refuses i
 test('a newcomer misses a delete: the others keep the tombstone until it has it', async () => {
   const missDelete = () =>
     tell(async (parts) => {
-      const { client, cluster, conductor, keys, partitions } = parts
+      const { client, cluster, rebalancer, keys, partitions } = parts
       const key = keys[0]!
       await client.set(key, 'old')
-      conductor.isPaused = true
-      conductor.begin(LEAVER, JOINER, partitions)
+      rebalancer.isPaused = true
+      rebalancer.begin(LEAVER, JOINER, partitions)
       await cluster.simulation.sleep(2_000)
       expect((await contentsOf(cluster, JOINER)).get(key)).toBe('old')
       cluster.partition([[JOINER], [0, 1, 2, 'client']])
       await deleteForGood(parts, key)
       cluster.heal()
       await cluster.simulation.sleep(3_000)
-      conductor.isPaused = false
-      await conductor.finish()
+      rebalancer.isPaused = false
+      await rebalancer.finish()
       return endingOf(parts, JOINER, key)
     })
   expect(await missDelete()).toEqual({ onNode: null, read: undefined })
@@ -179,11 +179,11 @@ test('a newcomer misses a delete: the others keep the tombstone until it has it'
 test('nothing was copied: the comparison brings everything, unless proofs are learned before', async () => {
   const copyNothing = () =>
     tell(async (parts) => {
-      const { client, cluster, conductor, keys, partitions } = parts
+      const { client, cluster, rebalancer, keys, partitions } = parts
       await client.set(keys[0]!, 'old')
       await cluster.simulation.sleep(AGREEMENT_MS)
-      conductor.begin(LEAVER, JOINER, partitions)
-      await conductor.finish()
+      rebalancer.begin(LEAVER, JOINER, partitions)
+      await rebalancer.finish()
       return endingOf(parts, JOINER, keys[0]!)
     })
   const skipping = () => ({

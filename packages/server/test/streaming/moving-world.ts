@@ -3,7 +3,7 @@ import type { KeyedRandom } from '@cassiopeia/env'
 import type { SimulatedCluster } from '../../src'
 import { connectClient, withCluster } from '../node/support'
 import { contentsOf, partitionOfKey, storeOf } from './contents'
-import { HandConductor } from './hand-conductor'
+import { ManualRebalancer } from './manual-rebalancer'
 
 const NODES = 5
 const BITS = 10
@@ -50,8 +50,8 @@ export class MovingWorld {
       for (const name of ['a', 'b', 'c']) {
         clients.push(await connectClient(cluster, { name, timeoutMs: 1_500 }))
       }
-      const conductor = new HandConductor(cluster)
-      await cluster.run(this.work(cluster, conductor, clients))
+      const rebalancer = new ManualRebalancer(cluster)
+      await cluster.run(this.work(cluster, rebalancer, clients))
       for (const error of cluster.fatalErrors)
         this.violations.push(`a node stopped: ${error.message}`)
     })
@@ -59,7 +59,7 @@ export class MovingWorld {
 
   private async work(
     cluster: SimulatedCluster,
-    conductor: HandConductor,
+    rebalancer: ManualRebalancer,
     clients: readonly CassioClient[],
   ): Promise<void> {
     const { simulation } = cluster
@@ -69,21 +69,21 @@ export class MovingWorld {
       return this.use(cluster, client, mine, simulation.random(`user-${i}`))
     })
     const trouble = this.faults.crashes
-      ? this.trouble(cluster, conductor, simulation.random('trouble'))
+      ? this.trouble(cluster, rebalancer, simulation.random('trouble'))
       : Promise.resolve()
-    const moves = this.move(cluster, conductor, simulation.random('moves'))
+    const moves = this.move(cluster, rebalancer, simulation.random('moves'))
     await simulation.sleep(RUN_MS)
     this.isOver = true
     await Promise.all([...users, trouble, moves])
     cluster.heal()
-    await conductor.finish()
-    this.moved = conductor.reports.reduce((sum, { partitions }) => sum + partitions.length, 0)
+    await rebalancer.finish()
+    this.moved = rebalancer.reports.reduce((sum, { partitions }) => sum + partitions.length, 0)
     await simulation.sleep(6_000)
     for (const history of histories) {
       const value = await clients[0]!.get<string>(history.key, { timeoutMs: 10_000 })
       this.judge(history, value, 'in the end')
     }
-    await this.judgeStores(cluster, conductor, histories)
+    await this.judgeStores(cluster, rebalancer, histories)
   }
 
   private async use(
@@ -118,18 +118,18 @@ export class MovingWorld {
 
   private async move(
     cluster: SimulatedCluster,
-    conductor: HandConductor,
+    rebalancer: ManualRebalancer,
     random: KeyedRandom,
   ): Promise<void> {
     while (!this.isOver) {
       const leaving = random.below(NODES)
       const joining = (leaving + 1 + random.below(NODES - 1)) % NODES
       const dice = random.unit()
-      if (dice < 0.15) conductor.shrink(leaving, PARTITIONS)
-      else if (dice < 0.4) conductor.grow(joining, PARTITIONS)
-      else conductor.begin(leaving, joining, PARTITIONS)
+      if (dice < 0.15) rebalancer.shrink(leaving, PARTITIONS)
+      else if (dice < 0.4) rebalancer.grow(joining, PARTITIONS)
+      else rebalancer.begin(leaving, joining, PARTITIONS)
       await cluster.simulation.sleep(random.between(100, 2_500))
-      if (random.chance(0.2)) conductor.cancel()
+      if (random.chance(0.2)) rebalancer.cancel()
       // Tombstones that are proven go.
       const node = random.below(NODES)
       if (cluster.isRunning(node))
@@ -141,7 +141,7 @@ export class MovingWorld {
 
   private async trouble(
     cluster: SimulatedCluster,
-    conductor: HandConductor,
+    rebalancer: ManualRebalancer,
     random: KeyedRandom,
   ): Promise<void> {
     const { simulation } = cluster
@@ -153,7 +153,7 @@ export class MovingWorld {
         else cluster.powerCut(node)
         await simulation.sleep(random.between(10, 1_500))
         await cluster.restart(node)
-        conductor.listen()
+        rebalancer.listen()
       } else {
         const others = Array.from({ length: NODES }, (_, i) => i).filter((each) => each !== node)
         cluster.partition([[node], [...others, 'a', 'b', 'c']])
@@ -166,16 +166,16 @@ export class MovingWorld {
   /** Who does not hold a partition has nothing of it, and who does has the same as the others. */
   private async judgeStores(
     cluster: SimulatedCluster,
-    conductor: HandConductor,
+    rebalancer: ManualRebalancer,
     histories: readonly KeyHistory[],
   ): Promise<void> {
     for (let node = 0; node < NODES; node += 1) {
-      const seat = conductor.seatOf(node)
+      const seat = rebalancer.seatOf(node)
       const contents = await contentsOf(cluster, node)
       this.forgotten += storeOf(cluster, node).stats().tombstonesForgotten
       for (const { key, settled } of histories) {
         const found = contents.get(key)
-        if (!conductor.holdersOf(partitionOfKey(key)).includes(seat)) {
+        if (!rebalancer.holdersOf(partitionOfKey(key)).includes(seat)) {
           if (found !== undefined) this.violations.push(`node ${node} still has ${key}`)
         } else if ((found ?? undefined) !== settled) {
           this.violations.push(`node ${node} has ${key} as ${found}, and it is ${settled}`)

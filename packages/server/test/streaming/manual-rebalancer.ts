@@ -6,7 +6,7 @@ import type { Membership } from '../../src/topology/membership'
 type Change = (row: ReplicaRow, partition: number) => ReplicaRow | undefined
 
 /** Changes a simulated cluster's map as the leader of its voters would, and takes the reports of its nodes. */
-export class HandConductor {
+export class ManualRebalancer {
   map: ClusterMap
   /** Reports that counted. */
   readonly reports: MoveReport[] = []

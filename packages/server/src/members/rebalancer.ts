@@ -10,7 +10,7 @@ import { MoveQueues } from './move-queues'
 import { NodeLiveness } from './node-liveness'
 import { leadsToGoal, nextHolders, type RowDifference } from './row-moves'
 
-export interface ConductorFacts {
+export interface RebalancerFacts {
   /** Whether the node with this seat answers. */
   isLive(seat: number): boolean
   /** How long the node has been silent; 0 if it answers. */
@@ -22,7 +22,7 @@ export interface ConductorFacts {
   isVoter?(seat: number): boolean
 }
 
-export interface ConductorOptions {
+export interface RebalancerOptions {
   /** At most this many rows move at a time. */
   readonly rowsMovingMax?: number
   /**
@@ -74,7 +74,7 @@ const OPENED_MAX = 256
  *
  * Pure. `MisplacedRows` knows the stage of each row, `MoveQueues` chooses the rows to open.
  */
-export class Conductor {
+export class Rebalancer {
   private readonly rowsMovingMax: number
   private readonly silenceMaxMs: number
   private readonly misplaced = new MisplacedRows()
@@ -83,7 +83,7 @@ export class Conductor {
   /** By seat, then by partition: the version of the row that the node has reported. */
   private readonly reports = new Map<number, Map<number, number>>()
 
-  constructor({ rowsMovingMax = 1_024, silenceMaxMs = 5_000 }: ConductorOptions = {}) {
+  constructor({ rowsMovingMax = 1_024, silenceMaxMs = 5_000 }: RebalancerOptions = {}) {
     this.rowsMovingMax = rowsMovingMax
     this.silenceMaxMs = silenceMaxMs
   }
@@ -106,7 +106,7 @@ export class Conductor {
    * after each new map and each report, and also every second, because nodes fall silent and a few
    * reports alone cause no change.
    */
-  next(map: ClusterMap, facts: ConductorFacts): MapChange | undefined {
+  next(map: ClusterMap, facts: RebalancerFacts): MapChange | undefined {
     const isReport = this.hasNewReports
     this.hasNewReports = false
     this.misplaced.follow(map)
@@ -195,7 +195,7 @@ export class Conductor {
   }
 
   /** The last steps, once no row can change: drained members leave, and `before` is deleted. */
-  private finish(map: ClusterMap, facts: ConductorFacts): MapChange | undefined {
+  private finish(map: ClusterMap, facts: RebalancerFacts): MapChange | undefined {
     const mayLeave = ({ id, phase }: ClusterMember) => {
       const seat = map.seats.indexOf(id)
       return phase === 'draining' && !this.misplaced.isInUse(seat) && facts.isVoter?.(seat) !== true

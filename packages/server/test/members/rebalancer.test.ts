@@ -1,23 +1,23 @@
 import type { ClusterMap, MembersWish } from '@cassiopeia/protocol'
-import type { ConductorOptions } from '../../src/members/conductor'
 import { cancelChange, planChange } from '../../src/members/plan'
+import type { RebalancerOptions } from '../../src/members/rebalancer'
 import { isLost, nextHolders, workerOf } from '../../src/members/row-moves'
-import { ConductorWorld } from './conductor-world'
+import { RebalancerWorld } from './rebalancer-world'
 import { factsOf, joined, makeMap, makeMember } from './support'
 
 function worldOf(
   map: ClusterMap,
   wish: MembersWish,
-  { down = [], ...options }: ConductorOptions & { down?: readonly string[] } = {},
-): ConductorWorld {
-  const world = new ConductorWorld(map, options)
+  { down = [], ...options }: RebalancerOptions & { down?: readonly string[] } = {},
+): RebalancerWorld {
+  const world = new RebalancerWorld(map, options)
   for (const name of down) world.fail(world.seat(name))
   const facts = factsOf(map, { down: down.map((name) => `${name}:1`) })
   world.commit(planChange(map, wish, facts).change)
   return world
 }
 
-const stagesOf = ({ map }: ConductorWorld) => {
+const stagesOf = ({ map }: RebalancerWorld) => {
   const counts = { copying: 0, joining: 0, resting: 0 }
   for (const { move } of map.rows.values()) counts[move?.stage ?? 'resting'] += 1
   return counts
@@ -25,10 +25,10 @@ const stagesOf = ({ map }: ConductorWorld) => {
 
 const grown = joined(makeMap('abc'), makeMember('d'), makeMember('e'))
 
-describe('conductor', () => {
+describe('rebalancer', () => {
   it('nothing differs: nothing to do', () => {
-    expect(new ConductorWorld(makeMap('abc')).step()).toBeUndefined()
-    expect(new ConductorWorld(grown).step()).toBeUndefined()
+    expect(new RebalancerWorld(makeMap('abc')).step()).toBeUndefined()
+    expect(new RebalancerWorld(grown).step()).toBeUndefined()
   })
 
   it('a node added: rows copy, join and settle as the newcomer reports, and the change ends', () => {

@@ -7,13 +7,17 @@ import {
   quorum,
   type ReplicaRow,
 } from '@cassiopeia/protocol'
-import { Conductor, type ConductorFacts, type ConductorOptions } from '../../src/members/conductor'
+import {
+  Rebalancer,
+  type RebalancerFacts,
+  type RebalancerOptions,
+} from '../../src/members/rebalancer'
 import { differenceOf, nextHolders, workerOf } from '../../src/members/row-moves'
 import { allRows, applyChange, GoalRows } from '../../src/topology/map-change'
 
 /** A cluster in which only the map is real: nodes are silent or not, and work is done by saying so. */
-export class ConductorWorld implements ConductorFacts {
-  conductor: Conductor
+export class RebalancerWorld implements RebalancerFacts {
+  rebalancer: Rebalancer
   /** Rows that came to rest among other holders. */
   arrived = 0
   isVoter = (_seat: number): boolean => false
@@ -24,9 +28,9 @@ export class ConductorWorld implements ConductorFacts {
 
   constructor(
     public map: ClusterMap,
-    private readonly options: ConductorOptions = {},
+    private readonly options: RebalancerOptions = {},
   ) {
-    this.conductor = new Conductor(options)
+    this.rebalancer = new Rebalancer(options)
     this.rowsMovingMax = options.rowsMovingMax ?? 1_024
   }
 
@@ -56,8 +60,8 @@ export class ConductorWorld implements ConductorFacts {
   }
 
   newLeader(isAnother: boolean): void {
-    if (isAnother) this.conductor = new Conductor(this.options)
-    else this.conductor.reset()
+    if (isAnother) this.rebalancer = new Rebalancer(this.options)
+    else this.rebalancer.reset()
   }
 
   commit(change: MapChange): void {
@@ -66,7 +70,7 @@ export class ConductorWorld implements ConductorFacts {
 
   /** One decision, checked against the rules. */
   step(): MapChange | undefined {
-    const decided = this.conductor.next(this.map, this)
+    const decided = this.rebalancer.next(this.map, this)
     if (decided === undefined) return undefined
     const change = decodeMapChange(encodeMapChange(decided), this.map)
     for (const [partition, next] of change.rows ?? []) {
@@ -101,7 +105,7 @@ export class ConductorWorld implements ConductorFacts {
 
   report(reports: readonly { seat: number; partition: number; version: number }[]): void {
     for (const { seat, partition, version } of reports) {
-      this.conductor.onReport(seat, { partitions: [partition], versions: [version] })
+      this.rebalancer.onReport(seat, { partitions: [partition], versions: [version] })
     }
   }
 

@@ -1,14 +1,14 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { CassioError, type ClusterMap, type MembersWish } from '@cassiopeia/protocol'
 import { cancelChange, planChange } from '../../src/members/plan'
-import { ConductorWorld } from './conductor-world'
+import { RebalancerWorld } from './rebalancer-world'
 import { factsOf, foundMap, joined, makeMember } from './support'
 
 /** Seeds from CASSIO_SEEDS on; one that fails is named in the error and replays by itself. */
 const SEEDS = 12 * Number(process.env.CASSIO_SEEDS_FACTOR ?? 1)
 const ROUNDS = 60
 
-describe('conductor under random changes', () => {
+describe('rebalancer under random changes', () => {
   it(`every step keeps the rules, and all rows arrive in the end (${SEEDS} seeds)`, () => {
     const first = Number(process.env.CASSIO_SEEDS ?? 1)
     let arrived = 0
@@ -16,7 +16,7 @@ describe('conductor under random changes', () => {
       try {
         arrived += live(seed)
       } catch (cause) {
-        const command = `CASSIO_SEEDS=${seed} npx jest packages/server/test/members/conductor-random`
+        const command = `CASSIO_SEEDS=${seed} npx jest packages/server/test/members/rebalancer-random`
         throw new Error(`seed ${seed}: ${command}: ${(cause as Error).message}`, { cause })
       }
     }
@@ -26,14 +26,14 @@ describe('conductor under random changes', () => {
 
 /** One cluster's life. @returns how many replicas have moved. */
 function live(seed: number): number {
-  const random = new KeyedRandom(seed, 'conductor')
+  const random = new KeyedRandom(seed, 'rebalancer')
   const racks = 1 + random.below(4)
   const memberOf = (name: string) => makeMember(name, { rack: `r${random.below(racks)}` })
   const founders = [...'abcdefghi'].slice(0, 1 + random.below(9)).map(memberOf)
   const rowsMovingMax = [1_024, 256, 100][random.below(3)]!
-  const world = new ConductorWorld(foundMap(founders, 1 + random.below(5)), { rowsMovingMax })
+  const world = new RebalancerWorld(foundMap(founders, 1 + random.below(5)), { rowsMovingMax })
   const newcomers = [...'jklmnopqrstuvwxyz']
-  let underWay: ReturnType<ConductorWorld['work']> = []
+  let underWay: ReturnType<RebalancerWorld['work']> = []
   for (let round = 0; round < ROUNDS; round += 1) {
     const { seats } = world.map
     if (random.chance(0.1) && newcomers.length > 0) {
@@ -68,7 +68,7 @@ function live(seed: number): number {
   return world.arrived
 }
 
-function wishAnything(world: ConductorWorld, random: KeyedRandom): void {
+function wishAnything(world: RebalancerWorld, random: KeyedRandom): void {
   const { map } = world
   const down = map.members.filter(({ id }) => !world.isLive(map.seats.indexOf(id)))
   const facts = factsOf(map, { down: down.map(({ address }) => address) })
