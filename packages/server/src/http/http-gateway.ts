@@ -88,10 +88,10 @@ export class HttpGateway {
     }
     const stream = this.server.serve(connection)
     const { settings, transport } = this.node
-    const { timers, outputRoom, time } = transport
+    const { timers, outputBudget, time } = transport
     const owner = {
       timers,
-      outputRoom,
+      outputBudget,
       outputPauseBytes: settings.outputPauseBytes,
       requestMs: settings.handshakeTimeoutMs,
       clientRequestMs: settings.frameTimeoutMs,

@@ -70,7 +70,7 @@ export interface KeyspaceParts {
     NodeSettings,
     'maxValueBytes' | 'respTimeoutMs' | 'repairLagMs' | 'operationsMax'
   >
-  readonly transport: Pick<TransportPorts, 'outputRoom' | 'time' | 'timers'>
+  readonly transport: Pick<TransportPorts, 'outputBudget' | 'time' | 'timers'>
   readonly notFormed: () => CassioError
 }
 
@@ -106,11 +106,11 @@ export class Keyspace {
 
   constructor(private readonly owner: KeyspaceParts) {
     const { settings, transport } = owner
-    const { outputRoom, time, timers } = transport
+    const { outputBudget, time, timers } = transport
     this.maxValueBytes = settings.maxValueBytes
     const bytesMax = Math.min(CHANGE_BYTES_MAX, settings.operationsMax * SMALLEST_BYTES)
     this.room = new RequestRoom(bytesMax, timers, () => time.refresh())
-    this.values = new ValueBudget(outputRoom, timers)
+    this.values = new ValueBudget(outputBudget, timers)
   }
 
   /**

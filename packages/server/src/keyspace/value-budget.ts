@@ -1,5 +1,5 @@
 import type { Timers } from '@cassiopeia/env'
-import { type OutputHolder, type OutputRoom, OutputShare } from '../transport/output-room'
+import { type OutputBudget, type OutputHolder, OutputShare } from '../transport/output-budget'
 
 /** Values up to this size are not counted. */
 const SMALL_BYTES = 4 * 1024
@@ -25,10 +25,10 @@ export class ValueBudget implements OutputHolder {
   private heldBytes = 0
 
   constructor(
-    private readonly room: OutputRoom,
+    private readonly budget: OutputBudget,
     private readonly timers: Timers,
   ) {
-    this.share = new OutputShare(room, this, Number.POSITIVE_INFINITY)
+    this.share = new OutputShare(budget, this, Number.POSITIVE_INFINITY)
   }
 
   /**
@@ -67,7 +67,7 @@ export class ValueBudget implements OutputHolder {
 
   private admitsNext(): boolean {
     const needed = this.heldBytes + this.usualBytes
-    if (this.heldBytes > 0 && needed > this.room.bytesMax / PART) return false
+    if (this.heldBytes > 0 && needed > this.budget.bytesMax / PART) return false
     return this.share.admits(needed, 0)
   }
 

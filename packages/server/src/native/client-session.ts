@@ -111,7 +111,7 @@ export class ClientSession implements LinkOwner, Requester {
     this.knowsLeaving = hello.knowsLeaving === true
     this.adoptedMs = node.nowMs()
     node.counters.connections += 1
-    link.shareRoom(node.transport.outputRoom)
+    link.shareBudget(node.transport.outputBudget)
     this.unfollow = login.follow(() => {
       if (login.ended !== undefined) link.reject(login.ended)
     })

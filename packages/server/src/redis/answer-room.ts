@@ -1,5 +1,5 @@
 import { cellKey } from '@cassiopeia/protocol'
-import { type OutputHolder, type OutputRoom, OutputShare } from '../transport/output-room'
+import { type OutputBudget, type OutputHolder, OutputShare } from '../transport/output-budget'
 import type { ReplyOrder } from './protocol/reply-order'
 
 /** The connection whose unsent answers an AnswerRoom counts. */
@@ -34,12 +34,12 @@ export class AnswerRoom implements OutputHolder {
   private gatheredBytes = 0
 
   constructor(
-    room: OutputRoom,
+    budget: OutputBudget,
     pauseBytes: number,
     private readonly owner: AnswerRoomOwner,
     private readonly order: ReplyOrder,
   ) {
-    this.share = new OutputShare(room, this, pauseBytes)
+    this.share = new OutputShare(budget, this, pauseBytes)
   }
 
   get connection(): OutputHolder['connection'] {

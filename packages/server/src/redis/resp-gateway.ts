@@ -7,7 +7,7 @@ import type { NodeContext } from '../keyspace/node-context'
 import type { Flusher } from '../transport/flusher'
 import { LentMemory } from '../transport/lent-memory'
 import type { LoopTime } from '../transport/loop-time'
-import type { OutputRoom } from '../transport/output-room'
+import type { OutputBudget } from '../transport/output-budget'
 import { Channels } from './channels'
 import type { Command } from './command'
 import { ErrorCounts } from './error-counts'
@@ -81,7 +81,7 @@ export class RespGateway {
   readonly time: LoopTime
   readonly flusher: Flusher
   readonly random: Random
-  readonly outputRoom: OutputRoom
+  readonly outputBudget: OutputBudget
   readonly lentMemory: LentMemory
   readonly waiters: KeyWaiters
   readonly settings = new Settings()
@@ -103,13 +103,13 @@ export class RespGateway {
     readonly others: OtherNodes,
     readonly findCommand: FindCommand,
   ) {
-    const { timers, time, flusher, random, outputRoom, repeatedLines } = node.transport
+    const { timers, time, flusher, random, outputBudget, repeatedLines } = node.transport
     this.timers = timers
     this.time = time
     this.flusher = flusher
     this.random = random
-    this.outputRoom = outputRoom
-    this.lentMemory = new LentMemory(outputRoom.bytesMax * LENT_SHARE)
+    this.outputBudget = outputBudget
+    this.lentMemory = new LentMemory(outputBudget.bytesMax * LENT_SHARE)
     this.repeatedLines = repeatedLines
     this.waiters = new KeyWaiters(timers)
     this.keyspaceEvents = new KeyspaceEvents(

@@ -102,7 +102,7 @@ export class RespSession
     this.reader = new RequestReader(gateway.limitsFor(this.isAuthorized), gateway.requestPages)
     this.out = new ReplyBuffer(gateway.replyPages)
     this.keys = new KeyRequests(this, this.order, gateway)
-    this.answers = new AnswerRoom(gateway.outputRoom, outputPauseBytes, this, this.order)
+    this.answers = new AnswerRoom(gateway.outputBudget, outputPauseBytes, this, this.order)
     this.watch = new ProgressWatch(
       timers,
       frameTimeoutMs,

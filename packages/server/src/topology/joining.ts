@@ -15,7 +15,7 @@ import type { NodeSettings } from '../common/options'
 import { Flusher } from '../transport/flusher'
 import { LoopTime } from '../transport/loop-time'
 import type { NodeTls } from '../transport/node-tls'
-import { OutputRoom } from '../transport/output-room'
+import { OutputBudget } from '../transport/output-budget'
 import { PeerCalls } from '../transport/peer-calls'
 import { PeerLink, type PeerLinkOwner } from '../transport/peer-link'
 import { CHANGING_FORMAT } from './map-format'
@@ -61,7 +61,7 @@ export class Joining implements PeerLinkOwner {
       time,
       repeatedLines: this.lines,
       flusher: new Flusher(timers),
-      outputRoom: new OutputRoom(settings.answerBytesMax, timers),
+      outputBudget: new OutputBudget(settings.answerBytesMax, timers),
       tls,
     }
     const hello = () => ({ protocol: PROTOCOL_VERSION, role: 'client' }) as const

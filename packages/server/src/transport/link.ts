@@ -11,7 +11,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Flusher } from './flusher'
 import type { LoopTime } from './loop-time'
-import { type OutputHolder, type OutputRoom, OutputShare } from './output-room'
+import { type OutputBudget, type OutputHolder, OutputShare } from './output-budget'
 import type { Progress } from './progress-watch'
 
 /**
@@ -122,9 +122,9 @@ export class Link implements OutputHolder, Progress {
     return this.pausedForInput || this.pausedForOutput || this.isBehind
   }
 
-  /** From now on, answers need memory from `room`, which all clients of the node share. */
-  shareRoom(room: OutputRoom): void {
-    this.share = new OutputShare(room, this, this.limits.outputPauseBytes)
+  /** From now on, answers need memory from `budget`, which all clients of the node share. */
+  shareBudget(budget: OutputBudget): void {
+    this.share = new OutputShare(budget, this, this.limits.outputPauseBytes)
   }
 
   /**

@@ -9,7 +9,7 @@ import {
 import { Flusher } from './flusher'
 import type { LoopTime } from './loop-time'
 import type { NodeTls } from './node-tls'
-import { OutputRoom } from './output-room'
+import { OutputBudget } from './output-budget'
 
 /** The ports that the transport needs, and what all links of a node share. */
 export interface TransportPorts {
@@ -21,7 +21,7 @@ export interface TransportPorts {
   readonly repeatedLines: RepeatedLines
   readonly time: LoopTime
   readonly flusher: Flusher
-  readonly outputRoom: OutputRoom
+  readonly outputBudget: OutputBudget
   /** Undefined if the node has no TLS. */
   readonly tls?: NodeTls | undefined
 }
@@ -41,7 +41,7 @@ export function transportPorts(
     repeatedLines: new RepeatedLines(logger, timers),
     time,
     flusher: new Flusher(timers),
-    outputRoom: new OutputRoom(answerBytesMax, timers),
+    outputBudget: new OutputBudget(answerBytesMax, timers),
     tls,
   }
 }

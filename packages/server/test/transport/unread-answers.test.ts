@@ -19,7 +19,9 @@ const node = {
 async function advance(cluster: SimulatedCluster, ms: number): Promise<void> {
   for (let i = 0; i < ms; i += 100) {
     await cluster.advance(100)
-    expect(cluster.node(0).context.transport.outputRoom.bytes).toBeLessThanOrEqual(ANSWER_BYTES_MAX)
+    expect(cluster.node(0).context.transport.outputBudget.bytes).toBeLessThanOrEqual(
+      ANSWER_BYTES_MAX,
+    )
   }
 }
 
@@ -52,7 +54,7 @@ describe.each([1, 3])('answers that nobody reads, %d nodes', (nodes) => {
         await advance(cluster, 10_000)
         for (const client of deaf) client.resume()
         await cluster.simulation.runUntil(() => deaf.every(({ closed }) => closed), 5_000)
-        expect(cluster.node(0).context.transport.outputRoom.bytes).toBe(0)
+        expect(cluster.node(0).context.transport.outputBudget.bytes).toBe(0)
       })
     },
   )
@@ -83,7 +85,7 @@ describe.each([1, 3])('answers that nobody reads, %d nodes', (nodes) => {
       for (const wire of deaf) wire.resume()
       await cluster.simulation.runUntil(() => deaf.every(({ closed }) => closed), 5_000)
       await cluster.run(other.disconnect())
-      expect(cluster.node(0).context.transport.outputRoom.bytes).toBe(0)
+      expect(cluster.node(0).context.transport.outputBudget.bytes).toBe(0)
     })
   })
 
@@ -135,7 +137,7 @@ describe.each([1, 3])('answers that nobody reads, %d nodes', (nodes) => {
       const answers = clients.map((client) => Promise.all(names.map(() => client.next())))
       for (const each of await cluster.run(Promise.all(answers)))
         expect(each).toEqual(names.map(textOf))
-      expect(cluster.node(0).context.transport.outputRoom.bytes).toBe(0)
+      expect(cluster.node(0).context.transport.outputBudget.bytes).toBe(0)
     })
   })
 

@@ -1,13 +1,13 @@
 import type { Connection, HttpStream, Timer, Timers } from '@cassiopeia/env'
 import type { InboundConnection } from '../../transport/inbound-connection'
-import { type OutputHolder, type OutputRoom, OutputShare } from '../../transport/output-room'
+import { type OutputBudget, type OutputHolder, OutputShare } from '../../transport/output-budget'
 import { type Progress, ProgressWatch } from '../../transport/progress-watch'
 import { CallerGone, type Exchange } from './exchange'
 import { HttpProblem, PROBLEM_TYPE, problemDocument } from './problem'
 
 export interface HttpSessionOwner {
   readonly timers: Timers
-  readonly outputRoom: OutputRoom
+  readonly outputBudget: OutputBudget
   readonly outputPauseBytes: number
   /**
    * The limit for receiving a complete request. A client that exceeds it is disconnected after at
@@ -48,7 +48,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder {
     private readonly owner: HttpSessionOwner,
     private readonly askAdmission: () => boolean,
   ) {
-    this.share = new OutputShare(owner.outputRoom, this, owner.outputPauseBytes)
+    this.share = new OutputShare(owner.outputBudget, this, owner.outputPauseBytes)
     this.watch = this.watchFor(owner.requestMs)
   }
 

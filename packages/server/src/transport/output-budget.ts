@@ -35,7 +35,7 @@ const STALLED_LOOKS_MAX = 6
  * answers need, and returns what has been taken. An answer for which there is no memory is not
  * kept. It is read again when there is some.
  */
-export class OutputRoom {
+export class OutputBudget {
   /** Leased by all connections, beyond what each may use without a lease. */
   bytes = 0
   private readonly holders = new Set<OutputShare>()
@@ -140,7 +140,7 @@ export class OutputShare {
 
   /** @param pauseBytes The limit for waiting bytes. A single answer may be larger. */
   constructor(
-    private readonly room: OutputRoom,
+    private readonly budget: OutputBudget,
     readonly holder: OutputHolder,
     readonly pauseBytes: number,
   ) {}
@@ -155,11 +155,11 @@ export class OutputShare {
   admits(neededBytes: number, sendableBytes: number): boolean {
     // Output after the end is discarded.
     if (neededBytes <= this.lease || this.isClosed) return true
-    const { room } = this
+    const { budget } = this
     // With fewer bytes waiting, there would be no drain event to wait for.
-    if (sendableBytes >= drainHighWaterBytes && neededBytes > room.ownBytesMax(this)) return false
-    if (room.extend(this, neededBytes, true)) return true
-    room.await(this, neededBytes - this.lease)
+    if (sendableBytes >= drainHighWaterBytes && neededBytes > budget.ownBytesMax(this)) return false
+    if (budget.extend(this, neededBytes, true)) return true
+    budget.await(this, neededBytes - this.lease)
     return false
   }
 
@@ -169,23 +169,23 @@ export class OutputShare {
    */
   admitsEarly(neededBytes: number): boolean {
     if (neededBytes <= this.lease || this.isClosed) return true
-    return neededBytes <= this.room.ownBytesMax(this) && this.admitsPart(neededBytes)
+    return neededBytes <= this.budget.ownBytesMax(this) && this.admitsPart(neededBytes)
   }
 
   /** Like `admitsEarly`, for parts of one large answer. */
   admitsPart(neededBytes: number): boolean {
     if (neededBytes <= this.lease || this.isClosed) return true
-    return this.room.extend(this, neededBytes, false)
+    return this.budget.extend(this, neededBytes, false)
   }
 
   /** Returns what is left of the lease, if this many bytes are waiting now. */
   trim(waitingBytes: number): void {
-    if (waitingBytes > FREE_BYTES || this.lease > FREE_BYTES) this.room.lease(this, waitingBytes)
+    if (waitingBytes > FREE_BYTES || this.lease > FREE_BYTES) this.budget.lease(this, waitingBytes)
   }
 
   /** Call it when the connection has closed. Its output is gone. */
   close(): void {
-    this.room.forget(this)
+    this.budget.forget(this)
   }
 
   beginWatch(): void {

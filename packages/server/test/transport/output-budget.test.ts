@@ -1,5 +1,5 @@
 import type { Timers } from '@cassiopeia/env'
-import { type OutputHolder, OutputRoom, OutputShare } from '../../src/transport/output-room'
+import { OutputBudget, type OutputHolder, OutputShare } from '../../src/transport/output-budget'
 
 const KIB = 1024
 const MIB = 1024 * KIB
@@ -11,8 +11,8 @@ class Reader implements OutputHolder {
   woken = 0
   dropped = 0
 
-  constructor(room: OutputRoom, pauseBytes = 8 * MIB) {
-    this.share = new OutputShare(room, this, pauseBytes)
+  constructor(budget: OutputBudget, pauseBytes = 8 * MIB) {
+    this.share = new OutputShare(budget, this, pauseBytes)
   }
 
   trim(): void {
@@ -66,13 +66,13 @@ class ManualTimers implements Timers {
 
 function world(bytesMax: number) {
   const timers = new ManualTimers()
-  return { timers, room: new OutputRoom(bytesMax, timers) }
+  return { timers, budget: new OutputBudget(bytesMax, timers) }
 }
 
-describe('output room', () => {
-  test('output room: many that read nothing: what they hold stays within it, whoever asks for more', () => {
-    const { room } = world(32 * MIB)
-    const readers = Array.from({ length: 100 }, () => new Reader(room))
+describe('output budget', () => {
+  test('output budget: many that read nothing: what they hold stays within it, whoever asks for more', () => {
+    const { budget } = world(32 * MIB)
+    const readers = Array.from({ length: 100 }, () => new Reader(budget))
     for (const reader of readers) for (let i = 0; i < 20; i += 1) reader.answer(MIB)
     const held = readers.reduce((sum, { connection }) => sum + connection.bufferedBytes, 0)
     expect(held).toBeLessThanOrEqual(32 * MIB)
@@ -83,29 +83,29 @@ describe('output room', () => {
     expect(holding.length).toBeGreaterThan(9)
   })
 
-  test('output room: small answers: need none', () => {
-    const { room, timers } = world(MIB)
-    const [large, small] = [new Reader(room), new Reader(room)]
+  test('output budget: small answers: need none', () => {
+    const { budget, timers } = world(MIB)
+    const [large, small] = [new Reader(budget), new Reader(budget)]
     expect([large.answer(MIB), small.answer(8 * KIB), small.answer(MIB)]).toEqual([
       true,
       true,
       false,
     ])
-    expect(room.bytes).toBe(MIB - 8 * KIB)
+    expect(budget.bytes).toBe(MIB - 8 * KIB)
     expect(timers.fire()).toBe(true)
   })
 
-  test('output room: an answer larger than all of it: given when nobody else holds any', () => {
-    const { room } = world(MIB)
-    const [first, second] = [new Reader(room), new Reader(room)]
+  test('output budget: an answer larger than all of it: given when nobody else holds any', () => {
+    const { budget } = world(MIB)
+    const [first, second] = [new Reader(budget), new Reader(budget)]
     expect([first.answer(4 * MIB), second.answer(4 * MIB)]).toEqual([true, false])
     first.take(4 * MIB)
     expect([second.woken, second.answer(4 * MIB)]).toEqual([1, true])
   })
 
-  test('output room: somebody waits: those go who take nothing, not those who take little', () => {
-    const { room, timers } = world(4 * MIB)
-    const [deaf, slow, late] = [new Reader(room), new Reader(room), new Reader(room)]
+  test('output budget: somebody waits: those go who take nothing, not those who take little', () => {
+    const { budget, timers } = world(4 * MIB)
+    const [deaf, slow, late] = [new Reader(budget), new Reader(budget), new Reader(budget)]
     expect([deaf.answer(2 * MIB), slow.answer(2 * MIB), late.answer(MIB)]).toEqual([
       true,
       true,
@@ -119,29 +119,29 @@ describe('output room', () => {
     expect(late.answer(MIB)).toBe(true)
   })
 
-  test('output room: nobody waits: nobody is dropped, and no timer runs', () => {
-    const { room, timers } = world(4 * MIB)
-    const deaf = new Reader(room)
+  test('output budget: nobody waits: nobody is dropped, and no timer runs', () => {
+    const { budget, timers } = world(4 * MIB)
+    const deaf = new Reader(budget)
     deaf.answer(3 * MIB)
     expect(timers.fire()).toBe(false)
     expect(deaf.dropped).toBe(0)
   })
 
-  test('output room: answers that wait for others: leave half of it to those that can be sent', () => {
-    const { room } = world(4 * MIB)
-    const [first, second] = [new Reader(room), new Reader(room)]
+  test('output budget: answers that wait for others: leave half of it to those that can be sent', () => {
+    const { budget } = world(4 * MIB)
+    const [first, second] = [new Reader(budget), new Reader(budget)]
     expect(first.share.admitsPart(2 * MIB)).toBe(true)
     expect(second.share.admitsPart(MIB)).toBe(false)
     expect(second.answer(MIB)).toBe(true)
   })
 
-  test('output room: closed connections: hold nothing, and are given anything, which nobody keeps', () => {
-    const { room } = world(MIB)
-    const gone = new Reader(room)
+  test('output budget: closed connections: hold nothing, and are given anything, which nobody keeps', () => {
+    const { budget } = world(MIB)
+    const gone = new Reader(budget)
     gone.answer(MIB)
     gone.share.close()
-    expect([gone.answer(10 * MIB), room.bytes]).toEqual([true, 0])
+    expect([gone.answer(10 * MIB), budget.bytes]).toEqual([true, 0])
     gone.share.trim(MIB)
-    expect(room.bytes).toBe(0)
+    expect(budget.bytes).toBe(0)
   })
 })
