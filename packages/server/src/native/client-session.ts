@@ -139,15 +139,15 @@ export class ClientSession implements LinkOwner, Requester {
    * Serves postponed requests again, one after the other, as far as there is memory for their
    * answers.
    */
-  onRoom(): void {
+  onBudgetFreed(): void {
     while (this.servedAgain < 0) {
       const next = this.postponed[0]
-      if (next === undefined || !this.link.hasRoomFor(next.bytes)) break
+      if (next === undefined || !this.link.hasBudgetFor(next.bytes)) break
       this.postponed.shift()
       this.servedAgain = next.id
       next.serve()
     }
-    this.link.holdForRoom(this.postponed.length > 0 || this.servedAgain >= 0)
+    this.link.holdForBudget(this.postponed.length > 0 || this.servedAgain >= 0)
   }
 
   onWritten(
@@ -170,7 +170,7 @@ export class ClientSession implements LinkOwner, Requester {
 
   onFound(token: number, cell: Buffer, cellAt: number): void {
     const size = cellSize(cell, cellAt)
-    if (!this.link.closed && !this.link.hasRoomFor(size)) {
+    if (!this.link.closed && !this.link.hasBudgetFor(size)) {
       const key = Buffer.from(cellKey(cell, cellAt))
       this.postpone({ id: token, bytes: size, serve: () => this.getAgain(token, key) })
       return
@@ -378,7 +378,7 @@ export class ClientSession implements LinkOwner, Requester {
       const { method, params } = decodeCall(body)
       // A page's size is unknown until it is read.
       const bytes = method === 'scan' || method === 'scan-by-key' ? PAGE_BYTES_MAX : 0
-      if (bytes > 0 && !link.hasRoomFor(bytes)) {
+      if (bytes > 0 && !link.hasBudgetFor(bytes)) {
         this.postpone({ id, bytes, serve: () => this.serveCall(id, body) })
         return
       }
@@ -429,7 +429,7 @@ export class ClientSession implements LinkOwner, Requester {
   private postpone(request: Postponed): void {
     if (this.servedAgain === request.id) this.servedAgain = -1
     this.postponed.push(request)
-    this.link.holdForRoom(true)
+    this.link.holdForBudget(true)
   }
 
   private open(id: number, bytes: number, level: number): void {

@@ -90,7 +90,7 @@ export class PeerSession implements LinkOwner {
 export async function answerCall(link: Link, id: number, outcome: Promise<unknown>): Promise<void> {
   try {
     const result = encodeResult(id, await outcome)
-    if (!link.hasRoomFor(result.length)) {
+    if (!link.hasBudgetFor(result.length)) {
       throw new CassioError('CASSIO_OVERLOADED', 'too many answers are waiting to be read')
     }
     link.send(MessageType.RESULT, result)

@@ -86,7 +86,7 @@ export function sendWriteOperation(peer: PeerLink, write: WriteCall): boolean {
 
 /** Nothing more is sent to a peer whose output buffer is full. */
 function canSend(peer: PeerLink, bytes: number): boolean {
-  return peer.open && peer.link!.hasRoomFor(bytes)
+  return peer.open && peer.link!.hasBudgetFor(bytes)
 }
 
 function begin(

@@ -134,7 +134,7 @@ export class ReplicaService implements WriteSink, ReadSink {
       if (to >= 0) writeVote(link.writer.buffer, to, cell, at)
     } else {
       const size = cellSize(cell, at)
-      if (!link.hasRoomFor(size)) {
+      if (!link.hasBudgetFor(size)) {
         this.counters.refusals += 1
         this.answer(token, MessageType.READ_ACK, ReplicaOutcome.overloaded, 0)
         return

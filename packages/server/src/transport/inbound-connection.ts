@@ -207,7 +207,7 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
     link.owner = {
       onMessage: (type, buffer, from, to) => successor.onMessage(type, buffer, from, to),
       onLinkClosed: (error) => this.onLinkClosed(error),
-      onRoom: () => successor.onRoom?.(),
+      onBudgetFreed: () => successor.onBudgetFreed?.(),
       onStalled: () => this.dropStalled(),
     }
     this.watch.cancel()

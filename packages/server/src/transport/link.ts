@@ -45,7 +45,7 @@ export interface LinkOwner {
   /** Called once, whichever side has closed. */
   onLinkClosed(error?: Error): void
   /** There may be memory for answers that had none. */
-  onRoom?(): void
+  onBudgetFreed?(): void
   /** The other side takes nothing, while other connections need the memory of its answers. */
   onStalled?(): void
 }
@@ -132,7 +132,7 @@ export class Link implements OutputHolder, Progress {
    * within the memory that clients share. A single message always is. Ask this before each answer,
    * because a turn may collect any number of answers before they are written.
    */
-  hasRoomFor(bytes: number): boolean {
+  hasBudgetFor(bytes: number): boolean {
     const waiting = this.outputBytes
     if (this.share !== undefined) {
       // Answers that are being put together will be sent first, and this one can wait for them.
@@ -184,7 +184,7 @@ export class Link implements OutputHolder, Progress {
       this.pausedForOutput = true
       this.updateReading()
     }
-    if (this.isBehind) this.owner.onRoom?.()
+    if (this.isBehind) this.owner.onBudgetFreed?.()
   }
 
   onDrain(): void {
@@ -219,10 +219,10 @@ export class Link implements OutputHolder, Progress {
   }
 
   /**
-   * Stops reading while some answers wait for memory. The owner's `onRoom` is called when there may
+   * Stops reading while some answers wait for memory. The owner's `onBudgetFreed` is called when there may
    * be some.
    */
-  holdForRoom(isBehind: boolean): void {
+  holdForBudget(isBehind: boolean): void {
     if (this.isBehind === isBehind || this.closed) return
     this.isBehind = isBehind
     this.updateReading()

@@ -104,12 +104,12 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder {
   }
 
   /** Whether an answer of this size may wait for the client to read it. */
-  hasRoomFor(bytes: number): boolean {
+  hasBudgetFor(bytes: number): boolean {
     return this.share.admits(this.outputBytes + bytes, this.outputBytes)
   }
 
   /** Resolves when there may be memory for an answer again, or when the connection has closed. */
-  untilRoom(): Promise<void> {
+  untilBudgetFrees(): Promise<void> {
     return new Promise((resolve) => {
       this.waiting.push(resolve)
     })

@@ -37,7 +37,8 @@ export async function sendFile(
   const { session } = exchange
   await services.download(async () => {
     for await (const bytes of services.files.read(file, part.start, part.end)) {
-      while (!session.hasRoomFor(bytes.length) && !exchange.isOver) await session.untilRoom()
+      while (!session.hasBudgetFor(bytes.length) && !exchange.isOver)
+        await session.untilBudgetFrees()
       if (!exchange.isAnswered) exchange.begin(part.status, headers)
       await exchange.write(bytes)
     }

@@ -73,12 +73,12 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
             ? await keyspace.readLatest(key, deadlineMs)
             : await keyspace.read(key, ConsistencyLevel[consistency], deadlineMs)
         if (found === undefined) throw new HttpProblem(404, 'the key has no value')
-        if (exchange.session.hasRoomFor(found.bytes.length)) {
+        if (exchange.session.hasBudgetFor(found.bytes.length)) {
           sendValue(exchange, found, jsonForm(json))
           return
         }
         // The value is not kept in memory. It is read again when there is space for it.
-        await exchange.session.untilRoom()
+        await exchange.session.untilBudgetFrees()
         if (exchange.isOver) return
         exchange.checkAgain()
       }
