@@ -9,7 +9,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Requester } from '../coordinator/operation'
 import type { RoomWaiter } from '../keyspace/request-room'
-import type { AnswerRoom } from './answer-room'
+import type { AnswerBudget } from './answer-budget'
 import { IN_FLIGHT_MAX, type ReplyOrder } from './protocol/reply-order'
 import type { RespGateway } from './resp-gateway'
 
@@ -105,7 +105,7 @@ export class KeyRequests {
    * Reads the values again for which there was not enough memory, in the order of the requests,
    * until there is none left.
    */
-  readPostponed(level: ConsistencyCode, answers: AnswerRoom): void {
+  readPostponed(level: ConsistencyCode, answers: AnswerBudget): void {
     const { node, deadlineMs } = this.gateway
     const { reads, shared } = node.coordinator
     for (;;) {

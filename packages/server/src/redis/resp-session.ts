@@ -13,7 +13,7 @@ import type { Requester } from '../coordinator/operation'
 import type { RoomWaiter } from '../keyspace/request-room'
 import type { InboundConnection } from '../transport/inbound-connection'
 import { type Progress, ProgressWatch } from '../transport/progress-watch'
-import { AnswerRoom, type AnswerRoomOwner } from './answer-room'
+import { AnswerBudget, type AnswerBudgetOwner } from './answer-budget'
 import { checkCommand } from './check-command'
 import { ClientState } from './client-state'
 import { Command, NO_KEY } from './command'
@@ -53,7 +53,7 @@ const EARLY_BYTES = 48 * 1024
  */
 export class RespSession
   extends ClientState
-  implements InboundConnection, Requester, Progress, RoomWaiter, AnswerRoomOwner
+  implements InboundConnection, Requester, Progress, RoomWaiter, AnswerBudgetOwner
 {
   closed = false
   /**
@@ -62,7 +62,7 @@ export class RespSession
    */
   hasArrived = false
   paused = false
-  readonly answers: AnswerRoom
+  readonly answers: AnswerBudget
   isAuthorized: boolean
   /** Until the client has authenticated, a login without permissions. */
   login: Login
@@ -102,7 +102,7 @@ export class RespSession
     this.reader = new RequestReader(gateway.limitsFor(this.isAuthorized), gateway.requestPages)
     this.out = new ReplyBuffer(gateway.replyPages)
     this.keys = new KeyRequests(this, this.order, gateway)
-    this.answers = new AnswerRoom(gateway.outputBudget, outputPauseBytes, this, this.order)
+    this.answers = new AnswerBudget(gateway.outputBudget, outputPauseBytes, this, this.order)
     this.watch = new ProgressWatch(
       timers,
       frameTimeoutMs,

@@ -2,8 +2,8 @@ import { cellKey } from '@cassiopeia/protocol'
 import { type OutputBudget, type OutputHolder, OutputShare } from '../transport/output-budget'
 import type { ReplyOrder } from './protocol/reply-order'
 
-/** The connection whose unsent answers an AnswerRoom counts. */
-export interface AnswerRoomOwner extends Omit<OutputHolder, 'trim'> {
+/** The connection whose unsent answers an AnswerBudget counts. */
+export interface AnswerBudgetOwner extends Omit<OutputHolder, 'trim'> {
   /** How many bytes of answers were written and are waiting for the client. */
   readonly outputBytes: number
 }
@@ -25,7 +25,7 @@ interface Gathering {
  * One connection's share of the memory that a node has for unread answers. If a value does not fit,
  * it is dropped. It is read again when it is the next one to send.
  */
-export class AnswerRoom implements OutputHolder {
+export class AnswerBudget implements OutputHolder {
   /** Whether the client must read everything that is waiting before it gets more. */
   mustDrain = false
   private readonly share: OutputShare
@@ -36,7 +36,7 @@ export class AnswerRoom implements OutputHolder {
   constructor(
     budget: OutputBudget,
     pauseBytes: number,
-    private readonly owner: AnswerRoomOwner,
+    private readonly owner: AnswerBudgetOwner,
     private readonly order: ReplyOrder,
   ) {
     this.share = new OutputShare(budget, this, pauseBytes)
