@@ -38,7 +38,7 @@ import type {
 import type { TransactionView } from '../transactions/transaction-view'
 import type { TransportPorts } from '../transport/transport-ports'
 import { type FoundValue, foundIn, type KeyAct, versionIn } from './found-value'
-import { RequestRoom } from './request-room'
+import { RequestBudget } from './request-budget'
 import { TransactionKeys } from './transaction-keys'
 import { ValueBudget } from './value-budget'
 
@@ -80,7 +80,7 @@ export interface KeyspaceParts {
  */
 const CHANGE_BYTES_MAX = 4 * 1024 * 1024
 /**
- * The least that a request counts in `RequestRoom`. So no more requests begin than the coordinator
+ * The least that a request counts in `RequestBudget`. So no more requests begin than the coordinator
  * accepts.
  */
 const SMALLEST_BYTES = 64
@@ -97,7 +97,7 @@ const CHANGES_MAX = 16
  */
 export class Keyspace {
   /** Limits the changes in progress. */
-  readonly room: RequestRoom
+  readonly budget: RequestBudget
   /** Limits the memory of values that were read and not sent yet. */
   readonly values: ValueBudget
   /** Called with each key that a transaction has changed, or may have. */
@@ -109,7 +109,7 @@ export class Keyspace {
     const { outputBudget, time, timers } = transport
     this.maxValueBytes = settings.maxValueBytes
     const bytesMax = Math.min(CHANGE_BYTES_MAX, settings.operationsMax * SMALLEST_BYTES)
-    this.room = new RequestRoom(bytesMax, timers, () => time.refresh())
+    this.budget = new RequestBudget(bytesMax, timers, () => time.refresh())
     this.values = new ValueBudget(outputBudget, timers)
   }
 
@@ -176,7 +176,7 @@ export class Keyspace {
     deadlineMs?: number,
   ): Promise<WriteReceipt> {
     const bytes = cellBytes(key.length, value?.bytes.length ?? 0)
-    return this.inRoom(bytes, deadlineMs, () =>
+    return this.withinBudget(bytes, deadlineMs, () =>
       this.put(key, value, level, deadlineMs ?? this.deadlineMs()),
     )
   }
@@ -185,16 +185,16 @@ export class Keyspace {
    * Runs a change as soon as there is space for its bytes. @throws CassioError CASSIO_OVERLOADED if
    * there is none in time.
    */
-  private async inRoom<Result>(
+  private async withinBudget<Result>(
     bytes: number,
     untilMs: number | undefined,
     run: () => Promise<Result>,
   ): Promise<Result> {
-    await this.room.enter(bytes, untilMs)
+    await this.budget.enter(bytes, untilMs)
     try {
       return await run()
     } finally {
-      this.room.give(bytes)
+      this.budget.give(bytes)
     }
   }
 
@@ -234,7 +234,7 @@ export class Keyspace {
     checkSizes(key, bytes, kind, this.maxValueBytes)
     const act = (standing: Standing, stamp: StampText) => perform(command, standing, stamp)
     const run = () => shared.serial!.runUnlessIdle(key, act, deadlineMs) as Promise<SerialAnswer>
-    return this.inRoom(cellBytes(key.length, bytes.length), deadlineMs, () =>
+    return this.withinBudget(cellBytes(key.length, bytes.length), deadlineMs, () =>
       this.values.hold(() => shared.times.watch(Verb.atomic, SERIAL, key, run)),
     )
   }

@@ -8,7 +8,7 @@ import {
   writeCellParts,
 } from '@cassiopeia/protocol'
 import type { Requester } from '../coordinator/operation'
-import type { RoomWaiter } from '../keyspace/request-room'
+import type { BudgetWaiter } from '../keyspace/request-budget'
 import type { AnswerBudget } from './answer-budget'
 import { IN_FLIGHT_MAX, type ReplyOrder } from './protocol/reply-order'
 import type { RespGateway } from './resp-gateway'
@@ -30,10 +30,10 @@ export type Begun = (typeof Begun)[keyof typeof Begun]
  */
 export class KeyRequests {
   /** How many bytes each SET in progress has taken from the node's budget for requests. */
-  private readonly rooms = new Uint32Array(IN_FLIGHT_MAX)
+  private readonly budgetedBytes = new Uint32Array(IN_FLIGHT_MAX)
 
   constructor(
-    private readonly requester: Requester & RoomWaiter,
+    private readonly requester: Requester & BudgetWaiter,
     private readonly order: ReplyOrder,
     private readonly gateway: RespGateway,
   ) {}
@@ -90,13 +90,13 @@ export class KeyRequests {
     const hash = keyHash(source, from, to)
     if (!this.order.admits(hash)) return Begun.later
     const size = CELL_HEADER_BYTES + to - from + valueBytes
-    if (!keyspace.room.take(size, this.requester)) return Begun.later
+    if (!keyspace.budget.take(size, this.requester)) return Begun.later
     const partition = partitionOf(hash, view.table.partitionBits)
     const at = writes.room(partition, size)
     const cell = writes.roomBuffer
     writeCellParts(cell, at, source, from, to, valueFrom, valueTo, ValueKind.untyped)
     const number = this.order.begin(hash, size)
-    this.rooms[number % IN_FLIGHT_MAX] = size
+    this.budgetedBytes[number % IN_FLIGHT_MAX] = size
     writes.put(this.requester, number, level, deadlineMs, cell, at, partition, hash)
     return Begun.yes
   }
@@ -123,10 +123,10 @@ export class KeyRequests {
    */
   end(number: number): void {
     const at = number % IN_FLIGHT_MAX
-    const bytes = this.rooms[at]!
+    const bytes = this.budgetedBytes[at]!
     if (bytes === 0) return
-    this.rooms[at] = 0
-    this.gateway.node.keyspace.room.give(bytes)
+    this.budgetedBytes[at] = 0
+    this.gateway.node.keyspace.budget.give(bytes)
   }
 
   private read(

@@ -10,7 +10,7 @@ import {
 import { originOf } from '../access/identity'
 import type { Login } from '../access/login'
 import type { Requester } from '../coordinator/operation'
-import type { RoomWaiter } from '../keyspace/request-room'
+import type { BudgetWaiter } from '../keyspace/request-budget'
 import type { InboundConnection } from '../transport/inbound-connection'
 import { type Progress, ProgressWatch } from '../transport/progress-watch'
 import { AnswerBudget, type AnswerBudgetOwner } from './answer-budget'
@@ -53,7 +53,7 @@ const EARLY_BYTES = 48 * 1024
  */
 export class RespSession
   extends ClientState
-  implements InboundConnection, Requester, Progress, RoomWaiter, AnswerBudgetOwner
+  implements InboundConnection, Requester, Progress, BudgetWaiter, AnswerBudgetOwner
 {
   closed = false
   /**

@@ -1,6 +1,6 @@
 import { ConsistencyLevel, checkSizes } from '@cassiopeia/protocol'
 import type { NodeContext } from '../../keyspace/node-context'
-import { RequestRoom } from '../../keyspace/request-room'
+import { RequestBudget } from '../../keyspace/request-budget'
 import type { Exchange } from './exchange'
 import { decodePercent, type Parameter } from './parameters'
 
@@ -10,7 +10,7 @@ import { decodePercent, type Parameter } from './parameters'
  */
 const BODY_BYTES_MAX = 64 * 1024 * 1024
 /** How long a body waits for memory before it is refused. */
-const ROOM_MS_MAX = 5_000
+const WAIT_MS_MAX = 5_000
 const TIMEOUT_MAX_MS = 600_000
 
 export const LEVEL = {
@@ -32,11 +32,11 @@ export interface Received {
 
 /** Functions that several routes use. */
 export class HttpServices {
-  private readonly bodies: RequestRoom
+  private readonly bodies: RequestBudget
 
   constructor(readonly node: NodeContext) {
     const { timers, time } = node.transport
-    this.bodies = new RequestRoom(BODY_BYTES_MAX, timers, () => time.refresh())
+    this.bodies = new RequestBudget(BODY_BYTES_MAX, timers, () => time.refresh())
   }
 
   deadlineMs(timeoutMs: number | undefined): number {
@@ -66,7 +66,7 @@ export class HttpServices {
     try {
       const body = await exchange.body(bytesMax, async (bytes) => {
         const sinceMs = time.refresh()
-        await this.bodies.enter(bytes, sinceMs + Math.min(leftMs, ROOM_MS_MAX))
+        await this.bodies.enter(bytes, sinceMs + Math.min(leftMs, WAIT_MS_MAX))
         held.push(bytes)
         leftMs -= time.refresh() - sinceMs
       })

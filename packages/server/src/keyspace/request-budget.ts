@@ -2,7 +2,7 @@ import type { Timer, Timers } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 
 /** A request that has to wait. */
-export interface RoomWaiter {
+export interface BudgetWaiter {
   /** Called when waiting requests may try again. There may not be enough space for all of them. */
   goOn(): void
 }
@@ -17,9 +17,9 @@ const OVERHEAD_BYTES = 64
  * not expect to be refused because a server is busy. So requests above the limit wait: in their
  * clients' sockets, or until they time out.
  */
-export class RequestRoom {
+export class RequestBudget {
   private bytes = 0
-  private waiting: RoomWaiter[] = []
+  private waiting: BudgetWaiter[] = []
 
   constructor(
     private readonly bytesMax: number,
@@ -32,7 +32,7 @@ export class RequestRoom {
    * @returns whether the request may begin: it is below the limit, or the only one. Then call
    * `give` when it has ended. Otherwise `waiter.goOn` is called when it may try again.
    */
-  take(bytes: number, waiter: RoomWaiter): boolean {
+  take(bytes: number, waiter: BudgetWaiter): boolean {
     const taken = bytes + OVERHEAD_BYTES
     if (this.bytes > 0 && this.bytes + taken > this.bytesMax) {
       this.waiting.push(waiter)

@@ -1,41 +1,41 @@
 import { Simulation } from '@cassiopeia/env'
-import { RequestRoom } from '../../src/keyspace/request-room'
+import { RequestBudget } from '../../src/keyspace/request-budget'
 import { ask } from '../http/http-client'
 import { withCluster } from '../node/support'
 
-describe('request room', () => {
-  test('request room: more than fits: waits until there is room, or its time is up', async () => {
-    const simulation = new Simulation({ seed: 'request room' })
+describe('request budget', () => {
+  test('request budget: more than fits: waits until it fits, or its time is up', async () => {
+    const simulation = new Simulation({ seed: 'request budget' })
     const { timers, clock } = simulation.process('node').ports
-    const room = new RequestRoom(1_000, timers, () => clock.monotonicMs())
+    const budget = new RequestBudget(1_000, timers, () => clock.monotonicMs())
     const ends: string[] = []
     const enter = (name: string, bytes: number, untilMs?: number) =>
-      room.enter(bytes, untilMs).then(
+      budget.enter(bytes, untilMs).then(
         () => ends.push(name),
         ({ code }) => ends.push(`${name} ${code}`),
       )
-    // One that is alone may be larger than the room.
+    // One that is alone may be larger than the budget.
     await enter('large', 5_000)
     void enter('patient', 100)
     void enter('hasty', 100, clock.monotonicMs() + 50)
     await simulation.advance(60)
     expect(ends).toEqual(['large', 'hasty CASSIO_OVERLOADED'])
-    room.give(5_000)
+    budget.give(5_000)
     await simulation.advance(1)
     expect(ends).toEqual(['large', 'hasty CASSIO_OVERLOADED', 'patient'])
   })
 
-  // It waited for room without end, and its time only began then.
+  // It waited for budget without end, and its time only began then.
   test.each([
     ['without a condition', {}],
     ['with one', { 'If-None-Match': '*' }],
   ])(
-    'request room: a PUT by HTTP, %s, while there is none: refused in its time',
+    'request budget: a PUT by HTTP, %s, while it is used up: refused in its time',
     async (_, headers) => {
-      await withCluster({ nodes: 1, seed: 'full room' }, async (cluster) => {
+      await withCluster({ nodes: 1, seed: 'full budget' }, async (cluster) => {
         const node = cluster.node(0)
-        const { room } = node.context.keyspace
-        await room.enter(64 * 1024 * 1024)
+        const { budget } = node.context.keyspace
+        await budget.enter(64 * 1024 * 1024)
         const beganMs = node.wallMs()
         const put = () => ask(cluster, 'PUT', '/v1/keys/k?timeout=500ms', { headers, body: 'v' })
         const { status, body } = await put()
@@ -44,7 +44,7 @@ describe('request room', () => {
           { code: 'CASSIO_OVERLOADED', applied: 'none' },
         ])
         expect(node.wallMs() - beganMs).toBeLessThan(1_000)
-        room.give(64 * 1024 * 1024)
+        budget.give(64 * 1024 * 1024)
         expect((await put()).status).toBe(204)
       })
     },
