@@ -36,11 +36,15 @@ export interface CellStore {
 
   /**
    * Reserves `size` bytes where `write` would copy a cell to, which saves that copy.
-   * Encode the cell there, in `roomBuffer`, and pass it to `write` before any other cell. The store
-   * does not move or change it before it calls the sink.
-   * @returns the offset in `roomBuffer`; -1 when the cell must be encoded elsewhere this time.
+   * Encode the cell there, in `reservedBuffer`, and pass it to `write` before any other cell. The
+   * store does not move or change it before it calls the sink.
+   * @returns the offset in `reservedBuffer`; -1 when the cell must be encoded elsewhere this time.
    */
+  reserve(size: number): number
+  readonly reservedBuffer: Buffer | undefined
+  /** @deprecated The former name of `reserve`. */
   room(size: number): number
+  /** @deprecated The former name of `reservedBuffer`. */
   readonly roomBuffer: Buffer | undefined
 
   /** Whether only removals are accepted, because the disk has no more than its reserve free. */

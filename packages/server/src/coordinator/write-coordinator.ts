@@ -60,8 +60,8 @@ export class WriteCoordinator implements WriteSink {
   lingering = 0
   private lingeringBytes = 0
 
-  /** The buffer in which `room` has reserved memory. */
-  roomBuffer: Buffer = Buffer.alloc(0)
+  /** The buffer in which `reserve` has reserved memory. */
+  reservedBuffer: Buffer = Buffer.alloc(0)
   readonly singleReplica: SingleReplicaWrites
 
   private readonly fence = Buffer.alloc(STAMP_BYTES)
@@ -82,18 +82,18 @@ export class WriteCoordinator implements WriteSink {
   /**
    * Reserves memory for a cell of `size` bytes that is passed to `put` next. It is the store's own
    * memory if that is possible, so that the cell need not be copied.
-   * @returns the offset in `roomBuffer`, which is valid until the next call.
+   * @returns the offset in `reservedBuffer`, which is valid until the next call.
    */
-  room(partition: number, size: number): number {
+  reserve(partition: number, size: number): number {
     const { view, store } = this.shared
-    const at = view?.isSole(partition) === true ? store.room(size) : -1
+    const at = view?.isSole(partition) === true ? store.reserve(size) : -1
     if (at >= 0) {
-      this.roomBuffer = store.roomBuffer!
+      this.reservedBuffer = store.reservedBuffer!
       return at
     }
     const { pages } = this
     const own = pages.reserve(size)
-    this.roomBuffer = pages.page.buffer
+    this.reservedBuffer = pages.page.buffer
     return own
   }
 
@@ -222,7 +222,7 @@ export class WriteCoordinator implements WriteSink {
     write.page = this.pageOf(cell)
     write.page?.retain()
     // The store's memory is only for cells that it takes immediately.
-    if (cell === shared.store.roomBuffer) keepCell(write)
+    if (cell === shared.store.reservedBuffer) keepCell(write)
     this.place(write, level)
     shared.begin(write, cellSize(cell, at))
     return write

@@ -267,8 +267,8 @@ export class ClientSession implements LinkOwner, Requester {
     const hash = keyHash(buffer, keyAt, keyAt + keyLength)
     const partition = this.partitionOf(hash)
     const { writes } = this.node.coordinator
-    const at = writes.room(partition, bytes)
-    const cell = writes.roomBuffer
+    const at = writes.reserve(partition, bytes)
+    const cell = writes.reservedBuffer
     copyBytes(buffer, sourceAt, to, cell, at)
     const isAbsolute = takeAbsoluteFlag(cell, at)
     const fault = cellFault(cell, at, at + bytes) ?? clientFault(cell, at)

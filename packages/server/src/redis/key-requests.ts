@@ -92,8 +92,8 @@ export class KeyRequests {
     const size = CELL_HEADER_BYTES + to - from + valueBytes
     if (!keyspace.budget.take(size, this.requester)) return Begun.later
     const partition = partitionOf(hash, view.table.partitionBits)
-    const at = writes.room(partition, size)
-    const cell = writes.roomBuffer
+    const at = writes.reserve(partition, size)
+    const cell = writes.reservedBuffer
     writeCellParts(cell, at, source, from, to, valueFrom, valueTo, ValueKind.untyped)
     const number = this.order.begin(hash, size)
     this.budgetedBytes[number % IN_FLIGHT_MAX] = size

@@ -219,8 +219,8 @@ export class Link implements OutputHolder, Progress {
   }
 
   /**
-   * Stops reading while some answers wait for memory. The owner's `onBudgetFreed` is called when there may
-   * be some.
+   * Stops reading while some answers wait for memory. The owner's `onBudgetFreed` is called when
+   * there may be some.
    */
   holdForBudget(isBehind: boolean): void {
     if (this.isBehind === isBehind || this.closed) return

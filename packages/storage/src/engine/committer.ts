@@ -128,14 +128,14 @@ export class Committer {
   }
 
   /** Reserves memory for the next cell; -1 when it must be encoded elsewhere. See `CellStore`. */
-  room(size: number): number {
+  reserve(size: number): number {
     const { generation } = this.gathering
     // A tombstone that gets no memory here may still be accepted by `write`.
     if (generation === undefined || this.refusalOf(size, false) !== undefined) return -1
     return generation.arena.reserve(size)
   }
 
-  get roomBuffer(): Buffer | undefined {
+  get reservedBuffer(): Buffer | undefined {
     return this.gathering.generation?.arena.tailBuffer
   }
 

@@ -189,12 +189,20 @@ export class StoreEngine implements CellStore {
     this.committer.write(cell, at, size, partition, hash, sink, token)
   }
 
+  reserve(size: number): number {
+    return this.committer.reserve(size)
+  }
+
+  get reservedBuffer(): Buffer | undefined {
+    return this.committer.reservedBuffer
+  }
+
   room(size: number): number {
-    return this.committer.room(size)
+    return this.reserve(size)
   }
 
   get roomBuffer(): Buffer | undefined {
-    return this.committer.roomBuffer
+    return this.reservedBuffer
   }
 
   get diskFull(): boolean {

@@ -51,11 +51,13 @@ export class FakeCellStore implements CellStore {
   private readsWaiting = 0
   private readonly seen = Buffer.alloc(64 * 1024)
 
+  readonly reservedBuffer = undefined
   readonly roomBuffer = undefined
+  readonly room = this.reserve
 
   constructor(private readonly partitionOf: (hash: number) => number) {}
 
-  room(): number {
+  reserve(): number {
     return -1
   }
 
