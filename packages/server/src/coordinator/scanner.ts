@@ -195,10 +195,10 @@ export class Scanner {
       }
       if (pages.length < answers.length) continue
       const frontier = frontierOf(pages)
-      const room = { cells: scan.limit, bytes: PAGE_BYTES_MAX }
+      const limits = { cells: scan.limit, bytes: PAGE_BYTES_MAX }
       const wallMs = this.ports.wallMs()
       const withHidden = wantsHiddenKeys(scan)
-      const last = mergePages(pages, question.from, frontier, wallMs, room, page, withHidden)
+      const last = mergePages(pages, question.from, frontier, wallMs, limits, page, withHidden)
       return { next: last ?? frontier, isFull: last !== undefined }
     }
   }

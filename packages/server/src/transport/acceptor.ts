@@ -220,7 +220,7 @@ export class Acceptor {
   private take(connection: Connection): void {
     if (this.closed) {
       connection.destroy()
-    } else if (!this.makeRoom()) {
+    } else if (!this.freeConnectionSlot()) {
       this.complain(connection)
       connection.setHandlers({ onData() {}, onClose() {} })
       connection.destroy()
@@ -232,7 +232,7 @@ export class Acceptor {
   }
 
   /** @returns whether one more connection can be accepted. */
-  private makeRoom(): boolean {
+  private freeConnectionSlot(): boolean {
     if (this.visitors.size < this.clientsMax + this.othersMax) return true
     const [oldest] = this.dispensable
     if (oldest === undefined) return false
