@@ -3,7 +3,7 @@ import {
   type ControlMethod,
   consistencyName,
   type KeyBounds,
-  type ScanPlace,
+  type ScanCursor,
 } from '@cassiopeia/protocol'
 import {
   type CallOptions,
@@ -40,7 +40,7 @@ export function beginScan<Item>(
   const isByKey = orderOf(options) === 'key'
   const callOptions = { timeoutMs: options.timeoutMs, signal: signalOf(options) }
   const params = {
-    ...placeAfter(caller, options, isByKey),
+    ...cursorAfter(caller, options, isByKey),
     ...boundsOf(options),
     level: consistencyName(levelOf(options, caller.readLevel) as ConsistencyCode),
     keysOnly,
@@ -56,7 +56,7 @@ export function beginScan<Item>(
   return new ScanWalk(fetch, params, scanSizesOf(options), itemOf)
 }
 
-function placeAfter(caller: ScanCaller, { after }: ScanOptions, isByKey: boolean): ScanPlace {
+function cursorAfter(caller: ScanCaller, { after }: ScanOptions, isByKey: boolean): ScanCursor {
   if (after === undefined) return { partition: 0 }
   const afterKey = encodeKey(after)
   return { partition: isByKey ? 0 : caller.partitionOf(afterKey), afterKey }

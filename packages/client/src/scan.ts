@@ -8,9 +8,9 @@ import {
   isWithin,
   type PackedScanPage,
   packedCellsFault,
+  type ScanCursor,
   type ScanPage,
   type ScanParams,
-  type ScanPlace,
   spanOf,
 } from '@cassiopeia/protocol'
 import { type Entry, protocolError, readEntry, readStored, readValue } from './answers'
@@ -240,7 +240,7 @@ function packPlain(cells: readonly unknown[], params: ScanParams): Buffer {
 }
 
 /** Each page must begin after the one before, or the scan would never end. */
-function isOnward(from: ScanParams, next: ScanPlace): boolean {
+function isOnward(from: ScanParams, next: ScanCursor): boolean {
   if (next.partition !== from.partition) return next.partition > from.partition
   if (next.afterKey === undefined) return false
   return from.afterKey === undefined || Buffer.compare(next.afterKey, from.afterKey) > 0

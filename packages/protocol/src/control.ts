@@ -313,7 +313,7 @@ export interface ScanParams extends KeyBounds {
 }
 
 /** Where a scan continues. When it goes by key, `partition` is 0. */
-export interface ScanPlace {
+export interface ScanCursor {
   readonly partition: number
   readonly afterKey?: Buffer
 }
@@ -322,13 +322,13 @@ export interface ScanPage {
   /** Live cells, sorted by partition and key; without values if `keysOnly` is set. */
   readonly cells: readonly Buffer[]
   /** Absent when the scan is complete. */
-  readonly next?: ScanPlace
+  readonly next?: ScanCursor
 }
 
 /** A `ScanPage` whose cells follow each other in one buffer. */
 export interface PackedScanPage {
   readonly cells: Buffer
-  readonly next?: ScanPlace
+  readonly next?: ScanCursor
 }
 
 /** Changes when a key expires, and keeps its value. */

@@ -9,7 +9,7 @@ import {
   consistencyName,
   keyHash,
   type PackedScanPage,
-  type ScanPlace,
+  type ScanCursor,
   unpackCells,
   ValueKind,
   writeCell,
@@ -70,9 +70,9 @@ export async function deleteKeys(
   if (view === undefined) throw owner.notFormed()
   const { prefix, timeoutMs } = options
   const level = atLeastQuorum(options.level, view.map.replicationFactor)
-  const fetch = async (place: ScanPlace): Promise<PackedScanPage> => {
+  const fetch = async (cursor: ScanCursor): Promise<PackedScanPage> => {
     const params = {
-      ...place,
+      ...cursor,
       ...(prefix === undefined ? {} : { prefix }),
       level: consistencyName(level),
       limit: PAGE_KEYS,

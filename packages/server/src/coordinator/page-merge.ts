@@ -10,7 +10,7 @@ import {
   isTombstone,
   type PackedPage,
   packedSize,
-  type ScanPlace,
+  type ScanCursor,
   withoutRecord,
 } from '@cassiopeia/protocol'
 import { type SkippingCursor, SkippingMerge } from '@cassiopeia/storage'
@@ -32,14 +32,14 @@ export interface PageLimits {
  */
 export function mergePages(
   shown: readonly PackedPage[],
-  from: ScanPlace,
+  from: ScanCursor,
   frontier: PackedPage['until'],
   wallMs: number,
   limits: PageLimits,
   page: CellPacker,
   /** Whether parts of files are wanted. Replicas of earlier versions always send them. */
   withHidden = false,
-): ScanPlace | undefined {
+): ScanCursor | undefined {
   const merged = new SkippingMerge(shown.map((each) => new PageCursor(each)))
   let last = from
   let hasTaken = false

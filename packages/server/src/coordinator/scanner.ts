@@ -5,9 +5,9 @@ import {
   type PackedPage,
   type PackedScanPage,
   type PageParams,
+  type ScanCursor,
   type ScanPage,
   type ScanParams,
-  type ScanPlace,
   unpackCells,
   wantsHiddenKeys,
 } from '@cassiopeia/protocol'
@@ -38,7 +38,7 @@ const SHARE_SLACK_CELLS = 16
 /** The result of a request to the replicas. */
 interface Asked {
   /** The position at which the scan continues. Undefined if the replicas have shown everything. */
-  readonly next: ScanPlace | undefined
+  readonly next: ScanCursor | undefined
   /** The next cell does not fit into the page, so further requests would add nothing. */
   readonly isFull: boolean
 }
@@ -54,7 +54,7 @@ export type Readable = (prefix: Buffer) => readonly Buffer[]
 /** The partitions to ask for, and how. */
 interface Question {
   readonly method: 'page' | 'page-by-key'
-  readonly from: ScanPlace
+  readonly from: ScanCursor
   /** One more than the last partition. */
   readonly to: number
   /** Returns how many cells to ask of a replica that shows this many partitions. */
@@ -99,7 +99,7 @@ export class Scanner {
   private async page(view: ClusterView, scan: Scan, deadlineMs: number): Promise<PackedScanPage> {
     const end = 2 ** view.table.partitionBits
     const page = new CellPacker(scan.limit, PAGE_BYTES_MAX)
-    let place: ScanPlace = placeOf(scan.partition, scan.afterKey)
+    let cursor: ScanCursor = cursorOf(scan.partition, scan.afterKey)
     // If a page takes long, what has been found so far is returned. It says where to continue.
     const halfwayMs = (this.ports.nowMs() + deadlineMs) / 2
     // It is unknown how many keys match, and to look for them in all partitions costs a replica no
@@ -107,15 +107,15 @@ export class Scanner {
     const isBounded = (scan.prefixes ?? scan.prefix ?? scan.from ?? scan.to) !== undefined
     let stride = isBounded ? end : this.strideFor(view, scan.limit)
     let reach = 1
-    while (place.partition < end) {
+    while (cursor.partition < end) {
       const before = page.count
       const left = scan.limit - before
-      const to = Math.min(end, place.partition + Math.ceil(stride))
+      const to = Math.min(end, cursor.partition + Math.ceil(stride))
       const wanted = Math.min(PAGE_CELLS_MAX, left * reach)
-      const limitOf = isBounded ? shareOf(wanted, to - place.partition) : () => wanted
-      const question: Question = { method: 'page', from: place, to, limitOf }
+      const limitOf = isBounded ? shareOf(wanted, to - cursor.partition) : () => wanted
+      const question: Question = { method: 'page', from: cursor, to, limitOf }
       const { next, isFull } = await this.ask(view, scan, question, page, deadlineMs)
-      place = next ?? { partition: to }
+      cursor = next ?? { partition: to }
       if (isFull || this.isEnough(page, scan.limit) || this.ports.nowMs() > halfwayMs) break
       // If few keys match, or few are live, each request covers more partitions than the one
       // before.
@@ -123,7 +123,7 @@ export class Scanner {
       reach *= DEAD_GROWTH
     }
     const cells = page.finish()
-    return place.partition < end ? { cells, next: place } : { cells }
+    return cursor.partition < end ? { cells, next: cursor } : { cells }
   }
 
   /** Like `page`, but in the order of keys. It continues by `afterKey` alone. */
@@ -134,7 +134,7 @@ export class Scanner {
   ): Promise<PackedScanPage> {
     const end = 2 ** view.table.partitionBits
     const page = new CellPacker(scan.limit, PAGE_BYTES_MAX)
-    let place: ScanPlace | undefined = placeOf(0, scan.afterKey)
+    let cursor: ScanCursor | undefined = cursorOf(0, scan.afterKey)
     const halfwayMs = (this.ports.nowMs() + deadlineMs) / 2
     let reach = 1
     let isFull = false
@@ -142,17 +142,17 @@ export class Scanner {
       const wanted = Math.min(PAGE_CELLS_MAX, (scan.limit - page.count) * reach)
       reach *= DEAD_GROWTH
       const limitOf = shareOf(wanted, end)
-      const question: Question = { method: 'page-by-key', from: place, to: end, limitOf }
+      const question: Question = { method: 'page-by-key', from: cursor, to: end, limitOf }
       const asked = await this.ask(view, scan, question, page, deadlineMs)
-      place = asked.next
+      cursor = asked.next
       isFull = asked.isFull
     } while (
-      place !== undefined &&
+      cursor !== undefined &&
       !isFull &&
       !this.isEnough(page, scan.limit) &&
       this.ports.nowMs() <= halfwayMs
     )
-    return { cells: page.finish(), ...(place && { next: place }) }
+    return { cells: page.finish(), ...(cursor && { next: cursor }) }
   }
 
   private isEnough(page: CellPacker, limit: number): boolean {
@@ -244,7 +244,7 @@ function forEachPrefix(request: PageParams, prefixes: Scan['prefixes']): readonl
   return prefixes.map((prefix) => ({ ...request, prefix, limit: Math.min(request.limit, share) }))
 }
 
-function placeOf(partition: number, afterKey: Buffer | undefined): ScanPlace {
+function cursorOf(partition: number, afterKey: Buffer | undefined): ScanCursor {
   return afterKey === undefined ? { partition } : { partition, afterKey }
 }
 

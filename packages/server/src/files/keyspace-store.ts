@@ -7,8 +7,8 @@ import {
   cellSize,
   cellValue,
   type PackedScanPage,
+  type ScanCursor,
   type ScanParams,
-  type ScanPlace,
   ValueKind,
 } from '@cassiopeia/protocol'
 import type { NodeContext } from '../keyspace/node-context'
@@ -68,7 +68,7 @@ export class KeyspaceStore implements FileStore {
   }
 
   async *scan(prefix: Buffer): AsyncGenerator<FoundRecord, void> {
-    let cursor: ScanPlace | undefined = { partition: 0 }
+    let cursor: ScanCursor | undefined = { partition: 0 }
     while (cursor !== undefined) {
       const params: ScanParams = {
         ...cursor,

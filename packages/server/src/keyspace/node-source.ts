@@ -7,7 +7,7 @@ import {
   cellBytes,
   type PackedScanPage,
   type PrefixesFilter,
-  type ScanPlace,
+  type ScanCursor,
   setCellExpiryMs,
   type ValueKind,
   writeCell,
@@ -36,7 +36,7 @@ export function nodeSource(node: NodeContext, filter: PrefixFilter): MirrorSourc
   async function* scan(): AsyncGenerator<Buffer> {
     for (const prefix of prefixesOf(filter)) {
       const terms = { prefix, level: 'QUORUM', keysOnly: false, packed: true, limit: PAGE_CELLS }
-      for (let cursor: ScanPlace | undefined = { partition: 0 }; cursor !== undefined; ) {
+      for (let cursor: ScanCursor | undefined = { partition: 0 }; cursor !== undefined; ) {
         const params = { ...cursor, ...terms }
         const page = await node.call('scan', params, time.refresh() + PAGE_MS, node.access.own)
         const { cells, next } = page as PackedScanPage

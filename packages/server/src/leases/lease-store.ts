@@ -7,8 +7,8 @@ import {
   cellValue,
   type Moment,
   type PackedScanPage,
+  type ScanCursor,
   type ScanParams,
-  type ScanPlace,
   type StampText,
   type StoredValue,
   stampText,
@@ -124,7 +124,7 @@ export class LeaseStore {
     const { node } = this
     const { level, keysOnly, after } = scan
     const prefix = recordKeyOf(scan.prefix)
-    let cursor: ScanPlace | undefined =
+    let cursor: ScanCursor | undefined =
       after === undefined ? { partition: 0 } : { partition: 0, afterKey: recordKeyOf(after) }
     while (cursor !== undefined) {
       const params: ScanParams = { ...cursor, prefix, level, keysOnly, limit: PAGE_CELLS }

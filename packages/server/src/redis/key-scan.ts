@@ -5,7 +5,7 @@ import {
   consistencyName,
   keyHash,
   type PackedScanPage,
-  type ScanPlace,
+  type ScanCursor,
 } from '@cassiopeia/protocol'
 import { PAGE_CELLS_MAX } from '../replica/page-reader'
 import { AnswerBudget } from './key-batch'
@@ -49,7 +49,7 @@ export async function scanKeys(
   if (isOutside && !permissions.read.isEmpty) return { keys: [], next: 0 }
   const budget = new AnswerBudget(session)
   const keys: Buffer[] = []
-  let cursor: ScanPlace = { partition: from }
+  let cursor: ScanCursor = { partition: from }
   // One more than wanted, because a full page does not show whether its last partition is complete.
   let limit = count + 1
   for (;;) {

@@ -61,7 +61,7 @@ export const REPAIR = new PeerInterface<RepairPeer>(
         isMs(call.cutoffMs) &&
         isMs(call.provenMs) &&
         isBytes(call.leaves, DIGEST_LEAVES / 8) &&
-        hasPlace(call),
+        hasCursor(call),
       isAnswer: (answer) => {
         const { entries, until } = fieldsOf<RepairListed>(answer)
         return isBytes(entries) && (until === undefined || isBytes(until))
@@ -104,7 +104,7 @@ export const REPAIR = new PeerInterface<RepairPeer>(
     promises: {
       method: 'repair-promises',
       timeoutMs: QUICK_MS,
-      isCall: (call) => hasLimits(call) && isRising(call) && hasPlace(call),
+      isCall: (call) => hasLimits(call) && isRising(call) && hasCursor(call),
       isAnswer: (answer) => isListOf(fieldsOf<RepairPromised>(answer).promises, isPromise),
       earlier: { isEarlier: lacksPromises, answer: { promises: [] } },
     },
@@ -152,7 +152,7 @@ function hasLimits({ cutoffMs, judgedMs }: Fields): boolean {
   return [cutoffMs, judgedMs].every((each) => each === undefined || isMs(each))
 }
 
-function hasPlace({ afterKey }: Fields): boolean {
+function hasCursor({ afterKey }: Fields): boolean {
   return afterKey === undefined || isFilled(afterKey)
 }
 

@@ -2,7 +2,7 @@ import {
   cellKey,
   type HotKeysReport,
   type PackedScanPage,
-  type ScanPlace,
+  type ScanCursor,
   unpackCells,
   type WatchAnswer,
 } from '@cassiopeia/protocol'
@@ -66,7 +66,7 @@ describe('permissions of calls', () => {
         )
         await cluster.run(Promise.all(all.map((key) => root.set(key, 'v'))))
         const seen: string[] = []
-        let place: ScanPlace | undefined = { partition: 0 }
+        let place: ScanCursor | undefined = { partition: 0 }
         while (place !== undefined) {
           const params = { ...place, limit: 25, level: 'QUORUM', keysOnly: true, packed: true }
           const page: PackedScanPage = await world.call(method, params, login)

@@ -10,8 +10,8 @@ import {
   keyHash,
   keyNotation,
   type PackedScanPage,
+  type ScanCursor,
   type ScanParams,
-  type ScanPlace,
   type ValueKind,
 } from '@cassiopeia/protocol'
 import { PAGE_CELLS_MAX } from '../../replica/page-reader'
@@ -67,7 +67,7 @@ export function listRoutes(services: HttpServices): readonly Route[] {
       const json = jsonForm(parameters.json)
       const isByKey = order === 'key'
       const bounds = { ...(prefix && { prefix }), ...(from && { from }), ...(to && { to }) }
-      let cursor: ScanPlace | undefined = { partition: 0 }
+      let cursor: ScanCursor | undefined = { partition: 0 }
       // An empty key means the beginning: clients that list pages in a loop begin with it.
       if (after !== undefined && after.length > 0) {
         cursor = { partition: isByKey ? 0 : partitionIn(services, after), afterKey: after }
