@@ -381,8 +381,8 @@ export type { PrefixesFilter } from './watch-calls'
 export {
   ChangeMark,
   type ChangesAnswer,
+  type ChangesCursor,
   type ChangesParams,
-  type ChangesPlace,
   type ExpiryFilter,
   heldAtLeastMs,
   type WatchAnswer,

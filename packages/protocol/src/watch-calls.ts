@@ -75,12 +75,12 @@ export function heldAtLeastMs(waitedMs: unknown): number {
 export interface ChangesParams {
   readonly filter: WatchFilter | PrefixesFilter | ExpiryFilter
   /** Where to continue: the `next` of an earlier answer. Absent: start with changes from now on. */
-  readonly from?: ChangesPlace
+  readonly from?: ChangesCursor
   readonly waitMs: number
 }
 
 /** A position in the list of latest changes that a node keeps. */
-export interface ChangesPlace {
+export interface ChangesCursor {
   /**
    * Identifies the list. A node begins a new one when it starts, and knows nothing of earlier
    * changes.
@@ -90,7 +90,7 @@ export interface ChangesPlace {
 }
 
 export interface ChangesAnswer {
-  readonly next: ChangesPlace
+  readonly next: ChangesCursor
   /** Whether changes after the requested position are already forgotten. */
   readonly isCutOff?: boolean
   /** One after the other, in the order in which the node has stored them. */

@@ -106,12 +106,12 @@ export class ChangeJournal {
     const recorder = this.recorderFor(readPeerFilter(given))
     if (from === undefined) return nothingSince(recorder)
     const isSound = typeof from?.journal === 'string' && Number.isSafeInteger(from.number)
-    const place = isSound ? from : { journal: '', number: 0 }
-    const known = recorder.after(place)
+    const cursor = isSound ? from : { journal: '', number: 0 }
+    const known = recorder.after(cursor)
     if (known !== undefined || !(Number(waitMs) > 0)) return known ?? nothingSince(recorder)
     await this.untilNews(recorder, Math.min(Number(waitMs), WAIT_MS_MAX))
     recorder.askedMs = this.time.nowMs
-    return recorder.after(place) ?? nothingSince(recorder)
+    return recorder.after(cursor) ?? nothingSince(recorder)
   }
 
   close(): void {

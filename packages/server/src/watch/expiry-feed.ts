@@ -1,5 +1,5 @@
 import type { Timer } from '@cassiopeia/env'
-import type { ChangesPlace } from '@cassiopeia/protocol'
+import type { ChangesCursor } from '@cassiopeia/protocol'
 import { cellKey, unpackCells } from '@cassiopeia/protocol'
 import type { FeedPorts } from './feed'
 
@@ -56,15 +56,15 @@ export class ExpiryFeed {
   /** @returns after the first answer or failure of the member. */
   private async follow(seat: number): Promise<void> {
     this.followed.add(seat)
-    const place = await this.ask(seat, undefined)
-    void this.goOn(seat, place)
+    const cursor = await this.ask(seat, undefined)
+    void this.goOn(seat, cursor)
   }
 
-  private async goOn(seat: number, begun: ChangesPlace | undefined): Promise<void> {
-    let place = begun
+  private async goOn(seat: number, begun: ChangesCursor | undefined): Promise<void> {
+    let cursor = begun
     while (!this.isClosed && this.ports.view()?.everyone.includes(seat)) {
-      if (place === undefined) await this.wait(RETRY_MS)
-      if (!this.isClosed) place = await this.ask(seat, place)
+      if (cursor === undefined) await this.wait(RETRY_MS)
+      if (!this.isClosed) cursor = await this.ask(seat, cursor)
     }
     this.followed.delete(seat)
   }
@@ -75,8 +75,8 @@ export class ExpiryFeed {
    */
   private async ask(
     seat: number,
-    from: ChangesPlace | undefined,
-  ): Promise<ChangesPlace | undefined> {
+    from: ChangesCursor | undefined,
+  ): Promise<ChangesCursor | undefined> {
     const filter = { expired: true } as const
     const waitMs = from === undefined ? 0 : WAIT_MS
     try {

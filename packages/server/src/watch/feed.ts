@@ -5,8 +5,8 @@ import {
   CELL_STAMP_AT,
   ChangeMark,
   type ChangesAnswer,
+  type ChangesCursor,
   type ChangesParams,
-  type ChangesPlace,
   ConsistencyLevel,
   cellKey,
   compareStamps,
@@ -43,7 +43,7 @@ export interface FeedPorts {
 /** A member whose changes this feed follows. */
 interface Followed {
   /** The cursor in the member's journal. Undefined until it has answered once. */
-  place: ChangesPlace | undefined
+  place: ChangesCursor | undefined
   /**
    * `heardMs`: when it last answered. `shownMs`: when the question for that answer was sent. The
    * member has shown everything that it had taken by then.
@@ -185,7 +185,7 @@ export class Feed {
     for (const watcher of this.watchers) watcher.fail(why)
   }
 
-  private newMember(place: ChangesPlace | undefined): Followed {
+  private newMember(place: ChangesCursor | undefined): Followed {
     return { place, heardMs: this.ports.nowMs(), shownMs: 0, isFollowing: false, isHeard: false }
   }
 

@@ -1,4 +1,4 @@
-import { CassioError, type ChangesPlace, pack, unpack } from '@cassiopeia/protocol'
+import { CassioError, type ChangesCursor, pack, unpack } from '@cassiopeia/protocol'
 
 /**
  * The cursor of a watch, which the API calls `place`: how far it has followed the journal of each
@@ -7,7 +7,7 @@ import { CassioError, type ChangesPlace, pack, unpack } from '@cassiopeia/protoc
 export interface WatchPlace {
   /** Changes with older stamps are not reported. */
   readonly sinceMs: number
-  readonly nodes: ReadonlyMap<string, ChangesPlace>
+  readonly nodes: ReadonlyMap<string, ChangesCursor>
 }
 
 /**
@@ -82,7 +82,7 @@ function readLong(bytes: Buffer): WatchPlace {
 
 function readShort(bytes: Buffer): WatchPlace {
   const sinceMs = bytes.readDoubleBE(1)
-  const nodes = new Map<string, ChangesPlace>()
+  const nodes = new Map<string, ChangesCursor>()
   for (let at = 9; at < bytes.length; ) {
     const journalAt = at + ID_BYTES
     const numberAt = journalAt + JOURNAL_BYTES

@@ -1,4 +1,4 @@
-import { CellPacker, type ChangesAnswer, type ChangesPlace, cellSize } from '@cassiopeia/protocol'
+import { CellPacker, type ChangesAnswer, type ChangesCursor, cellSize } from '@cassiopeia/protocol'
 import { isSameJournal } from './place'
 
 /**
@@ -38,7 +38,7 @@ export class Recorder {
   }
 
   /** The cursor for changes from now on. */
-  get end(): ChangesPlace {
+  get end(): ChangesCursor {
     return { journal: this.name, number: this.firstNumber + this.changes.length }
   }
 
@@ -63,7 +63,7 @@ export class Recorder {
   }
 
   /** @returns the changes after a cursor. Undefined if there are none. */
-  after(from: ChangesPlace): ChangesAnswer | undefined {
+  after(from: ChangesCursor): ChangesAnswer | undefined {
     const isOwn = isSameJournal(from.journal, this.name)
     const oldest = this.firstNumber + this.head
     const { end } = this
