@@ -160,7 +160,7 @@ const PURE = [
   'packages/server/src/watch/filter.ts',
   'packages/server/src/watch/freshness.ts',
   'packages/server/src/watch/losses.ts',
-  'packages/server/src/watch/place.ts',
+  'packages/server/src/watch/cursor.ts',
   'packages/server/src/watch/recorder.ts',
   'packages/client/src/retry-policy.ts',
   'packages/client/src/routing-policy.ts',

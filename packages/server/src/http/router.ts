@@ -12,12 +12,12 @@ export interface FoundRoute {
 
 const METHODS: readonly Method[] = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS']
 /** Longer than the first line of any request. */
-const PLACE_LENGTH_MAX = 1024 * 1024
+const PARAMETER_LENGTH_MAX = 1024 * 1024
 
 /** Finds the route for a request. */
 export class Router {
   private readonly routes: Instance<HTTPVersion.V1> = createRouter({
-    maxParamLength: PLACE_LENGTH_MAX,
+    maxParamLength: PARAMETER_LENGTH_MAX,
   })
 
   constructor(routes: readonly Route[]) {

@@ -16,10 +16,10 @@ import {
 } from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 import { type Change, ChangeVotes } from './change-votes'
+import { isSameJournal, type WatchCursor } from './cursor'
 import type { KeyFilter } from './filter'
 import { Freshness } from './freshness'
 import { Losses } from './losses'
-import { isSameJournal, type WatchPlace } from './place'
 import { ANSWER_BYTES_MAX } from './recorder'
 import type { WatchEvent, Watcher } from './watcher'
 
@@ -43,7 +43,7 @@ export interface FeedPorts {
 /** A member whose changes this feed follows. */
 interface Followed {
   /** The cursor in the member's journal. Undefined until it has answered once. */
-  place: ChangesCursor | undefined
+  cursor: ChangesCursor | undefined
   /**
    * `heardMs`: when it last answered. `shownMs`: when the question for that answer was sent. The
    * member has shown everything that it had taken by then.
@@ -103,8 +103,8 @@ export class Feed {
    * `told`: everything up to here has been reported. `next` replaces it once the waiting changes
    * have been reported, too.
    */
-  private told: WatchPlace
-  private next: WatchPlace
+  private told: WatchCursor
+  private next: WatchCursor
   /** What `freshness` had seen when `next` was set. */
   private nextSeenMs = Number.NEGATIVE_INFINITY
   /** Changes are reported one after the other, although some values must be read first. */
@@ -118,7 +118,7 @@ export class Feed {
    */
   constructor(
     readonly filter: KeyFilter,
-    from: WatchPlace | undefined,
+    from: WatchCursor | undefined,
     private readonly ports: FeedPorts,
     private readonly onFailed: (feed: Feed) => void,
   ) {
@@ -126,8 +126,8 @@ export class Feed {
     this.sinceMs = from?.sinceMs ?? ports.stampTimeMs()
     this.votes = new ChangeVotes(this.sinceMs)
     this.seenMs = ports.nowMs()
-    for (const [id, place] of from?.nodes ?? []) this.members.set(id, this.newMember(place))
-    this.told = from ?? this.places()
+    for (const [id, cursor] of from?.nodes ?? []) this.members.set(id, this.newMember(cursor))
+    this.told = from ?? this.cursors()
     this.next = this.told
     this.started = new Promise((resolve, reject) => {
       this.settleStart = { resolve, reject }
@@ -139,7 +139,7 @@ export class Feed {
   }
 
   /** Everything up to here has been reported. */
-  get place(): WatchPlace {
+  get cursor(): WatchCursor {
     return this.told
   }
 
@@ -150,13 +150,13 @@ export class Feed {
    */
   canTakeOver(other: Feed): boolean {
     if (!this.isQuiet || !other.isQuiet || this.members.size !== other.members.size) return false
-    return [...this.members].every(([id, { place, isHeard }]) => {
+    return [...this.members].every(([id, { cursor, isHeard }]) => {
       const theirs = other.members.get(id)
-      const journals = [place?.journal, theirs?.place?.journal]
+      const journals = [cursor?.journal, theirs?.cursor?.journal]
       if (journals[0] !== journals[1] && !isSameJournal(journals[0] ?? '', journals[1] ?? '')) {
         return false
       }
-      const moreOfTheirs = (theirs?.place?.number ?? 0) - (place?.number ?? 0)
+      const moreOfTheirs = (theirs?.cursor?.number ?? 0) - (cursor?.number ?? 0)
       return isHeard || theirs?.isHeard ? moreOfTheirs === 0 : moreOfTheirs >= 0
     })
   }
@@ -185,8 +185,8 @@ export class Feed {
     for (const watcher of this.watchers) watcher.fail(why)
   }
 
-  private newMember(place: ChangesCursor | undefined): Followed {
-    return { place, heardMs: this.ports.nowMs(), shownMs: 0, isFollowing: false, isHeard: false }
+  private newMember(cursor: ChangesCursor | undefined): Followed {
+    return { cursor, heardMs: this.ports.nowMs(), shownMs: 0, isFollowing: false, isHeard: false }
   }
 
   private async follow(id: string, member: Followed): Promise<void> {
@@ -201,7 +201,7 @@ export class Feed {
       }
       try {
         const askedMs = this.ports.nowMs()
-        const { place: from } = member
+        const { cursor: from } = member
         const params = { filter: this.filter, waitMs: this.waitMsOf(member), ...(from && { from }) }
         const answer = await this.ports.ask(seat, params)
         if (this.isClosed) return
@@ -241,11 +241,11 @@ export class Feed {
     answer: ChangesAnswer,
   ): readonly Change[] {
     const nowMs = this.ports.nowMs()
-    const isNew = member.place === undefined && this.isResumed
+    const isNew = member.cursor === undefined && this.isResumed
     // A member records changes only from its first answer on.
-    const isBehind = member.place === undefined && this.isStarted
+    const isBehind = member.cursor === undefined && this.isStarted
     if (answer.isCutOff || isNew || isBehind) this.onLoss(id, isNew ? 0 : member.heardMs, nowMs)
-    member.place = answer.next
+    member.cursor = answer.next
     member.heardMs = nowMs
     member.isHeard = true
     const view = this.ports.view()!
@@ -269,7 +269,7 @@ export class Feed {
     this.settle()
     if (!this.isStarted && this.sees((each) => this.members.get(each)?.isHeard === true)) {
       this.isStarted = true
-      this.next = this.places()
+      this.next = this.cursors()
       if (!this.isResumed) this.told = this.next
       this.votes.checkpoint()
       this.settleStart.resolve()
@@ -337,9 +337,9 @@ export class Feed {
     if (shownMs !== undefined) this.tell(this.votes.complete(shownMs))
   }
 
-  private places(): WatchPlace {
-    const nodes = [...this.members].flatMap(([id, { place }]) =>
-      place === undefined ? [] : [[id, place] as const],
+  private cursors(): WatchCursor {
+    const nodes = [...this.members].flatMap(([id, { cursor }]) =>
+      cursor === undefined ? [] : [[id, cursor] as const],
     )
     return { sinceMs: this.sinceMs, nodes: new Map(nodes) }
   }
@@ -353,12 +353,12 @@ export class Feed {
     const { next } = this
     const { seenMs } = this.freshness
     const currentMs = this.votes.isWaiting ? this.nextSeenMs : seenMs
-    this.next = this.places()
+    this.next = this.cursors()
     this.nextSeenMs = seenMs
     this.votes.checkpoint()
     this.inOrder(async () => {
       this.told = next
-      for (const watcher of this.watchers) watcher.tell({ events: [], place: next, currentMs })
+      for (const watcher of this.watchers) watcher.tell({ events: [], cursor: next, currentMs })
     })
   }
 
@@ -403,7 +403,7 @@ export class Feed {
 
   private pass(events: readonly WatchEvent[]): void {
     if (events.length === 0) return
-    for (const watcher of this.watchers) watcher.tell({ events, place: this.told })
+    for (const watcher of this.watchers) watcher.tell({ events, cursor: this.told })
   }
 
   private inOrder(run: () => Promise<void>): void {

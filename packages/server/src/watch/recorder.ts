@@ -1,5 +1,5 @@
 import { CellPacker, type ChangesAnswer, type ChangesCursor, cellSize } from '@cassiopeia/protocol'
-import { isSameJournal } from './place'
+import { isSameJournal } from './cursor'
 
 /**
  * An answer ends with the change that reaches this size. In all versions, a smaller answer has all

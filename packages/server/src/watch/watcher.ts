@@ -1,7 +1,7 @@
 import type { Timers } from '@cassiopeia/env'
 import { cellSize } from '@cassiopeia/protocol'
 import type { Backlogs } from './backlogs'
-import type { WatchPlace } from './place'
+import type { WatchCursor } from './cursor'
 
 /** An event that a watcher receives. */
 export type WatchEvent =
@@ -18,7 +18,7 @@ export type WatchEvent =
 /** Events that are passed on together, and the cursor after them. */
 export interface WatchBatch {
   readonly events: readonly WatchEvent[]
-  readonly place: WatchPlace
+  readonly cursor: WatchCursor
   /** With these events, every write that was acknowledged before this time has been reported. */
   readonly currentMs?: number
 }
@@ -48,7 +48,7 @@ export class Watcher {
 
   constructor(
     /** The cursor after the events that were taken. */
-    private place: WatchPlace,
+    private cursor: WatchCursor,
     private readonly backlogs: Backlogs,
     private readonly onClose: (watcher: Watcher) => void,
   ) {}
@@ -62,14 +62,14 @@ export class Watcher {
   }
 
   /** Drops all earlier events, and continues from this cursor. */
-  startAt(place: WatchPlace): void {
+  startAt(cursor: WatchCursor): void {
     this.letGo(this.waiting.length)
-    this.place = place
+    this.cursor = cursor
   }
 
   /** Drops all waiting events. The reader gets a gap instead. */
   drop(): void {
-    this.place = this.waiting.at(-1)?.place ?? this.place
+    this.cursor = this.waiting.at(-1)?.cursor ?? this.cursor
     this.letGo(this.waiting.length)
     this.hasDropped = true
     this.rouse()
@@ -115,7 +115,7 @@ export class Watcher {
     }
     this.letGo(count)
     if (events.length === 0 && this.error !== undefined) throw this.error
-    return { events, place: this.place }
+    return { events, cursor: this.cursor }
   }
 
   tell(batch: WatchBatch): void {
@@ -153,8 +153,8 @@ export class Watcher {
     this.waiting = rest
   }
 
-  private pass({ place, currentMs = this.currentMs }: WatchBatch): void {
-    this.place = place
+  private pass({ cursor, currentMs = this.currentMs }: WatchBatch): void {
+    this.cursor = cursor
     this.currentMs = Math.max(this.currentMs, currentMs)
   }
 

@@ -11,10 +11,10 @@ import type { Login } from '../access/login'
 import type { PeerCalls } from '../transport/peer-calls'
 import { Backlogs } from './backlogs'
 import type { ChangeJournal } from './change-journal'
+import { encodeCursor, readCursor, type WatchCursor, withWholeIds } from './cursor'
 import { ExpiryFeed } from './expiry-feed'
 import { Feed, type FeedPorts } from './feed'
 import { filterName, type KeyFilter, readableFilter, readFilter } from './filter'
-import { encodePlace, readPlace, type WatchPlace, withWholeIds } from './place'
 import { type WatchBatch, Watcher } from './watcher'
 
 /** An answer may take this much longer than the time that its sender waits for changes. */
@@ -84,13 +84,13 @@ export class Watches {
    * @returns once every change that begins from now on will be reported.
    * @throws CassioError.
    */
-  async open(filter: KeyFilter, from?: WatchPlace): Promise<Watcher> {
+  async open(filter: KeyFilter, from?: WatchCursor): Promise<Watcher> {
     const name = filterName(filter)
     const known = from === undefined ? this.shared.get(name) : undefined
     const feed = known ?? this.openFeed(filter, from)
     if (from === undefined) this.shared.set(name, feed)
     else this.gatherLater()
-    const watcher = new Watcher(feed.place, this.backlogs, (left) => this.leave(left))
+    const watcher = new Watcher(feed.cursor, this.backlogs, (left) => this.leave(left))
     feed.watchers.add(watcher)
     this.feedOf.set(watcher, feed)
     try {
@@ -99,7 +99,7 @@ export class Watches {
       watcher.close()
       throw error
     }
-    if (from === undefined) watcher.startAt(feed.place)
+    if (from === undefined) watcher.startAt(feed.cursor)
     return watcher
   }
 
@@ -116,11 +116,11 @@ export class Watches {
   }
 
   /** Returns a cursor as text for clients, in a format that every node can read. */
-  textOf(place: WatchPlace): string {
+  textOf(cursor: WatchCursor): string {
     const view = this.ports.view()
     const isReader = (seat: number) =>
       seat === view!.ownIndex || view!.peers[seat]?.readsShortPlaces === true
-    return encodePlace(place, view?.everyone.every(isReader) ?? false)
+    return encodeCursor(cursor, view?.everyone.every(isReader) ?? false)
   }
 
   /** How fresh the events are that a watcher has taken, and the time by the nodes' clocks. */
@@ -146,12 +146,12 @@ export class Watches {
   }
 
   private async answerFor(params: WatchParams, filter: KeyFilter): Promise<WatchAnswer> {
-    const { id, place, answered, waitMs } = params
+    const { id, place: cursor, answered, waitMs } = params
     const session = this.sessions.get(id)
     const name = filterName(filter)
     const number = session?.name === name ? session.last.number : Number.NaN
     if (session === undefined || (answered !== number && answered !== number - 1)) {
-      return this.begin(id, filter, place)
+      return this.begin(id, filter, cursor)
     }
     const askedMs = this.ports.nowMs()
     session.askedMs = askedMs
@@ -183,12 +183,12 @@ export class Watches {
   private async begin(
     id: string,
     filter: KeyFilter,
-    place: string | undefined,
+    cursor: string | undefined,
   ): Promise<WatchAnswer> {
     const beganMs = this.ports.nowMs()
     this.sessions.get(id)?.watcher.close()
     this.sessions.delete(id)
-    const watcher = await this.open(filter, place === undefined ? undefined : readPlace(place))
+    const watcher = await this.open(filter, cursor === undefined ? undefined : readCursor(cursor))
     const last = this.answerOf(watcher.take(ANSWER_BYTES_MAX), 1)
     const askedMs = this.ports.nowMs()
     this.sessions.set(id, { watcher, name: filterName(filter), last, askedMs, release() {} })
@@ -230,7 +230,7 @@ export class Watches {
     if (this.isClosed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
   }
 
-  private openFeed(filter: KeyFilter, from: WatchPlace | undefined): Feed {
+  private openFeed(filter: KeyFilter, from: WatchCursor | undefined): Feed {
     this.checkOpen()
     if (this.feeds.size >= FEEDS_MAX) {
       const message = `${FEEDS_MAX} different watches go through this node already`
@@ -301,12 +301,12 @@ export class Watches {
     if (this.shared.get(name) === feed) this.shared.delete(name)
   }
 
-  private answerOf({ events, place }: WatchBatch, number: number): WatchAnswer {
+  private answerOf({ events, cursor }: WatchBatch, number: number): WatchAnswer {
     const changes = events.flatMap((event) => (event.type === 'change' ? [event] : []))
     const gap = events.find((event) => event.type === 'gap')
     return {
       number,
-      place: this.textOf(place),
+      place: this.textOf(cursor),
       ...(gap?.type === 'gap' && { gap: gap.reason }),
       cells: Buffer.concat(changes.map(({ cell }) => cell)),
       marks: Buffer.from(

@@ -1,4 +1,4 @@
-import { encodePlace } from '../../src/watch/place'
+import { encodeCursor } from '../../src/watch/cursor'
 import { Watches } from '../../src/watch/watches'
 import { connectClient, withCluster } from '../node/support'
 import { WireClient } from '../node/wire-client'
@@ -70,7 +70,7 @@ describe('http: watch', () => {
     await withCluster(three, async (cluster) => {
       const asBefore = jest
         .spyOn(Watches.prototype, 'textOf')
-        .mockImplementation((place) => encodePlace(place, false))
+        .mockImplementation((cursor) => encodeCursor(cursor, false))
       const { body } = await ask(cluster, 'GET', '/v1/watch?timeout=1s')
       asBefore.mockRestore()
       const { id } = JSON.parse(body.split('\n')[0]!)

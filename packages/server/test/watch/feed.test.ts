@@ -95,7 +95,7 @@ describe('feed', () => {
   test('feed: gone on with while nothing changes: begins as soon as the members have answered', async () => {
     const simulation = new Simulation({ seed: 'quiet' })
     const { clock, timers } = simulation.process('node').ports
-    const place = { journal: 'j', number: 7 }
+    const cursor = { journal: 'j', number: 7 }
     const ports: FeedPorts = {
       timers,
       view: () => view,
@@ -104,11 +104,11 @@ describe('feed', () => {
       // Nothing has come since: who may wait is answered when time is up.
       ask: async (_seat, { waitMs }) => {
         await new Promise<void>((resolve) => timers.after(10 + waitMs, resolve))
-        return { next: place, cells: Buffer.alloc(0), marks: Buffer.alloc(0) }
+        return { next: cursor, cells: Buffer.alloc(0), marks: Buffer.alloc(0) }
       },
       read: () => new Promise(() => {}),
     }
-    const from = { sinceMs: 0, nodes: new Map([['a', place]]) }
+    const from = { sinceMs: 0, nodes: new Map([['a', cursor]]) }
     const feed = new Feed({ prefix: Buffer.alloc(0) }, from, ports, () => {})
     await simulation.run(feed.started)
     expect(simulation.nowMs).toBeLessThan(100)

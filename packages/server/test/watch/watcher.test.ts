@@ -2,24 +2,24 @@ import { CELL_HEADER_BYTES, cellBytes, writeCell } from '@cassiopeia/protocol'
 import { Backlogs } from '../../src/watch/backlogs'
 import { type WatchBatch, Watcher } from '../../src/watch/watcher'
 
-const placeOf = (sinceMs: number) => ({ sinceMs, nodes: new Map() })
+const cursorOf = (sinceMs: number) => ({ sinceMs, nodes: new Map() })
 const gap = { type: 'gap', reason: 'a test' } as const
 
 describe('watcher', () => {
-  test('watcher: places without changes: only the last one is kept for a reader that takes its time', () => {
-    const watcher = new Watcher(placeOf(0), new Backlogs(), () => {})
+  test('watcher: cursors without changes: only the last one is kept for a reader that takes its time', () => {
+    const watcher = new Watcher(cursorOf(0), new Backlogs(), () => {})
     const held = () => (watcher as unknown as { waiting: unknown[] }).waiting.length
-    for (let i = 1; i <= 1_000; i += 1) watcher.tell({ events: [], place: placeOf(i) })
+    for (let i = 1; i <= 1_000; i += 1) watcher.tell({ events: [], cursor: cursorOf(i) })
     expect(held()).toBe(0)
-    watcher.tell({ events: [gap], place: placeOf(1_000) })
-    for (let i = 1_001; i <= 2_000; i += 1) watcher.tell({ events: [], place: placeOf(i) })
+    watcher.tell({ events: [gap], cursor: cursorOf(1_000) })
+    for (let i = 1_001; i <= 2_000; i += 1) watcher.tell({ events: [], cursor: cursorOf(i) })
     expect(held()).toBe(1)
-    expect(watcher.take()).toEqual({ events: [gap], place: placeOf(2_000) })
-    expect(watcher.take()).toEqual({ events: [], place: placeOf(2_000) })
+    expect(watcher.take()).toEqual({ events: [gap], cursor: cursorOf(2_000) })
+    expect(watcher.take()).toEqual({ events: [], cursor: cursorOf(2_000) })
   })
   test('watcher: more waits for all than may: who is furthest behind is told of a gap', () => {
     const backlogs = new Backlogs(100_000)
-    const open = () => new Watcher(placeOf(0), backlogs, () => {})
+    const open = () => new Watcher(cursorOf(0), backlogs, () => {})
     const swift = open()
     const slow = [open(), open(), open()]
     for (let ms = 1; ms <= 200; ms += 1) {
@@ -29,10 +29,10 @@ describe('watcher', () => {
       expect(backlogs.bytes).toBeLessThanOrEqual(100_000)
     }
     for (const watcher of slow) {
-      const { events, place } = watcher.take()
+      const { events, cursor } = watcher.take()
       expect(events[0]).toMatchObject({ type: 'gap' })
       expect(events.slice(1).every(({ type }) => type === 'change')).toBe(true)
-      expect(place).toEqual(placeOf(200))
+      expect(cursor).toEqual(cursorOf(200))
     }
     expect(backlogs.bytes).toBe(0)
   })
@@ -41,7 +41,7 @@ describe('watcher', () => {
     const backlogs = new Backlogs(100_000)
     const watchers = Array.from(
       { length: 1_000 },
-      () => new Watcher(placeOf(0), backlogs, () => {}),
+      () => new Watcher(cursorOf(0), backlogs, () => {}),
     )
     for (let ms = 1; ms <= 50; ms += 1) {
       const batch = batchOf(1_000, ms)
@@ -62,19 +62,19 @@ describe('watcher', () => {
   })
 
   test('watcher: dropped while its reader is busy: the reader is told of the gap when it comes back', () => {
-    const watcher = new Watcher(placeOf(0), new Backlogs(100), () => {})
+    const watcher = new Watcher(cursorOf(0), new Backlogs(100), () => {})
     watcher.tell(batchOf(1_000, 1))
     let isReady = false
     watcher.whenReady(() => {
       isReady = true
     })
     expect(isReady).toBe(true)
-    expect(watcher.take()).toMatchObject({ events: [{ type: 'gap' }], place: placeOf(1) })
+    expect(watcher.take()).toMatchObject({ events: [{ type: 'gap' }], cursor: cursorOf(1) })
   })
 })
 
 function batchOf(bytes: number, ms: number): WatchBatch {
   const cell = Buffer.alloc(cellBytes(1, bytes - CELL_HEADER_BYTES))
   writeCell(cell, 0, Buffer.from('k'), Buffer.alloc(bytes - CELL_HEADER_BYTES), 0, 0)
-  return { events: [{ type: 'change', cell, isOverwritten: false }], place: placeOf(ms) }
+  return { events: [{ type: 'change', cell, isOverwritten: false }], cursor: cursorOf(ms) }
 }

@@ -9,8 +9,8 @@ import {
   keyNotation,
   type ValueKind,
 } from '@cassiopeia/protocol'
+import { readCursor } from '../../watch/cursor'
 import { prefixesOf, readableFilter, readFilter } from '../../watch/filter'
-import { readPlace } from '../../watch/place'
 import type { WatchBatch, WatchEvent, Watcher } from '../../watch/watcher'
 import { EVENTS, eventText } from '../exchange/event-stream'
 import { CallerGone, type Exchange } from '../exchange/exchange'
@@ -29,7 +29,7 @@ const BATCH_BYTES_MAX = 1024 * 1024
 /** How events are formatted. */
 interface Writing {
   readonly json: JsonForm
-  line(event: string, data: object, place?: string): string
+  line(event: string, data: object, cursor?: string): string
 }
 
 /** `GET /v1/watch`: reports changes as they happen. */
@@ -103,7 +103,7 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         present ??= new loaded.PresentValues(node)
         return present.answer(exchange, { ...writing, filter, headers: type, timeoutMs: timeout })
       }
-      const watcher = await watches.open(filter, from ? readPlace(from) : undefined)
+      const watcher = await watches.open(filter, from ? readCursor(from) : undefined)
       let isEnding = false
       const end = () => {
         isEnding = true
@@ -130,8 +130,8 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
 
   /** @throws the error that has ended the watch. */
   async function follow(exchange: Exchange, watcher: Watcher, writing: Writing): Promise<never> {
-    const tell = ({ events, place }: WatchBatch) => {
-      const text = watches.textOf(place)
+    const tell = ({ events, cursor }: WatchBatch) => {
+      const text = watches.textOf(cursor)
       if (events.length === 0) return writing.line('heartbeat', watches.freshnessOf(watcher), text)
       // Only the last event of a batch has a cursor: continuing after an earlier one would repeat
       // the whole batch.
@@ -194,22 +194,22 @@ const EVENT_LINE = Object.freeze({
 
 function writingFor(hasEvents: boolean, json: JsonForm): Writing {
   if (!hasEvents) {
-    const line: Writing['line'] = (event, data, place) =>
-      `${json.write({ event, ...(place !== undefined && { id: place }), ...data })}\n`
+    const line: Writing['line'] = (event, data, cursor) =>
+      `${json.write({ event, ...(cursor !== undefined && { id: cursor }), ...data })}\n`
     return { json, line }
   }
-  return { json, line: (event, data, place) => eventText(event, json.write(data), place) }
+  return { json, line: (event, data, cursor) => eventText(event, json.write(data), cursor) }
 }
 
-function written(event: WatchEvent, writing: Writing, place: string | undefined): string {
-  if (event.type === 'gap') return writing.line('gap', { reason: event.reason }, place)
+function written(event: WatchEvent, writing: Writing, cursor: string | undefined): string {
+  if (event.type === 'gap') return writing.line('gap', { reason: event.reason }, cursor)
   const { cell, isOverwritten } = event
   const expiresAtMs = cellExpiryMs(cell, 0)
   const known = { key: keyNotation(cellKey(cell, 0)), stamp: formatStamp(cell, CELL_STAMP_AT) }
-  if (isTombstone(cell, 0)) return writing.line('change', { ...known, deleted: true }, place)
+  if (isTombstone(cell, 0)) return writing.line('change', { ...known, deleted: true }, cursor)
   const value = isOverwritten
     ? { overwritten: true }
     : { value: writing.json.ofField(cellKind(cell, 0) as ValueKind, cellValue(cell, 0)) }
   const expiry = expiresAtMs > 0 && { expiresAtMs }
-  return writing.line('change', { ...known, ...value, ...expiry }, place)
+  return writing.line('change', { ...known, ...value, ...expiry }, cursor)
 }

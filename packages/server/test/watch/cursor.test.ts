@@ -1,10 +1,10 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import { encodePlace, readPlace, type WatchPlace, withWholeIds } from '../../src/watch/place'
+import { encodeCursor, readCursor, type WatchCursor, withWholeIds } from '../../src/watch/cursor'
 
-/** `WATCH_SEED=7 npx jest packages/server/test/watch/place` repeats one. */
+/** `WATCH_SEED=7 npx jest packages/server/test/watch/cursor` repeats one. */
 const SEED = Number(process.env.WATCH_SEED ?? Math.floor(Math.random() * 2 ** 32))
 
-function drawPlace(random: KeyedRandom, count: number): WatchPlace {
+function drawCursor(random: KeyedRandom, count: number): WatchCursor {
   const id = () => {
     const hex = random.bytes(16).toString('hex')
     return hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
@@ -16,18 +16,18 @@ function drawPlace(random: KeyedRandom, count: number): WatchPlace {
   return { sinceMs: 1_798_000_000_000.25, nodes: new Map(nodes) }
 }
 
-describe('watch: places', () => {
+describe('watch: cursors', () => {
   test(`either form: names the same nodes, journals and numbers: WATCH_SEED=${SEED}`, () => {
-    const random = new KeyedRandom(SEED, 'places')
+    const random = new KeyedRandom(SEED, 'cursors')
     for (let i = 0; i < 300; i += 1) {
-      const place = drawPlace(random, random.below(20))
-      const ids = [...place.nodes.keys()]
-      expect(withWholeIds(readPlace(encodePlace(place, false)), ids)).toEqual(place)
-      const short = withWholeIds(readPlace(encodePlace(place, true)), [...ids, 'another'])
-      expect(short.sinceMs).toBe(place.sinceMs)
+      const cursor = drawCursor(random, random.below(20))
+      const ids = [...cursor.nodes.keys()]
+      expect(withWholeIds(readCursor(encodeCursor(cursor, false)), ids)).toEqual(cursor)
+      const short = withWholeIds(readCursor(encodeCursor(cursor, true)), [...ids, 'another'])
+      expect(short.sinceMs).toBe(cursor.sinceMs)
       expect([...short.nodes.keys()]).toEqual(ids)
       for (const [id, { journal, number }] of short.nodes) {
-        const known = place.nodes.get(id)!
+        const known = cursor.nodes.get(id)!
         expect([known.journal.startsWith(journal), number]).toEqual([true, known.number])
       }
     }
@@ -35,22 +35,22 @@ describe('watch: places', () => {
 
   test('hundreds of nodes: the id of an event fits into a header, also beside old nodes', () => {
     const random = new KeyedRandom(1, 'large')
-    const { sinceMs, nodes } = drawPlace(random, 500)
-    const busy = [...nodes].map(([id, place]) => [id, { ...place, number: 1_000_000 }] as const)
-    const place = { sinceMs, nodes: new Map(busy) }
+    const { sinceMs, nodes } = drawCursor(random, 500)
+    const busy = [...nodes].map(([id, cursor]) => [id, { ...cursor, number: 1_000_000 }] as const)
+    const cursor = { sinceMs, nodes: new Map(busy) }
     for (const areShortKnown of [true, false]) {
-      expect(encodePlace(place, areShortKnown).length).toBeLessThan(8_192)
+      expect(encodeCursor(cursor, areShortKnown).length).toBeLessThan(8_192)
     }
   })
 
   test('two nodes whose ids begin alike: neither is taken for the other', () => {
     const journal = { journal: '0011223344556677', number: 1 }
     const ids = ['00112233-4455-a', '00112233-4455-b', '99112233-4455-c']
-    const place = { sinceMs: 1, nodes: new Map([['0011223344', journal]]) }
-    expect([...withWholeIds(place, ids).nodes]).toEqual([])
+    const cursor = { sinceMs: 1, nodes: new Map([['0011223344', journal]]) }
+    expect([...withWholeIds(cursor, ids).nodes]).toEqual([])
   })
 
   test.each(['', 'nowhere', 'AgAA', `${'Ag'}${'A'.repeat(20)}`])('%j: refused', (text) => {
-    expect(() => readPlace(text)).toThrow('does not come from a watch')
+    expect(() => readCursor(text)).toThrow('does not come from a watch')
   })
 })

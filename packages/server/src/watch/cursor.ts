@@ -4,7 +4,7 @@ import { CassioError, type ChangesCursor, pack, unpack } from '@cassiopeia/proto
  * The cursor of a watch, which the API calls `place`: how far it has followed the journal of each
  * node, by the node's id.
  */
-export interface WatchPlace {
+export interface WatchCursor {
   /** Changes with older stamps are not reported. */
   readonly sinceMs: number
   readonly nodes: ReadonlyMap<string, ChangesCursor>
@@ -33,15 +33,15 @@ const JOURNAL_BYTES = 4
 const LONG_CHARACTERS_MAX = 6_000
 
 /** @param areShortKnown Whether all nodes of the cluster can read short cursors. */
-export function encodePlace(place: WatchPlace, areShortKnown: boolean): string {
-  if (areShortKnown) return encodeShort(place)
-  const entries = [...place.nodes].map(([id, { journal, number }]) => [id, journal, number])
-  const text = pack([LONG, place.sinceMs, entries]).toString('base64url')
+export function encodeCursor(cursor: WatchCursor, areShortKnown: boolean): string {
+  if (areShortKnown) return encodeShort(cursor)
+  const entries = [...cursor.nodes].map(([id, { journal, number }]) => [id, journal, number])
+  const text = pack([LONG, cursor.sinceMs, entries]).toString('base64url')
   // A longer one would not fit into a header.
-  return text.length > LONG_CHARACTERS_MAX ? encodeShort(place) : text
+  return text.length > LONG_CHARACTERS_MAX ? encodeShort(cursor) : text
 }
 
-function encodeShort({ sinceMs, nodes }: WatchPlace): string {
+function encodeShort({ sinceMs, nodes }: WatchCursor): string {
   const head = Buffer.alloc(9)
   head[0] = SHORT
   head.writeDoubleBE(sinceMs, 1)
@@ -55,7 +55,7 @@ function encodeShort({ sinceMs, nodes }: WatchPlace): string {
 }
 
 /** @throws CassioError CASSIO_INVALID. */
-export function readPlace(text: string): WatchPlace {
+export function readCursor(text: string): WatchCursor {
   try {
     const bytes = Buffer.from(text, 'base64url')
     return bytes[0] === SHORT ? readShort(bytes) : readLong(bytes)
@@ -64,7 +64,7 @@ export function readPlace(text: string): WatchPlace {
   }
 }
 
-function readLong(bytes: Buffer): WatchPlace {
+function readLong(bytes: Buffer): WatchCursor {
   const [version, sinceMs, entries] = unpack(bytes) as [
     number,
     number,
@@ -75,12 +75,12 @@ function readLong(bytes: Buffer): WatchPlace {
     if (typeof journal === 'string' && Number.isSafeInteger(number)) {
       return [String(id), { journal, number }] as const
     }
-    throw new RangeError('not a place')
+    throw new RangeError('not a cursor')
   })
   return { sinceMs, nodes: new Map(nodes) }
 }
 
-function readShort(bytes: Buffer): WatchPlace {
+function readShort(bytes: Buffer): WatchCursor {
   const sinceMs = bytes.readDoubleBE(1)
   const nodes = new Map<string, ChangesCursor>()
   for (let at = 9; at < bytes.length; ) {
@@ -96,10 +96,10 @@ function readShort(bytes: Buffer): WatchPlace {
       if (byte < 128) break
     }
     at += 1
-    if (!Number.isSafeInteger(number)) throw new RangeError('not a place')
+    if (!Number.isSafeInteger(number)) throw new RangeError('not a cursor')
     nodes.set(id, { journal, number })
   }
-  if (!Number.isFinite(sinceMs)) throw new RangeError('not a place')
+  if (!Number.isFinite(sinceMs)) throw new RangeError('not a cursor')
   return { sinceMs, nodes }
 }
 
@@ -115,18 +115,18 @@ function sevenBitBytes(number: number): Buffer {
  * ids of two members begin alike, these are dropped, too. Changes may be missing then, and watchers
  * get a gap.
  */
-export function withWholeIds(place: WatchPlace, ids: readonly string[]): WatchPlace {
+export function withWholeIds(cursor: WatchCursor, ids: readonly string[]): WatchCursor {
   const known = new Set(ids)
   const begun = new Map<string, string | undefined>()
   for (const id of ids) {
     const start = id.replaceAll('-', '').slice(0, 2 * ID_BYTES)
     begun.set(start, begun.has(start) ? undefined : id)
   }
-  const nodes = [...place.nodes].flatMap(([id, journal]) => {
+  const nodes = [...cursor.nodes].flatMap(([id, journal]) => {
     const whole = known.has(id) ? id : begun.get(id)
     return whole === undefined ? [] : [[whole, journal] as const]
   })
-  return { ...place, nodes: new Map(nodes) }
+  return { ...cursor, nodes: new Map(nodes) }
 }
 
 /**
