@@ -15,7 +15,7 @@ import type { SqlSubscribeParams } from './sql-calls'
  * | sql-state        | none                  | `PackedSql`: `SqlState`                     |
  * | sql-changes      | `SqlChangesParams`    | `SqlChangesAnswer`                          |
  * | sql-subscribe    | `SqlFeedSubscription` | null; the events come by 'sql-changes'      |
- * | sql-unsubscribe  | `SqlFeedPlace`        | null                                        |
+ * | sql-unsubscribe  | `SqlFeedTarget`        | null                                        |
  *
  * All subscriptions of a client share one **feed**, so one waiting call serves any number of them.
  * A feed belongs to its connection. After any failure the client begins another one.
@@ -53,13 +53,13 @@ export interface SqlChangesAnswer {
   readonly staleMs: number
 }
 
-export interface SqlFeedPlace {
+export interface SqlFeedTarget {
   readonly feed: string
   /** Names a subscription within its feed. Absent: the whole feed. */
   readonly number?: number
 }
 
-export type SqlFeedSubscription = Required<SqlFeedPlace> & SqlSubscribeParams
+export type SqlFeedSubscription = Required<SqlFeedTarget> & SqlSubscribeParams
 
 /**
  * An answer or event that the view's thread has encoded, so that the node's event loop only copies

@@ -4,7 +4,7 @@ import {
   errorToWire,
   type SqlChangesAnswer,
   type SqlChangesParams,
-  type SqlFeedPlace,
+  type SqlFeedTarget,
 } from '@cassiopeia/protocol'
 import type { Login } from '../access/login'
 import type { SqlListener, SqlStream } from './node-view'
@@ -70,7 +70,7 @@ export class Feeds {
     login: Login,
     follow: (listener: SqlListener) => Promise<SqlStream | undefined>,
   ): Promise<void> {
-    const { feed: id, number } = (params ?? {}) as Partial<SqlFeedPlace>
+    const { feed: id, number } = (params ?? {}) as Partial<SqlFeedTarget>
     const feed = this.find(id, login)
     const { streams } = feed
     if (typeof number !== 'number' || streams.has(number)) throw malformed()
@@ -96,7 +96,7 @@ export class Feeds {
   }
 
   unsubscribe(params: unknown, login: Login): void {
-    const { feed: id, number } = (params ?? {}) as Partial<SqlFeedPlace>
+    const { feed: id, number } = (params ?? {}) as Partial<SqlFeedTarget>
     const feed = this.find(id, login)
     if (number === undefined) this.end(feed, unknownFeed())
     else {

@@ -70,7 +70,7 @@ export class SqlAnswers {
   }
 
   /** Returns what the view needs to resume a subscription. That of another user has no id there. */
-  placeOf(exchange: Exchange, id: string): object {
+  resumeParamsOf(exchange: Exchange, id: string): object {
     const known = this.ids.get(id)
     return known?.user === exchange.login.user
       ? { id: known.name, tables: known.tables }

@@ -123,7 +123,7 @@ export function sqlRoutes(services: HttpServices, sql: () => SqlService): readon
       },
       async run(exchange, { from, skip_rows: skipsRows }) {
         const id = exchange.pathVariables.id!.toLowerCase()
-        const params = { ...answers.placeOf(exchange, id), from, skipsRows }
+        const params = { ...answers.resumeParamsOf(exchange, id), from, skipsRows }
         const request = await answers.receive(exchange, {}, () => params)
         await answers.stream(exchange, 'resume', request, id)
       },
