@@ -21,7 +21,12 @@ async function statuses(cluster: SimulatedCluster, client: CassioClient): Promis
 }
 
 function register(host: SimHost, fields: object, client = host.client(), more = {}) {
-  const options = { definition: host.define(fields), place: host.place, ttlMs: 3_000, ...more }
+  const options = {
+    definition: host.define(fields),
+    identity: host.identity,
+    ttlMs: 3_000,
+    ...more,
+  }
   const registration = new Registration(client, host.ports, options)
   registration.start()
   return registration

@@ -57,7 +57,7 @@ export class SimHost {
     }
   }
 
-  get place() {
+  get identity() {
     return { host: this.name, address: `10.0.0.${this.name.replace(/\D/g, '') || 9}` }
   }
 
@@ -70,14 +70,14 @@ export class SimHost {
   }
 
   define(fields: object): Definition {
-    const definition = readDefinition({ name: 'web', port: 8080, ...fields }, this.place)
+    const definition = readDefinition({ name: 'web', port: 8080, ...fields }, this.identity)
     if (Array.isArray(definition)) throw new Error(definition.join('; '))
     return definition
   }
 
   agent(options: Partial<AgentOptions> = {}, login: ClientOptions = {}): Promise<Agent> {
     const listen = { host: 'localhost', port: 8500 }
-    const all = { ...this.place, listen, dns: { ...listen, port: 8600 }, ...options }
+    const all = { ...this.identity, listen, dns: { ...listen, port: 8600 }, ...options }
     return this.cluster.run(Agent.start(this.client(login), this.ports, all))
   }
 

@@ -21,7 +21,7 @@ import { serveDns } from '../dns/serve'
 import { HttpError, isSameSecret, json, refuseWebPages, router } from '../http/exchange'
 import { serveHttp } from '../http/serve'
 import type { Renderer } from '../render/renderer'
-import type { Definition, Place } from '../services/definition'
+import type { Definition, HostIdentity } from '../services/definition'
 import { LocalServices } from '../services/local-services'
 import { followMaintenance } from '../services/maintenance'
 import { Registrar } from '../services/registrar'
@@ -36,7 +36,7 @@ export interface AgentPorts extends HostPorts {
   readonly files?: ConfigFiles
 }
 
-export interface AgentOptions extends Place {
+export interface AgentOptions extends HostIdentity {
   readonly labels?: Readonly<Record<string, string>> | undefined
   readonly services?: readonly Definition[] | undefined
   readonly files?: readonly RenderedFile[] | undefined

@@ -18,7 +18,7 @@ const OUTPUT_CHARACTERS_MAX = 4_096
 
 /** Consul's routes for the services of this host. */
 export function localRoutes({ services, registered, datacenter, labels }: LocalHost): Routes {
-  const { host, address } = services.place
+  const { host, address } = services.identity
   const known = (id: string) => {
     const service = services.get(id)
     if (service !== undefined) return service

@@ -83,7 +83,7 @@ export class Registered {
   }
 
   private register(body: unknown) {
-    const definition = readRegistration(body, this.services.place)
+    const definition = readRegistration(body, this.services.identity)
     const { id } = definition
     this.refuseSettings(id)
     const service = this.services.add(definition, () => void this.remove(id))

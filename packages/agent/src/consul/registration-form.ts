@@ -5,8 +5,8 @@ import {
   CHECKS_MAX,
   checkId,
   type Definition,
+  type HostIdentity,
   Mistakes,
-  type Place,
   readFailures,
 } from '../services/definition'
 
@@ -26,12 +26,12 @@ const OTHER_KINDS = ['grpc', 'udp', 'h2ping', 'aliasservice', 'aliasnode', 'osse
  * the command would run as the agent's user.
  * @throws CassioError CASSIO_INVALID with all mistakes.
  */
-export function readRegistration(body: unknown, place: Place): Definition {
+export function readRegistration(body: unknown, identity: HostIdentity): Definition {
   const fields = fieldsOf(body, 'the body')
-  const { name, id = name, address = place.address, port = 0, tags = [], meta = {} } = fields
+  const { name, id = name, address = identity.address, port = 0, tags = [], meta = {} } = fields
   const record = { id, name, address, port, tags, meta }
   const mistakes = new Mistakes()
-  mistakes.all.push(...serviceProblems({ ...record, host: place.host, status: 'passing' }))
+  mistakes.all.push(...serviceProblems({ ...record, host: identity.host, status: 'passing' }))
   if (fields.kind !== undefined) mistakes.all.push('Kind: proxies and gateways are not supported')
   const given = [fields.check ?? [], fields.checks ?? []]
     .flat()

@@ -15,7 +15,7 @@ export interface Definition extends Omit<Service, 'host' | 'status' | 'reason'> 
 }
 
 /** The host on which services run. */
-export interface Place {
+export interface HostIdentity {
   readonly host: string
   /** The address of services that name none. */
   readonly address: string
@@ -53,17 +53,17 @@ export class Mistakes {
  * Reads a service from the fields of a settings file, or from flags. Numbers may be text.
  * @returns the definition, or all its mistakes.
  */
-export function readDefinition(fields: unknown, place: Place): Definition | string[] {
+export function readDefinition(fields: unknown, identity: HostIdentity): Definition | string[] {
   if (!isObject(fields)) return ['expected a service, such as { name: web, port: 8080 }']
   const mistakes = new Mistakes()
   for (const name of Object.keys(fields).filter((each) => !FIELDS.includes(each))) {
     mistakes.all.push(`unknown field ${quoted(name)}; a service has ${FIELDS.join(', ')}`)
   }
-  const { name, address = place.address, tags = [], meta = {}, check = [] } = fields
+  const { name, address = identity.address, tags = [], meta = {}, check = [] } = fields
   const port = numberOf(fields.port ?? 0)
   const id = fields.id ?? (port === 0 ? name : `${name}-${port}`)
   const record = { id, name, address, port, tags: listOf(tags), meta }
-  const problems = serviceProblems({ ...record, host: place.host, status: 'passing' })
+  const problems = serviceProblems({ ...record, host: identity.host, status: 'passing' })
   // A mistake in the name or the port is not reported again for the id that is made of them.
   const isOwn = (problem: string) => fields.id !== undefined || !problem.startsWith('id ')
   mistakes.all.push(...problems.filter(isOwn))

@@ -3,7 +3,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import { type Service, type Status, serviceKey } from '../catalog/records'
 import { worstOf } from '../checks/check'
 import { type CheckPorts, Monitor } from '../checks/monitor'
-import type { Definition, Place } from './definition'
+import type { Definition, HostIdentity } from './definition'
 import type { Registrar } from './registrar'
 
 /** The services of one host. It is half the keys of a lease, where deleted ones count for 10 s. */
@@ -34,7 +34,7 @@ export class LocalServices {
   private isDraining = false
 
   constructor(
-    readonly place: Place,
+    readonly identity: HostIdentity,
     private readonly registrar: Pick<Registrar, 'put'>,
     private readonly ports: CheckPorts & { readonly logger: Logger },
   ) {}
@@ -67,7 +67,7 @@ export class LocalServices {
     if (before === undefined && this.entries.size >= SERVICES_MAX) {
       throw new CassioError('CASSIO_REFUSED', `a host has at most ${SERVICES_MAX} services`)
     }
-    const key = serviceKey({ ...definition, host: this.place.host })
+    const key = serviceKey({ ...definition, host: this.identity.host })
     if (before?.key === key) stop(before)
     else this.remove(definition.id)
     const monitors = definition.checks.map((check) => {
@@ -149,7 +149,7 @@ export class LocalServices {
         ...(output && { output }),
       })
     }
-    const { host } = this.place
+    const { host } = this.identity
     const why = status === 'maintenance' && reason ? { reason } : {}
     entry.record = { id, name, host, address, port, tags, meta, status, ...why }
     this.timeRemoval(entry, status)

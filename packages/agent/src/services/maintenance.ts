@@ -42,7 +42,7 @@ export async function followMaintenance(
         continue
       }
       const [, name, host] = event.key.split('/')
-      if (host !== services.place.host) continue
+      if (host !== services.identity.host) continue
       if (event.type === 'delete') services.maintainAll(name!, undefined)
       else services.maintainAll(name!, isReason(event.value) ? event.value : '')
     }

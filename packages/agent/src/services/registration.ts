@@ -5,7 +5,7 @@ import { serviceKey } from '../catalog/records'
 import type { CheckStatus } from '../checks/check'
 import { HttpError, isSameSecret, refuseWebPages } from '../http/exchange'
 import { serveHttp } from '../http/serve'
-import type { Definition, Place } from './definition'
+import type { Definition, HostIdentity } from './definition'
 import { LocalServices } from './local-services'
 import { followMaintenance, MAINTENANCE_PREFIX } from './maintenance'
 import { Registrar, type RegistrarOptions } from './registrar'
@@ -17,7 +17,7 @@ export interface HostPorts
 
 export interface RegistrationOptions extends Omit<RegistrarOptions, 'leaseName'> {
   readonly definition: Definition
-  readonly place: Place
+  readonly identity: HostIdentity
 }
 
 /** The status that a program reports to a ttl check, by the last part of the route. */
@@ -45,9 +45,9 @@ export class Registration {
     private readonly ports: HostPorts,
     private readonly options: RegistrationOptions,
   ) {
-    this.key = serviceKey({ ...options.definition, host: options.place.host })
+    this.key = serviceKey({ ...options.definition, host: options.identity.host })
     this.registrar = new Registrar(client, ports, { ...options, leaseName: this.key })
-    this.services = new LocalServices(options.place, this.registrar, ports)
+    this.services = new LocalServices(options.identity, this.registrar, ports)
     this.rest = new Rest(ports.timers)
   }
 

@@ -13,7 +13,7 @@ export const AGENT_DEFAULT = '127.0.0.1:8500'
 export const DNS_DEFAULT = '127.0.0.1:8600'
 
 /** `cassio service` has these, too. */
-export const PLACE_FLAGS: readonly AgentFlag[] = [
+export const HOST_FLAGS: readonly AgentFlag[] = [
   { name: 'host', value: 'NAME', summary: "name of this host (default: the system's)" },
   {
     name: 'address',
@@ -30,7 +30,7 @@ export const PLACE_FLAGS: readonly AgentFlag[] = [
 ]
 
 export const AGENT_FLAGS: readonly AgentFlag[] = [
-  ...PLACE_FLAGS,
+  ...HOST_FLAGS,
   { name: 'label', value: 'NAME=VALUE', summary: 'a label of this host', many: true },
   { name: 'listen', value: 'HOST:PORT', summary: `for HTTP (default ${AGENT_DEFAULT})` },
   { name: 'dns', value: 'HOST:PORT', summary: `for DNS, or off (default ${DNS_DEFAULT})` },

@@ -19,9 +19,9 @@ import { StopRequest } from '../signals'
 import { AGENT_DEFAULT, DNS_DEFAULT } from './agent-flags'
 import { type AgentFile, readAgentFile } from './agent-settings'
 import { readFiles } from './templates'
-import { hostPorts, leaseTtlMs, type PlaceFlags, placeOf, readPairs } from './this-host'
+import { type HostFlags, hostPorts, identityOf, leaseTtlMs, readPairs } from './this-host'
 
-export interface AgentFlags extends ConnectFlags, PlaceFlags {
+export interface AgentFlags extends ConnectFlags, HostFlags {
   readonly label?: string[]
   readonly listen?: string
   readonly dns?: string
@@ -83,7 +83,7 @@ export async function runAgent({ config: path, ...given }: AgentFlags, io: Io): 
 /** Adds the mistakes of the services to those of the file. */
 function readServices({ lists, mistakes }: AgentFile, flags: AgentFlags): Definition[] {
   return (lists.services ?? []).flatMap(({ fields, line }) => {
-    const read = readDefinition(fields, placeOf(flags))
+    const read = readDefinition(fields, identityOf(flags))
     if (!Array.isArray(read)) return [read]
     mistakes.push(...read.map((message) => ({ line, message })))
     return []
@@ -96,7 +96,7 @@ async function readOptions(flags: AgentFlags, login: ConnectSettings): Promise<A
   const cert = await readTlsFile('--relay-cert', flags.relayCert, readPemFile)
   const key = await readTlsFile('--relay-key', flags.relayKey, readKeyFile)
   return {
-    ...placeOf(flags),
+    ...identityOf(flags),
     labels: readPairs('label', flags.label),
     listen: readListen('listen', listen),
     dns: dns === 'off' ? undefined : readListen('dns', dns),

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import type { Finish } from '../begin-program'
 import { withEnvironment } from '../common-options'
 import type { Io } from '../io'
-import { AGENT_DEFAULT, AGENT_FLAGS, type AgentFlag, PLACE_FLAGS } from './agent-flags'
+import { AGENT_DEFAULT, AGENT_FLAGS, type AgentFlag, HOST_FLAGS } from './agent-flags'
 
 const JSON_FLAG: AgentFlag = { name: 'json', summary: 'print lines of JSON' }
 
@@ -23,7 +23,7 @@ const SERVICE_FLAGS: readonly AgentFlag[] = [
   { name: 'remove-after', value: 'DURATION', summary: 'unlist it while critical for longer' },
   { name: 'drain', value: 'DURATION', summary: 'time until a signal is passed on (default 2s)' },
   { name: 'maintenance', value: 'on|off', summary: 'take NAME on this host out of use, or back' },
-  ...PLACE_FLAGS,
+  ...HOST_FLAGS,
   JSON_FLAG,
 ]
 

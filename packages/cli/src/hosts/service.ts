@@ -7,15 +7,15 @@ import { ExitCode } from '../exit-codes'
 import { type Io, write } from '../io'
 import { type Child, startChild } from './child'
 import {
+  type HostFlags,
   hostPorts,
+  identityOf,
   leaseTtlMs,
-  type PlaceFlags,
-  placeOf,
   readDurationFlag,
   readPairs,
 } from './this-host'
 
-export interface ServiceFlags extends ConnectFlags, PlaceFlags {
+export interface ServiceFlags extends ConnectFlags, HostFlags {
   readonly port?: string
   readonly id?: string
   readonly tag?: string[]
@@ -43,11 +43,11 @@ export async function runService(
   io: Io,
 ): Promise<number> {
   if (flags.maintenance !== undefined) return maintain(name, words, flags, io)
-  const place = placeOf(flags)
+  const identity = identityOf(flags)
   const { id, port, tag: tags, check, every, timeout, failures } = flags
   const meta = readPairs('--meta', flags.meta)
   const fields = { name, id, port, tags, meta, check, every, timeout, failures }
-  const definition = readDefinition({ ...fields, 'remove-after': flags.removeAfter }, place)
+  const definition = readDefinition({ ...fields, 'remove-after': flags.removeAfter }, identity)
   if (Array.isArray(definition)) throw config(definition.join('\n  '))
   if (words.length === 0 && definition.checks.some(({ target }) => target.type === 'ttl')) {
     throw config('a ttl check needs a COMMAND, which reports to $CASSIO_CHECK_URL')
@@ -64,7 +64,7 @@ export async function runService(
   })
   const registration: Registration = new Registration(client, ports, {
     definition,
-    place,
+    identity,
     ttlMs,
     // A program that has served is not stopped because a grant has changed.
     onRefused: (error) => registration.wasRegistered || refuse(error),
@@ -139,7 +139,7 @@ async function maintain(
   if (flags.id !== undefined || flags.port !== undefined) {
     throw config('--maintenance applies to all instances of NAME on a host; omit --id and --port')
   }
-  const { host } = placeOf(flags)
+  const { host } = identityOf(flags)
   const settings = await findConnection(flags, io.environment, askHiddenOnTerminal(io))
   const { client, connected } = openClient(settings)
   const isOn = maintenance === 'on'

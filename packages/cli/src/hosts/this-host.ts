@@ -1,5 +1,5 @@
 import { hostname, networkInterfaces } from 'node:os'
-import type { AgentPorts, Place } from '@cassiopeia/agent'
+import type { AgentPorts, HostIdentity } from '@cassiopeia/agent'
 import { NodeConfigFiles, nodeDatagrams, nodePorts, nodeProbes } from '@cassiopeia/env'
 import { type LogFlags, openNodeLog } from '../commands/node-log'
 import { config } from '../commands/secret'
@@ -7,18 +7,18 @@ import type { Io } from '../io'
 import { parseDuration } from '../units'
 
 /** What `cassio service` and `cassio agent` share. */
-export interface PlaceFlags extends LogFlags {
+export interface HostFlags extends LogFlags {
   readonly host?: string
   readonly address?: string
   readonly ttl?: string
   readonly json?: boolean
 }
 
-export function placeOf({ host, address }: PlaceFlags): Place {
+export function identityOf({ host, address }: HostFlags): HostIdentity {
   return { host: host ?? hostname(), address: address ?? ownAddress() }
 }
 
-export function hostPorts(flags: PlaceFlags, io: Io): AgentPorts {
+export function hostPorts(flags: HostFlags, io: Io): AgentPorts {
   const { logger } = openNodeLog({ ...flags, ...(flags.json && { logFormat: 'json' }) }, io)
   return {
     ...nodePorts({ logger }),
@@ -39,7 +39,7 @@ export function readDurationFlag(name: string, text: string, minMs: number): num
   }
 }
 
-export function leaseTtlMs({ ttl }: PlaceFlags): number | undefined {
+export function leaseTtlMs({ ttl }: HostFlags): number | undefined {
   return ttl === undefined ? undefined : readDurationFlag('ttl', ttl, 1_000)
 }
 
