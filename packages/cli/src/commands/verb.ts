@@ -10,7 +10,7 @@ import { ProgressLine } from '../progress-line'
 import { sortWords } from '../shell/arguments'
 import { readEscapes } from '../shell/parse'
 import { StopRequest } from '../signals'
-import { type OptionValue, optionsOf, type SwitchPlaces, VerbInput } from '../verbs/input'
+import { type OptionValue, optionsOf, type SwitchPositions, VerbInput } from '../verbs/input'
 import { runVerb } from '../verbs/run'
 import type { Verb, VerbOption } from '../verbs/verb'
 import { type ConnectFlags, findConnection, openClient } from './connect'
@@ -43,7 +43,7 @@ export async function runVerbCommand(
   if (given.some((each) => each.includes('\ufffd'))) refuseDamaged(given, readCommandLine())
   const operands = flags.escapes ? words.map(readEscapes) : words
   const { ofVerb, ofLogin } = sortSharedFlags(verb.name, words, flags, io.environment)
-  const input = new VerbInput(verb, operands, verbOptions(verb, ofVerb), placesIn(verb, given))
+  const input = new VerbInput(verb, operands, verbOptions(verb, ofVerb), positionsIn(verb, given))
   const { client, connected } = verb.isOffline?.(input)
     ? { client: new CassioClient(), connected: Promise.resolve() }
     : openClient(await findConnection(ofLogin, io.environment, askHiddenOnTerminal(io)))
@@ -102,9 +102,9 @@ function withEscapes(value: OptionValue): OptionValue {
   return typeof value === 'string' ? readEscapes(value) : value
 }
 
-function placesIn(verb: Verb, given: readonly string[]): SwitchPlaces {
+function positionsIn(verb: Verb, given: readonly string[]): SwitchPositions {
   const words = given.map((value) => ({ value, quoted: false, start: 0, end: 0 }))
-  return sortWords(verb, [...optionsOf(verb), ...COMMAND_OPTIONS], words).places
+  return sortWords(verb, [...optionsOf(verb), ...COMMAND_OPTIONS], words).positions
 }
 
 async function readAll(io: Io): Promise<Buffer> {

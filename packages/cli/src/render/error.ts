@@ -61,9 +61,9 @@ const FLAGS_FOR_TLS =
  */
 export function renderError(thrown: unknown, style: Style, line?: number): string {
   const error = toCassioError(thrown)
-  const place = line === undefined ? '' : `line ${line}: `
+  const location = line === undefined ? '' : `line ${line}: `
   const lines = [
-    `${place}${style.red(`error ${error.code}`)}: ${renderMessage(error.message)}`,
+    `${location}${style.red(`error ${error.code}`)}: ${renderMessage(error.message)}`,
     ...(SAYS_NOTHING_MORE.has(error.advice) ? [] : [`  what to do: ${adviceOf(error)}`]),
   ]
   for (const { node, code, message } of error.causes) {
@@ -88,6 +88,6 @@ export function renderError(thrown: unknown, style: Style, line?: number): strin
 /** Formats an error as one line of JSON, for `--json`. */
 export function errorToJson(thrown: unknown, line?: number): string {
   const error = toCassioError(thrown)
-  const place = line === undefined ? {} : { line }
-  return renderJson({ error: { ...errorToWire(error), advice: adviceOf(error), ...place } })
+  const location = line === undefined ? {} : { line }
+  return renderJson({ error: { ...errorToWire(error), advice: adviceOf(error), ...location } })
 }

@@ -55,9 +55,9 @@ export function adviseOnMembers({ members, replicationFactor }: NodeStatus): str
     const former = holders.find((each) => each.address === address)
     if (former === undefined) newcomers.push(address)
     else {
-      const places = `${former.id.slice(0, 8)}=${address}`
+      const replacement = `${former.id.slice(0, 8)}=${address}`
       advice.push(
-        `${address} has returned without its data; copy the data to it with: cassio members --replace ${places}`,
+        `${address} has returned without its data; copy the data to it with: cassio members --replace ${replacement}`,
       )
     }
   }

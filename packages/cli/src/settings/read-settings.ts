@@ -25,7 +25,7 @@ export async function readSettings<Given extends Texts>(
     const parsed = parseNodeOptions({ ...options, ...secrets })
     return { ...layers, parsed }
   } catch (error) {
-    throw error instanceof CassioError ? withPlaces(error, given, layers) : error
+    throw error instanceof CassioError ? withSources(error, given, layers) : error
   }
 }
 
@@ -37,8 +37,8 @@ export async function addSettingsFile<Given extends Texts>(
   return given.config === undefined ? given : (await readSettings(given, environment)).texts
 }
 
-function withPlaces(error: CassioError, given: Texts, { inFile }: LayeredSettings<Texts>): Error {
-  const places = nodeFlags(NODE_OPTIONS).flatMap(({ name, option }) => {
+function withSources(error: CassioError, given: Texts, { inFile }: LayeredSettings<Texts>): Error {
+  const sources = nodeFlags(NODE_OPTIONS).flatMap(({ name, option }) => {
     const attribute = attributeName(name)
     const isMeant = new RegExp(`\\b${option}(ing)?\\b`).test(error.message)
     const line = inFile.get(attribute)?.line
@@ -47,5 +47,5 @@ function withPlaces(error: CassioError, given: Texts, { inFile }: LayeredSetting
     return line === undefined ? [] : [`${name}: ${given.config}, line ${line}`]
   })
   const { code, message, advice } = error
-  return new CassioError(code, [message, ...places].join('\n  '), { advice }, { cause: error })
+  return new CassioError(code, [message, ...sources].join('\n  '), { advice }, { cause: error })
 }

@@ -2,7 +2,7 @@ import {
   invalid,
   type OptionValue,
   optionsOf,
-  type SwitchPlaces,
+  type SwitchPositions,
   usageOf,
   VerbInput,
 } from '../verbs/input'
@@ -11,13 +11,13 @@ import { nearest } from './nearest'
 import type { Data, Word } from './parse'
 
 /**
- * The words after a verb. `places` says for each switch how many operands came before it, each time
+ * The words after a verb. `positions` says for each switch how many operands came before it, each time
  * it was given.
  */
 export interface SortedWords {
   readonly operands: readonly Data[]
   readonly options: ReadonlyMap<string, OptionValue>
-  readonly places: SwitchPlaces
+  readonly positions: SwitchPositions
 }
 
 /**
@@ -26,8 +26,8 @@ export interface SortedWords {
  * @throws CassioError CASSIO_INVALID for words that the verb does not accept.
  */
 export function readArguments(verb: Verb, words: readonly Word[]): VerbInput {
-  const { operands, options, places } = sortWords(verb, optionsOf(verb), words)
-  return new VerbInput(verb, operands, options, places)
+  const { operands, options, positions } = sortWords(verb, optionsOf(verb), words)
+  return new VerbInput(verb, operands, options, positions)
 }
 
 /**
@@ -47,7 +47,7 @@ export function sortWords(
 ): SortedWords {
   const operands: Data[] = []
   const options = new Map<string, OptionValue>()
-  const places = new Map<string, readonly number[]>()
+  const positions = new Map<string, readonly number[]>()
   for (let i = 0; i < words.length; i += 1) {
     const { value: text } = words[i]!
     if (typeof text !== 'string' || !isOption(words[i]!)) {
@@ -63,7 +63,7 @@ export function sortWords(
     if (spec.value === undefined) {
       if (inline !== undefined) throw invalid(`--${name} takes no value`)
       options.set(name, true)
-      places.set(name, [...(places.get(name) ?? []), operands.length])
+      positions.set(name, [...(positions.get(name) ?? []), operands.length])
       continue
     }
     const value = inline ?? words[++i]?.value
@@ -78,7 +78,7 @@ export function sortWords(
     }
     options.set(name, values)
   }
-  return { operands, options, places }
+  return { operands, options, positions }
 }
 
 function isOption({ value, quoted }: Word): boolean {

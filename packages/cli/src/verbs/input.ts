@@ -44,7 +44,7 @@ export function optionUsage({ name, value, many }: VerbOption): string {
 export type OptionValue = Data | true | readonly Data[]
 
 /** Maps a switch to its occurrences, each given as the number of operands before it. */
-export type SwitchPlaces = ReadonlyMap<string, readonly number[]>
+export type SwitchPositions = ReadonlyMap<string, readonly number[]>
 
 /**
  * The user's input to a verb, checked against what the verb accepts. Pure.
@@ -57,7 +57,7 @@ export class VerbInput {
     readonly verb: Verb,
     readonly operands: readonly Data[],
     private readonly options: ReadonlyMap<string, OptionValue>,
-    private readonly places: SwitchPlaces,
+    private readonly positions: SwitchPositions,
   ) {
     const required = verb.operands.filter((operand) => !operand.optional).length
     const allowed = verb.operands.some((operand) => operand.many) ? Infinity : verb.operands.length
@@ -80,7 +80,7 @@ export class VerbInput {
 
   /** Whether the switch `name` was given directly before the operand with this index. */
   isBefore(name: string, operand: number): boolean {
-    return this.places.get(name)?.includes(operand) === true && operand < this.operands.length
+    return this.positions.get(name)?.includes(operand) === true && operand < this.operands.length
   }
 
   text(name: string): string | undefined {
