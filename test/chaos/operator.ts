@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { CassioClient, CassioError, MembersWish, NodeStatus } from '@cassiopeia/client'
+import type { CassioClient, CassioError, MembersRequest, NodeStatus } from '@cassiopeia/client'
 import type { History } from '../sim/history'
 import type { ChaosCluster } from './chaos-cluster'
 import { type ChaosKind, type MemberKind, nodeName, SIMULATED_KINDS } from './faults'
@@ -128,7 +128,7 @@ export class Operator {
   }
 
   /** Asks until it has come true, whatever is said against it meanwhile. */
-  private async wish(wish: MembersWish, isSo: (status: NodeStatus) => boolean): Promise<void> {
+  private async wish(wish: MembersRequest, isSo: (status: NodeStatus) => boolean): Promise<void> {
     let said = ''
     await this.until(async () => {
       if (isSo(await this.latest())) return true

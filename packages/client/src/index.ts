@@ -45,7 +45,9 @@ export {
   type MembersAnswer,
   type MembersParams,
   type MembersPlan,
-  type MembersWish,
+  type MembersRequest,
+  /** @deprecated The former name of `MembersRequest`. */
+  type MembersRequest as MembersWish,
   type MoveProgress,
   type NodeCause,
   type NodeLoad,

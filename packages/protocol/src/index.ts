@@ -245,7 +245,7 @@ export type {
   MembersAnswer,
   MembersParams,
   MembersPlan,
-  MembersWish,
+  MembersRequest,
   MoveFences,
   MoveFencesParams,
   MoveProgress,

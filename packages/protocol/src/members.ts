@@ -4,7 +4,7 @@ import type { MemberPhase } from './cluster-map'
  * A change of the cluster's members that an operator asks for. Nodes are named by address or id. An
  * id may be shortened to its first characters if no other id begins with them.
  */
-export interface MembersWish {
+export interface MembersRequest {
   /** Joined nodes that should get their share of the data. */
   readonly add?: readonly string[]
   /** Nodes that should give their data away and leave. */
@@ -25,7 +25,7 @@ export interface MembersWish {
  */
 export interface MembersParams {
   readonly action: 'plan' | 'change' | 'cancel' | 'progress'
-  readonly wish?: MembersWish
+  readonly wish?: MembersRequest
   /**
    * The epoch of the plan that the operator has seen. The change is refused if the map has changed
    * since.

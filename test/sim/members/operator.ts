@@ -3,7 +3,7 @@ import { KeyedRandom } from '@cassiopeia/env'
 import {
   type ClusterMember,
   type MembersAnswer,
-  type MembersWish,
+  type MembersRequest,
   quorum,
 } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
@@ -357,7 +357,7 @@ export class Operator implements LifeRules {
    * @param unless Words after which it is all the same. @returns whether it was done.
    */
   private async wish(
-    wish: MembersWish,
+    wish: MembersRequest,
     isDone: () => boolean,
     mustBe = false,
     unless = /^$/,
@@ -385,7 +385,7 @@ export class Operator implements LifeRules {
   }
 
   /** Asks any node that serves. */
-  private async ask(action: 'change' | 'cancel', wish?: MembersWish): Promise<unknown> {
+  private async ask(action: 'change' | 'cancel', wish?: MembersRequest): Promise<unknown> {
     const { cluster, lives } = this.parts
     const serving = lives.alive.filter(
       (each) => lives.serves(each) && !cluster.machine(each).paused,

@@ -1,4 +1,4 @@
-import { CassioError, type MembersAnswer, type MembersWish } from '@cassiopeia/protocol'
+import { CassioError, type MembersAnswer, type MembersRequest } from '@cassiopeia/protocol'
 import type { CallRequest, VerbClient } from '../verbs/client'
 import { askVoters } from './ask-voters'
 
@@ -16,18 +16,18 @@ const ATTEMPTS_MAX = 20
  */
 export async function beginChange(
   client: Pick<VerbClient, 'members'>,
-  wish: MembersWish,
+  requested: MembersRequest,
   agreed: MembersAnswer,
   request: CallRequest,
 ): Promise<MembersAnswer | undefined> {
   let { epoch } = agreed
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await askVoters(client, { action: 'change', wish, epoch }, request)
+      return await askVoters(client, { action: 'change', wish: requested, epoch }, request)
     } catch (error) {
       if (!(error instanceof CassioError) || error.code !== 'CASSIO_STALE_MAP') throw unsure(error)
       // If the nodes refuse the change itself, this call throws their error.
-      const planned = await askVoters(client, { action: 'plan', wish }, request)
+      const planned = await askVoters(client, { action: 'plan', wish: requested }, request)
       if (planned.epoch === epoch || attempt === ATTEMPTS_MAX) throw error
       if (!isAlike(planned, agreed)) return undefined
       epoch = planned.epoch

@@ -1,9 +1,9 @@
-import type { MembersWish } from '@cassiopeia/protocol'
+import type { MembersRequest } from '@cassiopeia/protocol'
 import { askStatus } from '../members/ask-status'
 import { askVoters } from '../members/ask-voters'
 import { beginChange, unsure } from '../members/begin-change'
 import { followMove } from '../members/follow-move'
-import { readWish, withWholeAddresses } from '../members/read-wish'
+import { readRequest, withWholeAddresses } from '../members/read-request'
 import {
   adviseOnMembers,
   renderMemberList,
@@ -62,13 +62,13 @@ export const members: Verb = {
   isWrite: true,
   async run(call) {
     const { input } = call
-    const wish = readWish(input)
-    if (wish !== undefined && input.flag('cancel'))
+    const requested = readRequest(input)
+    if (requested !== undefined && input.flag('cancel'))
       throw invalid('--cancel cannot be combined with a change')
-    if (wish === undefined && input.flag('plan')) {
+    if (requested === undefined && input.flag('plan')) {
       throw invalid('--plan shows what a change would move; give one, such as --add HOST:PORT')
     }
-    if (wish !== undefined) return change(call, wish)
+    if (requested !== undefined) return change(call, requested)
     return input.flag('cancel') ? cancel(call) : list(call)
   },
 }
@@ -95,7 +95,7 @@ async function list(call: VerbCall): Promise<Finding> {
   return 'found'
 }
 
-async function change(call: VerbCall, given: MembersWish): Promise<Finding> {
+async function change(call: VerbCall, given: MembersRequest): Promise<Finding> {
   const { input, print, style } = call
   const isAsked = !input.flag('yes') && !input.flag('plan')
   if (isAsked && call.ask === undefined) {
@@ -103,16 +103,16 @@ async function change(call: VerbCall, given: MembersWish): Promise<Finding> {
     throw invalid('members asks for confirmation, but there is no terminal', advice)
   }
   const client = await call.connect()
-  const wish = withWholeAddresses(given, client.clusterMap().members)
+  const requested = withWholeAddresses(given, client.clusterMap().members)
   for (;;) {
-    const planned = await askVoters(client, { action: 'plan', wish }, call.request)
+    const planned = await askVoters(client, { action: 'plan', wish: requested }, call.request)
     await print(renderMembersPlan(planned.plan!, style), toJson(planned))
     if (input.flag('plan')) return 'found'
     if (isAsked && !isYes(await call.ask!('Make this change? [y/N] '))) {
       await print('nothing was changed', { changed: false })
       return 'missing'
     }
-    const begun = await beginChange(client, wish, planned, call.request)
+    const begun = await beginChange(client, requested, planned, call.request)
     if (begun !== undefined) return follow(call, client, begun.epoch)
     call.note('The members have changed since. The new plan is:')
   }

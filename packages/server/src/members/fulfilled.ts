@@ -1,4 +1,4 @@
-import type { ClusterMap, ClusterMember, MembersWish } from '@cassiopeia/protocol'
+import type { ClusterMap, ClusterMember, MembersRequest } from '@cassiopeia/protocol'
 
 /**
  * Whether the cluster map contains everything that a change of members asks for. Then a change
@@ -7,15 +7,19 @@ import type { ClusterMap, ClusterMember, MembersWish } from '@cassiopeia/protoco
  * @param sinceEpoch The epoch of the plan. Nodes that had been removed by then are not the ones
  * that the change names.
  */
-export function isFulfilled(map: ClusterMap, wish: MembersWish, sinceEpoch: number): boolean {
+export function isFulfilled(
+  map: ClusterMap,
+  requested: MembersRequest,
+  sinceEpoch: number,
+): boolean {
   const named = (name: string) => map.members.filter((member) => isNamed(member, name))
   const isGone = (name: string) =>
     map.removed.some((node) => node.epoch > sinceEpoch && isNamed(node, name))
   const hasShare = (name: string) => named(name).some(({ phase }) => phase === undefined)
   const isLeaving = (name: string) =>
     isGone(name) || named(name).some(({ phase }) => phase === 'draining')
-  const { add = [], drain = [], remove = [], replace = [], weights = [] } = wish
-  const { replicationFactor = map.replicationFactor } = wish
+  const { add = [], drain = [], remove = [], replace = [], weights = [] } = requested
+  const { replicationFactor = map.replicationFactor } = requested
   return (
     replicationFactor === map.replicationFactor &&
     add.every(hasShare) &&

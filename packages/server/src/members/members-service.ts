@@ -33,7 +33,7 @@ import { isFulfilled } from './fulfilled'
 import { joinedMap } from './join'
 import { MoveWatch } from './move-watch'
 import { cancelChange, type PlanFacts, planChange } from './plan'
-import { readWish } from './plan-input'
+import { readRequest } from './plan-input'
 import { Rebalancer, type RebalancerFacts } from './rebalancer'
 import { Recovery } from './recovery'
 
@@ -291,15 +291,15 @@ export class MembersService {
     const { watch } = this
     const { membership } = this.parts
     const { authority } = membership.changes
-    const { action, wish = {}, epoch, isRepeat = false } = params
+    const { action, wish: requested = {}, epoch, isRepeat = false } = params
     const map = authority.map!
     if (action === 'progress') return { epoch: map.epoch, move: watch.progressOf(map) }
     if (action === 'plan') {
-      const { plan } = planChange(map, wish, this.planFacts())
+      const { plan } = planChange(map, requested, this.planFacts())
       return { epoch: map.epoch, plan, move: watch.progressOf(map) }
     }
     const isDone = (current: ClusterMap) =>
-      isRepeat && action === 'change' && isFulfilled(current, readWish(wish), epoch ?? 0)
+      isRepeat && action === 'change' && isFulfilled(current, readRequest(requested), epoch ?? 0)
     if (epoch !== undefined && epoch < this.goalEpoch && !isDone(map)) {
       const message = `the plan was made at epoch ${epoch}, and members have changed at ${this.goalEpoch}: check the plan again`
       throw new CassioError('CASSIO_STALE_MAP', message)
@@ -308,7 +308,7 @@ export class MembersService {
     const changed = await this.change((current) => {
       if (isDone(current)) return undefined
       if (action === 'cancel') return cancelChange(current, isRepeat)
-      const planned = planChange(current, wish, this.planFacts())
+      const planned = planChange(current, requested, this.planFacts())
       plan = planned.plan
       return planned.change
     })
@@ -316,7 +316,7 @@ export class MembersService {
     this.parts.logger.info('members change', {
       epoch: changed.epoch,
       action,
-      ...wish,
+      ...requested,
       ...(lost === undefined ? {} : { lost }),
     })
     void this.rebalance()

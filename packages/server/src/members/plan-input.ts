@@ -1,4 +1,4 @@
-import { CassioError, type MembersWish } from '@cassiopeia/protocol'
+import { CassioError, type MembersRequest } from '@cassiopeia/protocol'
 
 type Check = (value: unknown) => boolean
 
@@ -8,7 +8,7 @@ const isNumber: Check = (value) => typeof value === 'number'
 /**
  * The type of each field of a requested change. `planChange` checks whether the change is possible.
  */
-const PARTS: Readonly<Record<keyof MembersWish, Check>> = {
+const PARTS: Readonly<Record<keyof MembersRequest, Check>> = {
   add: listOf(isText),
   drain: listOf(isText),
   remove: listOf(isText),
@@ -22,11 +22,11 @@ const PARTS: Readonly<Record<keyof MembersWish, Check>> = {
  * Checks the fields of a requested change. @throws CassioError CASSIO_INVALID naming the wrong
  * field.
  */
-export function readWish(value: unknown): MembersWish {
+export function readRequest(value: unknown): MembersRequest {
   if (!isRecord(value)) throw invalid('it is not an object')
   for (const [name, part] of Object.entries(value)) {
     if (!Object.hasOwn(PARTS, name)) throw invalid(`there is no field '${name.slice(0, 40)}'`)
-    if (part !== undefined && !PARTS[name as keyof MembersWish](part))
+    if (part !== undefined && !PARTS[name as keyof MembersRequest](part))
       throw invalid(`'${name}' has the wrong type`)
   }
   return value

@@ -1,5 +1,5 @@
 import { PlacementTable, WEIGHT_MAX } from '@cassiopeia/placement'
-import type { ClusterMap, ClusterMember, MembersWish } from '@cassiopeia/protocol'
+import type { ClusterMap, ClusterMember, MembersRequest } from '@cassiopeia/protocol'
 import type { PlanFacts } from './plan'
 import { findMember, refuse } from './plan-names'
 
@@ -19,7 +19,7 @@ export interface PlannedMembers {
  */
 export function plannedMembers(
   map: ClusterMap,
-  wish: MembersWish,
+  requested: MembersRequest,
   facts: Pick<PlanFacts, 'isLive'>,
 ): PlannedMembers {
   const members = new Map(map.members.map((member) => [member.id, member]))
@@ -46,7 +46,7 @@ export function plannedMembers(
     dead.add(id)
   }
 
-  for (const { old, by } of wish.replace ?? []) {
+  for (const { old, by } of requested.replace ?? []) {
     const leaver = take(old, hasData)
     const heir = take(by, isThere)
     if (isJoined(leaver) && answers(leaver)) {
@@ -61,23 +61,23 @@ export function plannedMembers(
     if (answers(leaver)) setPhase(leaver, 'draining')
     else bury(leaver)
   }
-  for (const name of wish.add ?? []) {
+  for (const name of requested.add ?? []) {
     const member = take(name, isThere)
     if (member.phase === undefined) throw refuse(`${member.address} has its share already`)
     setPhase(member)
   }
-  for (const name of wish.drain ?? []) {
+  for (const name of requested.drain ?? []) {
     const member = take(name, hasData)
     if (member.phase === 'draining')
       throw refuse(`${member.address} is being drained already; to keep it after all, use --add`)
     setPhase(member, 'draining')
   }
-  for (const name of wish.remove ?? []) {
+  for (const name of requested.remove ?? []) {
     const member = take(name, (each) => !answers(each))
     if (answers(member)) throw refuse(`${member.address} answers: drain it instead`)
     bury(member)
   }
-  for (const { node, weight } of wish.weights ?? []) {
+  for (const { node, weight } of requested.weights ?? []) {
     if (!Number.isInteger(weight) || weight < 1 || weight > WEIGHT_MAX) {
       throw refuse(`a weight is a whole number from 1 to ${WEIGHT_MAX}, not ${weight}`)
     }
@@ -87,7 +87,7 @@ export function plannedMembers(
     members.set(id, { ...member, weight })
   }
 
-  const { replicationFactor = map.replicationFactor } = wish
+  const { replicationFactor = map.replicationFactor } = requested
   const isSame =
     !namesFormerMembers(map) &&
     replicationFactor === map.replicationFactor &&

@@ -5,12 +5,12 @@ import type {
   MapChange,
   MapGoal,
   MembersPlan,
-  MembersWish,
+  MembersRequest,
 } from '@cassiopeia/protocol'
 import { describeLosses, lossesOf } from './losses'
 import { planFigures } from './plan-figures'
 import { holdingsOf } from './plan-holdings'
-import { readWish } from './plan-input'
+import { readRequest } from './plan-input'
 import { namesFormerMembers, plannedMembers } from './plan-members'
 import { refuse } from './plan-names'
 import { refuseFullDisks, refuseLoss, refuseTooFew } from './plan-refusals'
@@ -36,16 +36,20 @@ type Sharing = Pick<MapGoal, 'members' | 'replicationFactor'>
  * The change of the cluster map that begins a requested change of members, and an estimate of what
  * it will move. It contains only the new placement: `Rebalancer` moves the rows afterwards.
  *
- * @param wish May come unchecked from a client.
+ * @param requested May come unchecked from a client.
  * @throws CassioError CASSIO_REFUSED when the change is impossible; the message says why, and what
- * to do instead. CASSIO_INVALID when `wish` is malformed.
+ * to do instead. CASSIO_INVALID when `requested` is malformed.
  */
-export function planChange(map: ClusterMap, wish: MembersWish, facts: PlanFacts): PlannedChange {
-  const { members, dead, heirs } = plannedMembers(map, readWish(wish), facts)
-  const { replicationFactor = map.replicationFactor } = wish
+export function planChange(
+  map: ClusterMap,
+  requested: MembersRequest,
+  facts: PlanFacts,
+): PlannedChange {
+  const { members, dead, heirs } = plannedMembers(map, readRequest(requested), facts)
+  const { replicationFactor = map.replicationFactor } = requested
   refuseTooFew(map, { members, replicationFactor })
   const losses = lossesOf(map, { dead, isLive: (seat) => facts.isLive(seat) })
-  if (wish.acceptLoss !== true) refuseLoss(map, losses)
+  if (requested.acceptLoss !== true) refuseLoss(map, losses)
   const table = tableFor(map, { members, replicationFactor }, heirs)
   const plan = planFigures({ map, members, table, facts })
   refuseFullDisks(plan, map.before && presentFigures(map, facts), facts)

@@ -1,5 +1,10 @@
 import { sleep } from '@cassiopeia/env'
-import type { CassioError, MembersAnswer, MembersParams, MembersWish } from '@cassiopeia/protocol'
+import type {
+  CassioError,
+  MembersAnswer,
+  MembersParams,
+  MembersRequest,
+} from '@cassiopeia/protocol'
 import type { NodeOptions } from '../common/options'
 import type { Node } from '../node/node'
 
@@ -45,15 +50,15 @@ export class MemberChanges {
   }
 
   /** Begins a change, and waits until it is finished. */
-  async change(wish: MembersWish): Promise<void> {
-    await this.begin(wish)
+  async change(requested: MembersRequest): Promise<void> {
+    await this.begin(requested)
     while (await this.isMoving()) await this.pause()
   }
 
-  async begin(wish: MembersWish): Promise<void> {
+  async begin(requested: MembersRequest): Promise<void> {
     for (;;) {
       try {
-        await this.ask('change', wish)
+        await this.ask('change', requested)
         return
       } catch (error) {
         // A node that was just killed counts as live for some seconds.
@@ -80,9 +85,9 @@ export class MemberChanges {
   }
 
   /** Sends the call `members` through any node. */
-  ask(action: MembersParams['action'], wish?: MembersWish): Promise<MembersAnswer> {
+  ask(action: MembersParams['action'], requested?: MembersRequest): Promise<MembersAnswer> {
     const node = this.anyNode()
-    const params = { action, ...(wish && { wish }) }
+    const params = { action, ...(requested && { wish: requested }) }
     return node.onClientCall(
       'members',
       params,

@@ -1,4 +1,4 @@
-import type { ClusterMap, ClusterMember, MembersWish } from '@cassiopeia/protocol'
+import type { ClusterMap, ClusterMember, MembersRequest } from '@cassiopeia/protocol'
 import { isFulfilled } from '../../src/members/fulfilled'
 
 function member(n: number, more: Partial<ClusterMember> = {}): ClusterMember {
@@ -21,7 +21,7 @@ const MAP = {
 } as unknown as ClusterMap
 
 describe('fulfilled wish', () => {
-  test.each<[MembersWish, boolean]>([
+  test.each<[MembersRequest, boolean]>([
     [{ add: ['node-1:9000', '2ab'] }, true],
     [{ add: ['node-1:9000', 'node-4:9000'] }, false],
     [{ drain: ['node-3:9000'] }, true],

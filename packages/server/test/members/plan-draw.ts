@@ -1,5 +1,5 @@
 import type { KeyedRandom } from '@cassiopeia/env'
-import type { ClusterMap, ClusterMember, MembersWish } from '@cassiopeia/protocol'
+import type { ClusterMap, ClusterMember, MembersRequest } from '@cassiopeia/protocol'
 import { foundMap, joined } from './support'
 
 export interface Drawn {
@@ -38,10 +38,10 @@ export function drawJoins(map: ClusterMap, random: KeyedRandom, drawn: Drawn): C
 }
 
 /** A wish of one to four parts; `down` has the nodes that it takes to be dead. */
-export function drawWish(
+export function drawRequest(
   map: ClusterMap,
   random: KeyedRandom,
-): { wish: MembersWish; down: string[] } {
+): { wish: MembersRequest; down: string[] } {
   const left = new Set(map.members)
   const take = (fits: (member: ClusterMember) => boolean): ClusterMember | undefined => {
     const fitting = [...left].filter(fits)

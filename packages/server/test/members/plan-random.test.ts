@@ -5,7 +5,7 @@ import { cancelChange, planChange } from '../../src/members/plan'
 import { PlanProgressCount, planProgress } from '../../src/members/plan-progress'
 import { ClusterView } from '../../src/topology/cluster-view'
 import { allRows } from '../../src/topology/map-change'
-import { drawCluster, drawJoins, drawWish } from './plan-draw'
+import { drawCluster, drawJoins, drawRequest } from './plan-draw'
 import { RebalancerWorld } from './rebalancer-world'
 import { factsOf } from './support'
 
@@ -55,7 +55,7 @@ function live(seed: number, settled: Moved, underWay: Moved): void {
     const change = random.chance(0.15)
       ? orRefused(() => cancelChange(map))
       : orRefused(() => {
-          const { wish, down } = drawWish(map, random)
+          const { wish, down } = drawRequest(map, random)
           const planned = planChange(map, wish, factsOf(map, { down }))
           const moved = map.before === undefined ? settled : underWay
           moved.replicas += planned.plan.replicas

@@ -1,12 +1,12 @@
-import type { ClusterMap, MembersWish } from '@cassiopeia/protocol'
+import type { ClusterMap, MembersRequest } from '@cassiopeia/protocol'
 import { cancelChange, planChange } from '../../src/members/plan'
-import { readWish } from '../../src/members/plan-input'
+import { readRequest } from '../../src/members/plan-input'
 import { applyChange } from '../../src/topology/map-change'
 import { arrive, commit, factsOf, joined, makeMap, makeMember } from './support'
 
 const GIB = 2 ** 30
 const grown = joined(makeMap('abc'), makeMember('d'), makeMember('e'))
-const planned = (map: ClusterMap, wish: MembersWish, down: readonly string[] = []) =>
+const planned = (map: ClusterMap, wish: MembersRequest, down: readonly string[] = []) =>
   commit(map, planChange(map, wish, factsOf(map, { down })))
 
 function refusedWith(message: string | RegExp) {
@@ -15,7 +15,7 @@ function refusedWith(message: string | RegExp) {
 }
 
 describe('plan: refused, with what to do instead', () => {
-  it.each<[MembersWish, string]>([
+  it.each<[MembersRequest, string]>([
     [{ remove: ['c:1'] }, 'c:1 answers: drain it instead'],
     [{ drain: ['c:1'] }, 'RF 3 needs 3 nodes, 2 would be left: add one, or lower --rf'],
     [{ drain: ['a:1', 'b:1', 'c:1'] }, 'RF 3 needs 3 nodes, 0 would be left: add one'],
@@ -55,7 +55,7 @@ describe('plan: refused, with what to do instead', () => {
     const second = { ...makeMember('e'), address: first.address }
     const map = joined(joined(makeMap('abc'), first), second)
     const facts = { ...factsOf(map), isLive: (seat: number) => map.seats[seat] !== first.id }
-    const phases = (wish: MembersWish) => {
+    const phases = (wish: MembersRequest) => {
       const { members } = commit(map, planChange(map, wish, facts))
       return [first, second].map(({ id }) => members.find((each) => each.id === id)?.phase)
     }
@@ -135,8 +135,8 @@ describe('wish from outside', () => {
       replicationFactor: 3,
       acceptLoss: true,
     }
-    expect(readWish(wish)).toBe(wish)
-    expect(readWish({ add: undefined })).toEqual({})
+    expect(readRequest(wish)).toBe(wish)
+    expect(readRequest({ add: undefined })).toEqual({})
   })
 
   it.each([
@@ -152,7 +152,7 @@ describe('wish from outside', () => {
   ])('%j: refused', (value, what) => {
     const message = `the requested change of members is invalid: ${what}`
     const refusal = expect.objectContaining({ code: 'CASSIO_INVALID', message })
-    expect(() => readWish(value)).toThrow(refusal)
-    expect(() => planChange(grown, value as MembersWish, factsOf(grown))).toThrow(refusal)
+    expect(() => readRequest(value)).toThrow(refusal)
+    expect(() => planChange(grown, value as MembersRequest, factsOf(grown))).toThrow(refusal)
   })
 })

@@ -1,5 +1,5 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import { CassioError, type ClusterMap, type MembersWish } from '@cassiopeia/protocol'
+import { CassioError, type ClusterMap, type MembersRequest } from '@cassiopeia/protocol'
 import { cancelChange, planChange } from '../../src/members/plan'
 import { RebalancerWorld } from './rebalancer-world'
 import { factsOf, foundMap, joined, makeMember } from './support'
@@ -82,7 +82,7 @@ function wishAnything(world: RebalancerWorld, random: KeyedRandom): void {
   }
 }
 
-function makeWish(map: ClusterMap, down: ReadonlySet<string>, random: KeyedRandom): MembersWish {
+function makeWish(map: ClusterMap, down: ReadonlySet<string>, random: KeyedRandom): MembersRequest {
   const pick = (isMeant: (each: ClusterMap['members'][number]) => boolean) =>
     map.members
       .filter(isMeant)

@@ -1,4 +1,4 @@
-import type { ClusterMap, MembersWish } from '@cassiopeia/protocol'
+import type { ClusterMap, MembersRequest } from '@cassiopeia/protocol'
 import { cancelChange, planChange } from '../../src/members/plan'
 import type { RebalancerOptions } from '../../src/members/rebalancer'
 import { isLost, nextHolders, workerOf } from '../../src/members/row-moves'
@@ -7,7 +7,7 @@ import { factsOf, joined, makeMap, makeMember } from './support'
 
 function worldOf(
   map: ClusterMap,
-  wish: MembersWish,
+  wish: MembersRequest,
   { down = [], ...options }: RebalancerOptions & { down?: readonly string[] } = {},
 ): RebalancerWorld {
   const world = new RebalancerWorld(map, options)

@@ -48,8 +48,8 @@ export async function add(countText: string | undefined, given: AddFlags, io: Io
       return startNodes(flags, count, io, { startTimeoutMs, signal })
     })
     const addresses = started.map(addressOf)
-    const wish = { add: addresses, ...(rf === undefined ? {} : { replicationFactor: rf }) }
-    const epoch = await changeMembers(plan, () => wish, io, signal)
+    const requested = { add: addresses, ...(rf === undefined ? {} : { replicationFactor: rf }) }
+    const epoch = await changeMembers(plan, () => requested, io, signal)
     say(
       io,
       `${addresses.join(', ')} ${started.length === 1 ? 'has its' : 'have their'} share of the data`,

@@ -1,4 +1,4 @@
-import type { ClusterMember, MembersWish } from '@cassiopeia/protocol'
+import type { ClusterMember, MembersRequest } from '@cassiopeia/protocol'
 import { type Io, say } from '../../io'
 import { addressOf, type ClusterPlan } from '../../local-cluster/node-arguments'
 import { askVoters } from '../../members/ask-voters'
@@ -19,7 +19,7 @@ import { connectSettings } from './connect-settings'
  */
 export async function changeMembers(
   plan: ClusterPlan,
-  wishFor: (members: readonly ClusterMember[]) => MembersWish,
+  requestFor: (members: readonly ClusterMember[]) => MembersRequest,
   io: Io,
   signal: AbortSignal,
 ): Promise<number> {
@@ -32,7 +32,7 @@ export async function changeMembers(
   }
   try {
     await connected
-    const { epoch } = await begin(client, wishFor(client.clusterMap().members), signal)
+    const { epoch } = await begin(client, requestFor(client.clusterMap().members), signal)
     signal.addEventListener('abort', tell, { once: true })
     await followMove(client, epoch, { signal }, (move) => progress.show(renderMoveProgress(move)))
     return epoch
@@ -43,10 +43,10 @@ export async function changeMembers(
   }
 }
 
-async function begin(client: VerbClient, wish: MembersWish, signal: AbortSignal) {
+async function begin(client: VerbClient, requested: MembersRequest, signal: AbortSignal) {
   for (;;) {
-    const planned = await askVoters(client, { action: 'plan', wish }, { signal })
-    const begun = await beginChange(client, wish, planned, { signal })
+    const planned = await askVoters(client, { action: 'plan', wish: requested }, { signal })
+    const begun = await beginChange(client, requested, planned, { signal })
     if (begun !== undefined) return begun
   }
 }

@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
-import { CassioError, type ClusterMember, type MembersWish } from '@cassiopeia/protocol'
+import { CassioError, type ClusterMember, type MembersRequest } from '@cassiopeia/protocol'
 import { ExitCode } from '../../exit-codes'
 import { type Io, say } from '../../io'
 import { findFoundings, foundingOf } from '../../local-cluster/founding'
@@ -37,7 +37,7 @@ export async function remove(
   const [live, dead] = [ports.filter(isRunning), ports.filter((port) => !isRunning(port))]
   const stop = new StopRequest(['SIGINT', 'SIGTERM', 'SIGHUP'])
   try {
-    const wishFor = (members: readonly ClusterMember[]): MembersWish => {
+    const requestFor = (members: readonly ClusterMember[]): MembersRequest => {
       // A node that lost its data and joined again is listed more than once.
       const ended = members.filter(({ address }) =>
         dead.some((port) => address === addressOf(port)),
@@ -49,7 +49,7 @@ export async function remove(
       }
     }
     const staying = { ...plan, ports: plan.ports.filter((port) => !ports.includes(port)) }
-    const epoch = await changeMembers(staying, wishFor, io, stop.signal)
+    const epoch = await changeMembers(staying, requestFor, io, stop.signal)
     await untilLeft(flags.data, ports)
     await whileLocked(flags.data, async () => forget(flags.data, ports, live))
     const removed = ports.map(addressOf)

@@ -1,4 +1,4 @@
-import type { ClusterMember, MembersWish } from '@cassiopeia/protocol'
+import type { ClusterMember, MembersRequest } from '@cassiopeia/protocol'
 import { splitList } from '../commands/node-flags'
 import { invalid, type VerbInput } from '../verbs/input'
 
@@ -13,8 +13,8 @@ const NUMBER_MAX = 255
  *
  * @throws CassioError CASSIO_INVALID
  */
-export function readWish(input: VerbInput): MembersWish | undefined {
-  const wish: MembersWish = {
+export function readRequest(input: VerbInput): MembersRequest | undefined {
+  const requested: MembersRequest = {
     ...listed('add', names(input, 'add')),
     ...listed('drain', names(input, 'drain')),
     ...listed('remove', names(input, 'remove')),
@@ -22,11 +22,11 @@ export function readWish(input: VerbInput): MembersWish | undefined {
     ...listed('weights', pairs(input, 'weight', 'NODE=N').map(asWeight)),
   }
   const replicationFactor = input.wholeNumber('rf', 1, NUMBER_MAX)
-  const isEmpty = Object.keys(wish).length === 0 && replicationFactor === undefined
+  const isEmpty = Object.keys(requested).length === 0 && replicationFactor === undefined
   if (isEmpty && !input.flag('accept-loss')) return undefined
   if (isEmpty) throw invalid('--accept-loss needs --remove or --replace')
   return {
-    ...wish,
+    ...requested,
     ...(replicationFactor === undefined ? {} : { replicationFactor }),
     ...(input.flag('accept-loss') ? { acceptLoss: true } : {}),
   }
@@ -37,16 +37,16 @@ export function readWish(input: VerbInput): MembersWish | undefined {
  * only addresses and ids. Pure.
  */
 export function withWholeAddresses(
-  wish: MembersWish,
+  requested: MembersRequest,
   members: readonly Pick<ClusterMember, 'address'>[],
-): MembersWish {
+): MembersRequest {
   const whole = (name: string) => {
     const meant = members.filter(({ address }) => hostOf(address) === name.toLowerCase())
     return meant.length === 1 ? meant[0]!.address : name
   }
-  const { add, drain, remove, replace, weights } = wish
+  const { add, drain, remove, replace, weights } = requested
   return {
-    ...wish,
+    ...requested,
     ...(add && { add: add.map(whole) }),
     ...(drain && { drain: drain.map(whole) }),
     ...(remove && { remove: remove.map(whole) }),
@@ -61,7 +61,7 @@ function hostOf(address: string): string {
   return address.slice(0, address.lastIndexOf(':')).toLowerCase()
 }
 
-function listed(name: keyof MembersWish, values: readonly unknown[]): MembersWish {
+function listed(name: keyof MembersRequest, values: readonly unknown[]): MembersRequest {
   return values.length === 0 ? {} : { [name]: values }
 }
 
