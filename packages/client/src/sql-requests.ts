@@ -138,7 +138,7 @@ export class SqlRequests {
     const { clock, random } = session.ports
     const nowMs = clock.monotonicMs()
     if (pool.ready.every((node) => this.failed.has(node))) this.failed.clear()
-    const wishes = [
+    const preferences = [
       (node: PoolNode) => !(isWrite && node.isReadOnly),
       (node: PoolNode) => !this.failed.has(node),
       (node: PoolNode) => node.isResponsive(nowMs),
@@ -146,7 +146,8 @@ export class SqlRequests {
       (node: PoolNode) => node.isContactPoint,
     ]
     let nodes = pool.ready
-    for (const wish of wishes) nodes = nodes.some(wish) ? nodes.filter(wish) : nodes
+    for (const isPreferred of preferences)
+      nodes = nodes.some(isPreferred) ? nodes.filter(isPreferred) : nodes
     this.node = nodes[Math.floor(random.unit() * nodes.length)]
     return this.node
   }

@@ -35,7 +35,7 @@ export class ClientState {
   }
 
   /** Resets what the client has chosen, as for a new connection. */
-  protected forgetWishes(): void {
+  protected resetChoices(): void {
     this.version = 2
     this.level = ConsistencyLevel.QUORUM
     this.name = ''

@@ -194,7 +194,7 @@ export class RespSession
 
   /** Resets the connection's state, as RESET does. */
   reset(): void {
-    this.forgetWishes()
+    this.resetChoices()
     this.gateway.channels.forget(this)
     this.setLogin(initialLogin(this.gateway.node.access, this.login.origin))
   }
