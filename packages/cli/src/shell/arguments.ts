@@ -11,8 +11,8 @@ import { nearest } from './nearest'
 import type { Data, Word } from './parse'
 
 /**
- * The words after a verb. `positions` says for each switch how many operands came before it, each time
- * it was given.
+ * The words after a verb. `positions` says for each switch how many operands came before it, each
+ * time it was given.
  */
 export interface SortedWords {
   readonly operands: readonly Data[]

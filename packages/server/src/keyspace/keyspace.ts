@@ -80,8 +80,8 @@ export interface KeyspaceParts {
  */
 const CHANGE_BYTES_MAX = 4 * 1024 * 1024
 /**
- * The least that a request counts in `RequestBudget`. So no more requests begin than the coordinator
- * accepts.
+ * The least that a request counts in `RequestBudget`. So no more requests begin than the
+ * coordinator accepts.
  */
 const SMALLEST_BYTES = 64
 

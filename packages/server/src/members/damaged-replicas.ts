@@ -10,7 +10,7 @@ const ROWS_MAX = 64
  * 1. The damaged replica leaves its partition. During this move the other replicas are compared,
  *    because a write may have been acknowledged by only one of them and the damaged one. So all of
  *    them have it before the next step.
- * 2. The placement still lists the node, so the `Rebalancer` moves the partition back to it at once.
+ * 2. The placement still lists the node, so the `Rebalancer` soon moves the partition back.
  *    The node empties its replica, and fills it from the others, as every newcomer does.
  *
  * A partition loses a replica for this only if all its other replicas are there and answer.
