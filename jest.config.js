@@ -1,6 +1,6 @@
 /** Tests run from the TypeScript sources; only tests of real processes need `npm run build` first. */
 module.exports = {
-  testEnvironment: 'node',
+  testEnvironment: '<rootDir>/test/jest/environment.js',
   roots: ['<rootDir>/packages', '<rootDir>/test'],
   testMatch: ['**/test/**/*.test.ts'],
   transform: {
@@ -9,7 +9,7 @@ module.exports = {
       {
         jsc: { parser: { syntax: 'typescript' }, target: 'es2022' },
         module: { type: 'commonjs' },
-        sourceMaps: 'inline',
+        sourceMaps: true,
       },
     ],
   },
@@ -26,6 +26,6 @@ module.exports = {
       )
       .concat('Uint8Array WeakMap')
       .split(' '),
-  // What earlier tests leave in a process makes later ones many times slower.
+  // What earlier tests leave in a process makes each collection of garbage slower.
   workerIdleMemoryLimit: '500MB',
 }
