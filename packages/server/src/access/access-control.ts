@@ -2,6 +2,8 @@ import { type Ports, type RepeatedLines, sleep } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
+  endOfToken,
+  formatDuration,
   isBrowserToken,
   isHttpToken,
   isLoopbackHost,
@@ -44,12 +46,14 @@ export type Credentials =
 export interface AccessParts {
   readonly settings: Pick<NodeSettings, 'secret' | 'secretsAlso'>
   readonly ports: Pick<Ports, 'clock' | 'timers' | 'random' | 'scrypt'>
-  readonly stamper: Pick<Stamper, 'hybridMs' | 'servingRefusal'>
+  readonly stamper: Pick<Stamper, 'hybridMs' | 'hybridMsAfter' | 'servingRefusal'>
   readonly repeatedLines: Pick<RepeatedLines, 'warn'>
   readonly audit: AuditLog
   readonly notFormed: () => CassioError
 }
 
+/** Stamps may be a little ahead of any clock. A refusal of a token names only a larger lead. */
+const LEAD_SHOWN_MS = 10_000
 /** A wrong password is refused after this time, whether or not the user exists. */
 const WRONG_PASSWORD_MS = 1_000
 const WRONG_PASSWORD = 'the user or the password is wrong, or the user is disabled'
@@ -182,7 +186,7 @@ export class AccessControl implements LoginOwner {
     const random = this.parts.ports.random.bytes(TOKEN_RANDOM_BYTES)
     const token = issueToken(
       this.tokenKeys[0]!,
-      { ...claims, expiresAtMs: issuedMs + ttlMs },
+      { ...claims, expiresAtMs: this.parts.stamper.hybridMsAfter(ttlMs) },
       random,
     )
     const { id, expiresAtMs } = readToken(token)
@@ -286,7 +290,14 @@ export class AccessControl implements LoginOwner {
     if (name !== ROOT_USER && name !== token.user) {
       throw this.fail(name, 'token', origin, 'the token belongs to another user')
     }
-    this.trustedNowMs()
+    const [nowMs, wallMs] = [this.trustedNowMs(), this.parts.ports.clock.wallMs()]
+    const endMs = endOfToken(token)
+    if (endMs <= nowMs && endMs > wallMs && nowMs - wallMs > LEAD_SHOWN_MS) {
+      const reason =
+        `the token has expired by the node's stamps, which are ${formatDuration(nowMs - wallMs)} ` +
+        `ahead of its clock; get a new one with: cassio token --user ${token.user}`
+      throw this.fail(name, 'token', origin, reason)
+    }
     return this.admit({ method: 'token', user: token.user, token }, origin)
   }
 

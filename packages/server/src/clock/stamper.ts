@@ -169,6 +169,18 @@ export class Stamper {
     return Math.max(this.clock.frontMs, this.timeAt(this.ports.clock.wallMs()))
   }
 
+  /**
+   * Returns what `hybridMs` will be after `ms` of real time. That is less than `ms` ahead while the
+   * stamp time runs slowly, so that the wall clock can catch up.
+   */
+  hybridMsAfter(ms: number): number {
+    const { time } = this
+    const [wallMs, monotonicMs] = [this.ports.clock.wallMs(), this.ports.clock.monotonicMs()]
+    const nowMs = time.at(wallMs, monotonicMs)
+    const stepMs = Math.max(1, time.at(wallMs + ms, monotonicMs + ms) - nowMs)
+    return Math.max(this.clock.frontMs, nowMs) + stepMs
+  }
+
   /** What this node reports about its clocks. */
   get reading(): ClockReading {
     const wallMs = this.ports.clock.wallMs()

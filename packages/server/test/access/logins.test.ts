@@ -117,6 +117,28 @@ describe('logins', () => {
       { nodes: 1 },
     ))
 
+  it('tokens: all clocks were days ahead: a new one lasts as long as asked, an old one says why not', () =>
+    withAccess(
+      async (world, cluster) => {
+        await world.add('ryan')
+        const issue = (ttlMs: number) => world.call<TokenAnswer>('token', { user: 'ryan', ttlMs })
+        const old = await issue(HOUR_MS)
+        for (const skewMs of [72 * HOUR_MS, -72 * HOUR_MS]) {
+          cluster.skewClock(0, skewMs)
+          await cluster.advance(20_000)
+        }
+        const { token } = await issue(20_000)
+        await cluster.advance(19_000)
+        const login = await world.logIn(undefined, token)
+        login.follow(() => {})
+        await cluster.advance(3_000)
+        expect(login.ended?.message).toContain('expired')
+        const { message } = await failure(world.logIn(undefined, old.token))
+        expect(message).toMatch(/expired.* ahead of its clock.*cassio token --user ryan/)
+      },
+      { nodes: 1 },
+    ))
+
   it('audit log: logins, refusals, changes and audited keys: written, counted, without secrets', () =>
     withAccess(
       async (world, cluster) => {
