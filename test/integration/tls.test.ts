@@ -88,6 +88,29 @@ describe('tls: outside software', () => {
     expect(await cli('--tls', 'GET', 'k')).toContain('certificate verify failed')
   })
 
+  // docs/TLS.md warns of this. If a later redis-cli checks names, the warning needs its version.
+  testWith('redis-cli')(
+    'tls: a certificate for another name: redis-cli accepts it, the SDK does not',
+    async () => {
+      const directory = await cleanup.directory()
+      const authority = createAuthority({ days: 1 })
+      const { cert, key } = createNodeCertificate(authority, ['other.example'], { days: 1 })
+      const ca = authority.cert
+      const pathOf = (name: string) => join(directory, name)
+      for (const [name, text] of Object.entries({ cert, key, ca })) {
+        await writeFile(pathOf(name), text, { mode: 0o600 })
+      }
+      const files = { tlsCert: pathOf('cert'), tlsKey: pathOf('key') }
+      const { port, caFile: otherCa, client } = await start(1, files)
+      const ping = (caFile: string) =>
+        run('redis-cli', ['-h', LOCAL_HOST, '-p', port, '--tls', '--cacert', caFile, 'PING'])
+      expect(await ping(pathOf('ca'))).toBe('PONG\n')
+      expect(await ping(otherCa)).toContain('certificate verify failed')
+      await expect(client({ secret, tls: { ca } })).rejects.toThrow(/127\.0\.0\.1.*certificate/)
+      await client({ secret, tls: { ca, servername: 'other.example' } })
+    },
+  )
+
   testWith('curl')('tls: curl: works with --cacert, and follows the redirect', async () => {
     const { address, port, caFile } = await start()
     const curl = (...args: string[]) =>

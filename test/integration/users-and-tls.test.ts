@@ -85,8 +85,7 @@ describe('users and TLS, as a person sets them up', () => {
     await type('cassio secret > old && cassio secret > new')
     const [old, next] = [join(directory, 'old'), join(directory, 'new')]
     const textOf = (path: string) => readFileSync(path, 'utf8').trim()
-    // To save three restarts, the nodes accept the new secret from the beginning.
-    const flags = ['--sync', 'none', '--secret-file-also', next]
+    const flags = ['--sync', 'none']
     const cluster = await Cluster.start(cleanup, { flags }, { text: textOf(old), file: old })
     let writer = await cluster.client()
     let written = 0
@@ -110,6 +109,7 @@ describe('users and TLS, as a person sets them up', () => {
         })
       }
     }
+    await restartAll('--secret-file', old, '--secret-file-also', next)
     await restartAll('--secret-file', next, '--secret-file-also', old)
     writer = await cluster.client({ secret: textOf(next) })
     await restartAll('--secret-file', next)
