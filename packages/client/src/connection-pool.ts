@@ -191,6 +191,16 @@ export class ConnectionPool implements ConnectionOwner {
     return first
   }
 
+  /**
+   * The error for a watch that finds no node. It does not report a refused login, because a
+   * mirror would then end for good, even if the nodes are only changing their secret.
+   */
+  noNodeError(): CassioError {
+    const { incurable } = this
+    if (incurable?.code === 'CASSIO_TLS_REQUIRED') return incurable
+    return new CassioError('CASSIO_CONNECTION', 'no node can be reached')
+  }
+
   /** Closes all connections, and resolves when they have closed. May be called twice. */
   close(): Promise<void> {
     this.isOpen = false

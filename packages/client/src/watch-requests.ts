@@ -81,7 +81,7 @@ export class WatchRequests {
       try {
         this.node ??= this.chooseNode()
         if (this.node !== undefined) return await this.question(this.node)
-        failure = new CassioError('CASSIO_CONNECTION', 'no node can be reached')
+        failure = session.dispatcher().pool.noNodeError()
       } catch (error) {
         failure = error
       }

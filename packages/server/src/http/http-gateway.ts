@@ -75,7 +75,7 @@ export class HttpGateway {
   /** Ends answers that would never end by themselves, because the node stops. */
   endStreams(): void {
     for (const { exchanges } of this.sessions.values()) {
-      for (const exchange of exchanges) exchange.onStop()
+      for (const exchange of exchanges) exchange.stop()
     }
   }
 

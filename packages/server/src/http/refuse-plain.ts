@@ -1,5 +1,5 @@
 import type { HttpRequest, HttpResponse } from '@cassiopeia/env'
-import { HttpProblem, PROBLEM_TYPE, problemDocument } from './exchange/problem'
+import { PROBLEM_TYPE, problemDocument, tlsRequired } from './exchange/problem'
 
 /** A host name or IP address, with or without a port. Nothing else may get into `Location`. */
 const HOST = /^([\w.-]+|\[[\da-f:.]+\])(:\d{1,5})?$/i
@@ -12,16 +12,7 @@ export function refusePlain({ method, url, headers }: HttpRequest, response: Htt
   const { host = '', authorization, cookie, 'x-cask-cluster-secret': secret } = headers
   const isHarmless = (method === 'GET' || method === 'HEAD') && !authorization && !cookie && !secret
   const isRedirected = isHarmless && HOST.test(host) && /^\/[!-~]*$/.test(url ?? '')
-  const problem = new HttpProblem(
-    403,
-    'this node accepts only connections with TLS',
-    {},
-    {
-      code: 'CASSIO_TLS_REQUIRED',
-      advice: 'Use https. curl needs --cacert ca.crt, and cassio cert ca prints that file.',
-    },
-  )
-  const text = isRedirected ? '' : `${JSON.stringify(problemDocument(problem))}\n`
+  const text = isRedirected ? '' : `${JSON.stringify(problemDocument(tlsRequired()))}\n`
   // HTTPS uses the same port, even if that is HTTP's default.
   const location = `https://${/:\d+$/.test(host) ? host : `${host}:80`}${url}`
   response.writeHead(isRedirected ? 308 : 403, {

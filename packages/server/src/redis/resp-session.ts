@@ -12,6 +12,7 @@ import type { Login } from '../access/login'
 import type { Requester } from '../coordinator/operation'
 import type { BudgetWaiter } from '../keyspace/request-budget'
 import type { InboundConnection } from '../transport/inbound-connection'
+import { REDIS_REFUSAL } from '../transport/plain-callers'
 import { type Progress, ProgressWatch } from '../transport/progress-watch'
 import { AnswerBudget, type AnswerBudgetOwner } from './answer-budget'
 import { checkCommand } from './check-command'
@@ -80,6 +81,8 @@ export class RespSession
   private isServing = false
   private flushRequested = false
   private isEnding = false
+  /** Whether TLS has become required since this plain connection was opened. */
+  private isRetired = false
   /** Whether a password is being checked. The limits for the next request depend on the result. */
   private isLoggingIn = false
   private unfollow: (() => void) | undefined
@@ -200,8 +203,18 @@ export class RespSession
   }
 
   retire(): void {
-    this.quit()
-    this.goOn()
+    this.isRetired = true
+  }
+
+  /** Requests in progress have their own time limits, so they are answered however late that is. */
+  dismiss(): void {
+    this.onEnd()
+  }
+
+  /** The error for new and waiting requests of a plain connection while TLS is required. */
+  get tlsRefusal(): ReplyError | undefined {
+    const isRefused = this.isRetired && this.gateway.node.transport.tls!.refuses(this.connection)
+    return isRefused ? new ReplyError(REDIS_REFUSAL, 'CASSIO_TLS_REQUIRED') : undefined
   }
 
   /** Closes the connection when all requests so far are answered. */
@@ -347,7 +360,7 @@ export class RespSession
         return false
       }
       if (!this.isHeld) gateway.node.counters.requests += 1
-      this.isHeld = !this.begin()
+      this.isHeld = !(this.isRetired ? this.beginRetired() : this.begin())
       if (this.isHeld) break
     }
     return !this.isFull && reader.heldBytes < HELD_BYTES_MAX
@@ -374,6 +387,16 @@ export class RespSession
     }
     this.keys.readGathered(this.level)
     return this.run()
+  }
+
+  /** Like `begin`. After a refusal, the connection ends once all that has arrived is answered. */
+  private beginRetired(): boolean {
+    const { order, tlsRefusal } = this
+    if (tlsRefusal === undefined) return this.begin()
+    if (!order.admits(EVERY_KEY)) return false
+    this.answer(order.begin(EVERY_KEY, 0), tlsRefusal)
+    this.hasArrived = true
+    return true
   }
 
   /** Whether a GET or SET is allowed and not audited. The general path deals with the others. */

@@ -61,7 +61,10 @@ const CONNECTIONS_OF_PEER = 2
  */
 const CONNECTIONS_OF_PROBES = 2
 
-/** When TLS becomes required, plain connections get this long to finish their requests. */
+/**
+ * When TLS becomes required, plain connections stay open this long. A request that is on its way
+ * then gets an error that says what to do, instead of a closed connection.
+ */
 const PLAIN_GRACE_MS = 3_000
 
 /**
@@ -152,7 +155,7 @@ export class Acceptor {
     this.plainGrace?.cancel()
     this.plainGrace = timers.after(PLAIN_GRACE_MS, () => {
       if (tls?.isRequired !== true) return
-      for (const visitor of this.plain.all()) visitor.leave(nativeRefusal(false))
+      for (const visitor of this.plain.all()) visitor.dismiss()
     })
   }
 
@@ -175,6 +178,8 @@ export class Acceptor {
       return this.owner.adoptHttp(connection, () => {
         this.dispensable.delete(visitor)
         this.notePlain(visitor, 'http')
+        // TLS may have become required while the password was checked.
+        if (this.ports.tls?.refuses(connection) === true) visitor.retire()
         return this.admitClient(visitor)
       })
     }
@@ -189,7 +194,7 @@ export class Acceptor {
         const fields = { remote: connection.remote }
         this.ports.repeatedLines.warn('connection refused: a Redis client without TLS', fields)
       }
-      connection.write(Buffer.from(isRefused ? REDIS_REFUSAL : TOO_MANY))
+      connection.write(Buffer.from(isRefused ? `-${REDIS_REFUSAL}\r\n` : TOO_MANY))
       connection.end()
       return NOBODY
     }

@@ -31,8 +31,13 @@ export interface InboundConnection {
   onClosed(error?: Error): void
   /** Sends the reason, if the protocol allows it, and closes. */
   leave(why: CassioError): void
-  /** Begins to end the connection in such a way that no request in flight is lost. */
+  /**
+   * TLS has become required, and this connection is plain. Requests in progress get their answers.
+   * New requests, and those that only wait, get an error that says how to connect.
+   */
   retire?(): void
+  /** Follows some seconds after `retire`: the connection ends even if its caller is silent. */
+  dismiss?(): void
 }
 
 export interface InboundConnectionOwner {
@@ -67,6 +72,7 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
   private readonly handshake: AcceptorHandshake
   private preambleBytes = 0
   private knowsLeaving = false
+  private knowsTls = false
   private successor: LinkOwner | undefined
   private watch: { cancel(): void }
 
@@ -111,6 +117,10 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
 
   retire(): void {
     if (this.knowsLeaving) this.link.send(MessageType.LEAVING, Buffer.alloc(0))
+  }
+
+  dismiss(): void {
+    this.leave(nativeRefusal(this.knowsTls))
   }
 
   onMessage(type: number, buffer: Buffer, from: number, to: number): void {
@@ -203,6 +213,7 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
     link.sendPacked(MessageType.WELCOME, welcome)
     const successor = this.owner.adopt(link, hello, login)
     this.knowsLeaving = hello.knowsLeaving === true
+    this.knowsTls = hello.knowsTls === true
     this.successor = successor
     link.owner = {
       onMessage: (type, buffer, from, to) => successor.onMessage(type, buffer, from, to),

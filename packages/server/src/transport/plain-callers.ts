@@ -9,8 +9,8 @@ const REPORT_MS = 3_600_000
 const REQUIRED = 'this node accepts only connections with TLS'
 
 export const REDIS_REFUSAL =
-  `-ERR CASSIO_TLS_REQUIRED ${REQUIRED}: use rediss://, or redis-cli --tls --cacert ca.crt ` +
-  '(cassio cert ca prints that file)\r\n'
+  `ERR CASSIO_TLS_REQUIRED ${REQUIRED}: use rediss://, or redis-cli --tls --cacert ca.crt ` +
+  '(cassio cert ca prints that file)'
 
 /** @param knowsCode Earlier releases would report CASSIO_TLS_REQUIRED as an unreadable error. */
 export function nativeRefusal(knowsCode: boolean): CassioError {

@@ -31,6 +31,10 @@ export class Visitor {
     this.inbound?.retire?.()
   }
 
+  dismiss(): void {
+    this.inbound?.dismiss?.()
+  }
+
   private handlers(): ConnectionHandlers {
     return {
       onData: (chunk) => {

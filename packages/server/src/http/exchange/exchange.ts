@@ -34,8 +34,10 @@ export class Exchange {
   onPermissions: (() => void) | undefined
   /** Whether the answer is a stream of events, in which problems are sent too. */
   hasEvents = false
-  /** Called when the node stops. Ends answers that would never end by themselves. */
-  onStop: () => void = () => {}
+  /** The error with which an endless answer ends after `stop`. Without one it just ends. */
+  stopProblem: HttpProblem | undefined
+  private isStopped = false
+  private onStop: (() => void) | undefined
 
   constructor(
     readonly request: HttpRequest,
@@ -110,6 +112,20 @@ export class Exchange {
   whenOver(run: () => void): void {
     if (this.isAborted) run()
     else this.onGone.push(run)
+  }
+
+  /** Calls `end` at `stop`, or now if that is past. Answers that never end need it. */
+  whenStopped(end: () => void): void {
+    if (this.isStopped) end()
+    else this.onStop = end
+  }
+
+  /** Called when the node stops, or the connection must end. Other answers are completed. */
+  stop(problem?: HttpProblem): void {
+    if (this.isStopped) return
+    this.isStopped = true
+    this.stopProblem = problem
+    this.onStop?.()
   }
 
   /** The length of the body; undefined if it is unknown because the body is sent in chunks. */

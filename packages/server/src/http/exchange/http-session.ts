@@ -3,7 +3,7 @@ import type { InboundConnection } from '../../transport/inbound-connection'
 import { type OutputBudget, type OutputHolder, OutputShare } from '../../transport/output-budget'
 import { type Progress, ProgressWatch } from '../../transport/progress-watch'
 import { CallerGone, type Exchange } from './exchange'
-import { HttpProblem, PROBLEM_TYPE, problemDocument } from './problem'
+import { HttpProblem, PROBLEM_TYPE, problemDocument, tlsRequired } from './problem'
 
 export interface HttpSessionOwner {
   readonly timers: Timers
@@ -168,8 +168,13 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder {
     this.stream.receive(chunk)
   }
 
+  /** An idle connection stays for now, and its next request is refused like any plain one. */
   retire(): void {
-    this.leave()
+    if (this.exchanges.size > 0) this.dismiss()
+  }
+
+  dismiss(): void {
+    this.end(tlsRequired())
   }
 
   onDrain(): void {
@@ -198,11 +203,16 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder {
    * themselves are ended.
    */
   leave(): void {
+    this.end()
+  }
+
+  /** @param problem For endless answers, and for a request whose headers are incomplete. */
+  private end(problem?: HttpProblem): void {
     if (this.exchanges.size > 0) {
       this.isLeaving = true
-      for (const exchange of this.exchanges) exchange.onStop()
+      for (const exchange of this.exchanges) exchange.stop(problem)
     } else if (this.stream.isAssembling) {
-      this.tell(tooSlow())
+      this.tell(problem ?? tooSlow())
     } else this.stream.end()
   }
 

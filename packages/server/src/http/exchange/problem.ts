@@ -77,6 +77,13 @@ export class HttpProblem extends Error {
   }
 }
 
+/** The answer to a request in plain text while TLS is required. */
+export function tlsRequired(): HttpProblem {
+  const advice = 'Use https. curl needs --cacert ca.crt, and cassio cert ca prints that file.'
+  const details = { code: 'CASSIO_TLS_REQUIRED', advice }
+  return new HttpProblem(403, 'this node accepts only connections with TLS', {}, details)
+}
+
 /** Converts any error to an HttpProblem. */
 export function problemOf(error: unknown): HttpProblem {
   if (error instanceof HttpProblem) return error

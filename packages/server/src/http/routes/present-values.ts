@@ -35,7 +35,7 @@ export class PresentValues {
     const ended = new Promise((resolve) => signal.addEventListener('abort', resolve))
     const mirror = this.mirrors.use(filter, signal)
     exchange.whenOver(end)
-    exchange.onStop = end
+    exchange.whenStopped(end)
     if (timeoutMs !== undefined) {
       const timer = this.node.transport.timers.after(timeoutMs, end)
       exchange.whenOver(() => timer.cancel())
@@ -44,17 +44,20 @@ export class PresentValues {
     await Promise.race([ended, mirror.ready.catch(() => {})])
     if (signal.aborted) {
       const message = 'the request has ended before all values were read'
-      throw new HttpProblem(504, message, {}, { code: 'CASSIO_TIMEOUT' })
+      throw exchange.stopProblem ?? new HttpProblem(504, message, {}, { code: 'CASSIO_TIMEOUT' })
     }
     await mirror.ready
     exchange.begin(200, terms.headers)
+    let problem: HttpProblem | undefined
     try {
       const pieces = presentStream(mirror, { line, value: json.ofField, askedMs, signal })
       for await (const text of pieces) await exchange.write(text)
     } catch (error) {
       if (error instanceof CallerGone) throw error
-      if (!signal.aborted) await exchange.write(line('error', problemDocument(problemOf(error))))
+      if (!signal.aborted) problem = problemOf(error)
     }
+    problem ??= exchange.stopProblem
+    if (problem) await exchange.write(line('error', problemDocument(problem)))
     exchange.end()
   }
 }

@@ -1,4 +1,4 @@
-import { type CassioError, parseDuration } from '@cassiopeia/protocol'
+import { CassioError, parseDuration } from '@cassiopeia/protocol'
 import type { SqlRequest } from '../../sql/node-view'
 import type { SqlService } from '../../sql/sql-service'
 import type { Encoded, Following, Question } from '../../sql/thread/messages'
@@ -102,6 +102,7 @@ export class SqlAnswers {
         stream.close()
         wake()
       })
+      exchange.whenStopped(() => onEnd(endOf(exchange.stopProblem)))
       const { tables } = request.params as { readonly tables?: unknown }
       const known = { user: exchange.login.user, name: stream.name, tables }
       if (method !== 'followTable') this.remember(id, known)
@@ -166,4 +167,10 @@ function tablesOf(text: string): Record<string, string> {
   const pairs = text.split(/,(?=\w+=)/).map((pair) => /^(\w+)=(.*)$/s.exec(pair)?.slice(1))
   if (pairs.includes(undefined)) throw invalid('table must be NAME=PREFIX, as users=user/')
   return Object.fromEntries(pairs as string[][])
+}
+
+/** The error of a stream that was stopped. Corrosion's clients show only its message. */
+function endOf(problem: HttpProblem | undefined): CassioError {
+  if (problem === undefined) return new CassioError('CASSIO_CLOSED', 'the connection ends')
+  return new CassioError('CASSIO_REFUSED', `${problem.message}. ${problem.details.advice}`)
 }

@@ -110,7 +110,7 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         watcher.close()
       }
       exchange.whenOver(end)
-      exchange.onStop = end
+      exchange.whenStopped(end)
       if (timeout !== undefined) {
         const timer = timers.after(timeout, end)
         exchange.whenOver(() => timer.cancel())
@@ -121,8 +121,8 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
       } catch (error) {
         if (error instanceof CallerGone) throw error
         // The client can continue later or at another node, so the error is sent as an event.
-        const problem = problemDocument(problemOf(error))
-        if (!isEnding) await exchange.write(writing.line('error', problem, undefined))
+        const problem = isEnding ? exchange.stopProblem : problemOf(error)
+        if (problem) await exchange.write(writing.line('error', problemDocument(problem)))
       }
       exchange.end()
     },

@@ -298,7 +298,8 @@ export async function seemsToHold(
 /**
  * Calls `find` until it finds something or the time is up: at regular intervals, and immediately
  * when one of the keys is changed through this node. It stops when the client has closed its
- * sending side, and fails when the client has lost a permission that the command needs.
+ * sending side. It fails when the client has lost a permission that the command needs, and on a
+ * plain connection when TLS becomes required.
  *
  * @param find Gets the consistency level for its reads. The first one asks a quorum, and so does
  *   one after a change, which the nearest replica may not have yet. Most others ask only that one.
@@ -319,9 +320,12 @@ export async function waitUntil(
     if (first !== undefined || session.isExecuting) return first ?? NO_ARRAY
     isBlocked = true
     waiters.clients += 1
-    for (let look = 1; !session.hasArrived; look += 1) {
+    for (let look = 1; ; look += 1) {
+      // No read is in progress here, so this error means that nothing was taken.
+      const { tlsRefusal } = session
+      if (tlsRefusal !== undefined) throw tlsRefusal
       const leftMs = untilMs - node.nowMs()
-      if (leftMs <= 0) break
+      if (session.hasArrived || leftMs <= 0) break
       // Redis does the same: the clients then connect to another node and wait there.
       if (node.isStopping) session.drop()
       const hasChanged = !node.isStopping && (await waiter.wait(Math.min(leftMs, LOOK_EVERY_MS)))
