@@ -3,7 +3,6 @@ import {
   type AccessEdit,
   CassioError,
   type ClusterMap,
-  type ControlMethod,
   type EditId,
   encodeClusterMap,
   type JoinParams,
@@ -31,6 +30,7 @@ import type { DamageWatch } from './damage-watch'
 import { DamagedReplicas } from './damaged-replicas'
 import { isFulfilled } from './fulfilled'
 import { joinedMap } from './join'
+import { BAD_REPORT, LEADER, type Leader, type LeaderMethod } from './leader-calls'
 import { MoveWatch } from './move-watch'
 import { cancelChange, type PlanFacts, planChange } from './plan'
 import { readRequest } from './plan-input'
@@ -39,19 +39,11 @@ import { Recovery } from './recovery'
 
 /** A voter that has been silent for this long is replaced by another member. */
 const VOTER_SILENCE_MS = 300_000
-const CALL_TIMEOUT_MS = 10_000
 const RETRY_MS = 300
 /** A call is forwarded to the leader, and once more if the leader has changed meanwhile. */
 const HOPS_MAX = 2
 /** A change that conflicts with another one is computed again, at most this many times. */
 const ATTEMPTS = 20
-
-const METHODS = ['members', 'join', 'move-report', 'move-damage', 'access'] as const
-export type MembersMethod = (typeof METHODS)[number]
-
-export function isMembersMethod(method: string): method is MembersMethod {
-  return (METHODS as readonly string[]).includes(method)
-}
 
 export interface MembersServiceParts {
   readonly settings: NodeSettings
@@ -124,7 +116,7 @@ export class MembersService {
 
   /** @param from The id of the node that asks; empty for a client. */
   async answer(
-    method: MembersMethod,
+    method: LeaderMethod,
     params: unknown,
     from: string,
     deadlineMs: number,
@@ -198,13 +190,13 @@ export class MembersService {
     void this.rebalance()
   }
 
-  private async toLeader(method: MembersMethod, params: unknown, passed: Passed): Promise<unknown> {
+  private async toLeader(method: LeaderMethod, params: unknown, passed: Passed): Promise<unknown> {
     const { membership, calls, identity } = this.parts
     const { view, changes } = membership
     if (view === undefined) throw membership.notFormed()
     // The leader first checks whether the change has been made already.
     const given = passed.isUnclear ? { ...(params as object), isRepeat: true } : params
-    if (changes.authority.isLeader) return this.carryOut(method, given, passed.from)
+    if (changes.authority.isLeader) return LEADER.answer(this.leaderFor(passed.from), method, given)
     if (passed.hops >= HOPS_MAX) throw this.withoutLeader(view)
     const { leader } = changes.authority
     const voters = votersOf(view.map)
@@ -214,7 +206,7 @@ export class MembersService {
       const peer = membership.peerOf(id)
       if (id === identity.nodeId || peer?.open !== true) continue
       try {
-        return await calls.call(peer, method satisfies ControlMethod, told, CALL_TIMEOUT_MS)
+        return await LEADER.remote(calls, peer)[method](told as never)
       } catch (error) {
         const { code, applied } = error as CassioError
         const isElsewhere = code === 'CASSIO_UNAVAILABLE' || code === 'CASSIO_CONNECTION'
@@ -240,22 +232,24 @@ export class MembersService {
     return new CassioError('CASSIO_UNAVAILABLE', message, { applied })
   }
 
-  private carryOut(method: MembersMethod, params: unknown, from: string): Promise<unknown> {
-    if (method === 'join') return this.join(params as JoinParams)
-    if (method === 'members') return this.members(params as MembersParams)
-    if (method === 'access') return this.access(params as AccessEdit<Hashed> & EditId)
-    return this.onReport(method, from, params as MoveReport)
+  /** This node as the leader, for a call of the node `from`. */
+  private leaderFor(from: string): Leader {
+    return {
+      members: (call) => this.members(call),
+      join: (call) => this.join(call),
+      access: (call) => this.access(call),
+      'move-report': (call) => this.onReport(this.rebalancer, from, call),
+      'move-damage': (call) => this.onReport(this.damaged, from, call),
+    }
   }
 
-  private async onReport(method: MembersMethod, from: string, report: MoveReport): Promise<null> {
+  private async onReport(
+    to: Rebalancer | DamagedReplicas,
+    from: string,
+    report: MoveReport,
+  ): Promise<null> {
     const seat = this.parts.membership.view!.seatOf(from)
-    const isSound = Array.isArray(report?.partitions) && Array.isArray(report.versions)
-    if (seat < 0 || !isSound)
-      throw new CassioError(
-        'CASSIO_INVALID',
-        'the report is malformed, or its sender is not a member',
-      )
-    const to = method === 'move-damage' ? this.damaged : this.rebalancer
+    if (seat < 0) throw new CassioError('CASSIO_INVALID', BAD_REPORT)
     to.onReport(seat, report)
     void this.rebalance()
     return null
@@ -273,7 +267,6 @@ export class MembersService {
     return encodeClusterMap(map)
   }
 
-  /** Changes users, revoked tokens or the TLS mode. */
   private async access(edit: AccessEdit<Hashed> & EditId): Promise<Decided> {
     let changed = 0
     const { epoch } = await this.change((map, view) => {

@@ -20,11 +20,8 @@ import { Scanner } from '../coordinator/scanner'
 import type { NodeContext } from '../keyspace/node-context'
 import { readOnlyError } from '../keyspace/read-only'
 import { isLeaseMethod, type Leases } from '../leases/leases'
-import {
-  isMembersMethod,
-  type MembersMethod,
-  type MembersService,
-} from '../members/members-service'
+import { isLeaderMethod, type LeaderMethod } from '../members/leader-calls'
+import type { MembersService } from '../members/members-service'
 import { checkNames } from '../native/check-names'
 import { answerSerial, type SerialTerms } from '../native/serial-call'
 import { touch } from '../native/touch'
@@ -44,6 +41,7 @@ import type { Membership } from '../topology/membership'
 import { checkReplicas } from '../topology/peer-interface'
 import type { TransactionCoordinator } from '../transactions/transaction-coordinator'
 import type { PeerCalls } from '../transport/peer-calls'
+import { WATCH_PEERS } from '../watch/watch-calls'
 
 export interface NodeCallsParts {
   readonly membership: Membership
@@ -98,7 +96,7 @@ export class NodeCalls {
     }
     const ofAccess = accessCalls.ofClient(method, params, deadlineMs, login)
     if (ofAccess !== undefined) return ofAccess
-    if (method === 'repair' || isMembersMethod(method)) {
+    if (method === 'repair' || isLeaderMethod(method)) {
       const answer = this.administer(method, params, deadlineMs)
       const change = describeChange(method, params)
       return change === undefined ? answer : audited(login, change, answer)
@@ -115,7 +113,7 @@ export class NodeCalls {
   }
 
   private async administer(
-    method: MembersMethod | 'repair',
+    method: LeaderMethod | 'repair',
     params: unknown,
     deadlineMs: number,
   ): Promise<unknown> {
@@ -220,13 +218,13 @@ export class NodeCalls {
     const { store, repair, members, serial, node, redis } = this.parts
     if (method === 'serial') return this.serial(params, deadlineMs, false)
     if (method === 'transaction') return this.transaction(params, deadlineMs, false)
-    if (method === 'changes') return node.watches.changes(params)
+    if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches, method, params)
     if (method === 'traffic') return node.reports.traffic()
     if (method === 'hot-keys') return node.reports.hotKeys()
     if (method === 'publish') return this.publish(params)
     if (method === 'subscribers') return this.subscribers(params)
     if (method === 'resp') return carryOutPassed(redis, params, deadlineMs)
-    if (isMembersMethod(method)) return members.answer(method, params, from, 0)
+    if (isLeaderMethod(method)) return members.answer(method, params, from, 0)
     if (method === 'serial-many') {
       return serveTogether(params, (each, given) => this.ofPeer(from, each, given, deadlineMs))
     }

@@ -13,7 +13,7 @@ import {
   STAMP_MS_MAX,
 } from '@cassiopeia/protocol'
 import { DIGEST_BYTES, DIGEST_LEAVES } from '@cassiopeia/storage'
-import { type Fields, PeerInterface } from '../topology/peer-interface'
+import { type Fields, fieldsOf, PeerInterface } from '../topology/peer-interface'
 import type { PeerLink } from '../transport/peer-link'
 import type { RepairPeer } from './repair-peer'
 
@@ -92,13 +92,11 @@ export const REPAIR = new PeerInterface<RepairPeer>(
       method: 'repair-commit',
       timeoutMs: QUICK_MS,
       isCall: (call) => hasLimits(call) && isRising(call),
-      isAnswer: () => true,
     },
     mark: {
       method: 'repair-mark',
       timeoutMs: QUICK_MS,
       isCall: (call) => hasLimits(call) && isRising(call),
-      isAnswer: () => true,
       anyEpoch: true,
     },
     promises: {
@@ -112,7 +110,6 @@ export const REPAIR = new PeerInterface<RepairPeer>(
       method: 'repair-promise',
       timeoutMs: QUICK_MS,
       isCall: (call) => hasLimits(call) && isListOf(call.promises, isPromise),
-      isAnswer: () => true,
       earlier: { isEarlier: lacksPromises, answer: undefined },
     },
     sums: {
@@ -133,10 +130,6 @@ export const REPAIR = new PeerInterface<RepairPeer>(
   },
   'the repair request is malformed',
 )
-
-function fieldsOf<Answer>(answer: unknown): Partial<Answer> {
-  return typeof answer === 'object' && answer !== null ? answer : {}
-}
 
 function isRising({ partitions }: Fields): boolean {
   return (

@@ -10,11 +10,14 @@ export type Fields = Readonly<Record<string, unknown>>
 export interface PeerMethod<Call, Answer> {
   /** Its name in messages. */
   readonly method: ControlMethod
-  readonly timeoutMs: number
-  /** Checks another node's call. The partitions in it have been checked before. */
-  readonly isCall: (call: Fields) => boolean
-  /** Checks another node's answer. */
-  readonly isAnswer: (answer: unknown, call: Call) => boolean
+  readonly timeoutMs: number | ((call: Call) => number)
+  /**
+   * Checks another node's call. The partitions in it have been checked before. Absent if the method
+   * checks its own parameters, so that its error can name the mistake.
+   */
+  readonly isCall?: (call: Fields) => boolean
+  /** Checks another node's answer. Absent if the answer has no content. */
+  readonly isAnswer?: (answer: unknown, call: Call) => boolean
   /** Nodes of earlier versions are not asked. `answer` is used instead. */
   readonly earlier?: {
     readonly isEarlier: (peer: PeerLink | undefined) => boolean
@@ -41,9 +44,11 @@ type Serve = (call: unknown) => Promise<unknown>
 type Methods = Readonly<Record<string, Serve>>
 
 /**
- * An interface by which nodes work together on partitions. A table defines its methods once. It is
- * the source of the calls to another node (`remote`), of this node as its own peer (`current`), and
- * of the answers to other nodes (`serve`).
+ * An interface between nodes. A table defines its methods once. The calls to another node
+ * (`remote`) and the answers to other nodes (`answer`) are derived from it.
+ *
+ * Calls about partitions also need a guard against stale maps: `current` is this node as its own
+ * peer, and `serve` answers only for partitions that this node holds.
  */
 export class PeerInterface<Peer extends object> {
   /** By the names in messages. */
@@ -60,7 +65,7 @@ export class PeerInterface<Peer extends object> {
   /** @param malformed The error message for malformed requests. */
   constructor(
     private readonly methods: PeerMethods<Peer>,
-    private readonly malformed: string,
+    private readonly malformed = 'the call is malformed',
   ) {
     // The classes are created once, because every atomic operation creates objects of them.
     class Remote {
@@ -109,8 +114,23 @@ export class PeerInterface<Peer extends object> {
     return new this.Current(own, view)
   }
 
+  /** Whether a method, by its name in messages, belongs to this interface. */
+  has(method: string): boolean {
+    return this.names.has(method)
+  }
+
   /**
-   * Answers another node's call.
+   * Checks a call, and passes it to `own`.
+   * @returns undefined if the method does not belong to this interface.
+   * @throws CassioError CASSIO_INVALID, and the errors of `own`.
+   */
+  answer(own: Peer, method: string, params: unknown): Promise<unknown> | undefined {
+    const name = this.names.get(method)
+    return name === undefined ? undefined : this.checkAndRun(own, name, params)
+  }
+
+  /**
+   * Like `answer`, for a call about partitions.
    * @param holds Whether this node holds a partition, or is written to for it.
    * @returns undefined if the method does not belong to this interface.
    * @throws CassioError CASSIO_INVALID, and the errors of `own`.
@@ -123,18 +143,29 @@ export class PeerInterface<Peer extends object> {
   ): Promise<unknown> | undefined {
     const name = this.names.get(method)
     if (name === undefined) return undefined
-    const call = (typeof params === 'object' && params !== null ? params : {}) as Fields
+    const call = fieldsOf<Fields>(params)
     const isHeld = (each: unknown) => Number.isInteger(each) && holds(each as number)
     const { partition, partitions } = call
     const areHeld =
       partitions === undefined
         ? isHeld(partition)
         : Array.isArray(partitions) && partitions.length > 0 && partitions.every(isHeld)
-    if (!areHeld || !this.methods[name as keyof Peer].isCall(call)) {
+    if (!areHeld) throw new CassioError('CASSIO_INVALID', this.malformed)
+    return this.checkAndRun(own, name, call)
+  }
+
+  private checkAndRun(own: Peer, name: string, params: unknown): Promise<unknown> {
+    const { isCall } = this.methods[name as keyof Peer]
+    if (isCall !== undefined && !isCall(fieldsOf<Fields>(params))) {
       throw new CassioError('CASSIO_INVALID', this.malformed)
     }
-    return (own as Methods)[name]!(call)
+    return (own as Methods)[name]!(params)
   }
+}
+
+/** The fields of an unchecked call or answer. A value that is not an object has none. */
+export function fieldsOf<Shape>(value: unknown): Partial<Shape> {
+  return typeof value === 'object' && value !== null ? value : {}
 }
 
 /** @throws CassioError CASSIO_STALE_MAP if a partition's replicas have changed since the epoch. */
@@ -160,7 +191,8 @@ async function ask(
   call: unknown,
 ): Promise<unknown> {
   if (earlier?.isEarlier(peer) === true) return earlier.answer
-  const answer = await calls.call(peer, method, call, timeoutMs)
-  if (isAnswer(answer, call)) return answer
+  const limitMs = typeof timeoutMs === 'number' ? timeoutMs : timeoutMs(call)
+  const answer = await calls.call(peer, method, call, limitMs)
+  if (isAnswer === undefined || isAnswer(answer, call)) return answer
   throw new CassioError('CASSIO_PROTOCOL', `${peer?.name}: its answer is malformed`)
 }

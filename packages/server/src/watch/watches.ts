@@ -15,10 +15,9 @@ import { encodeCursor, readCursor, type WatchCursor, withWholeIds } from './curs
 import { ExpiryFeed } from './expiry-feed'
 import { Feed, type FeedPorts } from './feed'
 import { filterName, type KeyFilter, readableFilter, readFilter } from './filter'
+import { WATCH_PEERS, type WatchPeer } from './watch-calls'
 import { type WatchBatch, Watcher } from './watcher'
 
-/** An answer may take this much longer than the time that its sender waits for changes. */
-const GRACE_MS = 2_000
 /** The limit for feeds of all kinds. Each one asks all members. */
 const FEEDS_MAX = 4_096
 const WAIT_MS_MAX = 30_000
@@ -40,7 +39,7 @@ interface Session {
 }
 
 /** All watches through this node, by the native protocol and by HTTP. */
-export class Watches {
+export class Watches implements WatchPeer {
   /** The feeds that new watchers join, by the names of their filters. */
   private readonly shared = new Map<string, Feed>()
   private readonly feeds = new Set<Feed>()
@@ -315,13 +314,10 @@ export class Watches {
     }
   }
 
-  private async ask(seat: number, params: ChangesParams): Promise<ChangesAnswer> {
+  private ask(seat: number, params: ChangesParams): Promise<ChangesAnswer> {
     const view = this.ports.view()!
-    if (seat === view.ownIndex) return this.changes(params)
-    const peer = view.peers[seat]
-    if (peer === undefined) throw new CassioError('CASSIO_CONNECTION', 'the node cannot be reached')
-    const timeoutMs = params.waitMs + GRACE_MS
-    return (await this.calls.call(peer, 'changes', params, timeoutMs)) as ChangesAnswer
+    const peer = seat === view.ownIndex ? this : WATCH_PEERS.remote(this.calls, view.peers[seat])
+    return peer.changes(params)
   }
 }
 

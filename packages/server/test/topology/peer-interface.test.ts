@@ -1,9 +1,11 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { type CassioError, NO_STAMP } from '@cassiopeia/protocol'
+import { LEADER } from '../../src/members/leader-calls'
 import { SERIAL_PEERS } from '../../src/paxos/serial-calls'
 import { REPAIR } from '../../src/repair/repair-calls'
 import type { ClusterView } from '../../src/topology/cluster-view'
 import type { PeerLink } from '../../src/transport/peer-link'
+import { WATCH_PEERS } from '../../src/watch/watch-calls'
 
 const SEED = Number(process.env.CASSIO_SEED ?? 1)
 const LINK = { name: 'a:1', open: true, movesPromises: true, takesDifferences: true }
@@ -16,6 +18,8 @@ const REPAIR_METHODS = [
 const INTERFACES = [
   ['repair', REPAIR, REPAIR_METHODS],
   ['serial', SERIAL_PEERS, ['prepare', 'accept', 'acceptChange', 'look']],
+  ['leader', LEADER, ['members', 'join', 'access', 'move-report', 'move-damage']],
+  ['watch', WATCH_PEERS, ['changes']],
 ] as const
 
 type Methods = Record<string, (call: unknown) => Promise<unknown>>
@@ -92,4 +96,21 @@ test('calls between nodes: this node has other replicas for a partition by now: 
   await expect(peer.look({ ...call, partition: 1 })).rejects.toMatchObject({
     code: 'CASSIO_STALE_MAP',
   })
+})
+
+test('calls between nodes: a report without versions: is refused before the leader sees it', async () => {
+  const own = { 'move-report': jest.fn(async () => null) }
+  const answer = (params: unknown) => LEADER.answer(own as never, 'move-report', params)
+  expect(() => answer({ partitions: [1] })).toThrow('the report is malformed')
+  expect(() => answer(null)).toThrow('the report is malformed')
+  expect(own['move-report']).not.toHaveBeenCalled()
+  await expect(answer({ partitions: [1], versions: [2] })).resolves.toBeNull()
+})
+
+test('calls between nodes: a call for changes: times out only after the wait that it asks for', async () => {
+  const call = jest.fn(async () => ({}))
+  const params = { filter: { expired: true }, waitMs: 5_000 } as const
+  const answer = WATCH_PEERS.remote({ call }, LATEST).changes(params)
+  await expect(answer).rejects.toMatchObject({ code: 'CASSIO_PROTOCOL' })
+  expect(call).toHaveBeenCalledWith(LATEST, 'changes', params, 7_000)
 })

@@ -1,0 +1,61 @@
+import type {
+  AccessEdit,
+  EditId,
+  JoinParams,
+  MembersAnswer,
+  MembersParams,
+  MoveReport,
+} from '@cassiopeia/protocol'
+import type { Decided } from '../access/access-calls'
+import type { Hashed } from '../access/edit-access'
+import { type Fields, fieldsOf, PeerInterface } from '../topology/peer-interface'
+
+/**
+ * What the leader of the voters does for other nodes. The methods have their names on the wire,
+ * because nodes forward calls by these names.
+ */
+export interface Leader {
+  members(call: MembersParams): Promise<MembersAnswer>
+  /** @returns the encoded cluster map, which has the node as a member. */
+  join(call: JoinParams): Promise<Buffer>
+  /** Changes users, revoked tokens or the TLS mode. */
+  access(call: AccessEdit<Hashed> & EditId): Promise<Decided>
+  /** These rows are ready for their next stage. */
+  'move-report'(call: MoveReport): Promise<null>
+  /** The sender has lost data of these partitions. */
+  'move-damage'(call: MoveReport): Promise<null>
+}
+
+export type LeaderMethod = keyof Leader
+
+export const BAD_REPORT = 'the report is malformed, or its sender is not a member'
+
+const TIMEOUT_MS = 10_000
+
+/** The calls that any node accepts and forwards to the leader of the voters. */
+export const LEADER = new PeerInterface<Leader>(
+  {
+    members: { method: 'members', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
+    join: {
+      method: 'join',
+      timeoutMs: TIMEOUT_MS,
+      isAnswer: (answer) => answer instanceof Uint8Array,
+    },
+    access: { method: 'access', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
+    'move-report': { method: 'move-report', timeoutMs: TIMEOUT_MS, isCall: isReport },
+    'move-damage': { method: 'move-damage', timeoutMs: TIMEOUT_MS, isCall: isReport },
+  },
+  BAD_REPORT,
+)
+
+export function isLeaderMethod(method: string): method is LeaderMethod {
+  return LEADER.has(method)
+}
+
+function isReport({ partitions, versions }: Fields): boolean {
+  return Array.isArray(partitions) && Array.isArray(versions)
+}
+
+function hasEpoch(answer: unknown): boolean {
+  return Number.isSafeInteger(fieldsOf<MembersAnswer>(answer).epoch)
+}

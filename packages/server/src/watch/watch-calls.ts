@@ -1,0 +1,22 @@
+import type { ChangesAnswer, ChangesParams } from '@cassiopeia/protocol'
+import { fieldsOf, PeerInterface } from '../topology/peer-interface'
+
+/** A member whose changes a feed follows. */
+export interface WatchPeer {
+  changes(call: ChangesParams): Promise<ChangesAnswer>
+}
+
+/** A call times out this long after the end of the wait that it has asked for. */
+const GRACE_MS = 2_000
+
+/** The calls by which feeds follow the journals of all members. */
+export const WATCH_PEERS = new PeerInterface<WatchPeer>({
+  changes: {
+    method: 'changes',
+    timeoutMs: ({ waitMs }) => waitMs + GRACE_MS,
+    isAnswer: (answer) => {
+      const { next, cells, marks } = fieldsOf<ChangesAnswer>(answer)
+      return next !== undefined && cells instanceof Uint8Array && marks instanceof Uint8Array
+    },
+  },
+})
