@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { FIRST_SEED, findInClusters } from './planted/find'
 import { type ClusterBug, isClusterBug } from './planted/planted-bug'
 import { PLANTED_BUGS } from './planted-bugs'
@@ -21,6 +23,12 @@ describe('simulation: planted bugs are found', () => {
 
   test('simulation: planted bugs have names of their own', () => {
     expect(new Set(PLANTED_BUGS.map(({ name }) => name)).size).toBe(PLANTED_BUGS.length)
+  })
+
+  test('simulation: the test files that must find planted bugs exist', () => {
+    const suites = PLANTED_BUGS.flatMap((bug) => (isClusterBug(bug) ? [] : bug.suites))
+    const exists = (suite: string) => existsSync(join(__dirname, '../..', `${suite}.test.ts`))
+    expect(suites.filter((suite) => !exists(suite))).toEqual([])
   })
 
   test('simulation: every planted bug can be planted, and taken out again', () => {

@@ -62,7 +62,7 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     // Seeds show it too seldom: it must fall between the two halves of a round.
     rig: 'tests',
     name: 'hints and repair ignore promises',
-    suites: ['packages/server/test/serial/promised'],
+    suites: ['packages/server/test/paxos/promised'],
     plant: () =>
       replace(
         LocalReplica,
@@ -83,7 +83,7 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     // A whole cluster shows it too seldom: clocks must differ by more than a move takes.
     rig: 'tests',
     name: 'promises stay behind when replicas change',
-    suites: ['packages/server/test/serial/moved-promises'],
+    suites: ['packages/server/test/paxos/moved-promises'],
     plant: () => replace(MovedPromises, 'handOver', () => async () => {}),
   },
   {

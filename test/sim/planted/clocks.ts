@@ -48,10 +48,7 @@ export const CLOCK_BUGS: readonly PlantedBug[] = [
     // No clock of the simulation is as far ahead as nodes tolerate, ten seconds.
     rig: 'tests',
     name: 'stamps far ahead of the clock are accepted',
-    suites: [
-      'packages/server/test/coordinator/hybrid-clock',
-      'packages/server/test/node/wrong-clock',
-    ],
+    suites: ['packages/server/test/clock/hybrid-clock', 'packages/server/test/node/wrong-clock'],
     plant: () => replace(HybridClock, 'isTooFarAhead', () => () => false),
   },
   {

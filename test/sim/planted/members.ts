@@ -11,7 +11,7 @@ import { MapKeeper } from '../../../packages/server/src/topology/map-keeper'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
 import { LOST, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
-const DELETES = ['packages/server/test/moving/deletes']
+const DELETES = ['packages/server/test/streaming/deletes']
 
 /** Bugs in what happens while members change. */
 export const MEMBER_BUGS: readonly PlantedBug[] = [
@@ -43,7 +43,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     // Seeds show it too seldom: what it has acknowledged is compared before the others go without it.
     rig: 'tests',
     name: 'a newcomer counts for writes while it still copies',
-    suites: ['packages/server/test/moving/mover'],
+    suites: ['packages/server/test/streaming/mover'],
     tests: 'does not stand in',
     plant: () =>
       replace(
@@ -60,7 +60,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
     name: 'the answer of a newcomer’s own disk counts for a holder',
-    suites: ['packages/server/test/moving/mover'],
+    suites: ['packages/server/test/streaming/mover'],
     tests: 'does not stand in',
     plant: () => replaceGetter(Operation, 'ownReplica', () => () => 0),
   },
