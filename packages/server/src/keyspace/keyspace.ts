@@ -110,7 +110,7 @@ export class Keyspace {
     this.maxValueBytes = settings.maxValueBytes
     const bytesMax = Math.min(CHANGE_BYTES_MAX, settings.operationsMax * SMALLEST_BYTES)
     this.budget = new RequestBudget(bytesMax, timers, () => time.refresh())
-    this.values = new ValueBudget(outputBudget, timers)
+    this.values = new ValueBudget(outputBudget, timers, () => time.refresh())
   }
 
   /**
@@ -235,7 +235,7 @@ export class Keyspace {
     const act = (standing: Standing, stamp: StampText) => perform(command, standing, stamp)
     const run = () => shared.serial!.runUnlessIdle(key, act, deadlineMs) as Promise<SerialAnswer>
     return this.withinBudget(cellBytes(key.length, bytes.length), deadlineMs, () =>
-      this.values.hold(() => shared.times.watch(Verb.atomic, SERIAL, key, run)),
+      this.values.hold(() => shared.times.watch(Verb.atomic, SERIAL, key, run), deadlineMs),
     )
   }
 

@@ -1,4 +1,5 @@
-import type { Timers } from '@cassiopeia/env'
+import type { Timer, Timers } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
 import { type OutputBudget, type OutputHolder, OutputShare } from '../transport/output-budget'
 
 /** Values up to this size are not counted. */
@@ -20,13 +21,15 @@ export class ValueBudget implements OutputHolder {
   /** There is no client behind this that could be slow to read. */
   readonly connection = { bufferedBytes: 0, sentBytes: 0 }
   private readonly share: OutputShare
-  private readonly waiting: (() => void)[] = []
+  private readonly waiting = new Set<() => void>()
   private usualBytes = 0
   private heldBytes = 0
 
   constructor(
     private readonly budget: OutputBudget,
     private readonly timers: Timers,
+    /** Reads the monotonic clock. */
+    private readonly nowMs: () => number,
   ) {
     this.share = new OutputShare(budget, this, Number.POSITIVE_INFINITY)
   }
@@ -35,16 +38,30 @@ export class ValueBudget implements OutputHolder {
    * Whether reads are waiting. Then commands that already hold a value should not begin more reads.
    */
   get isShort(): boolean {
-    return this.waiting.length > 0
+    return this.waiting.size > 0
   }
 
-  /** Runs `read`, as soon as there is memory for the value that it may find. */
-  hold<Found>(read: () => Promise<Found>): Promise<Found> {
+  /**
+   * Runs `read`, as soon as there is memory for the value that it may find.
+   * @throws CassioError CASSIO_TIMEOUT if there is none before `untilMs`; the errors of `read`.
+   */
+  hold<Found>(read: () => Promise<Found>, untilMs?: number): Promise<Found> {
     const bytes = this.usualBytes > SMALL_BYTES ? this.usualBytes : 0
     if (bytes === 0) return read()
-    if (this.waiting.length === 0 && this.admitsNext()) return this.run(read, bytes)
-    return new Promise((resolve) => {
-      this.waiting.push(() => resolve(this.run(read, bytes)))
+    if (this.waiting.size === 0 && this.admitsNext()) return this.run(read, bytes)
+    return new Promise((resolve, reject) => {
+      let timer: Timer | undefined
+      const begin = () => {
+        timer?.cancel()
+        resolve(this.run(read, bytes))
+      }
+      this.waiting.add(begin)
+      if (untilMs === undefined) return
+      timer = this.timers.after(Math.max(0, untilMs - this.nowMs()), () => {
+        this.waiting.delete(begin)
+        const message = 'no memory for the answer became free in time'
+        reject(new CassioError('CASSIO_TIMEOUT', message, { applied: 'none' }))
+      })
     })
   }
 
@@ -60,7 +77,11 @@ export class ValueBudget implements OutputHolder {
   }
 
   goOn(): void {
-    while (this.waiting.length > 0 && this.admitsNext()) this.waiting.shift()!()
+    while (this.waiting.size > 0 && this.admitsNext()) {
+      const [begin] = this.waiting
+      this.waiting.delete(begin!)
+      begin!()
+    }
   }
 
   onStalled(): void {}

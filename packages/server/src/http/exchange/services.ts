@@ -7,6 +7,10 @@ import { decodePercent, type Parameter } from './parameters'
 /**
  * All bodies that are being received have at most this many bytes: a quarter of the limit for
  * clients' requests.
+ *
+ * Bodies cannot count against the keyspace's budget for changes. A body holds its memory for as
+ * long as its client takes to send it, so a few slow uploads would stop all writes of the node,
+ * also those by Redis. The waits for both budgets come out of the request's one timeout.
  */
 const BODY_BYTES_MAX = 64 * 1024 * 1024
 /** How long a body waits for memory before it is refused. */
