@@ -103,6 +103,7 @@ const PURE = [
   'packages/sql/src/schema/plan-schema.ts',
   'packages/sql/src/tokens.ts',
   'packages/sql/src/view/hold-back.ts',
+  'packages/storage/src/batch-reader.ts',
   'packages/storage/src/memtable',
   'packages/storage/src/commit-log/format.ts',
   'packages/storage/src/compaction',

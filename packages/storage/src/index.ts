@@ -5,6 +5,7 @@
  * - `store` is the contract that servers use; `engine/` implements it.
  * - `key-value/` is the API for programs that embed the store.
  * - `commit-log/` makes writes durable.
+ * - `batch-reader` finds the intact batches of an append-only file, such as the log.
  * - `memtable/` holds the newest cells, `table/` all others, in sorted files.
  * - `delete-log/` decides when a tombstone may be purged.
  * - `merge/` merges sorted cells, `compaction/` picks the tables to merge, `jobs/` runs that work
@@ -16,6 +17,7 @@
  */
 
 export { CassioError, ERROR_CODES, type ErrorCode } from '@cassiopeia/protocol'
+export { type BatchFraming, BatchReader } from './batch-reader'
 export { NEVER_PROVEN, PROVEN_ALONE, type TombstoneProof } from './delete-log/tombstone-proof'
 export {
   DIGEST_BYTES,

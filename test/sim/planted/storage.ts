@@ -1,10 +1,7 @@
 import type { Disk } from '../../../packages/env/src'
 import { SimDisk } from '../../../packages/env/src/sim/sim-disk'
 import { crc32 } from '../../../packages/protocol/src'
-import {
-  BATCH_HEADER_BYTES,
-  decodeBatchHeader,
-} from '../../../packages/storage/src/commit-log/format'
+import { BATCH_HEADER_BYTES, LOG_FRAMING } from '../../../packages/storage/src/commit-log/format'
 import { SegmentReader } from '../../../packages/storage/src/commit-log/reader'
 import { LogReplay } from '../../../packages/storage/src/commit-log/replay'
 import { Segment } from '../../../packages/storage/src/commit-log/segment'
@@ -27,11 +24,6 @@ import { KeyFilter } from '../../../packages/storage/src/table/filter'
 import { OpenedBlock } from '../../../packages/storage/src/table/table-file'
 import type { CellLocation } from '../../../packages/storage/src/values/reference'
 import { LOST, type PlantedBug, replace, replaceStatic } from './planted-bug'
-
-interface Window {
-  readonly bytes: Buffer
-  readonly offset: number
-}
 
 const FILTER_HEADER_BYTES = 8
 const PAGE_MASK = (1 << PAGE_BITS) - 1
@@ -159,18 +151,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     name: 'a batch of the log counts whatever its checksum says',
     suites: storageTests('lockstep', 'crash', 'recovery', 'bit-flip'),
     tests: 'crash|torn|log',
-    plant: () =>
-      replace(
-        SegmentReader,
-        'look',
-        (look) =>
-          function (this: SegmentReader, offset: number) {
-            const batch = look.call(this, offset)
-            if (batch !== 'the batch fails its checksum') return batch
-            const { bytes, offset: from } = (this as unknown as { window: Window }).window
-            return decodeBatchHeader(bytes, offset - from, offset)
-          },
-      ),
+    plant: () => replaceStatic(LOG_FRAMING, 'verify', () => () => undefined),
   },
   {
     rig: 'engine',

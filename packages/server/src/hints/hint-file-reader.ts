@@ -1,18 +1,16 @@
 import type { Disk, DiskFile } from '@cassiopeia/env'
+import { BatchReader } from '@cassiopeia/storage'
 import {
   BATCH_HEADER_BYTES,
-  BATCH_HINT_BYTES_MAX,
-  BATCH_MAGIC_BYTES,
-  batchFault,
-  decodeBatchHeader,
   FILE_HEADER_BYTES,
+  HINT_FRAMING,
+  type HintBatchHeader,
 } from './hint-format'
 import type { HintLedger } from './hint-ledger'
 import type { HintFile } from './hint-log'
 
 /** Bytes in one read, unless a batch is larger. */
 const READ_BYTES = 256 * 1024
-const NO_BYTES = Buffer.alloc(0)
 
 /** An intact batch in memory. Its hints are `buffer[from..to)`. */
 export interface HintBatch {
@@ -29,9 +27,7 @@ export interface HintBatch {
  * reported once for each damaged section. Reading continues at the next intact batch.
  */
 export class HintFileReader {
-  private bytes = NO_BYTES
-  /** The offset of `bytes` in the file. */
-  private bytesAt = 0
+  private readonly batches: BatchReader<HintBatchHeader>
   /** How many bytes the next step needs from `position` on. */
   private wanted = BATCH_HEADER_BYTES
   /** Whether `position` is within a damaged section. */
@@ -46,7 +42,9 @@ export class HintFileReader {
     readonly file: HintFile,
     private readonly ledger: HintLedger,
     private position = FILE_HEADER_BYTES,
-  ) {}
+  ) {
+    this.batches = new BatchReader(HINT_FRAMING, file.seed)
+  }
 
   /** The offset of the next batch. */
   get nextPosition(): number {
@@ -64,9 +62,13 @@ export class HintFileReader {
    */
   take(): HintBatch | undefined {
     while (!this.isAtEnd) {
-      const batch = this.decode()
-      if (typeof batch !== 'string') return batch
-      this.passOver(batch)
+      const found = this.batches.look(this.position, this.end)
+      if (typeof found === 'object') return this.accept(found)
+      if (typeof found === 'number') {
+        this.wanted = found
+        break
+      }
+      this.passOver(found)
     }
     return undefined
   }
@@ -77,10 +79,10 @@ export class HintFileReader {
     const size = Math.min(Math.max(READ_BYTES, this.wanted), this.end - position)
     if (size <= 0) return
     const handle = await this.opened()
+    // Hints that are being sent still refer to the previous window, so its memory is not reused.
     const target = Buffer.allocUnsafeSlow(size)
     const got = await handle.read(target, position)
-    this.bytes = target.subarray(0, got)
-    this.bytesAt = position
+    this.batches.show(position, target.subarray(0, got))
     if (got === size) return
     this.cutAt = position + got
     this.tell('the file is shorter than it was')
@@ -89,7 +91,7 @@ export class HintFileReader {
   /** Skips everything that is written, because it cannot be read. */
   giveUp(reason: string): void {
     this.position = this.end
-    this.bytes = NO_BYTES
+    this.batches.clear()
     this.isSearching = false
     this.tell(reason)
   }
@@ -97,7 +99,7 @@ export class HintFileReader {
   /** Never rejects. */
   async close(): Promise<void> {
     this.isClosed = true
-    this.bytes = NO_BYTES
+    this.batches.clear()
     const { handle } = this
     this.handle = undefined
     await handle?.close().catch(() => {})
@@ -115,48 +117,20 @@ export class HintFileReader {
     return handle
   }
 
-  /**
-   * @returns the batch at `position`; undefined if it is not in memory; or what is wrong with it,
-   * in words.
-   */
-  private decode(): HintBatch | undefined | string {
-    const { position } = this
-    const left = this.end - position
-    if (left < BATCH_HEADER_BYTES) return 'the file ends within a batch'
-    if (!this.holds(BATCH_HEADER_BYTES)) return undefined
-    const at = position - this.bytesAt
-    const header = decodeBatchHeader(this.bytes, at, position)
-    if (header === undefined) return 'no batch begins where one should'
-    const size = BATCH_HEADER_BYTES + header.hintBytes
-    if (header.hintBytes > BATCH_HINT_BYTES_MAX) return 'a batch exceeds the limit'
-    if (size > left) return 'the file ends within a batch'
-    if (!this.holds(size)) return undefined
-    const fault = batchFault(this.bytes, at, header, this.file.seed)
-    if (fault !== undefined) return fault
+  /** Returns the intact batch at `position`, and moves past it. */
+  private accept({ hintBytes, keptMs }: HintBatchHeader): HintBatch {
+    const { file, position, batches } = this
+    const from = position - batches.offset + BATCH_HEADER_BYTES
     this.isSearching = false
-    this.position += size
-    const from = at + BATCH_HEADER_BYTES
-    const { file, bytes: buffer } = this
-    return { file, position, keptMs: header.keptMs, buffer, from, to: at + size }
+    this.position += BATCH_HEADER_BYTES + hintBytes
+    return { file, position, keptMs, buffer: batches.bytes, from, to: from + hintBytes }
   }
 
-  private holds(count: number): boolean {
-    this.wanted = count
-    const { position, bytesAt, bytes } = this
-    return position >= bytesAt && position + count <= bytesAt + bytes.length
-  }
-
-  /** Moves to the next place where a batch may begin. `decode` checks whether one does. */
+  /** Moves to the next offset at which a batch may begin. */
   private passOver(fault: string): void {
     if (!this.isSearching) this.tell(fault)
     this.isSearching = true
-    const { position, bytesAt, bytes } = this
-    const next = position + 1 - bytesAt
-    const found = next > 0 ? bytes.indexOf(BATCH_MAGIC_BYTES, next) : -1
-    // The last bytes in memory may be the beginning of a magic.
-    const unseen = bytesAt + bytes.length - (BATCH_MAGIC_BYTES.length - 1)
-    this.position = found < 0 ? Math.max(position + 1, unseen) : bytesAt + found
-    this.position = Math.min(this.position, this.end)
+    this.position = Math.min(this.batches.search(this.position), this.end)
   }
 
   private tell(fault: string): void {

@@ -6,6 +6,7 @@ import {
   KEY_BYTES_MAX,
   VALUE_BYTES_MAX,
 } from '@cassiopeia/protocol'
+import type { BatchFraming } from '@cassiopeia/storage'
 
 /**
  * The bytes of a hint file: one file header, then batches. Each batch has a header and its hints.
@@ -43,8 +44,6 @@ export const BATCH_HINT_BYTES_MAX = HINT_HEADER_BYTES + CELL_BYTES_MAX
 
 const FILE_MAGIC = 0x43484e54
 const BATCH_MAGIC = 0x43484254
-/** The batch magic as bytes, to find the next batch after a damaged one. */
-export const BATCH_MAGIC_BYTES: Buffer = Buffer.from('CHBT', 'latin1')
 
 const FILE_CRC_AT = 84
 const BATCH_CRC_AT = 4
@@ -173,6 +172,20 @@ export function batchFault(
     hint = cellEnd
   }
   return hints === header.hints ? undefined : `a batch has ${hints} hints, not ${header.hints}`
+}
+
+export const HINT_FRAMING: BatchFraming<HintBatchHeader> = {
+  magic: Buffer.from('CHBT', 'latin1'),
+  headerBytes: BATCH_HEADER_BYTES,
+  shortHeader: 'the file ends within a batch',
+  shortBatch: 'the file ends within a batch',
+  decode(bytes, at, offset) {
+    const header = decodeBatchHeader(bytes, at, offset)
+    if (header === undefined) return 'no batch begins where one should'
+    return header.hintBytes > BATCH_HINT_BYTES_MAX ? 'a batch exceeds the limit' : header
+  },
+  sizeOf: ({ hintBytes }) => BATCH_HEADER_BYTES + hintBytes,
+  verify: batchFault,
 }
 
 const NAME_DIGITS = 16

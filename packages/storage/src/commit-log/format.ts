@@ -1,4 +1,5 @@
 import { crc32, crc32Combined } from '@cassiopeia/protocol'
+import type { BatchFraming } from '../batch-reader'
 
 /**
  * The bytes of a commit log segment: one segment header, then batches, each with a batch header and
@@ -30,8 +31,6 @@ export const PREALLOCATED_BYTES_MAX = 1024 * 1024
 
 const SEGMENT_MAGIC = 0x434c5347
 const BATCH_MAGIC = 0x434c4254
-/** The batch magic as bytes, to find batches after a damaged one. */
-export const BATCH_MAGIC_BYTES: Buffer = Buffer.from('CLBT', 'latin1')
 
 const SEGMENT_CRC_AT = 28
 const BATCH_CRC_AT = 4
@@ -169,6 +168,17 @@ export function batchIsSound(
 ): boolean {
   const end = at + BATCH_HEADER_BYTES + header.cellBytes
   return crc32(bytes.subarray(at + BATCH_FIELDS_AT, end), seed) === header.crc
+}
+
+export const LOG_FRAMING: BatchFraming<BatchHeader> = {
+  magic: Buffer.from('CLBT', 'latin1'),
+  headerBytes: BATCH_HEADER_BYTES,
+  shortHeader: 'the file ends within a batch header',
+  shortBatch: 'the file ends within a batch',
+  decode: (bytes, at, offset) => decodeBatchHeader(bytes, at, offset) ?? 'no batch begins here',
+  sizeOf: ({ cellBytes }) => BATCH_HEADER_BYTES + cellBytes,
+  verify: (bytes, at, header, seed) =>
+    batchIsSound(bytes, at, header, seed) ? undefined : 'the batch fails its checksum',
 }
 
 const NAME_DIGITS = 16

@@ -1,11 +1,10 @@
 import type { DiskFile } from '@cassiopeia/env'
+import { BatchReader } from '../batch-reader'
 import {
   BATCH_HEADER_BYTES,
-  BATCH_MAGIC_BYTES,
   type BatchHeader,
   batchBytesAt,
-  batchIsSound,
-  decodeBatchHeader,
+  LOG_FRAMING,
   PREALLOCATED_BYTES_MAX,
   SEGMENT_HEADER_BYTES,
 } from './format'
@@ -27,24 +26,21 @@ export interface SegmentEnd {
   readonly fault: string | undefined
 }
 
-interface Window {
+/** A window that is being read. */
+interface Fetch {
   /** Its offset in the segment. */
   readonly offset: number
   readonly bytes: Buffer
-}
-
-/** A window that is being read. */
-interface Fetch extends Window {
   /** Resolves to the number of bytes read. */
   readonly read: Promise<number>
 }
 
 /**
- * Reads one segment from start to end through a window, and verifies each batch before it is used.
- * The next window is read while the batches of the current one are visited.
+ * Feeds one segment to a `BatchReader`, and stops at the first damage. The next window is read
+ * while the batches of the current one are visited.
  */
 export class SegmentReader {
-  private window: Window = { offset: 0, bytes: NO_BYTES }
+  private readonly batches: BatchReader<BatchHeader>
   private ahead: Fetch | undefined
   private windowBytes = WINDOW_BYTES
   /** The memory of the current window and the memory for the next read; they swap roles. */
@@ -55,8 +51,10 @@ export class SegmentReader {
   constructor(
     private readonly file: DiskFile,
     private readonly size: number,
-    private readonly seed: number,
-  ) {}
+    seed: number,
+  ) {
+    this.batches = new BatchReader(LOG_FRAMING, seed)
+  }
 
   /**
    * Visits the cells of each batch in order, up to the end or the first damage. Other work can run
@@ -69,15 +67,15 @@ export class SegmentReader {
     let offset = SEGMENT_HEADER_BYTES
     let closed = false
     while (offset < this.size) {
-      const batch = this.look(offset)
+      const batch = this.batches.look(offset, this.size)
       if (typeof batch === 'number') {
         await this.load(offset, batch)
         this.readAhead()
         continue
       }
       if (typeof batch === 'string') return { soundBytes: offset, closed, fault: batch }
-      const from = offset - this.window.offset + BATCH_HEADER_BYTES
-      visit(this.window.bytes, from, from + batch.cellBytes, batch)
+      const from = offset - this.batches.offset + BATCH_HEADER_BYTES
+      visit(this.batches.bytes, from, from + batch.cellBytes, batch)
       offset += BATCH_HEADER_BYTES + batch.cellBytes
       closed = batch.cells === 0
     }
@@ -87,9 +85,9 @@ export class SegmentReader {
   /** Whether only preallocated zeros follow from `offset` on. */
   async isBlank(offset: number): Promise<boolean> {
     if (this.size - offset > PREALLOCATED_BYTES_MAX) return false
-    for (let at = offset; at < this.size; at = this.window.offset + this.window.bytes.length) {
-      if (!this.holds(at, 1)) await this.load(at, 1)
-      const bytes = this.window.bytes.subarray(at - this.window.offset)
+    for (let at = offset; at < this.size; at = this.batches.end) {
+      if (!this.batches.holds(at, 1)) await this.load(at, 1)
+      const bytes = this.batches.bytes.subarray(at - this.batches.offset)
       if (!bytes.equals(Buffer.alloc(bytes.length))) return false
     }
     return true
@@ -114,50 +112,15 @@ export class SegmentReader {
   private async largestFrom(at: number, figure: (batch: BatchHeader) => number): Promise<number> {
     let largest = 0
     while (at + BATCH_HEADER_BYTES <= this.size) {
-      if (!this.holds(at, BATCH_HEADER_BYTES)) await this.load(at, BATCH_HEADER_BYTES)
-      const { window } = this
-      const found = window.bytes.indexOf(BATCH_MAGIC_BYTES, at - window.offset)
-      if (found < 0) {
-        // The magic may straddle the end of the window.
-        at = window.offset + window.bytes.length - BATCH_MAGIC_BYTES.length + 1
-        continue
-      }
-      at = window.offset + found
-      const batch = this.look(at)
+      const batch = this.batches.look(at, this.size)
       if (typeof batch === 'number') await this.load(at, batch)
-      else if (typeof batch === 'string') at += 1
+      else if (typeof batch === 'string') at = this.batches.search(at)
       else {
         largest = Math.max(largest, figure(batch))
         at += BATCH_HEADER_BYTES + batch.cellBytes
       }
     }
     return largest
-  }
-
-  /**
-   * @returns the valid batch at `offset`; or what is wrong there; or, as a number, how many bytes
-   *   from there on the window must hold to decide.
-   */
-  private look(offset: number): BatchHeader | string | number {
-    const left = this.size - offset
-    if (left < BATCH_HEADER_BYTES) return 'the file ends within a batch header'
-    if (!this.holds(offset, BATCH_HEADER_BYTES)) return BATCH_HEADER_BYTES
-    const { window } = this
-    const batch = decodeBatchHeader(window.bytes, offset - window.offset, offset)
-    if (batch === undefined) return 'no batch begins here'
-    // The length is not verified yet, so check that it fits the file before reading that much.
-    const bytes = BATCH_HEADER_BYTES + batch.cellBytes
-    if (bytes > left) return 'the file ends within a batch'
-    if (!this.holds(offset, bytes)) return bytes
-    if (!batchIsSound(window.bytes, offset - window.offset, batch, this.seed)) {
-      return 'the batch fails its checksum'
-    }
-    return batch
-  }
-
-  private holds(offset: number, bytes: number): boolean {
-    const { window } = this
-    return offset >= window.offset && offset + bytes <= window.offset + window.bytes.length
   }
 
   /** Moves the window to `offset`, so that it holds at least `bytes` bytes from there on. */
@@ -172,7 +135,7 @@ export class SegmentReader {
     const fetch = isAhead ? ahead : this.fetch(offset)
     const read = await fetch.read
     if (read < bytes) throw new Error(`the file ended at byte ${offset + read} while being read`)
-    this.window = { offset, bytes: fetch.bytes.subarray(0, read) }
+    this.batches.show(offset, fetch.bytes.subarray(0, read))
   }
 
   /**
@@ -180,12 +143,12 @@ export class SegmentReader {
    * whole.
    */
   private readAhead(): void {
-    const { offset, bytes } = this.window
+    const { offset, bytes } = this.batches
     let next = offset
-    while (this.holds(next, BATCH_HEADER_BYTES)) {
+    while (this.batches.holds(next, BATCH_HEADER_BYTES)) {
       // The length is not verified yet. If it is wrong, the window ahead is simply not used.
       const batchBytes = batchBytesAt(bytes, next - offset)
-      if (!this.holds(next, batchBytes)) break
+      if (!this.batches.holds(next, batchBytes)) break
       next += batchBytes
     }
     if (next > offset && next < this.size) this.ahead = this.fetch(next)

@@ -1,0 +1,89 @@
+/** How an append-only file frames its batches: each has a header that begins with a magic. */
+export interface BatchFraming<Header extends object> {
+  readonly magic: Buffer
+  readonly headerBytes: number
+  /** The faults of a file that ends within a header, and within the rest of a batch. */
+  readonly shortHeader: string
+  readonly shortBatch: string
+  /**
+   * Decodes the header at `bytes[at]`, which is at `offset` in the file, without its checksum.
+   * @returns the header, or why no batch can begin here.
+   */
+  decode(bytes: Buffer, at: number, offset: number): Header | string
+  /** The size of the batch with its header. */
+  sizeOf(header: Header): number
+  /** Verifies the whole batch at `bytes[at]`. @returns its fault; undefined if it is intact. */
+  verify(bytes: Buffer, at: number, header: Header, seed: number): string | undefined
+}
+
+const NO_BYTES = Buffer.alloc(0)
+
+/**
+ * Finds and verifies the batches of an append-only file, through a window of its bytes. Pure: the
+ * caller reads the bytes that `look` asks for, and passes them to `show`.
+ *
+ * The caller also decides what follows damage. The commit log stops, because later writes must not
+ * be applied without earlier ones. Hints are independent of each other, so they continue with
+ * `search`.
+ */
+export class BatchReader<Header extends object> {
+  /** The window, and its offset in the file. */
+  bytes: Buffer = NO_BYTES
+  offset = 0
+
+  /** @param seed The CRC of the file's header, which ties the batches to their file. */
+  constructor(
+    private readonly framing: BatchFraming<Header>,
+    private readonly seed: number,
+  ) {}
+
+  /** The offset in the file after the window. */
+  get end(): number {
+    return this.offset + this.bytes.length
+  }
+
+  /** Replaces the window by these bytes, which are at `offset` in the file. */
+  show(offset: number, bytes: Buffer): void {
+    this.offset = offset
+    this.bytes = bytes
+  }
+
+  /** Releases the window's memory. */
+  clear(): void {
+    this.bytes = NO_BYTES
+  }
+
+  holds(offset: number, bytes: number): boolean {
+    return offset >= this.offset && offset + bytes <= this.end
+  }
+
+  /**
+   * Examines the batch at `offset`.
+   * @returns its header if it is intact, and its fault if not. A number means that the window must
+   *   first hold this many bytes from `offset` on.
+   */
+  look(offset: number, fileBytes: number): Header | string | number {
+    const { framing, bytes } = this
+    const left = fileBytes - offset
+    if (left < framing.headerBytes) return framing.shortHeader
+    if (!this.holds(offset, framing.headerBytes)) return framing.headerBytes
+    const at = offset - this.offset
+    const header = framing.decode(bytes, at, offset)
+    if (typeof header === 'string') return header
+    // The size is not verified yet, so check that it fits the file before asking for that much.
+    const size = framing.sizeOf(header)
+    if (size > left) return framing.shortBatch
+    if (!this.holds(offset, size)) return size
+    return framing.verify(bytes, at, header, this.seed) ?? header
+  }
+
+  /** Returns the next offset after `damagedAt` at which a batch may begin. `look` decides. */
+  search(damagedAt: number): number {
+    const { magic } = this.framing
+    const from = damagedAt + 1
+    if (from < this.offset) return from
+    const found = this.bytes.indexOf(magic, from - this.offset)
+    // The last bytes of the window may be the beginning of a magic.
+    return found < 0 ? Math.max(from, this.end - magic.length + 1) : this.offset + found
+  }
+}
