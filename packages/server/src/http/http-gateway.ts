@@ -13,6 +13,7 @@ import { HttpSession } from './exchange/http-session'
 import { INVALID } from './exchange/parameters'
 import { HttpProblem } from './exchange/problem'
 import { answerOf, type HealthSource, isHealthPath } from './health'
+import type { Http2Gateway, Http2Session } from './http2-gateway'
 import { refusePlain } from './refuse-plain'
 
 /** Browsers and proxies send less than this. */
@@ -36,6 +37,9 @@ export class HttpGateway {
   private readonly sessions = new Map<HttpStream, HttpSession>()
   /** Sessions that have not requested data yet, the oldest first. */
   private readonly strangers = new Set<HttpSession>()
+  /** Sessions that are requests of HTTP/2. */
+  private readonly http2Requests = new Set<HttpSession>()
+  private http2: Http2Gateway | undefined
   private api: Api | undefined
 
   constructor(
@@ -57,12 +61,13 @@ export class HttpGateway {
 
   /** The number of connections that have requested data. */
   get clients(): number {
-    return this.sessions.size - this.strangers.size
+    const http2 = [...(this.http2?.sessions ?? [])].filter(({ isClient }) => isClient)
+    return this.sessions.size - this.strangers.size - this.http2Requests.size + http2.length
   }
 
   /** The number of connections. While the node stops, each one ends with its next answer. */
   get size(): number {
-    return this.sessions.size
+    return this.sessions.size - this.http2Requests.size + (this.http2?.sessions.size ?? 0)
   }
 
   /** The number of requests whose answers are not complete. */
@@ -74,6 +79,7 @@ export class HttpGateway {
 
   /** Ends answers that would never end by themselves, because the node stops. */
   endStreams(): void {
+    for (const session of this.http2?.sessions ?? []) session.goAway()
     for (const { exchanges } of this.sessions.values()) {
       for (const exchange of exchanges) exchange.stop()
     }
@@ -86,6 +92,33 @@ export class HttpGateway {
       this.strangers.delete(oldest)
       oldest.leave()
     }
+    const session = this.serve(connection, () => {
+      if (!askAdmission()) return false
+      this.node.counters.connections += 1
+      this.strangers.delete(session)
+      return true
+    })
+    this.strangers.add(session)
+    return session
+  }
+
+  /** Like `adopt`, for a connection that begins with the preface of HTTP/2. */
+  adoptHttp2(connection: Connection, askAdmission: () => boolean): Http2Session {
+    const { Http2Gateway } = require('./http2-gateway') as typeof import('./http2-gateway')
+    this.http2 ??= new Http2Gateway({
+      node: this.node,
+      headerBytesMax: HEADER_BYTES_MAX,
+      isStopping: () => this.health.isStopping,
+      serve: (request, admit) => {
+        const session = this.serve(request, admit)
+        this.http2Requests.add(session)
+        return session
+      },
+    })
+    return this.http2.adopt(connection, askAdmission)
+  }
+
+  private serve(connection: Connection, askAdmission: () => boolean): HttpSession {
     const stream = this.server.serve(connection)
     const { settings, transport } = this.node
     const { timers, outputBudget, time } = transport
@@ -101,16 +134,11 @@ export class HttpGateway {
       onGone: (gone: HttpSession) => {
         this.sessions.delete(stream)
         this.strangers.delete(gone)
+        this.http2Requests.delete(gone)
       },
     }
-    const session = new HttpSession(connection, stream, owner, () => {
-      if (!askAdmission()) return false
-      this.node.counters.connections += 1
-      this.strangers.delete(session)
-      return true
-    })
+    const session = new HttpSession(connection, stream, owner, askAdmission)
     this.sessions.set(stream, session)
-    this.strangers.add(session)
     return session
   }
 
@@ -118,6 +146,8 @@ export class HttpGateway {
     const session = this.sessions.get(stream)
     // The connection may have closed while its last bytes were still being parsed.
     if (session === undefined) return
+    // HTTP/2 has frames instead of chunks.
+    if (this.http2Requests.has(session)) response.removeHeader('Transfer-Encoding')
     // Clients send absolute URLs to proxies.
     request.url = (request.url ?? '').replace(/^https?:\/\/[^/?]*\/?/i, '/')
     const [path = ''] = request.url.split('?', 1)

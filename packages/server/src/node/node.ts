@@ -432,7 +432,12 @@ export class Node implements AcceptorOwner, MembershipOwner {
     return this.redis.adopt(connection)
   }
 
-  adoptHttp(connection: Connection, askAdmission: () => boolean): InboundConnection {
+  adoptHttp(
+    connection: Connection,
+    isHttp2: boolean,
+    askAdmission: () => boolean,
+  ): InboundConnection {
+    if (isHttp2) return this.http.adoptHttp2(connection, askAdmission)
     return this.http.adopt(connection, askAdmission)
   }
 

@@ -35,7 +35,11 @@ export interface AcceptorOwner extends InboundConnectionOwner {
    * @param askAdmission Call it before the caller gets any data. Returns whether one more client
    * may be served.
    */
-  adoptHttp(connection: Connection, askAdmission: () => boolean): InboundConnection
+  adoptHttp(
+    connection: Connection,
+    isHttp2: boolean,
+    askAdmission: () => boolean,
+  ): InboundConnection
 }
 
 /** The text that Redis sends. */
@@ -171,11 +175,11 @@ export class Acceptor {
   introduce(visitor: Visitor, protocol: Protocol): InboundConnection {
     this.dispensable.delete(visitor)
     const { connection } = visitor
-    if (protocol === 'http') {
+    if (protocol === 'http' || protocol === 'http2') {
       // An HTTP caller is no client yet. Its connection may be closed without loss, because it can
       // ask again.
       this.dispensable.add(visitor)
-      return this.owner.adoptHttp(connection, () => {
+      return this.owner.adoptHttp(connection, protocol === 'http2', () => {
         this.dispensable.delete(visitor)
         this.notePlain(visitor, 'http')
         // TLS may have become required while the password was checked.

@@ -1,6 +1,6 @@
 import { PREAMBLE } from '@cassiopeia/protocol'
 
-export type Protocol = 'native' | 'redis' | 'http'
+export type Protocol = 'native' | 'redis' | 'http' | 'http2'
 
 /** The first line of an HTTP request without its line feed, as latin1. */
 export const HTTP_REQUEST_LINE = /^[a-z]+ [!-\xff]+ HTTP\/\d(\.\d)?\s*$/i
@@ -8,6 +8,8 @@ export const HTTP_REQUEST_LINE = /^[a-z]+ [!-\xff]+ HTTP\/\d(\.\d)?\s*$/i
 const HTTP_BEGINNING = /^[a-z]+( ([!-\xff]+( (H(T(T(P(\/.*)?)?)?)?)?)?)?)?$/is
 /** A longer first line is left to the reader of Redis commands, because a key may be long. */
 const FIRST_LINE_BYTES_MAX = 16 * 1024
+/** The first line of the preface of HTTP/2. */
+const HTTP2_LINE = 'PRI * HTTP/2.0\r'
 const LF = 10
 
 /**
@@ -21,6 +23,7 @@ export function protocolOf(bytes: Buffer): Protocol | undefined {
   if (!isLetter(first)) return 'redis'
   const lineEnd = bytes.indexOf(LF)
   const line = bytes.toString('latin1', 0, lineEnd < 0 ? bytes.length : lineEnd)
+  if (lineEnd >= 0 && line === HTTP2_LINE) return 'http2'
   if (lineEnd >= 0) return HTTP_REQUEST_LINE.test(line) ? 'http' : 'redis'
   return line.length <= FIRST_LINE_BYTES_MAX && HTTP_BEGINNING.test(line) ? undefined : 'redis'
 }

@@ -90,7 +90,6 @@ describe('health', () => {
     ['a request that never ends', 'GET /live HTTP/1.1\r\nHost: a\r\n', 408],
     ['no host', 'GET /live HTTP/1.1\r\n\r\n', 400],
     ['garbage', 'GET /live HTTP/1.1\r\nHost\r\n\r\n', 400],
-    ['HTTP/2', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 400],
     ['20 KiB of headers', `GET /live HTTP/1.1\r\nA: ${'a'.repeat(20_000)}\r\n\r\n`, 431],
     ['two lengths', 'POST / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nab', 400],
   ])('health: %s: told so, and closed', async (_what, text, status) => {

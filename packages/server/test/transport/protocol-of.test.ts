@@ -7,7 +7,7 @@ describe('protocol of a connection', () => {
     ['GET /live HTTP/1.1\r\n', 'http'],
     ['HEAD /ready HTTP/1.0\n', 'http'],
     ['POST /a HTTP/1.1\r\nHost: a\r\n\r\nSET a b\r\n', 'http'],
-    ['PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'http'],
+    ['PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'http2'],
     ['GET /voil\xc3\xa0 HTTP/1.1\r\n', 'http'],
     ['GET /voil\xc3\xa0', undefined],
     ['GET /live\r\n', 'redis'],

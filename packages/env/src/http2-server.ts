@@ -1,0 +1,81 @@
+import type { Http2Server as NodeServer, ServerHttp2Session } from 'node:http2'
+import { HttpStream } from './http-server'
+import { Http2StreamConnection } from './http2-stream'
+import type { Connection } from './network'
+import type { Timers } from './timers'
+
+export interface Http2ServerOptions {
+  /** The limit of HTTP/1.1, which answers with 431. Far longer headers reset their stream. */
+  readonly headerBytesMax: number
+  /** How many requests one connection may have at the same time. Clients hold back the others. */
+  readonly streamsMax: number
+}
+
+/** One connection with HTTP/2. The owner passes the connection's events on to it. */
+export interface Http2Link {
+  receive(chunk: Buffer): void
+  drained(): void
+  /** Closes the connections of all requests, too. */
+  closed(): void
+  /** Refuses new requests, and closes the connection when the others are answered. */
+  goAway(): void
+}
+
+/**
+ * Node's limit for the memory of one connection, in MB. Above it, new requests are refused, so it
+ * must be more than a slice of output for each stream.
+ */
+const SESSION_MEGABYTES_MAX = 128
+
+/**
+ * HTTP/2 for clients that begin with its preface, on connections of the `Network` port. Each
+ * request becomes a `Connection` of its own that speaks HTTP/1.1. So one implementation of logins,
+ * limits and timeouts serves both versions.
+ *
+ * Like `HttpServer`, it leaves it to the owner to close slow connections.
+ */
+export class Http2Server {
+  private readonly server: NodeServer
+
+  constructor(
+    { headerBytesMax, streamsMax }: Http2ServerOptions,
+    private readonly timers: Timers,
+  ) {
+    // Loaded here, since few processes ever speak HTTP/2.
+    const { createServer } = require('node:http2') as typeof import('node:http2')
+    this.server = createServer({
+      maxSessionMemory: SESSION_MEGABYTES_MAX,
+      settings: { maxConcurrentStreams: streamsMax, maxHeaderListSize: 2 * headerBytesMax },
+    })
+  }
+
+  /** @param accept Gets a connection for each request, and must set its handlers immediately. */
+  serve(connection: Connection, accept: (request: Connection) => void): Http2Link {
+    const bytes = new HttpStream(connection)
+    let session: ServerHttp2Session | undefined
+    this.server.once('session', (created) => {
+      session = created
+    })
+    this.server.emit('connection', bytes)
+    session!.on('stream', (stream, headers) => {
+      // Node reports a stream a tick after it has begun, and it may have been reset since.
+      if (stream.destroyed) {
+        stream.on('error', () => {})
+        return
+      }
+      const request = new Http2StreamConnection(stream, headers, connection, this.timers)
+      accept(request)
+      request.start()
+    })
+    return {
+      receive: (chunk) => bytes.receive(chunk),
+      drained: () => bytes.drained(),
+      goAway: () => session!.close(),
+      closed: () => {
+        // The session ends first: Node 20.3 crashes if it writes after `bytes` has been destroyed.
+        session!.destroy()
+        bytes.destroy()
+      },
+    }
+  }
+}
