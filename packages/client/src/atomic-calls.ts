@@ -1,4 +1,4 @@
-import { sleep } from '@cassiopeia/env'
+import { backoffMs, sleep } from '@cassiopeia/env'
 import {
   CassioError,
   cellKind,
@@ -110,7 +110,7 @@ export class AtomicCalls {
    */
   rest(attempt: number): Promise<void> {
     const { timers, random } = this.caller.session.ports
-    const ms = random.unit() * Math.min(2 ** attempt, REST_MS_MAX)
+    const ms = random.unit() * backoffMs(attempt, 1, REST_MS_MAX)
     return sleep(timers, ms)
   }
 

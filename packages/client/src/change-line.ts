@@ -1,4 +1,4 @@
-import type { Clock, Timer, Timers } from '@cassiopeia/env'
+import { type Clock, type Timers, within } from '@cassiopeia/env'
 import {
   CassioError,
   type GivenValue,
@@ -168,7 +168,8 @@ export class ChangeLine {
         break
       }
       const asked = change.ask(round.next ?? found)
-      const decision = asked instanceof Promise ? await this.waitBriefly(asked) : asked
+      const decision =
+        asked instanceof Promise ? await within(this.ports.timers, PATIENCE_MS, asked) : asked
       if (asked instanceof Promise) pauseMs = clock.monotonicMs() + PATIENCE_MS
       if (decision === undefined) {
         round.slow = { change, decision: asked as Promise<Decision> }
@@ -179,20 +180,6 @@ export class ChangeLine {
       if ('next' in decision) round.next = decision.next ?? round.next
     }
     return round
-  }
-
-  /**
-   * Waits for an async function.
-   * @returns undefined when it takes too long.
-   */
-  private async waitBriefly(decision: Promise<Decision>): Promise<Decision | undefined> {
-    let timer: Timer | undefined
-    const late = new Promise<undefined>((resolve) => {
-      timer = this.ports.timers.after(PATIENCE_MS, () => resolve(undefined))
-    })
-    const decided = await Promise.race([decision, late])
-    timer?.cancel()
-    return decided
   }
 
   private async write(

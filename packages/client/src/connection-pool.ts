@@ -1,4 +1,4 @@
-import type { Ports, Timer } from '@cassiopeia/env'
+import { jitteredBackoffMs, type Ports, type Timer } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
@@ -12,7 +12,6 @@ import type { Listeners, NodeEvent } from './events'
 import { type ConnectionOwner, type ConnectionSettings, NodeConnection } from './node-connection'
 import type { Attempt } from './operation'
 import { PoolNode } from './pool-node'
-import { backoffLength } from './retry-policy'
 import { Security, type SecurityOptions } from './security'
 import { stampFloor } from './stamp-floor'
 
@@ -317,7 +316,7 @@ export class ConnectionPool implements ConnectionOwner {
       }
       const { backoffMinMs, backoffMaxMs } = this.settings
       const unit = this.ports.random.unit()
-      const delayMs = backoffLength(node.failures, backoffMinMs, backoffMaxMs, unit)
+      const delayMs = jitteredBackoffMs(node.failures - 1, backoffMinMs, backoffMaxMs, unit)
       node.redial = this.ports.timers.after(delayMs, () => {
         node.redial = undefined
         if (this.isOpen && this.isWanted(node)) this.dial(node)

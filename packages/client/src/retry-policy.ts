@@ -1,3 +1,4 @@
+import { jitteredBackoffMs } from '@cassiopeia/env'
 import type { CassioError, ErrorCode } from '@cassiopeia/protocol'
 
 /**
@@ -127,23 +128,7 @@ export function attemptLife(
  * @param unit A random number in [0, 1).
  */
 export function pauseLength(round: number, unit: number): number {
-  return backoffLength(round + 1, PAUSE_MIN_MS, PAUSE_MAX_MS, unit)
-}
-
-/**
- * How long to wait before the next attempt. The time doubles with each failure, and its upper half
- * is random.
- * @param failures Failed attempts in a row, at least 1.
- * @param unit A random number in [0, 1).
- */
-export function backoffLength(
-  failures: number,
-  minMs: number,
-  maxMs: number,
-  unit: number,
-): number {
-  const longest = Math.min(maxMs, minMs * 2 ** Math.min(failures - 1, 30))
-  return longest / 2 + (longest / 2) * unit
+  return jitteredBackoffMs(round, PAUSE_MIN_MS, PAUSE_MAX_MS, unit)
 }
 
 /** The tokens that hedges and retries cost. */

@@ -1,9 +1,9 @@
+import { jitteredBackoffMs } from '@cassiopeia/env'
 import { CassioError, ERROR_CODES, type ErrorCode } from '@cassiopeia/protocol'
 import { decodeTextKey, encodeKey, encodePrefix } from '../src/keys'
 import {
   actionAfter,
   attemptLife,
-  backoffLength,
   hedgeDelay,
   pauseLength,
   RetryBudget,
@@ -113,8 +113,10 @@ describe('retry policy', () => {
   it('retry policy: pauses and back-off: double to a limit, jitter in the upper half', () => {
     expect([0, 1, 2, 20].map((round) => pauseLength(round, 0))).toEqual([5, 10, 20, 250])
     expect(pauseLength(1, 0.5)).toBe(15)
-    expect([1, 2, 3, 50].map((n) => backoffLength(n, 50, 2_000, 0))).toEqual([25, 50, 100, 1_000])
-    expect(backoffLength(1, 50, 2_000, 0.5)).toBe(37.5)
+    expect([0, 1, 2, 49].map((n) => jitteredBackoffMs(n, 50, 2_000, 0))).toEqual([
+      25, 50, 100, 1_000,
+    ])
+    expect(jitteredBackoffMs(0, 50, 2_000, 0.5)).toBe(37.5)
   })
 
   it('retry policy: the budget: its burst, then a tenth of the calls', () => {

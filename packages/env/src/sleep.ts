@@ -5,11 +5,31 @@ export function sleep(timers: Pick<Timers, 'after'>, ms: number): Promise<void> 
   return new Promise((resolve) => timers.after(ms, resolve))
 }
 
+/**
+ * Waits for `work`, but for at most `ms` milliseconds. The work is not cancelled.
+ * @returns its result; undefined if it takes longer.
+ * @throws the error of `work`, if that comes in time.
+ */
+export function within<Result>(
+  timers: Pick<Timers, 'after'>,
+  ms: number,
+  work: Promise<Result>,
+): Promise<Result | undefined> {
+  return new Promise((resolve, reject) => {
+    const timer = timers.after(ms, () => resolve(undefined))
+    work.then(resolve, reject).finally(() => timer.cancel())
+  })
+}
+
 /** A pause that can be ended early. Only one can be under way. */
 export class Rest {
   private end: (() => void) | undefined
 
   constructor(private readonly timers: Pick<Timers, 'after'>) {}
+
+  get isSleeping(): boolean {
+    return this.end !== undefined
+  }
 
   /** Resolves after `ms` milliseconds, or as soon as `wake` is called. */
   sleep(ms: number): Promise<void> {

@@ -1,3 +1,4 @@
+import { backoffMs } from '@cassiopeia/env'
 import { CassioError, type ErrorCode } from '@cassiopeia/protocol'
 
 /** Errors that may pass soon: a node restarts, is busy, or gets free disk space. */
@@ -57,7 +58,7 @@ export class Patience {
     const mayPass = error instanceof CassioError && (PASSING.has(error.code) || hasStopped(error))
     const isOver = this.times.nowMs() - this.lastSuccessMs > this.patienceMs
     if (!mayPass || isOver || this.isStopped) throw error
-    await this.times.pause(Math.min(PAUSE_MAX_MS, PAUSE_MIN_MS * 2 ** Math.min(attempt, 10)))
+    await this.times.pause(backoffMs(attempt, PAUSE_MIN_MS, PAUSE_MAX_MS))
     if (this.isStopped) throw error
   }
 }

@@ -1,4 +1,4 @@
-import type { Timers } from '@cassiopeia/env'
+import { type Timers, within } from '@cassiopeia/env'
 import type { CallWindow } from './call-window'
 import type { FoundKey } from './draft'
 
@@ -45,7 +45,7 @@ export class SharedReads {
 
   private async send(key: Buffer, name: string, asked: Asked): Promise<FoundKey> {
     const before = this.sent.get(name)
-    if (before !== undefined) await this.settled(before)
+    if (before !== undefined) await within(this.timers, GATHERING_MS_MAX, before).catch(() => {})
     return this.window.run(() => {
       this.asked.delete(name)
       const answer = this.read(key, asked.endMs)
@@ -55,17 +55,6 @@ export class SharedReads {
       }
       answer.then(forget, forget)
       return answer
-    })
-  }
-
-  private settled(read: Promise<unknown>): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.timers.after(GATHERING_MS_MAX, resolve)
-      const end = () => {
-        timer.cancel()
-        resolve()
-      }
-      read.then(end, end)
     })
   }
 }

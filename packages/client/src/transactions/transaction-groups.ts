@@ -1,4 +1,4 @@
-import type { Clock } from '@cassiopeia/env'
+import { type Clock, within } from '@cassiopeia/env'
 import {
   CassioError,
   errorToWire,
@@ -204,7 +204,7 @@ export class TransactionGroups {
       }
     }
     const all = Promise.allSettled(bases.values())
-    await Promise.all([Promise.allSettled(shared), this.within(READING_MS_MAX, all)])
+    await Promise.all([Promise.allSettled(shared), within(this.ports.timers, READING_MS_MAX, all)])
 
     const draft = new GroupDraft()
     const members: Member[] = []
@@ -237,7 +237,7 @@ export class TransactionGroups {
     }
     const running = runOnce(job.body, find, this.now)
     try {
-      const run = await this.within(job.isAlone ? TURN_MS_MAX : PATIENCE_MS, running)
+      const run = await within(this.ports.timers, job.isAlone ? TURN_MS_MAX : PATIENCE_MS, running)
       if (run !== undefined) {
         job.note(run)
         return run
@@ -323,17 +323,6 @@ export class TransactionGroups {
     const timeoutMs = Math.ceil(endMs - this.nowMs)
     if (timeoutMs >= 1) return { timeoutMs }
     throw new CassioError('CASSIO_TIMEOUT', "the transaction's time is up")
-  }
-
-  /**
-   * @returns the result of the work; undefined when it takes longer.
-   * @throws as the work does.
-   */
-  private async within<Result>(ms: number, work: Promise<Result>): Promise<Result | undefined> {
-    return new Promise((resolve, reject) => {
-      const timer = this.ports.timers.after(ms, () => resolve(undefined))
-      work.then(resolve, reject).finally(() => timer.cancel())
-    })
   }
 }
 

@@ -1,3 +1,4 @@
+import { Rest } from '@cassiopeia/env'
 import type { MirrorSource, SourceEvent, SourceWatch } from '@cassiopeia/mirror'
 import {
   CELL_STAMP_AT,
@@ -59,13 +60,14 @@ export function nodeSource(node: NodeContext, filter: PrefixFilter): MirrorSourc
 
   function watch(signal: AbortSignal): SourceWatch {
     let watcher: Watcher | undefined
+    const rest = new Rest(timers)
     signal.addEventListener('abort', () => watcher?.close())
     return {
       async next() {
         if (watcher === undefined) {
           watcher = await watches.open(filter)
           if (signal.aborted) watcher.close()
-        } else await watcher.untilReady(timers, WAIT_MS)
+        } else await watcher.untilReady(rest, WAIT_MS)
         return eventOf(watcher)
       },
     }

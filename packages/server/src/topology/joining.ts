@@ -1,5 +1,5 @@
 import type { Ports } from '@cassiopeia/env'
-import { RepeatedLines } from '@cassiopeia/env'
+import { RepeatedLines, Rest } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
@@ -41,7 +41,8 @@ export class Joining implements PeerLinkOwner {
   private readonly links: readonly PeerLink[]
   private readonly calls: PeerCalls
   private readonly lines: RepeatedLines
-  private wake: () => void = () => {}
+  /** The pause between attempts. It ends early when a connection opens or fails. */
+  private readonly rest: Rest
   private closed = false
 
   constructor(
@@ -52,6 +53,7 @@ export class Joining implements PeerLinkOwner {
     const { network, timers, random, logger, clock } = ports
     const time = new LoopTime(clock)
     this.lines = new RepeatedLines(logger, timers)
+    this.rest = new Rest(timers)
     this.calls = new PeerCalls(timers, time)
     const transport = {
       network,
@@ -86,7 +88,7 @@ export class Joining implements PeerLinkOwner {
 
   close(): void {
     this.closed = true
-    this.wake()
+    this.rest.wake()
     this.calls.close()
     this.lines.close()
     for (const link of this.links) link.close()
@@ -99,7 +101,7 @@ export class Joining implements PeerLinkOwner {
         new CassioError('CASSIO_UNAVAILABLE', `${peer.name} has not joined a cluster itself yet`),
       )
     }
-    this.wake()
+    this.rest.wake()
   }
 
   onPeerMessage(peer: PeerLink, type: number, buffer: Buffer, from: number, to: number): void {
@@ -113,18 +115,7 @@ export class Joining implements PeerLinkOwner {
   }
 
   onPeerUnreached(_peer: PeerLink): void {
-    this.wake()
-  }
-
-  /** Resolves when a connection to one of the nodes has changed, or after a pause. */
-  private news(): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.ports.timers.after(PAUSE_MS, resolve)
-      this.wake = () => {
-        timer.cancel()
-        resolve()
-      }
-    })
+    this.rest.wake()
   }
 
   private async ask(
@@ -133,7 +124,7 @@ export class Joining implements PeerLinkOwner {
   ): Promise<{ readonly answer: Buffer; readonly link: PeerLink }> {
     const { logger } = this.ports
     const seeds = this.settings.join.join(', ')
-    if (!this.links.some(({ open }) => open)) await this.news()
+    if (!this.links.some(({ open }) => open)) await this.rest.sleep(PAUSE_MS)
     for (let said = ''; ; ) {
       let failure: CassioError | undefined
       for (const link of this.links) {
@@ -155,7 +146,7 @@ export class Joining implements PeerLinkOwner {
       const reason = failure?.message ?? 'not reached yet'
       if (reason !== said) logger.warn('waiting for the cluster to join', { seeds, reason })
       said = reason
-      await this.news()
+      await this.rest.sleep(PAUSE_MS)
       if (this.closed) throw new CassioError('CASSIO_CLOSED', 'the node was stopped')
     }
   }

@@ -1,4 +1,4 @@
-import type { Disk } from '@cassiopeia/env'
+import { type Disk, Rest } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
@@ -93,20 +93,15 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
   }
 
   /** Resolves when this node's map has at least this epoch, or after `timeoutMs`. */
-  reach(epoch: number, timeoutMs: number): Promise<void> {
-    if ((this.view?.map.epoch ?? 0) >= epoch) return Promise.resolve()
-    return new Promise((resolve) => {
-      const timer = this.ports.timers.after(timeoutMs, () => done())
-      const done = (): void => {
-        timer.cancel()
-        this.waiting.delete(look)
-        resolve()
-      }
-      const look = (map: ClusterMap): void => {
-        if (map.epoch >= epoch) done()
-      }
-      this.waiting.add(look)
-    })
+  async reach(epoch: number, timeoutMs: number): Promise<void> {
+    if ((this.view?.map.epoch ?? 0) >= epoch) return
+    const rest = new Rest(this.ports.timers)
+    const look = (map: ClusterMap): void => {
+      if (map.epoch >= epoch) rest.wake()
+    }
+    this.waiting.add(look)
+    await rest.sleep(timeoutMs)
+    this.waiting.delete(look)
   }
 
   /** Founding members that the cluster still waits for; empty once it has formed. */

@@ -1,9 +1,6 @@
-import type { Random } from '@cassiopeia/env'
+import { jitteredBackoffMs, type Random } from '@cassiopeia/env'
 
-/**
- * Exponential back-off. The upper half of each delay is random, so that peers that have failed
- * together do not retry together.
- */
+/** Counts failures in a row, and returns a `jitteredBackoffMs` for each. */
 export class Backoff {
   private failures = 0
 
@@ -15,9 +12,8 @@ export class Backoff {
 
   /** Milliseconds to wait after one more failure. */
   next(): number {
-    const ceiling = Math.min(this.maxMs, this.minMs * 2 ** this.failures)
     this.failures += 1
-    return ceiling / 2 + (ceiling / 2) * this.random.unit()
+    return jitteredBackoffMs(this.failures - 1, this.minMs, this.maxMs, this.random.unit())
   }
 
   reset(): void {

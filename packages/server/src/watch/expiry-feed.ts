@@ -1,4 +1,4 @@
-import type { Timer } from '@cassiopeia/env'
+import { Rest } from '@cassiopeia/env'
 import type { ChangesCursor } from '@cassiopeia/protocol'
 import { cellKey, unpackCells } from '@cassiopeia/protocol'
 import type { FeedPorts } from './feed'
@@ -18,7 +18,7 @@ export class ExpiryFeed {
   /** Resolves when every member that answers has begun to report. */
   readonly started: Promise<void>
   private readonly followed = new Set<number>()
-  private readonly waits = new Map<Timer, () => void>()
+  private readonly rests = new Set<Rest>()
   private isClosed = false
 
   constructor(
@@ -33,11 +33,7 @@ export class ExpiryFeed {
   /** Idempotent. */
   close(): void {
     this.isClosed = true
-    for (const [timer, resolve] of this.waits) {
-      timer.cancel()
-      resolve()
-    }
-    this.waits.clear()
+    for (const rest of this.rests) rest.wake()
     this.onClosed()
   }
 
@@ -88,13 +84,10 @@ export class ExpiryFeed {
     }
   }
 
-  private wait(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.ports.timers.after(ms, () => {
-        this.waits.delete(timer)
-        resolve()
-      })
-      this.waits.set(timer, resolve)
-    })
+  private async wait(ms: number): Promise<void> {
+    const rest = new Rest(this.ports.timers)
+    this.rests.add(rest)
+    await rest.sleep(ms)
+    this.rests.delete(rest)
   }
 }

@@ -1,4 +1,4 @@
-import type { Timers } from '@cassiopeia/env'
+import type { Rest } from '@cassiopeia/env'
 import { cellSize } from '@cassiopeia/protocol'
 import type { Backlogs } from './backlogs'
 import type { WatchCursor } from './cursor'
@@ -84,15 +84,11 @@ export class Watcher {
     if (this.waiting.length > 0 || this.hasDropped || this.error !== undefined) this.rouse()
   }
 
-  /** Like `whenReady`, but resolves after `waitMs` at the latest. */
-  untilReady(timers: Timers, waitMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = timers.after(waitMs, resolve)
-      this.whenReady(() => {
-        timer.cancel()
-        resolve()
-      })
-    })
+  /** Like `whenReady`, but resolves after `waitMs` at the latest, or when `rest` is woken. */
+  untilReady(rest: Rest, waitMs: number): Promise<void> {
+    const ready = rest.sleep(waitMs)
+    this.whenReady(() => rest.wake())
+    return ready
   }
 
   /**

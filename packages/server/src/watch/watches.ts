@@ -1,4 +1,4 @@
-import type { Timer } from '@cassiopeia/env'
+import { Rest, type Timer } from '@cassiopeia/env'
 import {
   CassioError,
   ChangeMark,
@@ -34,8 +34,8 @@ interface Session {
   /** The last answer. It is kept until the client has received it. */
   last: WatchAnswer
   askedMs: number
-  /** Ends the wait of the previous question. */
-  release: () => void
+  /** The wait of the current question. The next question ends it. */
+  readonly rest: Rest
 }
 
 /** All watches through this node, by the native protocol and by HTTP. */
@@ -154,11 +154,11 @@ export class Watches implements WatchPeer {
     }
     const askedMs = this.ports.nowMs()
     session.askedMs = askedMs
-    session.release()
+    session.rest.wake()
     // The previous answer was lost, so it is sent again.
     if (answered < number) return session.last
     const { watcher } = session
-    await this.untilReady(session, Math.min(waitMs, WAIT_MS_MAX))
+    await watcher.untilReady(session.rest, Math.min(waitMs, WAIT_MS_MAX))
     const batch = watcher.take(ANSWER_BYTES_MAX)
     session.askedMs = this.ports.nowMs()
     session.last = this.answerOf(batch, session.last.number + 1)
@@ -171,7 +171,7 @@ export class Watches implements WatchPeer {
     this.gathering?.cancel()
     for (const feed of this.expiryFeeds) feed.close()
     this.journal.close()
-    for (const { release } of this.sessions.values()) release()
+    for (const { rest } of this.sessions.values()) rest.wake()
     // Clients that wait first get their cursor, so that they can continue on another node without a
     // gap.
     this.ports.timers.soon(() => {
@@ -190,7 +190,8 @@ export class Watches implements WatchPeer {
     const watcher = await this.open(filter, cursor === undefined ? undefined : readCursor(cursor))
     const last = this.answerOf(watcher.take(ANSWER_BYTES_MAX), 1)
     const askedMs = this.ports.nowMs()
-    this.sessions.set(id, { watcher, name: filterName(filter), last, askedMs, release() {} })
+    const rest = new Rest(this.ports.timers)
+    this.sessions.set(id, { watcher, name: filterName(filter), last, askedMs, rest })
     this.arm()
     return this.dated(last, watcher, beganMs)
   }
@@ -199,17 +200,6 @@ export class Watches implements WatchPeer {
   private dated(answer: WatchAnswer, watcher: Watcher, askedMs: number): WatchAnswer {
     const waitedMs = Math.floor(this.ports.nowMs() - askedMs)
     return { ...answer, waitedMs, ...this.freshnessOf(watcher) }
-  }
-
-  private untilReady(session: Session, waitMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.ports.timers.after(waitMs, resolve)
-      session.release = () => {
-        timer.cancel()
-        resolve()
-      }
-      session.watcher.whenReady(session.release)
-    })
   }
 
   private arm(): void {

@@ -1,4 +1,4 @@
-import type { Clock, Logger, Timers, WorkerHandle } from '@cassiopeia/env'
+import { type Clock, type Logger, Rest, type Timers, type WorkerHandle } from '@cassiopeia/env'
 import { compareStamps } from '@cassiopeia/protocol'
 import type { Compaction } from '../compaction/picker'
 import type {
@@ -68,7 +68,8 @@ export class Compactor {
    */
   private again = false
   private closed = false
-  private pausing: (() => void) | undefined
+  /** The pause after a failure. */
+  private readonly rest: Rest
   /** Delete tables from which a job could purge nothing, when nothing has changed since. */
   private readonly tried = new Set<number>()
   /** How often `proofsMoved` was called. */
@@ -80,6 +81,7 @@ export class Compactor {
 
   constructor(private readonly parts: CompactorParts) {
     this.mover = new ValueMover(parts)
+    this.rest = new Rest(parts.timers)
   }
 
   /** Looks for something to merge. */
@@ -164,7 +166,7 @@ export class Compactor {
   halt(): void {
     this.closed = true
     for (const { answer } of this.requests.splice(0)) answer()
-    this.pausing?.()
+    this.rest.wake()
     this.parts.worker.cancel()
   }
 
@@ -182,7 +184,7 @@ export class Compactor {
     })
     this.requests.push(request)
     this.wake()
-    this.pausing?.()
+    this.rest.wake()
     await answered
     if (request.error !== undefined) throw request.error
   }
@@ -218,7 +220,7 @@ export class Compactor {
   /** @returns whether compaction continues after an error. */
   private async survive(error: unknown): Promise<boolean> {
     if (this.closed) return false
-    const { logger, space, tables, timers, onFailed } = this.parts
+    const { logger, space, tables, onFailed } = this.parts
     const code = systemCode(error)
     logger.warn('compaction failed', { error: messageOf(error) })
     if (code === SYNC_FAILED || code === 'CASSIO_INTERNAL') {
@@ -228,14 +230,7 @@ export class Compactor {
     if (tables.quarantineThrown(error)) return true
     if (isDiskFull(error)) space.noteFull()
     if (this.requests.length > 0) return true
-    await new Promise<void>((resolve) => {
-      const timer = timers.after(RETRY_MS, resolve)
-      this.pausing = () => {
-        timer.cancel()
-        resolve()
-      }
-    })
-    this.pausing = undefined
+    await this.rest.sleep(RETRY_MS)
     return true
   }
 

@@ -1,4 +1,4 @@
-import { type Clock, sleep, type Timers } from '@cassiopeia/env'
+import { type Clock, Rest, sleep, type Timers } from '@cassiopeia/env'
 import {
   CELL_HEADER_BYTES,
   cellKeyLength,
@@ -75,13 +75,14 @@ export interface RewriteParts {
 export class LiveRewriter {
   /** A stamp that is not above any cell on its way from the old memtable to the new one. */
   private floating: Buffer | undefined
-  private goOn: (() => void) | undefined
+  private readonly rest: Rest
   private lastMs: number
   private inARow = 0
   private readonly hashes = new Float64Array(PREFETCH_MAX)
 
   constructor(private readonly parts: RewriteParts) {
     this.lastMs = parts.clock.monotonicMs()
+    this.rest = new Rest(parts.timers)
   }
 
   /**
@@ -94,7 +95,7 @@ export class LiveRewriter {
 
   /** Call it when cells have been added to memory, and when `isUrgent` may have changed. */
   look(): void {
-    if (this.goOn !== undefined && (this.mustFlush() || this.isTime())) this.goOn()
+    if (this.rest.isSleeping && (this.mustFlush() || this.isTime())) this.rest.wake()
   }
 
   /**
@@ -124,16 +125,7 @@ export class LiveRewriter {
 
   /** Waits until the current memtable is well filled. @returns whether that happened in time. */
   private async isNextFilled(waitMs: number): Promise<boolean> {
-    if (!this.isTime() && !this.mustFlush()) {
-      await new Promise<void>((resolve) => {
-        const timer = this.parts.timers.after(waitMs, () => this.goOn?.())
-        this.goOn = () => {
-          this.goOn = undefined
-          timer.cancel()
-          resolve()
-        }
-      })
-    }
+    if (!this.isTime() && !this.mustFlush()) await this.rest.sleep(waitMs)
     return this.isTime() && !this.mustFlush()
   }
 

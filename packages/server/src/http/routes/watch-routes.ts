@@ -1,3 +1,4 @@
+import { Rest } from '@cassiopeia/env'
 import {
   CELL_STAMP_AT,
   cellExpiryMs,
@@ -140,18 +141,13 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         .map((event, i) => written(event, writing, i === last ? text : undefined))
         .join('')
     }
+    const rest = new Rest(timers)
+    const wake = () => rest.wake()
     for (;;) {
       await exchange.write(tell(watcher.take(BATCH_BYTES_MAX)))
-      await new Promise<void>((resolve) => {
-        const timer = timers.after(HEARTBEAT_MS, resolve)
-        const wake = () => {
-          timer.cancel()
-          resolve()
-        }
-        // The next write ends the watch if it is no longer permitted.
-        exchange.onPermissions = wake
-        watcher.whenReady(wake)
-      })
+      // The next write ends the watch if it is no longer permitted.
+      exchange.onPermissions = wake
+      await watcher.untilReady(rest, HEARTBEAT_MS)
     }
   }
 
