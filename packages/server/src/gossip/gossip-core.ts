@@ -10,8 +10,9 @@ import {
 import { PhiAccrual } from './phi-accrual'
 
 /**
- * Nodes exchange heartbeats in three messages: `syn` lists what the sender knows. `ack` returns
- * what the sender lacks, and names what the receiver lacks. `ack2` delivers that.
+ * Nodes exchange heartbeats in three messages: `syn` lists what the sender knows. The receiver
+ * answers with `ack`, which has the states that the sender lacks, and asks for those that the
+ * receiver lacks. `ack2` delivers these.
  *
  * In a small cluster, each node sends its own state to all others instead, and everything that it
  * knows with every fifth heartbeat. This is an `ack2` without a question, and needs no answer.

@@ -131,8 +131,8 @@ export class GossipService {
   }
 
   /**
-   * The least time that a heartbeat was on its way. Behind a lot of data that takes seconds, and
-   * the sender's clock would seem to be behind by as much.
+   * A lower bound for the travel time of a heartbeat. A heartbeat can wait for seconds behind other
+   * data. Without this correction, the sender's clock would seem to be slow by that time.
    *
    * @param sentMs By the sender's monotonic clock; undefined from earlier versions.
    */
@@ -235,7 +235,7 @@ export class GossipService {
   }
 }
 
-/** The least that a peer's clocks show some time after it has sent them. */
+/** A lower bound for what a peer's clocks show `delayMs` after it has sent this reading. */
 function readingAfter({ wallMs, stampTimeMs }: ClockReading, delayMs: number): ClockReading {
   const laterMs = wallMs + delayMs
   return { wallMs: laterMs, stampTimeMs: Math.max(stampTimeMs, laterMs) }

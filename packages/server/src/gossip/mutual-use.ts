@@ -1,9 +1,8 @@
 import type { ClusterView } from '../topology/cluster-view'
 
 /**
- * After the cluster map is known, the node waits no longer than this for the others. If it takes
- * longer, a link between two nodes is broken. Then the node serves requests through the remaining
- * nodes.
+ * How long a node waits for the others once it knows the cluster map. A longer wait means that a
+ * link between two nodes is broken, so the node then serves requests through the remaining nodes.
  */
 const PATIENCE_MS = 60_000
 

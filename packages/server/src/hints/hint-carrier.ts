@@ -48,7 +48,7 @@ export class HintCarrier implements HintOwner {
     const { version, targets } = this.view!.rowOf(partition)
     const member = this.memberOf(memberId)
     if (!targets.includes(member)) {
-      // The member no longer holds the partition. The replicas that do have been compared with it.
+      // The member no longer holds the partition. The present replicas have been compared with it.
       this.hints!.onAnswer(token, ReplicaOutcome.invalid)
       return true
     }

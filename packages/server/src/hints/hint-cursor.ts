@@ -24,7 +24,7 @@ export class HintCursor {
   private reader: HintFileReader | undefined
   /** All hints in files up to this number have been passed. */
   private doneNumber = 0
-  /** The position to which the cursor has returned. Earlier hints of this batch are skipped. */
+  /** The hint to which the cursor was rewound. Earlier hints of its batch are skipped. */
   private origin: HintPosition | undefined
   /** A lower bound for the time at which the next hint was stored. */
   private knownMs: number | undefined
@@ -117,8 +117,8 @@ export class HintCursor {
     const { reader } = this
     if (reader === undefined) return
     const { file, nextPosition: position } = reader
-    // The cursor has returned here and has not moved since, so the hints before `origin` must still
-    // be skipped.
+    // The cursor was rewound to `origin` and has not moved since, so the hints before `origin` must
+    // still be skipped.
     const index = this.origin?.position === position ? this.origin.index : 0
     if (this.isOnHint) this.rewind(this.batch!, this.index)
     else this.goBack({ file, position, index }, this.knownMs)

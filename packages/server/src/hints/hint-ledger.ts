@@ -2,7 +2,7 @@ import type { Clock, Logger } from '@cassiopeia/env'
 import type { Counters } from '../common/counters'
 import type { HintOwner } from './hints'
 
-/** While hints are dropped, the log says so this often. */
+/** While hints are being dropped, that is logged at this interval. */
 const DROP_LOG_INTERVAL_MS = 60_000
 
 /**

@@ -111,7 +111,9 @@ export class HintReplay implements HintSender {
     this.parts.cursor.release()
   }
 
-  /** The owner's methods may call this again from within. Then it runs once more afterwards. */
+  /**
+   * This calls the owner, which may call it again. Such a nested call only makes it run once more.
+   */
   readonly pump = (): void => {
     this.mustPumpAgain = true
     if (this.isPumping) return
@@ -252,7 +254,7 @@ export class HintReplay implements HintSender {
         if (this.pause === undefined) this.load()
         return
       }
-      // The hint may be newer than the estimate.
+      // The cursor knew only a lower bound for the time, so this hint may not be too old.
       const { batch, at } = cursor
       if (batch!.keptMs >= oldestMs) break
       ledger.onExpired(batch!.buffer.readUInt32BE(at))

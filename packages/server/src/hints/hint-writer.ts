@@ -174,7 +174,8 @@ export class HintWriter {
       }
       if (!this.isEmpty) this.onWritten()
     }
-    // This follows the last check in the same turn, so the next hint starts the timer again.
+    // Nothing is awaited between the last check for batches and this line, so no hint is missed:
+    // the next one starts the timer again.
     this.writing = undefined
     this.onWritten()
   }

@@ -2,8 +2,8 @@ import type { HintStatus, ReplicaOutcome } from '@cassiopeia/protocol'
 
 /**
  * Hints are writes that a replica has missed. Their coordinator stores them until the replica is
- * back, so that it catches up within seconds. They guarantee nothing: repair finds what a lost hint
- * would have brought. A hint never counts as an acknowledgement.
+ * back, so that it catches up within seconds. They guarantee nothing: if a hint is lost, repair
+ * copies the write later. A hint never counts as an acknowledgement.
  *
  * A node opens `hint-service`. That has a `HintLog` and a `HintReplay` for each member, which share
  * the `HintLedger`. `hint-log` manages a member's files. `hint-writer` collects hints in a
@@ -19,8 +19,8 @@ export interface Hints {
    * hint is dropped, and `HintOwner.onHintDropped` is called, perhaps before this returns. Never
    * throws, and never waits.
    *
-   * After some milliseconds a hint survives the end of the process, and after about a second a
-   * power cut. Hints that are lost in a crash are not reported.
+   * After some milliseconds a hint survives the end of the process. After about a second it also
+   * survives a power cut. Hints that are lost in a crash are not reported.
    */
   keep(memberId: string, partition: number, cell: Buffer, at: number): void
 

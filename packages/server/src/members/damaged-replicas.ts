@@ -7,13 +7,13 @@ const ROWS_MAX = 64
 /**
  * Rebuilds damaged replicas:
  *
- * 1. The damaged replica leaves its partition. During this move the other replicas are compared,
- *    because a write may have been acknowledged by only one of them and the damaged one. So all of
- *    them have it before the next step.
+ * 1. The damaged replica leaves its partition. A write may have been acknowledged by just the
+ *    damaged replica and one other. So this move compares the remaining replicas, and all of them
+ *    have that write before step 2.
  * 2. The placement still lists the node, so the `Rebalancer` soon moves the partition back.
  *    The node empties its replica, and fills it from the others, as every newcomer does.
  *
- * A partition loses a replica for this only if all its other replicas are there and answer.
+ * A rebuild begins only if the partition has all its other replicas, and all of them answer.
  */
 export class DamagedReplicas {
   /**

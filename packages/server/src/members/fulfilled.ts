@@ -4,8 +4,8 @@ import type { ClusterMap, ClusterMember, MembersRequest } from '@cassiopeia/prot
  * Whether the cluster map contains everything that a change of members asks for. Then a change
  * whose answer was lost need not be repeated, whichever client made it. Pure.
  *
- * @param sinceEpoch The epoch of the plan. Nodes that had been removed by then are not the ones
- * that the change names.
+ * @param sinceEpoch The epoch of the plan. The change cannot refer to nodes that were removed
+ * before that epoch.
  */
 export function isFulfilled(
   map: ClusterMap,

@@ -35,7 +35,7 @@ export function joinedMap(
   if (known?.address === address) return undefined
   const twin = map.members.find((each) => each.id !== id && each.address === address)
   if (twin !== undefined && isThere(twin.id)) {
-    // The client tries this error again. A node that lost its disk may be back before the others
+    // The client retries after this error. A node that lost its disk may be back before the others
     // notice that its old member is gone.
     throw new CassioError(
       'CASSIO_UNAVAILABLE',

@@ -24,8 +24,8 @@ export interface Losses {
 }
 
 /**
- * Finds partitions that have lost a quorum: an acknowledged write survives as long as fewer
- * replicas are lost. Replicas of former members count as lost too until their partition has moved,
+ * Finds partitions that have lost a quorum of their replicas. An acknowledged write survives any
+ * smaller loss. Replicas of former members count as lost too until their partition has moved,
  * because `--recover` removes members without moving data.
  */
 export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {

@@ -121,7 +121,8 @@ export class MembersService {
     from: string,
     deadlineMs: number,
   ): Promise<unknown> {
-    // Only nodes forward calls. A client could let one circle among the voters for ever.
+    // Only nodes may set `hops` and `by`. Otherwise a client could make the voters forward a call
+    // for ever.
     const forwarded = (from === '' ? undefined : params) as { hops?: number; by?: string } | null
     const { hops = 0, by = from } = forwarded ?? {}
     const { isRepeat = false, action } = (params ?? {}) as Partial<MembersParams>
@@ -331,8 +332,8 @@ export class MembersService {
       if (change === undefined) return map
       if (map.epoch === 1) this.refuseEarlierVersions()
       try {
-        // Until now the voters followed from the founding members. After this change the same rule
-        // would give others, so the map must name them.
+        // The voters of the first map are computed from its members. Other members would give other
+        // voters, so from this change on the map names them.
         const { voters } = authority
         const changed = await authority.propose(
           map.voters.length > 0 ? change : { ...change, voters },
@@ -432,7 +433,8 @@ export class MembersService {
     if (seat < 0) return Number.POSITIVE_INFINITY
     if (view.isLive(seat)) return 0
     const { nowMs } = this.parts.time
-    // The silence of a node that never answered is counted from this node's first look.
+    // The silence of a node that never answered is counted from the first time that this node
+    // checks it.
     this.seenMs[seat] ??= nowMs
     return nowMs - this.seenMs[seat]
   }

@@ -10,8 +10,8 @@ import { moveOf, type RowDifference } from './row-moves'
 const COMPARED = 8
 
 /**
- * After this many rows that cannot move now, the search in a group ends. The other rows follow next
- * time.
+ * The search in a group ends after this many rows that cannot move now. The next call examines the
+ * rest.
  */
 const STALLED_MAX = 1_024
 

@@ -47,7 +47,7 @@ export class NodeLiveness {
     )
   }
 
-  /** How long the live replicas have not been enough; 0 if they are. */
+  /** For how long too few replicas have been live; 0 if enough are live. */
   private silenceOf(replicas: readonly number[], isEnough: (live: number) => boolean): number {
     const liveSince = (silenceMs: number) =>
       replicaBits(replicas, (seat) => this.silences[seat]! <= silenceMs)

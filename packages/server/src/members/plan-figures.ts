@@ -28,7 +28,7 @@ export function planFigures({ map, members, table, facts }: PlanSubject): Member
       id,
       address,
       now,
-      // biome-ignore lint/suspicious/noThenProperty: a number is no promise
+      // biome-ignore lint/suspicious/noThenProperty: it is a number, not a method
       then: now + comes - goes,
       in: comes,
       out: goes,

@@ -4,8 +4,8 @@ import { allRows } from '../topology/map-change'
 
 export interface HoldingsOptions {
   /**
-   * While a partition is being copied to one of these members, the member counts as its holder, in
-   * place of the one that leaves.
+   * Members that count as the holder of a partition while it is still being copied to them, instead
+   * of the member that leaves it.
    */
   readonly staying?: ReadonlySet<string>
   /**

@@ -45,8 +45,8 @@ export function refuseLoss(map: ClusterMap, { groups, missing }: Losses): void {
 }
 
 /**
- * @param present The change that is under way. A full node is no reason to refuse a change that
- * sends it no more than this one does: the change may be meant to relieve it.
+ * @param present The change that is under way. A new change may be meant to relieve a full node. So
+ * it is accepted if it sends that node no more data than `present` does.
  * @throws CassioError CASSIO_REFUSED when a node would receive more than its disk has space for.
  */
 export function refuseFullDisks(

@@ -69,8 +69,8 @@ const OPENED_MAX = 256
  * - A row advances only after a report about this very version of the row.
  * - All progress is in the cluster map. What is stored here only saves time.
  *
- * Rejected: progress in the memory of the leader, because the next leader would have to begin
- * again. A change for each report, because every node receives every change.
+ * Rejected: keeping progress in the leader's memory, because the next leader would have to begin
+ * again. Also rejected: one change for each report, because every node receives every change.
  *
  * Pure. `MisplacedRows` knows the stage of each row, `MoveQueues` chooses the rows to open.
  */
@@ -151,8 +151,8 @@ export class Rebalancer {
       if (stage === 'joining') return { holders: nextHolders(difference.row), factor: move!.factor }
       return { holders, factor, move: { ...move!, stage: 'joining' } }
     }
-    // The copied data is still useful if the node comes back soon. After this time other rows need
-    // the slot.
+    // The move is kept for a while, because the copied data is still useful if the node comes back
+    // soon. Then it is given up, so that another row can move.
     if (stalledMs >= 2 * this.silenceMaxMs) return back
     if (stage === 'copying' || stalledMs < this.silenceMaxMs) return undefined
     return joiner < 0 ? back : { holders, factor, move: { ...move!, stage: 'copying' } }

@@ -32,7 +32,9 @@ export interface RecoveryParts {
 export interface UsedRecovery {
   /** `true` has been used. This is never reset. */
   readonly bare: boolean
-  /** The epoch that has been used, until the node starts without the option; 0 for none. */
+  /**
+   * The epoch that was last used as the value; 0 for none. A start without the option resets it.
+   */
   readonly epoch: number
 }
 

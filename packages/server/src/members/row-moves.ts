@@ -85,8 +85,9 @@ export function leadsToGoal({ row, missing, surplus }: RowDifference): boolean {
 }
 
 /**
- * The next move of a row that does not move yet. It adds one node, removes one, or both. The factor
- * of a set is never below its number of replicas, or two quorums of the set might not meet.
+ * The next move of a row that does not move yet. It adds one node, removes one, or both. The
+ * replication factor of a set of holders is never below the size of that set. Otherwise two of its
+ * quorums might not share a replica.
  *
  * @param joiner -1 if no node joins.
  * @param factor The replication factor of the placement.

@@ -40,9 +40,10 @@ const RETRY_MS = 5_000
 /** The node looks for due partitions at least this often. */
 const IDLE_MS_MAX = 1_000
 /**
- * Besides `isBusyWith`, a node is busy if it has read and written more cells than this since the
- * last look (2,500 per second), or if its event loop is this late. The next session waits until the
- * node has not been busy for `REST_MS`, because requests come in bursts with pauses in between.
+ * A node is busy if `isBusyWith` says so, if it has read and written more than `BUSY_CELLS` cells
+ * since the last check (2,500 per second), or if its event loop is late by `BUSY_LATE_MS`. The next
+ * session waits until the node has not been busy for `REST_MS`, because requests come in bursts
+ * with pauses in between.
  */
 const BUSY_CELLS = 125
 const BUSY_LATE_MS = 2
@@ -111,9 +112,9 @@ const NO_BLOCKERS: readonly Blocker[] = Object.freeze([])
 
 /**
  * Keeps replicas equal. A node leads the partitions of which it is the first live replica in the
- * order of the placement's slots. It compares each of them once in an interval, those first that
- * have waited longest. A partition is compared sooner if data is known to be missing, or if a
- * replica has come back.
+ * order of the placement's slots. It compares each of them once in an interval, beginning with
+ * those that have waited longest. A partition is compared sooner if data is known to be missing, or
+ * if a replica has come back.
  *
  * Sessions take only a share of the time (`repairShare`), and wait while the node is busy. This
  * class schedules them: `repair-session.ts` compares, by the hash trees of `storage/src/digest`.
@@ -232,9 +233,9 @@ export class AntiEntropy {
   }
 
   /**
-   * When all replicas were last found equal, by this node's clock. 0: never, or the time lies in
-   * the future. Then the clock was ahead and has been corrected, so the real time is unknown, and
-   * the partition would not be due until that date.
+   * When all replicas were last found equal, by this node's clock. 0 means never. A time in the
+   * future also gives 0: it comes from a clock that was ahead and has been corrected, and would
+   * keep the partition from being due until that date.
    */
   private verifiedMsOf(partition: number): number {
     const verifiedMs = this.parts.state.verifiedMs[partition]!

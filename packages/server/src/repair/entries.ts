@@ -27,9 +27,9 @@ const CHECKSUM_AT = STAMP_AT + STAMP_BYTES
 const DEAD = 1
 
 /**
- * Whether a cell counts in a comparison. A cell that is too new for the digest does, because it may
- * cover a cell of another replica. A dead cell that is proven does not, because another replica may
- * have purged it.
+ * Whether a cell counts in a comparison. A cell that is too new for the digest counts, because it
+ * may supersede a cell of another replica. A dead cell that is proven does not count, because
+ * another replica may have purged it.
  */
 export function counts(
   cell: Buffer,

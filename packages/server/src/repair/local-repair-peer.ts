@@ -111,8 +111,8 @@ export class LocalRepairPeer implements RepairPeer {
     let bytes = 0
     let examined = 0
     let until: Buffer | undefined
-    // Entries need only the values of cells with a stamp of the client's, and the scan returns
-    // those in any case.
+    // An entry needs the value only if the client gave the cell's stamp. The scan returns such
+    // values even with `withoutValues`.
     const range = { partitions: [partition], afterKey, withoutValues: true }
     await this.parts.store.scanRange(range, (cell, at) => {
       examined += 1

@@ -8,7 +8,7 @@ import type { Participant } from './repair-session'
  * same time, and fewer writes arrive in between.
  */
 const TOGETHER_MAX = 8
-/** Calls to a replica at a time, so that the next one is there when a replica has answered. */
+/** This many calls to a replica are in flight, so that it need not wait for the next one. */
 const GROUPS_MAX = 3
 /**
  * Partitions that differ are compared this many times. Most differences are only writes on their
@@ -26,9 +26,9 @@ interface Compared {
  * A replica that cannot compute one counts as different: it is of an earlier version, or has damage
  * in the partition. The comparison key by key then shows the reason.
  *
- * The replicas compute their hashes at different moments. If two hashes are equal, this node had at
- * its moment everything that the other replica had at its own. So this node lacks nothing that was
- * there before the comparison.
+ * The replicas compute their hashes at different moments. Both moments lie after the start of the
+ * comparison. So if two hashes are equal, this node has everything that the other replica had at
+ * that start.
  */
 export class MovedDifferences<Work extends Compared> {
   constructor(

@@ -17,8 +17,8 @@ import type { RepairPeer } from './repair-peer'
  *
  * **Why.** A majority promises a ballot before an operation reads the key. From then on nothing may
  * be decided under an older ballot: the coordinator may come back with its result, or a single
- * replica may have it already. As the higher ballot wins, it would overwrite what others had
- * decided meanwhile.
+ * replica may have it already. That result has the higher ballot, so it would overwrite whatever
+ * others had decided meanwhile.
  *
  * **Why it holds.** A replica *covers* a ballot if it has promised that one or a later one, or
  * holds a cell with a stamp at least as new. Then it refuses older ballots. Two majorities share a
@@ -38,11 +38,11 @@ import type { RepairPeer } from './repair-peer'
  * So step 1 comes before step 2: otherwise both would miss a promise that is lifted in between.
  * Step 3 comes last, because a promise keeps out older cells that are still to be copied.
  *
- * Rejected: only to make coordinators forget the ballots that they remember when a row changes.
+ * Rejected: relying only on coordinators to forget their remembered ballots when a row changes.
  * They do that too (`paxos/last-cells.ts`), because nodes of earlier versions do not take part in
  * these steps. But a result that a single replica has already would still win.
  *
- * Locks of transactions move in the same way. The lock is in the cell, but it is a promise that
+ * Locks of transactions move in the same way. The lock is stored in the cell, but only a promise
  * makes a replica refuse plain writes. A replica that takes over a promise checks whether its own
  * cell is locked.
  */

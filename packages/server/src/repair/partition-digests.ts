@@ -149,7 +149,8 @@ export class PartitionDigests {
   ): boolean {
     if (kept.arrivals !== this.fences.arrivals[partition]) return false
     if (provenMs !== kept.provenMs && (kept.hasDead || provenMs < kept.provenMs)) return false
-    // A value that had expired by the later time may be live by an earlier one.
+    // The root is of no use for an earlier `judgedMs`: a value that it counts as expired may be
+    // live then.
     if (judgedMs < kept.judgedMs || judgedMs >= kept.expiryMs) return false
     return cutoffMs === kept.cutoffMs || (cutoffMs > kept.cutoffMs && !kept.hasAbove)
   }

@@ -117,9 +117,9 @@ export class RepairSession {
   private readonly generations = new Map<Participant, number>()
   private readonly outcomes = new Map<number, PartitionOutcome>()
   /**
-   * The plan's value if all participants know it. A replica that judges expiry by the cutoff would
-   * leave out values that are live for the others, and the session would take them for expired
-   * there.
+   * The plan's `judgedMs`, unless a participant is of a version that judges expiry by the cutoff.
+   * That replica would leave out values that are live for the others, and the session would
+   * conclude that they have expired there.
    */
   private readonly judgedMs: number | undefined
 
@@ -133,8 +133,8 @@ export class RepairSession {
   }
 
   /**
-   * @returns one outcome for each partition of the plan. A replica that fails blocks its
-   * partitions, and does not reject the promise.
+   * @returns one outcome for each partition of the plan. If a replica fails, its partitions are
+   * blocked, but the promise still resolves.
    */
   async run(): Promise<PartitionOutcome[]> {
     const { plan } = this

@@ -87,8 +87,8 @@ export class RepairState {
   }
 
   /**
-   * @param fenceMs The fence of another replica. That one does not rise again until this node is a
-   * replica too.
+   * @param fenceMs The fence of another replica. That fence does not rise again until this node is
+   * a replica too.
    */
   join(partition: number, fenceMs: number): void {
     this.fences.raise(partition, fenceMs)

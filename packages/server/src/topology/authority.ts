@@ -85,8 +85,8 @@ export interface AuthorityPorts {
  * - A leader proposes only after it has committed an entry of its own term. Then it knows all
  *   earlier changes.
  *
- * Rejected: to read the map through the voters. A node uses the newest map that it knows, and
- * replicas refuse requests that are based on another version of their partition.
+ * Rejected: asking the voters for each read of the map. A node uses the newest map that it knows,
+ * and replicas refuse requests that are based on another version of their partition.
  */
 export class Authority {
   /** The latest committed map that this voter knows. */
@@ -107,7 +107,7 @@ export class Authority {
   private entryCount = 0
   private entryBytes = 0
   private closed = false
-  /** While this is true, the former state takes no part in votes. */
+  /** True while `recover` replaces the Raft state. The old state must not vote meanwhile. */
   private isRecovering = false
 
   constructor(
@@ -366,7 +366,7 @@ export class Authority {
       }
       if (!this.closed) this.tell({ type: 'saved', saves: state.saves })
     }
-    // This follows the last check of `unsaved` in the same turn, so no state is missed.
+    // Nothing is awaited between the last check of `unsaved` and this line, so no state is missed.
     this.writing = undefined
   }
 

@@ -139,9 +139,9 @@ export class ClusterView {
   }
 
   /**
-   * Assigns an open connection to the member that has answered. The address in the map is only
-   * where that member was last: nodes may have exchanged their addresses, or taken over the address
-   * of a removed one.
+   * Assigns an open connection to the member that has answered. The map has only that member's last
+   * known address: nodes may have exchanged their addresses, or taken over the address of a removed
+   * one.
    */
   bind(peer: PeerLink): void {
     const links = this.peers as (PeerLink | undefined)[]

@@ -31,8 +31,8 @@ function isFounder(text: unknown): text is string {
 }
 
 /**
- * Decides when the founding members may form their cluster: once each of them is known to have the
- * same complete view of all of them. Then all of them compute the same map.
+ * Decides when the founding members may form their cluster: once it is known that every founding
+ * member has the same, complete view of the members. Then all of them compute the same map.
  *
  * A complete view never changes, because another member may already have formed the cluster from
  * it. So a founding member whose disk is wiped after that counts as a stranger. Pure.

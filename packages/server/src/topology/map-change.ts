@@ -30,7 +30,7 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
     rows.set(partition, row)
     versions[partition] = epoch
   }
-  // With the same placement, only changed rows can newly match it.
+  // If the placement is unchanged, only the changed rows need to be compared with it.
   const candidates = hasNewGoal ? rows : (change.rows ?? [])
   for (const [partition, row] of candidates) {
     if (goal.isMet(partition, row)) rows.delete(partition)

@@ -49,8 +49,8 @@ export class MapExchange implements AuthorityOwner {
   }
 
   /**
-   * A peer has named the epoch of its map. If that is older than this node's, the peer gets the
-   * changes since.
+   * Handles the epoch that a peer has reported. If the peer's map is older than this node's, the
+   * peer is sent the changes that it lacks.
    */
   onEpoch(address: string, epoch: number): void {
     const peer = this.owner.peerAt(address)

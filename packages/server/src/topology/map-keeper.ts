@@ -80,7 +80,7 @@ export class MapKeeper {
       if (this.next === map) this.next = undefined
       if (!this.closed) this.use(map)
     }
-    // This follows the last check of `next` in the same turn, so no map is missed.
+    // Nothing is awaited between the last check of `next` and this line, so no map is missed.
     this.writing = undefined
   }
 

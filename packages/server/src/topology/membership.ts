@@ -50,9 +50,9 @@ export interface MembershipOwner {
 }
 
 /**
- * The links to all other members, and the way to the first cluster map. Founding members exchange
- * what they know until all of them know the same (`FoundingCore`). Then each computes the map and
- * stores it. A founding member that was away meanwhile gets the map from the others.
+ * Holds the links to all other members, and obtains the first cluster map. Founding members
+ * exchange what they know until all of them know the same (`FoundingCore`). Then each computes the
+ * map and stores it. A founding member that was away meanwhile gets the map from the others.
  */
 export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwner {
   view: ClusterView | undefined

@@ -75,10 +75,10 @@ const PLAIN_GRACE_MS = 3_000
  * The node's port. It accepts connections within limits, recognises each protocol by the first
  * bytes, and hands over a native connection once its handshake is done.
  *
- * A caller is unknown until it has sent something. So more connections are accepted than clients
- * may have, and the others are kept free for peers and for HTTP. A client that gets one of these is
- * refused with an error. Clients may be silent for as long as they like. If connections run out,
- * one is closed that has sent nothing yet, beginning with the oldest.
+ * A caller is unknown until it has sent something. So the node accepts more connections than its
+ * limit for clients, and keeps the extra ones for peers and for HTTP. A client that gets an extra
+ * one is refused with an error. Clients may be silent for as long as they like. If connections run
+ * out, the oldest one that has sent nothing yet is closed.
  */
 export class Acceptor {
   /** The connections without TLS. They are counted only if the node has TLS. */
@@ -92,7 +92,7 @@ export class Acceptor {
   private readonly dispensable = new Set<Visitor>()
   private clients = 0
   private readonly clientsMax: number
-  /** How many connections are kept free for others than clients. */
+  /** How many connections are kept free for peers and health checks. */
   private readonly othersMax: number
   private listener: Listener | undefined
   private closed = false

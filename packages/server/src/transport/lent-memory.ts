@@ -72,7 +72,7 @@ export class LentMemory {
       looks += 1
       if (holder.outputBytes === 0) this.settle(holder, store)
       else {
-        // Other holders are checked first the next time.
+        // Move this holder to the end, so that the next call checks the others first.
         this.holders.delete(holder)
         this.holders.set(holder, own)
       }

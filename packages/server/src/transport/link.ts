@@ -44,7 +44,7 @@ export interface LinkOwner {
   onMessage(type: number, buffer: Buffer, from: number, to: number): void
   /** Called once, whichever side has closed. */
   onLinkClosed(error?: Error): void
-  /** There may be memory for answers that had none. */
+  /** Called when memory may have become free for answers that are waiting for some. */
   onBudgetFreed?(): void
   /** The other side takes nothing, while other connections need the memory of its answers. */
   onStalled?(): void
@@ -128,14 +128,16 @@ export class Link implements OutputHolder, Progress {
   }
 
   /**
-   * Whether `bytes` more of output are within the limit at which the connection is dropped, or
-   * within the memory that clients share. A single message always is. Ask this before each answer,
-   * because a turn may collect any number of answers before they are written.
+   * Whether `bytes` more of output fit. A client's link asks the budget that all clients share. Any
+   * other link must stay below the limit at which it is dropped, but a single message always fits.
+   * Ask this before each answer, because a turn may collect any number of answers before they are
+   * written.
    */
   hasBudgetFor(bytes: number): boolean {
     const waiting = this.outputBytes
     if (this.share !== undefined) {
-      // Answers that are being put together will be sent first, and this one can wait for them.
+      // Answers that are still being put together are sent before this one, so they count as
+      // waiting.
       const before = waiting + this.heldBytes
       return this.share.admits(before + bytes, before)
     }

@@ -25,9 +25,9 @@ const DAY_MS = 24 * 3_600_000
 /** The life of a certificate that the node makes itself, and the age at which it makes another. */
 const VALID_MS = 90 * DAY_MS
 const RENEWAL_MS = 60 * DAY_MS
-/** Such a certificate is valid this long before it was made, for clocks that are a day behind. */
+/** Such a certificate is backdated by this much, so that clocks that are a day behind accept it. */
 const BACKDATED_MS = DAY_MS + 3_600_000
-/** If the clock shows this much less than when the certificate was made, it was wrong then. */
+/** If the clock is now this far behind the certificate's creation, it was wrong at that time. */
 const SET_BACK_MS = 60_000
 /** Files are read at this interval. A watch would miss the links that Kubernetes swaps. */
 const RELOAD_MS = 60_000

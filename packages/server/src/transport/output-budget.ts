@@ -8,7 +8,7 @@ export interface OutputHolder {
    * been taken.
    */
   trim(): void
-  /** There may be memory for the answer that had none. */
+  /** Called when memory may have become free for the answer that is waiting for some. */
   goOn(): void
   /**
    * The other side takes nothing, while other connections need the memory. The connection must be
@@ -156,7 +156,8 @@ export class OutputShare {
     // Output after the end is discarded.
     if (neededBytes <= this.lease || this.isClosed) return true
     const { budget } = this
-    // With fewer bytes waiting, there would be no drain event to wait for.
+    // The connection's own limit applies only above the high-water mark. Below it, no drain event
+    // would make the caller try again.
     if (sendableBytes >= drainHighWaterBytes && neededBytes > budget.ownBytesMax(this)) return false
     if (budget.extend(this, neededBytes, true)) return true
     budget.await(this, neededBytes - this.lease)

@@ -104,7 +104,7 @@ export class PeerLink implements LinkOwner {
   private connection: Connection | undefined
   private timer: Timer | undefined
   private stopped = false
-  /** Once the peer has had TLS, an answer that it has none is taken for an attack. */
+  /** Once the peer has used TLS, a later claim that it has no TLS is treated as an attack. */
   private hasHadTls = false
   private readonly backoff: Backoff
 
@@ -217,8 +217,8 @@ export class PeerLink implements LinkOwner {
     }
     const connection = network.dial(this.address, handlers, isFallback ? undefined : tls?.dial)
     const { outputMaxBytes } = this.options.limits
-    // Reading never pauses here. Both sides might wait for each other, and each would take the
-    // other for dead.
+    // Reading never pauses on this link. Otherwise both sides might wait for each other, and each
+    // would consider the other dead.
     const limits = { outputMaxBytes, outputPauseBytes: Number.POSITIVE_INFINITY }
     const link = new Link(connection, time, flusher, limits, this)
     this.connection = connection
@@ -371,7 +371,7 @@ export class PeerLink implements LinkOwner {
   }
 }
 
-/** Returns a negative number, because no read has one. */
+/** Identifies a ping by a negative number, which cannot be the sequence number of a read. */
 function pingName(sentMs: number): number {
   return -1 - sentMs
 }

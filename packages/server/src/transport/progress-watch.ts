@@ -16,9 +16,9 @@ export interface Progress {
 }
 
 /**
- * A caller may take nothing of its answers for this many times `frameTimeoutMs`. That is longer
- * than for a message, because the system may report a batch of output as taken only when all of it
- * is.
+ * A caller counts as stalled when it has read nothing for this many times `frameTimeoutMs`. This is
+ * longer than the limit for a message, because the system may report a batch of output as taken
+ * only when all of it is.
  */
 const STALLED_CHECKS_MAX = 6
 

@@ -103,7 +103,8 @@ export class Visitor {
       return
     }
     this.heard = heard === chunk ? Buffer.from(chunk) : heard
-    // A person who types takes longer than a program that speaks HTTP.
+    // If the bytes stay ambiguous this long, a person is typing a Redis command: an HTTP client
+    // would have sent more.
     this.patience ??= ports.timers.after(options.handshakeTimeoutMs, () =>
       this.introduce('redis', this.heard),
     )

@@ -95,8 +95,8 @@ export class ChangeJournal {
   }
 
   /**
-   * Answers the call 'changes': immediately if there are any, else when there are, or when time is
-   * up.
+   * Answers the call 'changes'. If there are no changes yet, it waits for one, but at most for
+   * `waitMs`.
    * @throws CassioError CASSIO_INVALID, CASSIO_CLOSED.
    */
   async answer(params: unknown): Promise<ChangesAnswer> {
@@ -162,7 +162,8 @@ export class ChangeJournal {
     const isOfFile = key.subarray(0, FILE_KEY_PREFIX.length).equals(FILE_KEY_PREFIX)
     for (const length of this.prefixLengths) {
       if (length > key.length) break
-      // As in scans, parts of files are only for callers that ask for nothing else.
+      // As in scans, the keys of files are reported only if the prefix selects nothing but such
+      // keys.
       if (isOfFile && length < FILE_KEY_PREFIX.length) continue
       const recorders = this.byPrefix.get(name.slice(0, length))
       if (recorders !== undefined) found.push(...recorders)
@@ -216,8 +217,8 @@ export class ChangeJournal {
   }
 
   /**
-   * Removes recorders that no node has asked for in `lifeMs`. If that is 0, there are too many, and
-   * only the one is removed that was asked for longest ago.
+   * Removes recorders that no node has asked for in `lifeMs`. A `lifeMs` of 0 means that there are
+   * too many recorders: then only the least recently used one is removed.
    */
   private forgetIdle(lifeMs: number): void {
     const byAge = [...this.recorders].sort(([, a], [, b]) => a.askedMs - b.askedMs)

@@ -60,7 +60,7 @@ export class ChangeVotes {
   private readonly keys = new Map<string, KeyState>()
   /** Late changes of keys that are not remembered, and the replicas that have shown them. */
   private readonly late = new Map<string, Set<string>>()
-  /** No key that was forgotten has had a version reported with a newer stamp than this. */
+  /** The time of the newest stamp that was reported for any key that is forgotten now. */
   private floorMs = 0
   private age = 0
   private pendingVersions = 0
@@ -153,8 +153,9 @@ export class ChangeVotes {
   }
 
   /**
-   * If one replica takes a change late, because it was away, the others have shown it in time. Only
-   * a change that reaches two replicas late, or the only one, may be unreported.
+   * Whether a late change may be unreported. If only one replica takes it late, because it was
+   * away, the others have shown it in time. So it must reach two replicas late, or the key's only
+   * replica.
    */
   private isNews(replica: string, { cell }: Change, factor: number): boolean {
     const name = `${stampText(cell, CELL_STAMP_AT)} ${cellKey(cell, 0).toString('latin1')}`

@@ -111,8 +111,8 @@ function sevenBitBytes(number: number): Buffer {
 }
 
 /**
- * Completes the node ids in a short cursor. Nodes that have left the cluster are dropped. If the
- * ids of two members begin alike, these are dropped, too. Changes may be missing then, and watchers
+ * Completes the node ids in a short cursor. Nodes that have left the cluster are dropped. A
+ * shortened id that matches two members is dropped, too. Changes may be missing then, and watchers
  * get a gap.
  */
 export function withWholeIds(cursor: WatchCursor, ids: readonly string[]): WatchCursor {

@@ -19,8 +19,8 @@ export interface ExpiryWatchPorts {
 /** At most this many keys are looked up together when they are due. */
 const DUE_MAX = 500
 /**
- * Timers wait this much longer than necessary. They may fire early, and keys that expire soon after
- * each other are handled together.
+ * Timers wait this much longer than necessary, for two reasons: they may fire early, and keys that
+ * expire soon after each other are then handled together.
  */
 const TICK_MS = 20
 const TIMER_MS_MAX = 60_000

@@ -45,8 +45,8 @@ interface Followed {
   /** The cursor in the member's journal. Undefined until it has answered once. */
   cursor: ChangesCursor | undefined
   /**
-   * `heardMs`: when it last answered. `shownMs`: when the question for that answer was sent. The
-   * member has shown everything that it had taken by then.
+   * `heardMs`: when the member last answered. `shownMs`: when the request for that answer was sent.
+   * The member has sent all changes that it had stored by `shownMs`.
    */
   heardMs: number
   shownMs: number
@@ -145,8 +145,9 @@ export class Feed {
 
   /**
    * Whether the watchers of another feed with the same filter can continue with this one. Neither
-   * feed may have changes left to report, and both must have got equally far with every member. If
-   * neither feed can reach a member, this feed may be behind in that member's journal.
+   * feed may have changes left to report, and both must have got equally far with every member.
+   * There is one exception: for a member that neither feed can reach, this feed's cursor may be
+   * behind the other's.
    */
   canTakeOver(other: Feed): boolean {
     if (!this.isQuiet || !other.isQuiet || this.members.size !== other.members.size) return false
@@ -278,8 +279,8 @@ export class Feed {
   }
 
   /**
-   * A member no longer knows what it has taken since `fromMs`. Reports a gap if no other members
-   * know it.
+   * Handles a member's loss of its changes since `fromMs`. Reports a gap unless the other members
+   * together know all of these changes.
    */
   private onLoss(id: string, fromMs: number, nowMs: number): void {
     const lost = this.losses.add(id, fromMs, nowMs)

@@ -15,7 +15,7 @@ export type KeyFilter = WatchFilter | PrefixesFilter
 
 /**
  * Limits a client's filter to the keys that it may read. Replicas record only these, so not even a
- * cursor shows that others have changed.
+ * cursor reveals changes of other keys.
  * @throws CassioError as `Login.check`, if it may read none.
  */
 export function readableFilter(filter: WatchFilter, login: Login, what: string): KeyFilter {

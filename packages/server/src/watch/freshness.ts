@@ -8,7 +8,10 @@ interface Witness {
   shownMs: number
   /** The end of its latest loss. */
   lostUntilMs: number
-  /** Its wall clock less this node's monotonic clock. Undefined: an earlier version, or silent. */
+  /**
+   * Its wall clock minus this node's monotonic clock. Undefined if the member is silent, or runs an
+   * earlier version.
+   */
   offsetMs: number | undefined
 }
 
@@ -32,9 +35,10 @@ const NEVER = Number.NEGATIVE_INFINITY
  * node's monotonic clock. Pure.
  *
  * A write that was acknowledged before T is in the journals of a quorum before T. So the feed has
- * seen it if members that meet every quorum have shown their journals up to T. An answer shows a
- * journal up to the time of the question plus the time for which the member held it, unless the
- * answer was full. The time of its arrival proves nothing: it may have been on its way for long.
+ * seen it once at least one member of every quorum has sent its journal up to T. An answer covers a
+ * journal up to the time when the request was sent, plus the time for which the member held the
+ * request. An answer that has reached its size limit does not. The time of its arrival proves
+ * nothing: it may have been on its way for long.
  *
  * A member that has lost part of its journal does not count until the others have shown that span,
  * or the watchers got a gap.
@@ -93,8 +97,9 @@ export class Freshness {
   }
 
   /**
-   * The median of the members' wall clocks, so that one wrong clock changes nothing. Of two in the
-   * middle it takes the earlier: a key that expires late does less harm.
+   * The median of the members' wall clocks, so that one wrong clock changes nothing. With an even
+   * number of members it takes the earlier of the two middle times: a key that expires late does
+   * less harm.
    */
   wallMs(nowMs: number): number | undefined {
     const offsets = [...this.witnesses.values()].flatMap(({ offsetMs }) => offsetMs ?? [])

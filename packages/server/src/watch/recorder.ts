@@ -2,8 +2,8 @@ import { CellPacker, type ChangesAnswer, type ChangesCursor, cellSize } from '@c
 import { isSameJournal } from './cursor'
 
 /**
- * An answer ends with the change that reaches this size. In all versions, a smaller answer has all
- * changes that there are.
+ * An answer ends with the change that reaches this size. So a smaller answer is complete, whichever
+ * version the node runs.
  */
 export const ANSWER_BYTES_MAX = 1024 * 1024
 
@@ -53,7 +53,7 @@ export class Recorder {
   forgetOldest(): number {
     const bytes = cellSize(this.changes[this.head]!.cell, 0)
     this.head += 1
-    // To move the others takes longer the more there are, so this is not done each time.
+    // Copying the remaining entries takes linear time, so it is done only when half are dropped.
     if (this.head * 2 > this.changes.length) {
       this.changes = this.changes.slice(this.head)
       this.firstNumber += this.head

@@ -114,8 +114,8 @@ export class UpcomingExpiries {
 }
 
 /**
- * @returns how many of the first keys to keep. If others are left, also the time from which on keys
- * must be searched for again.
+ * @returns how many of the first keys to keep. If some keys do not fit, `horizonMs` is the time
+ * from which expiries are no longer known.
  */
 function fitting(
   all: readonly UpcomingExpiry[],

@@ -21,7 +21,7 @@ import { type WatchBatch, Watcher } from './watcher'
 /** The limit for feeds of all kinds. Each one asks all members. */
 const FEEDS_MAX = 4_096
 const WAIT_MS_MAX = 30_000
-/** Feeds that report the same are looked for at this interval. */
+/** At this interval, feeds with the same filter are checked for whether they can be merged. */
 const GATHER_MS = 1_000
 /** A client that has not asked for this long must begin again from its last cursor. */
 const SESSION_MS = 20_000
@@ -196,7 +196,9 @@ export class Watches implements WatchPeer {
     return this.dated(last, watcher, beganMs)
   }
 
-  /** Adds the times to an answer. One that is sent again has none: they would be out of date. */
+  /**
+   * Adds the times to an answer. A repeated answer has no times, because they would be out of date.
+   */
   private dated(answer: WatchAnswer, watcher: Watcher, askedMs: number): WatchAnswer {
     const waitedMs = Math.floor(this.ports.nowMs() - askedMs)
     return { ...answer, waitedMs, ...this.freshnessOf(watcher) }
