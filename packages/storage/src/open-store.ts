@@ -34,7 +34,9 @@ export async function openStore(
   return new KeyValueStore(cells, { clock: ports.clock, partitionOf, partitions })
 }
 
-/** Opens the store beneath: cells whose stamps the caller gives. Throws as `openStore` does. */
+/**
+ * Opens the underlying store of cells, whose stamps the caller gives. Throws as `openStore` does.
+ */
 export async function openCellStore(options: StoreOptions, ports: StorePorts): Promise<CellStore> {
   const settings = parseStoreOptions(options)
   try {
@@ -44,7 +46,7 @@ export async function openCellStore(options: StoreOptions, ports: StorePorts): P
       return await openLocked(settings, ports, lock)
     } catch (error) {
       await lock.release().catch((failure: unknown) => {
-        // The first error says more than this one.
+        // This error is ignored, because the first one explains the failure.
         ports.logger.warn('lock not released', { error: messageOf(failure) })
       })
       throw error

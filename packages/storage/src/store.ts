@@ -146,7 +146,7 @@ export interface CellStore {
    * @param keeps Asks for large values in memory that stays unchanged for as long as it is referred
    *   to, so that they need no copy. `isKept` tells `visit` whether a cell lies in such memory.
    *
-   * This is no snapshot: of a cell that is written meanwhile, the old or the new version is
+   * This is not a snapshot: if a cell is written meanwhile, either its old or its new version is
    * visited.
    * @throws CassioError CASSIO_CORRUPT when the scan meets a damaged block; CASSIO_STORAGE,
    *   CASSIO_CLOSED.
@@ -233,9 +233,9 @@ export interface CellStore {
 
   /**
    * Partitions that may lack cells because of the damage found in tables so far, in rising order.
-   * They may include partitions that other nodes hold. `drop` them, after which they count as
-   * whole, and copy their cells from other replicas. `options.onDamage` tells when there are more;
-   * after opening, ask once.
+   * They may include partitions that other nodes hold. To repair them, `drop` them, which clears
+   * the damage, and copy their cells from other replicas. `options.onDamage` is called when more
+   * are found. It is not called for damage found while the store opens, so ask once after that.
    */
   damagedPartitions(): Promise<number[]>
 

@@ -229,7 +229,8 @@ export class LogReplay {
         const fields = { path, at: soundBytes, tornBytes, fault }
         this.ports.logger.info('an unfinished write was cut off the end of the log', fields)
       }
-      // The bytes before the empty batch were durable when it was written; it itself may not be.
+      // The bytes before the empty batch were durable when it was written. The empty batch itself
+      // may not be durable.
       const durableBytes = closed ? soundBytes - BATCH_HEADER_BYTES : soundBytes
       if (closed && !isTorn) return { number, durableBytes, fileBytes: segment.bytes }
       const fileBytes = await this.replace(segment, file, durableBytes)
@@ -310,7 +311,7 @@ export class LogReplay {
   /**
    * Replaces the last segment by a copy of its valid part, closed by an empty batch.
    *
-   * These cells are about to be served, so they must be durable. To sync the old file is not
+   * These cells are about to be served, so they must be durable. Syncing the old file is not
    * enough: the system's cache may have marked its pages clean after a sync that failed under the
    * previous process. Only newly written bytes are sure to reach the disk.
    */

@@ -12,7 +12,7 @@ import {
   segmentSeed,
 } from './format'
 
-/** Fewer zeros are not worth the call. */
+/** Preallocating fewer bytes than this is not worth a write. */
 const PREALLOCATED_BYTES_MIN = 4 * 1024
 
 /** The segment of the commit log to which batches are appended. */
@@ -106,8 +106,8 @@ export class Segment {
       await this.file.truncate(this.bytes)
       this.preallocatedBytes = 0
     } catch (cause) {
-      // Do not report a full disk, after which the log would be used again: the next batch would be
-      // written after these bytes.
+      // This error must not look like a full disk. The caller would then use the log again, and
+      // write the next batch after the bytes that were not cut off.
       throw new Error(`the log cannot be truncated: ${messageOf(cause)}`, { cause })
     }
   }
@@ -123,9 +123,9 @@ export class Segment {
   }
 
   /**
-   * Makes durable what earlier calls of `append` have finished. Syncs run one after the other, and
-   * each begins only when the one before has succeeded. So no sync follows a failed one, after
-   * which the system may report success for pages that it has dropped.
+   * Makes all finished appends durable. Syncs run one after the other, and each begins only when
+   * the one before has succeeded. So no sync follows a failed one: after a failure, the system may
+   * report success for pages that it has dropped.
    */
   sync(): Promise<void> {
     this.lastSync = this.lastSync.then(async () => {

@@ -31,7 +31,7 @@ export interface LogPorts {
   readonly clock: Clock
 }
 
-/** Preallocated zeros take at most one such part of the disk's reserve. */
+/** Preallocated zeros take at most the disk's reserve divided by this. */
 const RESERVE_PARTS = 16
 
 /**
@@ -216,7 +216,9 @@ export class LogWriter {
       .map(({ number }) => this.pathOf(number))
   }
 
-  /** Makes durable all that was appended before the call. More may be appended meanwhile. */
+  /**
+   * Makes all batches durable that were appended before the call. More may be appended meanwhile.
+   */
   async sync(): Promise<void> {
     const { current } = this
     if (current !== undefined && current.durableBytes < current.bytes) {
@@ -249,7 +251,7 @@ export class LogWriter {
 
   /**
    * Removes segments below `first`. The manifest must already say durably that they are not needed.
-   * Recovery removes those that a crash leaves.
+   * If a crash interrupts this, recovery removes the rest.
    * @param isKept Whether a segment must stay because tables refer to values in it.
    */
   async dropBelow(first: number, isKept: (segment: number) => boolean): Promise<void> {

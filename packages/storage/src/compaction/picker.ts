@@ -21,8 +21,9 @@ export interface DataRun {
   /** Whether one of its tables has a damaged block. Such a run is not merged. */
   readonly damaged: boolean
   /**
-   * Whether a running merge uses part of it. If the store calls the picker meanwhile, for a second
-   * worker, only tiers are picked, so that runs do not pile up during a full merge. Default false.
+   * Whether a running merge uses part of this run. The store may call the picker meanwhile for a
+   * second worker, so that runs do not pile up during a full merge. Then only tiers are picked.
+   * Default false.
    */
   readonly busy?: boolean
 }
@@ -35,9 +36,9 @@ export interface DeleteTable extends PickedTable {
   readonly applied: boolean
   /**
    * Whether a purge job has read or written this table, and nothing has changed since that would
-   * let it purge more. The store clears this on all delete tables when a full merge ends, when
-   * proofs reach further and when it is opened; and on a table when some of its partitions are
-   * dropped.
+   * let it purge more. The store clears this flag on all delete tables when it opens, when a full
+   * merge ends, and when proofs advance. It clears it on one table when some of that table's
+   * partitions are dropped.
    */
   readonly tried: boolean
   readonly damaged: boolean
@@ -51,8 +52,8 @@ export interface PickerInput {
   /** Whether tombstones can be purged at all: false where nothing is ever proven. */
   readonly proofsPossible: boolean
   /**
-   * Whether the disk is full. Then tombstones are applied however few they are, and overwritten
-   * values are merged away unless they are very few. Default false.
+   * Whether the disk is full. Then even a few tombstones cause a merge, and so do overwritten
+   * values unless there are very few. Default false.
    */
   readonly needsSpace?: boolean
   /** Value files to compact: see `garbage`. Default none. */
@@ -67,14 +68,17 @@ export interface PickerOptions {
    * All runs are merged into the bottom run when the others have more than this share of its bytes.
    */
   readonly spaceShare: number
-  /** But not while the others have fewer bytes than this, which would free little space. */
+  /**
+   * That merge is skipped while the upper runs have fewer bytes than this, because it would free
+   * little space.
+   */
   readonly spaceBytesMin: number
 }
 
 /**
- * With these values, uniform overwrites of ten times as much data as fits into a memtable write
- * each byte 5 times, log and flush included, and 6 times for a hundred times as much data. The
- * store takes less than 1.5 times the size of its data.
+ * With these values and uniform overwrites, each byte is written 5 times, log and flush included,
+ * if the data is ten times the size of a memtable. If it is a hundred times that size, each byte is
+ * written 6 times. The store takes less than 1.5 times the size of its data.
  */
 export const PICKER_DEFAULTS: PickerOptions = Object.freeze({
   tierRuns: 4,

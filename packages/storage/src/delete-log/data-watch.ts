@@ -22,8 +22,8 @@ interface Watched extends Omit<TableRef, 'hidden'> {
 /**
  * Decides whether a data table may still hold a cell that a tombstone covers: one with the same key
  * and the same or an older stamp. The tombstones must come in the order of their keys. A table's
- * filter is loaded when they reach the table's first key, and dropped after the last, so there are
- * only as many filters in memory as there are runs.
+ * filter is loaded when the tombstones reach its first key, and dropped after its last key. So
+ * there are only as many filters in memory as there are runs.
  */
 export class DataWatch {
   /**

@@ -17,8 +17,8 @@ import { DIGEST_BYTES, DIGEST_LEAVES, EXPIRY_MARGIN_MS, type PartitionDigest } f
  * here needs a new version of the calls by which they compare them.
  *
  * The digest of a cell, and of a leaf, consists of two u32 lanes. The lanes are mixed separately
- * and added modulo 2^32. Random differences go undetected with a probability of 2^-64; forged ones
- * can be hidden.
+ * and added modulo 2^32. Random differences go undetected with a probability of 2^-64. The hash is
+ * not cryptographic, so deliberate collisions are possible.
  */
 const HIGH_WORD = 0x1_0000_0000
 const SEED_A = 0x243f6a88

@@ -11,9 +11,9 @@
  * - Dead cells with stamps up to what is proven are left out: one replica may have purged them.
  * - Cells with stamps above `cutoffMs` are left out: they may still be on their way to a replica.
  *
- * Two stores with the same newest cells up to the cutoff, and none above it, then have equal
- * digests. This holds if neither has purged a tombstone above `provenMs`, and neither one's wall
- * clock is more than `EXPIRY_MARGIN_MS` past the cutoff when the digest is computed.
+ * So two stores have equal digests if their newest cells up to the cutoff are the same, and neither
+ * has a cell above it. This holds if neither has purged a tombstone above `provenMs`, and neither
+ * one's wall clock is more than `EXPIRY_MARGIN_MS` past the cutoff when the digest is computed.
  *
  * `digest-builder` computes digests, `jobs/digest-job` does so on a thread, `engine/digester`
  * starts that job.

@@ -15,7 +15,10 @@ const USUAL_CELL_BYTES = 128
  * others.
  */
 const CELL_SHARE_MAX = 1 / 64
-/** The number of slots that a key can use. With one, a third of the keys would evict each other. */
+/**
+ * The number of slots that a key can use. With a single slot, a third of the keys would evict each
+ * other.
+ */
 const WAYS = 4
 const NONE = 0
 /**
@@ -30,9 +33,9 @@ const GROWTH = 4
  * table. Once the cache is full, a cell is added when its key is read for the second time.
  *
  * Invariant: a cached cell is the newest version in any table. Tables get new versions only from
- * memtables. So `forget` is called when a memtable gets a key that it lacked, and no key is added
- * that a memtable has. Reads search the memtables first. Only plain values are cached, because
- * merges may remove tombstones and expired cells.
+ * memtables. So `forget` is called when a memtable gets a key that it lacked, and a key is never
+ * cached while a memtable has it. Reads search the memtables first. Only plain values are cached,
+ * because merges may remove tombstones and expired cells.
  *
  * The cells lie in a ring, in which new ones overwrite the oldest. Pure.
  */

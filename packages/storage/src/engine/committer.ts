@@ -252,8 +252,8 @@ export class Committer {
   }
 
   /**
-   * Whether the next batch should go to a new memtable. One that will be rewritten may grow larger:
-   * the more of its cells are overwritten by then, the fewer must be moved.
+   * Whether the next batch should go to a new memtable. A memtable that will be rewritten may grow
+   * larger: the more of its cells are overwritten by then, the fewer must be moved.
    */
   private isFull(): boolean {
     const { settings } = this.parts

@@ -24,8 +24,8 @@ import type { TableSet } from './table-set'
 import { ValueMover } from './value-mover'
 
 /**
- * Merges of up to this size, in memtables, run at half speed while there are at most `RUNS_RESTFUL`
- * runs.
+ * Merges of at most this many memtables' worth of bytes run at half speed while there are at most
+ * `RUNS_RESTFUL` runs.
  */
 const RESTFUL_MEMTABLES = 4
 const RUNS_RESTFUL = 6
@@ -63,14 +63,14 @@ export class Compactor {
   tombstonesForgotten = 0
   private running: Promise<void> | undefined
   /**
-   * Whether `wake` was called during a run, which may have missed the reason: then another run
+   * Whether `wake` was called during a run. That run may have missed the new work, so another one
    * follows.
    */
   private again = false
   private closed = false
   /** The pause after a failure. */
   private readonly rest: Rest
-  /** Delete tables from which a job could purge nothing, when nothing has changed since. */
+  /** Delete tables from which a job could purge nothing. They stay here until something changes. */
   private readonly tried = new Set<number>()
   /** How often `proofsMoved` was called. */
   private moves = 0
@@ -282,8 +282,8 @@ export class Compactor {
       full,
     }
     const written = new Written()
-    // Install outputs one after the other, and none after one has failed: each step releases inputs
-    // whose cells are in the outputs of all steps before.
+    // Install the outputs in order, and stop at the first failure. Each step releases inputs, which
+    // is safe only if the outputs of all earlier steps are installed.
     let installed = Promise.resolve()
     const install = (message: MergeProgress, applied?: ReadonlySet<number>) => {
       const infos = message.tables.map(reviveTableInfo)

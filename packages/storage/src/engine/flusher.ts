@@ -80,7 +80,7 @@ export class Flusher {
   /** Shared with the flush job: not 0 when it should no longer rest. */
   private readonly hurry: Uint8Array
   /**
-   * Whether `wake` was called during a run, which may have missed the reason: then another run
+   * Whether `wake` was called during a run. That run may have missed the new work, so another one
    * follows.
    */
   private again = false
@@ -185,15 +185,17 @@ export class Flusher {
     await keepFlushed({ cells, timers, generations, tablesMaxStampMs })
   }
 
-  /** Makes the flush run without rests if the next memtable is waiting already, or a caller. */
+  /**
+   * Makes the flush run without rests if the next memtable or a caller is already waiting for it.
+   */
   private hurryWhereNeeded(): void {
     this.hurry[0] = this.parts.generations.length > 2 || this.awaited > 0 ? 1 : 0
     this.parts.rewriter.look()
   }
 
   /**
-   * The share of the time in which the flush of a memtable of `bytes`, which begins now, should
-   * work.
+   * The share of the time in which a flush should work, if it begins now and its memtable has this
+   * many bytes.
    */
   private workShare(bytes: number): number {
     const { clock, throttle } = this.parts

@@ -20,7 +20,8 @@ export class FullDiskFlusher {
   work(): void {
     const { settings, generations, flush } = this.parts
     const { usedBytes, memtable } = generations.at(-1)!
-    // A memtable whose flush has failed waits for space that perhaps nothing else will free.
+    // If a flush has failed, its memtable waits for free space. Perhaps only that flush can free
+    // any.
     const isWaiting = generations.length > 1
     const isUseful = isWaiting || usedBytes >= settings.memtableBytes || memtable.tombstones > 0
     if (!isUseful || this.flushing) return

@@ -7,8 +7,8 @@ import { Run } from './run'
 import type { ScanSpan } from './scan-span'
 
 /**
- * The cost of a scan that searches a table for a range of keys in every partition, as a number of
- * cells read. A table's outline is made once such scans have cost as much as making it.
+ * A scan for a range of keys must search a table in every partition. This is the cost of that,
+ * counted in cells read. A table's outline is made once such scans have cost as much as making it.
  */
 const CELLS_FOR_SCAN = 40_000
 /** Cells that are read in one go, about a millisecond, and the pause after that. */

@@ -22,9 +22,9 @@ export function memtableBytesHeld({ memtableBytes }: StoreSettings): number {
 }
 
 /**
- * The size up to which a memtable may grow when most of it is overwritten. The memory has space for
- * two such memtables, a usual one, and the copy of a large one for its flush, besides the cache of
- * single cells.
+ * The size up to which a memtable may grow when most of it is overwritten. The memory must hold two
+ * memtables of this size, the copy of one of them for its flush, one memtable of the usual size,
+ * and the cache of single cells.
  */
 export function rewrittenBytesMax({ memtableBytes }: StoreSettings): number {
   const isTiny = memtableBytes * HELD_FACTOR < MEMTABLE_BYTES_HELD_MIN

@@ -8,7 +8,10 @@ import type { ScanSpan } from './scan-span'
 const NOTHING: Buffer = Buffer.alloc(0)
 /** The order of a partition with more slots than this is kept for later scans. */
 const SMALL_PARTITION = 512
-/** What one step of sorting counts for, in slots. Few partitions have more new slots. */
+/**
+ * The cost of one step of sorting, counted in slots visited. Few partitions have more new slots
+ * than this.
+ */
 const STEP_SLOTS = 128
 /** Slots that a scan may visit in one turn of the event loop: about a millisecond. */
 const TURN_SLOTS = 8_192

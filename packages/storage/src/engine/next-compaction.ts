@@ -28,7 +28,7 @@ export interface ChoiceParts {
   readonly tables: TableSet
   readonly space: SpaceWatch
   readonly mover: ValueMover
-  /** Delete tables from which a job could purge nothing, when nothing has changed since. */
+  /** Delete tables from which a job could purge nothing. They stay here until something changes. */
   readonly tried: ReadonlySet<number>
 }
 

@@ -6,11 +6,11 @@ import type { Clock, Usage } from '@cassiopeia/env'
  */
 const USUAL_MS_MAX = 0.04
 /**
- * The most that one read counts for, so that a single slow read, for instance of a process that was
- * not scheduled, does not decide.
+ * A read counts as taking at most this long. So the average is not spoiled by one read that was
+ * slow because, for instance, the process was not scheduled.
  */
 const COUNTED_MS_MAX = 0.4
-/** But a read that blocks the event loop for this long decides alone. */
+/** A single read that blocks the event loop for this long is enough to switch to threads. */
 const LONG_MS = 5
 const WEIGHT = 1 / 16
 const COPIED_BYTES_PER_MS = 1_000_000

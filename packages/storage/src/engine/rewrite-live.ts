@@ -31,9 +31,9 @@ const FILL = 0.6
  */
 const LEFT_SHARE_MAX = 1 / 5
 /**
- * If the next memtable takes this many times as long to fill, or `WAIT_MS_MIN` if that is more, the
- * load has ended, and there is time for a flush. The minimum covers loads that pause for some
- * seconds, or switch to reads, and then continue.
+ * The load counts as ended if the next memtable takes this many times as long to fill as the
+ * previous one, and at least `WAIT_MS_MIN`. Then there is time for a flush. The minimum covers
+ * loads that pause for some seconds, or switch to reads, and then continue.
  */
 const SLOWER_MAX = 2
 const WAIT_MS_MIN = 10_000
@@ -59,8 +59,8 @@ export interface RewriteParts {
 }
 
 /**
- * Spares a memtable its flush when most of its cells have been overwritten. A table would soon be
- * merged again, for keys that are about to be rewritten.
+ * Avoids the flush of a memtable when most of its cells have been overwritten. Its keys will
+ * probably be written again soon, so their table would only cause another merge.
  *
  * 1. Wait until the next memtable is well filled.
  * 2. Find the cells of the old memtable that are still the newest of their keys.
@@ -73,7 +73,9 @@ export interface RewriteParts {
  * @see RocksDB, "MemPurge: In-Memory Garbage Collection", 2021, for the idea.
  */
 export class LiveRewriter {
-  /** A stamp that is not above any cell on its way from the old memtable to the new one. */
+  /**
+   * A lower bound for the stamps of the cells that are moving from the old memtable to the new one.
+   */
   private floating: Buffer | undefined
   private readonly rest: Rest
   private lastMs: number

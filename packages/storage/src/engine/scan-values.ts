@@ -8,9 +8,9 @@ import type { ValueFiles } from './value-files'
 import type { Version } from './version'
 
 /**
- * The most to read ahead where values lie in the order of their keys. With more, or with reads by a
- * thread meanwhile, the buffers live so long that garbage collection takes as much time as
- * everything else.
+ * The most to read ahead where values lie in the order of their keys. With a larger limit, or if a
+ * thread read ahead in the background, the buffers would live so long that garbage collection took
+ * as much time as everything else.
  */
 const AHEAD_BYTES_MAX = 128 * 1024
 /** This many bytes of a value cost as much as visiting a cell. */

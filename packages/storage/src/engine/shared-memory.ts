@@ -4,7 +4,8 @@ import { cacheBytes, memtableBytesHeld } from './memory-share'
 import type { Staging } from './staging'
 
 /**
- * While a flush is late, memtables grow beyond their size. For each such step the cache is reduced.
+ * While a flush is late, memtables grow beyond their size. The cache is reduced each time they have
+ * grown by this much.
  */
 const GROWTH_BYTES = 256 * 1024
 

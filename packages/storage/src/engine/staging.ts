@@ -41,8 +41,7 @@ export class Staging {
   }
 
   /**
-   * Releases free pieces until at most `bytes` bytes are allocated, those that were unused for
-   * longest first.
+   * Releases free pieces, the least recently used first, until at most `bytes` bytes are allocated.
    */
   private dropFree(bytes: number): void {
     while (this.bytes > bytes && this.free.length > 0) this.bytes -= this.free.pop()!.length

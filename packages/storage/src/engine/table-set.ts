@@ -58,8 +58,8 @@ export class TableSet {
   private nextNumber: number
   private nextRun: number
   /**
-   * The drops of the manifest, or already those of the next one while it is being written: the
-   * output of a job that begins meanwhile outlasts both.
+   * The dropped partitions of the current manifest, or of the next one while that is being written.
+   * A job that begins meanwhile must use the latter, because its output outlasts both manifests.
    */
   private drops: Drops
   private closed = false
@@ -272,8 +272,8 @@ export class TableSet {
     onSwap: () => void,
   ): Promise<void> {
     const { manifest } = this.parts
-    // After a failed write even a successful one might not last, and this edit would remove files
-    // that the previous manifest needs.
+    // After one write of the manifest has failed, a later one may be lost even if it succeeds. This
+    // edit would then have removed files that the previous manifest needs.
     if (this.inDoubt) throw new Error('an earlier write of the manifest has failed')
     const known = new Set(manifest.state.valueFiles.map(({ file }) => file))
     const changed = change(manifest.state)

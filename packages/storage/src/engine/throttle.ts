@@ -5,8 +5,8 @@
 const RUNS_SLOW = 12
 const RUNS_SLOWEST = 32
 /**
- * The bytes of tables above the bottom run at which writes are slowed: this share of the bottom
- * run, or this many memtables if that is more. Writes are slowest at `UPPER_SLOWEST` times as many.
+ * Writes are slowed when the tables above the bottom run have this share of its bytes, and at least
+ * the bytes of this many memtables. Writes are slowest at `UPPER_SLOWEST` times as many.
  */
 const UPPER_SHARE_SLOW = 0.34
 const UPPER_MEMTABLES_SLOW = 3.4
@@ -64,7 +64,7 @@ export class Throttle {
 
   constructor(private readonly memtableBytes: number) {}
 
-  /** The time that a flush of a memtable of `bytes` will probably work. */
+  /** The expected working time of a flush, for a memtable with this many bytes. */
   flushMs(bytes: number): number {
     return bytes / this.flushBytesPerMs
   }

@@ -11,8 +11,8 @@ const GARBAGE_MEMTABLES = 8
 /** Merges of at least this size, in memtables, move large values from tables to value files. */
 const VALUES_MEMTABLES = 0.25
 /**
- * A value file gets about this part of all data, but at least the size of a memtable, as log files
- * have. Larger files would need more space to be compacted.
+ * A value file gets about this part of all data. Like a log file, it has at least the size of a
+ * memtable. Larger files would need more space to be compacted.
  */
 const FILES_AIM = 32
 const FILE_BYTES_MAX = 64 * 1024 * 1024

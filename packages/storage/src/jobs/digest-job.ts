@@ -11,8 +11,8 @@ import { MeteredDisk } from './metered-disk'
 import { openCursors } from './open-cursors'
 
 /**
- * The walk passes up to this many bytes cell by cell to reach the next partition. If it is further
- * away, it seeks.
+ * If the next partition is at most this many bytes ahead, the walk reaches it cell by cell.
+ * Otherwise it seeks.
  */
 const PASS_BYTES_MAX = 16 * 1024
 /** No key is empty, so (partition, NO_KEY) is below the partition's first cell. */

@@ -18,7 +18,7 @@ export interface OutputSettings {
 
 /**
  * Numbers the files that a job writes, makes them durable before they are handed over to the store,
- * and removes those that never were.
+ * and removes those that were never handed over.
  */
 export class JobOutput {
   private nextNumber: number

@@ -20,7 +20,7 @@ export class JobPace {
   private workedBeforeMs = 0
   private resumedMs: number
   private owedRestMs = 0
-  /** The bytes so far use up the budget until this time. */
+  /** The time at which the limit for bytes per second allows all bytes so far. */
   private paidUntilMs: number
 
   /**

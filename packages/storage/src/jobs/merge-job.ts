@@ -42,8 +42,8 @@ import { openCursors } from './open-cursors'
 export async function runMergeJob(job: MergeJob, context: WorkerContext): Promise<JobResult> {
   const disk = new MeteredDisk(context.disk)
   const output = new JobOutput(disk, job)
-  // Covers come first: of equal cells the merge returns the first input's, and a cover's is
-  // dropped.
+  // Covers come first, because the merge prefers the first input if cells are equal. So a cell that
+  // a cover has too is dropped.
   const covers = openCursors(disk, job.directory, job.covers, 'doubling')
   const inputs = openCursors(disk, job.directory, job.inputs, 'full')
   const merge = new MergeIterator([...covers, ...inputs])

@@ -53,8 +53,8 @@ const DONE: IteratorReturnResult<undefined> = Object.freeze({ done: true, value:
  * 2. `next` returns them one by one. From the second page on, the next page is loaded meanwhile.
  * 3. The next scan continues after the last key of the page.
  *
- * Between scans the iterator holds nothing in the store. Of an entry that is written meanwhile, the
- * old or the new version is returned.
+ * Between scans the iterator holds nothing in the store. If an entry is written meanwhile, either
+ * its old or its new version is returned.
  *
  * The caller owns the returned Buffers, but those of one page share up to 512 KiB of memory: copy
  * what is kept for long.
@@ -183,8 +183,8 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
   }
 
   /**
-   * Scans the current partition. Without a lower bound, which must be found in each partition,
-   * scans all that are left.
+   * Scans the current partition, because a lower bound must be sought in each partition separately.
+   * Without a lower bound, scans all remaining partitions.
    */
   private async scanOn(): Promise<void> {
     const { lastPartition, lower } = this.span

@@ -69,7 +69,7 @@ export function isEmptySpan({ lower, upper, limit }: KeySpan): boolean {
   return lower !== undefined && upper !== undefined && Buffer.compare(lower, upper) >= 0
 }
 
-/** This many 0xff bytes stand for infinitely many. */
+/** A key just below a bound would end in endless 0xff bytes. This many are used instead. */
 const PADDING_BYTES = 32
 
 /**

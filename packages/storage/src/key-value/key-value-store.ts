@@ -100,8 +100,8 @@ export class KeyValueStore {
 
   /**
    * Performs all operations or none. One wrong argument or refusal rejects the whole batch, and
-   * after a crash either all of it is there or nothing. Of several operations on one key the last
-   * one wins.
+   * after a crash either all of it is there or nothing. If several operations have the same key,
+   * the last one wins.
    */
   batch(operations: readonly BatchOperation[]): Promise<void> {
     try {
@@ -158,8 +158,8 @@ export class KeyValueStore {
 
   /**
    * The entries within `range`, ordered by partition, then by key bytes; with one partition that is
-   * the order of keys. This is no snapshot: of an entry that is written meanwhile, the old or the
-   * new version is returned.
+   * the order of keys. This is not a snapshot: if an entry is written meanwhile, either its old or
+   * its new version is returned.
    *
    * The caller owns the Buffers, but up to 512 KiB of them share memory: copy what is kept for
    * long.

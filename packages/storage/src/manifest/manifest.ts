@@ -30,9 +30,9 @@ export class Manifest {
     const path = `${directory}/MANIFEST`
     const payload = await readRecord(disk, path)
     if (payload !== undefined) {
-      // If the previous process was killed between the rename and its sync, a power cut could still
-      // undo the rename, after files that only the old manifest names have been removed. So sync
-      // first.
+      // The previous process may have been killed between the rename and its sync. Then a power cut
+      // could bring back the old manifest, after this process has removed files that it names. So
+      // sync first.
       await syncDirectory(disk, directory)
       const state = decodeManifest(payload)
       if (state.partitions !== partitions) {

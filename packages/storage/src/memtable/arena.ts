@@ -6,7 +6,7 @@ import { ChunkPool } from './chunk-pool'
 const CHUNK_BYTES_FIRST = 64 * 1024
 const CHUNK_BYTES_MAX = 4 * 1024 * 1024
 /**
- * But no chunk has more than this share of the arena's expected size, as the last one may stay
+ * No chunk has more than this share of the arena's expected size, because the last one may stay
  * empty.
  */
 const CHUNK_SHARE = 1 / 8

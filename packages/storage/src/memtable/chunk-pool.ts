@@ -6,8 +6,8 @@ const SURPLUS = 1.5
 
 /**
  * Reuses the memory of released memtables for new ones. The garbage collector would free it late,
- * because it sees only the small objects that refer to it. With a pool, a store's real memory use
- * stays what it counts. Pure.
+ * because it sees only the small objects that refer to it. With a pool, the memory that a store
+ * really uses matches the memory that it counts. Pure.
  */
 export class ChunkPool {
   /** Bytes that are free for reuse. */
@@ -46,8 +46,8 @@ export class ChunkPool {
   }
 
   /**
-   * Lets a reader use the memory for any time. Until `takeBack` the pool does not reuse it: if it
-   * is released before, it is left to the garbage collector.
+   * Lets a reader use the memory for any time. The pool does not reuse it before `takeBack`. Memory
+   * that is released while it is lent is left to the garbage collector.
    * @returns false when the memory is not in use or not from this pool.
    */
   lend(memory: ArrayBufferLike): boolean {

@@ -5,7 +5,7 @@ import { PAGE_SLOTS, type PageBounds } from './page-bounds'
 
 /** Pages of slots that one step searches: about a millisecond. */
 const STEP_PAGES = 8
-/** The bounds of a page take as long to compute as this many pages to search. */
+/** Computing the bounds of one page takes as long as searching this many pages. */
 const NOTING_PAGES = 8
 /** With more keys than this it is quicker to search the partitions. */
 const FOUND_MAX = 256

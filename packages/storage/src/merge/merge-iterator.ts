@@ -7,14 +7,14 @@ import { compareCellKeys } from './compare-cells'
 const NO_CELL = Buffer.alloc(0)
 
 /**
- * Merges cursors into one that has each key once, with the version that `reconcile` prefers. Of
- * equal cells it returns that of the first input.
+ * Merges cursors into one that has each key once, with the version that `reconcile` prefers. If
+ * several inputs have equal cells, it returns the cell of the first.
  *
  * The inputs are kept in a list, ordered by their current keys, with a mark where two neighbours
- * have the same key. After an input has advanced, it is first compared with the next one, and only
- * if it comes later, moved by binary search. With one long input and a few short ones that is one
- * comparison for each cell; with many similar ones it is about log2 of their number. A cell
- * allocates nothing.
+ * have the same key. After an input has advanced, it is compared with the next input in the list.
+ * Only if it now comes later is it moved, by binary search. With one long input and a few short
+ * ones that is one comparison for each cell; with many similar ones it is about log2 of their
+ * number. A cell allocates nothing.
  */
 export class MergeIterator implements CellCursor {
   /**

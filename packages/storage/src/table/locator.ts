@@ -3,7 +3,7 @@ import { bytesOfWords, wordsOf } from './words'
 /**
  * Finds the keys of a delete table: a hash table with open addressing, in place of a Bloom filter.
  * It says that a key is not in the table, or names a block and a cell in it. That cell may belong
- * to another key with the same tag, which only reading it shows. Pure.
+ * to another key with the same tag, so the caller must read it and compare the keys. Pure.
  *
  * The payload consists of u32 slots. Their number is a power of two, and at least a quarter of them
  * are empty. An empty slot is 0; others have these bits, from the highest on:
@@ -12,8 +12,8 @@ import { bytesOfWords, wordsOf } from './words'
  *   16 bits  number of the block, plus 1
  *    8 bits  number of the cell in its block
  *
- * A key is in the first slot from its home slot on that was empty when it was added, wrapping
- * around at the end. A loaded payload is used without a copy.
+ * A key goes into the first empty slot at or after its home slot, wrapping around at the end. A
+ * loaded payload is used without a copy.
  * @see docs/formats/table.md for how a hash determines the home slot and the tag.
  */
 export const LOCATOR_BLOCKS_MAX = 0xffff

@@ -233,7 +233,7 @@ export class Table implements CacheOwner {
   }
 
   /**
-   * Adds a copy of a block to the cache that was read without it. The block must have been
+   * Copies a block into the cache, after it was read without the cache. The block must have been
    * verified.
    */
   keepBlock(block: number, { bytes, base, length }: OpenedBlock): void {
@@ -309,9 +309,9 @@ export class Table implements CacheOwner {
    * Reads the cell that the locator names, if its block is loaded.
    * @returns its offset if it has the key.
    *
-   * Otherwise `find` goes on with the index. So the block that it loads depends on the key alone.
-   * If it loaded the locator's block first and then another one, each could evict the other in a
-   * small cache, for ever.
+   * Otherwise `find` goes on with the index. So only the key determines which block `find` loads.
+   * If `find` loaded the locator's block first and then another one, each could evict the other in
+   * a small cache, for ever.
    */
   private findLocated(location: number, key: Buffer, from: number, to: number): number {
     const { cache } = this
