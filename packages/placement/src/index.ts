@@ -13,6 +13,7 @@ export {
   REPLICATION_FACTOR_MAX,
   WEIGHT_MAX,
 } from './member'
+export { nodeVectors, VECTORS_PER_WEIGHT } from './node-vectors'
 export {
   DEFAULT_PARTITION_BITS,
   PARTITION_BITS_MAX,
@@ -24,11 +25,4 @@ export {
 export { nextPlacement } from './placement'
 export { PlacementTable } from './placement-table'
 export { type MembershipPreview, previewMembership } from './preview'
-export {
-  KEY_LANES,
-  keyVector,
-  lanes,
-  nodeVectors,
-  similarity,
-  VECTORS_PER_WEIGHT,
-} from './vector'
+export { KEY_LANES, keyVector, lanes, similarity } from './vector'

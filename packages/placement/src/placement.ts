@@ -15,11 +15,12 @@ import { evenOut } from './even-out'
 import { leastFor, quotasOf, sharesOf } from './fair-share'
 import type { Holdings } from './holdings'
 import type { PlacementMember, PlacementOptions } from './member'
+import { nodeVectors } from './node-vectors'
 import { partitionVector } from './partition'
 import { PlacementTable } from './placement-table'
 import { HOLE } from './placement-table-codec'
 import { type Layout, layoutOf } from './rack-rule'
-import { nodeVectors, similarity } from './vector'
+import { similarity } from './vector'
 
 /**
  * The placement table after a change of members, weights, racks or replication factor. Founding a

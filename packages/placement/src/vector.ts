@@ -1,16 +1,9 @@
-import { fast1a64 } from 'fnv-plus'
 import { mix32 } from './mix'
 
 /** The number of lanes in a key's hash, and of dimensions in every vector here. */
 export const KEY_LANES = 10
 
-/** How many unit vectors a node has for each unit of its weight. */
-export const VECTORS_PER_WEIGHT = 16
-
-/** A Gaussian random number is approximated by the sum of this many uniform ones (Irwin–Hall). */
-const DRAWS_PER_GAUSSIAN = 12
-
-const HIGH_WORD = 0x1_0000_0000
+export const HIGH_WORD = 0x1_0000_0000
 const SIGN_WORD = 0x8000_0000
 /** 2^21: this many bits of the low word fit into a double together with the high word. */
 const LOW_BITS_WORD = 0x20_0000
@@ -18,7 +11,7 @@ const LOW_BITS_WORD = 0x20_0000
  * Odd multipliers near 2^32 divided by the golden ratio. They spread counters over all bits of a
  * word.
  */
-const SPREAD_A = 0x9e3779b1
+export const SPREAD_A = 0x9e3779b1
 const SPREAD_B = 0x85ebca77
 
 /**
@@ -64,37 +57,6 @@ export function keyVector(hash: number): Float64Array {
     vector[lane] = (high + fraction) / SIGN_WORD
   }
   return vector
-}
-
-/**
- * The unit vectors of a node: `weight × 16`, each drawn from a Gaussian distribution and
- * normalised, so that their directions are spread evenly over the sphere. They depend only on the
- * node's id. A higher weight adds vectors and keeps the first ones.
- *
- * A Gaussian random number is approximated by the sum of twelve uniform ones minus six. That is
- * close enough, and additions are exact, while `Math.log` and `Math.cos` are not.
- */
-export function nodeVectors(nodeId: string, weight: number): Float64Array[] {
-  // The library returns 16 hexadecimal digits here, although its types say number.
-  const digits = String(fast1a64(nodeId))
-  const seedHigh = Number.parseInt(digits.slice(0, 8), 16)
-  const seedLow = Number.parseInt(digits.slice(8), 16)
-  const vectors: Float64Array[] = []
-  let draw = 0
-  for (let i = 0; i < weight * VECTORS_PER_WEIGHT; i++) {
-    const vector = new Float64Array(KEY_LANES)
-    for (let lane = 0; lane < KEY_LANES; lane++) {
-      let sum = 0
-      for (let k = 0; k < DRAWS_PER_GAUSSIAN; k++) {
-        const word = mix32((seedHigh + Math.imul(draw, SPREAD_A)) | 0)
-        sum += mix32(word ^ seedLow) >>> 0
-        draw += 1
-      }
-      vector[lane] = sum / HIGH_WORD - DRAWS_PER_GAUSSIAN / 2
-    }
-    vectors.push(normalise(vector))
-  }
-  return vectors
 }
 
 /** Scales a vector to length 1, in place. */

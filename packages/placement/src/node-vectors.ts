@@ -1,0 +1,41 @@
+// This is a file of its own so that the SDK's bundle lacks `fnv-plus`, which has 360 KB of tables.
+import { fast1a64 } from 'fnv-plus'
+import { mix32 } from './mix'
+import { HIGH_WORD, KEY_LANES, normalise, SPREAD_A } from './vector'
+
+/** How many unit vectors a node has for each unit of its weight. */
+export const VECTORS_PER_WEIGHT = 16
+
+/** A Gaussian random number is approximated by the sum of this many uniform ones (Irwin–Hall). */
+const DRAWS_PER_GAUSSIAN = 12
+
+/**
+ * The unit vectors of a node: `weight × 16`, each drawn from a Gaussian distribution and
+ * normalised, so that their directions are spread evenly over the sphere. They depend only on the
+ * node's id. A higher weight adds vectors and keeps the first ones.
+ *
+ * A Gaussian random number is approximated by the sum of twelve uniform ones minus six. That is
+ * close enough, and additions are exact, while `Math.log` and `Math.cos` are not.
+ */
+export function nodeVectors(nodeId: string, weight: number): Float64Array[] {
+  // The library returns 16 hexadecimal digits here, although its types say number.
+  const digits = String(fast1a64(nodeId))
+  const seedHigh = Number.parseInt(digits.slice(0, 8), 16)
+  const seedLow = Number.parseInt(digits.slice(8), 16)
+  const vectors: Float64Array[] = []
+  let draw = 0
+  for (let i = 0; i < weight * VECTORS_PER_WEIGHT; i++) {
+    const vector = new Float64Array(KEY_LANES)
+    for (let lane = 0; lane < KEY_LANES; lane++) {
+      let sum = 0
+      for (let k = 0; k < DRAWS_PER_GAUSSIAN; k++) {
+        const word = mix32((seedHigh + Math.imul(draw, SPREAD_A)) | 0)
+        sum += mix32(word ^ seedLow) >>> 0
+        draw += 1
+      }
+      vector[lane] = sum / HIGH_WORD - DRAWS_PER_GAUSSIAN / 2
+    }
+    vectors.push(normalise(vector))
+  }
+  return vectors
+}
