@@ -28,7 +28,6 @@ async function makeLibrary(name, { threads }) {
   const write = (file, text) => fs.writeFileSync(join(directory, file), text)
   write('index.d.ts', types)
   write('index.d.mts', "export * from './index.js'\n")
-  write('index.mjs', importable(Object.keys(require(join(directory, 'index.js')))))
   write('licenses.txt', licensesOf(inputs))
   writeManifest(name, directory, {
     main: 'index.js',
@@ -47,11 +46,6 @@ async function makeLibrary(name, { threads }) {
     peerDependenciesMeta: { '@types/node': { optional: true } },
   })
   return directory
-}
-
-/** One module for both ways of loading: bundlers apart, a program never has two copies. */
-function importable(names) {
-  return `import whole from './index.js'\n\nexport const {\n${names.map((name) => `  ${name},\n`).join('')}} = whole\n`
 }
 
 /** The `cassio` command, without source maps, and without bytecode, which only the Node that made it takes. */

@@ -1,7 +1,7 @@
 /** Bundles a package with all that it needs, so that it installs without others. */
-const { readFileSync } = require('node:fs')
+const { readFileSync, writeFileSync } = require('node:fs')
 const { join } = require('node:path')
-const { builtinModules } = require('node:module')
+const { isBuiltin } = require('node:module')
 const { build } = require('esbuild')
 const { buildConsole, CONSOLE } = require('../console')
 const { BINARY, define, external, luaInputs } = require('../lua-binary')
@@ -28,8 +28,8 @@ const SETTINGS = {
 }
 
 /**
- * Writes `index.js` for Node, and `bundler.mjs` for programs that are bundled themselves: bundlers cannot
- * turn a CommonJS module that requires Node's own into an ES module that runs.
+ * Writes `code.js`, and the modules that load it. It is one function that gets `require` as an
+ * argument, so that one copy serves Node and bundlers.
  *
  * @returns the paths of the modules inside, from the root of the repository.
  */
@@ -37,19 +37,19 @@ async function bundleModules(name, directory, { threads }) {
   const bundleIf = (entry) => (threads ? bundleThread(entry) : { text: '', inputs: [] })
   const thread = await bundleIf(source('storage', 'worker-entry'))
   const sqlThread = await bundleIf(source('server', 'sql/thread/sql-thread'))
-  const common = { ...SETTINGS, entryPoints: [source(name)] }
   const consoleInputs = buildConsole()
   const builtIn = builtInModules(STARTING_THREADS, thread.text, sqlThread.text)
-  const results = await Promise.all([
-    build({ ...common, outfile: join(directory, 'index.js'), plugins: [builtIn] }),
-    build({
-      ...common,
-      outfile: join(directory, 'bundler.mjs'),
-      format: 'esm',
-      plugins: [builtIn, importNodeModules],
-    }),
-  ])
-  const inputs = [...thread.inputs, ...sqlThread.inputs, ...results.flatMap(inputsOf)]
+  const result = await build({
+    ...SETTINGS,
+    entryPoints: [source(name)],
+    outfile: join(directory, 'code.js'),
+    // With the parentheses, V8 compiles the function at once instead of reading it twice.
+    banner: { js: 'module.exports = (function (require, module) {' },
+    footer: { js: 'return module.exports\n})' },
+    plugins: [builtIn],
+  })
+  writeEntries(directory, result)
+  const inputs = [...thread.inputs, ...sqlThread.inputs, ...inputsOf(result)]
   const has = (file) => inputs.some((path) => path.endsWith(file))
   return [
     ...inputs,
@@ -57,6 +57,36 @@ async function bundleModules(name, directory, { threads }) {
     ...(has('sqlite-binary.ts') ? sqliteInputs : []),
     ...(has('console-page.ts') ? consoleInputs : []),
   ]
+}
+
+/**
+ * Writes `index.js` and `index.mjs` for Node, which share one instance, and `bundler.mjs` for
+ * programs that are bundled themselves. Bundlers cannot turn a CommonJS module that requires Node's
+ * own modules into an ES module that runs, so that file imports them.
+ */
+function writeEntries(directory, { metafile }) {
+  const write = (file, lines) => writeFileSync(join(directory, file), `${lines.join('\n')}\n`)
+  const names = Object.keys(require(join(directory, 'code.js'))(require, {}))
+  const exported = ['', 'export const {', ...names.map((name) => `  ${name},`), '} = whole']
+  const imports = Object.values(metafile.outputs).flatMap((output) => output.imports)
+  const own = [...new Set(imports.map(({ path }) => path).filter(isBuiltin))]
+  write('index.js', [
+    "module.exports = require('./code.js')(require, {})",
+    '// Node finds the names for `import` here.',
+    `0 && (module.exports = { ${names.join(', ')} })`,
+  ])
+  write('index.mjs', ["import whole from './index.js'", ...exported])
+  write('bundler.mjs', [
+    ...own.map((path, i) => `import module${i} from 'node:${path.replace(/^node:/, '')}'`),
+    "import code from './code.js'",
+    '',
+    `const modules = { ${own.map((path, i) => `'${path}': module${i}`).join(', ')} }`,
+    'const whole = code((name) => {',
+    '  if (Object.hasOwn(modules, name)) return modules[name]',
+    `  throw new Error("Cannot find module '" + name + "'")`,
+    '}, {})',
+    ...exported,
+  ])
 }
 
 /** All that a thread runs, as a text: then it also starts where a program was bundled into one file. */
@@ -132,22 +162,6 @@ function builtInModules(contents, textOfThread = '', textOfSqlThread = '') {
       )
     },
   }
-}
-
-/** Makes `require` of Node's own modules an import, as ES modules have no `require`. */
-const importNodeModules = {
-  name: 'import-node-modules',
-  setup({ onResolve, onLoad }) {
-    const namespace = 'node-module'
-    const names = new Set(builtinModules)
-    onResolve({ filter: /./ }, ({ kind, path }) => {
-      const name = path.replace(/^node:/, '')
-      return kind === 'require-call' && names.has(name) ? { path: name, namespace } : undefined
-    })
-    onLoad({ filter: /./, namespace }, ({ path }) => ({
-      contents: `import whole from 'node:${path}'\nmodule.exports = whole`,
-    }))
-  },
 }
 
 module.exports = { bundleModules }

@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process'
-import { mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
@@ -144,8 +144,13 @@ describe('npm packages', () => {
       console.log(view.query('SELECT key FROM r')[0].key, error instanceof CassioError)
       await client.disconnect()`
     expect(await node(directory, '--input-type=module', '-e', program)).toBe('ryan true\n')
-    const client = join(directory, 'node_modules', '@cassiopeia', 'client', 'index.js')
+    const client = join(directory, 'node_modules', '@cassiopeia', 'client', 'code.js')
     expect(await readFile(client, 'utf8')).not.toMatch(/sqlite3_|AGFzbQ/)
+  })
+
+  test('the client: no more to download and to load than in release 641741d', async () => {
+    expect((await stat(packed.client!)).size).toBeLessThan(301_000)
+    expect((await stat(join(PACKED, 'client', 'code.js'))).size).toBeLessThan(827_000)
   })
 
   test('the command, installed for all: asks a cluster', async () => {
