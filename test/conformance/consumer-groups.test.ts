@@ -91,7 +91,16 @@ class GroupRequests {
       case 'XADD': {
         this.top += random.below(3)
         const trim = random.chance(0.2) ? ['MAXLEN', this.pick('0', '5', '9')] : []
-        return [key, ...trim, `${this.top}-${this.pick('*', '1', '2')}`, 'f', `${random.below(9)}`]
+        // A stream that XADD creates has no group, and so not the counters of Redis (docs/RESP.md).
+        const create = key === 'none' ? ['NOMKSTREAM'] : []
+        return [
+          key,
+          ...create,
+          ...trim,
+          `${this.top}-${this.pick('*', '1', '2')}`,
+          'f',
+          `${random.below(9)}`,
+        ]
       }
       case 'XREADGROUP': {
         const options = [...this.maybe('NOACK'), ...this.maybe('COUNT', `${random.below(4)}`)]
