@@ -14,6 +14,9 @@ const SEED = process.env.CASSIO_SEEDS ?? String(Date.now() % 1_000_000)
 /** What these commands tell is each server's own, or in another order, as after EXEC; errors, and the type of the answer, are not. */
 const OWN = /^(hello|info|memory|command|client|time|exec)$/i
 function isOwn([name]: readonly string[], theirs: string, ours: string): boolean {
+  // Whether EXEC ran its commands, and how many, is the same.
+  const [theirHead, ourHead] = [theirs, ours].map((reply) => reply.split('\r\n')[0])
+  if (/^exec$/i.test(name!) && theirHead !== ourHead) return false
   return OWN.test(name!) && theirs[0] === ours[0] && !theirs.startsWith('-')
 }
 
@@ -37,7 +40,7 @@ describe('conformance: odd requests', () => {
         if (overflows(words)) continue
         const pair = await Promise.all([redis, ours].map((each) => each.reply(...words)))
         const [theirs, own] = comparable(words, pair)
-        if (theirs !== own && !isOwn(words, theirs!, own!)) found.push([words, theirs, own])
+        if (theirs !== own && !isOwn(words, theirs!, own!)) found.push([i, words, theirs, own])
       }
       const replay = `CASSIO_SEEDS=${SEED} npx jest test/conformance/random`
       expect([replay, found]).toEqual([replay, []])

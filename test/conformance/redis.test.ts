@@ -14,6 +14,7 @@ const PASSWORD = 'a-secret-of-some-length'
 /** Requests that both must answer alike, to the byte. */
 const SAME = `
   PING | PING hello | PING a b | ECHO hello | ECHO | UNWATCH | EXEC | EXEC x | DISCARD | MULTI x | WATCH
+  WATCH w | SET w 1 | EXEC | MULTI | GET w | EXEC | DEL w | XADD w 0 a b c | XADD w 0 a b | EXISTS w
   SELECT 0 | SELECT 100 | SELECT x | CLIENT GETNAME
   CLIENT SETNAME me | CLIENT GETNAME | CLIENT SETNAME | CLIENT FOO | CONFIG FOO | CONFIG | COMMAND FOO
   CONFIG GET save | CONFIG GET nothing | AUTH x | AUTH user x | AUTH default x | AUTH a b c

@@ -76,10 +76,7 @@ export function readWantedId(text: Buffer): WantedId {
   const id = text.toString('latin1')
   if (id === '*') return {}
   const [, ms] = /^(\d+)-\*$/.exec(id) ?? []
-  if (ms !== undefined) return { ms: BigInt(ms) }
-  const wanted = readId(text)
-  if (compareIds(wanted, ID_MIN) > 0) return wanted
-  throw refusal('The ID specified in XADD must be greater than 0-0')
+  return ms === undefined ? readId(text) : { ms: BigInt(ms) }
 }
 
 export function readTrim(

@@ -39,6 +39,9 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
       if (idText === undefined) throw wrongCount('xadd')
       const wanted = readWantedId(idText)
       if (fields.length === 0 || fields.length % 2 !== 0) throw wrongCount('xadd')
+      if (wanted.ms === 0n && wanted.sequence === 0n) {
+        throw refusal('The ID specified in XADD must be greater than 0-0')
+      }
       const add = changing(
         (now) => stream.xadd(now, wanted, fields, wallMs, trim),
         ({ id, squeezed }) => {

@@ -31,10 +31,13 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
     summary: 'Runs the commands since MULTI, in order.',
     run: (session, args) => {
       const { transaction, watched } = session
+      // A stray EXEC leaves the keys watched.
+      if (transaction === undefined && args.length === 0) throw refusal('EXEC without MULTI')
       session.transaction = undefined
       session.watched = new Map()
-      if (args.length > 0) throw aborted(`: ${wrongCount('exec').message.slice('ERR '.length)}`)
-      if (transaction === undefined) throw refusal('EXEC without MULTI')
+      if (transaction === undefined || args.length > 0) {
+        throw aborted(`: ${wrongCount('exec').message.slice('ERR '.length)}`)
+      }
       if (transaction.isAborted) throw aborted(' previous errors.')
       return transaction.run(session, watched)
     },
