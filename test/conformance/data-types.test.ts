@@ -5,6 +5,7 @@ import {
   TYPES,
 } from '../../packages/server/test/redis/data-types/operations'
 import { Cleanup } from '../integration/world'
+import { chooseSeed } from '../seed'
 import { RawRedis, startRedis, testWith } from './redis-tools'
 
 const cleanup = new Cleanup()
@@ -12,7 +13,7 @@ afterEach(() => cleanup.run())
 
 const OPERATIONS = 1_000 * Number(process.env.CASSIO_SEEDS_FACTOR ?? 1)
 const SHOWN_MAX = 500
-const SEED = process.env.CASSIO_SEEDS ?? String(Date.now() % 1_000_000)
+const SEED = String(chooseSeed())
 const NUMBERS =
   `0.1 0.2 -0.3 3 3.0e3 1e18 -1e17 1e16 123456789012345678 1e-20 -1e-20 5e-5 2.98023223876953125e-8
   0x1.8p3 .5 5. +7 1e400 -1e4940 1e5000 1e-5000 inf -infinity nan 1e 1e309 0.30000000000000004`.split(
@@ -42,7 +43,7 @@ describe('conformance: data types', () => {
           found.push([words.join(' '), theirs!, ours!].map((each) => each.slice(0, SHOWN_MAX)))
         }
       }
-      const replay = `CASSIO_SEEDS=${SEED} npx jest test/conformance/data-types`
+      const replay = `CASSIO_SEED=${SEED} npx jest test/conformance/data-types`
       expect([replay, found]).toEqual([replay, []])
     },
   )

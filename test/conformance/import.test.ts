@@ -3,12 +3,13 @@ import { join } from 'node:path'
 import { KeyedRandom } from '@cassiopeia/env'
 import { type Child, Cluster, startCassio } from '../integration/processes'
 import { Cleanup, until } from '../integration/world'
+import { chooseSeed } from '../seed'
 import { RawRedis, startRedis, testWith } from './redis-tools'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-const SEED = process.env.CASSIO_SEEDS ?? String(Date.now() % 1_000_000)
+const SEED = String(chooseSeed())
 const KEYS = 300
 /** Three processes take turns for each key. */
 const COPY_PATIENCE_MS = 60_000
@@ -112,7 +113,7 @@ describe('import: from a running Redis', () => {
       const { code, stdout, stderr } = await second.exited
       expect([code, stderr]).toEqual([0, expect.stringContaining('Continuing after')])
       expect(stdout).toMatch(/the cluster has all that Redis had at/)
-      const replay = `CASSIO_SEEDS=${SEED} npx jest test/conformance/import`
+      const replay = `CASSIO_SEED=${SEED} npx jest test/conformance/import`
       const there = await contents(ours)
       expect(there.own).toContain('stays')
       delete there.own

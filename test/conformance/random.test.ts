@@ -1,6 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { Cluster } from '../integration/processes'
 import { Cleanup } from '../integration/world'
+import { chooseSeed } from '../seed'
 import { comparable } from './compare'
 import { oddRequest } from './odd-requests'
 import { RawRedis, startRedis, testWith } from './redis-tools'
@@ -9,7 +10,7 @@ const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
 const REQUESTS = 1_500 * Number(process.env.CASSIO_SEEDS_FACTOR ?? 1)
-const SEED = process.env.CASSIO_SEEDS ?? String(Date.now() % 1_000_000)
+const SEED = String(chooseSeed())
 
 /** What these commands tell is each server's own, or in another order, as after EXEC; errors, and the type of the answer, are not. */
 const OWN = /^(hello|info|memory|command|client|time|exec)$/i
@@ -42,7 +43,7 @@ describe('conformance: odd requests', () => {
         const [theirs, own] = comparable(words, pair)
         if (theirs !== own && !isOwn(words, theirs!, own!)) found.push([i, words, theirs, own])
       }
-      const replay = `CASSIO_SEEDS=${SEED} npx jest test/conformance/random`
+      const replay = `CASSIO_SEED=${SEED} npx jest test/conformance/random`
       expect([replay, found]).toEqual([replay, []])
     },
   )

@@ -2,6 +2,7 @@ import { KeyedRandom } from '@cassiopeia/env'
 import { ScriptRunner } from '../../packages/server/src/redis/scripts/run-script'
 import { scripts, textOf } from '../../packages/server/test/redis/scripts/support'
 import { Cleanup } from '../integration/world'
+import { chooseSeed } from '../seed'
 import { oddExpression, scriptOf } from './odd-scripts'
 import { RawRedis, startRedis, testWith } from './redis-tools'
 
@@ -10,7 +11,7 @@ afterEach(() => cleanup.run())
 
 const BATCHES = 60 * Number(process.env.CASSIO_SEEDS_FACTOR ?? 1)
 const BATCH = 50
-const SEED = process.env.CASSIO_SEEDS ?? String(Date.now() % 1_000_000)
+const SEED = String(chooseSeed())
 
 describe('conformance: scripts', () => {
   testWith('redis-server')(
@@ -30,7 +31,7 @@ describe('conformance: scripts', () => {
           if (theirs[at] !== own[at]) found.push([expression, theirs[at], own[at]])
         })
       }
-      const replay = `CASSIO_SEEDS=${SEED} npx jest test/conformance/scripts`
+      const replay = `CASSIO_SEED=${SEED} npx jest test/conformance/scripts`
       expect([replay, found]).toEqual([replay, []])
     },
   )

@@ -1,6 +1,7 @@
 import { createServer } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { KeyedRandom, temporaryDirectory } from '@cassiopeia/env'
+import { chooseSeed } from '../seed'
 
 /** What tests of real processes need of the machine: ports, directories, patience, chance. */
 
@@ -90,12 +91,6 @@ export function isFree(port: number): Promise<boolean> {
     server.once('error', () => resolve(false))
     server.listen({ port, exclusive: true }, () => server.close(() => resolve(true)))
   })
-}
-
-/** The seed of this run: CASSIO_SEED, or a new one. */
-export function chooseSeed(): number {
-  const given = process.env.CASSIO_SEED
-  return given === undefined ? Math.floor(Math.random() * 2 ** 31) : Number(given)
 }
 
 /** Prints the seed; the same command with CASSIO_SEED makes the same choices again. */

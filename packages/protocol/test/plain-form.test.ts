@@ -1,3 +1,4 @@
+import { chooseSeed } from '../../../test/seed'
 import {
   decodeValue,
   plainForm,
@@ -8,8 +9,8 @@ import {
 } from '../src'
 import { SeededRandom } from './support'
 
-/** `JSON_SEED=7 npx jest packages/protocol/test/plain-form` repeats one. */
-const SEED = Number(process.env.JSON_SEED ?? Math.floor(Math.random() * 2 ** 32))
+/** `CASSIO_SEED=7 npx jest packages/protocol/test/plain-form` repeats one. */
+const SEED = chooseSeed()
 
 const NAMES = ['$ref', '$date', '$object', '$bigint', '$raw', 'a', '', 'ä']
 
@@ -25,7 +26,7 @@ function draw(random: SeededRandom, depth: number): unknown {
 }
 
 describe('json', () => {
-  it(`json: what JSON can say, under any names: each form gives it back: JSON_SEED=${SEED}`, () => {
+  it(`json: what JSON can say, under any names: each form gives it back: CASSIO_SEED=${SEED}`, () => {
     const random = new SeededRandom(SEED)
     for (let i = 0; i < 2_000; i += 1) {
       const value = draw(random, 4)

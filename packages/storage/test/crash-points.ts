@@ -1,3 +1,5 @@
+import { chooseSeed } from '../../../test/seed'
+
 /**
  * Chooses the I/O calls at which a crash test interrupts the store.
  *
@@ -7,7 +9,7 @@
  */
 const EXHAUSTIVE = process.env.CASSIO_EXHAUSTIVE === '1'
 const POINT = process.env.CASSIO_POINT
-const SEED = Number(process.env.CASSIO_SEED ?? Date.now() % 1_000_000)
+const SEED = chooseSeed()
 const TIMEOUT_MS = 3 * 3_600_000
 
 export interface Points {

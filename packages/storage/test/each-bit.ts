@@ -1,9 +1,11 @@
+import { chooseSeed } from '../../../test/seed'
+
 /**
  * With CASSIO_EXHAUSTIVE=1 all bits are tried, otherwise every n-th from an offset that depends on
  * the seed.
  */
 export const EXHAUSTIVE = process.env.CASSIO_EXHAUSTIVE === '1'
-const SEED = Number(process.env.CASSIO_SEED ?? Date.now() % 1_000_000)
+const SEED = chooseSeed()
 
 /**
  * Runs `attempt` for bits of a file. A failure names the bit. @returns the number of bits tried.

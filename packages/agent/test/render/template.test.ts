@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { KeyedRandom } from '@cassiopeia/env'
 import { parse } from 'yaml'
+import { chooseSeed } from '../../../../test/seed'
 import { QUOTE_FILTERS } from '../../src/render/quote'
 import { readFileSettings } from '../../src/render/settings'
 import { Template } from '../../src/render/template'
@@ -72,7 +73,7 @@ describe('templates', () => {
     expect(() => render(template)).toThrow(message)
   })
 
-  const seed = Number(process.env.CASSIO_SEED ?? Date.now())
+  const seed = chooseSeed()
   test(`filters: sh and YAML read random texts back (CASSIO_SEED=${seed})`, () => {
     const random = new KeyedRandom(seed, 'quote')
     const alphabet = [...'a \'"\\$`;#:{}%\n\r\t\x7f\x85\u2028é😀']

@@ -1,4 +1,5 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../test/seed'
 import { renderLogLine } from '../../src/render/log-line'
 import { ansiStyle, plainStyle } from '../../src/render/style'
 
@@ -45,7 +46,7 @@ describe('a line of the log for people', () => {
   })
 
   test('text of others, by chance: one line, without control characters', () => {
-    const seed = process.env.CASSIO_SEED ?? String(Math.floor(Math.random() * 2 ** 31))
+    const seed = String(chooseSeed())
     process.stderr.write(`CASSIO_SEED=${seed} npx jest ${__filename}\n`)
     const random = new KeyedRandom(Number(seed), 'log lines')
     const alphabet = [

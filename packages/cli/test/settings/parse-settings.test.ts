@@ -1,4 +1,5 @@
 import { NODE_OPTIONS } from '@cassiopeia/server'
+import { chooseSeed } from '../../../../test/seed'
 import { SeededRandom } from '../../../protocol/test/support'
 import { allFlags } from '../../src/settings/node-settings'
 import { NoSettings, parseSettings } from '../../src/settings/parse-settings'
@@ -145,7 +146,7 @@ describe('settings file', () => {
 })
 
 describe('settings file: any text', () => {
-  const seed = Number(process.env.CASSIO_SEED ?? Math.floor(Math.random() * 2 ** 32))
+  const seed = chooseSeed()
   const GOOD = ['rack: r', "datacenter: 'd: #'", 'weight: 3 # three', 'sync: none', 'data: /d']
   const MORE_GOOD = [
     'members:\n- a:1\n- b:2',

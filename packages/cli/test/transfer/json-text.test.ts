@@ -1,4 +1,5 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../test/seed'
 import { plainReading, readRecords } from '../../src/transfer/read-records'
 import { randomText } from './random-values'
 
@@ -27,7 +28,7 @@ async function read(text: string, size: number): Promise<[key: unknown, value: u
   return entries
 }
 
-const seed = Number(process.env.CASSIO_SEED ?? Math.floor(Math.random() * 2 ** 32))
+const seed = chooseSeed()
 
 test(`transfer: JSON with comments, in any form: the same entries: CASSIO_SEED=${seed}`, async () => {
   const random = new KeyedRandom(seed, 'json')

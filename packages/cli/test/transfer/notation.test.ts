@@ -1,6 +1,7 @@
 import { StoredValue } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
 import { decodeValue, ValueKind } from '@cassiopeia/protocol'
+import { chooseSeed } from '../../../../test/seed'
 import { readNotation, stored, toNotation } from '../../src/transfer/notation'
 import { randomBytes, randomText, randomValue } from './random-values'
 
@@ -19,7 +20,7 @@ function expectSame(actual: StoredValue, expected: StoredValue): void {
 }
 
 describe('transfer: notation', () => {
-  const seed = Number(process.env.CASSIO_SEED ?? Math.floor(Math.random() * 2 ** 32))
+  const seed = chooseSeed()
 
   test(`any value comes back byte for byte: CASSIO_SEED=${seed}`, () => {
     const random = new KeyedRandom(seed, 'notation')

@@ -1,5 +1,6 @@
 import { StoredValue } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../test/seed'
 import { formatEntry, LineSum } from '../../src/transfer/lines'
 import { stored } from '../../src/transfer/notation'
 import { Oddities } from '../../src/transfer/oddities'
@@ -247,7 +248,7 @@ describe('transfer: exports', () => {
     return `${text}${JSON.stringify(sum.end())}\n`
   }
 
-  const seed = Number(process.env.CASSIO_SEED ?? Math.floor(Math.random() * 2 ** 32))
+  const seed = chooseSeed()
   const random = new KeyedRandom(seed, 'exports')
   const entries = Array.from(
     { length: 30 },

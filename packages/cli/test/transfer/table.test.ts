@@ -5,6 +5,7 @@ import { gunzipSync } from 'node:zlib'
 import { type CassioClient, StoredValue } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
 import { parse } from 'csv-parse/sync'
+import { chooseSeed } from '../../../../test/seed'
 import type { ExportTarget } from '../../src/transfer/export-file'
 import { isSameValue, stored, toNotation } from '../../src/transfer/notation'
 import { plainReading, readRecords } from '../../src/transfer/read-records'
@@ -154,7 +155,7 @@ describe('transfer: tables for spreadsheets', () => {
     )
   })
 
-  const seed = Number(process.env.CASSIO_SEED ?? Math.floor(Math.random() * 2 ** 32))
+  const seed = chooseSeed()
 
   test(`all values come back whole, and none is a formula: CASSIO_SEED=${seed}`, async () => {
     const random = new KeyedRandom(seed, 'tables')

@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto'
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { chooseSeed } from '../../../../test/seed'
 import {
   createAuthority,
   createClientCertificate,
@@ -162,7 +163,7 @@ describe('certificates: files', () => {
     expect(() => tls.context({ ca: './ca.crt' })).toThrow('it is a path')
   })
 
-  const seed = Number(process.env.CASSIO_SEED ?? Math.floor(Math.random() * 2 ** 31))
+  const seed = chooseSeed()
   test(`certificates: damaged at random (CASSIO_SEED=${seed}): read, or refused in our words`, () => {
     const random = new KeyedRandom(seed, 'pem')
     for (let round = 0; round < 200; round += 1) {

@@ -1,10 +1,11 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
+import { chooseSeed } from '../../../../test/seed'
 import { credentialsIn } from '../../src/http/exchange/credentials'
 import { rulesOf, USER_CHANGE } from '../../src/http/routes/user-forms'
 
-/** `HTTP_SEED=7 npx jest packages/server/test/http/credentials` repeats one. */
-const SEED = Number(process.env.HTTP_SEED ?? Math.floor(Math.random() * 2 ** 32))
+/** `CASSIO_SEED=7 npx jest packages/server/test/http/credentials` repeats one. */
+const SEED = chooseSeed()
 const ROUNDS = 500
 
 describe(`http: credentials, seed ${SEED}`, () => {

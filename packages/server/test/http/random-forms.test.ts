@@ -1,10 +1,11 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../test/seed'
 import { withCluster } from '../node/support'
 import { WireClient } from '../node/wire-client'
 import { linesOf, parseAnswers } from './http-client'
 
-/** `HTTP_SEED=7 npx jest packages/server/test/http/random-forms` repeats one. */
-const SEED = Number(process.env.HTTP_SEED ?? Math.floor(Math.random() * 2 ** 32))
+/** `CASSIO_SEED=7 npx jest packages/server/test/http/random-forms` repeats one. */
+const SEED = chooseSeed()
 const FORMS = 150
 
 const TYPES = [
@@ -80,7 +81,7 @@ function drawForm(random: KeyedRandom): Form {
   }
 }
 
-describe(`http: random forms (HTTP_SEED=${SEED})`, () => {
+describe(`http: random forms (CASSIO_SEED=${SEED})`, () => {
   test('http: whatever a form looks like: an answer, and the node goes on', async () => {
     await withCluster({ nodes: 1, seed: SEED }, async (cluster) => {
       const random = new KeyedRandom(SEED, 'forms')

@@ -1,10 +1,11 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../test/seed'
 import { withCluster } from '../node/support'
 import { WireClient } from '../node/wire-client'
 import { ask, linesOf } from './http-client'
 
-/** `HTTP_SEED=7 npx jest packages/server/test/http/random` repeats one. */
-const SEED = Number(process.env.HTTP_SEED ?? Math.floor(Math.random() * 2 ** 32))
+/** `CASSIO_SEED=7 npx jest packages/server/test/http/random` repeats one. */
+const SEED = chooseSeed()
 
 const METHODS = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE', 'PATCH', 'OPTIONS']
 const PATHS = [
@@ -50,7 +51,7 @@ const WORDS = [
   ...['\ufeff{"a":1}', '{"$raw":[1,2]}', '{"$date":"x"}', 'application/msgpack', '%', '%zz', '%00'],
 ]
 
-describe(`http: random requests (HTTP_SEED=${SEED})`, () => {
+describe(`http: random requests (CASSIO_SEED=${SEED})`, () => {
   test('http: whatever is asked: an answer, and never an error of the node itself', async () => {
     await withCluster({ nodes: 1, seed: SEED }, async (cluster) => {
       const random = new KeyedRandom(SEED, 'requests')

@@ -1,9 +1,10 @@
 import { KeyedRandom, Simulation } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../test/seed'
 import { RepairState } from '../../src/repair/repair-state'
 import { Fences } from '../../src/replica/fences'
 
 const PARTITIONS = 40
-const SEED = `${Math.random()}`
+const SEED = String(chooseSeed())
 
 /** All that is kept, and what follows from it. */
 function contentOf({ fences, verifiedMs, ...state }: RepairState) {

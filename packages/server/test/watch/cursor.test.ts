@@ -1,8 +1,9 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../test/seed'
 import { encodeCursor, readCursor, type WatchCursor, withWholeIds } from '../../src/watch/cursor'
 
-/** `WATCH_SEED=7 npx jest packages/server/test/watch/cursor` repeats one. */
-const SEED = Number(process.env.WATCH_SEED ?? Math.floor(Math.random() * 2 ** 32))
+/** `CASSIO_SEED=7 npx jest packages/server/test/watch/cursor` repeats one. */
+const SEED = chooseSeed()
 
 function drawCursor(random: KeyedRandom, count: number): WatchCursor {
   const id = () => {
@@ -17,7 +18,7 @@ function drawCursor(random: KeyedRandom, count: number): WatchCursor {
 }
 
 describe('watch: cursors', () => {
-  test(`either form: names the same nodes, journals and numbers: WATCH_SEED=${SEED}`, () => {
+  test(`either form: names the same nodes, journals and numbers: CASSIO_SEED=${SEED}`, () => {
     const random = new KeyedRandom(SEED, 'cursors')
     for (let i = 0; i < 300; i += 1) {
       const cursor = drawCursor(random, random.below(20))

@@ -1,9 +1,10 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../test/seed'
 import { UpcomingExpiries } from '../../src/watch/upcoming-expiries'
 import { withCluster } from '../node/support'
 import { RespClient } from '../redis/resp-client'
 
-const seed = Number(process.env.CASSIO_SEED ?? Math.floor(Math.random() * 2 ** 32))
+const seed = chooseSeed()
 
 describe('keys that expire', () => {
   test(`upcoming expiries: random times in little memory: as a plain table says: CASSIO_SEED=${seed}`, () => {

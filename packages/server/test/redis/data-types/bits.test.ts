@@ -1,9 +1,10 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../../test/seed'
 import { type BitFieldStep, bitfield } from '../../../src/redis/data-types/bit-field'
 import { bitcount, bitop, bitpos } from '../../../src/redis/data-types/bitmap'
 
 const CASES = 500 * Number(process.env.CASSIO_SEEDS_FACTOR ?? 1)
-const seed = Number(process.env.CASSIO_SEED ?? Math.floor(Math.random() * 2 ** 32))
+const seed = chooseSeed()
 
 /** All bits, as a text of 0 and 1. */
 function bitsOf(text: Buffer): string {

@@ -1,4 +1,5 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../../test/seed'
 import { hrandfield, hscan, hset } from '../../../src/redis/data-types/hash'
 import { REPEATED_MAX } from '../../../src/redis/data-types/picks'
 import {
@@ -11,7 +12,7 @@ import {
   sscan,
 } from '../../../src/redis/data-types/set'
 
-const seed = Number(process.env.CASSIO_SEED ?? Math.floor(Math.random() * 2 ** 32))
+const seed = chooseSeed()
 
 const names = (from: number, to: number) =>
   Array.from({ length: to - from }, (_, i) => Buffer.from(`${from + i}`))

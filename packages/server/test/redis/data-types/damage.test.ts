@@ -1,4 +1,5 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../../test/seed'
 import { hset } from '../../../src/redis/data-types/hash'
 import { rpush } from '../../../src/redis/data-types/list'
 import { sadd, scard, smembers } from '../../../src/redis/data-types/set'
@@ -6,7 +7,7 @@ import { zcard } from '../../../src/redis/data-types/sorted-set'
 import { Operations, TYPES } from './operations'
 
 const DAMAGED = 1_500 * Number(process.env.CASSIO_SEEDS_FACTOR ?? 1)
-const seed = Number(process.env.CASSIO_SEED ?? Math.floor(Math.random() * 2 ** 32))
+const seed = chooseSeed()
 
 function damaged(value: Buffer, random: KeyedRandom): Buffer {
   const cut = random.chance(0.2) ? random.below(value.length + 1) : value.length

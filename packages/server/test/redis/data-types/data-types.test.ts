@@ -1,4 +1,5 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../../test/seed'
 import { hgetall, hset } from '../../../src/redis/data-types/hash'
 import { sadd, smembers } from '../../../src/redis/data-types/set'
 import { zadd } from '../../../src/redis/data-types/sorted-set'
@@ -7,7 +8,7 @@ import { modelOf } from './model'
 import { comparable, Operations, TYPES } from './operations'
 
 const OPERATIONS = 2_000 * Number(process.env.CASSIO_SEEDS_FACTOR ?? 1)
-const seed = Number(process.env.CASSIO_SEED ?? Math.floor(Math.random() * 2 ** 32))
+const seed = chooseSeed()
 /** The model adds these exactly. */
 const NUMBERS = ['0.5', '-0.5', '3', '2.5', '-12']
 

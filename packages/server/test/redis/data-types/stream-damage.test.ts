@@ -1,5 +1,6 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { decodeValue, ValueKind } from '@cassiopeia/protocol'
+import { chooseSeed } from '../../../../../test/seed'
 import { factsOf, lagOf } from '../../../src/redis/data-types/group-progress'
 import { StoredStream } from '../../../src/redis/data-types/stored-stream'
 import { xadd, xdel, xrange } from '../../../src/redis/data-types/stream'
@@ -7,7 +8,7 @@ import { createGroup, findGroup, groupsOf } from '../../../src/redis/data-types/
 import { ID_MAX, ID_MIN } from '../../../src/redis/data-types/stream-id'
 
 const DAMAGED = 1_500 * Number(process.env.CASSIO_SEEDS_FACTOR ?? 1)
-const seed = Number(process.env.CASSIO_SEED ?? Math.floor(Math.random() * 2 ** 32))
+const seed = chooseSeed()
 const [group, consumer] = ['group', 'consumer'].map((name) => Buffer.from(name)) as [Buffer, Buffer]
 const claim = { minIdleMs: 0, isJustId: false, deliveredMs: 5 }
 

@@ -1,9 +1,10 @@
 import { KeyedRandom, readLuaBinary } from '@cassiopeia/env'
+import { chooseSeed } from '../../../../../test/seed'
 import { searchLibrary } from '../../../src/redis/scripts/libraries/string-search'
 import { LuaMachine } from '../../../src/redis/scripts/lua/lua-machine'
 import { WebAssembly } from '../../../src/redis/scripts/lua/web-assembly'
 
-const SEED = process.env.CASSIO_SEEDS ?? String(Date.now() % 1_000_000)
+const SEED = String(chooseSeed())
 const SEARCHES = 1_000 * Number(process.env.CASSIO_SEEDS_FACTOR ?? 1)
 
 const ITEMS = `
