@@ -5,23 +5,26 @@ import { type Service, serviceKey } from '../catalog/records'
  * The data that a template has read, and how it differs from the data of the last good file. Pure.
  *
  * A change is either a *health change*, when an instance enters or leaves a service's list, or a
- * *value change*. Only value changes wait, and only they get verdicts.
+ * *value change*. Only value changes wait, and only they get verdicts. `traits.ts` has an exception.
  */
 
 /** Something that a template can read. 'names' is the list of all services. */
 export type Source = `${'service' | 'key' | 'prefix' | 'host' | 'sql'}:${string}` | 'names:'
+
+export type TraitField = 'tags' | 'meta'
 
 export interface Reading {
   /** Plain JSON data; undefined if there is none. */
   readonly value?: unknown
   /** The keys that the value was made of, each with a text that changes when the key does. */
   readonly versions: readonly (readonly [key: string, version: string])[]
+  /** The fields of a service's instances that the template has read. See `traits.ts`. */
+  readonly traitsRead?: readonly TraitField[]
+  /** The traits that a service has had in earlier good files, oldest first. */
+  readonly formerTraits?: readonly string[]
 }
 
 export type Data = ReadonlyMap<Source, Reading>
-
-/** The version of a key that does not exist. */
-export const ABSENT = 'absent'
 
 export function partsOf(source: Source): [kind: string, name: string] {
   const colon = source.indexOf(':')
@@ -44,22 +47,6 @@ export function withHealthOnly(source: Source, read: () => Reading, good?: Readi
     }),
     versions: current.versions.map(([key, version]) => [key, versions.get(key) ?? version]),
   }
-}
-
-/** @returns the new version of each key that has had a value change. */
-export function valueChanges(data: Data, good: Data): Map<string, string> {
-  const changes = new Map<string, string>()
-  for (const [source, reading] of data) {
-    const isService = partsOf(source)[0] === 'service'
-    const before = new Map(good.get(source)?.versions)
-    for (const [key, version] of reading.versions) {
-      const isHealthChange = isService && !before.has(key)
-      if (!isHealthChange && before.get(key) !== version) changes.set(key, version)
-      before.delete(key)
-    }
-    if (!isService) for (const key of before.keys()) changes.set(key, ABSENT)
-  }
-  return changes
 }
 
 export interface Shrinkage {

@@ -1,7 +1,17 @@
-import { type Data, type Reading, type Source, shrinkageOf, withHealthOnly } from './data'
+import type { Service } from '../catalog/records'
+import {
+  type Data,
+  partsOf,
+  type Reading,
+  type Source,
+  shrinkageOf,
+  type TraitField,
+  withHealthOnly,
+} from './data'
 import type { Draft, Obstacle } from './rollout'
 import { Incomplete, type Sources } from './sources'
 import type { Template } from './template'
+import { newTraits, reportingTraits, TRAIT_FIELDS, withoutNewTraits } from './traits'
 
 /** An obstacle of the kind 'incomplete' has the error of a mirror that has failed. */
 export interface Unrendered extends Obstacle {
@@ -15,25 +25,85 @@ export interface HealthBasis {
   mayShrink(source: Source): boolean
 }
 
+/** After this many renderings that have read new traits, all instances with any are left out. */
+const TRIALS_MAX = 3
+
+/** Renders the current data. */
+export function makeDraft(template: Template, host: string, sources: Sources): Draft | Unrendered {
+  return render(template, host, (source) => sources.read(source)).draft
+}
+
 /**
- * Renders the current data.
- * @param basis Renders only the health changes since the last good file.
+ * Renders only the health changes since the last good file. Only a rendering shows which traits a
+ * template reads. If it has read new ones, it is repeated without the instances that have them.
  */
-export function makeDraft(
+export function makeHealthDraft(
   template: Template,
   host: string,
   sources: Sources,
-  basis?: HealthBasis,
+  basis: HealthBasis,
 ): Draft | Unrendered {
-  let incomplete: Incomplete | undefined
-  const heldBack: Source[] = []
-  const read = (source: Source): Reading => {
-    const old = basis?.good.get(source)
-    try {
-      const reading = withHealthOnly(source, () => sources.read(source), old)
-      if (!shrinkageOf(source, reading, old) || basis!.mayShrink(source)) return reading
+  const guarded = new Map<Source, readonly TraitField[]>()
+  for (let trials = 0; ; trials += 1) {
+    const isLast = trials === TRIALS_MAX
+    const fieldsOf = (source: Source) => (isLast ? TRAIT_FIELDS : (guarded.get(source) ?? []))
+    const heldBack: Source[] = []
+    const { draft, data } = render(template, host, (source) => {
+      const old = basis.good.get(source)
+      const reading = readHealth(source, sources, basis.good, fieldsOf)
+      if (!shrinkageOf(source, reading, old) || basis.mayShrink(source)) return reading
       heldBack.push(source)
       return old!
+    })
+    const novel = [...data].filter(([source, now]) => newTraits(now, basis.good.get(source)).length)
+    if (novel.length === 0 || isLast) return 'text' in draft ? { ...draft, heldBack } : draft
+    for (const [source, { traitsRead = [] }] of novel) {
+      guarded.set(source, [...new Set([...fieldsOf(source), ...traitsRead])])
+    }
+  }
+}
+
+/** @param fieldsOf The fields in which the instances of a service must have proven traits. */
+function readHealth(
+  source: Source,
+  sources: Sources,
+  good: Data,
+  fieldsOf: (source: Source) => readonly TraitField[],
+): Reading {
+  const old = good.get(source)
+  const reading = withHealthOnly(source, () => sources.read(source), old)
+  if (partsOf(source)[0] === 'service') return withoutNewTraits(reading, old, fieldsOf(source))
+  if (source !== 'names:') return reading
+  // A new service is not listed while its instances are left out.
+  const listed = new Set(old?.value as string[] | undefined)
+  const isListed = (name: string) =>
+    listed.has(name) ||
+    fieldsOf(`service:${name}`).length === 0 ||
+    readHealth(`service:${name}`, sources, good, fieldsOf).versions.length > 0
+  return { ...reading, value: (reading.value as string[]).filter(isListed) }
+}
+
+/** @returns the data that the template has read, also if it has failed. */
+function render(
+  template: Template,
+  host: string,
+  read: (source: Source) => Reading,
+): { readonly draft: Draft | Unrendered; readonly data: Data } {
+  const data = new Map<Source, Reading>()
+  let incomplete: Incomplete | undefined
+  const noteTraits = (source: Source, field: TraitField) => {
+    const reading = data.get(source)!
+    const { traitsRead = [] } = reading
+    if (traitsRead.includes(field)) return
+    data.set(source, { ...reading, traitsRead: [...traitsRead, field] })
+  }
+  const noting = (source: Source): Reading => {
+    try {
+      const { value, versions } = read(source)
+      data.set(source, { value, versions })
+      if (partsOf(source)[0] !== 'service') return { value, versions }
+      const onRead = (field: TraitField) => noteTraits(source, field)
+      return { value: reportingTraits(value as Service[], onRead), versions }
     } catch (error) {
       if (error instanceof Incomplete) incomplete = error
       throw error
@@ -41,11 +111,13 @@ export function makeDraft(
   }
   let draft: Draft | Unrendered
   try {
-    draft = { ...template.render(host, read), heldBack }
+    draft = { text: template.render(host, noting).text, data }
   } catch (error) {
     draft = { kind: 'template', message: (error as Error).message }
   }
   // This holds even if the engine has swallowed the error.
-  if (incomplete === undefined) return draft
-  return { kind: 'incomplete', message: incomplete.message, failure: incomplete.failure }
+  if (incomplete !== undefined) {
+    draft = { kind: 'incomplete', message: incomplete.message, failure: incomplete.failure }
+  }
+  return { draft, data }
 }

@@ -1,9 +1,8 @@
 import type { ConfigFiles } from '@cassiopeia/env'
-import { valueChanges } from './data'
 import type { Program } from './program'
 import type { Obstacle } from './rollout'
 import type { Change, Origin, Target } from './target'
-import { VERDICT_KEYS_MAX, type Verdict } from './verdict'
+import { VERDICT_KEYS_MAX, type Verdict, valueChanges } from './verdict'
 
 /**
  * Replaces the file, and puts the old one back if the program does not take the new one.

@@ -2,7 +2,7 @@ import type { CassioClient } from '@cassiopeia/client'
 import { type DiskLock, Rest } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import type { Source } from './data'
-import { makeDraft, type Unrendered } from './drafts'
+import { makeDraft, makeHealthDraft, type Unrendered } from './drafts'
 import { Installer } from './installer'
 import { Program, type RenderPorts } from './program'
 import { type Draft, isDraft, type Obstacle, Quiet, RECHECK_MS, Rollout } from './rollout'
@@ -10,6 +10,7 @@ import type { FileSettings } from './settings'
 import { type SourceMirror, Sources } from './sources'
 import { Target } from './target'
 import type { Template } from './template'
+import { withFormerTraits } from './traits'
 import { RENDERS_PREFIX } from './verdict'
 import { VerdictBoard } from './verdict-board'
 
@@ -17,7 +18,7 @@ import { VerdictBoard } from './verdict-board'
  * Keeps one file equal to its template. Its parts:
  * - `template`, `quote`: turn data into text
  * - `sources`: reads the data from mirrors and from each `query`; `drafts` joins both
- * - `data`, `verdict`, `rollout`: decide which text becomes the file, and when
+ * - `data`, `traits`, `verdict`, `rollout`: decide which text becomes the file, and when
  * - `installer`: the steps of a change, on the `target` and its `program`
  * - `verdict-board`: shares verdicts with other hosts
  */
@@ -118,13 +119,15 @@ export class Renderer {
       await ports.disk.makeDirectory(target.stateDirectory)
       lock = await ports.disk.lock(`${target.stateDirectory}/lock`)
       await target.load()
+      await target.tryWriting()
       return new Renderer(options, target, lock)
     } catch (cause) {
       await lock?.release()
       if (cause instanceof CassioError) throw cause
       const { code, message } = cause as NodeJS.ErrnoException
       if (code !== 'ELOCKED') {
-        throw new CassioError('CASSIO_CONFIG', `${settings.file} cannot be written: ${message}`)
+        const text = `${settings.file} cannot be written: ${message}`
+        throw new CassioError('CASSIO_CONFIG', text, {}, { cause })
       }
       throw new CassioError('CASSIO_LOCKED', `another process renders ${settings.file}`, {
         advice: 'Stop it first. To see the text without writing it, use --dry-run.',
@@ -202,7 +205,8 @@ export class Renderer {
     const full = makeDraft(template, host, sources)
     const nowMs = ports.clock.monotonicMs()
     const mayShrink = (source: Source) => this.rollout.mayShrink(source, nowMs)
-    const health = target.state.good && makeDraft(template, host, sources, { good, mayShrink })
+    const health =
+      target.state.good && makeHealthDraft(template, host, sources, { good, mayShrink })
     if (isDraft(full)) sources.closeUnused()
     if (!Array.isArray(verdicts)) {
       this.rollout.dueMs = undefined
@@ -217,7 +221,8 @@ export class Renderer {
 
   private async put({ text, data }: Draft, present?: string): Promise<Obstacle | undefined> {
     const { template, ports } = this.options
-    const good = { template: template.fingerprint, data: [...data] }
+    const before = new Map(this.target.state.good?.data)
+    const good = { template: template.fingerprint, data: [...withFormerTraits(data, before)] }
     if (present !== undefined && Buffer.from(text).toString() === present) {
       const isSame = JSON.stringify(good) === JSON.stringify(this.target.state.good)
       if (!isSame) await this.target.save({ good })

@@ -30,6 +30,7 @@ export interface State {
 }
 
 const STATE_FORMAT = 1
+const DENIED: ReadonlySet<unknown> = new Set(['EROFS', 'EACCES', 'EPERM'])
 
 /**
  * A rendered file, its new and old version, and its state. Each operation is atomic and durable.
@@ -72,6 +73,21 @@ export class Target {
       const advice = 'Delete it. The first file is then not compared with the last good one.'
       const message = `${path} is damaged, or of a later version`
       throw new CassioError('CASSIO_CORRUPT', message, { advice }, { cause })
+    }
+  }
+
+  /**
+   * Writes an empty file beside the file, so that a lack of rights shows at the start. Other errors,
+   * such as a full disk, may pass, and are left to the first change. @throws the system's error.
+   */
+  async tryWriting(): Promise<void> {
+    const path = this.newPath.replace(/new$/, 'try')
+    try {
+      await this.write(path, Buffer.alloc(0), true)
+    } catch (error) {
+      if (DENIED.has((error as NodeJS.ErrnoException).code)) throw error
+    } finally {
+      await this.disk.unlink(path).catch(() => {})
     }
   }
 

@@ -1,5 +1,6 @@
 import { isHostName, isObject } from '../catalog/records'
-import { ABSENT, type Data, valueChanges } from './data'
+import { type Data, partsOf } from './data'
+import { newTraits, traitsOf } from './traits'
 
 /** A host's report that some value changes have broken its program. Pure. */
 export interface Verdict {
@@ -11,6 +12,10 @@ export interface Verdict {
 }
 
 export const RENDERS_PREFIX = 'renders/'
+
+/** The version of a key or trait that the data lacks, and that of a trait that it has. */
+const ABSENT = 'absent'
+const PRESENT = 'present'
 
 /** Keeps a verdict small. With fewer keys it applies to more data, never to less. */
 export const VERDICT_KEYS_MAX = 64
@@ -30,6 +35,23 @@ export function readVerdict(value: unknown): Verdict | undefined {
   return isValid ? { host, template, changes, reason } : undefined
 }
 
+/** @returns the new version of each key that has had a value change, and the new traits. */
+export function valueChanges(data: Data, good: Data): Map<string, string> {
+  const changes = new Map<string, string>()
+  for (const [source, reading] of data) {
+    const isService = partsOf(source)[0] === 'service'
+    const before = new Map(good.get(source)?.versions)
+    for (const [key, version] of reading.versions) {
+      const isHealthChange = isService && !before.has(key)
+      if (!isHealthChange && before.get(key) !== version) changes.set(key, version)
+      before.delete(key)
+    }
+    for (const trait of newTraits(reading, good.get(source))) changes.set(trait, PRESENT)
+    if (!isService) for (const key of before.keys()) changes.set(key, ABSENT)
+  }
+  return changes
+}
+
 /**
  * Finds a verdict whose changes are all in `data`, and not all in the good file already.
  *
@@ -43,6 +65,9 @@ export function findVerdict(
 ): Verdict | undefined {
   if (verdicts.length === 0) return undefined
   const versions = new Map([...data.values()].flatMap((reading) => reading.versions))
+  for (const reading of data.values()) {
+    for (const trait of traitsOf(reading)) versions.set(trait, PRESENT)
+  }
   const pending = valueChanges(data, good)
   return verdicts.find(
     ({ changes }) =>

@@ -1,6 +1,7 @@
 import { FILE, type Host, World } from './world'
 
 const ALL = ' s1 s2 s3 s4'
+const TAGS = '{% for s in services.web %} {{ s.host }}{{ s.tags | join }}{% endfor %}'
 const PROBE = { probe: 'http://program.invalid/health' }
 
 async function settled(fields: object = {}, template?: string): Promise<[World, Host]> {
@@ -174,6 +175,62 @@ describe('render', () => {
     expect(await verdict()).toBeUndefined()
   })
 
+  test('a new instance: waits only if the template reads tags or meta data that are new', async () => {
+    const [world, host] = await settled({ spread: '1h' }, TAGS)
+    await world.server('s5', { tags: ['v2'] })
+    await world.server('s6', { meta: { unread: 'x' } })
+    await world.fail('s1')
+    await world.advance(1_500)
+    expect([await host.text(), host.obstacle]).toEqual([' s2 s3 s4 s6', 'spread'])
+  })
+
+  test('an instance returns with tags that a good file has had: goes at once', async () => {
+    const [world, host] = await settled({ spread: '1h' }, TAGS)
+    await world.server('s5', { tags: ['v2'] })
+    await host.restart(true)
+    await world.advance(1_500)
+    await world.fail('s5')
+    await world.advance(1_500)
+    await host.restart()
+    await world.server('s6', { tags: ['v2'] })
+    await world.advance(1_500)
+    expect(host.loaded.slice(-3)).toEqual([`${ALL} s5v2`, ALL, `${ALL} s6v2`])
+  })
+
+  test('new services with tags that a filter refuses: others still come and go', async () => {
+    const tags =
+      '{% for s in pair[1] %} {{ s.host }}{% for t in s.tags %}{{ t | word }}{% endfor %}'
+    const template = `{% for pair in services %}{{ pair[0] }}${tags}{% endfor %}{% endfor %}`
+    const [world, host] = await settled({}, template)
+    for (const [i, name] of ['a', 'b', 'c', 'd'].entries()) {
+      const place = { id: name, name, host: 'x', address: 'x', port: 1 }
+      await world.set(`services/${name}/x/${name}`, { ...place, status: 'passing', tags: ['a;'] })
+      await world.server(`t${i}`)
+      await world.advance(1_500)
+      expect(await host.text()).toMatch(new RegExp(`^web s1 .* t${i}$`))
+    }
+    expect(host.obstacle).toBe('template')
+  })
+
+  test('a new instance with a bad tag: the verdict stops each instance with that tag', async () => {
+    const world = await World.start('tags')
+    const hosts: Host[] = []
+    for (let i = 0; i < 3; i += 1) hosts.push(await world.host({ ...PROBE, spread: '8s' }, TAGS))
+    await world.advance(4_000)
+    await world.server('s5', { tags: ['poison'] })
+    await world.advance(12_000)
+    await world.server('s6', { tags: ['poison'] })
+    await world.fail('s1', 's5')
+    await world.advance(12_000)
+    const reached = hosts.filter(({ loaded }) => loaded.join().includes('poison'))
+    expect(reached).toHaveLength(1)
+    expect(new Set(hosts.map(({ loaded }) => loaded.at(-1)))).toEqual(new Set([' s2 s3 s4']))
+    expect(hosts[0]!.renderer.status.obstacle?.message).toContain('tags of web: poison')
+    await world.server('s6', { tags: ['v2'] })
+    await world.advance(12_000)
+    expect(new Set(hosts.map(({ loaded }) => loaded.at(-1)))).toEqual(new Set([' s2 s3 s4 s6v2']))
+  })
+
   test('a program that is down anyway: gives no verdict, and gets the value later', async () => {
     const [world, host] = await settled(PROBE)
     host.isDown = true
@@ -183,6 +240,17 @@ describe('render', () => {
     host.isDown = false
     await world.advance(30_000)
     expect([await host.text(), host.obstacle]).toEqual([`b:${ALL}`, undefined])
+  })
+
+  test("the state can be written, but not the file's directory: refused at the start", async () => {
+    const [world, host] = await settled({ state: '/state' })
+    await world.cluster.run(host.renderer.close())
+    const denied = Object.assign(new Error('read-only file system'), { code: 'EROFS' })
+    const { disk } = host.machine.ports
+    const open = disk.open.bind(disk)
+    disk.open = (path, mode) =>
+      path.startsWith('/etc/') ? Promise.reject(denied) : open(path, mode)
+    await expect(host.start()).rejects.toMatchObject({ code: 'CASSIO_CONFIG', cause: denied })
   })
 
   test('a second renderer of the file: is refused', async () => {

@@ -1,0 +1,90 @@
+import { type Service, serviceKey } from '../catalog/records'
+import { type Data, fingerprint, partsOf, type Reading, type TraitField } from './data'
+
+/**
+ * A *trait* is the tags, or the meta data, of an instance. It is *proven* if an instance of the same
+ * service has had it in a good file. Pure.
+ *
+ * An instance that enters a list is a health change, unless the template reads a trait of it that
+ * is not proven. Then it is a value change, which waits and can get a verdict. The verdict names
+ * the trait and not the instance, so it also stops the next instance of the same release.
+ */
+
+export const TRAIT_FIELDS: readonly TraitField[] = ['tags', 'meta']
+/** The traits that a service remembers of instances that have left, so that these return at once. */
+const FORMER_TRAITS_MAX = 1_024
+/** How much of a trait its name shows. */
+const SHOWN_CHARACTERS = 40
+
+/** Names each trait in this reading that the template has read. */
+export function traitsOf({ value, traitsRead = [] }: Reading, fields = traitsRead): string[] {
+  return fields.flatMap((field) => (value as Service[]).map((each) => traitOf(each, field)))
+}
+
+/** The traits that the template has read and that are not proven. */
+export function newTraits(reading: Reading, good: Reading | undefined): string[] {
+  if (reading.traitsRead === undefined) return []
+  const proven = provenBy(good, reading.traitsRead)
+  return traitsOf(reading).filter((trait) => !proven.has(trait))
+}
+
+/** Leaves out the instances that have a trait in these fields that is not proven. */
+export function withoutNewTraits(
+  reading: Reading,
+  good: Reading | undefined,
+  fields: readonly TraitField[],
+): Reading {
+  if (fields.length === 0) return reading
+  const proven = provenBy(good, fields)
+  const isProven = (each: Service) => fields.every((field) => proven.has(traitOf(each, field)))
+  const value = (reading.value as Service[]).filter(isProven)
+  const keys = new Set(value.map(serviceKey))
+  return { ...reading, value, versions: reading.versions.filter(([key]) => keys.has(key)) }
+}
+
+/** Returns the data to save with a good file: each service remembers the traits that have left. */
+export function withFormerTraits(data: Data, good: Data): Data {
+  const remembering = new Map(data)
+  for (const [source, reading] of data) {
+    const old = good.get(source)
+    if (old === undefined || partsOf(source)[0] !== 'service') continue
+    const present = new Set(traitsOf(reading))
+    const all = new Set([...(old.formerTraits ?? []), ...traitsOf(old)])
+    const formerTraits = [...all].filter((each) => !present.has(each)).slice(-FORMER_TRAITS_MAX)
+    if (formerTraits.length > 0) remembering.set(source, { ...reading, formerTraits })
+  }
+  return remembering
+}
+
+/** Returns copies of the instances that report when a template reads their traits. */
+export function reportingTraits(
+  instances: readonly Service[],
+  onRead: (field: TraitField) => void,
+): Service[] {
+  return instances.map((each) => ({
+    ...each,
+    get tags() {
+      onRead('tags')
+      return each.tags
+    },
+    get meta() {
+      onRead('meta')
+      return each.meta
+    },
+  }))
+}
+
+function provenBy(good: Reading | undefined, fields: readonly TraitField[]): Set<string> {
+  return new Set(good && [...traitsOf(good, fields), ...(good.formerTraits ?? [])])
+}
+
+/** The name is shown in messages about verdicts. */
+function traitOf(instance: Service, field: TraitField): string {
+  const { name, tags, meta } = instance
+  const items = field === 'tags' ? tags : Object.entries(meta).map((pair) => pair.join('='))
+  const shown = items
+    .join()
+    .slice(0, SHOWN_CHARACTERS)
+    .replace(/\p{Cs}/gu, '')
+  return `${field} of ${name}: ${shown} #${fingerprint(JSON.stringify(instance[field]))}`
+}
