@@ -32,7 +32,9 @@ dns: 127.0.0.1:8600
 #     check: http://localhost:8080/health
 #     tags: [v2]
 
-# Files that follow the services. The unit must allow this: see User= and ReadWritePaths=.
+# Files that follow the services. To write them and reload their programs, the agent must run as root:
+#   sudo install -D -m 644 /usr/share/cassiopeia/agent-as-root.conf /etc/systemd/system/cassiopeia-agent.service.d/root.conf
+#   sudo systemctl daemon-reload && sudo systemctl restart cassiopeia-agent
 # files:
 #   - template: nginx.liquid
 #     file: /etc/nginx/upstreams.conf

@@ -75,6 +75,7 @@ lay_files() {
   install -D -m 644 "$root/packaging/cassiopeia.service" "$1/usr/lib/systemd/system/cassiopeia.service"
   install -D -m 644 "$root/packaging/cassiopeia.yaml" "$1/etc/cassiopeia/cassiopeia.yaml"
   install -m 644 "$root/packaging/cassiopeia-agent.service" "$1/usr/lib/systemd/system"
+  install -m 644 "$root/packaging/agent-as-root.conf" "$1/usr/share/cassiopeia"
   install -m 644 "$root/packaging/agent.yaml" "$1/etc/cassiopeia"
   install -d "$1/var/lib/cassiopeia" "$1/usr/share/man/man1" "$doc"
   "$3" --man-page | gzip -9n > "$1/usr/share/man/man1/cassio.1.gz"

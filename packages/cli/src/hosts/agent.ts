@@ -20,6 +20,7 @@ import { AGENT_DEFAULT, DNS_DEFAULT } from './agent-flags'
 import { type AgentFile, readAgentFile } from './agent-settings'
 import { readFiles } from './templates'
 import { type HostFlags, hostPorts, identityOf, leaseTtlMs, readPairs } from './this-host'
+import { withUnitAdvice } from './unit-advice'
 
 export interface AgentFlags extends ConnectFlags, HostFlags {
   readonly label?: string[]
@@ -56,7 +57,8 @@ export async function runAgent({ config: path, ...given }: AgentFlags, io: Io): 
   let agent: Agent | undefined
   try {
     agent = await Agent.start(client, ports, options).catch((error: NodeJS.ErrnoException) => {
-      if (error instanceof CassioError) throw error
+      const isRoot = process.getuid?.() === 0
+      if (error instanceof CassioError) throw withUnitAdvice(error, io.environment, isRoot)
       const advice = 'Is another agent or Consul running? Stop it, or change --listen and --dns.'
       const fields = { reason: error.message, ...(error.code === 'EADDRINUSE' && { advice }) }
       // This is no mistake in the settings, so a service manager should try again.
