@@ -124,6 +124,8 @@ export class NodeConnection {
    * after them.
    */
   private owedSinceMs = Number.POSITIVE_INFINITY
+  /** How many of the requests in flight are long polls. The node owes no answer to these. */
+  private longPolls = 0
   private pingToken = 0
   private pingPending = false
   private pingSentMs = 0
@@ -171,6 +173,7 @@ export class NodeConnection {
 
   enqueue(attempt: Attempt): void {
     this.inFlight += 1
+    if (attempt.operation.isLongPoll) this.longPolls += 1
     this.inFlightBytes += attempt.operation.bytes
     this.queuedBytes += attempt.operation.bytes
     this.queue.push(attempt)
@@ -279,6 +282,7 @@ export class NodeConnection {
   private end(attempt: Attempt): void {
     attempt.isOver = true
     this.inFlight -= 1
+    if (attempt.operation.isLongPoll) this.longPolls -= 1
     this.inFlightBytes -= attempt.operation.bytes
     if (this.inFlight === 0 && this.leaveReason !== undefined) this.close(this.leaveReason)
   }
@@ -341,7 +345,7 @@ export class NodeConnection {
       const foreign = `${this.address} does not speak Cassiopeia's protocol`
       this.close(protocolError(frames === 0 ? foreign : `${this.address}: ${fault}`))
     }
-    const owes = this.inFlight > 0 || this.pingPending
+    const owes = this.inFlight > this.longPolls || this.pingPending
     this.owedSinceMs = owes ? this.receivedMs : Number.POSITIVE_INFINITY
   }
 
@@ -473,6 +477,7 @@ export class NodeConnection {
     for (const attempt of lost) attempt.isOver = true
     this.queue = []
     this.inFlight = 0
+    this.longPolls = 0
     this.inFlightBytes = 0
     this.owner.onClosed(this, this.failure!, lost)
   }

@@ -75,6 +75,8 @@ const CHANGING: ReadonlySet<ControlMethod> = new Set([
 ])
 /** Calls that nodes recognise when they are sent again. Two attempts at a time would compete. */
 const NAMED: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'lease-write'])
+/** Calls that a node holds until it has something to report. */
+const LONG_POLLS: ReadonlySet<ControlMethod> = new Set(['watch', 'sql-changes'])
 /** The size that a control call is counted with. They are few and small. */
 const CALL_BYTES = 1024
 
@@ -187,6 +189,11 @@ export class Operation implements Sleeper, Weighed, RoutableRequest<PoolNode> {
    * Whether it must not be sent again once a node may have carried it out, since it would take
    * effect twice.
    */
+  /** Whether a node may leave it unanswered for long without being slow. */
+  get isLongPoll(): boolean {
+    return this.body.type === MessageType.CALL && LONG_POLLS.has(this.body.method)
+  }
+
   get isOnce(): boolean {
     return this.body.type === MessageType.CALL && this.body.isOnce === true
   }

@@ -22,6 +22,8 @@ export function nextWakeMs(operation: Operation, hedgeAfterMs: number, nowMs: nu
   if (!newest.isSent) return endMs
   const patienceMs = patienceOf(newest, hedgeAfterMs)
   const doubtMs = newest.sentMs + patienceMs
+  // One ping shows that the node has the long poll. Further ones would cost it 20 wake-ups a second.
+  if (operation.isLongPoll && doubtMs <= nowMs) return endMs
   if (!hasOneAttempt) return Math.min(endMs, doubtMs > nowMs ? doubtMs : nowMs + patienceMs)
   const attemptEndMs = newest.deadlineMs + ATTEMPT_GRACE_MS
   return doubtMs > nowMs ? Math.min(doubtMs, attemptEndMs) : attemptEndMs

@@ -1,5 +1,6 @@
 import { CassioClient, type ClientOptions, type MirrorEvent } from '@cassiopeia/client'
 import type { CassioError } from '@cassiopeia/protocol'
+import { NodeConnection } from '../../../client/src/node-connection'
 import type { SimulatedCluster } from '../../src'
 import { ChangeJournal } from '../../src/watch/change-journal'
 import { Watches } from '../../src/watch/watches'
@@ -30,6 +31,19 @@ function collect(changes: AsyncIterable<MirrorEvent>): MirrorEvent[] {
 afterEach(() => jest.restoreAllMocks())
 
 describe('mirror', () => {
+  test('mirror: nothing changes: the client pings its node about once a second', async () => {
+    await withCluster({ nodes: 1, seed: 'mirror' }, async (cluster) => {
+      const client = hostClient(cluster)
+      await cluster.run(client.mirror('a/').ready)
+      const ping = jest.spyOn(NodeConnection.prototype, 'ping')
+      await cluster.advance(10_000)
+      expect(ping.mock.calls.length).toBeLessThan(20)
+      const connection = ping.mock.contexts[0] as NodeConnection
+      await cluster.advance(300)
+      expect(connection.isResponsive(host(cluster).ports.clock.monotonicMs())).toBe(true)
+    })
+  })
+
   test('mirror: values, changes and a prefix: reads throw until it is ready', async () => {
     await withCluster(three, async (cluster) => {
       const writer = await connectClient(cluster)
