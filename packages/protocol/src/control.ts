@@ -68,6 +68,7 @@ export type ControlMethod =
   | 'serial-accept-change'
   | 'serial-look'
   | 'serial-many'
+  | 'sweep-keys'
   | 'watch'
   | 'changes'
   | RepairMethod

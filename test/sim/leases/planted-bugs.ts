@@ -1,6 +1,7 @@
 import { LeaseBeats } from '../../../packages/client/src/leases/lease-beats'
 import { FenceRules } from '../../../packages/server/src/leases/fence-rules'
 import { KeySweeper } from '../../../packages/server/src/leases/key-sweeper'
+import { LeaseStore } from '../../../packages/server/src/leases/lease-store'
 import { Leases } from '../../../packages/server/src/leases/leases'
 import { Silences } from '../../../packages/server/src/leases/silences'
 import type { CheckerName } from './checkers'
@@ -38,7 +39,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       }),
     foundBy: 'deleted in an outage',
     plan: {
-      ttlsMs: [4_000, 5_000, 6_000, 7_000],
+      ttlsMs: [3_500, 4_500, 5_500, 6_500, 7_500],
       faults: [['pause everything, and resume the nodes first', 8_000, 2_000]],
     },
   },
@@ -68,6 +69,11 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   },
   'there is no second delete': {
     plant: () => replace(KeySweeper.prototype, 'sweepAgain', async () => {}),
+    foundBy: 'outlived its lease',
+    plan: { faults: [['release during a write', 3_000, 0]] },
+  },
+  'keepers get no notice of a new run': {
+    plant: () => replace(LeaseStore.prototype, 'notify', async () => {}),
     foundBy: 'outlived its lease',
     plan: { faults: [['release during a write', 3_000, 0]] },
   },

@@ -119,7 +119,7 @@ async function findLeftovers(cluster: SimulatedCluster, client: CassioClient, hi
     history.leftovers.length = 0
     for await (const key of client.keys({ prefix: LEASE_KEY_PREFIX, keyEncoding: 'buffer' })) {
       const rest = key.toString('utf8', LEASE_KEY_PREFIX.length)
-      if (!/^[ku]/.test(rest)) history.leftovers.push(rest)
+      if (!/^[knu]/.test(rest)) history.leftovers.push(rest)
     }
     if (history.leftovers.length === 0) return
     await cluster.simulation.sleep(1_000)

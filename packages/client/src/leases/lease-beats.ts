@@ -11,6 +11,13 @@ export interface LeaseBeatsOwner {
 const BEATS = 3
 /** A beat without an answer is followed by another after a tenth of `ttlMs`, and at most this. */
 const AGAIN_MS_MAX = 1_000
+/**
+ * Beats are sent at multiples of this time on the wall clock. So those of all hosts arrive together,
+ * and a node stores them with few messages and syncs. A wrong clock costs only that saving.
+ */
+const GRID_MS = 500
+/** A beat may be this much late for it, because timers are not exact. */
+const GRID_SLACK_MS = 50
 /** After these answers no later beat can succeed. */
 const FINAL: ReadonlySet<string> = new Set(['CASSIO_FENCED', 'CASSIO_FORBIDDEN'])
 
@@ -54,7 +61,15 @@ export class LeaseBeats {
   private extend(sentMs: number): void {
     this.safeUntilMs = sentMs + this.ttlMs
     this.watchLoss()
-    this.beatAt(sentMs + this.ttlMs / BEATS)
+    const pauseMs = this.ttlMs / BEATS
+    this.beatAt(pauseMs < 2 * GRID_MS ? sentMs + pauseMs : this.onGrid(sentMs + pauseMs))
+  }
+
+  /** Moves a time of the monotonic clock back to the grid. */
+  private onGrid(atMs: number): number {
+    const { clock } = this.ports
+    const latestMs = atMs + GRID_SLACK_MS
+    return latestMs - ((latestMs - clock.monotonicMs() + clock.wallMs()) % GRID_MS)
   }
 
   private watchLoss(): void {

@@ -2,8 +2,9 @@ import type { Logger, Random, RepeatedLines, Timer, Timers } from '@cassiopeia/e
 import { LEASE_CALL_MS_MAX, type Moment, type StampText } from '@cassiopeia/protocol'
 import { KeeperElection } from './keeper-election'
 import type { KeySweeper } from './key-sweeper'
-import { type LeaseRecord, withEnded } from './lease-record'
+import { keyCountOf, type LeaseRecord, withEnded } from './lease-record'
 import type { LeaseStore } from './lease-store'
+import { RecordFinder } from './record-finder'
 import { type Silence, Silences } from './silences'
 import { Slots } from './slots'
 
@@ -25,25 +26,21 @@ interface Followed {
   /** Since when the successor of a replaced run has been able to write all of its keys. */
   writableMs?: number | undefined
   isReplaced: boolean
+  /** Whether this keeper has begun a first pass over its keys, and whether it has finished one. */
+  isBegun: boolean
   isSwept: boolean
   /** When its next step is due; Infinity during a step. */
   dueMs: number
 }
 
-/** The runs of one record, by their fences, and the stamp that the last scan has shown. */
-interface FollowedLease {
-  stamp: StampText
-  readonly runs: Map<Moment, Followed>
-}
-
 const TICK_MS = 250
 const OWN_BEAT_MS = 1_000
-/** How often the keeper scans for new and changed records. */
-const SCAN_MS = 2_000
+/** How often the keeper looks for new and changed records. */
+const LOOK_MS = 2_000
 const CALL_MS = 1_500
 const RETRY_MS = 1_000
 /** At most this many beats or records are read at a time, and this many runs are swept. */
-const READS_AT_A_TIME = 64
+const READS_AT_A_TIME = 256
 const SWEEPS_AT_A_TIME = 128
 /** A new run has this long to write the keys of its predecessor again, before they are deleted. */
 const TAKEOVER_MS = 5_000
@@ -54,7 +51,7 @@ const IN_FLIGHT_MS = LEASE_CALL_MS_MAX + 1_000
  * Ends leases whose holders have fallen silent, and deletes their keys:
  *
  * 1. It writes a beat of its own every second (`KeeperElection`).
- * 2. It scans the records for new runs, and reads the beat of each held run again and again.
+ * 2. It finds new runs (`RecordFinder`), and reads the beat of each held run again and again.
  * 3. When `Silences` says that a run is over, it marks the run as ended in the record. Nodes refuse
  *    the run's beats and writes from then on.
  * 4. It deletes the keys of each run that has ended or was replaced (`FenceRules.end`).
@@ -70,13 +67,13 @@ export class Keeper {
   ended = 0
   private readonly election: KeeperElection
   private readonly silences = new Silences()
-  private readonly leases = new Map<string, FollowedLease>()
+  /** The runs of each lease, by their fences. */
+  private readonly leases = new Map<string, Map<Moment, Followed>>()
   private readonly reads = new Slots(READS_AT_A_TIME)
   private readonly sweeps = new Slots(SWEEPS_AT_A_TIME)
   private readonly ownBeat = { dueMs: 0 }
-  private readonly scanning = { dueMs: 0 }
-  /** Records whose replicas disagreed in the last scan, usually because they were being changed. */
-  private disputed = new Set<string>()
+  private readonly looking = { dueMs: 0 }
+  private readonly finder: RecordFinder
   private wereManySilent = false
   private timer: Timer | undefined
   private closed = false
@@ -89,6 +86,10 @@ export class Keeper {
   ) {
     // A node that has restarted must not get its role back: the standby knows the silences.
     this.election = new KeeperElection(store, `${nodeId} ${ports.random.u32()}`)
+    this.finder = new RecordFinder(store, this.reads, {
+      names: () => this.leases.keys(),
+      onRecord: (name, record) => this.follow(name, record),
+    })
     // Keepers that begin together would compete for the same role.
     this.timer = ports.timers.after(ports.random.unit() * OWN_BEAT_MS, () => this.tick())
   }
@@ -113,8 +114,8 @@ export class Keeper {
     this.timer = this.ports.timers.after(isIdle ? OWN_BEAT_MS : TICK_MS, () => this.tick())
     this.whenDue(this.ownBeat, nowMs, () => this.beat(nowMs))
     if (this.election.role === 'none') return
-    this.whenDue(this.scanning, nowMs, () => this.scan(nowMs))
-    for (const { runs } of this.leases.values()) {
+    this.whenDue(this.looking, nowMs, () => this.look(nowMs))
+    for (const runs of this.leases.values()) {
       for (const run of runs.values()) {
         if (run.dueMs <= nowMs) this.whenDue(run, nowMs, () => this.step(run))
       }
@@ -139,9 +140,11 @@ export class Keeper {
 
   private async beat(beganMs: number): Promise<number> {
     const { election, leases } = this
-    const wasLeader = this.isLeader
+    const { role } = election
     await election.beat()
-    if (this.isLeader && !wasLeader) this.ports.logger.info('this node keeps the leases', {})
+    // Keepers give no notice of their own changes.
+    if (election.role !== role) this.finder.reset()
+    if (this.isLeader && role !== 'leader') this.ports.logger.info('this node keeps the leases', {})
     if (election.role !== 'none') this.onOwnBeat(this.store.nowMs())
     else for (const name of [...leases.keys()]) this.follow(name, [])
     // A timer may fire a little early.
@@ -150,50 +153,27 @@ export class Keeper {
 
   private onOwnBeat(nowMs: number): void {
     if (!this.silences.hearsItself(nowMs)) {
-      for (const { runs } of this.leases.values()) {
+      for (const runs of this.leases.values()) {
         for (const run of runs.values()) run.writableMs = undefined
       }
     }
     this.silences.onOwnBeat(nowMs)
   }
 
-  /** One replica is enough to find records if some partition has no majority: each is read again. */
-  private async scan(beganMs: number): Promise<number> {
-    const stamps = await this.stampsOfRecords('QUORUM').catch(() => this.stampsOfRecords('ONE'))
-    const names = new Set([...stamps.keys(), ...this.leases.keys()])
-    const changed = [...names].filter((name) => stamps.get(name) !== this.leases.get(name)?.stamp)
-    const { disputed } = this
-    this.disputed = new Set()
-    const reread = async (name: string) => {
-      if (this.closed) return
-      const record = await this.store[disputed.has(name) ? 'read' : 'lookUp'](
-        name,
-        this.deadlineMs(),
-      )
-      if (record === undefined) return void this.disputed.add(name)
-      this.follow(name, record)
-      const lease = this.leases.get(name)
-      if (lease !== undefined) lease.stamp = stamps.get(name) ?? ''
-    }
-    const results = await Promise.allSettled(changed.map((n) => this.reads.run(() => reread(n))))
-    for (const result of results) if (result.status === 'rejected') throw result.reason
-    return beganMs + SCAN_MS - TICK_MS / 2
-  }
-
-  private async stampsOfRecords(level: 'ONE' | 'QUORUM'): Promise<Map<string, StampText>> {
-    const stamps = new Map<string, StampText>()
-    const records = this.store.scan({ prefix: '', level, keysOnly: true, pageMs: CALL_MS })
-    for await (const { name, stamp } of records) stamps.set(name, stamp)
-    return stamps
+  /** Its times are those at which most beats are read, so that both share their messages. */
+  private async look(beganMs: number): Promise<number> {
+    await this.finder.look()
+    return (Math.floor(beganMs / LOOK_MS) + 1) * LOOK_MS
   }
 
   /**
-   * Follows the runs of a record, and no others of this lease. If the record was outdated, the next
-   * scan corrects that, because the lease's stamp is reset.
+   * Follows the runs of a record, and no others of this lease.
+   * @param readFor The run for which the record was read. The finder may have shown a later record
+   *   meanwhile, so other runs that this one lacks are kept.
    */
-  private follow(name: string, record: LeaseRecord): void {
+  private follow(name: string, record: LeaseRecord, readFor?: Moment): void {
     const nowMs = this.store.nowMs()
-    const runs = this.leases.get(name)?.runs ?? new Map<Moment, Followed>()
+    const runs = this.leases.get(name) ?? new Map<Moment, Followed>()
     for (const { fence, ttlMs, state } of record) {
       if (runs.has(fence)) continue
       const silence = state === 'held' ? this.silences.add(ttlMs, nowMs) : undefined
@@ -203,22 +183,28 @@ export class Keeper {
         silence,
         overMs: nowMs,
         isReplaced: false,
+        isBegun: false,
         isSwept: false,
         dueMs: 0,
       })
     }
-    const states = new Map(record.map(({ fence, state }) => [fence, state]))
+    const stored = new Map(record.map((each) => [each.fence, each]))
     for (const run of runs.values()) {
-      const state = states.get(run.fence)
-      if (state === undefined) runs.delete(run.fence)
-      run.isReplaced ||= state === 'replaced'
-      if (state === 'held' || run.silence === undefined) continue
+      const found = stored.get(run.fence)
+      if (found === undefined && readFor !== undefined && readFor !== run.fence) continue
+      if (found === undefined) runs.delete(run.fence)
+      run.isReplaced ||= found?.state === 'replaced'
+      if (run.silence === undefined) continue
+      if (found?.state === 'held') {
+        this.silences.setKeys(run.silence, keyCountOf(found))
+        continue
+      }
       this.silences.remove(run.silence)
       run.silence = undefined
       run.overMs = nowMs
     }
     if (runs.size === 0) this.leases.delete(name)
-    else this.leases.set(name, { stamp: '', runs })
+    else this.leases.set(name, runs)
   }
 
   private step(run: Followed): Promise<number> {
@@ -241,13 +227,18 @@ export class Keeper {
     let stamp: StampText
     try {
       // A holder's beat needs the record's partition, too.
-      if (isProbe) await store.read(name, beganMs + CALL_MS)
+      if (isProbe) this.follow(name, await store.read(name, beganMs + CALL_MS), fence)
       stamp = await store[isProbe ? 'probeBeat' : 'readBeat'](name, fence, beganMs + CALL_MS)
     } catch (error) {
       silences.onFailedRead(silence, store.nowMs())
       throw error
     }
     const isOver = silences.onRead(silence, stamp, beganMs, store.nowMs())
+    if (isOver && !this.isLeader) {
+      // The leader is ending the run. The standby must know when, in case it has to take over.
+      const found = await store.lookUp(name, this.deadlineMs())
+      if (found !== undefined) this.follow(name, found, fence)
+    }
     if (!isOver || !isProbe) return silences.nextReadMs(silence, store.nowMs())
     let wasHeld = false
     const record = await store.change(name, this.deadlineMs(), (before) => {
@@ -259,7 +250,7 @@ export class Keeper {
       this.ended += 1
       this.ports.repeatedLines.warn('a lease has ended, because its holder is silent', { name })
     }
-    this.follow(name, record)
+    this.follow(name, record, fence)
     return 0
   }
 
@@ -276,7 +267,7 @@ export class Keeper {
     })
     const run = record.find((each) => each.fence === fence)
     if (run === undefined) {
-      this.follow(name, record)
+      this.follow(name, record, fence)
       return 0
     }
     // A pass that is cut short must not count, even if this keeper leads again by its end.
@@ -292,12 +283,14 @@ export class Keeper {
       if (!isCut) followed.writableMs = store.nowMs()
       return 0
     }
-    await sweeper[isSwept ? 'sweepAgain' : 'sweep'](run, checkOver)
+    const firstPass = followed.isBegun ? 'resume' : 'sweep'
+    followed.isBegun = true
+    await sweeper[isSwept ? 'sweepAgain' : firstPass](run, checkOver)
     if (isCut) return 0
     if (isSwept) {
       await store.removeBeat(name, fence, this.deadlineMs())
       const without = (runs: LeaseRecord) => runs.filter((each) => each.fence !== fence)
-      this.follow(name, await store.change(name, this.deadlineMs(), without))
+      this.follow(name, await store.change(name, this.deadlineMs(), without), fence)
     }
     followed.isSwept = true
     return 0

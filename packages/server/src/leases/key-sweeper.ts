@@ -1,39 +1,50 @@
-import { forEachLimited, sleep, type Timers } from '@cassiopeia/env'
+import type { Moment } from '@cassiopeia/protocol'
 import type { Standing } from '../paxos/advance'
 import { FenceRules } from './fence-rules'
+import { KeyWaves } from './key-waves'
 import { keysOf, type LeaseRun } from './lease-record'
 import type { LeaseStore } from './lease-store'
-import { Slots } from './slots'
+import { type KeyEnd, SHARE_MS_MAX, type SharedSweep } from './shared-sweep'
 
-/** At most this many keys are deleted at a time, over all leases, so that beats get through. */
-const KEYS_AT_A_TIME = 96
-/** Each of them takes at least this long, which limits the rate to 8,000 keys a second. */
-const KEY_MS_MIN = 12
-/** One lease gets at most this many slots, so that a large one does not delay small ones. */
-const KEYS_OF_ONE_LEASE = 48
-const KEY_MS_MAX = 2_000
+/** The time limit of each key. It includes the work on the other keys of its wave. */
+const KEY_MS_MAX = 4_000
 
-/** Deletes the keys of runs that are over, at a limited rate. */
+/** Deletes the keys of runs that are over. */
 export class KeySweeper {
   /** How many values it has deleted. */
   deleted = 0
-  private readonly slots = new Slots(KEYS_AT_A_TIME)
+  private readonly waves = new KeyWaves(() => this.store.nowMs())
 
   constructor(
     private readonly store: LeaseStore,
-    private readonly timers: Timers,
+    private readonly shared: SharedSweep,
   ) {}
 
   /** The first pass. A key that fails does not stop the others. @throws the first error. */
   sweep(run: LeaseRun, isOver: () => boolean): Promise<void> {
-    return this.forEachKey(run, isOver, (key, deadlineMs) => this.end(key, run, deadlineMs))
+    return this.forEachKey(run, isOver, (key) => this.endAnywhere(key, run))
+  }
+
+  /** Does a share of another node's first pass: see `SweepPeer`. */
+  sweepShare(ends: readonly KeyEnd[]): Promise<boolean[]> {
+    const deadlineMs = this.store.nowMs() + SHARE_MS_MAX
+    const end = ([key, fence]: KeyEnd) =>
+      this.end(key, fence, deadlineMs).then(
+        () => true,
+        () => false,
+      )
+    return Promise.all(ends.map(end))
+  }
+
+  /** Repeats a first pass that has failed. It only reads the keys that are deleted already. */
+  resume(run: LeaseRun, isOver: () => boolean): Promise<void> {
+    return this.forEachKey(run, isOver, (key, deadlineMs) => this.endIfOpen(key, run, deadlineMs))
   }
 
   /** The second pass. It only reads the keys that have a higher fence by now, as most do. */
   sweepAgain(run: LeaseRun, isOver: () => boolean): Promise<void> {
-    return this.forEachKey(run, isOver, async (key, deadlineMs) => {
-      if (await this.isOpen(key, run, deadlineMs)) await this.end(key, run, deadlineMs)
-    })
+    const work = (key: Buffer, deadlineMs: number) => this.endIfOpen(key, run, deadlineMs)
+    return this.forEachKey(run, isOver, work, true)
   }
 
   /** Changes nothing. @throws unless each key that the run may still have can be written. */
@@ -50,30 +61,27 @@ export class KeySweeper {
     return found === undefined || found.fence <= fence
   }
 
-  private async end(key: Buffer, { fence }: LeaseRun, deadlineMs: number): Promise<void> {
+  private async endIfOpen(key: Buffer, run: LeaseRun, deadlineMs: number): Promise<void> {
+    if (await this.isOpen(key, run, deadlineMs)) await this.endAnywhere(key, run)
+  }
+
+  private async endAnywhere(key: Buffer, { fence }: LeaseRun): Promise<void> {
+    if (await this.shared.offer(key, fence)) return
+    await this.end(key, fence, this.store.nowMs() + KEY_MS_MAX)
+  }
+
+  private async end(key: Buffer, fence: Moment, deadlineMs: number): Promise<void> {
     const act = (standing: Standing) => FenceRules.end(standing, fence)
     if (await this.store.run<boolean>(key, act, deadlineMs)) this.deleted += 1
   }
 
-  private async forEachKey(
+  private forEachKey(
     run: LeaseRun,
     isOver: () => boolean,
     work: (key: Buffer, deadlineMs: number) => Promise<void>,
+    canWait = false,
   ): Promise<void> {
-    const { store, timers } = this
-    let failure: unknown
-    const paced = async (key: Buffer) => {
-      if (isOver()) return
-      const beganMs = store.nowMs()
-      await work(key, beganMs + KEY_MS_MAX).catch((error) => {
-        failure ??= error
-      })
-      const restMs = beganMs + KEY_MS_MIN - store.nowMs()
-      if (restMs > 0 && !isOver()) await sleep(timers, restMs)
-    }
-    const keys = keysOf(run)
-    const limit = Math.min(keys.length, KEYS_OF_ONE_LEASE)
-    await forEachLimited(keys.values(), limit, (key) => this.slots.run(() => paced(key)), isOver)
-    if (failure !== undefined) throw failure
+    const timed = (key: Buffer) => work(key, this.store.nowMs() + KEY_MS_MAX)
+    return this.waves.run({ keys: keysOf(run), canWait, isOver, work: timed })
   }
 }

@@ -19,6 +19,7 @@ import type { NodeContext } from '../keyspace/node-context'
 import { readOnlyError } from '../keyspace/read-only'
 import { expiring } from '../native/serial-call'
 import type { Standing } from '../paxos/advance'
+import { BeatGroups } from './beat-groups'
 import { FenceRules } from './fence-rules'
 import type { KeySweeper } from './key-sweeper'
 import { checkName, mayUseName, mayUseRun, refuseLease } from './lease-access'
@@ -27,7 +28,7 @@ import { readList, readName, readRun, readTake, readWrite } from './lease-params
 import {
   decodeRecord,
   heldRun,
-  keysOf,
+  keyCountOf,
   type LeaseRecord,
   type LeaseRun,
   withEnded,
@@ -49,12 +50,15 @@ export class LeaseCalls {
   isInUse = false
   readonly counts = { taken: 0, released: 0 }
   private readonly writes = new Slots(WRITES_AT_A_TIME)
+  private readonly beats: BeatGroups
 
   constructor(
     private readonly node: NodeContext,
     private readonly store: LeaseStore,
     private readonly sweeper: KeySweeper,
-  ) {}
+  ) {
+    this.beats = new BeatGroups(node.transport.timers)
+  }
 
   async answer(
     method: LeaseMethod,
@@ -87,6 +91,7 @@ export class LeaseCalls {
       const fence = FenceRules.next(stamp, random, before.at(-1)?.fence)
       return withNewRun(before, { id, fence, ttlMs, user: login.user })
     })
+    await this.store.notify(deadlineMs)
     this.counts.taken += 1
     return { fence: record.find((run) => run.id === id)!.fence }
   }
@@ -116,6 +121,7 @@ export class LeaseCalls {
 
   private async beat(params: LeaseRunParams, deadlineMs: number, login: Login): Promise<null> {
     const { name, fence } = params
+    await this.beats.join()
     this.checkHeld(await this.store.read(name, deadlineMs), params, login)
     await this.store.writeBeat(name, fence, deadlineMs)
     return null
@@ -155,7 +161,7 @@ export class LeaseCalls {
       const before = this.checkHeld(record, params, login)
       const after = withKeys(before, keys, forget)
       if (after === before) return record
-      if (keysOf(after).length <= LEASE_KEYS_MAX) return withRun(record, after)
+      if (keyCountOf(after) <= LEASE_KEYS_MAX) return withRun(record, after)
       const message = `a lease has at most ${LEASE_KEYS_MAX} keys`
       const advice = 'Use several leases. A deleted key still counts for 10 s.'
       throw new CassioError('CASSIO_INVALID', message, { advice })
@@ -184,7 +190,8 @@ export class LeaseCalls {
     // The keys of a replaced run stay for now, because its successor may write them again.
     if (run?.state !== 'ended') return null
     const isOver = () => node.isStopping || store.nowMs() >= deadlineMs
-    await this.sweeper.sweep(run, isOver)
+    // Without the notice, a keeper finds the end when the run has been silent for its time to live.
+    await Promise.all([this.sweeper.sweep(run, isOver), store.notify(deadlineMs).catch(() => {})])
     if (!isOver()) return null
     const message = 'the lease has ended, but not all of its keys are deleted yet'
     const code = node.isStopping ? 'CASSIO_CLOSED' : 'CASSIO_TIMEOUT'
@@ -204,7 +211,7 @@ export class LeaseCalls {
       if (run === undefined || !mayUseName(login, name) || !mayUseRun(login, run)) continue
       const { fence, ttlMs, user } = run
       const state = run.state === 'held' ? 'held' : 'ended'
-      leases.push({ name, state, fence, ttlMs, user, keys: keysOf(run).length })
+      leases.push({ name, state, fence, ttlMs, user, keys: keyCountOf(run) })
       if (leases.length === LISTED_MAX) return { leases, isMore: true }
     }
     return { leases, isMore: false }

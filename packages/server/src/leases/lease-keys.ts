@@ -22,6 +22,9 @@ export const IN_USE_KEY: Buffer = keyOf('u')
 export const LEADER_KEY: Buffer = keyOf('k0')
 export const STANDBY_KEY: Buffer = keyOf('k1')
 
+/** A change of any of these tells keepers that a record has changed. */
+export const NOTICE_KEYS: readonly Buffer[] = ['n0', 'n1', 'n2'].map(keyOf)
+
 export function isLeaseKey(key: Buffer): boolean {
   return LEASE_KEY_PREFIX.equals(key.subarray(0, LEASE_KEY_PREFIX.length))
 }

@@ -76,6 +76,12 @@ export function keysOf({ keys }: LeaseRun): Buffer[] {
   return found
 }
 
+export function keyCountOf({ keys }: LeaseRun): number {
+  let count = 0
+  for (let at = 0; at + 2 <= keys.length; at += 2 + keys.readUInt16BE(at)) count += 1
+  return count
+}
+
 export function heldRun(record: LeaseRecord): LeaseRun | undefined {
   const last = record.at(-1)
   return last?.state === 'held' ? last : undefined

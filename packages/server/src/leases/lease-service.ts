@@ -1,19 +1,23 @@
 import type { LeaseMethod } from '@cassiopeia/protocol'
 import type { Login } from '../access/login'
 import type { NodeContext } from '../keyspace/node-context'
+import { readOnlyError } from '../keyspace/read-only'
 import type { SerialService } from '../paxos/serial-service'
 import type { LeaseCounts } from '../reports/lease-metrics'
+import type { PeerCalls } from '../transport/peer-calls'
 import { Keeper } from './keeper'
 import { KeySweeper } from './key-sweeper'
 import { LeaseCalls } from './lease-calls'
 import { LeaseStore } from './lease-store'
+import { SharedSweep, SWEEP_PEERS, type SweepPeer } from './shared-sweep'
 
 /**
  * Leases on one node. It is loaded when it is first needed (`leases.ts`).
  *
  * - `LeaseCalls` serves clients, and checks their permissions (`lease-access.ts`);
  * - `Keeper` ends the leases of silent holders, by the rules of `Silences`;
- * - `KeySweeper` deletes the keys of leases that are over, by `FenceRules`;
+ * - `KeySweeper` deletes the keys of leases that are over, by `FenceRules`, in `KeyWaves` and
+ *   with the help of other nodes (`SharedSweep`);
  * - `LeaseStore` reads and changes the hidden keys (`lease-keys.ts`, `lease-record.ts`).
  */
 export class LeaseService {
@@ -25,10 +29,11 @@ export class LeaseService {
   constructor(
     private readonly node: NodeContext,
     serial: SerialService,
+    peerCalls: PeerCalls,
     private readonly nodeId: string,
   ) {
     this.store = new LeaseStore(node, serial)
-    this.sweeper = new KeySweeper(this.store, node.transport.timers)
+    this.sweeper = new KeySweeper(this.store, new SharedSweep(serial, peerCalls))
     this.calls = new LeaseCalls(node, this.store, this.sweeper)
   }
 
@@ -53,6 +58,13 @@ export class LeaseService {
     } finally {
       if (this.calls.isInUse) this.keep()
     }
+  }
+
+  /** Serves the call `sweep-keys` of another node. */
+  sweep(params: unknown): Promise<unknown> {
+    if (this.node.settings.readOnly) throw readOnlyError()
+    const own: SweepPeer = { sweep: ({ ends }) => this.sweeper.sweepShare(ends) }
+    return SWEEP_PEERS.answer(own, 'sweep-keys', params)!
   }
 
   /** Makes this node a candidate for the leading keeper, unless it is read-only. */

@@ -17,7 +17,7 @@ import {
 import type { NodeContext } from '../keyspace/node-context'
 import type { Effect, Standing } from '../paxos/advance'
 import type { SerialService } from '../paxos/serial-service'
-import { beatKeyOf, nameIn, recordKeyOf } from './lease-keys'
+import { beatKeyOf, NOTICE_KEYS, nameIn, recordKeyOf } from './lease-keys'
 import { decodeRecord, encodeRecord, type LeaseRecord } from './lease-record'
 
 /** A record that a scan has found. `bytes` is empty if only keys were asked for. */
@@ -104,10 +104,8 @@ export class LeaseStore {
   }
 
   /** @returns the stamp of the run's last beat; empty before the first. */
-  async readBeat(name: string, fence: Moment, deadlineMs: number): Promise<StampText> {
-    const key = beatKeyOf(name, fence)
-    const found = await this.node.keyspace.read(key, ConsistencyLevel.QUORUM, deadlineMs)
-    return found === undefined ? '' : stampText(found.stamp, 0)
+  readBeat(name: string, fence: Moment, deadlineMs: number): Promise<StampText> {
+    return this.readStamp(beatKeyOf(name, fence), deadlineMs)
   }
 
   /**
@@ -117,6 +115,26 @@ export class LeaseStore {
   probeBeat(name: string, fence: Moment, deadlineMs: number): Promise<StampText> {
     const act = ({ value, changed }: Standing) => ({ result: value === undefined ? '' : changed })
     return this.run(beatKeyOf(name, fence), act, deadlineMs)
+  }
+
+  /**
+   * Tells keepers that a record has changed. The operation is atomic, because a plain write from a
+   * slower clock would leave the stamp as it is. If a key has no majority, the next one is used.
+   */
+  async notify(deadlineMs: number): Promise<void> {
+    const act = () => ({ next: bytesValue(NOTHING), result: null })
+    for (const key of NOTICE_KEYS) {
+      try {
+        return await this.run(key, act, deadlineMs)
+      } catch (error) {
+        if (key === NOTICE_KEYS.at(-1)) throw error
+      }
+    }
+  }
+
+  /** @returns a text that differs after each `notify`. */
+  async readNotices(deadlineMs: number): Promise<string> {
+    return (await Promise.all(NOTICE_KEYS.map((key) => this.readStamp(key, deadlineMs)))).join()
   }
 
   /** Iterates over records, in the order of their names. */
@@ -136,6 +154,11 @@ export class LeaseStore {
       }
       cursor = next
     }
+  }
+
+  private async readStamp(key: Buffer, deadlineMs: number): Promise<StampText> {
+    const found = await this.node.keyspace.read(key, ConsistencyLevel.QUORUM, deadlineMs)
+    return found === undefined ? '' : stampText(found.stamp, 0)
   }
 
   private checkSize({ length }: Buffer): void {

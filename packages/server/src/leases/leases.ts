@@ -5,6 +5,7 @@ import type { Login } from '../access/login'
 import type { NodeContext } from '../keyspace/node-context'
 import type { SerialService } from '../paxos/serial-service'
 import type { LeaseCounts } from '../reports/lease-metrics'
+import type { PeerCalls } from '../transport/peer-calls'
 import { IN_USE_KEY } from './lease-keys'
 import type { LeaseService } from './lease-service'
 
@@ -12,6 +13,7 @@ export interface LeasesParts {
   readonly node: NodeContext
   readonly store: CellStore
   readonly serial: SerialService
+  readonly calls: PeerCalls
   readonly nodeId: string
 }
 
@@ -39,6 +41,10 @@ export class Leases implements ReadSink {
 
   answer(method: LeaseMethod, params: unknown, deadlineMs: number, login: Login): Promise<unknown> {
     return this.load().answer(method, params, deadlineMs, login)
+  }
+
+  sweep(params: unknown): Promise<unknown> {
+    return this.load().sweep(params)
   }
 
   /** Call this once a second. */
@@ -70,8 +76,8 @@ export class Leases implements ReadSink {
   private load(): LeaseService {
     if (this.service !== undefined) return this.service
     const { LeaseService } = require('./lease-service') as typeof import('./lease-service')
-    const { node, serial, nodeId } = this.parts
-    this.service = new LeaseService(node, serial, nodeId)
+    const { node, serial, calls, nodeId } = this.parts
+    this.service = new LeaseService(node, serial, calls, nodeId)
     return this.service
   }
 }

@@ -8,6 +8,8 @@ const OVERDUE_SHARE = 0.5
 const MANY_LEASES = 10
 /** The extra wait for many silent leases. A longer one would keep dead programs listed too long. */
 const MANY_SILENT_MS_MAX = 5_000
+/** Their keys must be gone 15 s after the time to live, so each key shortens that wait by this. */
+const MS_PER_KEY = 0.2
 
 /** What a keeper knows about the beats of one run. */
 export interface Silence {
@@ -18,6 +20,8 @@ export interface Silence {
   sinceMs: number
   /** A beat is overdue. It stays so until a beat is read, even if the silence is excused. */
   isOverdue: boolean
+  /** How many keys the run has. */
+  keys: number
 }
 
 /**
@@ -39,10 +43,11 @@ export interface Silence {
 export class Silences {
   private readonly all = new Set<Silence>()
   private overdue = 0
+  private overdueKeys = 0
   private ownBeatMs = Number.NEGATIVE_INFINITY
 
   add(ttlMs: number, nowMs: number): Silence {
-    const silence = { ttlMs, stamp: undefined, sinceMs: nowMs, isOverdue: false }
+    const silence = { ttlMs, stamp: undefined, sinceMs: nowMs, isOverdue: false, keys: 0 }
     this.all.add(silence)
     return silence
   }
@@ -50,6 +55,11 @@ export class Silences {
   remove(silence: Silence): void {
     this.setOverdue(silence, false)
     this.all.delete(silence)
+  }
+
+  setKeys(silence: Silence, keys: number): void {
+    if (silence.isOverdue) this.overdueKeys += keys - silence.keys
+    silence.keys = keys
   }
 
   get counts(): { readonly held: number; readonly overdue: number } {
@@ -91,16 +101,18 @@ export class Silences {
     return silentMs >= this.limitMs(silence) && this.hearsItself(nowMs)
   }
 
-  /** When the beat should be read again. */
+  /** When the beat should be read again. Runs get the same times, so that reads share messages. */
   nextReadMs(silence: Silence, nowMs: number): number {
     const { min, max } = READ_EVERY_MS
-    const regularMs = nowMs + Math.min(max, Math.max(min, silence.ttlMs / 5))
+    const everyMs = Math.min(max, Math.max(min, silence.ttlMs / 5))
+    const regularMs = (Math.floor(nowMs / everyMs) + 1) * everyMs
     const endMs = silence.sinceMs + this.limitMs(silence)
     return endMs > nowMs ? Math.min(regularMs, endMs) : nowMs + min
   }
 
   private limitMs({ ttlMs }: Silence): number {
-    return ttlMs + (this.areManySilent ? Math.min(ttlMs, MANY_SILENT_MS_MAX) : 0)
+    if (!this.areManySilent) return ttlMs
+    return ttlMs + Math.max(0, Math.min(ttlMs, MANY_SILENT_MS_MAX - this.overdueKeys * MS_PER_KEY))
   }
 
   private excuse(silence: Silence, nowMs: number): void {
@@ -109,7 +121,9 @@ export class Silences {
 
   private setOverdue(silence: Silence, isOverdue: boolean): void {
     if (!this.all.has(silence)) return
-    this.overdue += Number(isOverdue) - Number(silence.isOverdue)
+    const change = Number(isOverdue) - Number(silence.isOverdue)
+    this.overdue += change
+    this.overdueKeys += change * silence.keys
     silence.isOverdue = isOverdue
   }
 }

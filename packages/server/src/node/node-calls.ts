@@ -223,6 +223,7 @@ export class NodeCalls {
     if (method === 'hot-keys') return node.reports.hotKeys()
     if (method === 'publish') return this.publish(params)
     if (method === 'subscribers') return this.subscribers(params)
+    if (method === 'sweep-keys') return this.parts.leases.sweep(params)
     if (method === 'resp') return carryOutPassed(redis, params, deadlineMs)
     if (isLeaderMethod(method)) return members.answer(method, params, from, 0)
     if (method === 'serial-many') {

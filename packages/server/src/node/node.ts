@@ -243,7 +243,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       warn: (message: string, fields: object) => repeatedLines.warn(message, { ...fields }),
     }
     this.files = new FileSweeper(files, time.nowMs)
-    this.leases = new Leases({ node: this.context, store, serial, nodeId: identity.nodeId })
+    this.leases = new Leases({ node: this.context, store, serial, calls, nodeId: identity.nodeId })
     this.nodeCalls = new NodeCalls({
       leases: this.leases,
       sql: () => this.sql,

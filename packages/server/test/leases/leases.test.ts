@@ -1,7 +1,9 @@
 import type { CassioClient, WatchEvent } from '@cassiopeia/client'
 import { cellKey, LEASE_KEY_PREFIX, ReplicaOutcome } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../src'
+import { KeySweeper } from '../../src/leases/key-sweeper'
 import { beatKeyOf } from '../../src/leases/lease-keys'
+import { LeaseStore } from '../../src/leases/lease-store'
 import { ABILITIES } from '../../src/node/abilities'
 import { Node } from '../../src/node/node'
 import { LocalReplica } from '../../src/replica/local-replica'
@@ -54,7 +56,7 @@ describe('leases', () => {
       await cluster.advance(8_000)
       // Only the keys of the keepers are left.
       const hidden = await keysIn(cluster, client, LEASE_KEY_PREFIX)
-      expect(hidden.filter((key) => !/\0(k0|k1|u)$/.test(key))).toEqual([])
+      expect(hidden.filter((key) => !/\0(k0|k1|n0|u)$/.test(key))).toEqual([])
       expect(onLost).not.toHaveBeenCalled()
     }, nodes),
   )
@@ -165,6 +167,52 @@ describe('leases', () => {
       await cluster.advance(8_000)
       expect(await keysIn(cluster, client)).toEqual([])
     }))
+
+  test.each(['answer', 'fail', 'stay silent'])(
+    'leases: many keys, and other nodes %s: all are deleted',
+    (what) =>
+      withLeases(async (cluster, client) => {
+        const keys = Array.from({ length: 100 }, (_, index) => `k${index}`)
+        await hold(cluster, 'web', 'web', keys)
+        await cluster.advance(3_000)
+        const spy = jest.spyOn(KeySweeper.prototype, 'sweepShare')
+        if (what === 'fail') spy.mockImplementation(async (ends) => ends.map(() => false))
+        if (what === 'stay silent') spy.mockImplementation(() => new Promise(() => {}))
+        try {
+          kill(cluster, 'web')
+          await cluster.advance(8_000)
+          expect(new Set(spy.mock.contexts).size).toBe(2)
+        } finally {
+          spy.mockRestore()
+        }
+        expect(await keysIn(cluster, client)).toEqual([])
+        expect(metricOf(cluster, 'cassiopeia_lease_keys_deleted_total')).toBe(keys.length)
+      }),
+  )
+
+  test('leases: idle: keepers scan no records, and beats are stored in groups', () =>
+    withLeases(async (cluster, client) => {
+      for (let index = 0; index < 20; index += 1) {
+        await cluster.run(client.lease(`h${index}`))
+        await cluster.advance(50)
+      }
+      await cluster.advance(3_000)
+      const times: number[] = []
+      const { writeBeat } = LeaseStore.prototype
+      const scan = jest.spyOn(LeaseStore.prototype, 'scan')
+      const beat = jest.spyOn(LeaseStore.prototype, 'writeBeat')
+      beat.mockImplementation(function (this: LeaseStore, ...call) {
+        times.push(Math.floor(cluster.simulation.nowMs))
+        return writeBeat.apply(this, call)
+      })
+      try {
+        await cluster.advance(5_000)
+        expect([scan.mock.calls.length, times.length]).toEqual([0, 20])
+        expect(new Set(times).size).toBeLessThanOrEqual(3)
+      } finally {
+        for (const spy of [scan, beat]) spy.mockRestore()
+      }
+    }, 1))
 
   test('leases: keys come and go: the lease forgets the deleted ones', () =>
     withLeases(async (cluster, client) => {

@@ -1,4 +1,5 @@
 import { FenceRules } from '../../src/leases/fence-rules'
+import { KeyWaves, WAVE_KEYS } from '../../src/leases/key-waves'
 import { heldRun, keysOf, withKeys, withNewRun } from '../../src/leases/lease-record'
 import { Silences } from '../../src/leases/silences'
 
@@ -8,9 +9,11 @@ function endMs(
   silent: number,
   alive: number,
   isOwnBeatLost = (_ms: number) => false,
+  keys = 0,
 ) {
   const silences = new Silences()
   const runs = Array.from({ length: silent + alive }, () => silences.add(ttlMs, 0))
+  for (const run of runs) silences.setKeys(run, keys)
   for (let ms = 0; ; ms += 100) {
     if (!isOwnBeatLost(ms)) silences.onOwnBeat(ms)
     if (runs.some((run, i) => silences.onRead(run, i < silent ? 'last' : `${ms}`, ms, ms)))
@@ -29,6 +32,13 @@ describe('leases: silences', () => {
     expect(endMs(ttlMs, silent, alive)).toBe(expectedMs)
   })
 
+  test.each([
+    [1_000, 18_000],
+    [5_000, 15_000],
+  ])('leases: ten silent leases with %d keys each: get less extra time', (keys, expectedMs) => {
+    expect(endMs(15_000, 10, 0, undefined, keys)).toBe(expectedMs)
+  })
+
   test("leases: the keeper's own beats stop for a while: the silence counts from their return", () => {
     expect(endMs(5_000, 1, 0, (ms) => ms > 1_000 && ms < 20_000)).toBe(25_000)
   })
@@ -40,6 +50,43 @@ describe('leases: silences', () => {
     silences.onRead(run, 'last', 0, 500)
     expect(silences.onRead(run, 'last', 1_499, 2_000)).toBe(false)
     expect(silences.onRead(run, 'last', 1_500, 2_000)).toBe(true)
+  })
+})
+
+describe('leases: waves of keys', () => {
+  /** Runs passes of these sizes. Each wave ends after `waveMs`. @returns the passes of its keys. */
+  async function wavesOf(sizes: readonly number[], waveMs: number, patient = -1) {
+    let nowMs = 0
+    const waves = new KeyWaves(() => nowMs)
+    const begun: { readonly pass: number; readonly end: () => void }[] = []
+    const passes = sizes.map((length, pass) => {
+      const work = () => new Promise<void>((end) => begun.push({ pass, end }))
+      const keys = Array.from({ length }, () => Buffer.alloc(0))
+      return waves.run({ keys, canWait: pass === patient, isOver: () => false, work })
+    })
+    const all: number[][] = []
+    for (await new Promise(setImmediate); begun.length > 0; await new Promise(setImmediate)) {
+      nowMs += waveMs
+      all.push(begun.map(({ pass }) => pass))
+      for (const { end } of begun.splice(0)) end()
+    }
+    await Promise.all(passes)
+    expect(all.flat()).toHaveLength(sizes.reduce((sum, size) => sum + size))
+    return all
+  }
+
+  test.each([
+    [10, WAVE_KEYS.max],
+    [1_000, WAVE_KEYS.min],
+  ])('leases: waves that take %d ms: have at most %d keys', async (waveMs, most) => {
+    const waves = await wavesOf([3_000], waveMs)
+    expect(Math.max(...waves.map(({ length }) => length))).toBe(most)
+  })
+
+  test('leases: a small pass is not delayed by a large one, and a second pass comes last', async () => {
+    const order = (await wavesOf([3, 1_000, 0, 5], 10, 0)).flat()
+    expect(order.lastIndexOf(3)).toBeLessThan(10)
+    expect(order.slice(-3)).toEqual([0, 0, 0])
   })
 })
 

@@ -67,6 +67,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'serial-accept-change': 'peer',
   'serial-look': 'peer',
   'serial-many': 'peer',
+  'sweep-keys': 'peer',
   'repair-begin': 'peer',
   'repair-digests': 'peer',
   'repair-leaves': 'peer',
