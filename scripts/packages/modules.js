@@ -47,6 +47,10 @@ async function bundleModules(name, directory, { threads }) {
     banner: { js: 'module.exports = (function (require, module) {' },
     footer: { js: 'return module.exports\n})' },
     plugins: [builtIn],
+    // V8 keeps the text in memory. Names stay, for stack traces.
+    minifyWhitespace: true,
+    minifySyntax: true,
+    lineLimit: 120,
   })
   writeEntries(directory, result)
   const inputs = [...thread.inputs, ...sqlThread.inputs, ...inputsOf(result)]

@@ -3,7 +3,7 @@ import { drainHighWaterBytes } from './format-address'
 import type { Channel, Connection, ConnectionHandlers } from './network'
 import type { Timer, Timers } from './timers'
 
-/** Output goes to Node in parts of this size, so that `sentBytes` shows a slow reader's progress. */
+/** Output is sent in parts of this size, so that `sentBytes` shows a slow reader's progress. */
 const SLICE_BYTES = 64 * 1024
 /** After `end`, the stream is reset if the client takes nothing for this long. */
 const LINGER_MS = 60_000
