@@ -6,7 +6,6 @@ import {
   formatDuration,
   isBrowserToken,
   isHttpToken,
-  isLoopbackHost,
   issueToken,
   isTokenOf,
   type LoginMethod,
@@ -31,7 +30,7 @@ import type { Stamper } from '../clock/stamper'
 import type { NodeSettings } from '../common/options'
 import type { AuditLog } from './audit-log'
 import { noSuchUser } from './edit-access'
-import { Directory, hostOf, type Identity, type Origin } from './identity'
+import { Directory, hostOf, type Identity, isOnLoopback, type Origin } from './identity'
 import { type ForwardedLogin, Login, type LoginOwner, unauthorized } from './login'
 import { PasswordHasher } from './password-hasher'
 
@@ -369,8 +368,7 @@ export class AccessControl implements LoginOwner {
   }
 
   private warnIfPlain(origin: Origin): void {
-    const host = hostOf(origin).replace(/^::ffff:/, '')
-    if (origin.channel !== undefined || isLoopbackHost(host)) return
+    if (origin.channel !== undefined || isOnLoopback(origin)) return
     this.parts.repeatedLines.warn('a password or token was sent in plain text', {
       remote: origin.remote,
       protocol: origin.protocol,

@@ -35,6 +35,14 @@ export function hostOf({ remote }: Pick<Origin, 'remote'>): string {
   return remote.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
 }
 
+/**
+ * Whether the caller is on this machine. Sockets write each address in one way only, so this need
+ * not parse it as `isLoopbackHost` does, which is too slow for every HTTP request.
+ */
+export function isOnLoopback({ remote }: Pick<Origin, 'remote'>): boolean {
+  return /^(?:127\.|\[::1\]|\[::ffff:127\.)/.test(remote)
+}
+
 /** What a caller has proven. */
 export type Identity =
   /** Its permissions do not depend on the cluster map. */

@@ -1,5 +1,6 @@
 import { type AuditEntry, narrowToken, type TokenAnswer } from '@cassiopeia/protocol'
 import { failure } from '../node/support'
+import { logOf } from '../transport/tls-support'
 import { grant, ORIGIN, SECRET, withAccess } from './support'
 
 const HOUR_MS = 3_600_000
@@ -135,6 +136,24 @@ describe('logins', () => {
         expect(login.ended?.message).toContain('expired')
         const { message } = await failure(world.logIn(undefined, old.token))
         expect(message).toMatch(/expired.* ahead of its clock.*cassio token --user ryan/)
+      },
+      { nodes: 1 },
+    ))
+
+  it('logins: in plain text: a warning only for other machines, and no URL is parsed', () =>
+    withAccess(
+      async (_, cluster) => {
+        // Every HTTP request logs in, and parsing took several percent of its time.
+        const parse = jest.spyOn(URL, 'canParse')
+        const warnsOf = (remote: string) => {
+          cluster.node(0).access.logIn({ password: SECRET }, { protocol: 'http', remote })
+          return logOf(cluster).includes('sent in plain text')
+        }
+        const own = ['127.0.0.1:5', '127.1.2.3:5', '[::1]:5', '[::ffff:127.0.0.1]:5']
+        const warnings = [...own, '[::1:2]:5'].map(warnsOf)
+        const parsed = parse.mock.calls.length
+        parse.mockRestore()
+        expect([warnings, parsed]).toEqual([[false, false, false, false, true], 0])
       },
       { nodes: 1 },
     ))
