@@ -208,7 +208,8 @@ export class RespSession
 
   /** Requests in progress have their own time limits, so they are answered however late that is. */
   dismiss(): void {
-    this.onEnd()
+    // A request that is still arriving will be refused, which ends the connection, too.
+    if (!this.assembling) this.onEnd()
   }
 
   /** The error for new and waiting requests of a plain connection while TLS is required. */

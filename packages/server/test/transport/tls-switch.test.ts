@@ -118,6 +118,17 @@ describe('tls: becomes required', () => {
       expect(String(await cluster.run(answer))).toBe('one')
     }, ONE))
 
+  test('tls: a Redis request arrives slowly: it gets the advice', () =>
+    withAccess(async (world, cluster) => {
+      const client = await redis(cluster)
+      client.write('*2\r\n$3\r\nGET\r\n')
+      await requireTls(world)
+      client.write('$1\r\nk\r\n')
+      expect(errorText(await cluster.run(client.next()))).toMatch(REDIS_ADVICE)
+      await cluster.advance(1_000)
+      expect(client.closed).toBe(true)
+    }, ONE))
+
   test('tls: optional again immediately: an idle Redis connection goes on working', () =>
     withAccess(async (world, cluster) => {
       const client = await redis(cluster)
