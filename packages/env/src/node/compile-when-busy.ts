@@ -11,6 +11,7 @@ import { letSmallHeapGrow } from './let-small-heap-grow'
  *
  * - READS_BUSY reads of sockets, or BYTES_BUSY from them, within READS_WITHIN_MS: there are clients;
  * - FILE_BYTES_BUSY from files at the start, or later between two looks: there is data to recover;
+ * - the first script: scripts come in few reads, and each runs dozens of commands;
  * - START_BUSY_MS of processor time at the start;
  * - later, BUSY_SHARE of a processor between two looks.
  *
@@ -85,7 +86,7 @@ class Compilers {
     this.fileBytes = 0
   }
 
-  private release(): void {
+  release(): void {
     clearInterval(this.timer)
     this.isHeld = false
     holdCompilers(false)
@@ -107,6 +108,10 @@ export function noteSocketRead(bytes: number): void {
 
 export function noteFileRead(bytes: number): void {
   if (compilers.isHeld) compilers.noteFile(bytes)
+}
+
+export function noteScripts(): void {
+  if (compilers.isHeld) compilers.release()
 }
 
 /** Processor time of all threads since the start of the process. */
