@@ -209,9 +209,10 @@ export class LocalReplica {
           sink.onWritten(token, newest, newestAt)
           return
         }
-        // No coordinator has asked for a promise here, because the cell came as a hint or from
-        // repair. So the lock must be made durable now.
-        this.keep(locked).then(
+        // No coordinator has asked for a promise before the cell came, so the lock must be made
+        // durable now. After a restart the last record of a key counts, so this one must not be
+        // older than a promise that was made meanwhile.
+        this.keep(this.promises.of(hash, locked.key) ?? locked).then(
           () => sink.onWritten(token, undefined, 0),
           (error) => sink.onWriteFailed(token, error),
         )

@@ -2,13 +2,16 @@ import {
   CELL_STAMP_AT,
   cellBytes,
   keyHash,
+  makeSerialCell,
+  NEVER,
+  NO_STAMP,
   ReplicaAnswer,
   ReplicaOutcome,
   ReplicaRequest,
   WriteMode,
   writeCell,
 } from '@cassiopeia/protocol'
-import type { CellStore } from '@cassiopeia/storage'
+import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../src/clock/stamper'
 import { Counters } from '../../src/common/counters'
 import { Fences } from '../../src/replica/fences'
@@ -41,6 +44,22 @@ test('a promise keeps out what is older, whoever brings it: clients, hints and r
   expect(taken).toEqual([])
   expect(replica.write(WriteMode.repair, cellOf(101), 0, 0, HASH, sink, 0)).toBeUndefined()
   expect(taken).toHaveLength(1)
+})
+
+test('a lock comes without a prepare, and the next ballot is promised: the log ends with that ballot', () => {
+  const sinks: WriteSink[] = []
+  const write = (...[, , , , sink]: Parameters<CellStore['write']>) => void sinks.push(sink)
+  const replica = new LocalReplica({ write }, new Fences(1), new Counters(), undefined)
+  const logged: Buffer[] = []
+  replica.keep = async ({ ballot }) => void logged.push(ballot)
+  const [stamp, next] = [100, 200].map((ms) => cellOf(ms).subarray(CELL_STAMP_AT).subarray(0, 16))
+  const lock = { transaction: NO_STAMP, recordKey: KEY }
+  const record = { changed: NO_STAMP, since: NEVER, fence: NEVER, lock, done: [] }
+  const cell = makeSerialCell({ key: KEY, value: KEY, kind: 0, expiryMs: 0, stamp: stamp!, record })
+  replica.write(WriteMode.write, cell, 0, 0, HASH, { onWritten() {}, onWriteFailed() {} }, 0)
+  replica.promises.add({ partition: 0, hash: HASH, key: KEY, ballot: next!, madeMs: 0 })
+  sinks[0]!.onWritten(0, undefined, 0)
+  expect(logged).toEqual([next])
 })
 
 /** What a replica answers that has promised to take nothing older than 100. @param storedMs The stamp of its cell. */
