@@ -88,6 +88,8 @@ export interface Task {
    * it has tried.
    */
   readonly tokens: readonly StampText[]
+  /** This node has chosen the name, and no other knows it. See `KeyQueue.takeBefore`. */
+  readonly isNamedHere?: boolean | undefined
   /** The operation may have taken effect already. */
   readonly isRepeat: boolean
   /** A client may repeat it through another node, so its result is kept with the key. */
@@ -333,8 +335,10 @@ function msOf(moment: Moment): number {
  * Whether all changes since some plain write were plain writes, too, as far as the record shows.
  */
 function isAllPlain({ since, done }: SerialRecord): boolean {
-  const isPlain = ({ token, at, result }: DoneOperation) =>
-    at === momentOf(token) || (result[0] === 0 && result.length === PLAIN_RESULT_BYTES)
+  // Only the first entry can stand for a plain cell. A later one with the moment of its name is an
+  // operation that got its ballot in the same millisecond.
+  const isPlain = ({ token, at, result }: DoneOperation, i: number) =>
+    (i === 0 && at === momentOf(token)) || (result[0] === 0 && result.length === PLAIN_RESULT_BYTES)
   return done[0]?.at === since && done.every(isPlain)
 }
 

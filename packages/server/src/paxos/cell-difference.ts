@@ -15,17 +15,19 @@ import {
  * The difference between two versions of a large cell. With it, a push to a long list sends the new
  * element instead of the list.
  *
- * Most changes replace one part of the content, and keep what lies before and after it. So a
- * difference has the changed part, and says how much to copy from the old content's beginning and
- * end. It also has what surrounds the content in the new cell: all before it, and the record of
- * SERIAL operations after it.
+ * A difference says how much to copy from the old content's beginning and end, and has the new
+ * bytes that lie before, between and after these two parts.
  *
  *   0  u32  CRC-32 of the new cell
- *   4  u32  length of the new cell's part before the content
+ *   4  u32  number of new bytes before the first part
  *   8  u32  bytes to copy from the beginning of the old content
- *  12  u32  length of the changed part
+ *  12  u32  number of new bytes between the parts
  *  16  u32  bytes to copy from the end of the old content
- *  20       the part before the content, the changed part, and the record
+ *  20       all new bytes
+ *
+ * Most changes replace one part of the content, and keep what lies before and after it. Others
+ * change both ends: XADD changes a stream's head and appends an entry, and a queue gets elements at
+ * one end and loses them at the other. The old content's beginning or end is then searched for.
  *
  * Rejected: a search for equal blocks anywhere, as rsync does. It costs more than it saves on the
  * network, and finds more only when items change their places.
@@ -33,23 +35,62 @@ import {
 const HEADER_BYTES = 20
 /** Contents are compared in blocks of this size. */
 const BLOCK_BYTES = 4 * 1024
+/** The length of the searched part. The items of a queue often begin and end alike. */
+const PROBE_BYTES_MAX = 1024
 
-/** @returns a difference. It may be longer than the new cell if little has stayed the same. */
-export function differenceOf(before: Buffer, after: Buffer): Buffer {
+/** Where a new cell has the beginning and the end of the old content. */
+export interface SharedParts {
+  readonly headAt: number
+  readonly headBytes: number
+  readonly tailAt: number
+  readonly tailBytes: number
+}
+
+/** Finds the parts of `before` that a difference can copy. Their bytes are compared, all of them. */
+export function sharedParts(before: Buffer, after: Buffer): SharedParts {
   const old = contentOf(before)
   const next = contentOf(after)
-  const bytesMax = Math.min(old.to - old.from, next.to - next.from)
+  const oldBytes = old.to - old.from
+  const bytesMax = Math.min(oldBytes, next.to - next.from)
   const head = commonStart(before, old.from, after, next.from, bytesMax)
   const tail = commonEnd(before, old.to, after, next.to, bytesMax - head)
-  const middle = after.subarray(next.from + head, next.to - tail)
-  const difference = Buffer.allocUnsafe(HEADER_BYTES + after.length - head - tail)
+  const aligned = { headAt: next.from, headBytes: head, tailAt: next.to - tail, tailBytes: tail }
+  const probe = Math.min(PROBE_BYTES_MAX, bytesMax >>> 2)
+  const isEnough = (bytes: number) => bytes * 2 >= bytesMax
+  if (probe === 0 || isEnough(head + tail)) return aligned
+
+  const endAt = after.lastIndexOf(before.subarray(old.to - probe, old.to), next.to - probe)
+  const end = endAt + probe
+  const tailBytes = endAt < 0 ? 0 : commonEnd(before, old.to, after, end, Math.min(oldBytes, end))
+  if (isEnough(tailBytes)) return { headAt: 0, headBytes: 0, tailAt: end - tailBytes, tailBytes }
+
+  const headAt = after.indexOf(before.subarray(old.from, old.from + probe), next.from)
+  const headMax = Math.min(oldBytes, after.length - headAt)
+  const headBytes = headAt < 0 ? 0 : commonStart(before, old.from, after, headAt, headMax)
+  return isEnough(headBytes) ? { headAt, headBytes, tailAt: after.length, tailBytes: 0 } : aligned
+}
+
+/** The length that `differenceOf` would return. */
+export function differenceBytes(after: Buffer, { headBytes, tailBytes }: SharedParts): number {
+  return HEADER_BYTES + after.length - headBytes - tailBytes
+}
+
+/** @returns a difference. It may be longer than the new cell if little has stayed the same. */
+export function differenceOf(
+  before: Buffer,
+  after: Buffer,
+  shared: SharedParts = sharedParts(before, after),
+): Buffer {
+  const { headAt, headBytes, tailAt, tailBytes } = shared
+  const middle = after.subarray(headAt + headBytes, tailAt)
+  const difference = Buffer.allocUnsafe(differenceBytes(after, shared))
   difference.writeUInt32BE(crc32(after), 0)
-  difference.writeUInt32BE(next.from, 4)
-  difference.writeUInt32BE(head, 8)
+  difference.writeUInt32BE(headAt, 4)
+  difference.writeUInt32BE(headBytes, 8)
   difference.writeUInt32BE(middle.length, 12)
-  difference.writeUInt32BE(tail, 16)
+  difference.writeUInt32BE(tailBytes, 16)
   let at = HEADER_BYTES
-  for (const part of [after.subarray(0, next.from), middle, after.subarray(next.to)]) {
+  for (const part of [after.subarray(0, headAt), middle, after.subarray(tailAt + tailBytes)]) {
     difference.set(part, at)
     at += part.length
   }

@@ -21,9 +21,15 @@ export function showsContention(ballot: Buffer, above: readonly Buffer[], wallMs
 /** Keys that several nodes have recently changed at the same time. */
 export class ContendedKeys {
   private readonly untilMs = new Float64Array(SLOTS)
+  private lastUntilMs = 0
 
   note(hash: number, nowMs: number): void {
-    this.untilMs[hash % SLOTS] = nowMs + CONTENDED_MS
+    this.lastUntilMs = nowMs + CONTENDED_MS
+    this.untilMs[hash % SLOTS] = this.lastUntilMs
+  }
+
+  hasAny(nowMs: number): boolean {
+    return this.lastUntilMs > nowMs
   }
 
   has(hash: number, nowMs: number): boolean {

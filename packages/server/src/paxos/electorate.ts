@@ -7,6 +7,7 @@ import type { PeerBatches } from './peer-batches'
 import type { Electorate } from './round'
 import { SERIAL_PEERS } from './serial-calls'
 import type { SerialPeer } from './serial-peer'
+import type { SpareReplicas } from './spare-replicas'
 
 /**
  * Returns the replicas that currently decide on operations in a partition.
@@ -20,10 +21,12 @@ export function electorateOf(
   calls: PeerBatches,
   hints: Pick<Hints, 'keep'>,
   known: KnownCells,
+  spares: SpareReplicas,
 ): Electorate {
   const row = view.rowOf(partition)
   const { present, joint } = quorumOf(row, ConsistencyLevel.QUORUM)
-  if (!present.isMet(view.liveAmong(row.targets))) {
+  const liveReplicas = view.liveAmong(row.targets)
+  if (!present.isMet(liveReplicas)) {
     const away = row.readReplicas.filter((seat) => !view.isLive(seat))
     const live = row.readReplicas.length - away.length
     const { required } = present
@@ -35,21 +38,27 @@ export function electorateOf(
   // A replica that still copies the partition needs no hints: its copy is compared before it
   // counts.
   const copier = row.move?.stage === 'copying' ? row.move.joiner : -1
+  const peers = row.targets.map((seat) =>
+    seat === view.ownIndex
+      ? new KnowingPeer(own, known, false)
+      : new KnowingPeer(SERIAL_PEERS.remote(calls, view.peers[seat]), known, true),
+  )
+  const isCalm = row.move === undefined && liveReplicas === 2 ** peers.length - 1
+  const spareCount = isCalm ? peers.length - joint.required : 0
+  const round = spares.begin(row.targets, peers, view.ownIndex, spareCount)
   return {
     epoch: view.map.epoch,
     version: row.version,
     partition,
-    replicas: row.targets.map((seat) => ({
+    replicas: row.targets.map((seat, replica) => ({
       name: view.addressOf(seat),
-      peer:
-        seat === view.ownIndex
-          ? new KnowingPeer(own, known, false)
-          : new KnowingPeer(SERIAL_PEERS.remote(calls, view.peers[seat]), known, true),
+      peer: (round?.acceptors ?? peers)[replica]!,
       onMissed: (cell) => {
         const id = view.map.seats[seat]!
         if (seat !== view.ownIndex && seat !== copier) hints.keep(id, partition, cell, 0)
       },
     })),
     quorum: joint,
+    spares: round,
   }
 }

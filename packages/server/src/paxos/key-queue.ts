@@ -1,5 +1,5 @@
 import type { Timer } from '@cassiopeia/env'
-import { type CassioError, type Moment, momentOf } from '@cassiopeia/protocol'
+import { type CassioError, type Moment, momentOf, type StampText } from '@cassiopeia/protocol'
 import type { Task } from './advance'
 
 /** An operation that waits for its round or for its result. */
@@ -13,6 +13,8 @@ export interface Job {
    * that neither this round nor an earlier one did.
    */
   isUndone?: (() => boolean) | undefined
+  /** Replaces the task's names: see `KeyQueue.takeBefore`. */
+  backdated?: readonly StampText[] | undefined
   isOver: boolean
   timer: Timer | undefined
   resolve(result: unknown): void
@@ -57,13 +59,31 @@ export class KeyQueue {
     return this.isEmpty ? [] : this.jobs.splice(0, count)
   }
 
-  /** Takes only operations that were named up to this moment. The others need a later ballot. */
-  takeBefore(moment: Moment, count: number): readonly Job[] {
+  /**
+   * Takes only operations that were named up to the ballot's moment. The others need a later
+   * ballot: a repeat finds out by its name whether the key's record may have dropped the operation,
+   * so an operation must not take effect at a moment before its name.
+   *
+   * A ballot that was promised ahead of time is older than the operations that arrive afterwards.
+   * An operation that this node has named gets an earlier name then. That is safe as long as it
+   * cannot have taken effect under its other name. An earlier name only makes a repeat give up
+   * sooner.
+   *
+   * @param earlier The moment for such names, before the ballot's. Undefined: no name is changed.
+   */
+  takeBefore(moment: Moment, count: number, earlier?: Moment): readonly Job[] {
     const taken: Job[] = []
     this.jobs = this.jobs.filter((job) => {
-      const { tokens, mayRepeat } = job.task
-      const isNamedBefore = mayRepeat || momentOf(tokens[0]!) <= moment
-      const isMeant = !job.isOver && taken.length < count && isNamedBefore
+      if (job.isOver || taken.length === count) return true
+      const { tokens, mayRepeat, isNamedHere } = job.task
+      const token = tokens[0]!
+      const isNamedBefore = mayRepeat || momentOf(token) <= moment
+      if (isNamedHere === true && !mayBeDone(job)) {
+        const isBackdated = !isNamedBefore && earlier !== undefined
+        job.backdated = isBackdated ? [earlier + token.slice(earlier.length)] : undefined
+      }
+      const { backdated } = job
+      const isMeant = backdated === undefined ? isNamedBefore : momentOf(backdated[0]!) <= moment
       if (isMeant) taken.push(job)
       return !isMeant
     })

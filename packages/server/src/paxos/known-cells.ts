@@ -1,6 +1,6 @@
 import { CassioError, CELL_STAMP_AT, cellKey, STAMP_BYTES } from '@cassiopeia/protocol'
 import { copyOfStamp } from '../replica/promises'
-import { differenceOf } from './cell-difference'
+import { differenceBytes, differenceOf, type SharedParts, sharedParts } from './cell-difference'
 import type {
   Acceptor,
   SerialAccept,
@@ -18,22 +18,35 @@ const BYTES_MAX = 16 * 1024 * 1024
 /** A longer difference is not sent: it would save less than the replica's work of applying it. */
 const DIFFERENCE_SHARE_MAX = 0.5
 
-/** How a cell differs from the version before it. */
-export interface CellChange {
-  /** The stamp of the version before. */
-  readonly base: Buffer
-  readonly difference: Buffer
-}
+/** How a cell differs from an earlier version. */
+export class CellChange {
+  private readonly shared: SharedParts
+  private made: Buffer | undefined
 
-interface KnownCell {
-  readonly cell: Buffer
-  readonly change?: CellChange | undefined
+  constructor(
+    readonly before: Buffer,
+    readonly after: Buffer,
+  ) {
+    this.shared = sharedParts(before, after)
+  }
+
+  /** The length of `difference`, which need not be made for this. */
+  get bytes(): number {
+    return differenceBytes(this.after, this.shared)
+  }
+
+  get difference(): Buffer {
+    this.made ??= differenceOf(this.before, this.after, this.shared)
+    return this.made
+  }
 }
 
 /** The latest large cell of each key that this node has sent to replicas or received from them. */
 export class KnownCells {
   /** Each entry is found by the key's bytes as latin1. The oldest is first. */
-  private readonly cells = new Map<string, KnownCell>()
+  private readonly cells = new Map<string, Buffer>()
+  /** The last result of `replace`, which a round calls once for each replica. */
+  private latest: CellChange | undefined
   private bytes = 0
 
   /**
@@ -46,7 +59,7 @@ export class KnownCells {
   ) {}
 
   get(key: Buffer): Buffer | undefined {
-    return this.cells.size === 0 ? undefined : this.cells.get(key.toString('latin1'))?.cell
+    return this.cells.size === 0 ? undefined : this.cells.get(key.toString('latin1'))
   }
 
   /**
@@ -54,20 +67,22 @@ export class KnownCells {
    * before.
    */
   replace(cell: Buffer): CellChange | undefined {
-    const known = this.cells.get(cellKey(cell, 0).toString('latin1'))
-    if (known?.cell === cell) return known.change
-    const change = known && this.changeOf(known.cell, cell)
-    this.keep(cell, change)
-    return change
+    if (this.latest?.after === cell) return this.latest
+    const isLarge = cell.length >= this.cellBytesMin
+    const before = isLarge ? this.get(cellKey(cell, 0)) : undefined
+    if (before === cell) return undefined
+    this.latest = before && this.changeOf(before, cell)
+    this.keep(cell)
+    return this.latest
   }
 
-  keep(cell: Buffer, change?: CellChange): void {
+  keep(cell: Buffer): void {
     const { cellBytesMin } = this
     if (cell.length < cellBytesMin && this.cells.size === 0) return
     const name = cellKey(cell, 0).toString('latin1')
     this.forget(name)
     if (cell.length < cellBytesMin) return
-    this.cells.set(name, { cell, change })
+    this.cells.set(name, cell)
     this.bytes += cell.length
     for (const oldest of this.cells.keys()) {
       if (this.bytes <= BYTES_MAX) break
@@ -75,15 +90,15 @@ export class KnownCells {
     }
   }
 
-  private changeOf(before: Buffer, after: Buffer): CellChange | undefined {
+  /** @returns undefined if the whole cell should be sent. */
+  changeOf(before: Buffer, after: Buffer): CellChange | undefined {
     if (after.length < this.cellBytesMin) return undefined
-    const difference = differenceOf(before, after)
-    if (difference.length > after.length * this.differenceShareMax) return undefined
-    return { base: copyOfStamp(before, CELL_STAMP_AT), difference }
+    const change = new CellChange(before, after)
+    return change.bytes > after.length * this.differenceShareMax ? undefined : change
   }
 
   private forget(name: string): void {
-    this.bytes -= this.cells.get(name)?.cell.length ?? 0
+    this.bytes -= this.cells.get(name)?.length ?? 0
     this.cells.delete(name)
   }
 }
@@ -110,11 +125,16 @@ export class KnowingPeer implements Acceptor {
     return this.ask(call, (named) => this.peer.look(named))
   }
 
-  async accept(call: SerialAccept): Promise<SerialAccepted> {
-    const change = this.cells.replace(call.cell)
+  accept(call: SerialAccept): Promise<SerialAccepted> {
+    return this.send(call, this.cells.replace(call.cell))
+  }
+
+  /** Like `accept`, for a cell that `KnownCells` has seen already. */
+  async send(call: SerialAccept, change: CellChange | undefined): Promise<SerialAccepted> {
     if (this.isRemote && change !== undefined) {
       const { epoch, partition, cell, next } = call
-      const { base, difference } = change
+      const { before, difference } = change
+      const base = copyOfStamp(before, CELL_STAMP_AT)
       const key = cellKey(cell, 0)
       const changed = { epoch, partition, base, difference, key, ...(next && { next }) }
       const taken = await this.peer.acceptChange(changed)

@@ -144,6 +144,7 @@ function parted(all: readonly Waiting[]): readonly (readonly Waiting[])[] {
 }
 
 function cellBytesOf(message: unknown): number {
-  const { cell } = (message ?? {}) as { readonly cell?: unknown }
-  return Buffer.isBuffer(cell) ? cell.length : 0
+  const { cell, difference } = (message ?? {}) as Readonly<Record<string, unknown>>
+  const bytes = cell ?? difference
+  return Buffer.isBuffer(bytes) ? bytes.length : 0
 }

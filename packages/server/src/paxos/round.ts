@@ -67,6 +67,19 @@ export interface Electorate {
    * Met by a majority. While replicas change, it needs majorities of the current and the next ones.
    */
   readonly quorum: ReplicaQuorum
+  /** Set if the calls to some replicas are held back: see `spare-replicas.ts`. */
+  readonly spares?: Spares | undefined
+}
+
+/** The replicas that a round needs only if one of the others fails, refuses or is slow. */
+export interface Spares {
+  /** Sends them the calls that were held back, and all further ones immediately. */
+  hurry(): void
+  /**
+   * Called when the quorum has agreed.
+   * @param agreed The replicas that have, as bits.
+   */
+  onAgreed(agreed: number): void
 }
 
 export type RoundResult =
@@ -213,14 +226,19 @@ export async function lookUp(
   electorate: Electorate,
   { patience }: Pick<RoundPorts, 'patience'>,
 ): Promise<{ readonly cell: Buffer | undefined } | undefined> {
-  const { epoch, partition, replicas, quorum } = electorate
+  const { epoch, partition, replicas, quorum, spares } = electorate
   const found = new Map<StampText, { readonly tally: Tally; readonly cell: Buffer | undefined }>()
   return new Promise((resolve) => {
     let left = replicas.length
     const answered = new Tally(quorum)
+    let isKnown = false
     const end = () => {
       left -= 1
       if (left === 0) resolve(undefined)
+    }
+    const onFailed = () => {
+      spares?.hurry()
+      end()
     }
     replicas.forEach(({ peer }, replica) => {
       peer.look({ epoch, partition, key }).then(({ cell }) => {
@@ -232,10 +250,16 @@ export async function lookUp(
         found.set(stamp, alike)
         alike.tally.agree(replica)
         answered.agree(replica)
-        if (alike.tally.isReached) resolve({ cell: alike.cell })
-        else if (answered.isReached) void patience().then(() => resolve(undefined))
+        if (alike.tally.isReached) {
+          if (!isKnown) spares?.onAgreed(answered.agreed)
+          isKnown = true
+          resolve({ cell: alike.cell })
+        } else if (answered.isReached) {
+          spares?.hurry()
+          void patience().then(() => resolve(undefined))
+        }
         end()
-      }, end)
+      }, onFailed)
     })
   })
 }
@@ -254,7 +278,7 @@ interface Verdict {
  * refuses.
  */
 export function ask(
-  { replicas, quorum }: Electorate,
+  { replicas, quorum, spares }: Electorate,
   { patience }: Pick<RoundPorts, 'patience'>,
   question: (peer: Acceptor, replica: number) => Promise<Buffer | undefined>,
 ): Promise<Verdict> {
@@ -271,8 +295,12 @@ export function ask(
     replicas.forEach(({ name, peer }, replica) => {
       question(peer, replica).then(
         (refusal) => {
-          if (refusal === undefined) tally.agree(replica)
-          else {
+          if (refusal === undefined) {
+            const wasReached = tally.isReached
+            tally.agree(replica)
+            if (tally.isReached && !wasReached) spares?.onAgreed(tally.agreed)
+          } else {
+            spares?.hurry()
             tally.lose(replica)
             above.push(refusal)
             void patience().then(end)
@@ -280,6 +308,7 @@ export function ask(
           judge()
         },
         ({ code = 'CASSIO_FAILED', message }: NodeCause) => {
+          spares?.hurry()
           tally.lose(replica)
           causes.push({ node: name, code, message })
           judge()

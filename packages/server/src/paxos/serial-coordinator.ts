@@ -1,6 +1,7 @@
 import { type Random, sleep, type Timers } from '@cassiopeia/env'
 import {
   CassioError,
+  CELL_STAMP_AT,
   isLocked,
   type KeyLock,
   keyHash,
@@ -9,6 +10,7 @@ import {
   type NodeCause,
   STAMP_BYTES,
   serialStateOf,
+  stampMs,
   stampText,
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../clock/stamper'
@@ -17,7 +19,7 @@ import { BusyKeys } from './busy-keys'
 import { showsContention } from './contended-keys'
 import { Histories, type History } from './histories'
 import { type Job, KeyQueue, mayBeDone } from './key-queue'
-import { LastCells } from './last-cells'
+import { type LastCell, LastCells } from './last-cells'
 import {
   type Electorate,
   lookUp,
@@ -46,6 +48,8 @@ export interface SerialCoordinatorParts {
   readonly wallMs: () => number
   /** Returns this node's replica if the partition has no other one. */
   readonly soleReplica?: (partition: number) => SoleReplica | undefined
+  /** Whether this node's own replica has promised this ballot, and taken nothing newer since. */
+  readonly isPromised?: (key: Buffer, hash: number, ballot: Buffer) => boolean
   /** Called when another node changes a key at the same time. */
   readonly onRefused?: (key: Buffer) => void
   /** Called each time that an operation has to wait for a transaction. */
@@ -68,6 +72,8 @@ const PATIENCE_MS = 10
  * meanwhile.
  */
 const ROUND_WORK_MS = 20
+/** The stamp of an operation whose name was set back is at most this much older than it. */
+const BACKDATED_MS_MAX = 1_000
 
 /**
  * Carries out SERIAL operations. Each key has one round at a time, which takes the operations that
@@ -230,8 +236,10 @@ export class SerialCoordinator {
     const ballot = last?.next ?? (await this.ballot())
     const history = this.histories.get(name)
     const { time } = this.parts
-    const comesBack = this.busy.note(keyHash(key, 0, key.length), time.nowMs)
-    const work = new Work(queue, momentOf(stampText(ballot, 0)), time, history, comesBack)
+    const hash = keyHash(key, 0, key.length)
+    const comesBack = this.busy.note(hash, time.nowMs)
+    const earlier = last && this.earlierMoment(key, hash, last)
+    const work = new Work(queue, momentOf(stampText(ballot, 0)), earlier, time, history, comesBack)
     const ports = this.roundPorts
     const soleReplica = () => this.parts.soleReplica?.(partition)
     const alone =
@@ -255,6 +263,17 @@ export class SerialCoordinator {
     if (last !== undefined) return this.round(queue, partition)
     this.giveUpIfHopeless(result)
     return 'refused'
+  }
+
+  /**
+   * Returns the moment to which names may be set back, so that operations can use the ballot that
+   * was promised ahead of time. Undefined if another write has probably come since: after the
+   * refusal, a repeat with so early a name might not find out whether it was done.
+   */
+  private earlierMoment(key: Buffer, hash: number, { cell, next }: LastCell): Moment | undefined {
+    const isRecent = this.parts.wallMs() - stampMs(next, 0) <= BACKDATED_MS_MAX
+    if (!isRecent || this.parts.isPromised?.(key, hash, next) !== true) return undefined
+    return momentOf(stampText(cell, CELL_STAMP_AT))
   }
 
   /**
@@ -305,6 +324,8 @@ class Work implements RoundWork {
   constructor(
     private readonly queue: KeyQueue,
     private readonly moment: Moment,
+    /** See `KeyQueue.takeBefore`. */
+    private readonly earlier: Moment | undefined,
     private readonly time: SerialCoordinatorParts['time'],
     readonly history: History | undefined,
     readonly comesBack: boolean,
@@ -315,7 +336,7 @@ class Work implements RoundWork {
     this.endMs = nowMs + ROUND_WORK_MS
     // After a standstill of this process, callers may have given up and asked another node.
     this.queue.rejectLate(nowMs, late)
-    this.taken = this.queue.takeBefore(this.moment, REMEMBERED_MAX)
+    this.taken = this.queue.takeBefore(this.moment, REMEMBERED_MAX, this.earlier)
     return this.taken.map((job): Task => {
       job.mayBeDone = mayBeDone(job)
       job.isUndone = undefined
@@ -331,7 +352,7 @@ class Work implements RoundWork {
         }
         return effect
       }
-      return { ...task, isRepeat, run }
+      return { ...task, tokens: job.backdated ?? task.tokens, isRepeat, run }
     })
   }
 

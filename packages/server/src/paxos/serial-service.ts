@@ -32,6 +32,7 @@ import { SerialCoordinator } from './serial-coordinator'
 import type { SerialPeer } from './serial-peer'
 import { SerialReplica } from './serial-replica'
 import { SoleReplica } from './sole-replica'
+import { SpareReplicas } from './spare-replicas'
 
 export interface SerialServiceParts {
   readonly store: CellStore
@@ -101,6 +102,7 @@ export class SerialService {
   private readonly known = new KnownCells()
   private readonly contended = new ContendedKeys()
   private readonly sole: SoleReplica
+  private readonly spares: SpareReplicas
   /** By the key's hash: 1 if the last operation on the key found nothing to change. */
   private readonly idle = new Uint8Array(IDLE_SLOTS)
   private timer: Timer | undefined
@@ -120,6 +122,7 @@ export class SerialService {
     const monotonicMs = () => ports.clock.monotonicMs()
     const replica = new SerialReplica({ store, local, log, stamper, monotonicMs })
     this.sole = new SoleReplica({ store, local })
+    this.spares = new SpareReplicas({ timers: ports.timers, time, known: this.known })
     this.own = SERIAL_PEERS.current(replica, () => this.view)
     this.coordinator = new SerialCoordinator({
       electorate: (partition) => this.electorate(partition),
@@ -129,6 +132,8 @@ export class SerialService {
       time,
       wallMs: () => ports.clock.wallMs(),
       soleReplica: (partition) => this.soleReplica(partition),
+      isPromised: (key, hash, ballot) =>
+        local.promises.of(hash, key)?.ballot.equals(ballot) === true,
       onRefused: (key) => this.noteContended(key),
       onLocked: (key, lock) => this.onLocked(key, lock),
     })
@@ -195,6 +200,7 @@ export class SerialService {
     if (isNamed) this.observe(terms.tokens[0]!, isRepeat)
     const task: Task = {
       tokens: terms.tokens ?? [this.newToken()],
+      isNamedHere: terms.tokens === undefined,
       isRepeat,
       isNamed,
       mayRepeat,
@@ -241,9 +247,12 @@ export class SerialService {
     return (await this.run(key, act, deadlineMs, { mayRepeat: true })) as Standing
   }
 
-  /** The number of operations in progress, here or on nodes that they were passed on to. */
+  /**
+   * The number of operations in progress, here or on nodes that they were passed on to, and of
+   * cells that spare replicas have yet to get.
+   */
   get inFlight(): number {
-    return this.coordinator.size + this.passedOn
+    return this.coordinator.size + this.passedOn + this.spares.size
   }
 
   /**
@@ -375,7 +384,12 @@ export class SerialService {
   }
 
   isContended(key: Buffer): boolean {
+    if (!this.hasContendedKeys) return false
     return this.contended.has(keyHash(key, 0, key.length), this.parts.time.nowMs)
+  }
+
+  get hasContendedKeys(): boolean {
+    return this.contended.hasAny(this.parts.time.nowMs)
   }
 
   /**
@@ -424,6 +438,7 @@ export class SerialService {
     this.closed = true
     this.timer?.cancel()
     this.coordinator.close()
+    this.spares.close()
     this.closing ??= this.parts.log.close()
     return this.closing
   }
@@ -443,7 +458,7 @@ export class SerialService {
     const view = this.view!
     const stranger = this.strangerIn(view)
     if (stranger !== undefined) throw notKnownTo(stranger)
-    return electorateOf(view, partition, this.own, this.batches, hints, this.known)
+    return electorateOf(view, partition, this.own, this.batches, hints, this.known, this.spares)
   }
 
   /**

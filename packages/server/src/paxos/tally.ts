@@ -2,7 +2,8 @@ import type { ReplicaQuorum } from '@cassiopeia/protocol'
 
 /** Counts the replicas that agree. */
 export class Tally {
-  private agreed = 0
+  /** As bits. */
+  agreed = 0
   private lost = 0
 
   constructor(private readonly quorum: ReplicaQuorum) {}

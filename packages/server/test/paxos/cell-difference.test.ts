@@ -73,3 +73,20 @@ test('cell difference: another cell than the one it was made from: refused', () 
   expect(() => applyDifference(other, 0, difference)).toThrow(RangeError)
   expect(after[CELL_STAMP_AT]).toBe(2)
 })
+
+test(`cell difference: both ends of a value change: the rest is not sent (seed ${SEED})`, () => {
+  const random = new KeyedRandom(SEED, 'both ends')
+  const bytes = (count: number) =>
+    Buffer.from(Array.from({ length: count }, () => random.below(256)))
+  const value = bytes(5_000)
+  const before = cellOf(value, 1, 0)
+  for (let round = 0; round < 200; round += 1) {
+    const cut = random.below(100)
+    const kept = random.chance(0.5) ? value.subarray(cut) : value.subarray(0, value.length - cut)
+    const changed = Buffer.concat([bytes(random.below(100)), kept, bytes(random.below(100))])
+    const after = cellOf(changed, 2, 0)
+    const difference = differenceOf(before, after)
+    expect(difference.length).toBeLessThan(400)
+    expect(applyDifference(before, 0, difference).equals(after)).toBe(true)
+  }
+})

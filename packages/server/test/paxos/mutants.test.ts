@@ -1,3 +1,4 @@
+import { type Job, KeyQueue } from '../../src/paxos/key-queue'
 import { PromiseLog } from '../../src/replica/promise-log'
 import { Promises } from '../../src/replica/promises'
 import { ModelStore } from '../repair/model-store'
@@ -9,6 +10,8 @@ const SEEDS_MAX = 200
 
 type Methods = Record<string, unknown>
 
+const { takeBefore } = KeyQueue.prototype
+
 const MUTANTS: readonly (readonly [string, object, string, unknown])[] = [
   ['promises are not kept over a restart', PromiseLog.prototype, 'keep', async () => {}],
   ['promises bind nobody', Promises.prototype, 'about', () => undefined],
@@ -19,6 +22,15 @@ const MUTANTS: readonly (readonly [string, object, string, unknown])[] = [
     async () => {},
   ],
   ['a replica takes a promise back to an older one', Promises.prototype, 'of', () => undefined],
+  [
+    'a repeated operation loses the name that was set back',
+    KeyQueue.prototype,
+    'takeBefore',
+    function (this: KeyQueue, ...given: Parameters<KeyQueue['takeBefore']>) {
+      for (const job of (this as unknown as { jobs: Job[] }).jobs) job.backdated = undefined
+      return takeBefore.apply(this, given)
+    },
+  ],
   [
     'an operation has another name in each attempt',
     SerialWorld.prototype,

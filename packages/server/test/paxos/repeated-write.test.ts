@@ -73,6 +73,11 @@ test('a repeated plain write: an atomic operation was done on what may be its fi
   expect(together.states).toEqual(['done', 'unknown'])
 })
 
+test('a repeated plain write: the atomic operation since was named at the moment of its ballot: it is unknown', () => {
+  const atomic = carryOut(plainCell(1_100), 1_200, taskOf(1_200, { isNamed: false }))
+  expect(carryOut(atomic.cell, 2_000, repeatedSince(1_000)).states).toEqual(['unknown'])
+})
+
 test('a repeated plain write: the plain write below atomic operations is older: it acts', () => {
   const atomic = carryOut(plainCell(900), 1_200, taskOf(1_150, {}))
   expect(carryOut(atomic.cell, 2_000, repeatedSince(1_000)).states).toEqual(['done'])

@@ -136,6 +136,8 @@ export class SerialWorld {
   readonly row: ChangingRow | undefined
   /** The newest version of the row that each coordinator knows. */
   private readonly known: number[] = []
+  /** The time of each coordinator's clock. */
+  private readonly clocksMs: (() => number)[] = []
   private tokens = 0
 
   /** @param moving Keys whose replicas change; undefined: they stay. */
@@ -177,21 +179,25 @@ export class SerialWorld {
     this.calls.push(call)
     const bytes = Buffer.from(key)
     const partition = partitionOfKey(key)
-    const token = this.newToken()
+    const own = COORDINATORS * Math.max(0, this.moving?.indexOf(key) ?? 0)
+    const index = own + this.random.below(COORDINATORS)
+    // A node names an operation by its present time, which is later than a promised ballot.
+    const isNamedHere = this.random.chance(0.5)
+    const token = this.newToken(isNamedHere ? this.clocksMs[index]!() : undefined)
     const world = this
     const task = {
       get tokens() {
         return world.tokenOf(token)
       },
       isRepeat: false,
-      isNamed: true,
+      isNamed: !isNamedHere,
+      isNamedHere,
       results: new Map(),
       mayRepeat: false,
       comesBack: this.random.chance(this.row === undefined ? 0.3 : 0.7),
       run: (standing: Standing, stamp: string) => perform(command, standing, stamp),
     }
-    const own = COORDINATORS * Math.max(0, this.moving?.indexOf(key) ?? 0)
-    const coordinator = this.coordinators[own + this.random.below(COORDINATORS)]!
+    const coordinator = this.coordinators[index]!
     const deadlineMs = this.simulation.nowMs + timeoutMs
     try {
       call.answer = (await coordinator.run(bytes, partition, task, deadlineMs)) as SerialAnswer
@@ -202,9 +208,9 @@ export class SerialWorld {
     return call
   }
 
-  newToken(): string {
+  newToken(ms: number = EPOCH_MS + Math.floor(this.simulation.nowMs) - 2_000): string {
     this.tokens += 1
-    const moment = (EPOCH_MS + Math.floor(this.simulation.nowMs) - 2_000).toString(16)
+    const moment = ms.toString(16)
     return `${moment.padStart(12, '0')}0000${String(this.tokens).padStart(16, '0')}`
   }
 
@@ -223,7 +229,10 @@ export class SerialWorld {
     const clock = new HybridClock(tag, 0, Number.POSITIVE_INFINITY)
     clock.grant(Number.MAX_SAFE_INTEGER)
     const wallMs = () => EPOCH_MS + Math.floor(simulation.nowMs) + skewMs
+    this.clocksMs[index] = () => Math.max(clock.frontMs, wallMs())
     return new SerialCoordinator({
+      // Safety must not depend on this answer.
+      isPromised: () => true,
       electorate: (partition) => {
         // Most hear of a change before they are refused for it.
         if (this.row !== undefined && random.chance(0.7)) this.known[index] = this.row.version

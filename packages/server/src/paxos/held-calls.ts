@@ -1,0 +1,103 @@
+import type { Timer, Timers } from '@cassiopeia/env'
+import type { CellChange, KnownCells } from './known-cells'
+
+/** A call waits at most this long. Plain reads wait as long before they ask another replica. */
+export const HOLD_MS = 10
+/** More calls than this, or more bytes of cells, are sent before their time. */
+const CALLS_MAX = 4_096
+const BYTES_MAX = 16 * 1024 * 1024
+
+export interface HeldCallsParts {
+  readonly timers: Timers
+  readonly time: { readonly nowMs: number; refresh(): number }
+  readonly known: KnownCells
+}
+
+export interface HeldCall {
+  /** Names the replica and the key. Undefined for a question, as are `cell` and `change`. */
+  readonly name: string | undefined
+  readonly cell: Buffer | undefined
+  /** How the cell differs from the last one that was sent to the replica. */
+  readonly change: CellChange | undefined
+  readonly send: (change: CellChange | undefined) => void
+}
+
+/** Calls to spare replicas that were not sent yet. One timer sends all of them together. */
+export class HeldCalls {
+  private readonly calls = new Set<HeldCall>()
+  private readonly byName = new Map<string, HeldCall>()
+  private bytes = 0
+  private timer: Timer | undefined
+  private closed = false
+
+  constructor(private readonly parts: HeldCallsParts) {}
+
+  get size(): number {
+    return this.calls.size
+  }
+
+  /** Holds back a prepare or a look. */
+  holdQuestion(send: () => void): HeldCall {
+    return this.hold({ name: undefined, cell: undefined, change: undefined, send })
+  }
+
+  /**
+   * Holds back a cell. It replaces the one that waits under the same name, unless two differences
+   * are shorter than what would be sent instead. The call of a replaced cell is never answered.
+   */
+  holdCell(name: string, cell: Buffer, send: HeldCall['send']): HeldCall {
+    const { known } = this.parts
+    let change = known.replace(cell)
+    const earlier = this.byName.get(name)
+    if (earlier !== undefined) {
+      const both = earlier.change && known.changeOf(earlier.change.before, cell)
+      const apartBytes = bytesOf(earlier.cell!, earlier.change) + bytesOf(cell, change)
+      if (bytesOf(cell, both) <= apartBytes) {
+        this.drop(earlier)
+        change = both
+      } else this.release(earlier)
+    }
+    return this.hold({ name, cell, change, send })
+  }
+
+  /** Sends a call now, unless it was sent or dropped before. */
+  release(call: HeldCall): void {
+    if (this.drop(call)) call.send(call.change)
+  }
+
+  /** @returns whether the call was still held. */
+  drop(call: HeldCall): boolean {
+    if (!this.calls.delete(call)) return false
+    if (call.name !== undefined) this.byName.delete(call.name)
+    this.bytes -= call.cell?.length ?? 0
+    return true
+  }
+
+  /** Sends all calls, and all further ones immediately. */
+  close(): void {
+    this.closed = true
+    this.releaseAll()
+  }
+
+  private hold(call: HeldCall): HeldCall {
+    this.calls.add(call)
+    if (call.name !== undefined) this.byName.set(call.name, call)
+    this.bytes += call.cell?.length ?? 0
+    if (this.closed || this.calls.size > CALLS_MAX || this.bytes > BYTES_MAX) this.releaseAll()
+    else this.timer ??= this.parts.timers.after(HOLD_MS, () => this.releaseAll())
+    return call
+  }
+
+  private releaseAll(): void {
+    this.timer?.cancel()
+    this.timer = undefined
+    // The calls compute their deadlines from this time.
+    this.parts.time.refresh()
+    for (const call of this.calls) this.release(call)
+  }
+}
+
+/** The bytes that sending a cell takes. */
+function bytesOf(cell: Buffer, change: CellChange | undefined): number {
+  return change?.bytes ?? cell.length
+}
