@@ -1,3 +1,5 @@
+import { readUint16, readUint32 } from './bytes'
+
 export const DataType = Object.freeze({ hash: 1, list: 2, set: 3, sortedSet: 4, stream: 5 })
 export type DataType = (typeof DataType)[keyof typeof DataType]
 
@@ -37,7 +39,6 @@ export class StoredItems {
   /** The offset of the first item. */
   readonly dataAt: number = 0
   readonly bytes: Buffer
-  readonly view: DataView
   readonly type: DataType
 
   /**
@@ -47,9 +48,7 @@ export class StoredItems {
   constructor(type: DataType, present: Buffer | undefined) {
     this.type = type
     this.bytes = present ?? NOTHING
-    this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length)
     if (present === undefined) return
-    const { view } = this
     if (present.length < ITEMS_HEADER_BYTES) throw itemsFault('shorter than its header')
     this.version = present[0]!
     const found = present[ITEMS_TYPE_AT]!
@@ -59,7 +58,7 @@ export class StoredItems {
     if (!isKnown) throw itemsFault(`unknown version ${this.version}`)
     if (found < DataType.hash || found > DataType.stream) throw itemsFault(`unknown type ${found}`)
     this.type = found as DataType
-    this.count = view.getUint32(ITEMS_COUNT_AT)
+    this.count = readUint32(present, ITEMS_COUNT_AT)
     this.width = present[ITEMS_WIDTH_AT]!
     this.dataAt = ITEMS_HEADER_BYTES + this.count * this.width
     const dataBytes = present.length - this.dataAt
@@ -73,7 +72,7 @@ export class StoredItems {
   /** The end of an item relative to `dataAt`, as the table says; not checked. */
   endOf(index: number): number {
     const at = ITEMS_HEADER_BYTES + index * this.width
-    return this.width === 2 ? this.view.getUint16(at) : this.view.getUint32(at)
+    return this.width === 2 ? readUint16(this.bytes, at) : readUint32(this.bytes, at)
   }
 
   /** The offset of an item in `bytes`. The index `count` gives the end of the last item. */

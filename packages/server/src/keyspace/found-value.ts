@@ -29,7 +29,25 @@ export function foundIn({
   value,
   changed,
 }: Pick<Standing, 'value' | 'changed'>): FoundValue | undefined {
-  if (value === undefined) return undefined
-  const { kind, bytes, expiryMs } = value
-  return { kind, bytes, expiryMs, stamp: Buffer.from(changed, 'hex') }
+  return value && new Found(value, changed)
+}
+
+/** Few commands need the stamp, so it is converted only when one asks for it. */
+class Found implements FoundValue {
+  readonly kind: StoredValue['kind']
+  readonly bytes: Buffer
+  readonly expiryMs: number
+
+  constructor(
+    value: StoredValue,
+    private readonly changed: StampText,
+  ) {
+    this.kind = value.kind
+    this.bytes = value.bytes
+    this.expiryMs = value.expiryMs
+  }
+
+  get stamp(): Buffer {
+    return Buffer.from(this.changed, 'hex')
+  }
 }

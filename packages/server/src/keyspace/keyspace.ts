@@ -31,6 +31,7 @@ import type { Requester } from '../coordinator/operation'
 import type { Effect, Standing } from '../paxos/advance'
 import { type KeyCommand, perform } from '../paxos/commands'
 import { SERIAL, Verb } from '../telemetry/request-times'
+import type { ClusterView } from '../topology/cluster-view'
 import type {
   TransactionCoordinator,
   TransactionTerms,
@@ -261,9 +262,7 @@ export class Keyspace {
 
   /** Whether streams may have consumer groups. Members of an earlier version would refuse them. */
   get canGroup(): boolean {
-    return (
-      this.owner.coordinator.shared.view?.peers.some((peer) => peer?.knowsGroups === false) !== true
-    )
+    return this.owner.coordinator.shared.view?.peers.some(lacksGroups) !== true
   }
 
   /**
@@ -276,7 +275,7 @@ export class Keyspace {
     known: readonly Buffer[],
     { deadlineMs = this.deadlineMs(), ...terms }: TransactOptions<Reply> = {},
   ): Promise<Reply> {
-    for (const key of known) this.locate(key)
+    for (const key of known) this.check(key)
     const { maxValueBytes } = this
     const { coordinator, transactions } = this.owner
     const { times } = coordinator.shared
@@ -363,7 +362,7 @@ export class Keyspace {
     const { times } = coordinator.shared
     const serial = coordinator.shared.serial!
     // Refuses an invalid key with the same error as all other commands.
-    this.locate(key)
+    this.check(key)
     const change = (standing: Standing): Effect => {
       const found = foundIn(standing)
       this.values.observe(found?.bytes.length ?? 0)
@@ -406,17 +405,27 @@ export class Keyspace {
   }
 
   private locate(key: Buffer): { hash: number; partition: number } {
+    const { table } = this.check(key)
+    const hash = keyHash(key, 0, key.length)
+    return { hash, partition: partitionOf(hash, table.partitionBits) }
+  }
+
+  /** @throws CassioError if the key is invalid, or if there is no cluster yet. */
+  private check(key: Buffer): ClusterView {
     const { view } = this.owner.coordinator.shared
     if (view === undefined) throw this.owner.notFormed()
     checkSizes(key)
-    const hash = keyHash(key, 0, key.length)
-    return { hash, partition: partitionOf(hash, view.table.partitionBits) }
+    return view
   }
 
   private deadlineMs(): number {
     const { settings, transport } = this.owner
     return transport.time.nowMs + settings.respTimeoutMs
   }
+}
+
+function lacksGroups(peer: ClusterView['peers'][number]): boolean {
+  return peer?.knowsGroups === false
 }
 
 /** A stamp above `found`, and not below `agreedMs`. */

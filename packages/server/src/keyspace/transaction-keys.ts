@@ -1,5 +1,5 @@
 import { checkSizes } from '@cassiopeia/protocol'
-import type { TransactionView } from '../transactions/transaction-view'
+import { nameOf, type TransactionView } from '../transactions/transaction-view'
 import { type FoundValue, foundIn, type KeyAct, versionIn } from './found-value'
 
 /**
@@ -12,7 +12,7 @@ export interface KeysAtOnce {
   /** The keys that have been changed so far. */
   readonly changedKeys: Iterable<Buffer>
   find(key: Buffer): FoundValue | undefined
-  /** @throws the errors of `act`; CassioError CASSIO_VALUE_TOO_LARGE. */
+  /** @throws the errors of `act`; CassioError CASSIO_VALUE_TOO_LARGE. Nothing has changed then. */
   act<Result>(key: Buffer, act: KeyAct<Result>): Result
   /** Runs a function. If it throws, its changes are undone. @throws the same error. */
   attempt<Result>(run: () => Result): Result
@@ -49,12 +49,13 @@ export class TransactionKeys implements KeysAtOnce {
 
   act<Result>(key: Buffer, act: KeyAct<Result>): Result {
     checkSizes(key)
-    const found = this.view.find(key)
+    const name = nameOf(key)
+    const found = this.view.find(key, name)
     const { next, reply } = act(foundIn(found), found.changed)
     if (next !== undefined) {
       if (next !== null) checkSizes(key, next.bytes, next.kind, this.maxValueBytes)
-      this.view.change(key, next)
-      this.changed.set(key.toString('latin1'), key)
+      this.view.change(key, next, name)
+      this.changed.set(name, key)
     }
     return reply
   }

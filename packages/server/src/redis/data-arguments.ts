@@ -1,7 +1,7 @@
 import type { ScanRequest } from './data-types/scan-items'
 import type { LexRange, ScoreRange } from './data-types/sorted-set-ranges'
 import { Glob } from './glob'
-import { readInteger } from './protocol/integers'
+import { readInteger, smallInteger } from './protocol/integers'
 import { refusal, syntaxError } from './protocol/refusals'
 
 /**
@@ -15,13 +15,12 @@ const NOT_ZERO = /^[^e]*[1-9]/i
 const INFINITE = /^([+-]?)inf(inity)?$/i
 
 /** Larger indexes and counts have the same effect as this one. */
-const INDEX_MAX = 2n ** 32n
+const INDEX_MAX = 2 ** 32
 const CURSOR_MAX = 2n ** 64n - 1n
 
 export function readIndex(text: Buffer, otherwise?: string): number {
-  const index = readInteger(text, otherwise)
-  if (index > INDEX_MAX) return Number(INDEX_MAX)
-  return index < -INDEX_MAX ? -Number(INDEX_MAX) : Number(index)
+  const index = smallInteger(text) ?? Number(readInteger(text, otherwise))
+  return Math.max(-INDEX_MAX, Math.min(INDEX_MAX, index))
 }
 
 /**
@@ -38,6 +37,8 @@ export function readCountFrom(text: Buffer | undefined): number | undefined {
 
 /** @throws ReplyError, also for numbers that would become infinite or 0 as a double. */
 export function readScore(text: Buffer, otherwise = 'value is not a valid float'): number {
+  const small = smallInteger(text)
+  if (small !== undefined) return small
   const score = readNumber(text, otherwise)
   const digits = text.toString('latin1')
   const isLost =

@@ -141,16 +141,16 @@ export class RespGateway {
 
   /** What the plans of commands may use besides a key's value. */
   get actWorld(): ActWorld {
-    const { node, random } = this
-    return {
-      wallMs: node.wallMs(),
-      maxValueBytes: node.settings.maxValueBytes,
-      unit: () => random.unit(),
-      canGroup: this.keyspace.canGroup,
-      onSqueezed: (entries) => {
-        node.counters.entriesSqueezed += entries
-      },
-    }
+    const { node, unit, onSqueezed } = this
+    const { maxValueBytes } = node.settings
+    const { canGroup } = this.keyspace
+    return { wallMs: node.wallMs(), maxValueBytes, unit, canGroup, onSqueezed }
+  }
+
+  private readonly unit = (): number => this.random.unit()
+
+  private readonly onSqueezed = (entries: number): void => {
+    this.node.counters.entriesSqueezed += entries
   }
 
   limitsFor(isAuthorized: boolean): RequestLimits {

@@ -34,6 +34,8 @@ export const TRIM = block(
  * second kind were refused.
  */
 const ROUGH_SHARE = 3 / 4
+const TILDE = 0x7e
+const EQUALS = 0x3d
 
 /** Returns an option in capitals. */
 export function wordOf(text: Buffer | undefined): string | undefined {
@@ -88,9 +90,11 @@ export function readTrim(
 } {
   const strategy = wordOf(args[0])
   if (strategy !== 'MAXLEN' && strategy !== 'MINID') return { trim: undefined, rest: args }
-  const hasOperator = ['=', '~'].includes(wordOf(args[1]) ?? '')
-  const isRough = wordOf(args[1]) === '~'
-  const [threshold, ...more] = args.slice(hasOperator ? 2 : 1)
+  const operator = args[1]?.length === 1 ? args[1][0] : undefined
+  const isRough = operator === TILDE
+  const thresholdAt = isRough || operator === EQUALS ? 2 : 1
+  const threshold = args[thresholdAt]
+  const more = args.slice(thresholdAt + 1)
   if (threshold === undefined) throw syntaxError()
   const limit = wordOf(more[0]) === 'LIMIT' && more[1] ? readIndex(more[1]) : undefined
   const rest = limit === undefined ? more : more.slice(2)
@@ -98,13 +102,13 @@ export function readTrim(
   if (limit !== undefined && !isRough) {
     throw refusal('syntax error, LIMIT cannot be used without the special ~ option')
   }
-  const how = isRough ? { roughMost: limit || Number.POSITIVE_INFINITY } : {}
-  if (strategy === 'MINID') return { trim: { minId: readId(threshold), ...how }, rest }
+  const roughMost = isRough ? limit || Number.POSITIVE_INFINITY : undefined
+  if (strategy === 'MINID') return { trim: { minId: readId(threshold), roughMost }, rest }
   const maxLength = readIndex(threshold)
   if (maxLength < 0) throw refusal('The MAXLEN argument must be >= 0.')
   if (!isRough) return { trim: { maxLength }, rest }
   const roughBytesMax = valueBytesMax(ValueKind.dataType, maxValueBytes) * ROUGH_SHARE
-  return { trim: { maxLength, ...how, roughBytesMax }, rest }
+  return { trim: { maxLength, roughMost, roughBytesMax }, rest }
 }
 
 export function entryReply({ id, fields }: StreamEntry): Reply {

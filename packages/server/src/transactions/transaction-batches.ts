@@ -46,9 +46,18 @@ export class TransactionBatches<Job extends Batched> {
     for (const job of this.waiting) {
       if (job.isOver) continue
       const names = namesOf(job)
-      const sharing = new Set(names.flatMap((name) => byName.get(name) ?? []))
-      const count = [...sharing].reduce((sum, { jobs }) => sum + jobs.length, 1)
-      const mustWait = names.some((name) => this.busy.has(name) || reserved.has(name))
+      const sharing: Batch<Job>[] = []
+      let count = 1
+      let mustWait = false
+      for (const name of names) {
+        mustWait = this.busy.has(name) || reserved.has(name)
+        if (mustWait) break
+        const other = byName.get(name)
+        if (other === undefined || sharing.includes(other)) continue
+        sharing.push(other)
+        count += other.jobs.length
+        if (count > JOBS_MAX) break
+      }
       if (mustWait || count > JOBS_MAX) {
         left.push(job)
         for (const name of names) reserved.add(name)
@@ -105,5 +114,7 @@ export class TransactionBatches<Job extends Batched> {
 }
 
 function namesOf({ keys, line }: Batched): readonly BatchName[] {
-  return line === undefined ? [...keys.keys()] : [...keys.keys(), line]
+  const names: BatchName[] = Array.from(keys.keys())
+  if (line !== undefined) names.push(line)
+  return names
 }

@@ -132,7 +132,7 @@ export class TransactionCoordinator {
       this.size += 1
       const job: Job = {
         program,
-        keys: new Map(keys.map((key) => [nameOf(key), key])),
+        keys: byName(keys),
         deadlineMs,
         givenMs: deadlineMs - time.nowMs,
         isOver: false,
@@ -197,8 +197,7 @@ export class TransactionCoordinator {
   private async work(batch: Batch<Job>): Promise<void> {
     let restMs = REST_MS_MIN
     for (const job of batch.jobs) this.renew(job)
-    const isContended = (key: Buffer) => this.serial.isContended(key)
-    if ([...keysOf(batch).values()].some(isContended)) this.passOn(batch)
+    if (this.isContended(batch)) this.passOn(batch)
     for (let attempts = 0; ; attempts += 1) {
       this.rejectLate(batch)
       batch.jobs = batch.jobs.filter(({ isOver }) => !isOver)
@@ -223,6 +222,12 @@ export class TransactionCoordinator {
     }
     this.batches.end(batch)
     this.begin()
+  }
+
+  private isContended(batch: Batch<Job>): boolean {
+    const { serial } = this
+    if (!serial.hasContendedKeys) return false
+    return [...keysOf(batch).values()].some((key) => serial.isContended(key))
   }
 
   /**
@@ -478,6 +483,12 @@ function settle(jobs: readonly Job[], outcomes: readonly Outcome[]): void {
     if (error !== undefined) job.reject(error)
     else job.resolve(result)
   })
+}
+
+function byName(keys: readonly Buffer[]): Map<string, Buffer> {
+  const named = new Map<string, Buffer>()
+  for (const key of keys) named.set(nameOf(key), key)
+  return named
 }
 
 /** All keys that the transactions need, as far as they are known. */

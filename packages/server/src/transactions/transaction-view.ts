@@ -35,6 +35,8 @@ export class TransactionView {
   bytes = 0
   /** How many keys the current program has read at hand. */
   private atHand = 0
+  /** The size of the keys with a new value, and of these values. */
+  writtenBytes = 0
   private readonly seen = new Map<string, SeenKey>()
   /** The keys that the current attempt has changed, as they were before. */
   private changes = new Map<string, SeenKey>()
@@ -48,13 +50,17 @@ export class TransactionView {
     return this.seen.has(name)
   }
 
-  load(key: Buffer, { value, changed }: FoundKey, isAtHand = false): void {
-    this.bytes += value?.bytes.length ?? 0
-    this.seen.set(nameOf(key), { key, value, changed, isAtHand, next: undefined })
+  load(key: Buffer, found: FoundKey): void {
+    this.add(key, nameOf(key), found, false)
   }
 
-  find(key: Buffer): FoundKey {
-    const seen = this.look(key, nameOf(key))
+  private add(key: Buffer, name: string, { value, changed }: FoundKey, isAtHand: boolean): void {
+    this.bytes += value?.bytes.length ?? 0
+    this.seen.set(name, { key, value, changed, isAtHand, next: undefined })
+  }
+
+  find(key: Buffer, name: string = nameOf(key)): FoundKey {
+    const seen = this.look(key, name)
     if (seen === undefined) return ABSENT
     if (seen.next === undefined) return seen
     const { next } = seen
@@ -77,18 +83,22 @@ export class TransactionView {
     const own = Buffer.from(key)
     const found = this.readAtHand?.(own, name)
     if (found === undefined) this.missing.set(name, own)
-    else this.load(own, found, true)
+    else this.add(own, name, found, true)
     return this.seen.get(name)
   }
 
   /** @param next Null: the key is deleted. */
-  change(key: Buffer, next: StoredValue | null): void {
-    const name = nameOf(key)
+  change(key: Buffer, next: StoredValue | null, name: string = nameOf(key)): void {
     const seen = this.look(key, name)
     if (seen === undefined) return
     if (!this.changes.has(name)) this.changes.set(name, seen)
     const { value, changed, isAtHand } = seen
-    this.seen.set(name, { key: seen.key, value, changed, isAtHand, next })
+    this.replace(name, { key: seen.key, value, changed, isAtHand, next })
+  }
+
+  private replace(name: string, next: SeenKey): void {
+    this.writtenBytes += writtenBytesOf(next) - writtenBytesOf(this.seen.get(name)!)
+    this.seen.set(name, next)
   }
 
   /** Runs a function, and undoes its changes if it fails. @throws what the function throws. */
@@ -100,7 +110,7 @@ export class TransactionView {
       for (const [name, before] of this.changes) if (!outer.has(name)) outer.set(name, before)
       return result
     } catch (error) {
-      for (const [name, before] of this.changes) this.seen.set(name, before)
+      for (const [name, before] of this.changes) this.replace(name, before)
       throw error
     } finally {
       this.changes = outer
@@ -110,21 +120,12 @@ export class TransactionView {
   /** Undoes all changes, and forgets which keys were missing. */
   reset(): void {
     this.missing.clear()
-    for (const [name, seen] of this.seen) this.seen.set(name, { ...seen, next: undefined })
+    for (const [name, seen] of this.seen) this.replace(name, { ...seen, next: undefined })
   }
 
   /** Keys with a new value. */
   get written(): readonly SeenKey[] {
     return [...this.seen.values()].filter(isWritten)
-  }
-
-  /** The size of the keys with a new value, and of these values. */
-  get writtenBytes(): number {
-    let bytes = 0
-    for (const each of this.seen.values()) {
-      if (isWritten(each)) bytes += each.key.length + (each.next?.bytes.length ?? 0)
-    }
-    return bytes
   }
 
   /** Keys that were only read. */
@@ -136,6 +137,10 @@ export class TransactionView {
 /** To delete a key that does not exist, nothing is written. */
 function isWritten({ next, value }: SeenKey): boolean {
   return next !== undefined && (next !== null || value !== undefined)
+}
+
+function writtenBytesOf(seen: SeenKey): number {
+  return isWritten(seen) ? seen.key.length + (seen.next?.bytes.length ?? 0) : 0
 }
 
 export function tooManyKeys(): CassioError {

@@ -2,6 +2,7 @@ import { type Random, sleep, type Timers } from '@cassiopeia/env'
 import {
   type CassioError,
   type KeyLock,
+  NO_STAMP,
   STAMP_BYTES,
   type StampText,
   stampText,
@@ -241,11 +242,14 @@ export class TwoPhaseCommit {
    * Whether a majority now has what was read from this node's replica. Without this check, keys
    * that are found unchanged later need not have had these states at the same moment: a write that
    * had reached only this node may get its majority after another key has changed.
+   *
+   * A key that was never written needs no such check. If a majority still finds it so afterwards,
+   * it was so all the time before.
    */
   private async hasMajority(read: readonly SeenKey[], deadlineMs: number): Promise<boolean> {
     if (read.length < 2) return true
     return this.areSame(
-      read.filter(({ isAtHand }) => isAtHand),
+      read.filter(({ isAtHand, changed }) => isAtHand && changed !== NO_STAMP),
       deadlineMs,
     )
   }

@@ -2,10 +2,9 @@ import { cellBytes } from '@cassiopeia/protocol'
 import type { KeysAtOnce } from '../../keyspace/transaction-keys'
 import { NotElsewhere } from '../../transactions/transaction-coordinator'
 import { checkCommand, firstUnmet } from '../check-command'
-import type { Caller, CommandSpec } from '../command'
+import { type Caller, type CommandSpec, planOn } from '../command'
 import { Glob } from '../glob'
 import type { ActWorld } from '../key-command'
-import { actOf } from '../keys-at-once'
 import { ownRefusal, refusal } from '../protocol/refusals'
 import { Encoded, type Reply, ReplyError, Status } from '../protocol/reply'
 import { replyErrorOf } from '../protocol/reply-errors'
@@ -89,12 +88,12 @@ export function callsOn(
 ): ScriptCall {
   let randomKeys = 0
   const { login } = session
-  const call: ScriptCall = ([nameBytes, ...args]) => {
-    const name = nameBytes!.toString('latin1').toLowerCase()
-    const spec = find(name)
+  const call: ScriptCall = (words) => {
+    const spec = find(words[0]!.toString('latin1').toLowerCase())
     if (spec === undefined) return unknownCommand()
-    const { arity, flags } = spec
-    const count = args.length + 1
+    const { name, arity, flags } = spec
+    const count = words.length
+    const args = words.slice(1)
     if (arity >= 0 ? count !== arity : count < -arity) return wrongArguments()
     if (isReadOnly && flags.includes('write')) {
       return refusal('Write commands are not allowed from read-only scripts.')
@@ -114,11 +113,9 @@ export function callsOn(
       return lookedUp(keys, answers, spec, args, name === 'randomkey' ? randomKeys : 0)
     }
     try {
-      const own = OWN[name]
+      const own = OWN.get(name)
       if (own !== undefined) return own(keys, session, args, spec)
-      const act = flags.includes('noscript') ? undefined : actOf({ spec }, session, args)
-      if (act !== undefined) return keys.attempt(() => act(keys))
-      return refusal('This Redis command is not allowed from script')
+      return runOn(keys, session, spec, args)
     } catch (error) {
       return replyErrorOf(error as Error)
     }
@@ -137,6 +134,23 @@ export function callsOn(
   return Object.assign(call, { isAllowed })
 }
 
+/** Runs a command on keys. If it throws, it has changed nothing. */
+function runOn(
+  keys: KeysAtOnce,
+  session: Caller,
+  spec: CommandSpec,
+  args: readonly Buffer[],
+): Reply {
+  if (spec.flags.includes('noscript')) return notAllowed()
+  const plan = planOn(spec, args)
+  if (plan !== undefined) {
+    const key = args[0]!
+    return keys.act(key, plan(args.slice(1), session.gateway.actWorld, key))
+  }
+  const act = spec.atOnce?.(session, args)
+  return act === undefined ? notAllowed() : keys.attempt(() => act(keys))
+}
+
 /** Commands that block only with the option BLOCK. */
 const WAITING: ReadonlySet<string> = new Set(['xread', 'xreadgroup'])
 
@@ -149,6 +163,7 @@ function mayBlock(args: readonly Buffer[]): boolean {
 }
 
 const unknownCommand = () => refusal('Unknown Redis command called from script')
+const notAllowed = () => refusal('This Redis command is not allowed from script')
 const wrongArguments = () => refusal('Wrong number of args calling Redis command from script')
 
 type OwnCommand = (
@@ -161,7 +176,7 @@ type OwnCommand = (
 /**
  * Commands that cannot be part of a transaction in general, with their implementation for scripts.
  */
-const OWN: Readonly<Record<string, OwnCommand>> = Object.freeze({
+const OWN_COMMANDS: Readonly<Record<string, OwnCommand>> = Object.freeze({
   echo: (_keys, _session, [message]) => message,
   memory: (keys, _session, [subcommand, key, ...options]) => {
     if (subcommand!.toString('latin1').toLowerCase() !== 'usage') return unknownCommand()
@@ -182,6 +197,7 @@ const OWN: Readonly<Record<string, OwnCommand>> = Object.freeze({
   },
   time: (_keys, { gateway }) => timeOf(gateway.actWorld),
 })
+const OWN: ReadonlyMap<string, OwnCommand> = new Map(Object.entries(OWN_COMMANDS))
 
 /**
  * Returns the reply to a command that reads keys all over the cluster.

@@ -1,8 +1,8 @@
 import type { Caller, CommandSpec } from '../command'
 import { argument, KEY, many, optional } from '../command-arguments'
+import { readIndex } from '../data-arguments'
 import type { ActAtOnce } from '../keys-at-once'
 import { elsewhereFor } from '../pass-on'
-import { readInteger } from '../protocol/integers'
 import { readOnlyNode, refusal } from '../protocol/refusals'
 import { OK, ReplyError } from '../protocol/reply'
 import type { Script } from '../scripts/run-script'
@@ -91,9 +91,11 @@ const known: FindSource = ({ gateway }, name) => {
 
 function evaluating(name: string, since: string, find: Find, findSource: FindSource): CommandSpec {
   const isReadOnly = name.endsWith('_ro')
-  const read = (session: Caller, [given, ...rest]: readonly Buffer[]): Script => {
+  const read = (session: Caller, words: readonly Buffer[]): Script => {
     const seed = session.gateway.random.u32()
-    return { ...findSource(session, given!), ...readWords(rest), seed }
+    const { source, sha1 } = findSource(session, words[0]!)
+    const { keys, args } = readWords(words)
+    return { source, sha1, keys, args, seed }
   }
   const start = (session: Caller, script: Script, answers: Answers): ActAtOnce => {
     const isHarmless = isReadOnly || readShebang(script.source).isReadOnly
@@ -112,7 +114,7 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
       findSource === sent
         ? 'Runs a Lua script.'
         : 'Runs a Lua script that was sent to this node before, with EVAL or SCRIPT LOAD.',
-    keysIn: (args) => readWords(args.slice(1)).keys,
+    keysIn: (args) => readWords(args).keys,
     passedAs: (caller, [given, ...rest]) => {
       const plain = isReadOnly ? 'eval_ro' : 'eval'
       return [Buffer.from(plain), findSource(caller, given!).source, ...rest]
@@ -139,13 +141,14 @@ function nameOf(sha1: Buffer): string {
 
 /**
  * Parses the keys and the other arguments of a script.
+ * @param words Begin with the script or its SHA-1.
  * @throws ReplyError if the number of keys is wrong.
  */
-function readWords([countText, ...rest]: readonly Buffer[]): Pick<Script, 'keys' | 'args'> {
-  const count = Number(readInteger(countText!))
-  if (count > rest.length) throw refusal("Number of keys can't be greater than number of args")
+function readWords(words: readonly Buffer[]): Pick<Script, 'keys' | 'args'> {
+  const count = readIndex(words[1]!)
+  if (count > words.length - 2) throw refusal("Number of keys can't be greater than number of args")
   if (count < 0) throw refusal("Number of keys can't be negative")
-  return { keys: rest.slice(0, count), args: rest.slice(count) }
+  return { keys: words.slice(2, 2 + count), args: words.slice(2 + count) }
 }
 
 /**

@@ -1,10 +1,13 @@
 import {
   allocateValue,
+  copyBytes,
   ITEMS_COUNT_AT,
   ITEMS_HEADER_BYTES,
   ITEMS_TYPE_AT,
   ITEMS_WIDTH_AT,
   itemsWidthFor,
+  writeUint16,
+  writeUint32,
 } from '@cassiopeia/protocol'
 import type { Items } from './items'
 
@@ -67,7 +70,6 @@ function edited(items: Items, edits: readonly Edit[], version: number): Buffer |
 /** Builds a new value of known size from old and new items. */
 class ItemWriter {
   readonly bytes: Buffer
-  private readonly view: DataView
   private readonly width: number
   private readonly dataAt: number
   private tableAt = ITEMS_HEADER_BYTES
@@ -84,12 +86,11 @@ class ItemWriter {
     this.at = this.dataAt
     // The memory need not be zeroed, because the items fill it completely.
     this.bytes = allocateValue(this.dataAt + dataBytes)
-    this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length)
     this.bytes[0] = version
     this.bytes[ITEMS_TYPE_AT] = source.type
     this.bytes[ITEMS_WIDTH_AT] = this.width
     this.bytes[3] = 0
-    this.view.setUint32(ITEMS_COUNT_AT, count)
+    writeUint32(this.bytes, ITEMS_COUNT_AT, count)
   }
 
   add(item: Uint8Array): void {
@@ -105,14 +106,12 @@ class ItemWriter {
     const start = source.startOf(from)
     const end = start + source.sizeOf(from, to)
     const shift = this.at - this.dataAt - (start - source.dataAt)
-    this.bytes.set(source.bytes.subarray(start, end), this.at)
+    copyBytes(source.bytes, start, end, this.bytes, this.at)
     this.at += end - start
     if (shift === 0 && width === source.width) {
-      const [tableFrom, tableTo] = [
-        ITEMS_HEADER_BYTES + from * width,
-        ITEMS_HEADER_BYTES + to * width,
-      ]
-      this.bytes.set(source.bytes.subarray(tableFrom, tableTo), this.tableAt)
+      const tableFrom = ITEMS_HEADER_BYTES + from * width
+      const tableTo = ITEMS_HEADER_BYTES + to * width
+      copyBytes(source.bytes, tableFrom, tableTo, this.bytes, this.tableAt)
       this.tableAt += tableTo - tableFrom
     } else if (width === 4 && source.width === 4) this.copyEnds(from, to, shift)
     else for (let i = from; i < to; i += 1) this.writeEnd(source.endOf(i) + shift)
@@ -120,8 +119,8 @@ class ItemWriter {
 
   /** Changes of large values spend most of their time here. */
   private copyEnds(from: number, to: number, shift: number): void {
-    const { view } = this
-    const theirs = this.source.view
+    const view = viewOf(this.bytes)
+    const theirs = viewOf(this.source.bytes)
     const by = this.tableAt - (ITEMS_HEADER_BYTES + from * 4)
     for (let at = ITEMS_HEADER_BYTES + from * 4; at < ITEMS_HEADER_BYTES + to * 4; at += 4) {
       view.setUint32(at + by, theirs.getUint32(at) + shift)
@@ -130,8 +129,13 @@ class ItemWriter {
   }
 
   private writeEnd(end: number): void {
-    if (this.width === 2) this.view.setUint16(this.tableAt, end)
-    else this.view.setUint32(this.tableAt, end)
+    const { bytes, tableAt } = this
+    if (this.width === 2) writeUint16(bytes, tableAt, end)
+    else writeUint32(bytes, tableAt, end)
     this.tableAt += this.width
   }
+}
+
+function viewOf({ buffer, byteOffset, length }: Buffer): DataView {
+  return new DataView(buffer, byteOffset, length)
 }

@@ -19,7 +19,7 @@ export class ScoredItems extends Items {
   scoreOf(index: number): number {
     const start = this.startOf(index)
     if (this.startOf(index + 1) - start < SCORE_BYTES) throw fault('member without a score')
-    const score = this.view.getFloat64(start)
+    const score = this.bytes.readDoubleBE(start)
     if (Number.isNaN(score)) throw fault('score is not a number')
     return score
   }
@@ -46,7 +46,17 @@ export class ScoredItems extends Items {
    * @returns -1 if there is no such member.
    */
   indexOf(member: Buffer): number {
-    for (let i = 0; i < this.count; i += 1) if (this.equals(i, member, SCORE_BYTES)) return i
+    const { bytes, count, dataAt } = this
+    const size = SCORE_BYTES + member.length
+    const last = member[member.length - 1]
+    for (let i = 0, start = 0; i < count; i += 1) {
+      const end = this.endOf(i)
+      // Most members differ in their length or in their last byte.
+      const isAlike =
+        end - start === size && (last === undefined || bytes[dataAt + end - 1] === last)
+      if (isAlike && this.equals(i, member, SCORE_BYTES)) return i
+      start = end
+    }
     return -1
   }
 

@@ -20,7 +20,7 @@ export interface Trim {
    * Set for a trim with `~`: removes entries only by the hundred, as Redis does, and at most this
    * many.
    */
-  readonly roughMost?: number
+  readonly roughMost?: number | undefined
   /** With `~`, also removes entries that would make the stream larger than this many bytes. */
   readonly roughBytesMax?: number
 }
@@ -53,7 +53,8 @@ export function xadd(
   const gone = squeezed(stream, wantedGone, entry.length, roughBytesMax)
   // The new entry itself may be beyond the trim's limits.
   const isKept = trim.roughMost !== undefined || (maxLength > 0 && compareIds(id, minId) >= 0)
-  const next = headItem({ ...head, lastId: id, added: head.added + 1n }, isCounted)
+  const { deletedId, groups } = head
+  const next = headItem({ lastId: id, added: head.added + 1n, deletedId, groups }, isCounted)
   const edits: Edit[] = [{ at: 0, removed: Math.min(1, stream.count), added: [next] }]
   if (gone > 0) edits.push({ at: 1, removed: gone, added: [] })
   if (isKept) edits.push({ at: end, removed: 0, added: [entry] })
@@ -182,6 +183,7 @@ function squeezed(
   bytesMax = Number.POSITIVE_INFINITY,
 ): number {
   const over = stream.bytes.length + bytes + TABLE_ENTRY_BYTES - bytesMax
+  if (over <= 0) return gone
   const freed = (count: number) => stream.sizeOf(1, 1 + count) + count * TABLE_ENTRY_BYTES
   const { length } = stream
   if (length === 0 || freed(gone) >= over || freed(length) < over) return gone
@@ -205,10 +207,11 @@ function missing(length: number, gone: number, { maxLength }: Trim): number {
  */
 function trimmed(stream: StoredStream, trim: Trim, more: number): number {
   const { maxLength, minId, roughMost } = trim
+  if (maxLength === undefined && minId === undefined) return 0
   const { length } = stream
   const beyond =
     maxLength === undefined
-      ? Math.max(0, stream.indexFrom(minId ?? ID_MIN) - 1)
+      ? Math.max(0, stream.indexFrom(minId!) - 1)
       : Math.min(length, Math.max(0, length + more - maxLength))
   if (roughMost === undefined) return beyond
   return Math.floor(Math.min(beyond, roughMost) / ROUGH_STEP) * ROUGH_STEP

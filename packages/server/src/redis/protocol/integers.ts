@@ -4,6 +4,29 @@ import { refusal } from './refusals'
 const MAX = 2n ** 63n - 1n
 const MIN = -(2n ** 63n)
 
+/** A number holds this many digits exactly. */
+const SMALL_DIGITS_MAX = 15
+const ZERO = 0x30
+const MINUS = 0x2d
+
+/**
+ * Parses an integer of up to 15 digits that is written as Redis writes it.
+ * @returns undefined for any other text.
+ */
+export function smallInteger(text: Buffer): number | undefined {
+  const { length } = text
+  const from = text[0] === MINUS ? 1 : 0
+  if (length === from || length - from > SMALL_DIGITS_MAX) return undefined
+  if (text[from] === ZERO) return length === 1 ? 0 : undefined
+  let value = 0
+  for (let at = from; at < length; at += 1) {
+    const digit = text[at]! - ZERO
+    if (digit < 0 || digit > 9) return undefined
+    value = value * 10 + digit
+  }
+  return from === 0 ? value : -value
+}
+
 /**
  * @throws ReplyError unless the text is an integer as Redis writes it: no plus sign, no leading
  *   zeros.
@@ -12,6 +35,8 @@ export function readInteger(
   text: Buffer,
   otherwise = 'value is not an integer or out of range',
 ): bigint {
+  const small = smallInteger(text)
+  if (small !== undefined) return BigInt(small)
   const digits = text.length > 20 ? '' : text.toString('latin1')
   const value = /^(0|-?[1-9]\d*)$/.test(digits) ? BigInt(digits) : undefined
   if (value === undefined || value > MAX || value < MIN) throw refusal(otherwise)

@@ -263,8 +263,9 @@ export class LuaMachine {
     else this.pushBytes(Buffer.from(text))
   }
 
-  pushTable(): void {
-    this.api.lua_createtable(this.state, 0, 0)
+  /** @param items How many items it will get, so that it need not grow. */
+  pushTable(items = 0): void {
+    this.api.lua_createtable(this.state, items, 0)
   }
 
   /** @param mark A number that is passed to the function. */

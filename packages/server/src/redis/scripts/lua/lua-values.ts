@@ -54,6 +54,7 @@ export function pushReply(lua: LuaMachine, reply: Reply, version: RespVersion = 
   else if (reply === undefined || reply === null || reply === NO_ARRAY) pushNull(lua, version)
   else if (typeof reply === 'bigint') lua.pushNumber(Number(reply))
   else if (typeof reply === 'string') lua.pushText(reply)
+  else if (Array.isArray(reply)) pushList(lua, reply, version)
   else if (typeof reply === 'number') pushDouble(lua, reply, version)
   else if (reply instanceof Double) pushDouble(lua, reply.value, version)
   else if (reply instanceof Status) pushField(lua, 'ok', reply.text)
@@ -122,7 +123,10 @@ function pushPairs(lua: LuaMachine, { pairs }: Pairs, version: RespVersion): voi
 
 function pushList(lua: LuaMachine, replies: readonly Reply[], version: RespVersion): void {
   lua.reserve(4)
-  lua.pushTable()
+  // The table gets the size to which it would have grown, a power of two. The length of a table
+  // with nil among its items depends on that size, and only version 3 has nil in replies.
+  const { length } = replies
+  lua.pushTable(version === 2 && length > 0 ? 2 ** (32 - Math.clz32(length - 1)) : 0)
   for (let i = 0; i < replies.length; i += 1) {
     pushReply(lua, replies[i], version)
     lua.setIndex(i + 1)
