@@ -23,7 +23,8 @@ import { letSmallHeapGrow } from './let-small-heap-grow'
 
 /** Idle members of a cluster read less; a client that calls all the time needs some 10 ms. */
 const READS_BUSY = 20
-const BYTES_BUSY = 2 * 1024 * 1024
+/** A replica gets the changes of many keys in each read. */
+const BYTES_BUSY = 256 * 1024
 const READS_WITHIN_MS = 100
 const FILE_BYTES_BUSY = 4 * 1024 * 1024
 /** The start of an empty node takes 200 to 400 ms. */
