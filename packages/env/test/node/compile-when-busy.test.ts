@@ -5,7 +5,7 @@ import { join } from 'node:path'
 function run(work: string): string {
   const module = join(__dirname, '../../dist/node/compile-when-busy.js')
   const program = `
-    const { compileWhenBusy, noteFileRead, noteSocketRead } = require(${JSON.stringify(module)})
+    const { compileWhenBusy, noteFileRead, noteScripts, noteSocketRead } = require(${JSON.stringify(module)})
     function hot(n) { let sum = 0; for (let i = 0; i < n; i += 1) sum += i; return sum }
     const isCompiled = () => (%GetOptimizationStatus(hot) & 16) !== 0
     const turn = () => new Promise((resolve) => setImmediate(resolve))
@@ -53,4 +53,12 @@ test('V8 compilers: a process that reads much from files compiles what is hot, h
     }
     console.log(afterOneRead, await callUntilCompiled(1_000_000))`)
   expect(answers).toBe('false true')
+})
+
+test('V8 compilers: a process that runs scripts gets them at once', () => {
+  const answer = run(`
+    process.cpuUsage = () => ({ user: 0, system: 0 })
+    noteScripts()
+    console.log(await callUntilCompiled(1_000_000))`)
+  expect(answer).toBe('true')
 })

@@ -384,12 +384,8 @@ export class SerialService {
   }
 
   isContended(key: Buffer): boolean {
-    if (!this.hasContendedKeys) return false
-    return this.contended.has(keyHash(key, 0, key.length), this.parts.time.nowMs)
-  }
-
-  get hasContendedKeys(): boolean {
-    return this.contended.hasAny(this.parts.time.nowMs)
+    const { nowMs } = this.parts.time
+    return this.contended.hasAny(nowMs) && this.contended.has(keyHash(key, 0, key.length), nowMs)
   }
 
   /**

@@ -224,10 +224,11 @@ export class TransactionCoordinator {
     this.begin()
   }
 
-  private isContended(batch: Batch<Job>): boolean {
-    const { serial } = this
-    if (!serial.hasContendedKeys) return false
-    return [...keysOf(batch).values()].some((key) => serial.isContended(key))
+  private isContended({ jobs }: Batch<Job>): boolean {
+    for (const { keys } of jobs) {
+      for (const key of keys.values()) if (this.serial.isContended(key)) return true
+    }
+    return false
   }
 
   /**

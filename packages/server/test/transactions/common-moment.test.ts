@@ -1,4 +1,4 @@
-import { ValueKind } from '@cassiopeia/protocol'
+import { NO_STAMP, ValueKind } from '@cassiopeia/protocol'
 import type { SerialService } from '../../src/paxos/serial-service'
 import { type FoundKey, TransactionView } from '../../src/transactions/transaction-view'
 import { type CommitPorts, TwoPhaseCommit } from '../../src/transactions/two-phase-commit'
@@ -38,3 +38,20 @@ test('two keys read at hand: a write of one reaches its majority after the other
   view.find(right)
   expect(await commit.commit(view, () => true, 1_000)).toBeUndefined()
 })
+
+test.each([
+  ['still are', undefined, true],
+  ['one is written meanwhile', foundOf('left 1'), false],
+])(
+  'two keys that were never written, and %s: one look at each decides',
+  async (_, left, isDone) => {
+    const absent: FoundKey = { value: undefined, changed: NO_STAMP }
+    const lookUp = jest.fn(async (key: Buffer) => (`${key}` === 'left' && left) || absent)
+    const ports = { time: { nowMs: 0, refresh: () => 0 } } as CommitPorts
+    const commit = new TwoPhaseCommit({ lookUp } as unknown as SerialService, '00', ports)
+    const view = new TransactionView(0, () => absent)
+    for (const name of ['left', 'right']) view.find(Buffer.from(name))
+    expect((await commit.commit(view, () => true, 1_000)) !== undefined).toBe(isDone)
+    expect(lookUp).toHaveBeenCalledTimes(2)
+  },
+)
