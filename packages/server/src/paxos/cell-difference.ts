@@ -46,7 +46,7 @@ export interface SharedParts {
   readonly tailBytes: number
 }
 
-/** Finds the parts of `before` that a difference can copy. Their bytes are compared, all of them. */
+/** Finds the parts of `before` that a difference can copy. All their bytes are compared. */
 export function sharedParts(before: Buffer, after: Buffer): SharedParts {
   const old = contentOf(before)
   const next = contentOf(after)
