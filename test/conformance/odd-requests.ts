@@ -64,7 +64,8 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
 
 /**
  * One line each: literal words, names of lists in angle brackets, parts that may be there or not in square
- * ones, which come up to three times when a star follows.
+ * ones, which come up to three times when a star follows. All scores in z2 are equal, because Redis
+ * leaves ranges by name unspecified otherwise.
  */
 const FORMS = `
   get <key>|set <key> <value>|set <key> <value> [<set>]*|set <key> <value> ex <ex> [<set>]*
@@ -123,7 +124,7 @@ const FORMS = `
   zunion <count> z1 z2 [weights <weight> <weight>] [aggregate <aggregate>] [withscores]|zinter <count> z1 z2 [withscores]
   zinter <count> z1 s1 [weights <weight> <weight>] [aggregate <aggregate>] [withscores]|zdiff <count> z1 z2 [withscores]
   zunionstore z3 <count> z1 z2 [weights <weight> <weight>] [aggregate <aggregate>] [withscores]|zinterstore z3 <count> z1 z2
-  zdiffstore z3 <count> z1 s1|zdiffstore z2 <count> z1 <key>|zintercard <count> z1 s1 [limit <number>]*|zrange z3 0 -1 withscores
+  zdiffstore z3 <count> z1 s1|zdiffstore z3 <count> z1 <key>|zintercard <count> z1 s1 [limit <number>]*|zrange z3 0 -1 withscores
   zrangestore z3 z1 <number> <number> [<range>]*|zrangestore z3 z1 <score> <score> byscore [limit <number> <number>]
   sintercard <count> s1 s2 [limit <number>]*|zadd z1 <weight> <member>
   sort l1 [alpha] [desc] [limit <number> <number>]|sort z1 [alpha] [desc] [get <by>]* [get #]|sort <key> [store l2]
