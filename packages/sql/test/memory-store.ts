@@ -46,6 +46,13 @@ export class MemoryStore implements SqlStore {
     this.change(name, value === undefined ? undefined : { ...encodeValue(value), expiryMs })
   }
 
+  /** Reports a version to the watchers that is not stored, as that of a write which loses. */
+  report(name: string, value: unknown): void {
+    const stored = this.keys.get(name)!
+    this.set(name, value)
+    this.keys.set(name, stored)
+  }
+
   find(name: string): FoundKey {
     const found = this.keys.get(name) ?? { stamp: NO_STAMP, value: undefined }
     const isExpired = (found.value?.expiryMs || Infinity) <= this.ports.clock.wallMs()

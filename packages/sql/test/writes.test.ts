@@ -4,7 +4,7 @@ const many = (count: number) =>
   `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${count})`
 
 describe('sql: writes', () => {
-  test('sql: one row: one commit and no read; stored as a plain map', () =>
+  test('sql: one row: one commit and one read; stored as a plain map', () =>
     inWorld(async (world) => {
       world.store.calls = { read: 0, commit: 0, scan: 0 }
       const { results } = await world.write([
@@ -23,7 +23,7 @@ describe('sql: writes', () => {
       await world.write('DELETE FROM apps')
       expect(world.stored('sql/apps/b')).toBeUndefined()
       expect(await world.rows('SELECT * FROM apps')).toEqual([])
-      expect(world.store.calls).toEqual({ read: 0, commit: 4, scan: 0 })
+      expect(world.store.calls).toEqual({ read: 4, commit: 4, scan: 0 })
     }))
 
   test('sql: a statement fails, or the write is too large: nothing is written', () =>
@@ -167,5 +167,26 @@ describe('sql: the view', () => {
       await world.sleep(610_000)
       expect(await failure(world.rows('SELECT * FROM cassio_keys_757365722f'))).toMatch('no such')
       expect((await query('SELECT count(*) FROM people')).rows).toEqual([[2]])
+    }))
+
+  test('sql: a view shows the row of a write that has lost: after still waits for the winner', () =>
+    inWorld(async (world) => {
+      const { store } = world
+      const { seen: first } = await world.write("INSERT INTO users VALUES (1, 'a', 0)")
+      const other = world.open()
+      await other.query({ sql: 'SELECT 1', after: first })
+      store.report('sql/users/1', { id: 1, name: 'loser', score: 0 })
+      // Both views get the loser's row and then nothing, while the write commits on the old stamp.
+      const commit = store.commit.bind(store)
+      store.commit = async (params) => {
+        await world.sleep(100)
+        store.isCutOff = true
+        return commit(params)
+      }
+      const statements = [{ sql: 'UPDATE users SET score = 1' }]
+      const { seen } = await world.sql.write({ statements, timeoutMs: 1_000 })
+      const read = other.query({ sql: 'SELECT name, score FROM users', after: seen })
+      store.isCutOff = false
+      expect((await read).rows).toEqual([['a', 1]])
     }))
 })

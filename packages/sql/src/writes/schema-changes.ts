@@ -17,7 +17,7 @@ import { EMPTY_SCHEMA, type Schema, type Table } from '../schema/schema'
 import type { KeyTableNames } from '../statements/requests'
 import type { Deadline, Statements } from '../statements/statements'
 import { readSchema, type ViewOwner } from '../view/view'
-import type { Seen } from './seen'
+import { type Seen, seenOf } from './seen'
 
 interface Owner extends Pick<ViewOwner, 'store' | 'ports' | 'limits' | 'openDatabase'> {
   whenReady<Result>(
@@ -97,9 +97,11 @@ export async function applyChange(
     const value = { kind: ValueKind.text, bytes: Buffer.from(params.sql), expiryMs: 0 }
     const transaction = { reads, writes: [{ key, value }] }
     if (!(await owner.store.commit(transaction, leftMs(owner, deadline), access))) continue
+    const timeoutMs = deadline.endMs - owner.ports.clock.monotonicMs()
+    const seen = await seenOf(owner.store, '', [[SCHEMA_KEY, found.stamp]], timeoutMs)
     for (const { kind, table } of drops)
       if (kind === 'table') await deleteRows(owner, table, access)
-    return { plan, seen: { writeId: '', keys: [[SCHEMA_KEY, found.stamp]] } }
+    return { plan, seen }
   }
 }
 

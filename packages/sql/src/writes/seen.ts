@@ -1,17 +1,22 @@
 import { NO_STAMP, type SqlAccess, type SqlTerms, type StampText } from '@cassiopeia/protocol'
 import { allows } from '../access'
 import { invalid } from '../errors'
+import type { SqlStore } from '../ports'
 import type { View } from '../view/view'
 
 /**
- * Names a write, so that any view can wait for it. A transaction does not report its stamps, but it
- * has confirmed those that its keys had before, and no version lies between. So a view has the
- * write when it shows a newer version of each key.
+ * Names a write, so that any view can wait for it. A view has the write when it shows a version of
+ * each key that is newer than the stamp here.
+ *
+ * A transaction does not report its stamps, only those that its keys had before are known. These
+ * are not enough: a rival write of one key that has lost may have reached a replica, and then views
+ * show it for a moment. So the first key is read after the commit. The other rows of the write
+ * appear together with that one.
  */
 export interface Seen {
   /** That of the write's mark. Empty for a single row. */
   readonly writeId: string
-  /** The keys, each with the stamp that it had before. */
+  /** The keys, each with a stamp that is older than the write. */
   readonly keys: readonly (readonly [name: string, before: StampText])[]
 }
 
@@ -20,6 +25,32 @@ const LISTED_KEYS_MAX = 8
 const AFTER_MAX = 100
 
 export const NOTHING_SEEN: Seen = { writeId: '', keys: [] }
+
+/** No version is newer, so a view must prove by its freshness that it has the write. */
+const UNKNOWN_STAMP = 'f'.repeat(NO_STAMP.length)
+
+/**
+ * Call it after the commit. It never fails.
+ * @param keys With the stamps that the transaction has confirmed.
+ */
+export async function seenOf(
+  store: SqlStore,
+  writeId: string,
+  keys: Seen['keys'],
+  timeoutMs: number,
+): Promise<Seen> {
+  const [name, before] = keys[0]!
+  const stamp = await store.read(Buffer.from(name), Math.max(1, Math.floor(timeoutMs))).then(
+    // A key that was deleted may have lost its stamp.
+    (found) => (found.stamp > before ? stampBefore(found.stamp) : before),
+    () => UNKNOWN_STAMP,
+  )
+  return { writeId, keys: [[name, stamp], ...keys.slice(1)] }
+}
+
+function stampBefore(stamp: StampText): StampText {
+  return (BigInt(`0x${stamp}`) - 1n).toString(16).padStart(stamp.length, '0')
+}
 
 export function formatSeen({ writeId, keys }: Seen): string {
   const listed = keys.length > LISTED_KEYS_MAX ? [] : keys

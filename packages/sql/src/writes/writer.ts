@@ -3,7 +3,7 @@ import { CassioError, type SqlAccess, type SqlWriteAnswer } from '@cassiopeia/pr
 import { WRITE_ID_BYTES } from '../rows'
 import type { Deadline, Statements } from '../statements/statements'
 import type { ViewOwner } from '../view/view'
-import { formatSeen, NOTHING_SEEN, type Seen } from './seen'
+import { formatSeen, NOTHING_SEEN, type Seen, seenOf } from './seen'
 import { type Correction, runTrial, type Trial, transactionOf, type WriteRequest } from './trial'
 
 /** What writes need of their engine. */
@@ -28,7 +28,7 @@ const PAUSE_MS_MAX = 100
  * 2. Commit the rows, on the condition that their keys still have these stamps. Nothing is read
  *    first, so a single row is one atomic operation.
  * 3. If a stamp differs, read the keys, and go back to 1 with these rows in place of the view's.
- * 4. Wait until the view has the write.
+ * 4. Read the new stamp of one key, and wait until the view has the write.
  *
  * Writes of this view that change the same key take turns, since all but one would lose step 2.
  */
@@ -108,8 +108,10 @@ export class Writer {
   ): Promise<Seen | undefined> {
     const { store, ports } = this.owner
     const writeId = touched.length > 1 ? ports.random.bytes(WRITE_ID_BYTES).toString('hex') : ''
+    const endMs = ports.clock.monotonicMs() + timeoutMs
     if (!(await store.commit(transactionOf(touched, writeId), timeoutMs, access))) return undefined
-    return { writeId, keys: touched.map(({ name, stamp }) => [name, stamp]) }
+    const keys = touched.map(({ name, stamp }) => [name, stamp] as const)
+    return seenOf(store, writeId, keys, endMs - ports.clock.monotonicMs())
   }
 
   /** @returns the function that ends the turn; undefined if another write has one of the keys. */
