@@ -35,10 +35,10 @@ async function timed(world: World, sql: string, params: SqlValue[] = []): Promis
 /** Returns whether the view has been filled again while `run` was running. */
 async function refills(world: World, run: () => Promise<void>): Promise<boolean> {
   await world.write("INSERT INTO users (name) VALUES ('a')")
-  const scan = jest.spyOn(world.store, 'scan')
+  const source = jest.spyOn(world.store, 'source')
   await run()
   expect(await world.rows('SELECT name FROM users')).toEqual([['a']])
-  return scan.mock.calls.length > 0
+  return source.mock.calls.length > 0
 }
 
 describe('deadlines', () => {
