@@ -47,6 +47,8 @@ const RATE = 2_700
 const CAPACITY_MS = values.small ? 500 : 10_000
 /** How long there is load before and after members change. */
 const QUIET_MS = values.small ? 500 : 20_000
+/** With few keys, the time of a move depends only on the number of partitions. */
+const FOUNDER_FLAGS = values.small ? ['--partition-bits', '10'] : []
 const SAMPLE = Math.min(keys, 1_000)
 
 async function main() {
@@ -54,7 +56,7 @@ async function main() {
   let client
   let load
   try {
-    const founders = await cluster.found(NODES)
+    const founders = await cluster.found(NODES, FOUNDER_FLAGS)
     client = new CassioClient({ contactPoints: founders, connectTimeoutMs: 60_000 })
     await client.connect()
     load = new Load(client, { keys, valueBytes })

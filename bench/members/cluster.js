@@ -19,9 +19,10 @@ class Cluster {
     this.nodes = new Map()
   }
 
-  async found(count) {
+  /** @param flags More flags for each founder. */
+  async found(count, flags = []) {
     const addresses = await addressesFor(count)
-    for (const address of addresses) this.start(address, '--members', addresses.join(','))
+    for (const address of addresses) this.start(address, '--members', addresses.join(','), ...flags)
     return addresses
   }
 
