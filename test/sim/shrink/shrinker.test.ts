@@ -17,6 +17,8 @@ const RUNS_MAX = 120
 
 async function firstFailing(bug: ClusterBug): Promise<RunResult> {
   for (const plan of plansFor(bug, FIRST_SEED)) {
+    // The quiet time is shrunk last: most runs would repeat it, at twice the cost.
+    if (plan.quietMs > 0) continue
     const result = await runPlan(plan)
     if (result.violations.some(({ rule }) => bug.rules.includes(rule))) return result
   }
