@@ -3,16 +3,7 @@ module.exports = {
   testEnvironment: '<rootDir>/test/jest/environment.js',
   roots: ['<rootDir>/packages', '<rootDir>/test'],
   testMatch: ['**/test/**/*.test.ts'],
-  transform: {
-    '^.+\\.ts$': [
-      '@swc/jest',
-      {
-        jsc: { parser: { syntax: 'typescript' }, target: 'es2022' },
-        module: { type: 'commonjs' },
-        sourceMaps: true,
-      },
-    ],
-  },
+  transform: { '^.+\\.ts$': '<rootDir>/test/jest/transform.js' },
   moduleNameMapper: { '^@cassiopeia/([a-z]+)$': '<rootDir>/packages/$1/src/index.ts' },
   // Some machines are five times slower for minutes.
   testTimeout: 300_000,

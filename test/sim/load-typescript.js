@@ -7,6 +7,7 @@ const { readFileSync } = require('node:fs')
 const Module = require('node:module')
 const { join } = require('node:path')
 const { transformSync } = require('@swc/core')
+const { plainExportsFooter } = require('../jest/plain-exports')
 
 const PACKAGES = join(__dirname, '../../packages')
 const OURS = /^@cassiopeia\/([a-z]+)$/
@@ -14,13 +15,14 @@ const OURS = /^@cassiopeia\/([a-z]+)$/
 process.setSourceMapsEnabled(true)
 
 Module._extensions['.ts'] = (module, filename) => {
-  const { code } = transformSync(readFileSync(filename, 'utf8'), {
+  const source = readFileSync(filename, 'utf8')
+  const { code } = transformSync(source, {
     filename,
     jsc: { parser: { syntax: 'typescript' }, target: 'es2022' },
     module: { type: 'commonjs' },
     sourceMaps: 'inline',
   })
-  module._compile(code, filename)
+  module._compile(code + plainExportsFooter(source), filename)
 }
 
 const resolveFilename = Module._resolveFilename
