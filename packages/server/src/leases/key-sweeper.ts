@@ -1,3 +1,4 @@
+import type { Timers } from '@cassiopeia/env'
 import type { Moment } from '@cassiopeia/protocol'
 import type { Standing } from '../paxos/advance'
 import { FenceRules } from './fence-rules'
@@ -13,12 +14,15 @@ const KEY_MS_MAX = 4_000
 export class KeySweeper {
   /** How many values it has deleted. */
   deleted = 0
-  private readonly waves = new KeyWaves(() => this.store.nowMs())
+  private readonly waves: KeyWaves
 
   constructor(
     private readonly store: LeaseStore,
     private readonly shared: SharedSweep,
-  ) {}
+    timers: Timers,
+  ) {
+    this.waves = new KeyWaves(() => store.nowMs(), timers)
+  }
 
   /** The first pass. A key that fails does not stop the others. @throws the first error. */
   sweep(run: LeaseRun, isOver: () => boolean): Promise<void> {

@@ -1,3 +1,5 @@
+import type { Timers } from '@cassiopeia/env'
+
 /** The bounds of the number of keys that are worked on at a time, over all leases. */
 export const WAVE_KEYS = { min: 128, max: 512 }
 /** A key that takes longer halves that number, so that beats get through. Others raise it. */
@@ -36,7 +38,10 @@ export class KeyWaves {
   private window = WAVE_KEYS.min
   private halvedMs = Number.NEGATIVE_INFINITY
 
-  constructor(private readonly nowMs: () => number) {}
+  constructor(
+    private readonly nowMs: () => number,
+    private readonly timers: Pick<Timers, 'soon'>,
+  ) {}
 
   /** A key that fails does not stop the others. @throws the first error. */
   run(pass: KeyPass): Promise<void> {
@@ -51,8 +56,8 @@ export class KeyWaves {
   private planWave(): void {
     if (this.isWaveDue || this.inFlight > this.window / 2) return
     this.isWaveDue = true
-    // By then the other keys of the same answer have ended, too.
-    void Promise.resolve().then(() => {
+    // Keys may end without any wait, for example on a single node. Other work must still get turns.
+    this.timers.soon(() => {
       this.isWaveDue = false
       this.beginKeysOf(this.urgent)
       this.beginKeysOf(this.patient)

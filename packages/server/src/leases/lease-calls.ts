@@ -191,7 +191,8 @@ export class LeaseCalls {
     if (run?.state !== 'ended') return null
     const isOver = () => node.isStopping || store.nowMs() >= deadlineMs
     // Without the notice, a keeper finds the end when the run has been silent for its time to live.
-    await Promise.all([this.sweeper.sweep(run, isOver), store.notify(deadlineMs).catch(() => {})])
+    store.notify(deadlineMs).catch(() => {})
+    await this.sweeper.sweep(run, isOver)
     if (!isOver()) return null
     const message = 'the lease has ended, but not all of its keys are deleted yet'
     const code = node.isStopping ? 'CASSIO_CLOSED' : 'CASSIO_TIMEOUT'

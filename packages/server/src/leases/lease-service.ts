@@ -33,7 +33,11 @@ export class LeaseService {
     private readonly nodeId: string,
   ) {
     this.store = new LeaseStore(node, serial)
-    this.sweeper = new KeySweeper(this.store, new SharedSweep(serial, peerCalls))
+    this.sweeper = new KeySweeper(
+      this.store,
+      new SharedSweep(serial, peerCalls),
+      node.transport.timers,
+    )
     this.calls = new LeaseCalls(node, this.store, this.sweeper)
   }
 

@@ -57,7 +57,8 @@ describe('leases: waves of keys', () => {
   /** Runs passes of these sizes. Each wave ends after `waveMs`. @returns the passes of its keys. */
   async function wavesOf(sizes: readonly number[], waveMs: number, patient = -1) {
     let nowMs = 0
-    const waves = new KeyWaves(() => nowMs)
+    const timers = { soon: queueMicrotask }
+    const waves = new KeyWaves(() => nowMs, timers)
     const begun: { readonly pass: number; readonly end: () => void }[] = []
     const passes = sizes.map((length, pass) => {
       const work = () => new Promise<void>((end) => begun.push({ pass, end }))
@@ -81,6 +82,14 @@ describe('leases: waves of keys', () => {
   ])('leases: waves that take %d ms: have at most %d keys', async (waveMs, most) => {
     const waves = await wavesOf([3_000], waveMs)
     expect(Math.max(...waves.map(({ length }) => length))).toBe(most)
+  })
+
+  test('leases: keys that end without a wait: each wave has a turn of its own', async () => {
+    const soon = jest.fn((run: () => void) => void setImmediate(run))
+    const keys = Array.from({ length: 4 * WAVE_KEYS.max }, () => Buffer.alloc(0))
+    const pass = { keys, canWait: false, isOver: () => false, work: async () => {} }
+    await new KeyWaves(() => 0, { soon }).run(pass)
+    expect(soon.mock.calls.length).toBeGreaterThanOrEqual(4)
   })
 
   test('leases: a small pass is not delayed by a large one, and a second pass comes last', async () => {
