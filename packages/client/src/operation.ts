@@ -185,15 +185,15 @@ export class Operation implements Sleeper, Weighed, RoutableRequest<PoolNode> {
     return body.type === MessageType.CALL && CHANGING.has(body.method)
   }
 
-  /**
-   * Whether it must not be sent again once a node may have carried it out, since it would take
-   * effect twice.
-   */
   /** Whether a node may leave it unanswered for long without being slow. */
   get isLongPoll(): boolean {
     return this.body.type === MessageType.CALL && LONG_POLLS.has(this.body.method)
   }
 
+  /**
+   * Whether it must not be sent again once a node may have carried it out, since it would take
+   * effect twice.
+   */
   get isOnce(): boolean {
     return this.body.type === MessageType.CALL && this.body.isOnce === true
   }
