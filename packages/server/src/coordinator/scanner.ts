@@ -2,6 +2,7 @@ import {
   CassioError,
   CellPacker,
   ConsistencyLevel,
+  type ErrorCode,
   type PackedPage,
   type PackedScanPage,
   type PageParams,
@@ -34,6 +35,13 @@ const DEAD_GROWTH = 4
  */
 const SHARE_SLACK = 1.1
 const SHARE_SLACK_CELLS = 16
+
+const PASSING: ReadonlySet<ErrorCode> = new Set([
+  'CASSIO_STALE_MAP',
+  'CASSIO_TIMEOUT',
+  'CASSIO_OVERLOADED',
+  'CASSIO_CLOSED',
+])
 
 /** The result of a request to the replicas. */
 interface Asked {
@@ -309,6 +317,15 @@ function isLoss(error: unknown): boolean {
   return error === undefined || (error as CassioError).code === 'CASSIO_CONNECTION'
 }
 
+/** Whether a replica may answer the same request soon. */
+function isPassing(error: unknown): boolean {
+  return isLoss(error) || PASSING.has((error as CassioError).code)
+}
+
+/**
+ * The error of a scan that has too few replicas. It names a lasting failure, such as a damaged
+ * block, only if the other replicas cannot suffice, because clients do not try again after it.
+ */
 function refusal(
   view: ClusterView,
   partition: number,
@@ -316,7 +333,10 @@ function refusal(
   required: number,
   failed: ReadonlyMap<number, unknown>,
 ): unknown {
-  const replicas = view.replicasOf(partition)
+  const all = view.replicasOf(partition)
+  const replicas = all.filter((member) => isPassing(failed.get(member)))
+  const broken = all.find((member) => !replicas.includes(member))
+  if (broken !== undefined && replicas.length < required) return failed.get(broken)
   // Lost connections are reported as CASSIO_UNAVAILABLE below. The client may then find another
   // coordinator that reaches the replicas.
   const refused = replicas.map((member) => failed.get(member)).find((error) => !isLoss(error))
@@ -324,6 +344,6 @@ function refusal(
   const causes = replicas
     .filter((member) => failed.has(member) || !view.isLive(member))
     .map((member) => downCause(view, member))
-  const message = `${live.length} of ${replicas.length} replicas of partition ${partition} are live, ${required} are required`
+  const message = `${live.length} of ${all.length} replicas of partition ${partition} are live, ${required} are required`
   return new CassioError('CASSIO_UNAVAILABLE', message, { required, received: 0, causes })
 }
