@@ -208,8 +208,11 @@ export class RespSession
 
   /** Requests in progress have their own time limits, so they are answered however late that is. */
   dismiss(): void {
+    const isSubscriber = this.subscriptions > 0
+    // Otherwise a slow reader would get messages for as long as it stays behind.
+    this.gateway.channels.forget(this)
     // A request that is still arriving will be refused, which ends the connection, too.
-    if (!this.assembling) this.onEnd()
+    if (isSubscriber || !this.assembling) this.onEnd()
   }
 
   /** The error for new and waiting requests of a plain connection while TLS is required. */

@@ -129,6 +129,24 @@ describe('tls: becomes required', () => {
       expect(client.closed).toBe(true)
     }, ONE))
 
+  test('tls: Redis subscribers that read or send slowly: they get no more messages', () =>
+    withAccess(
+      async (world, cluster) => {
+        const [reader, sender] = [await redis(cluster), await redis(cluster)]
+        for (const each of [reader, sender]) await cluster.run(each.ask('SUBSCRIBE', 'news'))
+        reader.pause()
+        sender.write('*1\r\n')
+        const publish = async (message: string) =>
+          cluster.run((await redis(cluster)).ask('PUBLISH', 'news', message))
+        for (let i = 0; i < 3; i += 1) expect(await publish('x'.repeat(1_000_000))).toBe(2)
+        await requireTls(world)
+        await world.edit(OPTIONAL)
+        expect(await publish('late')).toBe(0)
+        expect(sender.closed).toBe(true)
+      },
+      { ...ONE, node: { outputPauseBytes: 64 * 1024 } },
+    ))
+
   test('tls: optional again immediately: an idle Redis connection goes on working', () =>
     withAccess(async (world, cluster) => {
       const client = await redis(cluster)
