@@ -105,7 +105,11 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder {
 
   /** Whether an answer of this size may wait for the client to read it. */
   hasBudgetFor(bytes: number): boolean {
-    return this.share.admits(this.outputBytes + bytes, this.outputBytes)
+    if (this.share.admits(this.outputBytes + bytes, this.outputBytes)) return true
+    // The value must be read again, which takes as much of the same memory. With space for only one
+    // of the two, each read would make its own answer wait, and its end would start the next read.
+    this.share.awaitedBytes += bytes
+    return false
   }
 
   /** Resolves when there may be memory for an answer again, or when the connection has closed. */

@@ -67,18 +67,22 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
     async run(exchange, { consistency = 'QUORUM', timeout, json }) {
       const key = keyIn(exchange)
       const deadlineMs = services.deadlineMs(timeout)
-      for (;;) {
+      // This is a function of its own, because a waiting function keeps all its variables. So the
+      // value is not kept in memory, and is read again when there is space for it.
+      const sendIfItFits = async () => {
         const found =
           consistency === SERIAL
             ? await keyspace.readLatest(key, deadlineMs)
             : await keyspace.read(key, ConsistencyLevel[consistency], deadlineMs)
         if (found === undefined) throw new HttpProblem(404, 'the key has no value')
-        if (exchange.session.hasBudgetFor(found.bytes.length)) {
-          sendValue(exchange, found, jsonForm(json))
-          return
-        }
-        // The value is not kept in memory. It is read again when there is space for it.
-        await exchange.session.untilBudgetFrees()
+        const { session } = exchange
+        // The wait begins now, since memory may become free before the caller goes on.
+        if (!session.hasBudgetFor(found.bytes.length)) return { freed: session.untilBudgetFrees() }
+        sendValue(exchange, found, jsonForm(json))
+        return undefined
+      }
+      for (let wait = await sendIfItFits(); wait !== undefined; wait = await sendIfItFits()) {
+        await wait.freed
         if (exchange.isOver) return
         exchange.checkAgain()
       }
