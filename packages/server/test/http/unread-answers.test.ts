@@ -1,6 +1,8 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import { HttpSession } from '../../src/http/exchange/http-session'
 import { Keyspace } from '../../src/keyspace/keyspace'
+import { OutputBudget, OutputShare } from '../../src/transport/output-budget'
 import { withCluster } from '../node/support'
 import { WireClient } from '../node/wire-client'
 import { ask } from './http-client'
@@ -43,4 +45,20 @@ test('http: answers wait for memory: no value is kept, or read over and over', a
   } finally {
     Keyspace.prototype.read = read
   }
+})
+
+test('http: memory becomes free within the call that is refused: the answer goes on', async () => {
+  const timers = { after: () => ({ cancel() {} }), soon() {} }
+  const outputBudget = new OutputBudget(MIB, timers)
+  const connection = { bufferedBytes: 0, sentBytes: 0 }
+  // Its client has read everything, which it notices only when it is asked to trim.
+  const holder = { connection, trim: () => other.trim(0), goOn() {}, onStalled() {} }
+  const other: OutputShare = new OutputShare(outputBudget, holder, MIB)
+  expect(other.admits(MIB, 0)).toBe(true)
+  const owner = { timers, outputBudget, outputPauseBytes: MIB, requestMs: 1_000 }
+  const stream = { requests: 1 }
+  const session = new HttpSession(connection as never, stream as never, owner as never, () => true)
+  expect(session.hasBudgetFor(MIB / 4)).toBe(false)
+  expect(await Promise.race([session.untilBudgetFrees(), 'waits'])).toBeUndefined()
+  expect(session.hasBudgetFor(MIB / 4)).toBe(true)
 })

@@ -40,6 +40,8 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder {
   private idleFromMs = 0
   private readonly share: OutputShare
   private waiting: (() => void)[] = []
+  /** Whether `goOn` was called since `hasBudgetFor` began. That call itself may free memory. */
+  private isWoken = false
 
   /** @param askAdmission Returns whether the node accepts one more client. */
   constructor(
@@ -105,6 +107,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder {
 
   /** Whether an answer of this size may wait for the client to read it. */
   hasBudgetFor(bytes: number): boolean {
+    this.isWoken = false
     if (this.share.admits(this.outputBytes + bytes, this.outputBytes)) return true
     // The value must be read again, which takes as much of the same memory. With space for only one
     // of the two, each read would make its own answer wait, and its end would start the next read.
@@ -114,6 +117,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder {
 
   /** Resolves when there may be memory for an answer again, or when the connection has closed. */
   untilBudgetFrees(): Promise<void> {
+    if (this.isWoken) return Promise.resolve()
     return new Promise((resolve) => {
       this.waiting.push(resolve)
     })
@@ -243,6 +247,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder {
   }
 
   goOn(): void {
+    this.isWoken = true
     const { waiting } = this
     this.waiting = []
     for (const wake of waiting) wake()

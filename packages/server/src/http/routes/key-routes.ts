@@ -75,14 +75,12 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
             ? await keyspace.readLatest(key, deadlineMs)
             : await keyspace.read(key, ConsistencyLevel[consistency], deadlineMs)
         if (found === undefined) throw new HttpProblem(404, 'the key has no value')
-        const { session } = exchange
-        // The wait begins now, since memory may become free before the caller goes on.
-        if (!session.hasBudgetFor(found.bytes.length)) return { freed: session.untilBudgetFrees() }
+        if (!exchange.session.hasBudgetFor(found.bytes.length)) return false
         sendValue(exchange, found, jsonForm(json))
-        return undefined
+        return true
       }
-      for (let wait = await sendIfItFits(); wait !== undefined; wait = await sendIfItFits()) {
-        await wait.freed
+      while (!(await sendIfItFits())) {
+        await exchange.session.untilBudgetFrees()
         if (exchange.isOver) return
         exchange.checkAgain()
       }
