@@ -1,7 +1,6 @@
 import { type Random, sleep, type Timers } from '@cassiopeia/env'
 import {
   CassioError,
-  CELL_STAMP_AT,
   isLocked,
   type KeyLock,
   keyHash,
@@ -270,10 +269,13 @@ export class SerialCoordinator {
    * was promised ahead of time. Undefined if another write has probably come since: after the
    * refusal, a repeat with so early a name might not find out whether it was done.
    */
-  private earlierMoment(key: Buffer, hash: number, { cell, next }: LastCell): Moment | undefined {
+  private earlierMoment(key: Buffer, hash: number, { next }: LastCell): Moment | undefined {
     const isRecent = this.parts.wallMs() - stampMs(next, 0) <= BACKDATED_MS_MAX
     if (!isRecent || this.parts.isPromised?.(key, hash, next) !== true) return undefined
-    return momentOf(stampText(cell, CELL_STAMP_AT))
+    // The latest moment before the ballot's. With that of the last cell, a repeat would give up as
+    // soon as the record has dropped one operation of the last round.
+    const moment = momentOf(stampText(next, 0))
+    return (BigInt(`0x${moment}`) - 1n).toString(16).padStart(moment.length, '0')
   }
 
   /**

@@ -2,6 +2,7 @@ import {
   type CassioError,
   CELL_STAMP_AT,
   cellBytes,
+  NEVER,
   ReplicaQuorum,
   STAMP_BYTES,
   stampText,
@@ -9,7 +10,7 @@ import {
   writeCell,
   writeStamp,
 } from '@cassiopeia/protocol'
-import type { Standing, Task } from '../../src/paxos/advance'
+import { advance, REMEMBERED_MAX, type Standing, type Task } from '../../src/paxos/advance'
 import type { Electorate } from '../../src/paxos/round'
 import { SerialCoordinator } from '../../src/paxos/serial-coordinator'
 import type { Acceptor, SerialAccept, SerialAccepted } from '../../src/paxos/serial-peer'
@@ -42,6 +43,10 @@ function coordinatorOf(quick: readonly number[]) {
       rounds > 1 || quick.includes(replica) ? {} : { above: stampAt(2_000) },
     look: async () => ({}),
   })
+  return coordinatorWith(peerOf)
+}
+
+function coordinatorWith(peerOf: (replica: number) => Acceptor): SerialCoordinator {
   const electorate: Electorate = {
     ...{ epoch: 1, version: 1, partition: 0 },
     replicas: [0, 1, 2].map((replica) => ({ name: `r${replica}`, peer: peerOf(replica) })),
@@ -50,6 +55,7 @@ function coordinatorOf(quick: readonly number[]) {
   let nowMs = 1_500
   return new SerialCoordinator({
     electorate: () => electorate,
+    isPromised: () => true,
     stamper: {
       stamp: (target: Buffer, at: number) => {
         stampAt(nowMs).copy(target, at)
@@ -101,4 +107,30 @@ describe('an atomic operation that a plain write comes before', () => {
     )
     expect([error.code, error.applied]).toEqual(['CASSIO_TIMEOUT', 'unknown'])
   })
+})
+
+test('promised ballot: a full record, and one operation of another node: the outcome is known', async () => {
+  const cells: (Buffer | undefined)[] = []
+  const coordinator = coordinatorWith((replica) => ({
+    prepare: async () => ({ fenceMs: 0, ...(cells[replica] && { cell: cells[replica] }) }),
+    accept: async ({ cell }) => {
+      const own = cells[replica]?.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
+      if (own !== undefined && stampText(own, 0) > stampText(cell, CELL_STAMP_AT)) {
+        return { above: own }
+      }
+      cells[replica] = cell
+      return {}
+    },
+    look: async () => ({}),
+  }))
+  const namedAt = (ms: number): Task => {
+    const tokens = [stampText(stampAt(ms), 0)]
+    return { ...append, tokens, isNamed: false, isNamedHere: true, results: new Map() }
+  }
+  const run = (ms: number) => coordinator.run(KEY, 0, { ...namedAt(ms), comesBack: true }, 5_000)
+  // This round has the ballot 1500, and has the ballot 2500 promised.
+  await Promise.all(Array.from({ length: REMEMBERED_MAX }, (_, ms) => run(ms)))
+  const { cell } = advance(KEY, cells[1], NEVER, stampAt(2_600), [namedAt(2_550)], 2_000)
+  cells.fill(cell, 1)
+  await expect(run(2_700)).resolves.toBe(' word'.repeat(REMEMBERED_MAX + 2))
 })
