@@ -2,6 +2,7 @@ import {
   CassioError,
   CELL_STAMP_AT,
   CellFlag,
+  type ConsistencyCode,
   cellBytes,
   cellExpiryMs,
   cellKey,
@@ -25,7 +26,7 @@ import type { Requester } from './operation'
 
 export type SerialWrites = Pick<
   SerialService,
-  'run' | 'runUnlessIdle' | 'read' | 'hasEarlierMember' | 'isContended'
+  'run' | 'runUnlessIdle' | 'read' | 'reach' | 'hasEarlierMember' | 'isContended'
 >
 
 /** @param key A copy that is not changed any more. */
@@ -54,6 +55,7 @@ export function readAsSerial(
  * them, the write is not done again. Or else the name of a write that another node may have done
  * under an unknown stamp.
  * @param required How many replicas the write's level requires, for the answer.
+ * @param level It may require more replicas than the majority that decides.
  */
 export function writeAsSerial(
   serial: SerialWrites,
@@ -63,6 +65,7 @@ export function writeAsSerial(
   token: number,
   deadlineMs: number,
   required: number,
+  level: ConsistencyCode,
 ): void {
   const act = (_standing: Standing, stamp: StampText) => effectOf(cell, stamp)
   // An earlier attempt as a plain write may have reached a replica, hence `isRepeat`. Competing
@@ -70,7 +73,14 @@ export function writeAsSerial(
   // forgotten: `mayRepeat`.
   const named = typeof tried === 'string' ? { tokens: [tried] } : { tokens: tried, mayRepeat: true }
   const terms = { ...named, isRepeat: true, isPlain: true }
-  serial.run(Buffer.from(cellKey(cell, 0)), act, deadlineMs, terms).then(
+  const key = Buffer.from(cellKey(cell, 0))
+  const write = async () => {
+    const result = await serial.run(key, act, deadlineMs, terms)
+    if (await serial.reach(key, level, deadlineMs)) return result
+    const message = `a majority has the write, but fewer than ${required} replicas have confirmed it`
+    throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
+  }
+  write().then(
     (result) => {
       const { stamp } = (result ?? {}) as Partial<SerialAnswer>
       const stamps = stamp === undefined ? undefined : Buffer.from(stamp, 'hex')
@@ -95,7 +105,6 @@ function plainCellOf(key: Buffer, { value, changed }: Standing): Buffer | undefi
   return cell
 }
 
-/** Returns the effect of a plain write, for a SERIAL operation. */
 /** A plain write discards the key's fence, also when it is completed as an atomic operation. */
 function effectOf(cell: Buffer, stamp: StampText): Effect {
   const result: SerialAnswer = { applied: true, stamp }

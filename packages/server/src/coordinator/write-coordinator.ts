@@ -416,14 +416,14 @@ export class WriteCoordinator implements WriteSink {
 
   /** @param name The write's name, if an earlier attempt was sent under an unknown stamp. */
   private finishAsSerial(write: WriteOperation, name?: StampText): void {
-    const { token, cell, cellAt, stampAt, deadlineMs, required } = write
+    const { token, cell, cellAt, stampAt, deadlineMs, required, level } = write
     const { serial, counters } = this.shared
     const requester = this.shared.timed(write, write.copyKey())
     counters.serialWrites += 1
     const tokens = name ?? [...write.earlierStamps, stampText(cell, stampAt)]
     const written = Buffer.from(cell.subarray(cellAt, cellAt + cellSize(cell, cellAt)))
     this.shared.end(write)
-    writeAsSerial(serial!, written, tokens, requester, token, deadlineMs, required)
+    writeAsSerial(serial!, written, tokens, requester, token, deadlineMs, required, level)
   }
 
   private restamp(write: WriteOperation): void {

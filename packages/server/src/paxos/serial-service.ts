@@ -2,9 +2,12 @@ import { type Ports, sleep, type Timer } from '@cassiopeia/env'
 import { partitionOf } from '@cassiopeia/placement'
 import {
   CassioError,
+  type ConsistencyCode,
+  ConsistencyLevel,
   checkSizes,
   type KeyLock,
   keyHash,
+  momentOf,
   type SerialAnswer,
   type SerialParams,
   STAMP_BYTES,
@@ -17,11 +20,12 @@ import type { Hints } from '../hints/hints'
 import type { LocalReplica } from '../replica/local-replica'
 import type { PromiseLog } from '../replica/promise-log'
 import type { OpenPromise } from '../replica/promises'
-import type { ClusterView } from '../topology/cluster-view'
+import { type ClusterView, quorumOf } from '../topology/cluster-view'
 import type { LoopTime } from '../transport/loop-time'
 import type { PeerCalls } from '../transport/peer-calls'
 import type { PeerLink } from '../transport/peer-link'
 import { type Effect, type Standing, standingOf, type Task } from './advance'
+import { awaitReplicas } from './await-replicas'
 import { ContendedKeys } from './contended-keys'
 import { electorateOf } from './electorate'
 import { KnownCells } from './known-cells'
@@ -108,6 +112,7 @@ export class SerialService {
   private timer: Timer | undefined
   private finishing = 0
   private passedOn = 0
+  private awaiting = 0
   /**
    * When this node last tried to finish the round of a promise. Rounds that cannot be finished must
    * not keep others waiting.
@@ -239,6 +244,33 @@ export class SerialService {
     return this.run(key, noting, deadlineMs, terms)
   }
 
+  /**
+   * Waits until the replicas that a level requires have all changes that are decided by now.
+   * @returns false if they do not have them in time.
+   */
+  async reach(key: Buffer, level: ConsistencyCode, deadlineMs: number): Promise<boolean> {
+    const partition = this.partitionOf(key)
+    const quorumAt = (each: ConsistencyCode) => quorumOf(this.view!.rowOf(partition), each)
+    const majority = quorumAt(ConsistencyLevel.QUORUM).present
+    if (quorumAt(level).present.required <= majority.required) return true
+    this.awaiting += 1
+    try {
+      // An operation's own stamp may be that of a refused round, and a newer cell may then lack the
+      // operation. The stamp of an empty operation is that of a decided cell.
+      const act = (_: Standing, stamp: StampText) => ({ result: momentOf(stamp) })
+      const moment = await this.run(key, act, deadlineMs, { mayRepeat: true }).catch(() => {})
+      if (typeof moment !== 'string') return false
+      return await awaitReplicas(key, moment, deadlineMs, {
+        electorate: () => ({ ...this.electorate(partition), quorum: quorumAt(level).joint }),
+        timers: this.parts.ports.timers,
+        time: this.parts.time,
+        isClosed: () => this.closed,
+      })
+    } finally {
+      this.awaiting -= 1
+    }
+  }
+
   /** Reads a key. If the replicas agree, this takes one request to each. @throws as `run`. */
   async read(key: Buffer, deadlineMs: number): Promise<Standing> {
     const agreed = await this.lookUp(key, deadlineMs)
@@ -252,7 +284,7 @@ export class SerialService {
    * cells that spare replicas have yet to get.
    */
   get inFlight(): number {
-    return this.coordinator.size + this.passedOn + this.spares.size
+    return this.coordinator.size + this.passedOn + this.awaiting + this.spares.size
   }
 
   /**

@@ -1,4 +1,10 @@
-import { type CassioError, cellBytes, ReplicaQuorum, writeCell } from '@cassiopeia/protocol'
+import {
+  type CassioError,
+  ConsistencyLevel,
+  cellBytes,
+  ReplicaQuorum,
+  writeCell,
+} from '@cassiopeia/protocol'
 import type { Requester } from '../../src/coordinator/operation'
 import { type SerialWrites, writeAsSerial } from '../../src/coordinator/plain-operations'
 import { SerialCoordinator } from '../../src/paxos/serial-coordinator'
@@ -26,7 +32,8 @@ test('a plain write that no majority decides on: it may have been applied by wha
   const error = await new Promise<CassioError>((resolve) => {
     const requester = { onFailed: (_: number, failure: CassioError) => resolve(failure) }
     const serial = { run } as unknown as SerialWrites
-    writeAsSerial(serial, cell, ['00'.repeat(16)], requester as unknown as Requester, 0, 100, 2)
+    const [tried, asker] = [['00'.repeat(16)], requester as unknown as Requester]
+    writeAsSerial(serial, cell, tried, asker, 0, 100, 2, ConsistencyLevel.QUORUM)
   })
   expect(error.applied).toBe('unknown')
 })
