@@ -1,4 +1,4 @@
-import { sleep, type Timers } from '@cassiopeia/env'
+import { backoffMs, sleep, type Timers, within } from '@cassiopeia/env'
 import { CassioError, CELL_STAMP_AT, type Moment, momentOf, stampText } from '@cassiopeia/protocol'
 import { ask, type Electorate } from './round'
 
@@ -31,18 +31,11 @@ export async function awaitReplicas(
 ): Promise<boolean> {
   const { timers, time } = parts
   const leftMs = () => deadlineMs - time.refresh()
-  for (let restMs = REST_MS_MIN; leftMs() > 0; restMs = Math.min(REST_MS_MAX, restMs * 2)) {
+  for (let looks = 0; leftMs() > 0; looks += 1) {
     if (parts.isClosed()) return false
-    const isHeld = await new Promise<boolean>((resolve) => {
-      const timer = timers.after(Math.max(0, leftMs()), () => resolve(false))
-      void haveEnough(key, moment, parts)
-        .catch(() => false)
-        .then((enough) => {
-          timer.cancel()
-          resolve(enough)
-        })
-    })
-    if (isHeld) return true
+    const look = haveEnough(key, moment, parts).catch(() => false)
+    if (await within(timers, Math.max(0, leftMs()), look)) return true
+    const restMs = backoffMs(looks, REST_MS_MIN, REST_MS_MAX)
     await sleep(timers, Math.max(0, Math.min(restMs, leftMs())))
   }
   return false
