@@ -47,7 +47,7 @@ export class NodeLiveness {
     )
   }
 
-  /** For how long too few replicas have been live; 0 if enough are live. */
+  /** The milliseconds since enough replicas were last live; 0 if they are now. */
   private silenceOf(replicas: readonly number[], isEnough: (live: number) => boolean): number {
     const liveSince = (silenceMs: number) =>
       replicaBits(replicas, (seat) => this.silences[seat]! <= silenceMs)

@@ -4,8 +4,8 @@ import { allRows } from '../topology/map-change'
 
 export interface HoldingsOptions {
   /**
-   * Members that count as the holder of a partition while it is still being copied to them, instead
-   * of the member that leaves it.
+   * If a partition is being copied to one of these members, that member counts as its holder, and
+   * the leaving one does not.
    */
   readonly staying?: ReadonlySet<string>
   /**

@@ -61,8 +61,8 @@ export class KeyQueue {
 
   /**
    * Takes only operations that were named up to the ballot's moment. The others need a later
-   * ballot: a repeat finds out by its name whether the key's record may have dropped the operation,
-   * so an operation must not take effect at a moment before its name.
+   * ballot, because an operation must not take effect before the time in its name. A repeat uses
+   * that time to find out whether the key's record may have dropped the operation.
    *
    * A ballot that was promised ahead of time is older than the operations that arrive afterwards.
    * An operation that this node has named gets an earlier name then. That is safe as long as it

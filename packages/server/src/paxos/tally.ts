@@ -2,7 +2,7 @@ import type { ReplicaQuorum } from '@cassiopeia/protocol'
 
 /** Counts the replicas that agree. */
 export class Tally {
-  /** As bits. */
+  /** One bit for each replica that has agreed. */
   agreed = 0
   private lost = 0
 

@@ -162,8 +162,7 @@ export class ChangeJournal {
     const isOfFile = key.subarray(0, FILE_KEY_PREFIX.length).equals(FILE_KEY_PREFIX)
     for (const length of this.prefixLengths) {
       if (length > key.length) break
-      // As in scans, the keys of files are reported only if the prefix selects nothing but such
-      // keys.
+      // As in scans, the keys of files are hidden unless the prefix asks for them alone.
       if (isOfFile && length < FILE_KEY_PREFIX.length) continue
       const recorders = this.byPrefix.get(name.slice(0, length))
       if (recorders !== undefined) found.push(...recorders)

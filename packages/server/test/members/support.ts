@@ -69,8 +69,8 @@ export function joined(map: ClusterMap, ...newcomers: readonly ClusterMember[]):
 }
 
 /**
- * As a rebalancer does: takes rows one stage further towards where they are to be, all or a part of them. When
- * none is left, who was drained leaves, and the change has ended.
+ * Advances all moving rows, or some of them, by one stage, like the rebalancer. When no row is left
+ * to move, drained members leave and the change ends.
  */
 export function advance(map: ClusterMap, random?: KeyedRandom): ClusterMap {
   const goal = new GoalRows(map.placement, map.replicationFactor, map.seats)

@@ -109,8 +109,8 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder {
   hasBudgetFor(bytes: number): boolean {
     this.isWoken = false
     if (this.share.admits(this.outputBytes + bytes, this.outputBytes)) return true
-    // The value must be read again, which takes as much of the same memory. With space for only one
-    // of the two, each read would make its own answer wait, and its end would start the next read.
+    // Wait for twice the size: the value is read again, and the read uses the same budget as the
+    // answer. With less, the read would block its own answer, and be repeated in a loop.
     this.share.awaitedBytes += bytes
     return false
   }
