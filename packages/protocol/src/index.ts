@@ -218,6 +218,7 @@ export {
   rightsOf,
   secretName,
 } from './http-token'
+export { invariant, onBrokenInvariant } from './invariant'
 export { exactNumber, InexactNumberError, readJson, writeJson } from './json-text'
 export { keyHash } from './key-hash'
 export { isWithin, type KeySpan, spanOf } from './key-span'

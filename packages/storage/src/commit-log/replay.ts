@@ -1,6 +1,5 @@
 import type { Disk, DiskFile, Logger } from '@cassiopeia/env'
-import { CassioError, cellFault } from '@cassiopeia/protocol'
-import { invariant } from '../invariant'
+import { CassioError, cellFault, invariant } from '@cassiopeia/protocol'
 import { removeIfThere } from '../remove-if-there'
 import { isDiskFull, syncDirectory, syncFile } from '../sync-file'
 import {

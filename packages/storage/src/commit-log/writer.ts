@@ -1,6 +1,6 @@
 import type { Clock, Disk, Timer, Timers } from '@cassiopeia/env'
+import { invariant } from '@cassiopeia/protocol'
 import { InlineWrites } from '../inline-writes'
-import { invariant } from '../invariant'
 import type { SyncMode } from '../options'
 import { removeIfThere } from '../remove-if-there'
 import { isDiskFull } from '../sync-file'

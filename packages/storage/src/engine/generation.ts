@@ -1,4 +1,4 @@
-import { invariant } from '../invariant'
+import { invariant } from '@cassiopeia/protocol'
 import { Arena } from '../memtable/arena'
 import type { ChunkPool } from '../memtable/chunk-pool'
 import { Memtable } from '../memtable/memtable'

@@ -1,5 +1,4 @@
-import { CELL_STAMP_AT, cellSize, compareStamps, reconcile } from '@cassiopeia/protocol'
-import { invariant } from '../invariant'
+import { CELL_STAMP_AT, cellSize, compareStamps, invariant, reconcile } from '@cassiopeia/protocol'
 import type { TableDamage } from '../jobs/job'
 import { Find, type LoadWaiter, type Table } from '../table/table'
 import { isReference, locationOf } from '../values/reference'

@@ -1,5 +1,4 @@
-import { compareStamps, stampMs } from '@cassiopeia/protocol'
-import { invariant } from '../invariant'
+import { compareStamps, invariant, stampMs } from '@cassiopeia/protocol'
 import type { ManifestTable } from '../manifest/format'
 import { compareBytes } from '../memtable/key-bytes'
 import type { PartitionSet } from '../table/partition-set'

@@ -1,7 +1,6 @@
-import { CassioError, cellFault, cellSize } from '@cassiopeia/protocol'
+import { CassioError, cellFault, cellSize, invariant } from '@cassiopeia/protocol'
 import type { LogWriter } from '../commit-log/writer'
 import type { DigestRequest, PartitionDigest } from '../digest/digest'
-import { invariant } from '../invariant'
 import type { VerifyResult } from '../jobs/job'
 import { PREFETCH_MAX } from '../memtable/memtable'
 import type { CellStore, ReadSink, StoreStats, WriteSink } from '../store'

@@ -1,6 +1,6 @@
 import type { Clock } from '@cassiopeia/env'
 import type { CassioError } from '@cassiopeia/protocol'
-import { invariant } from '../invariant'
+import { invariant } from '@cassiopeia/protocol'
 import type { ReadSink } from '../store'
 import { isLive } from './live-value'
 

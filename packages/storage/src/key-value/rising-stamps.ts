@@ -1,11 +1,11 @@
 import {
   CELL_STAMP_AT,
+  invariant,
   STAMP_COUNTER_MAX,
   STAMP_MS_MAX,
   stampCounter,
   stampMs,
 } from '@cassiopeia/protocol'
-import { invariant } from '../invariant'
 
 const HIGH_WORD = 2 ** 32
 

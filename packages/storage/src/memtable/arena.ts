@@ -1,5 +1,4 @@
-import { copyBytes } from '@cassiopeia/protocol'
-import { invariant } from '../invariant'
+import { copyBytes, invariant } from '@cassiopeia/protocol'
 import { ChunkPool } from './chunk-pool'
 
 /** Chunks double from the first size to the second, so that an idle store uses little memory. */

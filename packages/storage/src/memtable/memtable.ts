@@ -4,12 +4,12 @@ import {
   cellKeyLength,
   cellSize,
   compareStamps,
+  invariant,
   isTombstone,
   reconcile,
   STAMP_BYTES,
   stampMs,
 } from '@cassiopeia/protocol'
-import { invariant } from '../invariant'
 import type { Arena } from './arena'
 import { ChunkPool } from './chunk-pool'
 import { sameBytes } from './key-bytes'

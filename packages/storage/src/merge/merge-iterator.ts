@@ -1,5 +1,4 @@
-import { reconcile } from '@cassiopeia/protocol'
-import { invariant } from '../invariant'
+import { invariant, reconcile } from '@cassiopeia/protocol'
 import type { Position } from '../table/position'
 import type { CellCursor } from './cell-cursor'
 import { compareCellKeys } from './compare-cells'

@@ -1,4 +1,4 @@
-import { invariant } from '../invariant'
+import { invariant } from '@cassiopeia/protocol'
 import { ScratchPool } from './scratch-pool'
 
 /** The piece number of a table's index with its filter or locator. Blocks are numbered from 0. */

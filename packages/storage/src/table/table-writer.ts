@@ -9,11 +9,11 @@ import {
   cellKeyLength,
   compareStamps,
   deflateBlock,
+  invariant,
   STAMP_BYTES,
   STAMP_MS_MAX,
   stampMs,
 } from '@cassiopeia/protocol'
-import { invariant } from '../invariant'
 import { syncFile } from '../sync-file'
 import { isReference, locationOf } from '../values/reference'
 import type { ValueFileId } from '../values/value-file-id'

@@ -1,5 +1,5 @@
 import type { Disk, DiskFile } from '@cassiopeia/env'
-import { invariant } from '../invariant'
+import { invariant } from '@cassiopeia/protocol'
 import type { TableDamage } from '../jobs/job'
 import { blockTag, findCell, findInBlock } from './block'
 import { type BlockCache, type CacheOwner, META_PIECE } from './block-cache'
