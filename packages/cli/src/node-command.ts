@@ -68,6 +68,7 @@ const REPEATABLE: readonly string[] = Object.freeze([
   'secret-file-also',
   'audit-prefixes',
   'tls-names',
+  'shortcuts-off',
 ])
 
 /** Flags of the command itself that are not settings. */

@@ -4,6 +4,7 @@ import type { Logger } from './logger'
 import type { Network } from './network'
 import type { Random } from './random'
 import type { Timers } from './timers'
+import type { Tuning } from './tuning'
 import type { Usage } from './usage'
 import type { Workers } from './workers'
 
@@ -31,6 +32,8 @@ export interface Ports {
    * it; absent means never.
    */
   readonly buggify?: (site: string) => boolean
+  /** Changes thresholds and switches shortcuts off. Read it with `tuningOf`. */
+  readonly tuning?: Tuning | undefined
   /**
    * Calls `listener` when virtual time has stopped, so that nothing that the client waits for will
    * happen. The error says how to let time pass. Only clients of a simulated cluster have it.

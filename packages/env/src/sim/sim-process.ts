@@ -13,6 +13,7 @@ import { type LogLine, LogRing, SimLogger } from './sim-logger'
 import { SimNetwork, type SimNetworkFabric } from './sim-network'
 import { SimTimers } from './sim-timers'
 import { SimTls } from './sim-tls'
+import type { SimTuning } from './sim-tuning'
 
 /** Programs in the simulated world are a year old when it begins. */
 const YEAR_MS = 365 * 24 * 3_600_000
@@ -41,6 +42,7 @@ export interface ProcessWorld {
   readonly scheduler: Scheduler
   readonly fabric: SimNetworkFabric
   readonly buggify: Buggify
+  readonly tuning: SimTuning
 }
 
 /**
@@ -174,7 +176,7 @@ export class SimProcess {
 
   private newPorts(): Ports {
     const { incarnation } = this
-    const { seed, scheduler, fabric, epochMs, buggify } = this.world
+    const { seed, scheduler, fabric, epochMs, buggify, tuning } = this.world
     const random = new KeyedRandom(seed, 'random', incarnation.name)
     const turns = new KeyedRandom(seed, 'turns', incarnation.name)
     // The origin of a monotonic clock is arbitrary, and differs after each start.
@@ -196,6 +198,7 @@ export class SimProcess {
       workers: new InlineWorkers({ disk: this.simDisk, clock: this.clock, timers }),
       logger: new SimLogger(this.log, () => scheduler.nowMs),
       buggify: (site) => buggify.fires(site, this.name),
+      tuning: tuning.of(this.name),
       usage: SIM_USAGE,
     }
   }

@@ -18,6 +18,7 @@ import { Scheduler, type TraceEvent } from './scheduler'
 import { SimNetworkFabric } from './sim-network'
 import { SimProcess, type SimProcessOptions } from './sim-process'
 import type { TlsFault } from './sim-tls'
+import { SimTuning, type TuningChoice } from './sim-tuning'
 
 export interface SimulationOptions {
   readonly seed: Seed
@@ -34,6 +35,8 @@ export interface SimulationOptions {
    * 'immediate' uses only documented functions of Node, at about half the speed. Default 'auto'.
    */
   readonly drain?: 'auto' | 'immediate'
+  /** The thresholds and shortcuts of all processes. Default: as in production. */
+  readonly tuning?: TuningChoice | undefined
   /** Called for each event, to compare two runs. */
   readonly trace?: (event: TraceEvent) => void
 }
@@ -47,6 +50,8 @@ export class Simulation {
   readonly seed: Seed
   /** The port `buggify` of all processes. It returns false until enabled. */
   readonly buggify: Buggify
+  /** The port `tuning` of all processes. */
+  readonly tuning: SimTuning
   private readonly scheduler: Scheduler
   private readonly driver: Driver
   private readonly fabric: SimNetworkFabric
@@ -56,6 +61,7 @@ export class Simulation {
   constructor(options: SimulationOptions) {
     this.seed = options.seed
     this.buggify = new Buggify(options.seed)
+    this.tuning = new SimTuning(options.seed, options.tuning ?? {})
     this.epochMs = options.epochMs ?? Date.UTC(2025, 0, 1)
     this.scheduler = new Scheduler(options.seed, options.trace)
     this.fabric = new SimNetworkFabric(
@@ -95,8 +101,8 @@ export class Simulation {
    */
   process(name: string, options?: SimProcessOptions): SimProcess {
     if (this.byName.has(name)) throw new Error(`process ${name} already exists`)
-    const { seed, epochMs, scheduler, fabric, buggify } = this
-    const world = { seed, epochMs, scheduler, fabric, buggify }
+    const { seed, epochMs, scheduler, fabric, buggify, tuning } = this
+    const world = { seed, epochMs, scheduler, fabric, buggify, tuning }
     const made = new SimProcess(world, name, options)
     this.byName.set(name, made)
     return made

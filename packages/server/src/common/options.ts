@@ -12,6 +12,7 @@ import {
   wrongOptions,
 } from '@cassiopeia/protocol'
 import type { Compression, SyncMode } from '@cassiopeia/storage'
+import { SHORTCUTS } from './shortcuts'
 import { tlsViolations } from './tls-options'
 
 /** How to run one node. It needs `dataDirectory`, and one of `members`, `join` and `found`. */
@@ -64,6 +65,8 @@ export interface NodeOptions {
   readonly auditLog?: string | undefined
   /** Reads and writes of keys with these prefixes go to the audit log, too. */
   readonly auditPrefixes?: readonly string[] | undefined
+  /** Shortcuts that the node does not use, by their names in docs/ARCHITECTURE.md. */
+  readonly shortcutsOff?: readonly string[] | undefined
   /**
    * Whether connections are encrypted: see docs/TLS.md. 'auto', 'off', 'optional', 'required';
    * default 'auto', which is 'optional' with a secret or `tlsCert`, and otherwise 'off'.
@@ -547,6 +550,11 @@ export const NODE_OPTIONS: OptionTable<NodeOptions> = Object.freeze({
     600_000,
     'Longest pause before a peer is dialled again, in milliseconds.',
   ),
+  shortcutsOff: {
+    type: 'texts',
+    optional: true,
+    doc: 'Shortcuts that the node does not use: to measure one, or to avoid a bug in it.',
+  },
   ports: {
     type: 'object',
     optional: true,
@@ -594,6 +602,7 @@ export function parseNodeOptions(options: NodeOptions): NodeSettings {
     join: join.map(normal),
     secretsAlso: parsed.secretsAlso ?? [],
     auditPrefixes: parsed.auditPrefixes ?? [],
+    shortcutsOff: parsed.shortcutsOff ?? [],
     answerBytesMax:
       parsed.answerBytesMax || Math.max(parsed.memoryBytesMax / 2, ANSWER_BYTES_LEAST),
     // The default is for clusters that are large enough for it.
@@ -675,6 +684,10 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
   }
   if (parsed.secret === undefined && parsed.secretsAlso !== undefined) {
     violations.push('secretsAlso needs a secret')
+  }
+  for (const name of parsed.shortcutsOff ?? []) {
+    if (SHORTCUTS.some((each) => each === name)) continue
+    violations.push(`shortcutsOff: there is no shortcut '${name}', only ${SHORTCUTS.join(', ')}`)
   }
   if (parsed.auditLog === undefined && parsed.auditPrefixes !== undefined) {
     violations.push('auditPrefixes needs auditLog, the file to write to')

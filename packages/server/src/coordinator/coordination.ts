@@ -35,6 +35,7 @@ export interface CoordinationOptions {
 
 export interface CoordinationPorts {
   readonly buggify: Ports['buggify']
+  readonly tuning?: Ports['tuning']
   readonly clock: Clock
   readonly timers: Timers
   readonly random: Random

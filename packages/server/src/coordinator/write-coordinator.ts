@@ -22,6 +22,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { WriteSink } from '@cassiopeia/storage'
 import { type MemoryPage, MemoryPages } from '../common/memory-pages'
+import { usesShortcut } from '../common/shortcuts'
 import { writtenOutcome } from '../replica/local-replica'
 import { sendWriteOperation } from '../replica/replica-channel'
 import { writeRefusal } from '../replica/store-refusals'
@@ -66,8 +67,10 @@ export class WriteCoordinator implements WriteSink {
 
   private readonly fence = Buffer.alloc(STAMP_BYTES)
   private readonly pages = new MemoryPages()
+  private readonly usesSingleReplica: boolean
 
   constructor(private readonly shared: Coordination) {
+    this.usesSingleReplica = usesShortcut(shared.ports, 'coordinator.single-replica')
     this.singleReplica = new SingleReplicaWrites(shared, {
       onRefused: (write, outcome, newest, newestAt) => {
         const operation = this.takeOver(write)
@@ -127,7 +130,12 @@ export class WriteCoordinator implements WriteSink {
     }
     const view = shared.view!
     const { required } = quorumOf(view.rowOf(partition), level).present
-    if (required === 1 && !keepsStamp(cell, at) && view.isSole(partition)) {
+    if (
+      required === 1 &&
+      this.usesSingleReplica &&
+      !keepsStamp(cell, at) &&
+      view.isSole(partition)
+    ) {
       // There is nothing to coordinate.
       if (shared.stamper.stamp(cell, at + CELL_STAMP_AT, shared.ports.time.wallMs)) {
         shared.counters.writes += 1

@@ -7,6 +7,7 @@ import { ClockWatch } from '../clock/clock-watch'
 import { Stamper } from '../clock/stamper'
 import { Counters } from '../common/counters'
 import { DEFAULT_PORT, type NodeSettings, withOwnAddress } from '../common/options'
+import { withoutShortcuts } from '../common/shortcuts'
 import { HintCarrier } from '../hints/hint-carrier'
 import { openHints } from '../hints/hint-service'
 import type { Hints } from '../hints/hints'
@@ -66,7 +67,7 @@ export async function openNodeParts(
   given: NodeSettings,
   onFatal: (error: CassioError) => void,
 ): Promise<NodeParts> {
-  const ports = given.ports ?? nodePorts()
+  const ports = withoutShortcuts(given.ports ?? nodePorts(), given.shortcutsOff)
   const space = spaceIn(given.secret ?? '')
   if (space !== undefined) {
     ports.logger.warn(`the secret ${space}, which is a part of it`, {

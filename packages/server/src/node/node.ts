@@ -136,9 +136,9 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.formed.catch(() => {})
     const transport = transportPorts(ports, time, settings.answerBytesMax, parts.tls)
     this.repeatedLines = transport.repeatedLines
-    const { logger, buggify } = ports
+    const { logger, buggify, tuning } = ports
     const { repeatedLines } = transport
-    const inner = { clock, timers, random, logger, repeatedLines, time, buggify }
+    const inner = { clock, timers, random, logger, repeatedLines, time, buggify, tuning }
     this.counters = parts.counters
     const { local, calls, serial } = parts
     this.coordinator = new Coordinator(store, local, stamper, this.counters, settings, inner)

@@ -1,4 +1,4 @@
-import { type Ports, type SimProcess, Simulation } from '@cassiopeia/env'
+import { type Ports, type SimProcess, Simulation, type SimulationOptions } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import type { NodeOptions } from '../common/options'
 import type { Node } from '../node/node'
@@ -30,9 +30,9 @@ export class SimulatedCluster {
   private constructor(
     count: number,
     private readonly options: Partial<NodeOptions>,
-    seed: number | string,
+    world: SimulationOptions,
   ) {
-    this.simulation = new Simulation({ seed })
+    this.simulation = new Simulation(world)
     // These names exist only in the simulation. So a client without its ports cannot reach a real
     // cluster.
     this.machines = Array.from({ length: count }, (_, index) => this.newMachine(index))
@@ -52,9 +52,9 @@ export class SimulatedCluster {
   static async start(
     count: number,
     options: Partial<NodeOptions>,
-    seed: number | string,
+    world: SimulationOptions,
   ): Promise<SimulatedCluster> {
-    const cluster = new SimulatedCluster(count, options, seed)
+    const cluster = new SimulatedCluster(count, options, world)
     await cluster.run(async () => {
       const nodes = await Promise.all(
         cluster.machines.map((machine, index) => cluster.startNode(index, machine.ports)),

@@ -1,3 +1,4 @@
+import type { TuningChoice } from '@cassiopeia/env'
 import type { NodeOptions } from '../common/options'
 import { LoopbackCluster } from './loopback-cluster'
 import { SimulatedCluster } from './simulated-cluster'
@@ -16,6 +17,8 @@ export interface SimulatedClusterOptions extends ClusterOptions {
   readonly simulated: true
   /** The same seed replays the same run. Default 1. */
   readonly seed?: number | string
+  /** 'drawn' lets the seed lower thresholds and switch shortcuts off. Default: as in production. */
+  readonly tuning?: TuningChoice | undefined
 }
 
 /**
@@ -41,6 +44,9 @@ export async function startCluster(
     throw new RangeError(`a test cluster has 1 to 100 nodes, not ${nodes}`)
   }
   return options.simulated === true
-    ? SimulatedCluster.start(nodes, options.node ?? {}, options.seed ?? 1)
+    ? SimulatedCluster.start(nodes, options.node ?? {}, {
+        seed: options.seed ?? 1,
+        tuning: options.tuning,
+      })
     : LoopbackCluster.start(nodes, options.node ?? {})
 }

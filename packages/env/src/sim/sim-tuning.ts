@@ -1,0 +1,61 @@
+import type { Tuning } from '../tuning'
+import { KeyedRandom, type Seed } from './keyed-random'
+
+/**
+ * 'drawn': the seed decides. Otherwise the values of some thresholds, and `false` for the shortcuts
+ * that are off.
+ */
+export type TuningChoice = 'drawn' | Readonly<Record<string, number | false>>
+
+/** The share of worlds in which a threshold is lowered, and of those, set to its minimum. */
+const LOWERED_SHARE = 0.5
+const MINIMUM_SHARE = 0.4
+/** The share of worlds in which a shortcut is off everywhere, and in which processes differ. */
+const OFF_SHARE = 0.25
+const MIXED_SHARE = 0.15
+
+/** The port `tuning` of all processes of a world. A draw depends only on seed and name. */
+export class SimTuning {
+  /** The thresholds that were changed and the shortcuts that were off somewhere, by name. */
+  readonly changed = new Map<string, number | false>()
+
+  constructor(
+    private readonly seed: Seed,
+    private readonly choice: TuningChoice,
+  ) {}
+
+  of(process: string): Tuning {
+    return {
+      threshold: (name, usual, min) => {
+        const value = this.threshold(name, usual, min)
+        if (value !== usual) this.changed.set(name, value)
+        return value
+      },
+      uses: (shortcut) => {
+        const isUsed = this.uses(shortcut, process)
+        if (!isUsed) this.changed.set(shortcut, false)
+        return isUsed
+      },
+    }
+  }
+
+  private threshold(name: string, usual: number, min: number): number {
+    if (this.choice !== 'drawn') {
+      const given = this.choice[name]
+      return typeof given === 'number' ? given : usual
+    }
+    const random = new KeyedRandom(this.seed, 'threshold', name)
+    if (!random.chance(LOWERED_SHARE)) return usual
+    if (random.chance(MINIMUM_SHARE)) return min
+    // Each order of magnitude is equally likely.
+    return min + Math.floor((usual - min + 1) ** random.unit()) - 1
+  }
+
+  private uses(shortcut: string, process: string): boolean {
+    if (this.choice !== 'drawn') return this.choice[shortcut] !== false
+    const draw = new KeyedRandom(this.seed, 'shortcut', shortcut).unit()
+    if (draw < OFF_SHARE) return false
+    if (draw >= OFF_SHARE + MIXED_SHARE) return true
+    return new KeyedRandom(this.seed, `shortcut:${shortcut}`, process).chance(0.5)
+  }
+}

@@ -1,0 +1,35 @@
+import { type Ports, type Tuning, tuningOf } from '@cassiopeia/env'
+
+/**
+ * The shortcuts of a node, which the option `shortcutsOff` switches off. docs/ARCHITECTURE.md says
+ * what each does and gains.
+ */
+export const SHORTCUTS = [
+  // Plain operations
+  'coordinator.single-replica',
+
+  // Atomic operations
+
+  // Transactions
+
+  // Redis clients
+
+  // Repair and moves
+] as const
+
+export type Shortcut = (typeof SHORTCUTS)[number]
+
+export function usesShortcut(ports: Pick<Ports, 'tuning'>, shortcut: Shortcut): boolean {
+  return tuningOf(ports).uses(shortcut)
+}
+
+/** Returns ports on which the named shortcuts are off. */
+export function withoutShortcuts(ports: Ports, names: readonly string[]): Ports {
+  if (names.length === 0) return ports
+  const given = tuningOf(ports)
+  const tuning: Tuning = {
+    threshold: (name, usual, min) => given.threshold(name, usual, min),
+    uses: (shortcut) => !names.includes(shortcut) && given.uses(shortcut),
+  }
+  return { ...ports, tuning }
+}
