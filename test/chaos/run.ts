@@ -79,6 +79,7 @@ class ChaosRun {
       finalNodes: [],
       peaks: [],
       deaths: 0,
+      calls: [],
       incidents: [],
       epochMs: Date.now(),
     }
@@ -270,6 +271,7 @@ class ChaosRun {
       events: 0,
       counters: {},
       buggified: {},
+      tuning: {},
       logs: [],
     })
     const all = [JSON.stringify({ type: 'chaos', plan }), ...lines]

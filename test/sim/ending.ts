@@ -2,6 +2,7 @@ import { isConverged } from './checkers/final'
 import { type FaultKind, nodeName } from './faults'
 import type { FinalVotes, History, Recorder } from './history'
 import type { Level, Plan } from './plan'
+import type { RunningWorkloads } from './protocols/running-workloads'
 import { Replicas } from './replicas'
 import type { SimClient } from './workload'
 import type { World } from './world'
@@ -49,11 +50,12 @@ export class Ending {
     this.replicas = new Replicas(world.cluster, world.lives, clients[0]!.client)
   }
 
-  async run(): Promise<void> {
+  async run(workloads: RunningWorkloads): Promise<void> {
     const { plan, world, clients, history } = this
     const { cluster } = world
     await cluster.run(world.heal(), HEAL_LIMIT_MS)
     await cluster.advance(plan.mood === 'calm' ? CALM_REST_MS : HEAL_MS)
+    if (plan.workloads !== undefined) await cluster.run(workloads.finish(), 600_000)
     const convergesAlone = CONVERGES_ALONE && plan.node.antiEntropy
     if (convergesAlone) await this.converge()
     history.finalNodes.push(...(await cluster.run(this.replicas.finalNodes(convergesAlone))))

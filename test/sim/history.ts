@@ -49,6 +49,17 @@ export interface AtomicPart {
   readonly isRefused?: boolean | undefined
 }
 
+/** One call of a workload of `protocols/`. Workloads judge themselves, so this is for the trace. */
+export interface WorkloadCall {
+  readonly workload: string
+  readonly invokeMs: number
+  readonly completeMs: number
+  readonly what: string
+  readonly outcome: OperationRecord['outcome']
+  /** The beginning of the answer, or the error. */
+  readonly detail: string
+}
+
 /** What was done to the world, for people to read. */
 export interface FaultRecord {
   readonly atMs: number
@@ -104,6 +115,7 @@ export interface FinalNode {
 export interface History {
   readonly plan: Plan
   readonly records: OperationRecord[]
+  readonly calls: WorkloadCall[]
   readonly faults: FaultRecord[]
   readonly finalVotes: FinalVotes[]
   readonly finalNodes: FinalNode[]
@@ -189,6 +201,10 @@ export function formatRecord(record: OperationRecord): string {
   return `#${String(index).padEnd(5)} ${time}  client-${client}  ${words.join(' ')}`
 }
 
+export function formatCall({ workload, completeMs, what, outcome, detail }: WorkloadCall): string {
+  return `– ${completeMs.toFixed(3)}  ${workload}: ${what} ${outcome} ${detail}`
+}
+
 function atomicWords({ atomic }: OperationRecord): string {
   const { request, answer, isPlain, isRefused } = atomic!
   const words = [isPlain && 'plain', JSON.stringify(request), isRefused && 'refused']
@@ -199,6 +215,7 @@ function atomicWords({ atomic }: OperationRecord): string {
 export function hashHistory(history: History): number {
   const text = [
     ...history.records.map((record) => `${formatRecord(record)} ${record.completeOrder}`),
+    ...history.calls.map(formatCall),
     ...history.faults.map(({ atMs, what }) => `${atMs} ${what}`),
     ...history.finalVotes.map((votes) => JSON.stringify(votes)),
   ].join('\n')

@@ -1,5 +1,6 @@
 import { parseArgs } from 'node:util'
-import { ATOMIC_SEEDS, MEMBER_SEEDS, TRANSACTION_SEEDS } from './plan'
+import { ATOMIC_SEEDS, MEMBER_SEEDS, PROTOCOL_SEEDS, TRANSACTION_SEEDS } from './plan'
+import { WORKLOADS } from './protocols/workloads'
 
 /** What the command was asked to do. */
 export interface SimulateOptions {
@@ -9,6 +10,8 @@ export interface SimulateOptions {
   readonly seeds: readonly [number, number]
   /** Only seeds whose clusters begin with so many nodes. */
   readonly nodes: number | undefined
+  /** Only seeds with this workload. */
+  readonly workload: string | undefined
   readonly minutes: number | undefined
   readonly jobs: number
   readonly trace: boolean
@@ -45,6 +48,9 @@ Which runs
                    added to what --seeds says
   --atomic         runs with atomic calls, likewise from ${ATOMIC_SEEDS} on
   --transactions   runs with transactions on several keys, likewise from ${TRANSACTION_SEEDS} on
+  --protocols      runs with clients of Redis, HTTP and the SDK, likewise from ${PROTOCOL_SEEDS} on
+  --workload NAME  of those, only the seeds with this workload:
+                   ${Object.keys(WORKLOADS).join(', ')}
   --nodes N        of these seeds, only those whose clusters begin with N nodes, 1 to 7
   --seed N         this seed alone; the same seed and the same code give the same run
   --repro FILE     this plan alone, such as those in test/sim/regressions
@@ -88,6 +94,9 @@ export function parseOptions(argv: readonly string[]): SimulateOptions {
   if (jobs < 0 || jobs > JOBS_MAX) throw new UsageError(`--jobs is 0 to ${JOBS_MAX}`)
   const double = number('double', values.double ?? '0.1', 0)
   if (double > 1) throw new UsageError('--double is a share: 0 to 1')
+  if (values.workload !== undefined && !Object.hasOwn(WORKLOADS, values.workload)) {
+    throw new UsageError(`--workload is one of ${Object.keys(WORKLOADS).join(', ')}`)
+  }
   const [first, last] = rangeOf(values.seeds, minutes !== undefined)
   const kind = firstSeedOf(values)
   const from = first < kind ? kind : 0
@@ -96,6 +105,7 @@ export function parseOptions(argv: readonly string[]): SimulateOptions {
     repro: values.repro,
     seeds: [from + first, Math.min(from + last, Number.MAX_SAFE_INTEGER)],
     nodes: values.nodes === undefined ? undefined : wholeNumber('nodes', values.nodes),
+    workload: values.workload,
     minutes,
     jobs,
     trace: values.trace ?? false,
@@ -120,6 +130,8 @@ function parse(argv: readonly string[]) {
         members: { type: 'boolean' },
         atomic: { type: 'boolean' },
         transactions: { type: 'boolean' },
+        protocols: { type: 'boolean' },
+        workload: { type: 'string' },
         nodes: { type: 'string' },
         minutes: { type: 'string' },
         jobs: { type: 'string' },
@@ -139,7 +151,9 @@ function parse(argv: readonly string[]) {
 }
 
 /** Where seeds of a kind begin. */
-function firstSeedOf({ transactions, atomic, members }: ReturnType<typeof parse>): number {
+function firstSeedOf(values: ReturnType<typeof parse>): number {
+  const { protocols, workload, transactions, atomic, members } = values
+  if (protocols === true || workload !== undefined) return PROTOCOL_SEEDS
   if (transactions === true) return TRANSACTION_SEEDS
   return atomic === true ? ATOMIC_SEEDS : members === true ? MEMBER_SEEDS : 0
 }

@@ -5,6 +5,7 @@ import { drawOperations } from './draw-operations'
 import { drawClientOptions, drawNodeOptions } from './draw-options'
 import { FAULT_KINDS, type FaultKind, type PlannedFault, POWER_KINDS } from './faults'
 import { makeMembersPlan } from './members/draw-members'
+import { type PlannedWorkloads, withProtocols } from './protocols/draw-protocols'
 import { type PlannedTransaction, withTransactions } from './transactions/draw-transactions'
 
 export type Level = 'ONE' | 'QUORUM' | 'ALL'
@@ -89,6 +90,10 @@ export interface Plan {
   readonly staysDead?: number
   /** Whether code takes rare paths at random: see docs/SIMULATION.md. */
   readonly buggify: boolean
+  /** Whether the seed lowers thresholds and switches shortcuts off. Absent: it does not. */
+  readonly isTuned?: boolean
+  /** Clients of all protocols, besides those of `operations`. */
+  readonly workloads?: PlannedWorkloads
   readonly node: PlannedNodeOptions
   readonly client: PlannedClientOptions
   readonly keys: readonly string[]
@@ -124,7 +129,25 @@ export const ATOMIC_SEEDS: number = 20_000_000_000
 /** Seeds from here on are of runs with transactions on several keys, likewise. */
 export const TRANSACTION_SEEDS: number = 30_000_000_000
 
+/** Seeds from here on are of runs with clients of all protocols; in every fifth, members change. */
+export const PROTOCOL_SEEDS: number = 40_000_000_000
+
+/** The share of runs in which thresholds and shortcuts are drawn. */
+const TUNED_SHARE = 0.7
+
 export function makePlan(seed: number): Plan {
+  const isTuned = new KeyedRandom(seed, 'plan:tuning').chance(TUNED_SHARE)
+  return { ...makePlanOfKind(seed), isTuned }
+}
+
+export function hasWorkload({ workloads }: Plan, name: string): boolean {
+  return workloads?.names.includes(name) === true
+}
+
+function makePlanOfKind(seed: number): Plan {
+  if (seed >= PROTOCOL_SEEDS) {
+    return withProtocols(seed % 5 === 4 ? makeMembersPlan(seed) : makeUsualPlan(seed))
+  }
   if (seed >= ATOMIC_SEEDS) {
     const plan = seed % 2 === 0 ? makeUsualPlan(seed) : makeMembersPlan(seed)
     return seed >= TRANSACTION_SEEDS ? withTransactions(plan) : withAtomicCalls(plan)

@@ -1,5 +1,5 @@
 import type { Violation } from './checkers'
-import { formatRecord, type History, type OperationRecord } from './history'
+import { formatCall, formatRecord, type History, type OperationRecord } from './history'
 import type { RunResult } from './run'
 
 /** Calls of the same key shown around a violation. */
@@ -23,6 +23,8 @@ export function formatFailure(result: RunResult, replay?: string): string {
     `seed ${plan.seed} failed: ${violations.length} violations (${plan.mood}: ` +
       `${plan.kinds.join(', ')}; ${plan.nodes} nodes, ${plan.operations.length} clients, ` +
       `sync ${plan.node.sync}, ${history.records.length} calls)`,
+    ...(plan.workloads === undefined ? [] : [`workloads: ${JSON.stringify(plan.workloads)}`]),
+    ...(plan.isTuned === true ? [`tuning: ${JSON.stringify(result.tuning)}`] : []),
     ...shown.map((violation) => formatViolation(violation, history)),
     ...(rest > 0 ? [`… and ${rest} more`] : []),
     `trace hash ${traceHash}, history hash ${historyHash}`,
@@ -69,6 +71,7 @@ function finite(number: number, otherwise: number): number {
 export function formatTrace({ history, logs }: RunResult): string {
   const lines = [
     ...history.records.map((record) => ({ timeMs: record.invokeMs, text: formatRecord(record) })),
+    ...history.calls.map((call) => ({ timeMs: call.invokeMs, text: formatCall(call) })),
     ...history.faults.map(({ atMs, kind, what }) => ({
       timeMs: atMs,
       text: `--- ${kind}: ${what}`,
@@ -82,6 +85,7 @@ export function formatTrace({ history, logs }: RunResult): string {
 /** What the lines of a history are called that come from its lists. */
 const LINE_TYPES: Readonly<Record<string, string>> = Object.freeze({
   records: 'operation',
+  calls: 'call',
   faults: 'fault',
   finalVotes: 'votes',
   finalNodes: 'node',

@@ -5,11 +5,13 @@
  * into the nodes, `history` is what was seen, `checkers/` what must hold of it, and `probes` what should
  * happen now and then. `swarm` runs many seeds, `report` says what came out.
  */
+import { onBrokenInvariant } from '@cassiopeia/protocol'
 import { check, type Violation } from './checkers'
 import { Ending } from './ending'
 import { type History, hashHistory, Recorder } from './history'
 import { makePlan, type Plan } from './plan'
 import { countProbes } from './probes'
+import { RunningWorkloads } from './protocols/running-workloads'
 import { SimClient } from './workload'
 import { World } from './world'
 
@@ -29,6 +31,8 @@ export interface RunResult {
   readonly counters: Readonly<Record<string, number>>
   /** How often each site of `buggify` has fired. */
   readonly buggified: Readonly<Record<string, number>>
+  /** The thresholds that were changed, and `false` for shortcuts that were off. */
+  readonly tuning: Readonly<Record<string, number | false>>
   /** The nodes' logs, merged. */
   readonly logs: readonly { readonly timeMs: number; readonly text: string }[]
 }
@@ -43,6 +47,7 @@ export async function runPlan(plan: Plan): Promise<RunResult> {
   const history: History = {
     plan,
     records: [],
+    calls: [],
     faults: [],
     finalVotes: [],
     finalNodes: [],
@@ -57,15 +62,29 @@ export async function runPlan(plan: Plan): Promise<RunResult> {
   const clients = plan.operations.map((_, index) => new SimClient(index, plan, world, recorder))
   await cluster.run(Promise.all(clients.map(({ client }) => client.connect())), CONNECT_LIMIT_MS)
 
-  world.arm()
-  const endMs = simulation.nowMs + plan.chaosMs
-  const isOver = () => simulation.nowMs >= endMs
+  const workloads = new RunningWorkloads(plan, world, history)
+  let isBroken = false
+  const stopListening = onBrokenInvariant((error) => {
+    if (isBroken) return
+    isBroken = true
+    world.incident('invariant', `at ${simulation.nowMs.toFixed(1)} ms: ${error.stack}`)
+    // The error may be caught on its way. One that an event throws ends the run.
+    simulation.at(simulation.nowMs, () => {
+      throw error
+    })
+  })
   try {
-    const work = Promise.all(clients.map((client) => client.work(isOver)))
-    await cluster.run(work, plan.chaosMs + CHAOS_LIMIT_MS)
-    await new Ending(plan, history, world, clients, recorder).run()
+    if (plan.workloads !== undefined) await cluster.run(workloads.begin(), CHAOS_LIMIT_MS)
+    world.arm()
+    const endMs = simulation.nowMs + plan.chaosMs
+    const isOver = () => simulation.nowMs >= endMs
+    const work = [...clients.map((client) => client.work(isOver)), workloads.work(endMs)]
+    await cluster.run(Promise.all(work), plan.chaosMs + CHAOS_LIMIT_MS)
+    await new Ending(plan, history, world, clients, recorder).run(workloads)
   } catch (error) {
-    world.incident('stuck', (error as Error).message)
+    if (!isBroken) world.incident('stuck', (error as Error).message)
+  } finally {
+    stopListening()
   }
   peaks.push(...world.lives.gauges.peaks)
   const buggified = Object.fromEntries(simulation.buggify.fired)
@@ -79,6 +98,7 @@ export async function runPlan(plan: Plan): Promise<RunResult> {
     events: simulation.eventCount,
     counters: countProbes({ history, counters: world.lives.gauges.counters }),
     buggified,
+    tuning: Object.fromEntries(simulation.tuning.changed),
     logs: mergeLogs(world),
   }
 }

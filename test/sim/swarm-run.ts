@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { type FailureReport, isDoubled, RIG_RULES, type SeedResult } from './checked-seed'
 import type { SimulateOptions } from './options'
-import { makePlan } from './plan'
+import { hasWorkload, makePlan } from './plan'
 import { InProcess } from './pool/in-process'
 import { type Outcome, ProcessPool } from './pool/process-pool'
 import type { SeedTask, ShrinkResult, ShrinkTask, Task } from './pool/tasks'
@@ -156,8 +156,9 @@ export class SwarmRun {
   }
 }
 
-function* seedsOf({ seeds, nodes }: SimulateOptions): Generator<number> {
+function* seedsOf({ seeds, nodes, workload }: SimulateOptions): Generator<number> {
   for (const seed of range(...seeds)) {
-    if (nodes === undefined || makePlan(seed).nodes === nodes) yield seed
+    if (nodes !== undefined && makePlan(seed).nodes !== nodes) continue
+    if (workload === undefined || hasWorkload(makePlan(seed), workload)) yield seed
   }
 }

@@ -38,7 +38,8 @@ export class World {
   static async start(plan: Plan, history: History): Promise<World> {
     const { nodes, seed } = plan
     const node = plan.mood === 'members' ? foundingOptions(plan) : plan.node
-    const cluster = await startCluster({ simulated: true, nodes, seed, node })
+    const tuning = plan.isTuned === true ? 'drawn' : undefined
+    const cluster = await startCluster({ simulated: true, nodes, seed, node, tuning })
     return new World(plan, history, cluster)
   }
 

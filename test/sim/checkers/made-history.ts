@@ -27,6 +27,7 @@ export function stamp(ms: number, tag = 'aaaaaaaaaaaaaaaa'): string {
 export class MadeHistory implements History {
   readonly plan: Plan
   readonly records: OperationRecord[] = []
+  readonly calls = []
   readonly faults: History['faults'] = []
   readonly finalVotes: FinalVotes[] = []
   readonly finalNodes: History['finalNodes'] = []

@@ -1,5 +1,13 @@
 import { MEMBER_KINDS } from '../faults'
-import { ATOMIC_SEEDS, MEMBER_SEEDS, makePlan, type Plan, TRANSACTION_SEEDS } from '../plan'
+import {
+  ATOMIC_SEEDS,
+  hasWorkload,
+  MEMBER_SEEDS,
+  makePlan,
+  type Plan,
+  PROTOCOL_SEEDS,
+  TRANSACTION_SEEDS,
+} from '../plan'
 import { PLANTED_BUGS } from '../planted-bugs'
 import { runPlan } from '../run'
 import { PLANTED_VARIABLE, runSuite } from './jest'
@@ -50,14 +58,16 @@ export function findPlanted(name: string, options: FindOptions): Promise<Planted
  * those of such runs, and where it is about atomic operations or transactions, runs with those.
  */
 export function* plansFor(bug: ClusterBug, firstSeed: number): Generator<Plan> {
-  const { needs, kind, nodes } = bug
+  const { needs, kind, nodes, workload } = bug
   const isOfMembers = needs.some((kind) => MEMBER_KINDS.some((each) => each === kind))
   const usual = isOfMembers ? MEMBER_SEEDS : 0
-  const from = kind === undefined ? usual : FIRST_SEEDS[kind]
+  const from =
+    workload !== undefined ? PROTOCOL_SEEDS : kind === undefined ? usual : FIRST_SEEDS[kind]
   for (let seed = firstSeed + from; ; seed += 1) {
     const plan = makePlan(seed)
     if (nodes !== undefined && plan.nodes !== nodes) continue
-    if (plan.mood !== 'calm' && needs.every((kind) => plan.kinds.includes(kind))) yield plan
+    if (workload === undefined ? plan.mood === 'calm' : !hasWorkload(plan, workload)) continue
+    if (needs.every((kind) => plan.kinds.includes(kind))) yield plan
   }
 }
 

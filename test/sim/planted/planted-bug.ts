@@ -19,6 +19,8 @@ export interface ClusterBug extends Planted {
   readonly nodes?: number
   /** Only such runs can: with atomic operations on single keys, or with transactions on several. */
   readonly kind?: 'atomic' | 'transactions'
+  /** Only runs with this workload of `protocols/` can. If it needs no fault, calm ones count too. */
+  readonly workload?: string
   /** Seeds, of those, within which it must be found: some four times what it took. */
   readonly seedsMax: number
   /** Rules of which one must be violated. */

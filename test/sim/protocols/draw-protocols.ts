@@ -1,0 +1,62 @@
+import { KeyedRandom } from '@cassiopeia/env'
+import type { FaultKind } from '../faults'
+import type { Plan } from '../plan'
+import { WORKLOADS } from './workloads'
+
+/** The workloads of a run. Each draws the rest from the plan's seed. */
+export interface PlannedWorkloads {
+  readonly names: readonly string[]
+  /** Concurrent workers of each workload. */
+  readonly workers: number
+  /** The mean pause of a worker between two calls. */
+  readonly pauseMs: number
+}
+
+/**
+ * Faults that these runs leave out. Redis and HTTP rely on TCP to deliver bytes intact and in
+ * order, and the workloads judge expiry by the world's time and expect every key to be readable.
+ */
+const LEFT_OUT: readonly FaultKind[] = [
+  ...(['lose', 'duplicate', 'reorder', 'corrupt'] as const),
+  ...(['jump', 'strobe', 'unset', 'rot', 'diskFull'] as const),
+]
+/** The share of runs without faults: most wrong answers have needed none. */
+const CALM_SHARE = 0.4
+/** The share of runs with two workloads instead of one. */
+const PAIR_SHARE = 0.3
+const WORKERS = [2, 6] as const
+const PAUSE_MS = { min: 10, max: 200 }
+const CHAOS_MS_MAX = 8_000
+const PLAIN_CALLS_MAX = 10
+const MIB = 1024 * 1024
+
+/** The plan's cluster and faults, under the workloads of all protocols. */
+export function withProtocols(plan: Plan): Plan {
+  const random = new KeyedRandom(plan.seed, 'plan:protocols')
+  const all = Object.keys(WORKLOADS)
+  const draw = () => all[random.below(all.length)]!
+  const names = [...new Set(random.chance(PAIR_SHARE) ? [draw(), draw()] : [draw()])]
+  const workers = Math.round(random.between(...WORKERS))
+  const pauseMs = Math.round(PAUSE_MS.min * (PAUSE_MS.max / PAUSE_MS.min) ** random.unit())
+  const isCalm = plan.mood === 'calm' || (plan.mood !== 'members' && random.chance(CALM_SHARE))
+  const isKept = (kind: FaultKind) => !isCalm && !LEFT_OUT.includes(kind)
+  const chaosMs = Math.min(plan.chaosMs, CHAOS_MS_MAX)
+  const { staysDead, ...rest } = plan
+  return {
+    ...rest,
+    ...(isCalm || staysDead === undefined ? {} : { staysDead }),
+    mood: isCalm ? 'calm' : plan.mood,
+    kinds: plan.kinds.filter(isKept),
+    faults: plan.faults.filter(({ kind, atMs }) => isKept(kind) && atMs <= chaosMs),
+    buggify: plan.buggify && !isCalm,
+    chaosMs,
+    quietMs: 0,
+    node: { ...plan.node, memtableBytes: 256 * 1024, memoryBytesMax: 16 * MIB },
+    client: isCalm ? { ...plan.client, timeoutMs: 5_000 } : plan.client,
+    keys: plan.keys.slice(0, 1),
+    operations: plan.operations.map((calls) =>
+      calls.filter(({ key }) => key === plan.keys[0]).slice(0, PLAIN_CALLS_MAX),
+    ),
+    workloads: { names, workers, pauseMs },
+  }
+}

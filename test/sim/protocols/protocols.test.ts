@@ -1,0 +1,20 @@
+import { hasWorkload, makePlan, type Plan, PROTOCOL_SEEDS } from '../plan'
+import { formatFailure } from '../report'
+import { runPlan } from '../run'
+import { WORKLOADS } from './workloads'
+
+function firstPlan(isWanted: (plan: Plan) => boolean): Plan {
+  for (let seed = PROTOCOL_SEEDS; ; seed += 1) {
+    const plan = makePlan(seed)
+    if (plan.nodes >= 3 && isWanted(plan)) return plan
+  }
+}
+
+describe.each(Object.keys(WORKLOADS))('simulation: workload %s', (name) => {
+  test.each(['calm', 'mixed'])('a %s run: all rules hold', async (mood) => {
+    const result = await runPlan(firstPlan((plan) => plan.mood === mood && hasWorkload(plan, name)))
+    if (result.violations.length > 0) throw new Error(formatFailure(result))
+    const calls = result.history.calls.filter(({ workload }) => workload === name)
+    expect(calls.filter(({ outcome }) => mood !== 'calm' || outcome === 'ok')).not.toEqual([])
+  })
+})

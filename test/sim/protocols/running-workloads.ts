@@ -1,0 +1,36 @@
+import type { History } from '../history'
+import type { Plan } from '../plan'
+import type { World } from '../world'
+import { Scene, type Workload } from './scene'
+import { WORKLOADS } from './workloads'
+
+/** The workloads of one run; most runs have none. Their promises need virtual time. */
+export class RunningWorkloads {
+  private readonly all: readonly { readonly scene: Scene; readonly workload: Workload }[]
+
+  constructor(plan: Plan, world: World, history: History) {
+    this.all = (plan.workloads?.names ?? []).map((name) => {
+      const scene = new Scene(name, plan, world, history)
+      return { scene, workload: WORKLOADS[name]!(scene) }
+    })
+  }
+
+  async begin(): Promise<void> {
+    for (const { workload } of this.all) await workload.begin?.()
+  }
+
+  async work(endMs: number): Promise<void> {
+    const workers = this.all.flatMap(({ scene, workload }) => {
+      scene.endAt(endMs)
+      return Array.from({ length: scene.workers }, (_, worker) => workload.work(worker))
+    })
+    await Promise.all(workers)
+  }
+
+  async finish(): Promise<void> {
+    for (const { scene, workload } of this.all) {
+      await workload.finish()
+      await scene.close()
+    }
+  }
+}
