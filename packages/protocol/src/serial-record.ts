@@ -27,11 +27,16 @@ import { spaceAround } from './value-memory'
  *     16 B  its token
  *      8 B  when it took effect
  *      u8   size of its result, then the result
+ *
+ * `isFenceInherited` is stored as a first operation of 25 zero bytes. Earlier versions take it for
+ * an operation of 1970, and drop it.
  */
 export interface SerialRecord {
   readonly changed: StampText
   readonly since: Moment
   readonly fence: Moment
+  /** A write without a token has created the value, and found the fence on the deleted key. */
+  readonly isFenceInherited?: boolean | undefined
   readonly lock?: KeyLock | undefined
   readonly done: readonly DoneOperation[]
 }
@@ -72,6 +77,7 @@ const FENCE_AT = SINCE_AT + MOMENT_BYTES
 const LOCK_BYTES_AT = FENCE_AT + MOMENT_BYTES
 const LOCK_AT = LOCK_BYTES_AT + 1
 const DONE_HEADER_BYTES = STAMP_BYTES + MOMENT_BYTES + 1
+const INHERITED_MARK = Buffer.alloc(DONE_HEADER_BYTES)
 
 export function momentOf(stamp: StampText): Moment {
   return stamp.slice(0, MOMENT_BYTES * 2)
@@ -85,9 +91,11 @@ export function stampText(stamps: Buffer, at: number): StampText {
  * A busy key's record lists dozens of operations, and each round reads and writes all of them. So
  * they are converted from and to hexadecimal in one call, not field by field.
  */
-export function encodeSerialRecord({ changed, since, fence, lock, done }: SerialRecord): Buffer {
+export function encodeSerialRecord(record: SerialRecord): Buffer {
+  const { changed, since, fence, isFenceInherited, lock, done } = record
   const held = lock === undefined ? '' : lock.transaction + lock.recordKey.toString('hex')
   let text = changed + since + fence + withSize(held)
+  if (isFenceInherited === true) text += INHERITED_MARK.toString('hex')
   for (const { token, at, result } of done) {
     text += token + at + (result.length === 0 ? '00' : withSize(result.toString('hex')))
   }
@@ -101,9 +109,10 @@ function withSize(field: string): string {
 
 /** @throws RangeError when the bytes are not a record. */
 export function decodeSerialRecord(bytes: Buffer): SerialRecord {
-  const { changed, since, fence, lock } = decodeState(bytes)
-  const doneAt = LOCK_AT + bytes[LOCK_BYTES_AT]!
+  const { changed, since, fence, isFenceInherited, lock } = decodeState(bytes)
+  const doneAt = LOCK_AT + bytes[LOCK_BYTES_AT]! + (isFenceInherited ? INHERITED_MARK.length : 0)
   const done = doneAt === bytes.length ? [] : decodeDone(bytes.subarray(doneAt))
+  if (isFenceInherited) return { changed, since, fence, isFenceInherited, lock, done }
   return lock === undefined
     ? { changed, since, fence, done }
     : { changed, since, fence, lock, done }
@@ -113,12 +122,18 @@ function decodeState(bytes: Buffer): SerialState {
   const doneAt = LOCK_AT + (bytes[LOCK_BYTES_AT] ?? 0)
   if (bytes.length < doneAt) throw new RangeError('a SERIAL record is cut off')
   const text = bytes.toString('hex', 0, LOCK_BYTES_AT)
+  const fence = text.slice(FENCE_AT * 2)
   return {
     changed: text.slice(0, SINCE_AT * 2),
     since: text.slice(SINCE_AT * 2, FENCE_AT * 2),
-    fence: text.slice(FENCE_AT * 2),
+    fence,
+    isFenceInherited: fence !== NEVER && hasInheritedMark(bytes, doneAt),
     lock: doneAt === LOCK_AT ? undefined : lockIn(bytes.subarray(LOCK_AT, doneAt)),
   }
+}
+
+function hasInheritedMark(bytes: Buffer, at: number): boolean {
+  return INHERITED_MARK.equals(bytes.subarray(at, at + INHERITED_MARK.length))
 }
 
 function decodeDone(bytes: Buffer): DoneOperation[] {

@@ -4,10 +4,10 @@ import type { Effect, Standing } from '../paxos/advance'
 /**
  * What a run of a lease may do to a key. Each rule runs inside an atomic operation on the key. Pure.
  *
- * A run has an even fence F, and writes its keys with it. So a key belongs to the run exactly while
- * the key's fence is F: another lease or a lock's holder raises the fence, and a plain write
- * discards it. The end of the run leaves F + 1, which is above every write of the run and below the
- * fence of any later run.
+ * A run has an even fence F, and writes its keys with it. So a value belongs to the run exactly
+ * while the key's fence is F and not inherited: another lease or a lock's holder raises the fence, a
+ * plain write discards it, and a write that creates the deleted key anew inherits it. The end of the
+ * run leaves F + 1, which is above every write of the run and below the fence of any later run.
  */
 export const FenceRules = {
   /**
@@ -35,12 +35,13 @@ export const FenceRules = {
 
   /**
    * The end of a run. A key without a value gets a tombstone, too: it refuses a write that is still
-   * in flight. A value with a lower fence belongs to another writer and must keep that fence, so
-   * such a write can still replace it. Keepers therefore apply this rule again when no write can be
+   * in flight. The value of another writer must keep its fence, so such a write can still replace
+   * it. Keepers therefore apply this rule again when no write can be
    * in flight any more. The result is whether a value was deleted.
    */
-  end({ value, fence: found }: Standing, fence: Moment): Effect {
-    if (found > fence || (found < fence && value !== undefined)) return { result: false }
+  end({ value, fence: found, isFenceInherited }: Standing, fence: Moment): Effect {
+    const isOfAnother = value !== undefined && (found < fence || isFenceInherited === true)
+    if (found > fence || isOfAnother) return { result: false }
     return { next: null, fence: FenceRules.afterEnd(fence), result: value !== undefined }
   },
 }

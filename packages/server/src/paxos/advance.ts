@@ -62,6 +62,8 @@ export interface Standing {
   readonly changed: StampText
   /** The highest fencing token of any write so far. */
   readonly fence: Moment
+  /** The value is not of the writer with that token: another one has created the key anew. */
+  readonly isFenceInherited?: boolean | undefined
   /** Only operations of transactions find a lock: others wait until it is gone. */
   readonly lock?: HeldLock | undefined
 }
@@ -187,6 +189,7 @@ export function advance(
     value: liveValue(newest, wallMs),
     changed: before.changed,
     fence: before.fence,
+    isFenceInherited: before.isFenceInherited,
     lock: held,
   }
   const carryOut = (task: Task, stamp: StampText): Outcome => {
@@ -208,10 +211,10 @@ export function advance(
     }
     try {
       const effect = task.run(standing, stamp)
-      const { next, result, isKept = false, fence = standing.fence } = effect
+      const { next, result, isKept = false } = effect
       const lock = lockAfter(standing, effect)
       hasEffect ||= next !== undefined || isKept || lock !== standing.lock
-      if (next !== undefined) standing = { value: next ?? undefined, changed: stamp, fence, lock }
+      if (next !== undefined) standing = afterWrite(standing, effect, stamp, lock)
       else if (lock !== standing.lock) standing = { ...standing, lock }
       if ((next !== undefined || isKept) && (isAskedFor(task) || isAfterPlain)) {
         done.push({ token: first!, at, result: resultToKeep(task, result, stamp) })
@@ -228,14 +231,14 @@ export function advance(
     if (outcomes.length > 0 && !goesOn()) break
     outcomes.push(carryOut(task, stampBefore(last, tasks.length - 1 - outcomes.length)))
   }
-  const { value, changed, fence, lock } = standing
+  const { value, changed, fence, isFenceInherited, lock } = standing
   const isWaiting = outcomes.length > 0 && outcomes.every(({ state }) => state === 'locked')
   // A plain write that has come since the lock must stay above it, so only the operation that ends
   // the transaction writes the next cell.
   if (isWaiting || (lock !== undefined && lock === held && held.isOverwritten)) {
     return { cell: undefined, outcomes, hasEffect: false }
   }
-  const record = { changed, since: known.since, fence, lock, done }
+  const record = { changed, since: known.since, fence, isFenceInherited, lock, done }
   const cell = makeSerialCell({
     key,
     value: value?.bytes,
@@ -246,6 +249,21 @@ export function advance(
   })
   const whole = done.length > REMEMBERED_MAX ? withoutOld(record, at, HISTORY_MAX) : undefined
   return { cell, outcomes, hasEffect, history: whole && { ...whole, stamp: last } }
+}
+
+/** A key keeps its fence when it is deleted, so that it still refuses older tokens. */
+function afterWrite(
+  before: Standing,
+  { next, fence: token }: Effect,
+  changed: StampText,
+  lock: HeldLock | undefined,
+): Standing {
+  const value = next ?? undefined
+  const fence = token ?? before.fence
+  const keepsFence = token === undefined && fence !== NEVER && value !== undefined
+  const isFenceInherited =
+    keepsFence && (before.value === undefined || before.isFenceInherited === true)
+  return { value, changed, fence, isFenceInherited, lock }
 }
 
 /**
@@ -276,11 +294,11 @@ function stampBefore(last: StampText, others: number): StampText {
 /** The state of a key for a caller that only reads. */
 export function standingOf(newest: Buffer | undefined, wallMs: number): Standing {
   const hasRecord = newest !== undefined && isSerial(newest, 0)
-  const { changed, fence, lock } = hasRecord
+  const { changed, fence, isFenceInherited, lock } = hasRecord
     ? serialStateOf(newest, 0)
     : recordBefore(newest, NEVER)
   const held = lock && heldLock(lock, false)
-  return { value: liveValue(newest, wallMs), changed, fence, lock: held }
+  return { value: liveValue(newest, wallMs), changed, fence, isFenceInherited, lock: held }
 }
 
 export function heldLock({ transaction, recordKey }: KeyLock, isOverwritten: boolean): HeldLock {
@@ -316,7 +334,7 @@ function liveValue(cell: Buffer | undefined, wallMs: number): StoredValue | unde
 }
 
 function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord {
-  const { changed, fence, lock, done } = record
+  const { changed, fence, isFenceInherited, lock, done } = record
   const oldestMs = Math.max(0, msOf(at) - REMEMBERED_MS)
   // The oldest are first.
   let from = Math.max(0, done.length - max)
@@ -324,7 +342,7 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
   const last = done[from - 1]
   const kept = from === 0 ? done : done.slice(from)
   const since = last !== undefined && last.at > record.since ? last.at : record.since
-  return { changed, since, fence, lock, done: kept }
+  return { changed, since, fence, isFenceInherited, lock, done: kept }
 }
 
 function msOf(moment: Moment): number {

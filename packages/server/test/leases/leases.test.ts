@@ -110,6 +110,40 @@ describe('leases', () => {
       expect(await keysIn(cluster, client)).toEqual(['lease', 'lock', 'plain', '~lock'])
     }))
 
+  test('leases: keys that were deleted, and created anew by others: the end of the lease leaves them', () =>
+    withLeases(async (cluster, client) => {
+      const { lease } = await hold(cluster, 'web', 'web', [
+        'absent',
+        'changed',
+        'expired',
+        'own',
+        'stolen',
+      ])
+      await cluster.run(async () => {
+        for (const key of ['absent', 'changed', 'own']) await lease.del(key)
+        await client.transaction(async (transaction) => transaction.del('stolen'))
+        await client.set('expired', 0, {
+          ifStamp: (await client.getEntry('expired'))!.stamp,
+          ttlMs: 100,
+        })
+        await cluster.simulation.sleep(200)
+        for (const key of ['absent', 'expired', 'own']) await client.set(key, 1, { ifAbsent: true })
+        await client.transaction(async (transaction) => {
+          for (const key of ['changed', 'stolen']) transaction.set(key, 1)
+        })
+        // By then the key's record has dropped its operations.
+        await cluster.simulation.sleep(61_000)
+        await client.increment('changed')
+        await lease.set('own', 2)
+        // The inherited fence still refuses older tokens.
+        const stale = await failure(client.set('absent', 2, { fence: lease.fence - 1n }))
+        expect(stale.code).toBe('CASSIO_FENCED')
+        await lease.release()
+      })
+      await cluster.advance(10_000)
+      expect(await keysIn(cluster, client)).toEqual(['absent', 'changed', 'expired', 'stolen'])
+    }))
+
   test('leases: a write with the fence of an ended lease: refused, also if the key had no value', () =>
     withLeases(async (cluster, client) => {
       const { lease } = await hold(cluster, 'web', 'web', ['set'])
