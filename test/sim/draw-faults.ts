@@ -56,6 +56,8 @@ class FaultDrawer {
         return this.times(2, () => this.jump())
       case 'unset':
         return this.times(2, () => this.unset())
+      case 'slowProcessor':
+        return this.times(2, () => this.slowProcessors())
       case 'swizzle':
         return this.times(2, () => this.swizzle())
       case 'halfOpen':
@@ -197,6 +199,18 @@ class FaultDrawer {
       const clock = { kind, atMs: kill.atMs, forMs, action: { type: 'clockUnset', node } } as const
       return [clock, { ...kill, action: { type: 'kill', node } }]
     })
+  }
+
+  /** One node is starved, or all are: they may share a machine. An event takes up to 50 ms. */
+  private slowProcessors(): PlannedFault[] {
+    const { random, people } = this
+    const factor = Math.round(10 ** random.between(1.5, 3.7))
+    const fault = this.window({ type: 'slowProcessor', node: this.node(), factor }, 6_000)
+    if (random.chance(0.5)) return [fault]
+    return Array.from({ length: people.nodes }, (_, node) => ({
+      ...fault,
+      action: { type: 'slowProcessor', node, factor },
+    }))
   }
 
   /** The links of some nodes are cut one after the other, and mended in another order. */

@@ -30,6 +30,7 @@ export const FAULT_KINDS = Object.freeze([
   'pause',
   'restartStorm',
   'recoveryKill',
+  'slowProcessor',
   // Disks.
   'slowDisk',
   'diskFull',
@@ -87,6 +88,7 @@ export type FaultAction =
   | { readonly type: 'strobe'; readonly node: number; readonly ms: number; everyMs: number }
   | { readonly type: 'clockRate'; readonly node: number; readonly wall: number; mono: number }
   | { readonly type: 'kill' | 'powerCut' | 'pause'; readonly node: number }
+  | { readonly type: 'slowProcessor'; readonly node: number; readonly factor: number }
   | { readonly type: 'slowDisk'; readonly node: number; readonly factor: number }
   /** The disk has room for so many bytes more. */
   | { readonly type: 'diskFull'; readonly node: number; readonly roomBytes: number }

@@ -115,6 +115,8 @@ const NODES = [1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 5, 5, 5, 6, 7] as co
 const JUMP_SHARE = 0.06
 /** Of the mixed seeds, those in which nodes start in 1970. */
 const UNSET_SHARE = 0.12
+/** Of the seeds with several kinds of faults, those in which processors are slow at times. */
+const SLOW_SHARE = 0.2
 
 export function replicationFactorOf({ nodes }: Plan): number {
   return Math.min(REPLICATION_FACTOR, nodes)
@@ -146,13 +148,26 @@ export function hasWorkload({ workloads }: Plan, name: string): boolean {
 
 function makePlanOfKind(seed: number): Plan {
   if (seed >= PROTOCOL_SEEDS) {
-    return withProtocols(seed % 5 === 4 ? makeMembersPlan(seed) : makeUsualPlan(seed))
+    return withProtocols(makeBasePlan(seed, seed % 5 === 4))
   }
   if (seed >= ATOMIC_SEEDS) {
-    const plan = seed % 2 === 0 ? makeUsualPlan(seed) : makeMembersPlan(seed)
+    const plan = makeBasePlan(seed, seed % 2 === 1)
     return seed >= TRANSACTION_SEEDS ? withTransactions(plan) : withAtomicCalls(plan)
   }
-  return seed >= MEMBER_SEEDS ? makeMembersPlan(seed) : makeUsualPlan(seed)
+  return makeBasePlan(seed, seed >= MEMBER_SEEDS)
+}
+
+function makeBasePlan(seed: number, changesMembers: boolean): Plan {
+  return withSlowProcessors(changesMembers ? makeMembersPlan(seed) : makeUsualPlan(seed))
+}
+
+/** Drawn apart from the other kinds, which keep their faults. */
+function withSlowProcessors(plan: Plan): Plan {
+  const { seed, kinds, nodes, operations, chaosMs } = plan
+  if (kinds.length < 2 || !new KeyedRandom(seed, 'plan:processor').chance(SLOW_SHARE)) return plan
+  const slow = drawFaults(seed, ['slowProcessor'], { nodes, clients: operations.length }, chaosMs)
+  const faults = [...plan.faults, ...slow].sort((a, b) => a.atMs - b.atMs)
+  return { ...plan, kinds: [...kinds, 'slowProcessor'], faults }
 }
 
 function makeUsualPlan(seed: number): Plan {
@@ -206,7 +221,7 @@ function withUnsetClocks(seed: number, kinds: readonly FaultKind[]): readonly Fa
   return isWanted ? [...kinds, 'unset'] : kinds
 }
 
-const DRAWN_KINDS = FAULT_KINDS.filter((kind) => kind !== 'unset')
+const DRAWN_KINDS = FAULT_KINDS.filter((kind) => kind !== 'unset' && kind !== 'slowProcessor')
 
 /** 10 % calm, 15 % one kind, the rest each kind by chance. */
 function drawKinds(random: KeyedRandom): FaultKind[] {

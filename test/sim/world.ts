@@ -19,6 +19,7 @@ export class World {
   private readonly links: LaidLinkFaults
   /** How far each node's clock is off by jumps and strobes that will be taken back. */
   private readonly clockDebtsMs = new Map<PlannedFault, { readonly node: number; ms: number }>()
+  private readonly slowProcessors = new Set<FaultAction & { type: 'slowProcessor' }>()
   private chaosMs = Number.POSITIVE_INFINITY
   private healed = false
 
@@ -83,7 +84,9 @@ export class World {
     this.operator?.heal()
     for (const { node, ms } of this.clockDebtsMs.values()) this.cluster.skewClock(node, -ms)
     this.clockDebtsMs.clear()
+    this.slowProcessors.clear()
     for (let node = 0; node < this.lives.count; node += 1) {
+      this.setProcessor(node)
       if (this.cluster.machine(node).alive) this.cluster.machine(node).setDrift(1)
     }
     await this.lives.heal(this.plan.staysDead)
@@ -141,6 +144,10 @@ export class World {
         if (!cluster.machine(action.node).alive) return false
         cluster.machine(action.node).setDrift(action.wall, action.mono)
         return true
+      case 'slowProcessor':
+        this.slowProcessors.add(action)
+        this.setProcessor(action.node)
+        return true
       case 'pause':
         return lives.pause(action.node, forMs)
       case 'members':
@@ -176,6 +183,10 @@ export class World {
       case 'clockRate':
         cluster.machine(action.node).setDrift(1)
         break
+      case 'slowProcessor':
+        this.slowProcessors.delete(action)
+        this.setProcessor(action.node)
+        break
       case 'pause':
       case 'kill':
       case 'powerCut':
@@ -183,6 +194,12 @@ export class World {
         break
       default:
     }
+  }
+
+  /** Makes a node as slow as the worst fault that lasts. */
+  private setProcessor(node: number): void {
+    const laid = [...this.slowProcessors].filter((action) => action.node === node)
+    this.cluster.slowDown(node, Math.max(0, ...laid.map(({ factor }) => factor)))
   }
 
   /** Sets a clock off by `ms` on account of this fault, instead of what it was off by for it before. */

@@ -1,5 +1,6 @@
 import type { SimEvent } from './event-heap'
 import { hashText } from './keyed-random'
+import { SimProcessor } from './sim-processor'
 
 /** The part of a process that survives its restarts: whether its machine has power. */
 export interface Machine {
@@ -16,6 +17,7 @@ export class Incarnation {
   /** Stopped as by SIGSTOP. Its events wait in `parked`. */
   paused = false
   readonly parked: SimEvent[] = []
+  readonly processor = new SimProcessor()
   readonly name: string
   readonly key: number
 

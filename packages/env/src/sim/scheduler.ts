@@ -19,6 +19,8 @@ export interface TraceEvent {
 const ticksPerMs = 1024
 /** Cancelled events are removed when there are more than this many, and they are half of all. */
 const sweepMin = 1024
+/** The kind of the event with which a slow processor takes up its next work. */
+const PROCESSOR_FREE = 'processor'
 
 export function toTick(timeMs: number): number {
   return Math.ceil(timeMs * ticksPerMs) / ticksPerMs
@@ -112,11 +114,22 @@ export class Scheduler {
   /** Runs the next event. Call `nextTimeMs` first, which must have found one. */
   runNext(): void {
     const event = this.heap.pop()!
-    const { run } = event
+    const { owner } = event
     this.nowMs = event.timeMs
-    this.record(event)
-    event.run = undefined
-    run?.()
+    if (owner === undefined || !owner.processor.isSlow || event.kind === PROCESSOR_FREE) {
+      this.perform(event)
+      return
+    }
+    owner.processor.waiting.push(event)
+    if (!owner.processor.isArmed) this.runWaiting(owner)
+  }
+
+  /** Continues the current event of a slow process, before its other events that wait. */
+  continueWith(owner: Incarnation, kind: string, run: () => void): void {
+    const { nowMs: timeMs } = this
+    const order = { timeMs, tie: 0, sequence: 0 }
+    owner.processor.waiting.unshift({ ...order, kind, owner, about: owner, detail: 0, run })
+    this.awaitProcessor(owner)
   }
 
   /** Schedules the events of a paused process again, to run now and in their order. */
@@ -129,6 +142,33 @@ export class Scheduler {
       this.heap.push(Object.assign(event, { timeMs: this.nowMs, tie, sequence: this.sequence++ }))
     }
     incarnation.parked.length = 0
+  }
+
+  /** Runs the first event that waits for a slow processor, if that is free. */
+  private runWaiting(owner: Incarnation): void {
+    const { processor } = owner
+    const { waiting } = processor
+    processor.isArmed = false
+    while (waiting.length > 0 && waiting[0]!.run === undefined) waiting.shift()
+    if (waiting.length > 0 && processor.freeAtMs <= this.nowMs) {
+      processor.begin(this.nowMs)
+      this.perform(Object.assign(waiting.shift()!, { timeMs: this.nowMs }))
+    }
+    if (waiting.length > 0) this.awaitProcessor(owner)
+  }
+
+  private awaitProcessor(owner: Incarnation): void {
+    const { processor } = owner
+    if (processor.isArmed) return
+    processor.isArmed = true
+    this.at(processor.freeAtMs, PROCESSOR_FREE, () => this.runWaiting(owner), { owner })
+  }
+
+  private perform(event: SimEvent): void {
+    const { run } = event
+    this.record(event)
+    event.run = undefined
+    run?.()
   }
 
   private record(event: SimEvent): void {

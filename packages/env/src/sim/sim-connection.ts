@@ -13,6 +13,9 @@ import { type Packet, type PipeWorld, SimPipe } from './sim-pipe'
 const windowBytes = 256 * 1024
 /** How long `end` waits for the peer to close, once everything has been sent. */
 const lingerMs = 5_000
+/** Node reads this much from a socket at a time, and goes on while a read fills its buffer. */
+const readBytes = 64 * 1024
+const readsInTurnMax = 32
 
 /** What a connection needs from the world. */
 export interface ConnectionWorld extends PipeWorld {
@@ -112,6 +115,11 @@ export class SimConnection implements Connection {
 
   write(bytes: Buffer): void {
     if (this.state === 'closed' || this.ending || !this.owner.alive || bytes.length === 0) return
+    const { processor } = this.owner
+    if (processor.isSlow) {
+      processor.chargeBytes(bytes.length)
+      this.pipe.leaveAfter(processor.freeAtMs)
+    }
     const queued: Queued = { bytes, hash: undefined }
     this.queue.push(queued)
     this.queuedBytes += bytes.length
@@ -278,7 +286,8 @@ export class SimConnection implements Connection {
       return
     }
     this.inbox.push(packet)
-    const ready = this.handlers !== undefined && this.state === 'open' && !this.owner.paused
+    const isFree = !this.owner.paused && !this.owner.processor.isSlow
+    const ready = this.handlers !== undefined && this.state === 'open' && isFree
     if (ready && !this.flushing && this.inbox.length === 1 && this.wantsData()) this.deliverNext()
     else this.scheduleFlush()
   }
@@ -292,12 +301,40 @@ export class SimConnection implements Connection {
     if (this.flushing || this.inbox.length === 0 || this.handlers === undefined) return
     if (this.state !== 'open' || !this.wantsData()) return
     this.flushing = true
-    this.callLater('net:flush', () => {
-      this.flushing = false
-      if (this.state !== 'open' || !this.wantsData()) return
-      this.deliverNext()
+    this.callLater('net:flush', () => this.flush(1))
+  }
+
+  /** @param reads The number of this read within the turn. */
+  private flush(reads: number): void {
+    this.flushing = false
+    if (this.state !== 'open' || !this.wantsData()) return
+    const isFull = this.owner.processor.isSlow && this.joinInbox() >= readBytes
+    this.deliverNext()
+    if (!isFull || reads === readsInTurnMax || this.flushing) {
       this.scheduleFlush()
-    })
+      return
+    }
+    this.flushing = true
+    this.world.scheduler.continueWith(this.owner, 'net:flush', () => this.flush(reads + 1))
+  }
+
+  /**
+   * Joins the first packets of the inbox: a slow process reads all that has gathered in one call.
+   * @returns the size of that read.
+   */
+  private joinInbox(): number {
+    const parts: Buffer[] = []
+    let length = 0
+    for (const packet of this.inbox) {
+      if (packet.type !== 'data' || length >= readBytes) break
+      parts.push(packet.bytes)
+      length += packet.bytes.length
+    }
+    if (parts.length > 1) {
+      this.inbox.splice(0, parts.length, { type: 'data', bytes: Buffer.concat(parts), hash: 0 })
+    }
+    this.owner.processor.chargeBytes(length)
+    return length
   }
 
   private deliverNext(): void {

@@ -51,6 +51,11 @@ export class SimPipe {
     this.lastArrivalMs = Math.max(this.lastArrivalMs, timeMs)
   }
 
+  /** Keeps everything that is sent from now on at the sender until `timeMs`. */
+  leaveAfter(timeMs: number): void {
+    this.lineFreeMs = Math.max(this.lineFreeMs, timeMs)
+  }
+
   /** The link is repaired, or the machine has power again. */
   release(): void {
     const { missedArrivals } = this

@@ -11,6 +11,7 @@ import { SimFileSystem } from './sim-file-system'
 import type { CrashMode } from './sim-inode'
 import { type LogLine, LogRing, SimLogger } from './sim-logger'
 import { SimNetwork, type SimNetworkFabric } from './sim-network'
+import type { ProcessorCost, SimProcessor } from './sim-processor'
 import { SimTimers } from './sim-timers'
 import { SimTls } from './sim-tls'
 import type { SimTuning } from './sim-tuning'
@@ -18,13 +19,15 @@ import type { SimTuning } from './sim-tuning'
 /** Programs in the simulated world are a year old when it begins. */
 const YEAR_MS = 365 * 24 * 3_600_000
 
-/** Computing takes no time in the simulated world. */
-const SIM_USAGE: Usage = {
-  archBits: 64,
-  processorMs: () => ({ user: 0, system: 0 }),
-  loopActiveMs: () => 0,
-  residentBytes: () => 0,
-  diskReads: () => 0,
+/** Only the time of a slow processor is measured. */
+function usageOf(processor: SimProcessor): Usage {
+  return {
+    archBits: 64,
+    processorMs: () => ({ user: processor.usedMs, system: 0 }),
+    loopActiveMs: () => processor.usedMs,
+    residentBytes: () => 0,
+    diskReads: () => 0,
+  }
 }
 
 export interface SimProcessOptions {
@@ -61,6 +64,7 @@ export class SimProcess {
   private clock!: SimClock
   private simDisk!: SimDisk
   private skewMs: number
+  private cost: ProcessorCost | undefined
   private currentPorts: Ports
 
   constructor(
@@ -129,6 +133,7 @@ export class SimProcess {
     this.kill()
     this.machine.on = true
     this.incarnation = new Incarnation(this.machine, this.incarnation.number + 1)
+    this.incarnation.processor.setCost(this.cost)
     this.currentPorts = this.newPorts()
     this.world.fabric.releaseHeld()
     return this.currentPorts
@@ -162,6 +167,20 @@ export class SimProcess {
         throw new RangeError(`the rate must be from 0.9 to 1.1, not ${rate}`)
     }
     this.clock.setRates(wallRate, monotonicRate)
+  }
+
+  /** Makes work take virtual time, also after restarts. With `undefined` it takes none again. */
+  setProcessor(cost: ProcessorCost | undefined): void {
+    this.cost = cost
+    this.incarnation.processor.setCost(cost)
+  }
+
+  /**
+   * Lets the program of the current incarnation report its work, which a slow processor charges.
+   * @param read Returns the number of steps so far. It never falls.
+   */
+  countSteps(read: () => number): void {
+    this.incarnation.processor.countSteps(read)
   }
 
   private endLife(power: boolean): void {
@@ -199,7 +218,7 @@ export class SimProcess {
       logger: new SimLogger(this.log, () => scheduler.nowMs),
       buggify: (site) => buggify.fires(site, this.name),
       tuning: tuning.of(this.name),
-      usage: SIM_USAGE,
+      usage: usageOf(incarnation.processor),
     }
   }
 }

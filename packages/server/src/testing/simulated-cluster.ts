@@ -5,6 +5,7 @@ import type { Node } from '../node/node'
 import { startNode } from '../node/start-node'
 import { clusterCa } from './cluster-ca'
 import { MemberChanges } from './member-changes'
+import { processorCost, stepsOf } from './node-work'
 import type { ClusterOptions } from './start-cluster'
 import { until } from './until'
 
@@ -203,6 +204,14 @@ export class SimulatedCluster {
     this.machine(index).resume()
   }
 
+  /**
+   * Gives a node a slow processor, also after restarts: its work takes virtual time, about `factor`
+   * times as much as on a real machine. With 0 it takes none, as at first.
+   */
+  slowDown(index: number, factor: number): void {
+    this.machine(index).setProcessor(factor === 0 ? undefined : processorCost(factor))
+  }
+
   /** Moves a node's wall clock by `ms`, forwards or back. A restart does not change that. */
   skewClock(index: number, ms: number): void {
     this.machine(index).skewClock(ms)
@@ -246,6 +255,7 @@ export class SimulatedCluster {
       },
     })
     this.nodes[index] = node
+    this.machine(index).countSteps(() => stepsOf(node.counters))
     return node
   }
 
