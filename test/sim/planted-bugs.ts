@@ -9,6 +9,7 @@ import { ATOMIC_BUGS } from './planted/atomic'
 import { CLOCK_BUGS } from './planted/clocks'
 import { CONVERGENCE_BUGS } from './planted/convergence'
 import { FILE_BUGS } from './planted/files'
+import { LEASE_BUGS } from './planted/leases'
 import { MEMBER_BUGS } from './planted/members'
 import type { PlantedBug } from './planted/planted-bug'
 import { QUORUM_BUGS } from './planted/quorums'
@@ -28,5 +29,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...ATOMIC_BUGS,
   ...TRANSACTION_BUGS,
   ...FILE_BUGS,
+  ...LEASE_BUGS,
   ...ACCESS_BUGS,
 ]

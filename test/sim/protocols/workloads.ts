@@ -1,7 +1,9 @@
 import { counters } from './counters'
 import type { Scene, Workload } from './scene'
+import { sharedLeases } from './shared-leases'
 
 /** The workloads of `npm run simulate -- --protocols`, by name. Each has keys of its own. */
 export const WORKLOADS: Readonly<Record<string, (scene: Scene) => Workload>> = Object.freeze({
   counters,
+  leases: sharedLeases,
 })
