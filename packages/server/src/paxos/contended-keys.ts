@@ -1,6 +1,9 @@
+import type { Tuning } from '@cassiopeia/env'
 import { STAMP_BYTES, stampMs } from '@cassiopeia/protocol'
 
+/** Keys share a slot by their hash, so a key may count as contended because another one is. */
 const SLOTS = 4_096
+/** How long a key counts as contended after two changes of it have met. */
 const CONTENDED_MS = 10_000
 /** A ballot that was promised longer ago was not overtaken by a change at the same time. */
 const BALLOT_AGE_MS_MAX = 5_000
@@ -20,12 +23,18 @@ export function showsContention(ballot: Buffer, above: readonly Buffer[], wallMs
 
 /** Keys that several nodes have recently changed at the same time. */
 export class ContendedKeys {
-  private readonly untilMs = new Float64Array(SLOTS)
+  private readonly untilMs: Float64Array
+  private readonly contendedMs: number
   private lastUntilMs = 0
 
+  constructor(tuning: Tuning) {
+    this.untilMs = new Float64Array(tuning.threshold('paxos.contended-slots', SLOTS, 1))
+    this.contendedMs = tuning.threshold('paxos.contended-ms', CONTENDED_MS, 100)
+  }
+
   note(hash: number, nowMs: number): void {
-    this.lastUntilMs = nowMs + CONTENDED_MS
-    this.untilMs[hash % SLOTS] = this.lastUntilMs
+    this.lastUntilMs = nowMs + this.contendedMs
+    this.untilMs[hash % this.untilMs.length] = this.lastUntilMs
   }
 
   hasAny(nowMs: number): boolean {
@@ -33,6 +42,6 @@ export class ContendedKeys {
   }
 
   has(hash: number, nowMs: number): boolean {
-    return this.untilMs[hash % SLOTS]! > nowMs
+    return this.untilMs[hash % this.untilMs.length]! > nowMs
   }
 }

@@ -1,4 +1,4 @@
-import { type Ports, sleep, type Timer } from '@cassiopeia/env'
+import { type Ports, sleep, type Timer, tuningOf } from '@cassiopeia/env'
 import { partitionOf } from '@cassiopeia/placement'
 import {
   CassioError,
@@ -46,7 +46,7 @@ export interface SerialServiceParts {
   readonly calls: PeerCalls
   readonly hints: Pick<Hints, 'keep'>
   readonly time: LoopTime
-  readonly ports: Pick<Ports, 'timers' | 'random' | 'clock'>
+  readonly ports: Pick<Ports, 'timers' | 'random' | 'clock' | 'tuning'>
 }
 
 /** A member that runs an earlier version, or may do so. */
@@ -104,7 +104,7 @@ export class SerialService {
   private readonly coordinator: SerialCoordinator
   private readonly batches: PeerBatches
   private readonly known = new KnownCells()
-  private readonly contended = new ContendedKeys()
+  private readonly contended: ContendedKeys
   private readonly sole: SoleReplica
   private readonly spares: SpareReplicas
   /** By the key's hash: 1 if the last operation on the key found nothing to change. */
@@ -123,6 +123,7 @@ export class SerialService {
 
   constructor(private readonly parts: SerialServiceParts) {
     const { store, local, log, stamper, time, ports } = parts
+    this.contended = new ContendedKeys(tuningOf(ports))
     this.batches = new PeerBatches(parts.calls)
     const monotonicMs = () => ports.clock.monotonicMs()
     const replica = new SerialReplica({ store, local, log, stamper, monotonicMs })
