@@ -14,6 +14,7 @@ import { MEMBER_BUGS } from './planted/members'
 import type { PlantedBug } from './planted/planted-bug'
 import { QUORUM_BUGS } from './planted/quorums'
 import { READ_BUGS } from './planted/reads'
+import { SERIAL_BUGS } from './planted/serial'
 import { STORAGE_BUGS } from './planted/storage'
 import { TRANSACTION_BUGS } from './planted/transactions'
 import { WRITE_BUGS } from './planted/writes'
@@ -27,6 +28,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...CONVERGENCE_BUGS,
   ...MEMBER_BUGS,
   ...ATOMIC_BUGS,
+  ...SERIAL_BUGS,
   ...TRANSACTION_BUGS,
   ...FILE_BUGS,
   ...LEASE_BUGS,

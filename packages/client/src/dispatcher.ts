@@ -373,7 +373,7 @@ export class Dispatcher implements PoolOwner {
     operation.end(attempt)
     operation.note(node.address, error)
     if (operation.mayChange && error.applied === 'unknown') operation.mayBeApplied = true
-    if (action === 'fail' || (operation.isOnce && error.applied === 'unknown')) {
+    if (action === 'fail' || error.isFinal || (operation.isOnce && error.applied === 'unknown')) {
       this.fail(operation, operation.failureFrom(error))
       return
     }

@@ -322,9 +322,10 @@ export class Operation implements Sleeper, Weighed, RoutableRequest<PoolNode> {
 
   /** A node's error, with what the operation knows added. */
   failureFrom(error: CassioError, message = error.message): CassioError {
-    const { code, received, required, stamp, applied, advice } = error
+    const { code, received, required, stamp, applied, isFinal, advice } = error
     const details = {
       applied,
+      isFinal,
       advice,
       ...(received === undefined ? {} : { received }),
       ...(required === undefined ? {} : { required }),

@@ -66,6 +66,8 @@ export interface ErrorDetails {
    * write can be repeated with `stamp`. Reads always have 'none'.
    */
   readonly applied?: 'none' | 'unknown'
+  /** Sending the same request again cannot succeed, although the code suggests that. */
+  readonly isFinal?: boolean
   /** How many replicas answered, and how many the consistency level requires. */
   readonly received?: number
   readonly required?: number
@@ -84,6 +86,7 @@ export interface ErrorDetails {
 export class CassioError extends Error {
   override readonly name = 'CassioError'
   readonly applied: 'none' | 'unknown'
+  readonly isFinal: boolean
   readonly received: number | undefined
   readonly required: number | undefined
   readonly stamp: string | undefined
@@ -101,6 +104,7 @@ export class CassioError extends Error {
   ) {
     super(message, options)
     this.applied = details.applied ?? 'none'
+    this.isFinal = details.isFinal ?? false
     this.received = details.received
     this.required = details.required
     this.stamp = details.stamp
@@ -124,6 +128,7 @@ export function errorToWire(error: CassioError): WireError {
     code,
     message,
     applied,
+    ...(error.isFinal ? { isFinal: true } : {}),
     ...(received === undefined ? {} : { received }),
     ...(required === undefined ? {} : { required }),
     ...(stamp === undefined ? {} : { stamp }),
@@ -146,6 +151,7 @@ export function errorFromWire(wire: unknown): CassioError {
   const causes = Array.isArray(error.causes) ? error.causes : []
   return new CassioError(error.code, error.message, {
     applied: error.applied === 'unknown' ? 'unknown' : 'none',
+    isFinal: error.isFinal === true,
     ...(typeof error.received === 'number' ? { received: error.received } : {}),
     ...(typeof error.required === 'number' ? { required: error.required } : {}),
     ...(typeof error.stamp === 'string' ? { stamp: error.stamp } : {}),

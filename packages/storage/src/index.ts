@@ -18,6 +18,7 @@
 
 export { CassioError, ERROR_CODES, type ErrorCode } from '@cassiopeia/protocol'
 export { type BatchFraming, BatchReader } from './batch-reader'
+export { PURGE_SLOTS, PurgeTimes } from './delete-log/purge-times'
 export { NEVER_PROVEN, PROVEN_ALONE, type TombstoneProof } from './delete-log/tombstone-proof'
 export {
   DIGEST_BYTES,

@@ -1,4 +1,5 @@
 import { counters } from './counters'
+import { outages } from './outages'
 import type { Scene, Workload } from './scene'
 import { sharedLeases } from './shared-leases'
 
@@ -6,4 +7,5 @@ import { sharedLeases } from './shared-leases'
 export const WORKLOADS: Readonly<Record<string, (scene: Scene) => Workload>> = Object.freeze({
   counters,
   leases: sharedLeases,
+  outages,
 })

@@ -87,8 +87,8 @@ export function writeAsSerial(
       const at = stamps === undefined ? CELL_STAMP_AT : 0
       requester.onWritten(token, required, required, false, stamps ?? cell, at)
     },
-    ({ code, message, causes, applied, advice, cause }: CassioError) => {
-      const details = { required, causes, applied, advice }
+    ({ code, message, causes, applied, isFinal, advice, cause }: CassioError) => {
+      const details = { required, causes, applied, isFinal, advice }
       requester.onFailed(token, new CassioError(code, message, details, { cause }))
     },
   )

@@ -1,6 +1,6 @@
 import { nodePorts, type Ports } from '@cassiopeia/env'
 import { type CassioError, formatAddress, nodeTag, spaceIn, stampMs } from '@cassiopeia/protocol'
-import { type CellStore, InlineWrites } from '@cassiopeia/storage'
+import { type CellStore, InlineWrites, type TombstoneProof } from '@cassiopeia/storage'
 import { AuditFile } from '../access/audit-file'
 import { AuditLog } from '../access/audit-log'
 import { ClockWatch } from '../clock/clock-watch'
@@ -18,6 +18,7 @@ import { Fences } from '../replica/fences'
 import { LocalReplica } from '../replica/local-replica'
 import { restoreLocks } from '../replica/locked-keys'
 import { PromiseLog } from '../replica/promise-log'
+import { PurgeRecord } from '../replica/purge-record'
 import { readFoundedNode } from '../topology/founded-node'
 import { type Identity, openIdentity } from '../topology/identity'
 import { Joining } from '../topology/joining'
@@ -132,17 +133,29 @@ async function openParts(
   const audit = await openAuditLog(settings, ports)
   const fences = new Fences(2 ** partitionBits)
   const repairState = await RepairState.open(disk, `${dataDirectory}/repair`, fences)
+  const purges = await PurgeRecord.open(
+    disk,
+    `${dataDirectory}/purged`,
+    identity.generation,
+    fences,
+  )
   const spare = new SpareSpace(dataDirectory, ports)
   const damage = new DamageWatch()
   const hooks = { onFatal, onDamage: () => damage.note() }
   let stamper: Stamper | undefined
   const passedMs = () => stamper?.passedMs ?? 0
-  const store = await spare.use(() => openNodeStore(settings, ports, repairState, passedMs, hooks))
+  const proof: TombstoneProof = {
+    proofs: () => repairState.proofs(),
+    passedMs,
+    beforePurge: (times) => purges.beforePurge(times),
+  }
+  const store = await spare.use(() => openNodeStore(settings, ports, proof, hooks))
   const time = new LoopTime(ports.clock)
   const counters = new Counters()
   const carrier = new HintCarrier(time, ports.buggify, store)
   try {
     await identity.commit()
+    await purges.save()
     const { reserveAheadMs, maxClockAheadMs } = settings
     const newest = store.newestStamp()
     const stamperOptions = {
@@ -165,6 +178,7 @@ async function openParts(
     const inline = new InlineWrites(ports.clock, settings.inlineWriteBytesMax)
     const log = await PromiseLog.open(disk, path, local.promises, settings.sync === 'group', inline)
     await restoreLocks(store, local.promises)
+    local.purges = purges
     local.keep = (promise) => log.keep(promise)
     const calls = new PeerCalls(ports.timers, time)
     const serial = new SerialService({ store, local, log, stamper, calls, hints, time, ports })

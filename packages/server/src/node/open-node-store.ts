@@ -1,19 +1,14 @@
 import type { Ports } from '@cassiopeia/env'
 import { partitionOf } from '@cassiopeia/placement'
 import type { CassioError } from '@cassiopeia/protocol'
-import { type CellStore, openCellStore } from '@cassiopeia/storage'
+import { type CellStore, openCellStore, type TombstoneProof } from '@cassiopeia/storage'
 import type { NodeSettings } from '../common/options'
-import type { RepairState } from '../repair/repair-state'
 
-/**
- * Opens a node's store with the settings that concern it.
- * @param passedMs Returns a time that has certainly passed: see `TombstoneProof`.
- */
+/** Opens a node's store with the settings that concern it. */
 export function openNodeStore(
   settings: NodeSettings,
   ports: Ports,
-  repairState: RepairState,
-  passedMs: () => number,
+  proof: TombstoneProof,
   hooks: { readonly onFatal: (error: CassioError) => void; readonly onDamage: () => void },
 ): Promise<CellStore> {
   const { dataDirectory, sync, syncIntervalMs, segmentBytes } = settings
@@ -35,7 +30,7 @@ export function openNodeStore(
       diskReserveBytes,
       partitions: 2 ** settings.partitionBits,
       partitionOf: (hash) => partitionOf(hash, settings.partitionBits),
-      proof: { proofs: () => repairState.proofs(), passedMs },
+      proof,
       ...hooks,
     },
     ports,

@@ -339,6 +339,11 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
   // The oldest are first.
   let from = Math.max(0, done.length - max)
   while (from < done.length && msOf(done[from]!.at) < oldestMs) from += 1
+  if (from > 0 && isAllPlain(record)) {
+    // The oldest write that is kept stands for a plain cell, so plain writes can still be repeated.
+    const plain = done.slice(Math.min(from, done.length - 1))
+    return { changed, since: plain[0]!.at, fence, lock, done: plain }
+  }
   const last = done[from - 1]
   const kept = from === 0 ? done : done.slice(from)
   const since = last !== undefined && last.at > record.since ? last.at : record.since

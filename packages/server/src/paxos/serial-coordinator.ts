@@ -382,7 +382,7 @@ function settle(job: Job, outcome: Exclude<Outcome, { state: 'locked' }>): void 
   else if (outcome.state === 'refused') job.reject(outcome.error)
   else {
     const message = 'the operation may have been done earlier, which is no longer known'
-    job.reject(new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' }))
+    job.reject(new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown', isFinal: true }))
   }
 }
 

@@ -35,7 +35,7 @@ export interface SerialPrepared {
   readonly cell?: Buffer
   /** The replica has the same cell as the caller. */
   readonly isKnown?: boolean
-  /** The replica may have purged tombstones with stamps up to this time. */
+  /** The replica may have purged tombstones of the key with stamps up to this time. */
   readonly fenceMs: number
 }
 

@@ -59,7 +59,8 @@ export class SerialReplica implements SerialPeer {
     const found = await this.read(partition, hash, key, known)
     const stamp = found.isKnown ? known : found.cell && copyOfStamp(found.cell, CELL_STAMP_AT)
     if (stamp !== undefined && !isLater(ballot, 0, stamp, 0)) return { above: stamp, fenceMs }
-    return { fenceMs, ...found }
+    // Asked after the read, which may have missed a tombstone that was purged a moment ago.
+    return { fenceMs: local.forgottenMs(partition, hash), ...found }
   }
 
   async accept({ partition, cell, next }: SerialAccept): Promise<SerialAccepted> {

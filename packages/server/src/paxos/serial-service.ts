@@ -402,9 +402,9 @@ export class SerialService {
     try {
       return (await calls.call(leader, 'serial', params, givenMs)) as SerialAnswer
     } catch (error) {
-      const { code } = error as CassioError
+      const { code, isFinal } = error as CassioError
       if (code === 'CASSIO_UNAVAILABLE') return error as CassioError
-      if (!LOST.has(code)) throw error
+      if (isFinal || !LOST.has(code)) throw error
       const leftMs = Math.max(0, endMs - time.refresh())
       await sleep(ports.timers, leftMs)
       return error as CassioError

@@ -89,8 +89,8 @@ export class SoleReplica {
   }
 
   /** Operations up to this time may have been forgotten for a key without a cell. */
-  forgottenMs(partition: number): number {
-    return this.parts.local.fences.fenceOf(partition)
+  forgottenMs(partition: number, hash: number): number {
+    return this.parts.local.forgottenMs(partition, hash)
   }
 
   /**

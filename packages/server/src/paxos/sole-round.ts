@@ -27,7 +27,7 @@ export async function runSoleRound(
   const sole = soleReplica()
   if (found === undefined || sole === undefined || !mayFollow(ballot, found)) return undefined
   const forgotten =
-    found.cell === undefined ? forgottenBy([{ fenceMs: sole.forgottenMs(partition) }]) : NEVER
+    found.cell === undefined ? forgottenBy([{ fenceMs: sole.forgottenMs(partition, hash) }]) : NEVER
   const wallMs = ports.wallMs()
   const done = advance(
     key,

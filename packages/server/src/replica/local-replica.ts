@@ -13,6 +13,7 @@ import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Counters } from '../common/counters'
 import { type Fences, Passage } from './fences'
 import { copyOfStamp, keepsOut, type OpenPromise, Promises } from './promises'
+import type { PurgeRecord } from './purge-record'
 
 /** Follows writes, for `watch/`. */
 export interface WriteObserver {
@@ -43,6 +44,8 @@ export class LocalReplica {
   readonly closed = new Set<number>()
   /** Makes a promise durable. */
   keep: (promise: OpenPromise) => Promise<void> = async () => {}
+  /** Without it, every tombstone up to the fence may have been purged. */
+  purges: PurgeRecord | undefined
   /** The promise for which a cell was last refused. */
   private keptOut: OpenPromise | undefined
 
@@ -173,6 +176,11 @@ export class LocalReplica {
       give,
       cells.every(({ cell }) => isTombstone(cell, 0)),
     )
+  }
+
+  /** If this replica has no cell of a key, operations up to this time may have been forgotten. */
+  forgottenMs(partition: number, hash: number): number {
+    return this.purges?.forgottenMs(partition, hash) ?? this.fences.fenceOf(partition)
   }
 
   /** Writes the stamp that a cell must exceed after it was refused as `fenced` or `promised`. */

@@ -53,6 +53,8 @@ export class RowOpener {
   private async open(tasks: readonly RowTask[]): Promise<void> {
     const { local, state, logger } = this.ports
     const fences = await this.fetch(tasks)
+    for (const [{ partition }, fenceMs] of fences) local.purges?.onJoined(partition, fenceMs)
+    if (fences.size > 0) await local.purges?.save()
     const ready = tasks.filter((task) => fences.has(task) && this.rows.isCurrent(task))
     for (const task of ready) state.join(task.partition, fences.get(task)!)
     await state.save()

@@ -74,7 +74,7 @@ export class SoleCommit {
       results: new Map(),
       run: () => ({ next, result: undefined }),
     }
-    const fenceMs = this.terms.sole.forgottenMs(found.partition)
+    const fenceMs = this.terms.sole.forgottenMs(found.partition, found.hash)
     const forgotten = found.cell === undefined ? forgottenBy([{ fenceMs }]) : NEVER
     return advance(key, found.cell, forgotten, ballot, [task], wallMs).cell
   }

@@ -105,3 +105,14 @@ test('a repeated plain write: its name is the same in each attempt, and older th
   expect(names[0]).toBe(names[1])
   expect(momentOf(names[0]!)).toBe(momentOf(stampText(ballotOf(1_000), 0)))
 })
+
+test('a repeated plain write: the record has dropped only plain writes: it acts', () => {
+  const read = taskOf(90_000, { mayRepeat: true, run: () => ({ result: null }) })
+  const aged = carryOut(plainCell(1_100), 90_000, read)
+  expect(carryOut(aged.cell, 91_000, repeatedSince(1_000)).states).toEqual(['done'])
+
+  const many = Array.from({ length: 70 }, (_, i) => repeatedSince(1_001 + i))
+  const first = carryOut(plainCell(1_100), 2_000, ...many.slice(0, 3))
+  const full = carryOut(first.cell, 2_100, ...many.slice(3, 66))
+  expect(carryOut(full.cell, 2_200, repeatedSince(1_000)).states).toEqual(['done'])
+})

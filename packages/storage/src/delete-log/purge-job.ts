@@ -7,6 +7,7 @@ import {
   compareStamps,
   keyHash,
   STAMP_BYTES,
+  stampMs,
 } from '@cassiopeia/protocol'
 import type { JobResult, PurgeJob } from '../jobs/job'
 import { JobOutput } from '../jobs/job-output'
@@ -19,6 +20,7 @@ import { TableKind } from '../table/table-info'
 import type { TableWriter } from '../table/table-writer'
 import { DataWatch } from './data-watch'
 import { PurgeRule } from './purge-rule'
+import { PurgeTimes } from './purge-times'
 
 /**
  * Merges delete tables and purges tombstones, in these steps:
@@ -55,6 +57,7 @@ export async function runPurgeJob(job: PurgeJob, context: WorkerContext): Promis
       workedMs,
       purgedMaxStamp,
       purged,
+      purgeTimes: work.times?.slots,
     }
   } catch (error) {
     await output.abandon()
@@ -68,6 +71,7 @@ export async function runPurgeJob(job: PurgeJob, context: WorkerContext): Promis
 class PurgeMerge {
   purged = 0
   purgedMaxStamp: Buffer | undefined
+  times: PurgeTimes | undefined
   private readonly rule: PurgeRule
   private writer: TableWriter | undefined
 
@@ -114,15 +118,15 @@ class PurgeMerge {
   private purge(cell: Buffer, at: number): void {
     this.purged += 1
     const stampAt = at + CELL_STAMP_AT
+    this.times ??= new PurgeTimes()
+    this.times.note(hashOf(cell, at), stampMs(cell, stampAt))
     this.purgedMaxStamp ??= Buffer.alloc(STAMP_BYTES)
     if (compareStamps(cell, stampAt, this.purgedMaxStamp, 0) <= 0) return
     cell.copy(this.purgedMaxStamp, 0, stampAt, stampAt + STAMP_BYTES)
   }
 
   private keep(writer: TableWriter, cell: Buffer, at: number): void {
-    const keyAt = at + CELL_HEADER_BYTES
-    const hash = keyHash(cell, keyAt, keyAt + cellKeyLength(cell, at))
-    writer.add(this.merge.partition, hash, cell, at, cellSize(cell, at))
+    writer.add(this.merge.partition, hashOf(cell, at), cell, at, cellSize(cell, at))
   }
 
   private async finish(): Promise<void> {
@@ -130,6 +134,11 @@ class PurgeMerge {
     this.writer = undefined
     if (writer !== undefined) await this.output.finish(writer)
   }
+}
+
+function hashOf(cell: Buffer, at: number): number {
+  const keyAt = at + CELL_HEADER_BYTES
+  return keyHash(cell, keyAt, keyAt + cellKeyLength(cell, at))
 }
 
 function largest(stamps: readonly Buffer[]): Buffer {

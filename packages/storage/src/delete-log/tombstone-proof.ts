@@ -1,3 +1,5 @@
+import type { PurgeTimes } from './purge-times'
+
 /**
  * The rule by which a tombstone may be purged.
  *
@@ -25,6 +27,8 @@ export interface TombstoneProof {
    * had expired by then into tombstones. Default: the wall clock.
    */
   passedMs?(): number
+  /** Called before tombstones disappear. They stay until it resolves, and if it rejects. */
+  beforePurge?(times: PurgeTimes): Promise<void>
 }
 
 /** The proof for a store without other replicas: every tombstone is proven. */

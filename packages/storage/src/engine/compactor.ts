@@ -1,6 +1,7 @@
 import { type Clock, type Logger, Rest, type Timers, type WorkerHandle } from '@cassiopeia/env'
 import { compareStamps } from '@cassiopeia/protocol'
 import type { Compaction } from '../compaction/picker'
+import { PurgeTimes } from '../delete-log/purge-times'
 import type {
   JobResult,
   MergeJob,
@@ -337,7 +338,13 @@ export class Compactor {
     this.bytesCompacted += result.bytesWritten
     const infos = result.tables.map(reviveTableInfo)
     const outcome = { infos, valueFiles: [] }
-    const { purgedMaxStamp } = result
+    const { purgedMaxStamp, purgeTimes } = result
+    try {
+      if (purgeTimes !== undefined) await settings.proof.beforePurge?.(new PurgeTimes(purgeTimes))
+    } catch (error) {
+      await tables.discard(outcome)
+      throw error
+    }
     // If a cell that is as old as a purged tombstone has arrived meanwhile, a deleted value could
     // reappear. Then discard the output.
     const arrived = smallestStamp([this.flushedMinStamp, memoryMinStamp()])

@@ -169,6 +169,8 @@ export interface JobResult {
   /** Only for `PurgeJob`: the largest stamp of a purged tombstone (16 bytes). */
   readonly purgedMaxStamp: Uint8Array | undefined
   readonly purged: number
+  /** Only if tombstones were purged: the slots of their `PurgeTimes`. */
+  readonly purgeTimes?: Float64Array | undefined
 }
 
 /** The result fields of jobs that purge no tombstones. */

@@ -1,0 +1,131 @@
+import type { Disk } from '@cassiopeia/env'
+import { invariant } from '@cassiopeia/protocol'
+import {
+  PURGE_SLOTS,
+  PurgeTimes,
+  parentOf,
+  readRecord,
+  removeIfThere,
+  syncDirectory,
+  writeRecord,
+} from '@cassiopeia/storage'
+import type { Fences } from './fences'
+
+/**
+ * What a replica may have forgotten about a key of which it has no cell.
+ *
+ * An operation that is repeated must not run if the cell that lists it may have been purged. A
+ * decided cell was on a majority, so one replica of each later majority had it. If that replica has
+ * no cell now, it has purged a tombstone of the key that was at least as new. Or it has joined since,
+ * and the tombstone was proven before: then that one is not above the fence that it took over.
+ *
+ * Both are noted here, durably, before they take effect. Versions that do not know this file purge
+ * without a note. So it counts only if the node's last run has written it. Otherwise everything up
+ * to the fences may be forgotten.
+ *
+ * Rejected: the fence alone. It passes every key after a comparison, so a write of a new key that
+ * was repeated for ten seconds could never succeed.
+ *
+ * The record file `purged`:
+ *
+ *   0  u48  the node's generation
+ *   6       for each time that is not 0: u32 index, u48 milliseconds of stamps. The indexes below
+ *           `PURGE_SLOTS` are those of `PurgeTimes`; then follows one for each partition.
+ */
+const GENERATION_BYTES = 6
+const ROW_BYTES = 4 + 6
+
+export class PurgeRecord {
+  private readonly times: Float64Array
+  private readonly byKey: PurgeTimes
+  /** Up to these times it is unknown which keys were purged. */
+  private readonly byPartition: Float64Array
+  private saved: Promise<void> = Promise.resolve()
+
+  private constructor(
+    private readonly disk: Disk,
+    private readonly path: string,
+    private readonly generation: number,
+    partitions: number,
+  ) {
+    this.times = new Float64Array(PURGE_SLOTS + partitions)
+    this.byKey = new PurgeTimes(this.times.subarray(0, PURGE_SLOTS))
+    this.byPartition = this.times.subarray(PURGE_SLOTS)
+  }
+
+  /**
+   * Reads the file. One that cannot be read counts as missing. Call `save` once the generation is
+   * durable.
+   * @param fences As they were stored.
+   */
+  static async open(
+    disk: Disk,
+    path: string,
+    generation: number,
+    fences: Fences,
+  ): Promise<PurgeRecord> {
+    const record = new PurgeRecord(disk, path, generation, fences.partitions)
+    const bytes = await readRecord(disk, path).catch(() => undefined)
+    if (bytes !== undefined && record.decode(bytes)) return record
+    for (let partition = 0; partition < fences.partitions; partition += 1) {
+      record.onJoined(partition, fences.fenceOf(partition))
+    }
+    return record
+  }
+
+  /** Tombstones of this key may have been purged up to this time. 0: none was. */
+  forgottenMs(partition: number, hash: number): number {
+    invariant(partition < this.byPartition.length, 'the partition exists')
+    return Math.max(this.byPartition[partition]!, this.byKey.of(hash))
+  }
+
+  /** See `TombstoneProof.beforePurge`. */
+  beforePurge(times: PurgeTimes): Promise<void> {
+    this.byKey.add(times)
+    return this.save()
+  }
+
+  /** This node takes over a partition with this fence. Call `save` before its replica counts. */
+  onJoined(partition: number, fenceMs: number): void {
+    this.byPartition[partition] = Math.max(this.byPartition[partition]!, fenceMs)
+  }
+
+  /**
+   * Resolves when the next start cannot find less than is noted now. If the file cannot be written,
+   * it is removed: a full disk must not keep tombstones from being purged.
+   * @throws the disk's errors.
+   */
+  save(): Promise<void> {
+    const { disk, path } = this
+    const write = () =>
+      writeRecord(disk, path, this.encode()).catch(async () => {
+        await removeIfThere(disk, path)
+        await syncDirectory(disk, parentOf(path))
+      })
+    this.saved = this.saved.then(write, write)
+    return this.saved
+  }
+
+  private encode(): Buffer {
+    const { times } = this
+    const bytes = Buffer.allocUnsafe(GENERATION_BYTES + times.length * ROW_BYTES)
+    let at = bytes.writeUIntBE(this.generation, 0, GENERATION_BYTES)
+    for (let index = 0; index < times.length; index += 1) {
+      const ms = times[index]!
+      if (ms > 0) at = bytes.writeUIntBE(ms, bytes.writeUInt32BE(index, at), 6)
+    }
+    return bytes.subarray(0, at)
+  }
+
+  /** @returns false if the bytes are not what the last run has noted. */
+  private decode(bytes: Buffer): boolean {
+    if (bytes.length % ROW_BYTES !== GENERATION_BYTES) return false
+    if (bytes.readUIntBE(0, GENERATION_BYTES) !== this.generation - 1) return false
+    for (let at = GENERATION_BYTES; at < bytes.length; at += ROW_BYTES) {
+      const index = bytes.readUInt32BE(at)
+      if (index >= this.times.length) return false
+      this.times[index] = bytes.readUIntBE(at + 4, 6)
+    }
+    return true
+  }
+}
