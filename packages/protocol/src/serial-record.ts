@@ -210,6 +210,12 @@ export function serialStateOf(cell: Buffer, at: number): SerialState {
   return decodeState(recordIn(cell, at))
 }
 
+/** The stamp of the key's last change: the cell's own, unless its record has another one. */
+export function versionOf(cell: Buffer, at: number): StampText {
+  if (!isSerial(cell, at)) return stampText(cell, at + CELL_STAMP_AT)
+  return stampText(cell, at + cellSize(cell, at) - cellRecordBytes(cell, at))
+}
+
 function recordIn(cell: Buffer, at: number): Buffer {
   const end = at + cellSize(cell, at)
   return cell.subarray(end - cellRecordBytes(cell, at), end)

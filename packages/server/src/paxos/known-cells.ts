@@ -132,11 +132,11 @@ export class KnowingPeer implements Acceptor {
   /** Like `accept`, for a cell that `KnownCells` has seen already. */
   async send(call: SerialAccept, change: CellChange | undefined): Promise<SerialAccepted> {
     if (this.isRemote && change !== undefined) {
-      const { epoch, partition, cell, next } = call
+      const { epoch, partition, cell, next, parent } = call
       const { before, difference } = change
       const base = copyOfStamp(before, CELL_STAMP_AT)
       const key = cellKey(cell, 0)
-      const changed = { epoch, partition, base, difference, key, ...(next && { next }) }
+      const changed = { epoch, partition, base, difference, key, parent, ...(next && { next }) }
       const taken = await this.peer.acceptChange(changed)
       if (taken.isBaseMissing !== true) return taken
     }

@@ -13,6 +13,7 @@ import {
   type StampText,
   serialStateOf,
   stampText,
+  versionOf,
   writeStamp,
 } from '@cassiopeia/protocol'
 import { copyOfStamp } from '../replica/promises'
@@ -196,7 +197,11 @@ async function decide(
   if (cell === undefined) return { state: 'decided', last: undefined, outcomes, lock, history }
   const isNextPromised = comesBack || all.some((task) => task.comesBack)
   const next = isNextPromised ? await ports.ballot() : undefined
-  const call = next === undefined ? { epoch, partition, cell } : { epoch, partition, cell, next }
+  const parent = standing.cell === undefined ? NO_STAMP : versionOf(standing.cell, 0)
+  const call =
+    next === undefined
+      ? { epoch, partition, cell, parent }
+      : { epoch, partition, cell, parent, next }
   const accepted = await ask(electorate, ports, async (peer, replica) => {
     try {
       const answer = await peer.accept(call)

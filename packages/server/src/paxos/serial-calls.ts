@@ -32,14 +32,18 @@ export const SERIAL_PEERS = new PeerInterface<SerialPeer>(
     accept: {
       method: 'serial-accept',
       timeoutMs: ANSWER_MS,
-      isCall: ({ cell, next }) => isCell(cell) && isStampOrNone(next),
+      isCall: ({ cell, next, parent }) => isCell(cell) && isStampOrNone(next) && isParent(parent),
       isAnswer: (answer) => answer !== null && isStampOrNone(fieldsOf(answer).above),
     },
     acceptChange: {
       method: 'serial-accept-change',
       timeoutMs: ANSWER_MS,
-      isCall: ({ key, base, difference, next }) =>
-        isKey(key) && isStamp(base) && Buffer.isBuffer(difference) && isStampOrNone(next),
+      isCall: ({ key, base, difference, next, parent }) =>
+        isKey(key) &&
+        isStamp(base) &&
+        Buffer.isBuffer(difference) &&
+        isStampOrNone(next) &&
+        isParent(parent),
       isAnswer: (answer) => answer !== null && isStampOrNone(fieldsOf(answer).above),
       earlier: {
         isEarlier: (peer) => peer?.takesDifferences !== true,
@@ -70,6 +74,10 @@ function isStamp(value: unknown): boolean {
 
 function isStampOrNone(value: unknown): boolean {
   return value === undefined || isStamp(value)
+}
+
+function isParent(value: unknown): boolean {
+  return value === undefined || (typeof value === 'string' && value.length === 2 * STAMP_BYTES)
 }
 
 function isCell(cell: unknown): boolean {

@@ -1,3 +1,5 @@
+import type { StampText } from '@cassiopeia/protocol'
+
 /**
  * A replica's part in SERIAL operations. Each call names the partition, the key and the caller's
  * epoch.
@@ -45,6 +47,11 @@ export interface SerialAccept {
   readonly cell: Buffer
   /** The next ballot. The replica promises it as in `prepare`. */
   readonly next?: Buffer
+  /**
+   * The version that the round has found (`versionOf`). Watches learn from it which versions have
+   * taken effect. Earlier versions of the node send none.
+   */
+  readonly parent?: StampText | undefined
 }
 
 export interface SerialChange extends Omit<SerialAccept, 'cell'> {

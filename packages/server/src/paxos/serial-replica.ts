@@ -63,7 +63,7 @@ export class SerialReplica implements SerialPeer {
     return { fenceMs: local.forgottenMs(partition, hash), ...found }
   }
 
-  async accept({ partition, cell, next }: SerialAccept): Promise<SerialAccepted> {
+  async accept({ partition, cell, next, parent }: SerialAccept): Promise<SerialAccepted> {
     const { local } = this.parts
     this.judge(cell.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES))
     const key = cellKey(cell, 0)
@@ -75,7 +75,7 @@ export class SerialReplica implements SerialPeer {
           resolve(newest === undefined ? {} : { above: copyOfStamp(newest, at + CELL_STAMP_AT) }),
         onWriteFailed: (_token, error) => reject(error),
       }
-      const outcome = local.write(WriteMode.write, cell, 0, partition, hash, sink, 0)
+      const outcome = local.write(WriteMode.write, cell, 0, partition, hash, sink, 0, parent)
       if (outcome === undefined) {
         if (next !== undefined) kept = this.promise(partition, hash, key, next, isLocked(cell, 0))
         return
@@ -90,10 +90,10 @@ export class SerialReplica implements SerialPeer {
   }
 
   async acceptChange(call: SerialChange): Promise<SerialChanged> {
-    const { epoch, partition, next } = call
+    const { epoch, partition, next, parent } = call
     const cell = await this.changed(call)
     if (cell === undefined) return { isBaseMissing: true }
-    return this.accept({ epoch, partition, cell, ...(next && { next }) })
+    return this.accept({ epoch, partition, cell, parent, ...(next && { next }) })
   }
 
   /** @returns undefined if this replica lacks the cell that the difference was made from. */

@@ -7,6 +7,7 @@ import {
   isSerial,
   isTombstone,
   ReplicaOutcome,
+  type StampText,
   WriteMode,
 } from '@cassiopeia/protocol'
 import type { CellStore, WriteSink } from '@cassiopeia/storage'
@@ -20,7 +21,7 @@ export interface WriteObserver {
   /** Read before each write. */
   readonly isWatched: boolean
   /** @returns the sink that the store must call instead of `sink`. */
-  noting(mode: WriteMode, cell: Buffer, at: number, sink: WriteSink): WriteSink
+  noting(mode: WriteMode, cell: Buffer, at: number, sink: WriteSink, parent?: StampText): WriteSink
 }
 
 const UNWATCHED: WriteObserver = Object.freeze({
@@ -62,6 +63,7 @@ export class LocalReplica {
   /**
    * Passes a cell to the store.
    *
+   * @param parent See `SerialAccept`.
    * @returns undefined if the store has accepted the cell. Only then is `sink` called later.
    * Otherwise the refusal: `fenced`, `promised`, `proven` (for repairs), or another one.
    */
@@ -73,6 +75,7 @@ export class LocalReplica {
     hash: number,
     sink: WriteSink,
     token: number,
+    parent?: StampText,
   ): ReplicaOutcome | undefined {
     const { fences, closed } = this
     if (closed.size > 0 && closed.has(partition)) return ReplicaOutcome.overloaded
@@ -85,7 +88,7 @@ export class LocalReplica {
       this.counters.settledRepairs += 1
       return ReplicaOutcome.proven
     }
-    return this.take(mode, cell, at, partition, hash, sink, token)
+    return this.take(mode, cell, at, partition, hash, sink, token, parent)
   }
 
   /**
@@ -110,6 +113,7 @@ export class LocalReplica {
     hash: number,
     sink: WriteSink,
     token: number,
+    parent?: StampText,
   ): ReplicaOutcome | undefined {
     const promise = this.promiseAbout(hash, cell, at)
     if (promise !== undefined && keepsOut(promise, cell, at)) {
@@ -117,7 +121,7 @@ export class LocalReplica {
       return ReplicaOutcome.promised
     }
     if (this.buggify?.('replica.refuse')) return ReplicaOutcome.overloaded
-    this.give(promise, mode, cell, at, partition, hash, sink, token)
+    this.give(promise, mode, cell, at, partition, hash, sink, token, parent)
     return undefined
   }
 
@@ -135,13 +139,14 @@ export class LocalReplica {
     hash: number,
     sink: WriteSink,
     token: number,
+    parent?: StampText,
   ): void {
     this.fences.arrivals[partition]! += 1
     this.counters.cellsTaken += 1
     let told = sink
     if (isLocked(cell, at)) told = this.locking(promise, cell, at, partition, hash, sink)
     else if (promise !== undefined) told = this.lifting(promise, sink)
-    if (this.journal.isWatched) told = this.journal.noting(mode, cell, at, told)
+    if (this.journal.isWatched) told = this.journal.noting(mode, cell, at, told, parent)
     this.store.write(cell, at, partition, hash, told, token)
   }
 
