@@ -86,11 +86,12 @@ describe.each([
 })
 
 test('repeated write: its coordinator dies just after a move: it succeeds', async () => {
-  await withCluster({ nodes: 3, seed: 1, node: { repairLagMs: 200 } }, async (cluster) => {
+  await withCluster({ nodes: 3, seed: 1, node: { repairLagMs: 100 } }, async (cluster) => {
     const client = await connectClient(cluster, { timeoutMs: TIMEOUT_MS })
     await cluster.advance(OUTAGE_MS)
     await cluster.run(cluster.add(), 600_000)
     await cluster.advance(1_500)
+    await cluster.run(client.repair(), 600_000)
     cluster.pause(1)
     const keys = Array.from({ length: 100 }, (_, i) => `new${i}`)
     const writes = Promise.all(keys.map((key) => client.set(key, 1)))
