@@ -1,5 +1,12 @@
-import { CELL_HEADER_BYTES, type ClusterMap, cellKeyLength, crc32 } from '@cassiopeia/protocol'
+import {
+  CELL_HEADER_BYTES,
+  type ClusterMap,
+  cellKeyLength,
+  crc32,
+  type MapChange,
+} from '@cassiopeia/protocol'
 import type { Node, SimulatedCluster } from '@cassiopeia/server'
+import { crowdedRack } from '../../../packages/server/test/members/rack-check'
 import { nodeName } from '../faults'
 import { storeOf } from '../node-gauges'
 
@@ -8,7 +15,10 @@ interface NodeInside {
   onView(view: { readonly map: ClusterMap }): void
   readonly membership: {
     readonly view: ClusterView | undefined
-    readonly changes: { readonly authority: Authority }
+    readonly changes: {
+      readonly authority: Authority
+      onDecided(map: ClusterMap, change?: MapChange): void
+    }
   }
   readonly mover: {
     readonly rows: { readonly tasks: ReadonlyMap<number, { readonly work: string }> }
@@ -68,11 +78,15 @@ export async function strayCells(node: Node): Promise<string[]> {
 
 /**
  * Sees each cluster map that a node uses: there is one for each epoch, and what a node has used it does not fall
- * behind again, whatever becomes of it.
+ * behind again, whatever becomes of it. Also sees each map that the voters decide on: no step of a
+ * move crowds a rack.
  */
 export class MapWatch {
   /** The newest that any node has used. */
   latest: ClusterMap | undefined
+  /** The newest that the voters have decided on. Nodes may skip some, but voters do not. */
+  private decided: ClusterMap | undefined
+  private isCrowded = false
   private readonly sums = new Map<number, { readonly sum: number; readonly node: string }>()
   /** By node id. */
   private readonly used = new Map<string, ClusterMap>()
@@ -91,14 +105,31 @@ export class MapWatch {
       this.see(index, node.nodeId, view.map)
       onView.call(node, view)
     }
+    const { changes } = inside.membership
+    const { onDecided } = changes
+    changes.onDecided = (decided, change) => {
+      this.checkRacks(decided)
+      onDecided.call(changes, decided, change)
+    }
     const map = viewOf(node)?.map
     if (map !== undefined) this.see(index, node.nodeId, map)
+  }
+
+  private checkRacks(map: ClusterMap): void {
+    const before = this.decided
+    if (map.epoch <= (before?.epoch ?? 0)) return
+    this.decided = map
+    if (before?.epoch !== map.epoch - 1 || this.isCrowded) return
+    const crowded = crowdedRack(before, map)
+    this.isCrowded = crowded !== undefined
+    if (crowded !== undefined) this.report('racks', crowded)
   }
 
   private see(index: number, id: string, map: ClusterMap): void {
     const { epoch } = map
     const name = nodeName(index)
     if (epoch > (this.latest?.epoch ?? 0)) this.latest = map
+    this.checkRacks(map)
     const sum = sumOf(map)
     const known = this.sums.get(epoch)
     if (known === undefined) this.sums.set(epoch, { sum, node: name })

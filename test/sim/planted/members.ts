@@ -3,18 +3,30 @@ import { ReplicaQuorum, type RowQuorum } from '../../../packages/protocol/src'
 import { Coordinator } from '../../../packages/server/src/coordinator/coordinator'
 import { Operation } from '../../../packages/server/src/coordinator/operation'
 import { WriteCore } from '../../../packages/server/src/coordinator/write-core'
+import { RackSpread } from '../../../packages/server/src/members/rack-spread'
 import { MovedDifferences } from '../../../packages/server/src/repair/moved-differences'
 import { RepairState } from '../../../packages/server/src/repair/repair-state'
 import { Authority } from '../../../packages/server/src/topology/authority'
 import { Leadership } from '../../../packages/server/src/topology/leadership'
 import { MapKeeper } from '../../../packages/server/src/topology/map-keeper'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
-import { LOST, type PlantedBug, replace, replaceGetter } from './planted-bug'
+import { all, LOST, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const DELETES = ['packages/server/test/streaming/deletes']
 
 /** Bugs in what happens while members change. */
 export const MEMBER_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'a move takes its leaver from any rack',
+    needs: ['factor'],
+    seedsMax: 40,
+    rules: ['racks'],
+    plant: () =>
+      all(
+        replace(RackSpread, 'allows', () => () => true),
+        replace(RackSpread, 'crowding', () => () => 0),
+      ),
+  },
   {
     name: 'a cluster map is used before it is durable',
     needs: ['drain', 'powerCut'],

@@ -1,7 +1,8 @@
-import type { RowMove } from '@cassiopeia/protocol'
+import { invariant, type RowMove } from '@cassiopeia/protocol'
 import type { MisplacedRows } from './misplaced-rows'
+import { nextMove } from './next-move'
 import type { NodeLiveness } from './node-liveness'
-import { moveOf, type RowDifference } from './row-moves'
+import { moveOf } from './row-moves'
 
 /**
  * The number of rows that are compared for each choice. The one whose holders are least busy moves
@@ -34,6 +35,8 @@ export class MoveQueues {
   private groups: Map<number, Queue>[] = []
   /** By seat: how many rows were queued for the node. */
   private planned: number[] = []
+  /** By partition: the joiner for which the row was queued last. */
+  private readonly joiners = new Map<number, number>()
   private madeFor = ''
 
   pick(misplaced: MisplacedRows, nodes: NodeLiveness, limits: PickLimits): Map<number, RowMove> {
@@ -50,7 +53,7 @@ export class MoveQueues {
         const joiner = leastOf(queues.keys(), loads.incoming)
         // A row that has changed since it was queued is in another queue too.
         const partition = queues.get(joiner)!.take(
-          (each) => !picked.has(each) && canJoin(waiting.get(each), joiner),
+          (each) => !picked.has(each) && this.joiners.get(each) === joiner && waiting.has(each),
           (each) => loads.of(waiting.get(each)!.row.holders),
         )
         if (partition === undefined) {
@@ -58,8 +61,9 @@ export class MoveQueues {
           continue
         }
         const difference = waiting.get(partition)!
-        const leaver = leaverOf(difference, nodes)
-        const move = moveOf(difference, { joiner, leaver, factor: limits.factor })
+        const exchange = nextMove(difference, [joiner], nodes, loads.incoming)
+        invariant(exchange !== undefined, 'a queued row can move to the node that it is queued for')
+        const move = moveOf(difference, { ...exchange, factor: limits.factor })
         if (nodes.stalledMs({ ...difference.row, move }) > 0) {
           stalled += 1
           continue
@@ -83,20 +87,20 @@ export class MoveQueues {
     }
     this.madeFor = madeFor
     this.groups = []
+    this.joiners.clear()
     this.planned = live.map(() => 0)
     for (const partition of misplaced.waiting.keys()) this.queue(misplaced, nodes, partition)
   }
 
   private queue({ waiting }: MisplacedRows, nodes: NodeLiveness, partition: number): void {
+    this.joiners.delete(partition)
     const difference = waiting.get(partition)
     if (difference === undefined) return
     const { row, missing, wanted } = difference
-    let joiner = -1
-    if (!hasTooMany(difference)) {
-      joiner = leastOf(missing, this.planned, (seat) => nodes.isLive(seat))
-      if (joiner < 0) return
-      this.planned[joiner]! += 1
-    }
+    const joiner = nextMove(difference, [-1, ...missing], nodes, this.planned)?.joiner
+    if (joiner === undefined) return
+    this.joiners.set(partition, joiner)
+    if (joiner >= 0) this.planned[joiner]! += 1
     let lost = wanted
     for (const seat of row.holders) if (lost > 0 && nodes.isLive(seat)) lost -= 1
     while (this.groups.length <= lost) this.groups.push(new Map())
@@ -168,39 +172,13 @@ class Loads {
   }
 }
 
-/**
- * A surplus replica is removed before another one is added: that costs nothing, and its node may be
- * dead.
- */
-function hasTooMany({ missing, surplus }: RowDifference): boolean {
-  return surplus.length > missing.length
-}
-
-function canJoin(difference: RowDifference | undefined, joiner: number): boolean {
-  if (difference === undefined) return false
-  return hasTooMany(difference) ? joiner < 0 : difference.missing.includes(joiner)
-}
-
-/**
- * Chooses removed nodes first, then silent ones (the longest silence first), then nodes that are
- * being drained.
- */
-function leaverOf({ surplus }: RowDifference, nodes: NodeLiveness): number {
-  const rank = (seat: number) => nodes.silences[seat]! || (nodes.isDraining[seat] ? 0 : -1)
-  return surplus.reduce((best, seat) => (best < 0 || rank(seat) > rank(best) ? seat : best), -1)
-}
-
 /** @returns -1 when there is none. */
-function leastOf(
-  seats: Iterable<number>,
-  loads: readonly number[],
-  isMeant: (seat: number) => boolean = () => true,
-): number {
+function leastOf(seats: Iterable<number>, loads: readonly number[]): number {
   let best = -1
   let least = Number.POSITIVE_INFINITY
   for (const seat of seats) {
     const load = seat < 0 ? 0 : loads[seat]!
-    if (load >= least || !isMeant(seat)) continue
+    if (load >= least) continue
     best = seat
     least = load
   }

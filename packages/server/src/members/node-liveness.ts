@@ -1,8 +1,9 @@
 import { type ClusterMap, type ReplicaRow, replicaBits } from '@cassiopeia/protocol'
+import type { Racks } from './rack-spread'
 import type { RebalancerFacts } from './rebalancer'
 import { majoritiesOf, replicasOf } from './row-moves'
 
-/** Which nodes answer, looked up once for each decision. */
+/** Which nodes answer and where they are, looked up once for each decision. */
 export class NodeLiveness {
   /**
    * By seat: for how many milliseconds the node has been silent. 0: it answers. Infinity: it is no
@@ -11,6 +12,7 @@ export class NodeLiveness {
   readonly silences: readonly number[]
   /** By seat: whether the node is being drained. */
   readonly isDraining: readonly boolean[]
+  readonly racks: Racks
 
   constructor({ members, seats }: ClusterMap, facts: RebalancerFacts) {
     const phases = new Map(members.map(({ id, phase }) => [id, phase]))
@@ -19,6 +21,8 @@ export class NodeLiveness {
       return facts.isLive(seat) ? 0 : Math.max(1, facts.silentMs(seat))
     })
     this.isDraining = seats.map((id) => phases.get(id) === 'draining')
+    const racks = new Map(members.map(({ id, rack }) => [id, rack]))
+    this.racks = seats.map((id) => racks.get(id))
   }
 
   isLive(seat: number): boolean {

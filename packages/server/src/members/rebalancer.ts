@@ -8,7 +8,8 @@ import type {
 import { MisplacedRows } from './misplaced-rows'
 import { MoveQueues } from './move-queues'
 import { NodeLiveness } from './node-liveness'
-import { leadsToGoal, nextHolders, type RowDifference } from './row-moves'
+import { RackSpread } from './rack-spread'
+import { isForDamage, leadsToGoal, nextHolders, type RowDifference } from './row-moves'
 
 export interface RebalancerFacts {
   /** Whether the node with this seat answers. */
@@ -67,6 +68,7 @@ const OPENED_MAX = 256
  *   the joining stage, of the next holders from then on. Two such majorities share a replica, so
  *   later requests see what earlier ones wrote.
  * - A row advances only after a report about this very version of the row.
+ * - No step crowds a rack: see `RackSpread`.
  * - All progress is in the cluster map. What is stored here only saves time.
  *
  * Rejected: keeping progress in the leader's memory, because the next leader would have to begin
@@ -142,9 +144,12 @@ export class Rebalancer {
     isReported: boolean,
   ): ReplicaRow | undefined {
     const { holders, factor, move } = difference.row
-    const { stage, joiner } = move!
+    const { stage, joiner, leaver } = move!
     const back = { holders, factor }
     if (!leadsToGoal(difference)) return back
+    // The move may have begun under another placement.
+    const isApart = new RackSpread(difference, nodes.racks).allows(joiner, leaver)
+    if (!isApart && !isForDamage(difference)) return back
     const stalledMs = nodes.stalledMs(difference.row)
     if (stalledMs === 0) {
       if (!isReported) return undefined

@@ -69,14 +69,17 @@ export function differenceOf(row: ReplicaRow, wanted: readonly number[]): RowDif
   }
 }
 
-/**
- * Whether a row's move brings it nearer to the placement. Also true for a move that takes out a
- * damaged replica, which comes back afterwards.
- */
-export function leadsToGoal({ row, missing, surplus }: RowDifference): boolean {
-  const { joiner, leaver, factor } = row.move!
-  const isForDamage = joiner < 0 && factor === row.holders.length - 1 && missing.length === 0
-  if (isForDamage && surplus.length === 0) return true
+/** Whether a row's move takes out a damaged replica, which comes back afterwards. */
+export function isForDamage({ row, missing, surplus }: RowDifference): boolean {
+  const { joiner, factor } = row.move!
+  return joiner < 0 && factor === row.holders.length - 1 && missing.length + surplus.length === 0
+}
+
+/** Whether a row's move brings it nearer to the placement, or is for damage. */
+export function leadsToGoal(difference: RowDifference): boolean {
+  if (isForDamage(difference)) return true
+  const { row, missing, surplus } = difference
+  const { joiner, leaver } = row.move!
   const comes = missing.includes(joiner) ? 1 : 0
   const goes = surplus.includes(leaver) ? 1 : 0
   if ((joiner >= 0 && comes === 0) || (leaver >= 0 && goes === 0)) return false

@@ -14,6 +14,7 @@ import {
 } from '../../src/members/rebalancer'
 import { differenceOf, nextHolders, workerOf } from '../../src/members/row-moves'
 import { allRows, applyChange, GoalRows } from '../../src/topology/map-change'
+import { crowdedRack } from './rack-check'
 
 /** A cluster in which only the map is real: nodes are silent or not, and work is done by saying so. */
 export class RebalancerWorld implements RebalancerFacts {
@@ -83,7 +84,10 @@ export class RebalancerWorld implements RebalancerFacts {
         throw new Error(`${(cause as Error).message}: ${text}`)
       }
     }
+    const before = this.map
     this.commit(change)
+    const crowded = crowdedRack(before, this.map)
+    if (crowded !== undefined) throw new Error(crowded)
     if (change.members !== undefined) this.checkLeavers()
     const moving = [...this.map.rows.values()].filter(({ move }) => move !== undefined).length
     if (moving > this.rowsMovingMax) throw new Error(`${moving} rows move at a time`)

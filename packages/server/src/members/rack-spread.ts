@@ -1,0 +1,63 @@
+import type { RowDifference } from './row-moves'
+
+/** By seat: the rack of a member; undefined for a node that was removed. */
+export type Racks = readonly (string | undefined)[]
+
+/**
+ * How one row is spread over the racks, and which moves keep its replicas apart.
+ *
+ * A rack is *short* if it holds fewer replicas of the row than the placement gives it, and *over*
+ * if it holds more. Removed nodes form a rack that is over. A move within one rack changes nothing.
+ * Every other move follows three rules:
+ *
+ * 1. The joiner is in the emptiest of the short racks.
+ * 2. The leaver is in a rack that is over.
+ * 3. A member leaves without a joiner only if no rack is short.
+ *
+ * So the count of each rack only goes towards that of the placement. If the replicas are in
+ * different racks before and after a change, they are at each step.
+ *
+ * Any surplus holder can leave next, so a dead one blocks nothing. If its rack lacks a wanted node,
+ * that node replaces it. Otherwise its rack is over, and it leaves for a joiner of a short rack, or
+ * alone if there is none. A row waits only while the nodes that may join it do not answer.
+ */
+export class RackSpread {
+  constructor(
+    private readonly difference: RowDifference,
+    private readonly racks: Racks,
+  ) {}
+
+  /** @param joiner -1 if no node joins. @param leaver -1 if no node leaves. */
+  allows(joiner: number, leaver: number): boolean {
+    const { racks } = this
+    if (joiner >= 0 && leaver >= 0 && racks[joiner] === racks[leaver]) return true
+    if (leaver >= 0 && this.lack(leaver) >= 0) return false
+    const short = this.difference.missing.filter((seat) => this.lack(seat) > 0)
+    if (joiner < 0) return short.length === 0 || racks[leaver] === undefined
+    return short.includes(joiner) && short.every((seat) => this.held(seat) >= this.held(joiner))
+  }
+
+  /** The share of the row's replicas that the fullest rack holds after a move. */
+  crowding(joiner: number, leaver: number): number {
+    const next = this.difference.row.holders.filter((seat) => seat !== leaver)
+    if (joiner >= 0) next.push(joiner)
+    return Math.max(...next.map((seat) => this.inRackOf(seat, next))) / next.length
+  }
+
+  /** How many holders share the rack of this seat. */
+  private held(seat: number): number {
+    return this.inRackOf(seat, this.difference.row.holders)
+  }
+
+  /** How many replicas the rack of this seat lacks; negative if it is over. */
+  private lack(seat: number): number {
+    const { missing, surplus } = this.difference
+    return this.inRackOf(seat, missing) - this.inRackOf(seat, surplus)
+  }
+
+  private inRackOf(seat: number, seats: readonly number[]): number {
+    let count = 0
+    for (const each of seats) if (this.racks[each] === this.racks[seat]) count += 1
+    return count
+  }
+}
