@@ -5,6 +5,7 @@ import type { History } from './history'
 import { type DiskAction, LaidDiskFaults } from './laid-faults'
 import { NodeGauges } from './node-gauges'
 import { Proofs } from './proofs'
+import { watchClock } from './right-clocks'
 import { rot } from './rot'
 
 /** Virtual time that nodes have to come up again at the end. */
@@ -193,6 +194,7 @@ export class NodeLives {
     const running = this.cluster.node(node)
     this.gauges.adopt(node, running)
     this.proofs.adopt(node, running)
+    watchClock(node, running, this.history)
   }
 
   private end(node: number, how: 'kill' | 'powerCut'): void {

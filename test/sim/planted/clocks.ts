@@ -16,6 +16,13 @@ function dropAnswer(original: (...args: unknown[]) => unknown) {
 /** Bugs in stamps and in deadlines. */
 export const CLOCK_BUGS: readonly PlantedBug[] = [
   {
+    name: 'a late heartbeat is taken for a slow clock',
+    needs: ['longPause'],
+    seedsMax: 60,
+    rules: ['right-clock'],
+    plant: () => replace(ClockWatch, 'isInDoubt', () => () => false),
+  },
+  {
     name: 'the hybrid clock forgets at a restart what it has reserved',
     needs: ['kill', 'skew'],
     seedsMax: 300,

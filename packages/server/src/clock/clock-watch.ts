@@ -16,6 +16,18 @@ export function readClocks(message: unknown): ClockReading | undefined {
   return { wallMs: wallMs!, stampTimeMs: stampTimeMs! }
 }
 
+/** When a peer has read its clocks, by this node's monotonic clock. */
+export interface ReadBetween {
+  readonly earliestMs: number
+  readonly latestMs: number
+}
+
+/** A lower bound for what a peer's clocks show `ms` after this reading. */
+export function readingAfter({ wallMs, stampTimeMs }: ClockReading, ms: number): ClockReading {
+  const laterMs = wallMs + ms
+  return { wallMs: laterMs, stampTimeMs: Math.max(stampTimeMs, laterMs) }
+}
+
 interface Peer {
   /** By how much its wall clock is ahead of this node's. */
   readonly wallAheadMs: number
@@ -86,17 +98,23 @@ export class ClockWatch {
   }
 
   /**
-   * Takes a peer's report about its clocks. The message's travel time adds to the difference. The
-   * report counts until this node's clock jumps, even if the peer has gone.
+   * Takes a peer's report about its clocks. It counts until this node's clock jumps, even if the
+   * peer has gone.
    *
+   * A late report looks like one of a slow clock. So a report is ignored if its delay alone could
+   * make the peer seem too far behind, and the peer's earlier report stays.
+   *
+   * @param theirs A lower bound for what the peer's clocks show now.
+   * @param doubtMs By how much they may be further, because the report's delay is not known exactly.
    * @returns the peer's stamp time if this node must continue from there. Usually undefined.
    */
-  observe(peer: string, theirs: ClockReading, own: ClockReading): number | undefined {
+  observe(peer: string, theirs: ClockReading, own: ClockReading, doubtMs = 0): number | undefined {
     const wallAheadMs = theirs.wallMs - own.wallMs
     const aheadMs = own.stampTimeMs - theirs.stampTimeMs
     const isUnset = theirs.wallMs < this.earliestMs
     this.isUnset = own.wallMs < this.earliestMs
-    this.peers.set(peer, { wallAheadMs, aheadMs, isUnset })
+    const isInDoubt = this.isInDoubt(-wallAheadMs, doubtMs) || this.isInDoubt(aheadMs, doubtMs)
+    if (isUnset || !isInDoubt) this.peers.set(peer, { wallAheadMs, aheadMs, isUnset })
     this.update()
     if (isUnset || !this.mustFollow(theirs, own) || !this.isRight(wallAheadMs)) return undefined
     return theirs.stampTimeMs
@@ -135,6 +153,12 @@ export class ClockWatch {
     const limitMs = this.toleranceMs / 2
     const { isUnset, wallAheadMs } = said
     return isUnset || wallAheadMs > upperMs + limitMs || wallAheadMs < lowerMs - limitMs
+  }
+
+  /** Whether a peer seems too far behind, but may be near enough. */
+  private isInDoubt(behindMs: number, doubtMs: number): boolean {
+    const limitMs = this.toleranceMs / 2
+    return behindMs > limitMs && behindMs - doubtMs <= limitMs
   }
 
   /**

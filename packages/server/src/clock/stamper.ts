@@ -2,8 +2,9 @@ import type { Clock, Disk, Logger, Timer, Timers } from '@cassiopeia/env'
 import { CassioError, formatDuration, STAMP_MS_MAX, stampMs } from '@cassiopeia/protocol'
 import { isDiskFull } from '@cassiopeia/storage'
 import { asDiskFailure } from '../common/disk-failure'
+import { type BothClocks, readBothClocks } from './both-clocks'
 import { ClockCheck, type ClockProblem, clockError } from './clock-check'
-import type { ClockReading, ClockWatch } from './clock-watch'
+import { type ClockReading, type ClockWatch, type ReadBetween, readingAfter } from './clock-watch'
 import { HybridClock } from './hybrid-clock'
 import { ReservedTime } from './reserved-time'
 import { STAMP_TIME_MS_MAX, StampTime } from './stamp-time'
@@ -77,8 +78,9 @@ export class Stamper {
     private readonly ports: StamperPorts,
     private readonly onFatal: (error: CassioError) => void,
   ) {
-    this.startedMs = ports.clock.monotonicMs()
-    this.offsetMs = ports.clock.wallMs() - this.startedMs
+    const { wallMs, monotonicMs } = readBothClocks(ports.clock)
+    this.startedMs = monotonicMs
+    this.offsetMs = wallMs - monotonicMs
     this.check = new ClockCheck(options.clockWatch, ports.clock)
   }
 
@@ -187,6 +189,12 @@ export class Stamper {
     return { wallMs, stampTimeMs: this.timeAt(wallMs) }
   }
 
+  /** `reading`, with the monotonic clock at the same moment, by which peers know its delay. */
+  get timedReading(): ClockReading & BothClocks {
+    const { wallMs, monotonicMs } = readBothClocks(this.ports.clock)
+    return { wallMs, stampTimeMs: this.timeAt(wallMs), monotonicMs }
+  }
+
   /** @param peers The addresses of all other members. */
   setPeers(peers: ReadonlySet<string>): void {
     const { clockWatch } = this.options
@@ -194,11 +202,16 @@ export class Stamper {
     clockWatch.keepOnly((peer) => peers.has(peer))
   }
 
-  /** Takes a peer's report about its clocks. */
-  hear(peer: string, theirs: ClockReading): void {
+  /** Takes a peer's report about its clocks. @param read Default: just now. */
+  hear(peer: string, theirs: ClockReading, read?: ReadBetween): void {
     this.look()
     const wasWrong = this.isClockWrong()
-    const followMs = this.options.clockWatch.observe(peer, theirs, this.reading)
+    const own = this.timedReading
+    const ageOf = (ms = own.monotonicMs) => Math.max(0, own.monotonicMs - ms)
+    const delayMs = ageOf(read?.latestMs)
+    const doubtMs = ageOf(read?.earliestMs) - delayMs
+    const now = readingAfter(theirs, delayMs)
+    const followMs = this.options.clockWatch.observe(peer, now, own, doubtMs)
     if (followMs !== undefined) {
       const ms = Math.floor(Math.min(followMs, STAMP_TIME_MS_MAX))
       // This time is then reserved, and known after a restart.
@@ -286,10 +299,14 @@ export class Stamper {
   private look(): void {
     const { clockWatch, maxClockAheadMs } = this.options
     const { clock } = this.ports
-    const monotonicMs = clock.monotonicMs()
-    const wallMs = clock.wallMs()
+    let monotonicMs = clock.monotonicMs()
+    let wallMs = clock.wallMs()
+    if (this.hasJumped(wallMs, monotonicMs)) {
+      // Perhaps the process was only stalled between the two calls.
+      ;({ wallMs, monotonicMs } = readBothClocks(clock))
+      if (this.hasJumped(wallMs, monotonicMs)) clockWatch.restart()
+    }
     const offsetMs = wallMs - monotonicMs
-    if (Math.abs(offsetMs - this.offsetMs) > JUMP_MS) clockWatch.restart()
     this.offsetMs = offsetMs
     this.time.rejoin(wallMs, monotonicMs)
     this.check.look(wallMs, monotonicMs)
@@ -300,6 +317,10 @@ export class Stamper {
     if (aheadMs > 0 && aheadMs + clockWatch.aheadMs > maxClockAheadMs) this.goOnFrom(frontMs)
     const isRight = this.clockProblem === undefined && !this.isClockWrong()
     if (isRight) this.rightOffsetMs = offsetMs
+  }
+
+  private hasJumped(wallMs: number, monotonicMs: number): boolean {
+    return Math.abs(wallMs - monotonicMs - this.offsetMs) > JUMP_MS
   }
 
   private goOnFrom(ms: number): void {

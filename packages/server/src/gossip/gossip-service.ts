@@ -1,6 +1,6 @@
 import type { Logger, Ports, Random, Timer } from '@cassiopeia/env'
 import { MessageType, type NodeLoad, pack, unpack } from '@cassiopeia/protocol'
-import { type ClockReading, readClocks } from '../clock/clock-watch'
+import { type ReadBetween, readClocks } from '../clock/clock-watch'
 import type { Stamper } from '../clock/stamper'
 import type { NodeSettings } from '../common/options'
 import type { SharedTimer } from '../common/shared-timer'
@@ -48,6 +48,15 @@ export function gossipCoreFor(
  */
 const LOAD_EVERY_MS = 1_000
 
+/** A connection that a peer has dialled, on which its gossip arrives. */
+export interface GossipSender {
+  readonly address: string
+  readonly nodeId: string
+  readonly generation: number
+  /** When this node accepted the peer, by its monotonic clock. No message is older. */
+  readonly sinceMs: number
+}
+
 export interface GossipServicePorts {
   readonly buggify: Ports['buggify']
   readonly logger: Logger
@@ -71,7 +80,7 @@ export class GossipService {
 
   constructor(
     private readonly core: GossipCore,
-    private readonly clocks: Pick<Stamper, 'hear' | 'reading' | 'setPeers'>,
+    private readonly clocks: Pick<Stamper, 'hear' | 'timedReading' | 'setPeers'>,
     private readonly serial: Pick<SerialService, 'areAllUpgraded' | 'onAllUpgraded'>,
     private readonly membership: Membership,
     private readonly load: () => NodeLoad,
@@ -104,11 +113,9 @@ export class GossipService {
     this.mutualUse.begin(this.ports.time.nowMs)
   }
 
-  /**
-   * Handles a GOSSIP message from the node at `address`. The answer is sent over this node's own
-   * link to it.
-   */
-  onMessage(address: string, nodeId: string, body: Buffer): void {
+  /** Handles a GOSSIP message. The answer is sent over this node's own link to the sender. */
+  onMessage(sender: GossipSender, body: Buffer): void {
+    const { address, nodeId } = sender
     const message = unpack(body)
     const fields = (message ?? {}) as Partial<Record<string, unknown>>
     const { epoch, areAllSerial, uses, leaving, monotonicMs } = fields
@@ -117,10 +124,7 @@ export class GossipService {
     const reading = readClocks(message)
     const before = this.core.stateOf(nodeId)?.generation
     const answer = this.core.onMessage(message, this.ports.time.nowMs)
-    if (reading !== undefined) {
-      const delayMs = this.delayOf(address, nodeId, monotonicMs)
-      this.clocks.hear(address, readingAfter(reading, delayMs))
-    }
+    if (reading !== undefined) this.clocks.hear(address, reading, this.sentAt(sender, monotonicMs))
     // Heartbeats of all versions contain clocks; answers to them do not.
     if (reading !== undefined) this.mutualUse.hear(nodeId, uses)
     if (this.core.stateOf(nodeId)?.generation !== before) this.takeBack(nodeId)
@@ -131,17 +135,21 @@ export class GossipService {
   }
 
   /**
-   * A lower bound for the travel time of a heartbeat. A heartbeat can wait for seconds behind other
-   * data. Without this correction, the sender's clock would seem to be slow by that time.
+   * When a heartbeat was sent. It can wait for seconds behind other data, or in the socket of a
+   * starved process, and its sender's clock would seem to be slow by that time.
    *
    * @param sentMs By the sender's monotonic clock; undefined from earlier versions.
    */
-  private delayOf(address: string, nodeId: string, sentMs: unknown): number {
+  private sentAt(sender: GossipSender, sentMs: unknown): ReadBetween | undefined {
+    if (typeof sentMs !== 'number' || !Number.isFinite(sentMs)) return undefined
+    const { address, nodeId, generation, sinceMs } = sender
     const peer = this.membership.peerAt(address)
-    if (peer?.open !== true || peer.nodeId !== nodeId || typeof sentMs !== 'number') return 0
-    // The node may have restarted, and its clock with it, before the old connection was lost.
-    if (peer.generation !== this.core.stateOf(nodeId)?.generation) return 0
-    return Math.max(0, peer.clock.at(this.ports.time.nowMs) - sentMs)
+    // Each start of the node has a monotonic clock of its own.
+    if (peer?.open !== true || peer.nodeId !== nodeId || peer.generation !== generation) {
+      return { earliestMs: sinceMs, latestMs: Number.POSITIVE_INFINITY }
+    }
+    const earliestMs = Math.max(sinceMs, sentMs - peer.clockAheadMaxMs)
+    return { earliestMs, latestMs: Math.max(earliestMs, sentMs - peer.clock.at(0)) }
   }
 
   /**
@@ -188,8 +196,7 @@ export class GossipService {
     const uses = view?.everyone.filter((seat) => view.isLive(seat)) ?? []
     const leaving = this.isLeaving ? { leaving: true } : {}
     const news = this.serial.areAllUpgraded ? { areAllSerial: true } : {}
-    const clocks = { ...this.clocks.reading, monotonicMs: this.ports.time.nowMs }
-    return pack({ ...rumours, ...clocks, epoch, uses, ...leaving, ...news })
+    return pack({ ...rumours, ...this.clocks.timedReading, epoch, uses, ...leaving, ...news })
   }
 
   private recentLoad(): NodeLoad {
@@ -233,10 +240,4 @@ export class GossipService {
     while (peers.length > FANOUT) peers.splice(Math.floor(random.unit() * peers.length), 1)
     return peers
   }
-}
-
-/** A lower bound for what a peer's clocks show `delayMs` after it has sent this reading. */
-function readingAfter({ wallMs, stampTimeMs }: ClockReading, delayMs: number): ClockReading {
-  const laterMs = wallMs + delayMs
-  return { wallMs: laterMs, stampTimeMs: Math.max(stampTimeMs, laterMs) }
 }

@@ -7,7 +7,7 @@ import {
   type Hello,
   MessageType,
 } from '@cassiopeia/protocol'
-import type { GossipService } from '../gossip/gossip-service'
+import type { GossipSender, GossipService } from '../gossip/gossip-service'
 import type { ReplicaService } from '../replica/replica-service'
 import type { Membership } from '../topology/membership'
 import type { Link, LinkOwner } from '../transport/link'
@@ -29,9 +29,11 @@ export interface PeerSessionParts {
  * A connection that another node has dialled. It carries that node's requests and the answers to
  * them.
  */
-export class PeerSession implements LinkOwner {
-  private readonly address: string
-  private readonly nodeId: string
+export class PeerSession implements LinkOwner, GossipSender {
+  readonly address: string
+  readonly nodeId: string
+  readonly generation: number
+  readonly sinceMs: number
 
   constructor(
     private readonly link: Link,
@@ -40,6 +42,8 @@ export class PeerSession implements LinkOwner {
   ) {
     this.address = hello.address!
     this.nodeId = hello.nodeId!
+    this.generation = hello.generation!
+    this.sinceMs = parts.time.nowMs
   }
 
   onMessage(type: number, buffer: Buffer, from: number, to: number): void {
@@ -60,7 +64,7 @@ export class PeerSession implements LinkOwner {
     try {
       if (type === MessageType.GOSSIP) {
         membership.refuseRemoved(this.nodeId)
-        gossip.onMessage(this.address, this.nodeId, body)
+        gossip.onMessage(this, body)
       } else if (type === MessageType.FOUNDING) membership.onFounding(this.address, body)
       else if (type === MessageType.CALL) this.onCall(body)
       else if (type === MessageType.MAP_CHANGE) membership.changes.onNews(body)

@@ -479,7 +479,8 @@ export class Node implements AcceptorOwner, MembershipOwner {
 
   onPeerFound(peer: PeerLink, welcome: Welcome): void {
     const reading = readClocks(welcome)
-    if (reading !== undefined) this.stamper.hear(peer.name, reading)
+    const read = { earliestMs: peer.dialledMs, latestMs: this.time.nowMs }
+    if (reading !== undefined) this.stamper.hear(peer.name, reading, read)
     if (welcome.areAllSerial === true) this.parts.serial.onAllUpgraded()
     this.gossipService.greet(peer)
     this.parts.hints.wake()

@@ -99,6 +99,10 @@ export class PeerLink implements LinkOwner {
    */
   private answers = new AnswerTime()
   readonly clock = new RemoteClock()
+  /** The peer's monotonic clock is at most this far ahead of this node's, by its latest answer. */
+  clockAheadMaxMs = Number.POSITIVE_INFINITY
+  /** When the latest attempt to connect began, by the monotonic clock. */
+  dialledMs = 0
 
   private handshake: DiallerHandshake | undefined
   private connection: Connection | undefined
@@ -202,6 +206,7 @@ export class PeerLink implements LinkOwner {
     const hello: Hello = { ...this.hello(), nonce: random.bytes(NONCE_BYTES) }
     const handshake = new DiallerHandshake(hello, this.options.secret, this.options)
     this.handshake = handshake
+    this.dialledMs = time.nowMs
     const handlers: ConnectionHandlers = {
       onOpen: () => {
         if (this.connection !== connection) return
@@ -295,6 +300,7 @@ export class PeerLink implements LinkOwner {
     this.answers = new AnswerTime()
     this.clock.reset()
     this.clock.observe(welcome.monotonicMs, this.ports.time.nowMs)
+    this.clockAheadMaxMs = welcome.monotonicMs - this.dialledMs
     link.reader.maxPayloadBytes = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES
     this.nodeId = welcome.nodeId
     this.generation = welcome.generation
@@ -349,8 +355,11 @@ export class PeerLink implements LinkOwner {
   private onPong(buffer: Buffer, from: number, to: number): void {
     if (!this.open || to - from !== Pong.bytes) return
     const now = this.ports.time.nowMs
-    this.clock.observe(buffer.readDoubleBE(from + Pong.monotonicMs), now)
-    this.answers.onAnswer(pingName(buffer.readDoubleBE(from + Pong.token)), now)
+    const remoteMs = buffer.readDoubleBE(from + Pong.monotonicMs)
+    const sentMs = buffer.readDoubleBE(from + Pong.token)
+    this.clock.observe(remoteMs, now)
+    this.clockAheadMaxMs = remoteMs - sentMs
+    this.answers.onAnswer(pingName(sentMs), now)
   }
 
   private down(): void {

@@ -1,45 +1,79 @@
-import { pack, RemoteClock } from '@cassiopeia/protocol'
-import type { ClockReading } from '../../src/clock/clock-watch'
-import { GossipCore } from '../../src/gossip/gossip-core'
-import { GossipService } from '../../src/gossip/gossip-service'
+import type { SimulatedCluster } from '../../src'
+import type { Stamper } from '../../src/clock/stamper'
+import { withCluster } from '../node/support'
 
-const SENT_MS = 1_000_000
+const node = { partitionBits: 10, antiEntropy: false }
 
-/** @returns what is heard of the peer's clocks when its heartbeat arrives. */
-function hear(nowMs: number, monotonicMs: number | undefined, generation: number): ClockReading {
-  // The peer's monotonic clock shows 500 more than this node's.
-  const clock = new RemoteClock()
-  clock.observe(500, 0)
-  const heard: ClockReading[] = []
-  const service = new GossipService(
-    new GossipCore('own', 1, { phiThreshold: 8, phiWindow: 100, gapMaxMs: 400 }),
-    { hear: (_: string, reading: ClockReading) => heard.push(reading) } as never,
-    {} as never,
-    {
-      peerAt: () => ({ open: true, nodeId: 'peer', generation: 1, clock }),
-      view: undefined,
-    } as never,
-    () => ({}) as never,
-    200,
-    { time: { nowMs } } as never,
-  )
-  const reading = { wallMs: SENT_MS, stampTimeMs: SENT_MS + 2_000 }
-  const load = { keys: 0, cellBytes: 0, memoryBytes: 0, logBytes: 0 }
-  const more = { requests: 0, hintBytes: 0, unverifiedMs: 0 }
-  const states = [{ id: 'peer', generation, version: 1, load: { ...load, ...more } }]
-  service.onMessage('a:1', 'peer', pack({ type: 'ack2', states, ...reading, monotonicMs }))
-  return heard[0]!
+function stamperOf(cluster: SimulatedCluster, index: number): Stamper {
+  return cluster.node(index).coordinator.shared.stamper as Stamper
 }
 
-test.each([
-  ['it came at once', 100, 600, SENT_MS, 1],
-  ['it was held up for 7 s', 7_100, 600, SENT_MS + 7_000, 1],
-  ['an earlier version does not say when it was sent', 7_100, undefined, SENT_MS, 1],
-  ['it was started anew meanwhile', 7_100, 600, SENT_MS, 2],
-])(
-  'late heartbeat: %s: the wall clock of its sender is not taken for wrong',
-  (_, nowMs, sentMs, wallMs, generation) => {
-    const stampTimeMs = Math.max(SENT_MS + 2_000, wallMs)
-    expect(hear(nowMs, sentMs, generation)).toEqual({ wallMs, stampTimeMs })
-  },
-)
+/** Collects why any node would refuse a write, after each report of a peer's clocks. */
+function refusalsOf(cluster: SimulatedCluster): Set<string> {
+  const refusals = new Set<string>()
+  for (const index of [0, 1, 2]) {
+    const stamper = stamperOf(cluster, index)
+    const hear = stamper.hear.bind(stamper)
+    stamper.hear = (...report) => {
+      hear(...report)
+      const refusal = stamper.refusal()
+      if (refusal !== undefined) refusals.add(refusal.message)
+    }
+  }
+  return refusals
+}
+
+describe('late heartbeats', () => {
+  it.each([1, 2, 3])(
+    'a node is stalled again and again: no clock counts as wrong (seed %d)',
+    async (seed) => {
+      await withCluster({ nodes: 3, seed, node }, async (cluster) => {
+        const refusals = refusalsOf(cluster)
+        for (const [stalledMs, runsMs] of [
+          [6_000, 1],
+          [12_000, 3],
+          [7_000, 300],
+          [30_000, 3_000],
+        ]) {
+          cluster.pause(0)
+          await cluster.advance(stalledMs!)
+          cluster.resume(0)
+          await cluster.advance(runsMs!)
+        }
+        expect([...refusals]).toEqual([])
+      })
+    },
+  )
+
+  it('a clock is set ahead while its node is stalled: it still counts as wrong', async () => {
+    await withCluster({ nodes: 3, node }, async (cluster) => {
+      cluster.pause(0)
+      await cluster.advance(20_000)
+      cluster.skewClock(0, 6_000)
+      cluster.resume(0)
+      await cluster.advance(3_000)
+      expect(stamperOf(cluster, 0).servingRefusal?.message).toMatch(
+        /is 6(\.0)?s ahead of most others/,
+      )
+      expect(stamperOf(cluster, 1).refusal()).toBeUndefined()
+    })
+  })
+
+  it('a process is stalled between its two clocks: that is no jump', async () => {
+    await withCluster({ nodes: 3, node }, async (cluster) => {
+      const { clock } = cluster.machine(0).ports
+      const [wallMs, monotonicMs] = [clock.wallMs(), clock.monotonicMs()]
+      let stalledMs = 0
+      const spies = [
+        jest.spyOn(clock, 'monotonicMs').mockImplementation(() => monotonicMs + stalledMs),
+        jest.spyOn(clock, 'wallMs').mockImplementation(() => {
+          stalledMs = 900
+          return wallMs + stalledMs
+        }),
+      ]
+      const refusal = stamperOf(cluster, 0).refusal()
+      for (const spy of spies) spy.mockRestore()
+      expect([stalledMs, refusal]).toEqual([900, undefined])
+    })
+  })
+})

@@ -44,13 +44,20 @@ describe('mutual use', () => {
       { time: { nowMs: 0 } } as never,
     )
     const view = viewWith([0, 1, 2])
-    service.onMessage('a:1', 'n1', pack({ type: 'ack', states: [], wanted: [] }))
+    const sender = { generation: 1, sinceMs: 0 }
+    service.onMessage(
+      { ...sender, address: 'a:1', nodeId: 'n1' },
+      pack({ type: 'ack', states: [], wanted: [] }),
+    )
     expect(service.mutualUse.reason(view, 0)).toMatch('2 of 2 other nodes')
     for (const [address, id] of [
       ['a:1', 'n1'],
       ['a:2', 'n2'],
     ] as const) {
-      service.onMessage(address, id, pack({ type: 'syn', digests: [], wallMs: 1 }))
+      service.onMessage(
+        { ...sender, address, nodeId: id },
+        pack({ type: 'syn', digests: [], wallMs: 1 }),
+      )
     }
     expect(service.mutualUse.reason(view, 0)).toBeUndefined()
   })

@@ -1,0 +1,30 @@
+import type { CassioError } from '@cassiopeia/client'
+import type { Node } from '@cassiopeia/server'
+import { type FaultKind, nodeName } from './faults'
+import type { History } from './history'
+
+const CLOCK_KINDS: readonly FaultKind[] = ['skew', 'jump', 'drift', 'strobe', 'unset']
+
+/** As far as the rig looks into a node's stamper. */
+interface StamperInside {
+  hear(...report: unknown[]): void
+  clockRefusal(): CassioError | undefined
+}
+
+/**
+ * In a run without faults of clocks, no node refuses requests because of its clock, however late
+ * its messages are. The node is asked after each report of a peer, so no request has to come at that
+ * moment. A node that has just started may wait for its first reports.
+ */
+export function watchClock(index: number, node: Node, history: History): void {
+  if (CLOCK_KINDS.some((kind) => history.plan.kinds.includes(kind))) return
+  const { stamper } = node as unknown as { stamper: StamperInside }
+  const { hear } = stamper
+  stamper.hear = (...report) => {
+    hear.apply(stamper, report)
+    const message = stamper.clockRefusal()?.message
+    if (message === undefined || message.endsWith('since its start')) return
+    stamper.hear = hear
+    history.incidents.push({ rule: 'right-clock', message: `${nodeName(index)}: ${message}` })
+  }
+}
