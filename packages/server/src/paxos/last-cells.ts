@@ -34,6 +34,10 @@ export class LastCells {
     return last?.version === version ? last : undefined
   }
 
+  has(name: string): boolean {
+    return this.cells.has(name)
+  }
+
   put(name: string, last: LastCell): void {
     this.remove(name)
     if (last.cell.length > CELL_BYTES_MAX) return

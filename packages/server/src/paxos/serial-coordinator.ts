@@ -117,6 +117,12 @@ export class SerialCoordinator {
     return result
   }
 
+  /** Whether this node is changing the key, or expects to do so soon. */
+  isBusy(key: Buffer): boolean {
+    const name = key.toString('latin1')
+    return this.queues.has(name) || this.lastCells.has(name)
+  }
+
   /** The number of keys with operations in progress. */
   get size(): number {
     return this.queues.size

@@ -222,8 +222,9 @@ export class SerialService {
   }
 
   /**
-   * Like `run`, for an operation that may find nothing to change. If that was so the last time,
-   * this first reads the key. One request to each replica is then enough, and nothing is written.
+   * Like `run`, for an operation that may find nothing to change. If that is likely, this first
+   * reads the key. One request to each replica is then enough, and nothing is written. A round would
+   * write the key again, above a write at ONE that the majority has not seen yet.
    */
   async runUnlessIdle(
     key: Buffer,
@@ -232,7 +233,7 @@ export class SerialService {
     terms?: OperationTerms,
   ): Promise<unknown> {
     const slot = keyHash(key, 0, key.length) % this.idle.length
-    if (this.idle[slot] === 1) {
+    if (this.idle[slot] === 1 || this.mayBeIdle(key, act)) {
       const seen = await this.lookUp(key, deadlineMs)
       const effect = seen && act(seen, seen.changed)
       if (effect !== undefined && effect.next === undefined) return effect.result
@@ -243,6 +244,21 @@ export class SerialService {
       return effect
     }
     return this.run(key, noting, deadlineMs, terms)
+  }
+
+  /**
+   * Tries an operation on this node's own replica. False if it changes the key there, and for keys
+   * whose rounds follow each other: these are written again in any case.
+   */
+  private mayBeIdle(key: Buffer, act: Task['run']): boolean {
+    const isSole = this.soleReplica(this.partitionOf(key)) !== undefined
+    if (isSole || this.coordinator.isBusy(key)) return false
+    const own = this.readAtHand(key, this.parts.ports.clock.wallMs())
+    try {
+      return own === undefined || act(own, own.changed).next === undefined
+    } catch {
+      return true
+    }
   }
 
   /**
