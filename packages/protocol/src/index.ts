@@ -207,6 +207,13 @@ export {
   type MessageSink,
   PREAMBLE,
 } from './frame'
+export {
+  hasEmptyTag,
+  hasGivenStamp,
+  isSameByStamp,
+  stampJustAfter,
+  tagByContent,
+} from './given-stamp'
 export { AcceptorHandshake, DiallerHandshake } from './handshake'
 export { FILE_KEY_PREFIX, HIDDEN_KEYS, LEASE_KEY_PREFIX, wantsHiddenKeys } from './hidden-keys'
 export {

@@ -1,3 +1,6 @@
+import { CELL_STAMP_AT, hasGivenStamp, STAMP_BYTES } from '@cassiopeia/protocol'
+import { WriteCoordinator } from '../../../packages/server/src/coordinator/write-coordinator'
+import { SerialService } from '../../../packages/server/src/paxos/serial-service'
 import { LocalReplica } from '../../../packages/server/src/replica/local-replica'
 import { PurgeRecord } from '../../../packages/server/src/replica/purge-record'
 import { type PlantedBug, replace } from './planted-bug'
@@ -26,5 +29,31 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
     name: 'purges are not noted',
     suites: ['packages/server/test/paxos/repeat-after-outage'],
     plant: () => replace(PurgeRecord, 'beforePurge', () => async () => {}),
+  },
+  {
+    name: 'writes with the same timestamp share their stamp',
+    workload: 'timestamps',
+    needs: [],
+    seedsMax: 10,
+    rules: ['one-value-a-stamp', 'reads-agree'],
+    plant: () =>
+      replace(
+        WriteCoordinator,
+        'put',
+        (put) =>
+          function (this: WriteCoordinator, ...args: Parameters<WriteCoordinator['put']>) {
+            const [, , , , cell, at] = args
+            const end = at + CELL_STAMP_AT + STAMP_BYTES
+            if (hasGivenStamp(cell, at)) cell.fill(0, end - STAMP_BYTES / 2, end)
+            put.apply(this, args)
+          },
+      ),
+  },
+  {
+    // Writes at ONE promise too little for the checkers of seeds.
+    rig: 'tests',
+    name: 'a refused condition writes its key again',
+    suites: ['packages/server/test/paxos/write-at-one'],
+    plant: () => replace(SerialService, 'mayBeIdle', () => () => false),
   },
 ]

@@ -157,7 +157,7 @@ class VerifyRun {
     } else if (entry.expiresAtMs !== expiresAtMs && (expiresAtMs !== undefined || knowsExpiry())) {
       const [file, cluster] = [timeText(expiresAtMs), timeText(entry.expiresAtMs)]
       this.report({ kind: 'expiry', key, file, cluster })
-    } else if (withStamps && entry.stamp !== stamp) {
+    } else if (withStamps && !isStampOf(entry.stamp, stamp)) {
       this.report({ kind: 'stamp', key, file: stamp, cluster: entry.stamp })
     }
   }
@@ -175,4 +175,10 @@ class VerifyRun {
 
 function timeText(ms: number | undefined): string {
   return ms === undefined ? 'never' : new Date(ms).toISOString()
+}
+
+/** A node fills an empty tag when it writes, and earlier versions have exported such stamps. */
+function isStampOf(stored: string, given: string | undefined): boolean {
+  const time = given?.replace(/-0{16}$/, '-')
+  return stored === given || (time !== undefined && time !== given && stored.startsWith(time))
 }

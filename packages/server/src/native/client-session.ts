@@ -21,6 +21,8 @@ import {
   encodeFault,
   Found,
   type Hello,
+  hasEmptyTag,
+  hasGivenStamp,
   isConsistencyCode,
   keyHash,
   MessageType,
@@ -34,6 +36,7 @@ import {
   setCellExpiryMs,
   setCellFlags,
   sizeFault,
+  tagByContent,
   WRITTEN_SUPERSEDED,
   Written,
   withoutDataTypes,
@@ -45,6 +48,7 @@ import type { NodeContext } from '../keyspace/node-context'
 import { readOnlyError } from '../keyspace/read-only'
 import { PAGE_BYTES_MAX } from '../replica/page-reader'
 import type { Link, LinkOwner } from '../transport/link'
+import { putWithStamp } from './given-stamps'
 import { answerCall } from './peer-session'
 
 /**
@@ -272,14 +276,26 @@ export class ClientSession implements LinkOwner, Requester {
     copyBytes(buffer, sourceAt, to, cell, at)
     const isAbsolute = takeAbsoluteFlag(cell, at)
     const fault = cellFault(cell, at, at + bytes) ?? clientFault(cell, at)
-    if (fault !== undefined) this.refuse(id, 'CASSIO_INVALID', fault)
-    else if (this.fixTimes(id, cell, at, isAbsolute)) {
-      const deadlineMs = this.deadlineOf(buffer, from + Request.deadline)
-      this.open(id, to - from, level)
-      const name = nameOfRepeat(cell, at)
-      if (name === undefined) writes.put(this, id, level, deadlineMs, cell, at, partition, hash)
-      else writes.putAgain(this, id, level, deadlineMs, cell, at, partition, hash, name)
+    if (fault !== undefined) {
+      this.refuse(id, 'CASSIO_INVALID', fault)
+      return
     }
+    const isGiven = hasGivenStamp(cell, at)
+    const isTimeOnly = isGiven && hasEmptyTag(cell, at)
+    if (isTimeOnly) tagByContent(cell, at)
+    if (!this.fixTimes(id, cell, at, isAbsolute)) return
+    const deadlineMs = this.deadlineOf(buffer, from + Request.deadline)
+    this.open(id, to - from, level)
+    if (isGiven && !isTimeOnly) {
+      const copy = Buffer.from(cell.subarray(at, at + bytes))
+      const hasTtl = cellExpiryMs(copy, 0) > 0 && !isAbsolute
+      const write = { cell: copy, partition, hash, level, deadlineMs, hasTtl }
+      putWithStamp(this.node.coordinator, this, id, write)
+      return
+    }
+    const name = nameOfRepeat(cell, at)
+    if (name === undefined) writes.put(this, id, level, deadlineMs, cell, at, partition, hash)
+    else writes.putAgain(this, id, level, deadlineMs, cell, at, partition, hash, name)
   }
 
   /**

@@ -342,7 +342,7 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
   if (from > 0 && isAllPlain(record)) {
     // The oldest write that is kept stands for a plain cell, so plain writes can still be repeated.
     const plain = done.slice(Math.min(from, done.length - 1))
-    return { changed, since: plain[0]!.at, fence, lock, done: plain }
+    return { changed, since: plain[0]!.at, fence, isFenceInherited, lock, done: plain }
   }
   const last = done[from - 1]
   const kept = from === 0 ? done : done.slice(from)

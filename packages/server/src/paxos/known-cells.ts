@@ -1,4 +1,10 @@
-import { CassioError, CELL_STAMP_AT, cellKey, STAMP_BYTES } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  CELL_STAMP_AT,
+  cellKey,
+  hasGivenStamp,
+  STAMP_BYTES,
+} from '@cassiopeia/protocol'
 import { copyOfStamp } from '../replica/promises'
 import { differenceBytes, differenceOf, type SharedParts, sharedParts } from './cell-difference'
 import type {
@@ -81,7 +87,7 @@ export class KnownCells {
     if (cell.length < cellBytesMin && this.cells.size === 0) return
     const name = cellKey(cell, 0).toString('latin1')
     this.forget(name)
-    if (cell.length < cellBytesMin) return
+    if (cell.length < cellBytesMin || hasGivenStamp(cell, 0)) return
     this.cells.set(name, cell)
     this.bytes += cell.length
     for (const oldest of this.cells.keys()) {
@@ -106,8 +112,8 @@ export class KnownCells {
 /**
  * Avoids sending large cells between this node and a replica. The replica does not return a cell
  * that this node already has, and receives only the difference to a new one. Equal stamps mean
- * equal cells, because each ballot is used for one cell. Nodes of earlier versions ignore `known`
- * and always send the cell.
+ * equal cells, because a node uses each stamp for one cell; both sides leave out cells with a
+ * client's stamp. Nodes of earlier versions ignore `known` and always send the cell.
  */
 export class KnowingPeer implements Acceptor {
   constructor(

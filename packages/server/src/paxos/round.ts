@@ -1,6 +1,6 @@
 import {
   CELL_STAMP_AT,
-  compareStamps,
+  hasGivenStamp,
   isSerial,
   type Moment,
   momentOf,
@@ -8,13 +8,15 @@ import {
   NO_STAMP,
   type NodeCause,
   type ReplicaQuorum,
+  reconcile,
   STAMP_BYTES,
   STAMP_COUNTER_MAX,
-  type StampText,
   serialStateOf,
   stampText,
+  VOTE_BYTES,
   versionOf,
   writeStamp,
+  writeVote,
 } from '@cassiopeia/protocol'
 import { copyOfStamp } from '../replica/promises'
 import { advance, type HeldLock, heldLock, type Outcome, type Task } from './advance'
@@ -232,7 +234,7 @@ export async function lookUp(
   { patience }: Pick<RoundPorts, 'patience'>,
 ): Promise<{ readonly cell: Buffer | undefined } | undefined> {
   const { epoch, partition, replicas, quorum, spares } = electorate
-  const found = new Map<StampText, { readonly tally: Tally; readonly cell: Buffer | undefined }>()
+  const found = new Map<string, { readonly tally: Tally; readonly cell: Buffer | undefined }>()
   return new Promise((resolve) => {
     let left = replicas.length
     const answered = new Tally(quorum)
@@ -247,12 +249,12 @@ export async function lookUp(
     }
     replicas.forEach(({ peer }, replica) => {
       peer.look({ epoch, partition, key }).then(({ cell }) => {
-        const stamp = cell === undefined ? NO_STAMP : stampText(cell, CELL_STAMP_AT)
-        const alike = found.get(stamp) ?? {
+        const name = cell === undefined ? '' : nameOf(cell)
+        const alike = found.get(name) ?? {
           tally: new Tally(quorum),
           cell,
         }
-        found.set(stamp, alike)
+        found.set(name, alike)
         alike.tally.agree(replica)
         answered.agree(replica)
         if (alike.tally.isReached) {
@@ -267,6 +269,14 @@ export async function lookUp(
       }, onFailed)
     })
   })
+}
+
+/** A text that only equal cells of a key share. */
+function nameOf(cell: Buffer): string {
+  if (!hasGivenStamp(cell, 0)) return stampText(cell, CELL_STAMP_AT)
+  const vote = Buffer.allocUnsafe(VOTE_BYTES)
+  writeVote(vote, 0, cell, 0)
+  return vote.toString('hex')
 }
 
 interface Verdict {
@@ -328,7 +338,7 @@ export function newestOf(answers: readonly { readonly cell?: Buffer }[]): Buffer
   const cells = answers.flatMap(({ cell }) => cell ?? [])
   return cells.reduce<Buffer | undefined>((newest, cell) => {
     if (newest === undefined) return cell
-    return compareStamps(cell, CELL_STAMP_AT, newest, CELL_STAMP_AT) > 0 ? cell : newest
+    return reconcile(cell, 0, newest, 0) > 0 ? cell : newest
   }, undefined)
 }
 

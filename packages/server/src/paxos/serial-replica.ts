@@ -4,6 +4,7 @@ import {
   cellKey,
   cellSize,
   compareStamps,
+  hasGivenStamp,
   isLocked,
   keyHash,
   ReplicaOutcome,
@@ -102,8 +103,7 @@ export class SerialReplica implements SerialPeer {
     return new Promise((resolve, reject) => {
       const sink: ReadSink = {
         onRead(_token, cell, at) {
-          const isBase =
-            cell !== undefined && compareStamps(cell, at + CELL_STAMP_AT, base, 0) === 0
+          const isBase = cell !== undefined && isNamedBy(cell, at, base)
           try {
             resolve(isBase ? applyDifference(cell, at, difference) : undefined)
           } catch (error) {
@@ -184,7 +184,7 @@ export class SerialReplica implements SerialPeer {
       const sink: ReadSink = {
         onRead(_token, cell, at) {
           if (cell === undefined) resolve({})
-          else if (known !== undefined && compareStamps(cell, at + CELL_STAMP_AT, known, 0) === 0) {
+          else if (known !== undefined && isNamedBy(cell, at, known)) {
             resolve({ isKnown: true })
           } else resolve({ cell: Buffer.from(cell.subarray(at, at + cellSize(cell, at))) })
         },
@@ -193,4 +193,9 @@ export class SerialReplica implements SerialPeer {
       this.parts.store.read(key, 0, key.length, partition, hash, sink, 0)
     })
   }
+}
+
+/** Whether a cell is the one that another node has under this stamp. */
+function isNamedBy(cell: Buffer, at: number, stamp: Buffer): boolean {
+  return !hasGivenStamp(cell, at) && compareStamps(cell, at + CELL_STAMP_AT, stamp, 0) === 0
 }

@@ -2,8 +2,8 @@ import {
   CassioError,
   CELL_STAMP_AT,
   cellSize,
-  compareStamps,
   isLocked,
+  isSameByStamp,
   keyHash,
   type Moment,
   momentOf,
@@ -61,7 +61,7 @@ export class SoleReplica {
     let found: OwnCell | undefined
     const sink: ReadSink = {
       onRead(_token, cell, at) {
-        const isKnown = cell && known && hasSameStamp(cell, at, known)
+        const isKnown = cell && known && isSameByStamp(cell, at, known, 0)
         found = { cell: isKnown ? known : cell && copyOf(cell, at) }
       },
       onReadFailed() {},
@@ -138,10 +138,6 @@ export class SoleReplica {
 
 function copyOf(cell: Buffer, at: number): Buffer {
   return Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
-}
-
-function hasSameStamp(cell: Buffer, at: number, other: Buffer): boolean {
-  return compareStamps(cell, at + CELL_STAMP_AT, other, CELL_STAMP_AT) === 0
 }
 
 /** Whether a ballot may follow a cell. The moments of a key's stamps must rise. */

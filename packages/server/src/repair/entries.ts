@@ -1,13 +1,13 @@
 import {
   CELL_STAMP_AT,
-  CellFlag,
-  cellFlags,
   cellKey,
-  cellValue,
   compareStamps,
   crc32,
+  hasGivenStamp,
   STAMP_BYTES,
   stampMs,
+  VOTE_BYTES,
+  writeVote,
 } from '@cassiopeia/protocol'
 import { countsIn, isDeadIn } from '@cassiopeia/storage'
 
@@ -17,7 +17,7 @@ import { countsIn, isDeadIn } from '@cassiopeia/storage'
  *   0  u16  key length
  *   2  u8   1: dead, which means a tombstone or an expired value
  *   3  16 B stamp
- *  19  u32  CRC-32 of the value; 0 unless the client gave the stamp
+ *  19  u32  CRC-32 of its vote (value, kind and expiry); 0 unless the client gave the stamp
  *  23  key
  */
 export const ENTRY_HEADER_BYTES = 23
@@ -46,15 +46,21 @@ export function counts(
 export function entryOf(cell: Buffer, at: number, judgedMs: number): Buffer {
   const key = cellKey(cell, at)
   const dead = isDeadIn(cell, at, judgedMs)
-  const isClients = (cellFlags(cell, at) & CellFlag.clientStamp) !== 0
   const entry = Buffer.allocUnsafe(ENTRY_HEADER_BYTES + key.length)
   entry.writeUInt16BE(key.length, 0)
   entry[FLAGS_AT] = dead ? DEAD : 0
   const stampAt = at + CELL_STAMP_AT
   cell.copy(entry, STAMP_AT, stampAt, stampAt + STAMP_BYTES)
-  entry.writeUInt32BE(isClients && !dead ? crc32(cellValue(cell, at)) : 0, CHECKSUM_AT)
+  entry.writeUInt32BE(hasGivenStamp(cell, at) && !dead ? checksumOf(cell, at) : 0, CHECKSUM_AT)
   key.copy(entry, ENTRY_HEADER_BYTES)
   return entry
+}
+
+/** Differs wherever the digests of two cells with the same stamp do. */
+function checksumOf(cell: Buffer, at: number): number {
+  const vote = Buffer.allocUnsafe(VOTE_BYTES)
+  writeVote(vote, 0, cell, at)
+  return crc32(vote)
 }
 
 /** Splits entries that lie back to back. @throws RangeError when the last one is incomplete. */

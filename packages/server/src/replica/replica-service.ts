@@ -6,7 +6,6 @@ import {
   cellFault,
   cellKeyLength,
   cellSize,
-  compareStamps,
   copyBytes,
   KEY_BYTES_MAX,
   keyHash,
@@ -16,6 +15,7 @@ import {
   ReplicaOutcome,
   ReplicaRequest,
   readUint32,
+  reconcile,
   STAMP_BYTES,
   VOTE_BYTES,
   WriteMode,
@@ -30,7 +30,6 @@ import type { Link } from '../transport/link'
 import type { LoopTime } from '../transport/loop-time'
 import { EarlyRequests } from './early-requests'
 import { type LocalReplica, writtenOutcome } from './local-replica'
-import { copyOfStamp } from './promises'
 import { readRefusal, writeRefusal } from './store-refusals'
 
 /**
@@ -176,10 +175,11 @@ export class ReplicaService implements WriteSink, ReadSink {
     const outcome = ReplicaOutcome.promised
     const limit = Buffer.alloc(STAMP_BYTES)
     this.local.writeLimit(outcome, partition, limit, 0)
-    const stamp = copyOfStamp(buffer, cellAt + CELL_STAMP_AT)
+    // The link reuses the buffer.
+    const hint = Buffer.from(buffer.subarray(cellAt, cellAt + cellSize(buffer, cellAt)))
     const sink: ReadSink = {
       onRead: (_, newest, at) => {
-        if (newest !== undefined && compareStamps(newest, at + CELL_STAMP_AT, stamp, 0) >= 0) {
+        if (newest !== undefined && reconcile(newest, at, hint, 0) >= 0) {
           this.onWritten(token, newest, at)
           return
         }

@@ -277,7 +277,10 @@ describe('restamp', () => {
       const client = await connectClient(cluster)
       const first = await cluster.run(client.set('k', 'new'))
       const receipt = await cluster.run(client.set('k', 'old', { timestamp: 1_000 }))
-      expect(receipt).toMatchObject({ superseded: true, stamp: '1000-0-0000000000000000' })
+      expect(receipt).toMatchObject({
+        superseded: true,
+        stamp: expect.stringMatching(/^1000-0-00/),
+      })
       expect(await cluster.run(client.get('k'))).toBe('new')
       const repeated = await cluster.run(client.set('k', 'new', { timestamp: first.stamp }))
       expect(repeated.stamp).toBe(first.stamp)

@@ -1,7 +1,7 @@
-import { CELL_STAMP_AT, cellSize, compareStamps, invariant, reconcile } from '@cassiopeia/protocol'
+import { CELL_STAMP_AT, cellSize, compareStamps, invariant } from '@cassiopeia/protocol'
 import type { TableDamage } from '../jobs/job'
 import { Find, type LoadWaiter, type Table } from '../table/table'
-import { isReference, locationOf } from '../values/reference'
+import { isReference, locationOf, reconcileStored } from '../values/reference'
 import type { CellCache } from './cell-cache'
 import type { Generation } from './generation'
 import type { ValueFile } from './value-file'
@@ -99,7 +99,7 @@ export class Lookup {
 
   /** Considers a cell of the key. Its memory must not change during the search. */
   offer(cell: Buffer, at: number): void {
-    if (this.best !== undefined && reconcile(cell, at, this.best, this.bestAt) <= 0) return
+    if (this.best !== undefined && reconcileStored(cell, at, this.best, this.bestAt) <= 0) return
     this.best = cell
     this.bestAt = at
   }

@@ -1,5 +1,6 @@
-import { invariant, reconcile } from '@cassiopeia/protocol'
+import { invariant } from '@cassiopeia/protocol'
 import type { Position } from '../table/position'
+import { reconcileStored } from '../values/reference'
 import type { CellCursor } from './cell-cursor'
 import { compareCellKeys } from './compare-cells'
 
@@ -198,7 +199,7 @@ export class MergeIterator implements CellCursor {
       const input = order[group]!
       const a = this.inputs[input]!
       const b = this.inputs[winner]!
-      const comparison = reconcile(a.buffer, a.at, b.buffer, b.at)
+      const comparison = reconcileStored(a.buffer, a.at, b.buffer, b.at)
       if (comparison > 0 || (comparison === 0 && input < winner)) winner = input
       group += 1
     }

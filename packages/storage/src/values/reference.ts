@@ -1,13 +1,19 @@
 import {
   CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
   CellFlag,
   cellFault,
   cellFlags,
   cellKeyLength,
   cellSize,
+  compareStamps,
   crc32,
+  hasGivenStamp,
+  isSerial,
+  isTombstone,
   readUint32,
   readUint48,
+  reconcile,
   setCellFlags,
   setCellSize,
   writeUint32,
@@ -57,6 +63,23 @@ export function isSeparable(cell: Buffer, at: number, bytesMin: number): boolean
 
 export function isReference(cell: Buffer, at: number): boolean {
   return (cellFlags(cell, at) & REFERENCE_FLAG) !== 0
+}
+
+/**
+ * Like `reconcile`, for cells that may be references, whose bytes say nothing about their values. A
+ * client that repeats a write with its stamp sends the same value again. That cell wins, as it does
+ * against the whole first one, unless the first one also has a SERIAL record.
+ */
+export function reconcileStored(a: Buffer, aAt: number, b: Buffer, bAt: number): number {
+  const byStamp = compareStamps(a, aAt + CELL_STAMP_AT, b, bAt + CELL_STAMP_AT)
+  if (byStamp !== 0) return byStamp
+  if (isReference(a, aAt) && isRepeat(b, bAt)) return isSerial(a, aAt) ? 1 : -1
+  if (isReference(b, bAt) && isRepeat(a, aAt)) return isSerial(b, bAt) ? -1 : 1
+  return reconcile(a, aAt, b, bAt)
+}
+
+function isRepeat(cell: Buffer, at: number): boolean {
+  return hasGivenStamp(cell, at) && !isTombstone(cell, at)
 }
 
 /** The location of the whole cell. */
