@@ -74,7 +74,7 @@ async function measure([program, ...args]) {
   const address = `127.0.0.1:${port}`
   const start = (...more) =>
     spawn(program, [...args, ...more], { stdio: ['ignore', 'pipe', 'inherit'] })
-  const own = ['--listen', address, '--members', address, '--data', data]
+  const own = ['--listen', address, '--members', address, '--found-immediately', '--data', data]
   // Calls would wait for the disk most of the time.
   const flags = [...own, '--log-level', 'error', '--sync', 'periodic']
   const nodeFromMs = performance.now()

@@ -63,11 +63,7 @@ spec:
         - name: cassio
           image: cassiopeia:latest
           imagePullPolicy: IfNotPresent
-          # Those that do not found the cluster join it: the flag takes precedence over CASSIO_MEMBERS.
-          command:
-            - sh
-            - -c
-            - case $POD in *-[012]) exec cassio node ;; *) exec cassio node --join cassiopeia:9000 ;; esac
+          command: [cassio, node]
           ports: [{ name: cassio, containerPort: 9000 }]
           env:
             - name: POD
@@ -78,6 +74,10 @@ spec:
               value: $(POD).cassiopeia:9000
             - name: CASSIO_MEMBERS
               value: cassiopeia-0.cassiopeia:9000,cassiopeia-1.cassiopeia:9000,cassiopeia-2.cassiopeia:9000
+            # A pod with an empty disk joins the cluster if there is one. The members found one
+            # only if they have found none for 10 s.
+            - name: CASSIO_JOIN
+              value: cassiopeia:9000
             - name: CASSIO_SECRET
               valueFrom: { secretKeyRef: { name: cassiopeia, key: secret } }
             - name: CASSIO_MEMORY_BYTES_MAX

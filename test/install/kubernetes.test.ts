@@ -1,12 +1,13 @@
-import { execFileSync } from 'node:child_process'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseAllDocuments } from 'yaml'
+import {
+  environmentName,
+  nodeFlags,
+  readNodeFlags,
+} from '../../packages/cli/src/commands/node-flags'
+import { NODE_OPTIONS, parseNodeOptions } from '../../packages/server/src/common/options'
 import { ROOT } from '../integration/processes'
-import { Cleanup } from '../integration/world'
-
-const cleanup = new Cleanup()
-afterEach(() => cleanup.run())
 
 /** The container of the StatefulSet. */
 function container() {
@@ -15,19 +16,24 @@ function container() {
   return objects.find(({ kind }) => kind === 'StatefulSet').spec.template.spec.containers[0]
 }
 
-test('kubernetes: the members found the cluster, and every other pod joins it', async () => {
-  const { command, env } = container()
-  const { value } = env.find(({ name }: { name: string }) => name === 'CASSIO_MEMBERS')
-  const members = value.split(',')
-  const programs = await cleanup.directory()
-  writeFileSync(join(programs, 'cassio'), '#!/bin/sh\necho "$@"\n', { mode: 0o755 })
-  const PATH = `${programs}:/usr/bin:/bin`
+/** The settings of the node in a pod. */
+function settingsOf(pod: string) {
+  const env: { name: string; value?: string }[] = container().env
+  const texts = ['listen', 'advertise', 'members', 'join'].map((flag) => {
+    const { value } = env.find(({ name }) => name === environmentName(flag))!
+    return [flag, value!.replace('$(POD)', pod)]
+  })
+  const options = readNodeFlags(nodeFlags(NODE_OPTIONS), {
+    ...Object.fromEntries(texts),
+    data: '/data',
+  })
+  return parseNodeOptions({ ...options, secret: 'from the secret of the manifest' })
+}
 
+test('kubernetes: every pod joins a cluster that exists, and only the first three found one', () => {
+  expect(container().command).toEqual(['cassio', 'node'])
   for (const index of [0, 1, 2, 3, 10, 12, 20]) {
-    const POD = `cassiopeia-${index}`
-    const isFounder = members.includes(`${POD}.cassiopeia:9000`)
-    const [program, ...args] = command
-    const said = execFileSync(program, args, { env: { PATH, POD }, encoding: 'utf8' })
-    expect([POD, said]).toEqual([POD, isFounder ? 'node\n' : 'node --join cassiopeia:9000\n'])
+    const { members, join: seeds } = settingsOf(`cassiopeia-${index}`)
+    expect([index, members.length, seeds]).toEqual([index, index < 3 ? 3 : 0, ['cassiopeia:9000']])
   }
 })

@@ -4,9 +4,11 @@ import { Coordinator } from '../../../packages/server/src/coordinator/coordinato
 import { Operation } from '../../../packages/server/src/coordinator/operation'
 import { WriteCore } from '../../../packages/server/src/coordinator/write-core'
 import { RackSpread } from '../../../packages/server/src/members/rack-spread'
+import { StartGate } from '../../../packages/server/src/node/start-gate'
 import { MovedDifferences } from '../../../packages/server/src/repair/moved-differences'
 import { RepairState } from '../../../packages/server/src/repair/repair-state'
 import { Authority } from '../../../packages/server/src/topology/authority'
+import { FoundingGuard } from '../../../packages/server/src/topology/founding-guard'
 import { Leadership } from '../../../packages/server/src/topology/leadership'
 import { MapKeeper } from '../../../packages/server/src/topology/map-keeper'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
@@ -16,6 +18,21 @@ const DELETES = ['packages/server/test/streaming/deletes']
 
 /** Bugs in what happens while members change. */
 export const MEMBER_BUGS: readonly PlantedBug[] = [
+  {
+    // Runs allow refusals while nodes restart.
+    rig: 'tests',
+    name: 'a node that starts refuses Redis and HTTP clients',
+    suites: ['test/sim/scenarios/starting-node'],
+    plant: () => replaceGetter(StartGate, 'isOpen', () => () => true),
+  },
+  {
+    // Runs in which members change lose one node at a time, so they keep a founder.
+    rig: 'tests',
+    name: 'empty founders do not listen for a cluster that exists',
+    suites: ['test/sim/scenarios/lost-founders'],
+    tests: 'never a second cluster',
+    plant: () => replaceGetter(FoundingGuard, 'mayFound', () => () => true),
+  },
   {
     name: 'a move takes its leaver from any rack',
     needs: ['factor'],

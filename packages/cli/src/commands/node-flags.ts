@@ -74,7 +74,7 @@ const ADDRESSES: readonly string[] = Object.freeze(['listen', 'members', 'join',
 /** Options that name files. In a settings file these are relative to its directory. */
 const PATHS: readonly string[] = Object.freeze(['auditLog', 'tlsCert', 'tlsKey', 'tlsCa'])
 
-/** The ways in which a node gets its cluster. Exactly one is needed. */
+/** The ways in which a node gets its cluster. One is needed; only the first two go together. */
 const WAYS = Object.freeze(['members', 'join', 'found'] as const)
 
 /** @param table `NODE_OPTIONS` of the server. */
@@ -132,11 +132,13 @@ function missingFlags(texts: Readonly<Record<string, unknown>>): string[] {
   const flags = ways.map((way) => `--${way}`).join(' and ')
   return [
     ...(texts.data === undefined ? [`${labelOf('data')} is required`] : []),
-    ...(texts.listen === undefined && texts.join === undefined
+    ...(texts.listen === undefined && (texts.join === undefined || texts.members !== undefined)
       ? [`${labelOf('listen')} is required`]
       : []),
     ...(ways.length === 0 ? [`one of these is required: ${WAYS_TEXT}`] : []),
-    ...(ways.length > 1 ? [`${flags} cannot be used together: ${WAYS_TEXT}`] : []),
+    ...(ways.length > 1 && ways.includes('found')
+      ? [`${flags} cannot be used together: ${WAYS_TEXT}`]
+      : []),
   ]
 }
 

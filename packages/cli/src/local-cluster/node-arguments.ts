@@ -57,6 +57,8 @@ function wayToCluster({ ports, replicationFactor, known }: ClusterPlan, port: nu
     members.join(','),
     '--rf',
     String(founded?.replicationFactor ?? replicationFactor),
+    // No node in the directory belongs to a cluster, so there is none to listen for.
+    ...(known === undefined ? ['--found-immediately'] : []),
   ]
 }
 

@@ -104,6 +104,7 @@ describe('node flags', () => {
   test.each([
     { listen: 'a:1', found: 'true' },
     { join: 'a:1, b:1' },
+    { listen: 'a:1', members: 'a:1', join: 'b:1' },
     { join: 'a:1', found: 'FALSE' },
   ])('%j: is one way to a cluster', (texts) => {
     expect(readNodeFlags(FLAGS, { data: 'd', ...texts })).toMatchObject({ dataDirectory: 'd' })
@@ -114,8 +115,8 @@ describe('node flags', () => {
     [{ found: 'true', data: 'd' }, /^--listen \(or CASSIO_LISTEN\) is required$/],
     [{ join: 'a:1' }, /^--data \(or CASSIO_DATA\) is required$/],
     [
-      { listen: 'a:1', data: 'd', members: 'a:1', join: 'b:1' },
-      /^--members and --join cannot be used together/,
+      { listen: 'a:1', data: 'd', found: 'true', join: 'b:1' },
+      /^--join and --found cannot be used together/,
     ],
     [{ join: 'a', data: 'd' }, /^--join \(or CASSIO_JOIN\): not an address: "a"/],
   ])('%j: is refused, with what is missing', (texts, message) => {

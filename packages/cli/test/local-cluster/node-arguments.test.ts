@@ -13,7 +13,7 @@ describe('node arguments', () => {
   test('a plan: makes the command line of each node', () => {
     expect(nodeArguments(PLAN, 9001)).toEqual([
       ...['node', '--listen', '127.0.0.1:9001', '--advertise', '127.0.0.1:9001'],
-      ...['--members', '127.0.0.1:9000,127.0.0.1:9001', '--rf', '2'],
+      ...['--members', '127.0.0.1:9000,127.0.0.1:9001', '--rf', '2', '--found-immediately'],
       ...['--data', 'data/9001', '--log-file', 'data/9001/node.log'],
     ])
   })

@@ -15,7 +15,7 @@ import type { Compression, SyncMode } from '@cassiopeia/storage'
 import { SHORTCUTS } from './shortcuts'
 import { tlsViolations } from './tls-options'
 
-/** How to run one node. It needs `dataDirectory`, and one of `members`, `join` and `found`. */
+/** How to run one node. It needs `dataDirectory`, and `members`, `join`, both, or `found`. */
 export interface NodeOptions {
   /**
    * Address to listen on, HOST:PORT. Beyond loopback a `secret` is required. A node that joins may
@@ -28,12 +28,17 @@ export interface NodeOptions {
    */
   readonly members?: readonly string[] | undefined
   /**
-   * Nodes of the cluster that this node joins, HOST:PORT. It never founds a cluster. A name may
-   * stand for several nodes.
+   * Nodes of the cluster that this node joins, HOST:PORT. A name may stand for several nodes. The
+   * node never founds a cluster, unless `members` names it and it has found none for 10 s.
    */
   readonly join?: readonly string[] | undefined
   /** Founds a cluster with this node alone, which others can join. Default false. */
   readonly found?: boolean | undefined
+  /**
+   * Skips the wait in which an empty founding member listens for a cluster that it has belonged to.
+   * For clusters that are certainly new, such as those of tests. Default false.
+   */
+  readonly foundImmediately?: boolean | undefined
   /**
    * For a cluster that has lost most of its voters for good, so that its members cannot change.
    * This node decides on members from now on, and removes the lost voters. `true` works once. Later
@@ -259,6 +264,11 @@ export const NODE_OPTIONS: OptionTable<NodeOptions> = Object.freeze({
   },
   join: { type: 'texts', optional: true, doc: 'Nodes of the cluster that this node joins.' },
   found: { type: 'flag', default: false, doc: 'Found a cluster with this node alone.' },
+  foundImmediately: {
+    type: 'flag',
+    default: false,
+    doc: 'Found a cluster without first listening for calls of an existing one. For tests.',
+  },
   recover: {
     type: 'flag',
     default: false,
@@ -580,6 +590,9 @@ export type NodeSettings = {
     | 'ports'
     ? NodeOptions[Name]
     : Exclude<NodeOptions[Name], undefined>
+} & {
+  /** Whether the node has both `members` and `join`, and so replaces itself after a lost disk. */
+  readonly foundsOrJoins: boolean
 }
 
 /** @throws CassioError CASSIO_CONFIG, with all mistakes at once. */
@@ -593,12 +606,15 @@ export function parseNodeOptions(options: NodeOptions): NodeSettings {
   const { advertise, join = [] } = parsed
   const listen = parsed.listen === undefined ? UNKNOWN_ADDRESS : normal(parsed.listen)
   const own = normal(advertise ?? listen)
-  const members = parsed.found ? [own] : (parsed.members ?? [])
+  const listed = parsed.found ? [own] : (parsed.members ?? []).map(normal)
+  // All nodes may have the same options. Those that the list does not name only join.
+  const members = listed.includes(own) ? listed : []
   return {
     ...parsed,
     listen,
     advertise: own,
-    members: members.map(normal).sort(),
+    members: members.sort(),
+    foundsOrJoins: listed.length > 0 && join.length > 0,
     join: join.map(normal),
     secretsAlso: parsed.secretsAlso ?? [],
     auditPrefixes: parsed.auditPrefixes ?? [],
@@ -655,20 +671,21 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
   const list = listOf(parsed.members)
   const members = list.map((member) => address('members', member))
   for (const seed of listOf(parsed.join)) address('join', seed)
-  const ways = [parsed.members, parsed.join, parsed.found || undefined]
+  const ways = [parsed.members ?? parsed.join, parsed.found || undefined]
   if (ways.filter((way) => way !== undefined).length !== 1) {
     violations.push(
       'a node needs one of members (all nodes that found a cluster together), join (nodes of an existing ' +
         'cluster) and found (a new cluster with this node alone)',
     )
   }
-  if (parsed.listen === undefined && parsed.join === undefined) {
+  if (parsed.listen === undefined && (parsed.join === undefined || list.length > 0)) {
     violations.push('listen must be a non-empty text')
   }
   if (new Set(members).size < members.length && !members.includes(undefined)) {
     violations.push('members names an address twice')
   }
-  if (members.length > 0 && advertise !== undefined && !members.includes(advertise)) {
+  const mustFound = members.length > 0 && parsed.join === undefined
+  if (mustFound && advertise !== undefined && !members.includes(advertise)) {
     violations.push(
       `members (${list.join(', ')}) does not name this node's own address ${advertise}; ` +
         'add it, or set advertise to the address by which the list knows this node',

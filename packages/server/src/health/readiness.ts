@@ -20,6 +20,26 @@ export function unreadiness(
   return clockReason(stamper)
 }
 
+/**
+ * Why a node that has lost its disk and joined again is not ready; undefined once the data of the
+ * former member at its address has been copied. A supervisor would otherwise stop the next node.
+ */
+export function replacementReason(view: ClusterView): string | undefined {
+  const { members, removed, seats, rows } = view.map
+  const { id: ownId, address } = view.memberAt(view.ownIndex)!
+  const isFormer = (each: { readonly id: string; readonly address: string }) =>
+    each.address === address && each.id !== ownId
+  if (members.some((each) => isFormer(each) && each.phase !== 'joined')) {
+    return 'this node has lost its data, and has to replace the former member at its address'
+  }
+  const former = removed.filter(isFormer).map(({ id }) => seats.indexOf(id))
+  for (const { holders } of former.length === 0 ? [] : rows.values()) {
+    if (!holders.some((seat) => former.includes(seat))) continue
+    return 'the data of the former member at this address is still being copied'
+  }
+  return undefined
+}
+
 /** Why this node's clock prevents it from serving requests; undefined if it does not. */
 function clockReason(stamper: Pick<Stamper, 'refusal'>): string | undefined {
   const refusal = stamper.refusal()

@@ -21,6 +21,13 @@ import { Router } from './router'
  */
 const EXCHANGES_MAX = 64
 
+/** Holds requests back while the node starts. */
+export interface Gate {
+  readonly isOpen: boolean
+  /** Calls `pass` when the gate opens. @returns a function that cancels the call. */
+  wait(pass: () => void): () => void
+}
+
 /**
  * Checks requests and passes them to their routes: framing, login, permissions, parameters and the
  * order of a connection's requests.
@@ -33,6 +40,7 @@ export class Api {
   constructor(
     routes: readonly Route[],
     private readonly node: NodeContext,
+    private readonly gate: Gate,
   ) {
     this.router = new Router(routes)
     this.logins = new Logins(node)
@@ -59,6 +67,7 @@ export class Api {
       // Also without a login: requests may queue behind a wrong password, which takes a second.
       checkWaiting(session)
       if (need !== 'anyone') {
+        if (!this.gate.isOpen) await this.passGate(exchange)
         if (session.exchanges.size > 1 && this.logins.hasPassword(exchange)) {
           // A connection gets one password checked at a time.
           await session.untilTurnOf(exchange)
@@ -79,6 +88,18 @@ export class Api {
     } catch (error) {
       this.fail(exchange, error, `${method} ${found?.route.path ?? ''}`)
     }
+  }
+
+  /** @throws CallerGone */
+  private async passGate(exchange: Exchange): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const cancel = this.gate.wait(resolve)
+      exchange.whenOver(() => {
+        cancel()
+        resolve()
+      })
+    })
+    if (exchange.isOver) throw new CallerGone()
   }
 
   private notFound(method: string, path: string): HttpProblem {

@@ -8,7 +8,7 @@ import {
 } from '@cassiopeia/env'
 import type { NodeContext } from '../keyspace/node-context'
 import type { SqlService } from '../sql/sql-service'
-import type { Api } from './api'
+import type { Api, Gate } from './api'
 import { HttpSession } from './exchange/http-session'
 import { INVALID } from './exchange/parameters'
 import { HttpProblem } from './exchange/problem'
@@ -47,6 +47,7 @@ export class HttpGateway {
     private readonly node: NodeContext,
     clock: Clock,
     private readonly sql: () => SqlService,
+    private readonly gate: Gate,
   ) {
     const options = { headerBytesMax: HEADER_BYTES_MAX, idleMs: node.settings.httpIdleMs }
     this.server = new HttpServer(
@@ -178,6 +179,6 @@ export class HttpGateway {
     // Loads the routes and the libraries that they need.
     const { Api } = require('./api') as typeof import('./api')
     const { allRoutes } = require('./all-routes') as typeof import('./all-routes')
-    return new Api(allRoutes(this.node, this.sql), this.node)
+    return new Api(allRoutes(this.node, this.sql), this.node, this.gate)
   }
 }

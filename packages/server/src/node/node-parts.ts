@@ -108,6 +108,8 @@ async function laidOut(
     return { settings: { ...settings, partitionBits, replicationFactor }, joining: undefined }
   }
   const joining = new Joining(given, ports, tls)
+  // A founding member has these settings itself, and looks for a cluster while it listens.
+  if (given.members.length > 0) return { settings: given, joining }
   try {
     const { map, host } = await joining.find()
     const { partitionBits, replicationFactor } = map

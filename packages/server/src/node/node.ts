@@ -28,7 +28,7 @@ import { KeyspaceStore } from '../files/keyspace-store'
 import type { EndpointState } from '../gossip/endpoint-state'
 import type { GossipCore } from '../gossip/gossip-core'
 import { GossipService, gossipCoreFor } from '../gossip/gossip-service'
-import { unreadiness } from '../health/readiness'
+import { replacementReason, unreadiness } from '../health/readiness'
 import { HttpGateway } from '../http/http-gateway'
 import { Keyspace } from '../keyspace/keyspace'
 import { NodeContext } from '../keyspace/node-context'
@@ -45,7 +45,6 @@ import { NodeReports } from '../reports/node-reports'
 import type { SqlService } from '../sql/sql-service'
 import { type Mover, openMover } from '../streaming/open-mover'
 import type { ClusterView } from '../topology/cluster-view'
-import { readFoundedNode } from '../topology/founded-node'
 import type { Identity } from '../topology/identity'
 import { Membership, type MembershipOwner } from '../topology/membership'
 import { Acceptor, type AcceptorOwner } from '../transport/acceptor'
@@ -58,10 +57,13 @@ import { transportPorts } from '../transport/transport-ports'
 import type { Watches } from '../watch/watches'
 import { ABILITIES } from './abilities'
 import { drain } from './drain'
+import { HeldConnection } from './held-connection'
+import { joinCluster } from './join-cluster'
 import { NodeCalls } from './node-calls'
 import { closeNodeParts, type NodeParts, openNodeParts } from './node-parts'
 import { openWatches } from './open-watches'
 import { startRegularWork } from './regular-work'
+import { StartGate } from './start-gate'
 
 /** How long this node waits for a cluster map that another node already has. */
 const CATCH_UP_MS = 2_000
@@ -93,6 +95,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
 
   readonly reports: NodeReports
   private readonly acceptor: Acceptor
+  private readonly gate: StartGate
   private readonly redis: RespGateway
   private readonly http: HttpGateway
   private readonly membership: Membership
@@ -234,7 +237,12 @@ export class Node implements AcceptorOwner, MembershipOwner {
       () => time.refresh(),
     )
     this.redis = new RespGateway(this.context, others, findCommand)
-    this.http = new HttpGateway(this, this.context, clock, () => this.sql)
+    this.gate = new StartGate(
+      timers,
+      () => time.refresh(),
+      () => this.hasStarted(),
+    )
+    this.http = new HttpGateway(this, this.context, clock, () => this.sql, this.gate)
     const files = {
       isReadOnly: settings.readOnly,
       wallMs: () => clock.wallMs(),
@@ -373,7 +381,11 @@ export class Node implements AcceptorOwner, MembershipOwner {
     if (this.isStopping) return 'the node is stopping'
     const { view } = this.membership
     const { mutualUse } = this.gossipService
-    return unreadiness(view, this.stamper, level) ?? mutualUse.reason(view, this.time.nowMs)
+    return (
+      unreadiness(view, this.stamper, level) ??
+      (this.settings.foundsOrJoins ? replacementReason(view!) : undefined) ??
+      mutualUse.reason(view, this.time.nowMs)
+    )
   }
 
   welcome(hello: Hello): Welcome {
@@ -429,7 +441,8 @@ export class Node implements AcceptorOwner, MembershipOwner {
   }
 
   adoptText(connection: Connection): InboundConnection {
-    return this.redis.adopt(connection)
+    const adopt = () => this.redis.adopt(connection)
+    return this.gate.isOpen ? adopt() : new HeldConnection(connection, this.gate, adopt)
   }
 
   adoptHttp(
@@ -452,7 +465,12 @@ export class Node implements AcceptorOwner, MembershipOwner {
     if (this.parts.tls?.follow(view.map) === true) this.acceptor.endPlain()
     this.watches.followAll()
     this.parts.hints.wake()
+    this.parts.joining?.close()
     this.settleFormed.resolve(view.map)
+  }
+
+  onCalled(address: string): void {
+    this.parts.joining?.addSeed(address)
   }
 
   heardOf(nodeId: string): EndpointState | undefined {
@@ -514,6 +532,18 @@ export class Node implements AcceptorOwner, MembershipOwner {
     return this.context.isStopping
   }
 
+  /**
+   * Whether this node can serve, and has reached all members that the others use. Also true if it
+   * cannot form its cluster, which callers should learn without a delay.
+   */
+  private hasStarted(): boolean {
+    const { view } = this.membership
+    if (view === undefined) return this.membership.isBlocked
+    if (unreadiness(view, this.stamper, 'QUORUM') !== undefined) return false
+    if (view.everyone.every((seat) => view.isLive(seat))) return true
+    return this.gossipService.mutualUse.reason(view, this.time.nowMs) === undefined
+  }
+
   /** Nodes that get no SQL do not load its code. */
   private get sql(): SqlService {
     const loaded = require('../sql/sql-service') as typeof import('../sql/sql-service')
@@ -522,18 +552,19 @@ export class Node implements AcceptorOwner, MembershipOwner {
   }
 
   private async open(): Promise<void> {
-    // A restarted node must not accept plain text until its other parts have read the map.
-    const { dataDirectory } = this.settings
-    const stored = this.parts.tls && (await readFoundedNode(dataDirectory, this.ports.disk))
-    if (stored?.map !== undefined) this.parts.tls?.follow(stored.map)
+    const stored = await this.membership.readStored()
+    // A restarted node must not accept plain text if its map requires TLS.
+    if (stored !== undefined) this.parts.tls?.follow(stored)
+    this.gate.begin()
     await this.acceptor.listen(parseAddress(this.settings.listen))
     const { advertise, members, sync } = this.settings
     this.logger.info('listening', { address: advertise, node: this.nodeId, members, sync })
     try {
-      await this.membership.start()
+      await this.membership.start(stored)
     } catch (error) {
       this.membership.close()
       await this.acceptor.close()
+      this.gate.open()
       this.repeatedLines.close()
       throw error
     }
@@ -555,12 +586,13 @@ export class Node implements AcceptorOwner, MembershipOwner {
 
   /** Makes this node a member of the cluster that it joins, if it joins one. */
   private async join(): Promise<void> {
+    const { membership, settings } = this
     const { joining } = this.parts
     if (joining === undefined) return
     try {
-      this.membership.offer(await joining.join(this.members.own))
+      membership.offer(await joinCluster(joining, membership, this.members.own, settings))
     } catch (error) {
-      if (!this.isStopping) this.onFatal(error as CassioError)
+      if (!this.isStopping && membership.view === undefined) this.onFatal(error as CassioError)
     } finally {
       joining.close()
     }
@@ -569,6 +601,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
   private async stop(): Promise<void> {
     this.logger.info('stopping', {})
     this.settleFormed.reject(new CassioError('CASSIO_CLOSED', 'the node was stopped'))
+    this.gate.open()
     this.watches.close()
     this.leases.close()
     this.sqlService?.endStreams()

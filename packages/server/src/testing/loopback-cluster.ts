@@ -50,7 +50,9 @@ export class LoopbackCluster {
       const addresses = await freeAddresses(count, ports)
       const cluster = new LoopbackCluster(addresses, options, directory, ports)
       try {
-        const nodes = await Promise.all(addresses.map((_, index) => cluster.startNode(index)))
+        const nodes = await Promise.all(
+          addresses.map((_, index) => cluster.startNode(index, { foundImmediately: true })),
+        )
         await Promise.all(nodes.map((node) => node.formed))
         await cluster.whenConnected()
         return cluster

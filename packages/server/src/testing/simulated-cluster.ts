@@ -58,7 +58,9 @@ export class SimulatedCluster {
     const cluster = new SimulatedCluster(count, options, world)
     await cluster.run(async () => {
       const nodes = await Promise.all(
-        cluster.machines.map((machine, index) => cluster.startNode(index, machine.ports)),
+        cluster.machines.map((machine, index) =>
+          cluster.startNode(index, machine.ports, { foundImmediately: true }),
+        ),
       )
       await Promise.all(nodes.map((node) => node.formed))
       await until(nodes[0]!.timers, () => nodes.every((node) => node.sees(cluster.contactPoints)))

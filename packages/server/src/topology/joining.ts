@@ -23,6 +23,8 @@ import { CHANGING_FORMAT } from './map-format'
 const CALL_TIMEOUT_MS = 15_000
 /** The pause between two rounds of calls. */
 const PAUSE_MS = 1_000
+/** Besides its seeds, a node asks at most this many members that have called it. */
+const CALLERS_MAX = 8
 /** Errors that will not go away by trying again. */
 const LASTING: ReadonlySet<string> = new Set([
   'CASSIO_REFUSED',
@@ -38,7 +40,8 @@ const LASTING: ReadonlySet<string> = new Set([
  * member. It keeps trying until one of them answers.
  */
 export class Joining implements PeerLinkOwner {
-  private readonly links: readonly PeerLink[]
+  private readonly links: PeerLink[] = []
+  private readonly linkTo: (seed: string) => PeerLink
   private readonly calls: PeerCalls
   private readonly lines: RepeatedLines
   /** The pause between attempts. It ends early when a connection opens or fails. */
@@ -68,10 +71,17 @@ export class Joining implements PeerLinkOwner {
     }
     const hello = () => ({ protocol: PROTOCOL_VERSION, role: 'client' }) as const
     const options = { ...settings, limits: settings }
-    this.links = settings.join.map(
-      (seed) => new PeerLink(parseAddress(seed), hello, this, options, transport),
-    )
-    for (const link of this.links) link.start()
+    this.linkTo = (seed) => new PeerLink(parseAddress(seed), hello, this, options, transport)
+    for (const seed of settings.join) this.addSeed(seed)
+  }
+
+  /** Asks this address too. */
+  addSeed(seed: string): void {
+    const isFull = this.links.length >= this.settings.join.length + CALLERS_MAX
+    if (this.closed || isFull || this.links.some(({ name }) => name === seed)) return
+    const link = this.linkTo(seed)
+    this.links.push(link)
+    link.start()
   }
 
   /** The cluster map, and this node's address as the others see it. */
@@ -144,7 +154,9 @@ export class Joining implements PeerLinkOwner {
         if (LASTING.has(failure.code)) throw failure
       }
       const reason = failure?.message ?? 'not reached yet'
-      if (reason !== said) logger.warn('waiting for the cluster to join', { seeds, reason })
+      // A founding member usually finds none.
+      const level = method === 'map' && this.settings.members.length > 0 ? 'info' : 'warn'
+      if (reason !== said) logger[level]('waiting for the cluster to join', { seeds, reason })
       said = reason
       await this.rest.sleep(PAUSE_MS)
       if (this.closed) throw new CassioError('CASSIO_CLOSED', 'the node was stopped')

@@ -32,10 +32,10 @@ export class MapKeeper {
     private readonly owner: MapKeeperOwner,
   ) {}
 
-  /** Reads and uses the map on disk. @throws CassioError CASSIO_CORRUPT, RangeError. */
-  async open(): Promise<void> {
+  /** Reads the map on disk, if there is one. @throws CassioError CASSIO_CORRUPT, RangeError. */
+  async read(): Promise<ClusterMap | undefined> {
     const bytes = await readRecord(this.disk, this.path)
-    if (bytes !== undefined) this.use(decodeClusterMap(bytes))
+    return bytes === undefined ? undefined : decodeClusterMap(bytes)
   }
 
   close(): void {
@@ -84,7 +84,8 @@ export class MapKeeper {
     this.writing = undefined
   }
 
-  private use(map: ClusterMap): void {
+  /** Uses a map that is on disk. */
+  use(map: ClusterMap): void {
     this.map = map
     this.owner.onMap(map)
   }

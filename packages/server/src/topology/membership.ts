@@ -5,6 +5,8 @@ import {
   decodeClusterMap,
   encodeClusterMap,
   type Hello,
+  invariant,
+  isLoopbackHost,
   MessageType,
   PROTOCOL_VERSION,
   parseAddress,
@@ -19,6 +21,7 @@ import { ClusterView } from './cluster-view'
 import { type KnownNode, refuseOldCopy } from './disk-mark'
 import { foundCluster } from './found-cluster'
 import { FoundingCore } from './founding-core'
+import { FoundingGuard } from './founding-guard'
 import { clusterMapPath, type Identity } from './identity'
 import { MapExchange, type MapExchangeOwner } from './map-exchange'
 import { checkReadsAccess, MAP_FORMAT } from './map-format'
@@ -44,6 +47,8 @@ export interface MembershipOwner {
   onPeerLost(peer: PeerLink): void
   /** The peer is connected. */
   onPeerFound(peer: PeerLink, welcome: Welcome): void
+  /** A member of a cluster has called this node, which has no cluster map. */
+  onCalled(address: string): void
   onFatal(error: CassioError): void
   /** What gossip knows of a node. */
   heardOf(nodeId: string): KnownNode | undefined
@@ -51,14 +56,16 @@ export interface MembershipOwner {
 
 /**
  * Holds the links to all other members, and obtains the first cluster map. Founding members
- * exchange what they know until all of them know the same (`FoundingCore`). Then each computes the
- * map and stores it. A founding member that was away meanwhile gets the map from the others.
+ * listen for a cluster that exists already (`FoundingGuard`), and exchange what they know until all
+ * of them know the same (`FoundingCore`). Then each computes the map and stores it. A founding
+ * member that was away meanwhile gets the map from the others.
  */
 export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwner {
   view: ClusterView | undefined
   private readonly byAddress = new Map<string, PeerLink>()
   private readonly keeper: MapKeeper
   private readonly founding: FoundingCore
+  private readonly guard: FoundingGuard
   private readonly foundingText: string
   /** The last logged reason why each peer is away. The node never stops dialling a peer. */
   private readonly complaints = new Map<PeerLink, string>()
@@ -66,6 +73,8 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
   private readonly waiting = new Set<(map: ClusterMap) => void>()
   /** Decides on later maps and sends them to the members. */
   readonly changes: MapExchange
+  /** The attempt to found the cluster that followed the guard's wait. */
+  private founded: Promise<void> | undefined
   private lonelyBeats = 0
   private isDialling = false
   private closed = false
@@ -83,6 +92,10 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
       `${settings.partitionBits} partition bits`
     const own = { id: identity.nodeId, rack, datacenter, weight }
     this.founding = new FoundingCore(members, advertise, own)
+    this.guard = new FoundingGuard(settings, ports.timers, () => {
+      this.tellAll()
+      this.founded = this.foundIfAgreed()
+    })
     this.keeper = new MapKeeper(clusterMapPath(settings.dataDirectory), disk, this)
     this.changes = new MapExchange(identity.nodeId, settings, this, { ...ports, disk })
     for (const member of members) this.addLink(member)
@@ -111,10 +124,20 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
     return missing.length > 0 ? missing : this.founding.undecided()
   }
 
+  /** Whether the cluster cannot form until a founding member comes, or an operator acts. */
+  get isBlocked(): boolean {
+    if (this.guard.caller !== undefined) return this.settings.join.length === 0
+    return this.peers.some(({ open, lastError }) => !open && lastError !== undefined)
+  }
+
   /** The error for all requests until the cluster has formed. */
   notFormed(): CassioError {
-    const { join } = this.settings
-    if (join.length > 0) {
+    const { join, members } = this.settings
+    const { caller, mayFound } = this.guard
+    if (caller !== undefined && join.length === 0 && !members.includes(caller)) {
+      return new CassioError('CASSIO_UNAVAILABLE', calledText(caller))
+    }
+    if (join.length > 0 && (members.length === 0 || !mayFound)) {
       const message = `this node has not joined the cluster yet, and asks ${join.join(', ')}`
       return new CassioError('CASSIO_UNAVAILABLE', message)
     }
@@ -124,7 +147,8 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
       const message = lastError?.message ?? 'not heard from yet'
       return { node: address, code: lastError?.code ?? ('CASSIO_CONNECTION' as const), message }
     })
-    const message = `the cluster has not formed yet; waiting for ${missing.join(', ') || 'agreement'}`
+    const awaited = missing.join(', ') || (mayFound ? 'agreement' : 'calls of an existing one')
+    const message = `the cluster has not formed yet; waiting for ${awaited}`
     return new CassioError('CASSIO_UNAVAILABLE', message, { causes })
   }
 
@@ -153,20 +177,38 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
     return this.keeper.latest
   }
 
-  /** Reads the map on disk, if there is one, and begins to dial. */
-  async start(): Promise<void> {
-    await this.keeper.open()
+  /**
+   * Reads the map on disk. Call it before the node listens: without its map, a member would answer
+   * peers like an empty founder.
+   */
+  readStored(): Promise<ClusterMap | undefined> {
+    return this.keeper.read()
+  }
+
+  /** Uses the map from `readStored`, and begins to dial. */
+  async start(stored: ClusterMap | undefined): Promise<void> {
+    if (stored !== undefined) this.keeper.use(stored)
     await this.changes.authority.open()
     this.isDialling = true
     // This must come after `authority.open`, or it would overwrite what this voter has committed
     // since.
     if (this.view !== undefined) this.changes.authority.found(this.view.map)
+    if (this.view === undefined && this.settings.members.length > 0) this.guard.start()
     for (const peer of this.peers) peer.start()
-    await this.foundIfAgreed()
+    // A node that founds a cluster alone serves as soon as it has started, unless it is called.
+    const { members, join } = this.settings
+    if (members.length === 1 && join.length === 0) await this.guard.untilDecided()
+    await (this.founded ?? this.foundIfAgreed())
+  }
+
+  /** This node has found a cluster to join. */
+  forbidFounding(): void {
+    this.guard.forbid()
   }
 
   close(): void {
     this.closed = true
+    this.guard.close()
     this.keeper.close()
     this.changes.authority.close()
     for (const peer of this.peers) peer.close()
@@ -186,6 +228,7 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
     }
     checkReadsAccess(this.view?.map, address!, hello.mapFormat)
     refuseOldCopy(hello, this.owner.heardOf(nodeId!))
+    if (clusterId !== '' && this.latest === undefined) this.onCalled(address!)
     // The settings of a founding member matter only until it has a map. Its options may change
     // later.
     if (clusterId === '' && founding !== this.foundingText && this.view === undefined) {
@@ -210,6 +253,17 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
   refuseRemoved(nodeId: string): void {
     const removed = this.view?.map.removed.find(({ id }) => id === nodeId)
     if (removed !== undefined) throw removedError(removed.epoch)
+  }
+
+  private onCalled(address: string): void {
+    const { members, join } = this.settings
+    if (members.length === 0) return
+    // If the caller is a founding member, its answer to this node says more.
+    if (this.guard.caller === undefined && join.length === 0 && !members.includes(address)) {
+      this.ports.logger.warn('no cluster is founded', { reason: calledText(address) })
+    }
+    this.guard.hear(address)
+    this.owner.onCalled(address)
   }
 
   private get own(): { id: string; address: string } {
@@ -285,6 +339,11 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
     this.changes.authority.tick()
     if (this.view === undefined) this.tellAll()
     else this.lookForSeeds()
+    // A call to a closed port of this machine costs little. So a founder that starts there without
+    // its data hears of the cluster soon, and new clusters need not wait long.
+    for (const peer of this.byAddress.values()) {
+      if (this.view !== undefined && isClosedLocalPort(peer)) peer.hurry()
+    }
   }
 
   /**
@@ -312,8 +371,8 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
   }
 
   private tell(peer: PeerLink): void {
-    if (!peer.open) return
     const { view } = this
+    if (!peer.open || (view === undefined && !this.guard.mayFound)) return
     const message =
       view === undefined ? { view: this.founding.view() } : { map: encodeClusterMap(view.map) }
     peer.link!.sendPacked(MessageType.FOUNDING, message)
@@ -321,7 +380,8 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
 
   private async foundIfAgreed(): Promise<void> {
     const { members } = this.settings
-    if (this.keeper.epoch > 0 || members.length === 0 || !this.founding.agreed()) return
+    if (this.keeper.epoch > 0 || members.length === 0 || this.closed) return
+    if (!this.guard.mayFound || !this.founding.agreed()) return
     try {
       await this.keeper.keep(foundCluster(this.founding.view(), this.settings))
     } catch (error) {
@@ -354,6 +414,8 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
 
   onMap(map: ClusterMap): void {
     const isFirst = this.view === undefined
+    invariant(map.epoch > this.epoch, 'the epoch of the map in use only rises')
+    this.guard.close()
     const known = new Set(this.byAddress.values())
     // Another member may now be at the address that the map has for this node. `addLink` skips only
     // this node's real address.
@@ -436,4 +498,16 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
     const options = { ...settings, limits: settings }
     return new PeerLink(parseAddress(member), hello, this, options, this.ports)
   }
+}
+
+function calledText(caller: string): string {
+  return (
+    `${caller} belongs to a cluster that has a member at this address, so this node founds none: ` +
+    'start it with its data directory or with --join, or stop the nodes of that cluster'
+  )
+}
+
+function isClosedLocalPort({ address, lastError }: PeerLink): boolean {
+  const { code } = (lastError?.cause ?? {}) as NodeJS.ErrnoException
+  return code === 'ECONNREFUSED' && isLoopbackHost(address.host)
 }
