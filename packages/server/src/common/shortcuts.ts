@@ -9,6 +9,14 @@ export const SHORTCUTS = [
   'coordinator.single-replica',
 
   // Atomic operations
+  'paxos.busy-keys',
+  'paxos.cell-differences',
+  'paxos.idle-keys',
+  'paxos.known-cells',
+  'paxos.leaders',
+  'paxos.peer-batches',
+  'paxos.sole-replica',
+  'paxos.spare-replicas',
 
   // Transactions
 

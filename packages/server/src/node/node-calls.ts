@@ -46,6 +46,8 @@ import { WATCH_PEERS } from '../watch/watch-calls'
 export interface NodeCallsParts {
   readonly membership: Membership
   readonly store: CellStore
+  /** The most bytes of cells in a page for another node. */
+  readonly pageBytes: number
   readonly repair: RepairService
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
@@ -227,13 +229,14 @@ export class NodeCalls {
     if (method === 'resp') return carryOutPassed(redis, params, deadlineMs)
     if (isLeaderMethod(method)) return members.answer(method, params, from, 0)
     if (method === 'serial-many') {
-      return serveTogether(params, (each, given) => this.ofPeer(from, each, given, deadlineMs))
+      const serve = (each: string, given: unknown) => this.ofPeer(from, each, given, deadlineMs)
+      return serveTogether(params, serve, serial.tuning.batchBytes)
     }
     const ofAccess = this.parts.accessCalls.ofPeer(method, params)
     if (ofAccess !== undefined) return ofAccess
     const view = await this.viewFor(params)
     const answer =
-      answerPage(store, method, params) ??
+      answerPage(store, method, params, this.parts.pageBytes) ??
       repair.serve(view, method, params) ??
       serial.serve(view, method, params)
     if (answer !== undefined) return answer

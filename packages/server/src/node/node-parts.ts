@@ -1,4 +1,4 @@
-import { nodePorts, type Ports } from '@cassiopeia/env'
+import { nodePorts, type Ports, tuningOf } from '@cassiopeia/env'
 import { type CassioError, formatAddress, nodeTag, spaceIn, stampMs } from '@cassiopeia/protocol'
 import { type CellStore, InlineWrites, type TombstoneProof } from '@cassiopeia/storage'
 import { AuditFile } from '../access/audit-file'
@@ -178,7 +178,8 @@ async function openParts(
     const local = new LocalReplica(store, fences, counters, ports.buggify, journal)
     const path = `${dataDirectory}/promises`
     const inline = new InlineWrites(ports.clock, settings.inlineWriteBytesMax)
-    const log = await PromiseLog.open(disk, path, local.promises, settings.sync === 'group', inline)
+    const isSynced = settings.sync === 'group'
+    const log = await PromiseLog.open(disk, path, local.promises, isSynced, inline, tuningOf(ports))
     await restoreLocks(store, local.promises)
     local.purges = purges
     local.keep = (promise) => log.keep(promise)

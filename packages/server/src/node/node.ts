@@ -40,6 +40,7 @@ import { findCommand } from '../redis/commands/find-command'
 import { OtherNodes } from '../redis/other-nodes'
 import { RespGateway } from '../redis/resp-gateway'
 import { RepairService } from '../repair/repair-service'
+import { pageBytesOf } from '../replica/page-reader'
 import { ReplicaService } from '../replica/replica-service'
 import { NodeReports } from '../reports/node-reports'
 import type { SqlService } from '../sql/sql-service'
@@ -253,6 +254,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.files = new FileSweeper(files, time.nowMs)
     this.leases = new Leases({ node: this.context, store, serial, calls, nodeId: identity.nodeId })
     this.nodeCalls = new NodeCalls({
+      pageBytes: pageBytesOf(parts.ports),
       leases: this.leases,
       sql: () => this.sql,
       node: this.context,

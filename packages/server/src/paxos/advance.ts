@@ -6,6 +6,7 @@ import {
   cellKind,
   cellValue,
   type DoneOperation,
+  invariant,
   isExpired,
   isLocked,
   isSerial,
@@ -27,6 +28,7 @@ import {
   stampText,
   unpack,
 } from '@cassiopeia/protocol'
+import { isLater } from '../replica/promises'
 import type { History } from './histories'
 
 /**
@@ -180,6 +182,10 @@ export function advance(
 ): Advance {
   const last = stampText(ballot, 0)
   const at = momentOf(last)
+  invariant(
+    newest === undefined || isLater(ballot, 0, newest, CELL_STAMP_AT),
+    "the moments of a key's cells rise",
+  )
   const before = recordBefore(newest, forgotten)
   const known = history !== undefined && belongsTo(history, newest) ? history : before
   const done = [...known.done]
@@ -202,6 +208,7 @@ export function advance(
       return { state: 'done', result }
     }
     const [first] = task.tokens
+    invariant(task.mayRepeat || momentOf(first!) <= at, 'no operation precedes its name')
     const isForgotten = momentOf(first!) <= known.since && !(task.isPlain && isAfterPlain)
     if (task.isRepeat && !task.mayRepeat && isForgotten) {
       const { ifForgotten } = task
@@ -232,6 +239,8 @@ export function advance(
     outcomes.push(carryOut(task, stampBefore(last, tasks.length - 1 - outcomes.length)))
   }
   const { value, changed, fence, isFenceInherited, lock } = standing
+  invariant(hasEffect || changed === before.changed, 'a key without a change keeps its stamp')
+  invariant(hasEffect || (fence === before.fence && lock === held), 'only effects change a key')
   const isWaiting = outcomes.length > 0 && outcomes.every(({ state }) => state === 'locked')
   // A plain write that has come since the lock must stay above it, so only the operation that ends
   // the transaction writes the next cell.
@@ -247,6 +256,8 @@ export function advance(
     stamp: ballot,
     record: withoutOld(record, at, REMEMBERED_MAX),
   })
+  invariant(isLocked(cell, 0) === (lock !== undefined), 'the header of a cell shows its lock')
+  invariant(lock === undefined || !isTombstone(cell, 0), 'storage never drops a locked cell')
   const whole = done.length > REMEMBERED_MAX ? withoutOld(record, at, HISTORY_MAX) : undefined
   return { cell, outcomes, hasEffect, history: whole && { ...whole, stamp: last } }
 }
@@ -345,6 +356,7 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
     return { changed, since: plain[0]!.at, fence, isFenceInherited, lock, done: plain }
   }
   const last = done[from - 1]
+  invariant(done.length - from <= max, 'a record is bounded')
   const kept = from === 0 ? done : done.slice(from)
   const since = last !== undefined && last.at > record.since ? last.at : record.since
   return { changed, since, fence, isFenceInherited, lock, done: kept }

@@ -1,7 +1,5 @@
 const SLOTS = 4_096
 const WINDOW_MS = 1_000
-/** A key with this many changes within the window will probably change again soon. */
-const CHANGES_MIN = 4
 
 /**
  * Finds keys that this node changes again and again. Replicas promise the next ballot for them
@@ -11,6 +9,9 @@ export class BusyKeys {
   private readonly sinceMs = new Float64Array(SLOTS)
   private readonly changes = new Uint32Array(SLOTS)
 
+  /** @param changesMin A key with this many changes within the window is busy. */
+  constructor(private readonly changesMin: number) {}
+
   /** Counts a change. @returns whether more changes of the key are likely. */
   note(hash: number, nowMs: number): boolean {
     const slot = hash % SLOTS
@@ -19,6 +20,6 @@ export class BusyKeys {
       this.changes[slot] = 0
     }
     this.changes[slot]! += 1
-    return this.changes[slot]! >= CHANGES_MIN
+    return this.changes[slot]! >= this.changesMin
   }
 }

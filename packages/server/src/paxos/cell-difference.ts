@@ -8,6 +8,7 @@ import {
   ITEMS_COUNT_AT,
   ITEMS_HEADER_BYTES,
   ITEMS_WIDTH_AT,
+  invariant,
   ValueKind,
 } from '@cassiopeia/protocol'
 
@@ -82,6 +83,8 @@ export function differenceOf(
   shared: SharedParts = sharedParts(before, after),
 ): Buffer {
   const { headAt, headBytes, tailAt, tailBytes } = shared
+  invariant(headAt + headBytes <= tailAt, 'the shared parts do not overlap')
+  invariant(tailAt + tailBytes <= after.length, 'the shared parts lie within the new cell')
   const middle = after.subarray(headAt + headBytes, tailAt)
   const difference = Buffer.allocUnsafe(differenceBytes(after, shared))
   difference.writeUInt32BE(crc32(after), 0)
@@ -94,6 +97,7 @@ export function differenceOf(
     difference.set(part, at)
     at += part.length
   }
+  invariant(at === difference.length, 'every byte of a difference is written')
   return difference
 }
 

@@ -1,4 +1,4 @@
-import { CassioError, ConsistencyLevel } from '@cassiopeia/protocol'
+import { CassioError, ConsistencyLevel, invariant } from '@cassiopeia/protocol'
 import type { Hints } from '../hints/hints'
 import { type ClusterView, quorumOf } from '../topology/cluster-view'
 import { downCause } from '../topology/down-cause'
@@ -35,6 +35,7 @@ export function electorateOf(
     const message = `${live} of ${row.readReplicas.length} replicas are live, ${required} are required; not live: ${names}`
     throw new CassioError('CASSIO_UNAVAILABLE', message, { required, received: 0, causes })
   }
+  invariant(2 * present.required > row.readReplicas.length, 'any two quorums share a replica')
   // A replica that still copies the partition needs no hints: its copy is compared before it
   // counts.
   const copier = row.move?.stage === 'copying' ? row.move.joiner : -1

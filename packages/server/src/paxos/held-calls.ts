@@ -1,16 +1,16 @@
 import type { Timer, Timers } from '@cassiopeia/env'
+import { invariant } from '@cassiopeia/protocol'
 import type { CellChange, KnownCells } from './known-cells'
+import type { PaxosTuning } from './paxos-tuning'
 
-/** A call waits at most this long. Plain reads wait as long before they ask another replica. */
-export const HOLD_MS = 10
-/** More calls than this, or more bytes of cells, are sent before their time. */
-const CALLS_MAX = 4_096
+/** More bytes of cells than this are sent before their time. */
 const BYTES_MAX = 16 * 1024 * 1024
 
 export interface HeldCallsParts {
   readonly timers: Timers
   readonly time: { readonly nowMs: number; refresh(): number }
   readonly known: KnownCells
+  readonly tuning: PaxosTuning
 }
 
 export interface HeldCall {
@@ -70,6 +70,8 @@ export class HeldCalls {
     if (!this.calls.delete(call)) return false
     if (call.name !== undefined) this.byName.delete(call.name)
     this.bytes -= call.cell?.length ?? 0
+    invariant(this.bytes > 0 === this.byName.size > 0, 'the bytes are those of the held cells')
+    invariant(this.byName.size <= this.calls.size, 'every held cell has a call')
     return true
   }
 
@@ -80,11 +82,13 @@ export class HeldCalls {
   }
 
   private hold(call: HeldCall): HeldCall {
+    const { heldCalls, holdMs } = this.parts.tuning
+    invariant(call.name === undefined || !this.byName.has(call.name), 'one cell waits for a key')
     this.calls.add(call)
     if (call.name !== undefined) this.byName.set(call.name, call)
     this.bytes += call.cell?.length ?? 0
-    if (this.closed || this.calls.size > CALLS_MAX || this.bytes > BYTES_MAX) this.releaseAll()
-    else this.timer ??= this.parts.timers.after(HOLD_MS, () => this.releaseAll())
+    if (this.closed || this.calls.size > heldCalls || this.bytes > BYTES_MAX) this.releaseAll()
+    else this.timer ??= this.parts.timers.after(holdMs, () => this.releaseAll())
     return call
   }
 

@@ -1,4 +1,4 @@
-import type { DoneOperation, Moment, StampText } from '@cassiopeia/protocol'
+import { type DoneOperation, invariant, type Moment, type StampText } from '@cassiopeia/protocol'
 
 /** The operations on a key up to one of its cells: more than the cell's own record can list. */
 export interface History {
@@ -41,5 +41,6 @@ export class Histories {
   private delete(name: string): void {
     this.operations -= this.histories.get(name)?.done.length ?? 0
     this.histories.delete(name)
+    invariant(this.operations >= 0, 'the count is that of the histories')
   }
 }

@@ -1,5 +1,11 @@
 import type { Timer } from '@cassiopeia/env'
-import { type CassioError, type Moment, momentOf, type StampText } from '@cassiopeia/protocol'
+import {
+  type CassioError,
+  invariant,
+  type Moment,
+  momentOf,
+  type StampText,
+} from '@cassiopeia/protocol'
 import type { Task } from './advance'
 
 /** An operation that waits for its round or for its result. */
@@ -49,6 +55,7 @@ export class KeyQueue {
   }
 
   add(job: Job): void {
+    invariant(job.task.tokens.length > 0, 'an operation has a name')
     if (job.task.seesLocks === true) {
       this.jobs.unshift(job)
       this.onUrgent()
@@ -72,6 +79,7 @@ export class KeyQueue {
    * @param earlier The moment for such names, before the ballot's. Undefined: no name is changed.
    */
   takeBefore(moment: Moment, count: number, earlier?: Moment): readonly Job[] {
+    invariant(earlier === undefined || earlier < moment, 'names are set back before the ballot')
     const taken: Job[] = []
     this.jobs = this.jobs.filter((job) => {
       if (job.isOver || taken.length === count) return true
@@ -83,6 +91,7 @@ export class KeyQueue {
         job.backdated = isBackdated ? [earlier + token.slice(earlier.length)] : undefined
       }
       const { backdated } = job
+      invariant(backdated === undefined || isNamedHere === true, "a client's name is never changed")
       const isMeant = backdated === undefined ? isNamedBefore : momentOf(backdated[0]!) <= moment
       if (isMeant) taken.push(job)
       return !isMeant

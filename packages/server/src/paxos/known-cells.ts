@@ -3,10 +3,12 @@ import {
   CELL_STAMP_AT,
   cellKey,
   hasGivenStamp,
+  invariant,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
 import { copyOfStamp } from '../replica/promises'
 import { differenceBytes, differenceOf, type SharedParts, sharedParts } from './cell-difference'
+import type { PaxosTuning } from './paxos-tuning'
 import type {
   Acceptor,
   SerialAccept,
@@ -18,9 +20,6 @@ import type {
   SerialPrepared,
 } from './serial-peer'
 
-/** Smaller cells are not remembered: sending them again costs no more than the message itself. */
-const CELL_BYTES_MIN = 16 * 1024
-const BYTES_MAX = 16 * 1024 * 1024
 /** A longer difference is not sent: it would save less than the replica's work of applying it. */
 const DIFFERENCE_SHARE_MAX = 0.5
 
@@ -55,17 +54,22 @@ export class KnownCells {
   private latest: CellChange | undefined
   private bytes = 0
 
-  /**
-   * @param cellBytesMin Smaller cells are not kept.
-   * @param differenceShareMax A difference that is longer than this share of the cell is not sent.
-   */
-  constructor(
-    private readonly cellBytesMin = CELL_BYTES_MIN,
-    private readonly differenceShareMax = DIFFERENCE_SHARE_MAX,
-  ) {}
+  private readonly cellBytesMin: number
 
-  get(key: Buffer): Buffer | undefined {
-    return this.cells.size === 0 ? undefined : this.cells.get(key.toString('latin1'))
+  /** @param differenceShareMax A difference longer than this share of the cell is not sent. */
+  constructor(
+    private readonly tuning: PaxosTuning,
+    private readonly differenceShareMax = DIFFERENCE_SHARE_MAX,
+  ) {
+    const isUsed = tuning.namesKnownCells || tuning.sendsDifferences
+    this.cellBytesMin = isUsed ? tuning.largeCellBytes : Number.POSITIVE_INFINITY
+  }
+
+  /** Returns the cell that a replica need not send, if it has the same one. */
+  toName(key: Buffer): Buffer | undefined {
+    const cell = this.tuning.namesKnownCells ? this.get(key) : undefined
+    invariant(cell === undefined || !hasGivenStamp(cell, 0), "a client's stamp names no cell")
+    return cell
   }
 
   /**
@@ -91,21 +95,26 @@ export class KnownCells {
     this.cells.set(name, cell)
     this.bytes += cell.length
     for (const oldest of this.cells.keys()) {
-      if (this.bytes <= BYTES_MAX) break
+      if (this.bytes <= this.tuning.knownCellsBytes) break
       this.forget(oldest)
     }
   }
 
   /** @returns undefined if the whole cell should be sent. */
   changeOf(before: Buffer, after: Buffer): CellChange | undefined {
-    if (after.length < this.cellBytesMin) return undefined
+    if (!this.tuning.sendsDifferences || after.length < this.cellBytesMin) return undefined
     const change = new CellChange(before, after)
     return change.bytes > after.length * this.differenceShareMax ? undefined : change
+  }
+
+  private get(key: Buffer): Buffer | undefined {
+    return this.cells.size === 0 ? undefined : this.cells.get(key.toString('latin1'))
   }
 
   private forget(name: string): void {
     this.bytes -= this.cells.get(name)?.length ?? 0
     this.cells.delete(name)
+    invariant(this.bytes > 0 === this.cells.size > 0, 'the bytes are those of the known cells')
   }
 }
 
@@ -140,6 +149,7 @@ export class KnowingPeer implements Acceptor {
     if (this.isRemote && change !== undefined) {
       const { epoch, partition, cell, next, parent } = call
       const { before, difference } = change
+      invariant(change.after === cell, 'a difference leads to the cell that is sent')
       const base = copyOfStamp(before, CELL_STAMP_AT)
       const key = cellKey(cell, 0)
       const changed = { epoch, partition, base, difference, key, parent, ...(next && { next }) }
@@ -153,7 +163,7 @@ export class KnowingPeer implements Acceptor {
     call: Call,
     question: (call: Call) => Promise<Answer>,
   ): Promise<Answer> {
-    const cell = this.cells.get(call.key)
+    const cell = this.cells.toName(call.key)
     const known = cell?.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
     const answer = await question(known === undefined ? call : { ...call, known })
     if (answer.isKnown !== true) {

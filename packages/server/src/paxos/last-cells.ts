@@ -1,3 +1,6 @@
+import { CELL_STAMP_AT, invariant } from '@cassiopeia/protocol'
+import { isLater } from '../replica/promises'
+
 /**
  * The last cell that this node has written under a key, and its next ballot, which a majority of
  * the replicas has already promised.
@@ -12,18 +15,19 @@ export interface LastCell {
   readonly version: number
 }
 
-const BYTES_MAX = 16 * 1024 * 1024
 /**
  * Large enough for the largest data types. Without a promised ballot, each write of them needs an
  * additional request to all replicas.
  */
 const CELL_BYTES_MAX = 5 * 1024 * 1024
 
-/** The last cells of keys that this node will write again, up to `BYTES_MAX`. */
+/** The last cells of keys that this node will write again, up to `bytesMax`. */
 export class LastCells {
   /** The oldest is first. */
   private readonly cells = new Map<string, LastCell>()
   private bytes = 0
+
+  constructor(private readonly bytesMax: number) {}
 
   /**
    * Removes the entry, because each ballot is used once.
@@ -39,12 +43,13 @@ export class LastCells {
   }
 
   put(name: string, last: LastCell): void {
-    this.remove(name)
+    invariant(!this.cells.has(name), 'a round has taken the promised ballot before it')
+    invariant(isLater(last.next, 0, last.cell, CELL_STAMP_AT), 'the next ballot follows the cell')
     if (last.cell.length > CELL_BYTES_MAX) return
     this.cells.set(name, last)
     this.bytes += last.cell.length
     for (const oldest of this.cells.keys()) {
-      if (this.bytes <= BYTES_MAX) break
+      if (this.bytes <= this.bytesMax) break
       this.remove(oldest)
     }
   }
@@ -54,6 +59,7 @@ export class LastCells {
     if (last === undefined) return undefined
     this.cells.delete(name)
     this.bytes -= last.cell.length
+    invariant(this.bytes > 0 === this.cells.size > 0, 'the bytes are those of the last cells')
     return last
   }
 }

@@ -3,10 +3,12 @@ import {
   type ControlMethod,
   errorFromWire,
   errorToWire,
+  invariant,
   type WireError,
 } from '@cassiopeia/protocol'
 import type { PeerCalls } from '../transport/peer-calls'
 import type { PeerLink } from '../transport/peer-link'
+import type { PaxosTuning } from './paxos-tuning'
 
 /** A call that travels in one message with others. */
 export type BatchedCall = readonly [method: ControlMethod, params: unknown]
@@ -23,9 +25,8 @@ interface Waiting {
   readonly reject: (error: unknown) => void
 }
 
+/** Nodes of all versions accept this many calls in a message. */
 const CALLS_MAX = 256
-/** The limit for all cells in one message. A cell of more than a quarter of it travels alone. */
-const BYTES_MAX = 1024 * 1024
 
 /**
  * Combines calls that are made to a node at the same moment into one message. This costs little
@@ -34,7 +35,10 @@ const BYTES_MAX = 1024 * 1024
 export class PeerBatches implements Pick<PeerCalls, 'call'> {
   private readonly waiting = new Map<PeerLink, Waiting[]>()
 
-  constructor(private readonly calls: Pick<PeerCalls, 'call'>) {}
+  constructor(
+    private readonly calls: Pick<PeerCalls, 'call'>,
+    private readonly tuning: PaxosTuning,
+  ) {}
 
   call(
     peer: PeerLink | undefined,
@@ -42,7 +46,8 @@ export class PeerBatches implements Pick<PeerCalls, 'call'> {
     params: unknown,
     timeoutMs: number,
   ): Promise<unknown> {
-    if (peer === undefined || cellBytesOf(params) > BYTES_MAX / 4) {
+    const { batchesCalls, batchBytes } = this.tuning
+    if (peer === undefined || !batchesCalls || cellBytesOf(params) > batchBytes / 4) {
       return this.calls.call(peer, method, params, timeoutMs)
     }
     return new Promise((resolve, reject) => {
@@ -61,7 +66,8 @@ export class PeerBatches implements Pick<PeerCalls, 'call'> {
   private send(peer: PeerLink, timeoutMs: number): void {
     const all = this.waiting.get(peer)!
     this.waiting.delete(peer)
-    for (const batch of parted(all)) {
+    for (const batch of parted(all, this.tuning)) {
+      invariant(batch.length > 0 && batch.length <= CALLS_MAX, 'every node accepts the batch')
       const [first] = batch
       if (batch.length === 1) this.sendAlone(peer, first!, timeoutMs)
       else void this.sendTogether(peer, batch, timeoutMs)
@@ -87,6 +93,7 @@ export class PeerBatches implements Pick<PeerCalls, 'call'> {
         const answer = answers[i] as BatchedAnswer
         if ('result' in answer) each.resolve(answer.result)
         else if ('fault' in answer) each.reject(errorFromWire(answer.fault))
+        else if (isAccept(each.call)) each.reject(leftOut(peer))
         else this.sendAlone(peer, each, timeoutMs)
       })
     } catch (error) {
@@ -98,11 +105,13 @@ export class PeerBatches implements Pick<PeerCalls, 'call'> {
 /**
  * Serves calls that came in one message.
  * @param serve Answers one of them.
+ * @param bytesMax The limit for all cells in the answer.
  * @throws CassioError CASSIO_INVALID.
  */
 export async function serveTogether(
   params: unknown,
   serve: (method: string, params: unknown) => Promise<unknown>,
+  bytesMax: number,
 ): Promise<readonly BatchedAnswer[]> {
   const { calls } = (params ?? {}) as { readonly calls?: unknown }
   const isSound =
@@ -118,9 +127,23 @@ export async function serveTogether(
   let bytes = 0
   return ended.map((end) => {
     if (end.status === 'rejected') return { fault: errorToWire(faultOf(end.reason)) }
-    bytes += cellBytesOf(end.value)
-    return bytes > BYTES_MAX ? { isLeft: true } : { result: end.value }
+    const size = cellBytesOf(end.value)
+    if (size > 0 && bytes + size > bytesMax) return { isLeft: true }
+    bytes += size
+    return { result: end.value }
   })
+}
+
+function isAccept([method]: BatchedCall): boolean {
+  return method.startsWith('serial-accept')
+}
+
+/**
+ * Earlier versions also leave out the answers to accepts. These must not be sent again: a replica
+ * that has taken the cell may refuse it the second time, and the round would count as undone.
+ */
+function leftOut({ name }: PeerLink): CassioError {
+  return new CassioError('CASSIO_OVERLOADED', `${name}: its answer was too large for this call`)
 }
 
 function faultOf(reason: unknown): CassioError {
@@ -128,12 +151,15 @@ function faultOf(reason: unknown): CassioError {
   return new CassioError('CASSIO_INTERNAL', (reason as Error).message)
 }
 
-function parted(all: readonly Waiting[]): readonly (readonly Waiting[])[] {
+function parted(
+  all: readonly Waiting[],
+  { batchCalls, batchBytes }: PaxosTuning,
+): readonly (readonly Waiting[])[] {
   const batches: Waiting[][] = [[]]
   let bytes = 0
   for (const each of all) {
     const size = cellBytesOf(each.call[1])
-    if (batches.at(-1)!.length === CALLS_MAX || bytes + size > BYTES_MAX) {
+    if (batches.at(-1)!.length === batchCalls || bytes + size > batchBytes) {
       batches.push([])
       bytes = 0
     }

@@ -1,6 +1,8 @@
 import {
   CELL_STAMP_AT,
+  compareStamps,
   hasGivenStamp,
+  invariant,
   isSerial,
   type Moment,
   momentOf,
@@ -18,7 +20,7 @@ import {
   writeStamp,
   writeVote,
 } from '@cassiopeia/protocol'
-import { copyOfStamp } from '../replica/promises'
+import { copyOfStamp, isLater } from '../replica/promises'
 import { advance, type HeldLock, heldLock, type Outcome, type Task } from './advance'
 import type { History } from './histories'
 import type { LastCell } from './last-cells'
@@ -129,8 +131,8 @@ export interface RoundWork {
   /** See `advance`. */
   readonly goesOn?: () => boolean
   readonly history?: History | undefined
-  /** Have replicas promise the next ballot together with this one. */
-  readonly comesBack?: boolean
+  /** Whether replicas promise the next ballot with this one. Undefined: if an operation asks. */
+  readonly comesBack?: boolean | undefined
 }
 
 /**
@@ -153,6 +155,7 @@ export async function runRound(
     return answer.above
   })
   if (!prepared.isReached) return { state: 'refused', ...prepared }
+  invariant(2 * (found.length + 1) > electorate.replicas.length, 'a majority has promised')
   const newest = newestOf(found)
   const standing = { cell: newest, forgotten: forgottenBy(found), lock: lockAmong(found, newest) }
   return decide(key, electorate, ballot, standing, work, ports)
@@ -181,7 +184,7 @@ async function decide(
     readonly forgotten: Moment
     readonly lock: HeldLock | undefined
   },
-  { tasks, goesOn, history, comesBack = false }: RoundWork,
+  { tasks, goesOn, history, comesBack }: RoundWork,
   ports: RoundPorts,
 ): Promise<RoundResult> {
   const { epoch, version, partition, replicas } = electorate
@@ -196,9 +199,12 @@ async function decide(
   const wallMs = ports.wallMs()
   const done = advance(key, standing.cell, forgotten, ballot, all, wallMs, goesOn, lock, history)
   const { cell, outcomes } = done
+  invariant(cell !== undefined || lock !== undefined, 'only a lock keeps a round from writing')
   if (cell === undefined) return { state: 'decided', last: undefined, outcomes, lock, history }
-  const isNextPromised = comesBack || all.some((task) => task.comesBack)
+  invariant(compareStamps(cell, CELL_STAMP_AT, ballot, 0) === 0, "a cell has its round's ballot")
+  const isNextPromised = comesBack ?? all.some((task) => task.comesBack)
   const next = isNextPromised ? await ports.ballot() : undefined
+  invariant(next === undefined || isLater(next, 0, ballot, 0), "a node's ballots rise")
   const parent = standing.cell === undefined ? NO_STAMP : versionOf(standing.cell, 0)
   const call =
     next === undefined
@@ -214,6 +220,7 @@ async function decide(
     }
   })
   if (!accepted.isReached) {
+    invariant(accepted.above.length <= replicas.length, 'each replica refuses once')
     // A replica that names a newer stamp has not taken the cell, and will not. One that has failed
     // may have taken it.
     const isUndone = () => accepted.above.length === replicas.length
@@ -240,6 +247,7 @@ export async function lookUp(
     const answered = new Tally(quorum)
     let isKnown = false
     const end = () => {
+      invariant(left > 0, 'each replica answers a look once')
       left -= 1
       if (left === 0) resolve(undefined)
     }
@@ -297,6 +305,7 @@ export function ask(
   { patience }: Pick<RoundPorts, 'patience'>,
   question: (peer: Acceptor, replica: number) => Promise<Buffer | undefined>,
 ): Promise<Verdict> {
+  invariant(replicas.length < 32, 'each replica has a bit')
   const tally = new Tally(quorum)
   const above: Buffer[] = []
   const causes: NodeCause[] = []

@@ -1,6 +1,7 @@
 import { type Random, sleep, type Timers } from '@cassiopeia/env'
 import {
   CassioError,
+  invariant,
   isLocked,
   type KeyLock,
   keyHash,
@@ -19,6 +20,7 @@ import { showsContention } from './contended-keys'
 import { Histories, type History } from './histories'
 import { type Job, KeyQueue, mayBeDone } from './key-queue'
 import { type LastCell, LastCells } from './last-cells'
+import { type PaxosTuning, USUAL_TUNING } from './paxos-tuning'
 import {
   type Electorate,
   lookUp,
@@ -45,6 +47,7 @@ export interface SerialCoordinatorParts {
   readonly random: Random
   readonly time: { readonly nowMs: number; refresh(): number }
   readonly wallMs: () => number
+  readonly tuning?: PaxosTuning
   /** Returns this node's replica if the partition has no other one. */
   readonly soleReplica?: (partition: number) => SoleReplica | undefined
   /** Whether this node's own replica has promised this ballot, and taken nothing newer since. */
@@ -64,13 +67,6 @@ type RoundEnd = 'done' | 'refused' | HeldLock
  */
 const REST_MS_MIN = 1
 const REST_MS_MAX = 64
-/** Replicas that answer this much later than the others are not waited for. */
-const PATIENCE_MS = 10
-/**
- * After this time a round begins no further operation, because the node serves nothing else
- * meanwhile.
- */
-const ROUND_WORK_MS = 20
 /** The stamp of an operation whose name was set back is at most this much older than it. */
 const BACKDATED_MS_MAX = 1_000
 
@@ -83,15 +79,20 @@ export class SerialCoordinator {
   private readonly roundPorts: RoundPorts = {
     wallMs: () => this.parts.wallMs(),
     ballot: () => this.ballot(),
-    patience: () => sleep(this.parts.timers, PATIENCE_MS),
+    patience: () => sleep(this.parts.timers, this.tuning.patienceMs),
   }
-  private readonly lastCells = new LastCells()
+  private readonly tuning: PaxosTuning
+  private readonly lastCells: LastCells
   private readonly histories = new Histories()
-  private readonly busy = new BusyKeys()
+  private readonly busy: BusyKeys
   private readonly queues = new Map<string, KeyQueue>()
   private closed = false
 
-  constructor(private readonly parts: SerialCoordinatorParts) {}
+  constructor(private readonly parts: SerialCoordinatorParts) {
+    this.tuning = parts.tuning ?? USUAL_TUNING
+    this.lastCells = new LastCells(this.tuning.lastCellsBytes)
+    this.busy = new BusyKeys(this.tuning.busyChanges)
+  }
 
   /**
    * @returns the task's result.
@@ -190,6 +191,7 @@ export class SerialCoordinator {
         queue.rejectAll((job) => withApplied(error as CassioError, mayBeDone(job)))
       }
     }
+    invariant(this.queues.get(name) === queue, 'a key has one round at a time')
     this.queues.delete(name)
   }
 
@@ -242,9 +244,10 @@ export class SerialCoordinator {
     const history = this.histories.get(name)
     const { time } = this.parts
     const hash = keyHash(key, 0, key.length)
-    const comesBack = this.busy.note(hash, time.nowMs)
+    const isBusy = this.busy.note(hash, time.nowMs)
     const earlier = last && this.earlierMoment(key, hash, last)
-    const work = new Work(queue, momentOf(stampText(ballot, 0)), earlier, time, history, comesBack)
+    const moment = momentOf(stampText(ballot, 0))
+    const work = new Work(queue, moment, earlier, time, history, isBusy, this.tuning)
     const ports = this.roundPorts
     const soleReplica = () => this.parts.soleReplica?.(partition)
     const alone =
@@ -257,6 +260,7 @@ export class SerialCoordinator {
         : runNextRound(key, replicas, last, work, ports)))
     if (result.state === 'decided') {
       if (result.last !== undefined) this.lastCells.put(name, result.last)
+      invariant(result.last === undefined || alone === undefined, 'a sole replica promises nothing')
       this.histories.set(name, result.history)
       return work.settle(result.outcomes) && result.lock !== undefined ? result.lock : 'done'
     }
@@ -336,15 +340,23 @@ class Work implements RoundWork {
     private readonly earlier: Moment | undefined,
     private readonly time: SerialCoordinatorParts['time'],
     readonly history: History | undefined,
-    readonly comesBack: boolean,
+    private readonly isBusy: boolean,
+    private readonly tuning: PaxosTuning,
   ) {}
+
+  get comesBack(): boolean | undefined {
+    if (!this.tuning.promisesAhead) return false
+    return this.isBusy ? true : undefined
+  }
 
   readonly tasks = (): readonly Task[] => {
     const nowMs = this.time.refresh()
-    this.endMs = nowMs + ROUND_WORK_MS
+    invariant(this.endMs === Number.POSITIVE_INFINITY, 'a round takes its operations once')
+    this.endMs = nowMs + this.tuning.roundWorkMs
     // After a standstill of this process, callers may have given up and asked another node.
     this.queue.rejectLate(nowMs, late)
-    this.taken = this.queue.takeBefore(this.moment, REMEMBERED_MAX, this.earlier)
+    this.taken = this.queue.takeBefore(this.moment, this.tuning.roundOperations, this.earlier)
+    invariant(this.taken.length <= REMEMBERED_MAX, 'the record lists all operations of a round')
     return this.taken.map((job): Task => {
       job.mayBeDone = mayBeDone(job)
       job.isUndone = undefined
@@ -368,6 +380,7 @@ class Work implements RoundWork {
 
   /** @returns whether some operations must wait for a transaction. */
   settle(outcomes: readonly Outcome[]): boolean {
+    invariant(outcomes.length <= this.taken.length, 'every outcome belongs to an operation')
     outcomes.forEach((outcome, i) => {
       if (outcome.state !== 'locked') settle(this.taken[i]!, outcome)
     })
@@ -387,6 +400,7 @@ function settle(job: Job, outcome: Exclude<Outcome, { state: 'locked' }>): void 
   if (outcome.state === 'done') job.resolve(outcome.result)
   else if (outcome.state === 'refused') job.reject(outcome.error)
   else {
+    invariant(job.mayBeDone, 'only a repeated operation can have been forgotten')
     const message = 'the operation may have been done earlier, which is no longer known'
     job.reject(new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown', isFinal: true }))
   }

@@ -5,6 +5,7 @@ import {
   cellSize,
   compareStamps,
   hasGivenStamp,
+  invariant,
   isLocked,
   keyHash,
   ReplicaOutcome,
@@ -51,7 +52,7 @@ export class SerialReplica implements SerialPeer {
     const hash = keyHash(key, 0, key.length)
     const earlier = promises.of(hash, key)
     if (stampMs(ballot, 0) <= fenceMs) return { above: this.fenceOf(partition), fenceMs }
-    if (earlier !== undefined && !isLater(ballot, 0, earlier.ballot, 0)) {
+    if (earlier !== undefined && !mayReplace(earlier, ballot)) {
       return { above: earlier.ballot, fenceMs }
     }
     const kept = this.promise(partition, hash, key, ballot, earlier?.isLocked === true)
@@ -67,6 +68,9 @@ export class SerialReplica implements SerialPeer {
   async accept({ partition, cell, next, parent }: SerialAccept): Promise<SerialAccepted> {
     const { local } = this.parts
     this.judge(cell.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES))
+    if (next !== undefined && !isLater(next, 0, cell, CELL_STAMP_AT)) {
+      throw new CassioError('CASSIO_INVALID', 'the next ballot does not follow the cell')
+    }
     const key = cellKey(cell, 0)
     const hash = keyHash(key, 0, key.length)
     let kept: Promise<void> | undefined
@@ -82,7 +86,9 @@ export class SerialReplica implements SerialPeer {
         return
       }
       if (outcome === ReplicaOutcome.promised) {
-        resolve({ above: local.promises.of(hash, key)!.ballot })
+        const promise = local.promises.of(hash, key)
+        invariant(promise !== undefined, 'a promise has kept the cell out')
+        resolve({ above: promise.ballot })
       } else if (outcome === ReplicaOutcome.fenced) resolve({ above: this.fenceOf(partition) })
       else reject(new CassioError('CASSIO_OVERLOADED', 'the replica has too much to do'))
     })
@@ -130,6 +136,8 @@ export class SerialReplica implements SerialPeer {
     ballot: Buffer,
     isHeld: boolean,
   ): Promise<void> {
+    const earlier = this.parts.local.promises.of(hash, key)
+    invariant(earlier === undefined || mayReplace(earlier, ballot), 'promises never fall')
     const promise: OpenPromise = {
       partition,
       hash,
@@ -193,6 +201,11 @@ export class SerialReplica implements SerialPeer {
       this.parts.store.read(key, 0, key.length, partition, hash, sink, 0)
     })
   }
+}
+
+/** A round asks again with the same ballot if the cell did not fit into a batch of answers. */
+function mayReplace(promise: OpenPromise, ballot: Buffer): boolean {
+  return isLater(ballot, 0, promise.ballot, 0) || ballot.equals(promise.ballot)
 }
 
 /** Whether a cell is the one that another node has under this stamp. */

@@ -5,6 +5,7 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   checkSizes,
+  invariant,
   type KeyLock,
   keyHash,
   momentOf,
@@ -29,6 +30,7 @@ import { awaitReplicas } from './await-replicas'
 import { ContendedKeys } from './contended-keys'
 import { electorateOf } from './electorate'
 import { KnownCells } from './known-cells'
+import { type PaxosTuning, paxosTuning } from './paxos-tuning'
 import { PeerBatches } from './peer-batches'
 import type { Electorate } from './round'
 import { SERIAL_PEERS } from './serial-calls'
@@ -69,9 +71,8 @@ export interface OperationTerms {
   readonly comesBack?: boolean
 }
 
-/** A promise this old belongs to a round whose coordinator has gone. */
-const PROMISE_AGE_MS = 10_000
-const LOOK_EVERY_MS = 5_000
+/** The time for finishing an abandoned round. */
+const FINISH_MS = 5_000
 /** At most this many abandoned rounds are finished at a time. */
 const FINISHED_MAX = 32
 const IDLE_SLOTS = 4_096
@@ -99,11 +100,12 @@ export interface SoleTerms {
 export class SerialService {
   /** Called when an operation has met a transaction's lock. */
   onLocked: (key: Buffer, lock: KeyLock) => void = () => {}
+  readonly tuning: PaxosTuning
   private view: ClusterView | undefined
   private readonly own: SerialPeer
   private readonly coordinator: SerialCoordinator
   private readonly batches: PeerBatches
-  private readonly known = new KnownCells()
+  private readonly known: KnownCells
   private readonly contended: ContendedKeys
   private readonly sole: SoleReplica
   private readonly spares: SpareReplicas
@@ -124,17 +126,21 @@ export class SerialService {
   constructor(private readonly parts: SerialServiceParts) {
     const { store, local, log, stamper, time, ports } = parts
     this.contended = new ContendedKeys(tuningOf(ports))
-    this.batches = new PeerBatches(parts.calls)
+    const tuning = paxosTuning(ports)
+    this.tuning = tuning
+    this.known = new KnownCells(tuning)
+    this.batches = new PeerBatches(parts.calls, tuning)
     const monotonicMs = () => ports.clock.monotonicMs()
     const replica = new SerialReplica({ store, local, log, stamper, monotonicMs })
-    this.sole = new SoleReplica({ store, local })
-    this.spares = new SpareReplicas({ timers: ports.timers, time, known: this.known })
+    this.sole = new SoleReplica({ store, local, tuning })
+    this.spares = new SpareReplicas({ timers: ports.timers, time, known: this.known, tuning })
     this.own = SERIAL_PEERS.current(replica, () => this.view)
     this.coordinator = new SerialCoordinator({
       electorate: (partition) => this.electorate(partition),
       stamper,
       timers: ports.timers,
       random: ports.random,
+      tuning,
       time,
       wallMs: () => ports.clock.wallMs(),
       soleReplica: (partition) => this.soleReplica(partition),
@@ -233,7 +239,8 @@ export class SerialService {
     terms?: OperationTerms,
   ): Promise<unknown> {
     const slot = keyHash(key, 0, key.length) % this.idle.length
-    if (this.idle[slot] === 1 || this.mayBeIdle(key, act)) {
+    const wasIdle = this.tuning.remembersIdleKeys && this.idle[slot] === 1
+    if (wasIdle || this.mayBeIdle(key, act)) {
       const seen = await this.lookUp(key, deadlineMs)
       const effect = seen && act(seen, seen.changed)
       if (effect !== undefined && effect.next === undefined) return effect.result
@@ -320,7 +327,7 @@ export class SerialService {
    */
   soleReplica(partition?: number): SoleReplica | undefined {
     const { view } = this
-    if (view === undefined || this.closed) return undefined
+    if (view === undefined || this.closed || !this.tuning.usesSoleReplica) return undefined
     const isSole = partition === undefined ? view.isSoleEverywhere : view.isSole(partition)
     return isSole && this.strangerIn(view) === undefined ? this.sole : undefined
   }
@@ -366,7 +373,7 @@ export class SerialService {
    */
   leaderOf(key: Buffer): PeerLink | undefined {
     const view = this.view
-    if (view === undefined) return undefined
+    if (view === undefined || !this.tuning.hasLeaders) return undefined
     const { holders } = view.rowOf(this.partitionOf(key))
     const serves = (seat: number) => view.isLive(seat) && this.hasRightClock(view.peers[seat])
     const leader = view.peers[holders.find(serves) ?? view.ownIndex]
@@ -554,7 +561,7 @@ export class SerialService {
 
   private watch(): void {
     if (this.closed) return
-    this.timer = this.parts.ports.timers.after(LOOK_EVERY_MS, () => {
+    this.timer = this.parts.ports.timers.after(this.tuning.promiseAgeMs / 2, () => {
       this.finishOld()
       if (this.areAllUpgraded) this.parts.log.keepUpgraded()
       this.watch()
@@ -576,9 +583,10 @@ export class SerialService {
       if (nowMs - sinceMs < this.patienceMs(view, promise)) continue
       this.triedMs.set(promise, nowMs)
       this.finishing += 1
-      const untilMs = time.nowMs + LOOK_EVERY_MS
+      const untilMs = time.nowMs + FINISH_MS
       const look = this.run(promise.key, () => ({ result: null }), untilMs, { mayRepeat: true })
       const end = () => {
+        invariant(this.finishing > 0, 'each abandoned round ends once')
         this.finishing -= 1
         if (this.finishing === 0 && !this.closed) this.finishOld()
       }
@@ -589,7 +597,7 @@ export class SerialService {
   /** Each replica of a key waits for a different time, so that their rounds do not meet. */
   private patienceMs(view: ClusterView, { partition }: OpenPromise): number {
     const turn = view.rowOf(partition).holders.indexOf(view.ownIndex)
-    return PROMISE_AGE_MS * (1 + Math.max(0, turn))
+    return this.tuning.promiseAgeMs * (1 + Math.max(0, turn))
   }
 }
 

@@ -2,6 +2,7 @@ import {
   CassioError,
   CELL_STAMP_AT,
   cellSize,
+  invariant,
   isLocked,
   isSameByStamp,
   keyHash,
@@ -12,6 +13,7 @@ import {
 import type { CellStore, ReadSink, WriteSink } from '@cassiopeia/storage'
 import type { LocalReplica, PlacedCell } from '../replica/local-replica'
 import { KnownCells } from './known-cells'
+import { type PaxosTuning, USUAL_TUNING } from './paxos-tuning'
 
 /** The newest cell of a key in this turn of the event loop. Undefined if the key has none. */
 export interface OwnCell {
@@ -21,6 +23,7 @@ export interface OwnCell {
 export interface SoleReplicaParts {
   readonly store: Pick<CellStore, 'read' | 'readNow' | 'isPending' | 'settled' | 'group'>
   readonly local: LocalReplica
+  readonly tuning?: PaxosTuning
 }
 
 /**
@@ -48,16 +51,18 @@ export class SoleReplica {
   /**
    * Large cells that were written last, so that they need not be copied from the store each time.
    */
-  private readonly written = new KnownCells()
+  private readonly written: KnownCells
 
-  constructor(private readonly parts: SoleReplicaParts) {}
+  constructor(private readonly parts: SoleReplicaParts) {
+    this.written = new KnownCells(parts.tuning ?? USUAL_TUNING)
+  }
 
   /** @returns undefined if the cell cannot be read in this turn: see `load`. */
   find(key: Buffer, partition: number, hash: number): OwnCell | undefined {
     const { store, local } = this.parts
     // Cells of a partition that must still be emptied may have been deleted elsewhere.
     if (local.closed.has(partition) || store.isPending(hash)) return undefined
-    const known = this.written.get(key)
+    const known = this.written.toName(key)
     let found: OwnCell | undefined
     const sink: ReadSink = {
       onRead(_token, cell, at) {
@@ -100,12 +105,14 @@ export class SoleReplica {
    */
   write(cells: readonly PlacedCell[]): Promise<void> | undefined {
     const { store, local } = this.parts
+    invariant(cells.length > 0, 'a group has cells')
     let sink!: WriteSink
     const written = new Promise<void>((resolve, reject) => {
       let left = cells.length
       sink = {
         // This is called even if a newer cell has come since.
         onWritten: () => {
+          invariant(left > 0, 'the store confirms each cell once')
           left -= 1
           if (left === 0) resolve()
         },

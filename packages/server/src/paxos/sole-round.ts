@@ -1,4 +1,4 @@
-import { type CassioError, keyHash, NEVER } from '@cassiopeia/protocol'
+import { type CassioError, invariant, keyHash, NEVER } from '@cassiopeia/protocol'
 import { advance, type Task } from './advance'
 import { forgottenBy, type RoundPorts, type RoundResult, type RoundWork } from './round'
 import { mayFollow, type SoleReplica } from './sole-replica'
@@ -41,7 +41,8 @@ export async function runSoleRound(
     history,
   )
   const { cell, outcomes, hasEffect } = done
-  if (cell === undefined || !hasEffect) {
+  invariant(cell !== undefined, 'a key without a lock keeps no operation waiting')
+  if (!hasEffect) {
     return { state: 'decided', last: undefined, outcomes, lock: undefined, history }
   }
   const written = sole.write([{ cell, partition, hash }])

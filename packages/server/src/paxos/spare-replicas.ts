@@ -1,19 +1,19 @@
-import { cellKey } from '@cassiopeia/protocol'
-import { type HeldCall, HeldCalls, type HeldCallsParts, HOLD_MS } from './held-calls'
+import { cellKey, invariant } from '@cassiopeia/protocol'
+import { type HeldCall, HeldCalls, type HeldCallsParts } from './held-calls'
 import type { KnowingPeer } from './known-cells'
 import type { Spares } from './round'
 import type { Acceptor, SerialAccept, SerialAccepted } from './serial-peer'
 
 /**
  * A round needs only a majority of the replicas. The others are its spare replicas, and the calls
- * to them are held back for up to `HOLD_MS`:
+ * to them are held back for up to `holdMs`:
  *
  * - A prepare or look is dropped once the majority has answered.
  * - A cell is held back only if this node will soon write the key again. The next cell of the key
  *   then replaces it, so a spare replica stores only some versions of a busy key, and always the
  *   last one.
  * - If another replica refuses or fails, the calls of that round are sent immediately.
- * - If another replica has not answered after `HOLD_MS`, a spare one answers instead. The slow one
+ * - If another replica has not answered after `holdMs`, a spare one answers instead. The slow one
  *   is the spare replica from then on.
  *
  * This cannot affect safety: rounds count the same answers as before, and a call that is held back
@@ -55,12 +55,14 @@ export class SpareReplicas {
   ): SpareRound | undefined {
     const { slowMs, held, parts } = this
     const isPaused = parts.time.nowMs - (slowMs[ownSeat] ?? Number.NEGATIVE_INFINITY) < PAUSE_MS
+    invariant(2 * count < seats.length, 'the replicas that are asked first are a majority')
+    const isOff = isPaused || !parts.tuning.hasSpareReplicas
     let spares = 0
-    for (let left = isPaused ? 0 : count; left > 0; left -= 1) {
+    for (let left = isOff ? 0 : count; left > 0; left -= 1) {
       spares |= 1 << this.slowest(seats, ownSeat, spares)
     }
     if (spares === 0 && held.size === 0) return undefined
-    return new SpareRound(seats, peers, spares, held, parts.time, (seat) => {
+    return new SpareRound(seats, peers, spares, held, parts, (seat) => {
       slowMs[seat] = parts.time.nowMs
     })
   }
@@ -88,6 +90,7 @@ export class SpareReplicas {
       foundMs = ms
       foundDistance = distance
     })
+    invariant(found >= 0, 'another node can be the spare replica')
     return found
   }
 }
@@ -106,7 +109,7 @@ export class SpareRound implements Spares {
     peers: readonly KnowingPeer[],
     private spares: number,
     private readonly held: HeldCalls,
-    private readonly time: HeldCallsParts['time'],
+    private readonly parts: Pick<HeldCallsParts, 'time' | 'tuning'>,
     private readonly onSlow: (seat: number) => void,
   ) {
     this.acceptors = peers.map((peer, replica) => ({
@@ -126,7 +129,7 @@ export class SpareRound implements Spares {
     for (const call of calls) if (call.cell === undefined) this.held.drop(call)
     if (calls.length === 0 || (agreed & this.spares) === 0) return
     // Calls are also sent early, together with older ones. That says nothing about the others.
-    if (this.time.refresh() - this.heldMs < HOLD_MS) return
+    if (this.parts.time.refresh() - this.heldMs < this.parts.tuning.holdMs) return
     const slow = ~(agreed | this.spares)
     this.seats.forEach((seat, replica) => {
       if ((slow & (1 << replica)) !== 0) this.onSlow(seat)
@@ -155,7 +158,7 @@ export class SpareRound implements Spares {
   }
 
   private note(call: HeldCall): void {
-    this.heldMs = this.time.nowMs
+    this.heldMs = this.parts.time.nowMs
     this.calls.push(call)
   }
 

@@ -1,4 +1,4 @@
-import type { ReplicaQuorum } from '@cassiopeia/protocol'
+import { invariant, type ReplicaQuorum } from '@cassiopeia/protocol'
 
 /** Counts the replicas that agree. */
 export class Tally {
@@ -9,10 +9,12 @@ export class Tally {
   constructor(private readonly quorum: ReplicaQuorum) {}
 
   agree(replica: number): void {
+    invariant(!this.hasAnswered(replica), 'no replica is counted twice')
     this.agreed |= 1 << replica
   }
 
   lose(replica: number): void {
+    invariant(!this.hasAnswered(replica), 'no replica is counted twice')
     this.lost |= 1 << replica
   }
 
@@ -23,5 +25,9 @@ export class Tally {
   /** Whether the replicas that have not answered can still complete the quorum. */
   get isPossible(): boolean {
     return this.quorum.isMet(~this.lost)
+  }
+
+  private hasAnswered(replica: number): boolean {
+    return ((this.agreed | this.lost) & (1 << replica)) !== 0
   }
 }

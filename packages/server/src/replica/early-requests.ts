@@ -1,3 +1,4 @@
+import { invariant } from '@cassiopeia/protocol'
 import type { Link } from '../transport/link'
 
 /** The most requests and bytes that are held. Further requests are refused. */
@@ -27,6 +28,7 @@ export class EarlyRequests {
   /** Serves the requests in the order of their arrival. Those of closed links are dropped. */
   release(): void {
     const { held } = this
+    invariant(held.length <= REQUESTS_MAX && this.bytes <= BYTES_MAX, 'held requests are bounded')
     this.held = []
     this.bytes = 0
     for (const { link, request, serve } of held) {

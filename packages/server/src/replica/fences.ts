@@ -1,4 +1,5 @@
 import {
+  invariant,
   STAMP_BYTES,
   STAMP_COUNTER_MAX,
   STAMP_TAG_BYTES,
@@ -62,6 +63,7 @@ export class Fences {
     if (ms > fenceMs || fenceMs === 0) return Passage.free
     if (mode !== WriteMode.repair) return Passage.fenced
     const provenMs = this.provenMs[partition]!
+    invariant(provenMs <= fenceMs, 'the proven limit is never above the fence')
     return ms > provenMs || provenMs === 0 ? Passage.free : Passage.proven
   }
 
@@ -75,6 +77,7 @@ export class Fences {
 
   /** Writes the stamp that a write must exceed to `target[at]`. */
   writeFence(partition: number, target: Buffer, at: number): void {
+    invariant(this.fenceMs[partition]! <= this.highestMs, 'no fence is above the highest')
     writeStamp(target, at, this.fenceMs[partition]!, STAMP_COUNTER_MAX, LAST_TAG)
   }
 
@@ -90,6 +93,7 @@ export class Fences {
     this.provenMs[partition] = ms
     writeStamp(this.proofStamps, partition * STAMP_BYTES, ms, STAMP_COUNTER_MAX, LAST_TAG)
     this.raise(partition, ms)
+    invariant(this.fenceMs[partition]! >= ms, 'the proven limit is never above the fence')
     return true
   }
 

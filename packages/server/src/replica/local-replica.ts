@@ -3,6 +3,7 @@ import {
   type CassioError,
   CELL_STAMP_AT,
   cellKey,
+  invariant,
   isLocked,
   isSerial,
   isTombstone,
@@ -141,6 +142,7 @@ export class LocalReplica {
     token: number,
     parent?: StampText,
   ): void {
+    invariant(promise === undefined || !keepsOut(promise, cell, at), 'promises are kept')
     this.fences.arrivals[partition]! += 1
     this.counters.cellsTaken += 1
     let told = sink
@@ -190,8 +192,10 @@ export class LocalReplica {
 
   /** Writes the stamp that a cell must exceed after it was refused as `fenced` or `promised`. */
   writeLimit(outcome: ReplicaOutcome, partition: number, target: Buffer, at: number): void {
-    if (outcome === ReplicaOutcome.promised) this.keptOut!.ballot.copy(target, at)
-    else this.fences.writeFence(partition, target, at)
+    if (outcome === ReplicaOutcome.promised) {
+      invariant(this.keptOut !== undefined, 'a promise has just refused a cell')
+      this.keptOut.ballot.copy(target, at)
+    } else this.fences.writeFence(partition, target, at)
   }
 
   /**

@@ -1,4 +1,4 @@
-import { CellPacker, cellKey, compareKeyOf } from '@cassiopeia/protocol'
+import { CellPacker, cellKey, compareKeyOf, invariant } from '@cassiopeia/protocol'
 import { compareCellKeys } from '@cassiopeia/storage'
 
 /**
@@ -39,6 +39,7 @@ export class LowestCells {
 
   /** Begins the partition at `index`. */
   enter(index: number): void {
+    invariant(index + 1 >= this.entered && index < this.partitions, 'partitions arrive in order')
     this.entered = index + 1
   }
 
@@ -58,6 +59,7 @@ export class LowestCells {
     this.prune(this.limit)
     const { cells, starts, bound } = this
     const packed = cells.finish()
+    invariant(starts.length <= this.limit, 'a page has at most the cells that are wanted')
     const last = starts.at(-1)
     const isAll = bound === undefined || last === undefined
     return { cells: packed, until: isAll ? undefined : Buffer.from(cellKey(packed, last)) }
@@ -71,6 +73,7 @@ export class LowestCells {
   /** Sorts the cells, and keeps the lowest ones, up to `wanted` and `bytesMax`. */
   private prune(wanted: number): void {
     const { cells, keysOnly } = this
+    invariant(cells.count === this.starts.length, 'every kept cell has its offset')
     const all = cells.finish()
     const order = this.starts.sort((a, b) => compareCellKeys(all, a, all, b))
     this.cells = new CellPacker()

@@ -1,8 +1,10 @@
+import { type Ports, tuningOf } from '@cassiopeia/env'
 import {
   CassioError,
   CellPacker,
   cellKey,
   HIDDEN_KEYS,
+  invariant,
   type PackedPage,
   type PageParams,
   type PageResult,
@@ -18,26 +20,36 @@ import { LowestCells } from './lowest-cells'
 export const PAGE_BYTES_MAX = 1024 * 1024
 export const PAGE_CELLS_MAX = 10_000
 
+/** The size of the pages that this node sends to others. */
+export function pageBytesOf(ports: Pick<Ports, 'tuning'>): number {
+  return tuningOf(ports).threshold('replica.page-bytes', PAGE_BYTES_MAX, 1024)
+}
+
 /**
  * One replica's part of a scan: its cells of the given partitions, in order, until the page is
  * full. Tombstones and expired cells are included, because another replica may still hold what they
  * cover.
  */
-export async function readPage(store: CellStore, params: PageParams): Promise<PackedPage> {
+export async function readPage(
+  store: CellStore,
+  params: PageParams,
+  bytesMax = PAGE_BYTES_MAX,
+): Promise<PackedPage> {
   const { partitions, afterKey, limit, keysOnly } = params
-  const cells = new CellPacker(limit, PAGE_BYTES_MAX)
+  const cells = new CellPacker(limit, bytesMax)
   const ends: number[] = []
   let until: PackedPage['until']
   let last = -1
   const except = wantsHiddenKeys(params) ? undefined : HIDDEN_KEYS
   const wanted = { ...spanOf(params), partitions, afterKey, withoutValues: keysOnly, except }
   await store.scanRange(wanted, (cell, at, partition) => {
-    const isOver = cells.bytes + packedSize(cell, at, keysOnly) > PAGE_BYTES_MAX
+    const isOver = cells.bytes + packedSize(cell, at, keysOnly) > bytesMax
     // A single cell may have any size.
     if (cells.count > 0 && isOver) {
       until = { partition: last, afterKey: lastKeyOf(cells) }
       return Visit.stop
     }
+    invariant(partition >= last, 'a scan visits partitions in order')
     if (partition !== last) ends.push(partition, 0)
     last = partition
     cells.add(cell, at, keysOnly)
@@ -53,12 +65,16 @@ export async function readPage(store: CellStore, params: PageParams): Promise<Pa
  * Like `readPage`, but in the order of keys over all partitions: the cells with the lowest keys
  * above `afterKey`. The page may have fewer cells than asked for even if there are more.
  */
-export async function readPageByKey(store: CellStore, params: PageParams): Promise<PackedPage> {
+export async function readPageByKey(
+  store: CellStore,
+  params: PageParams,
+  bytesMax = PAGE_BYTES_MAX,
+): Promise<PackedPage> {
   const { partitions, afterKey, limit, keysOnly } = params
   const { lower, upper } = spanOf(params)
   const above = afterKey && Buffer.concat([afterKey, Buffer.alloc(1)])
   const isAbove = above !== undefined && (lower === undefined || Buffer.compare(above, lower) > 0)
-  const lowest = new LowestCells(limit, PAGE_BYTES_MAX, partitions.length, keysOnly)
+  const lowest = new LowestCells(limit, bytesMax, partitions.length, keysOnly)
   const except = wantsHiddenKeys(params) ? undefined : HIDDEN_KEYS
   const from = isAbove ? above : lower
   const range = { partitions, lower: from, upper, withoutValues: keysOnly, except }
@@ -81,11 +97,12 @@ export function answerPage(
   store: CellStore,
   method: string,
   params: unknown,
+  bytesMax: number,
 ): Promise<PackedPage | PageResult> | undefined {
-  if (method === 'page-by-key') return readPageByKey(store, readPageParams(params))
+  if (method === 'page-by-key') return readPageByKey(store, readPageParams(params), bytesMax)
   if (method !== 'page') return undefined
   const request = readPageParams(params)
-  const page = readPage(store, request)
+  const page = readPage(store, request, bytesMax)
   return request.packed === true ? page : page.then(unpackPage)
 }
 

@@ -1,5 +1,5 @@
-import type { Disk, DiskFile } from '@cassiopeia/env'
-import { CassioError, crc32, keyHash, STAMP_BYTES } from '@cassiopeia/protocol'
+import { type Disk, type DiskFile, type Tuning, tuningOf } from '@cassiopeia/env'
+import { CassioError, crc32, invariant, keyHash, STAMP_BYTES } from '@cassiopeia/protocol'
 import {
   type InlineWrites,
   isDiskFull,
@@ -53,6 +53,7 @@ export class PromiseLog {
     private bytes: number,
     private isUpgraded: boolean,
     private readonly inline: InlineWrites | undefined,
+    private readonly bytesMax: number,
   ) {}
 
   /**
@@ -74,6 +75,7 @@ export class PromiseLog {
     promises: Promises,
     isSynced: boolean,
     inline?: InlineWrites,
+    tuning: Tuning = tuningOf({}),
   ): Promise<PromiseLog> {
     const kept = await readIfThere(disk, path)
     for (const promise of decode(kept, path)) promises.add(promise)
@@ -83,7 +85,8 @@ export class PromiseLog {
       return { file: undefined, bytes: Number.POSITIVE_INFINITY }
     })
     const { file, bytes } = await begun
-    return new PromiseLog(disk, path, promises, isSynced, file, bytes, isUpgraded, inline)
+    const max = tuning.threshold('replica.promise-log-bytes', FILE_BYTES_MAX, 256)
+    return new PromiseLog(disk, path, promises, isSynced, file, bytes, isUpgraded, inline, max)
   }
 
   /** Records that all nodes know SERIAL operations. */
@@ -103,6 +106,7 @@ export class PromiseLog {
    * checked that all nodes know SERIAL operations.
    */
   keep(promise: OpenPromise): Promise<void> {
+    invariant(promise.ballot.length === STAMP_BYTES, 'a ballot is a stamp')
     this.keepUpgraded()
     this.waiting ??= newBatch()
     this.waiting.records.push(encode(promise))
@@ -135,12 +139,13 @@ export class PromiseLog {
 
   private async append(records: readonly Buffer[]): Promise<void> {
     if (this.closed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
-    if (this.bytes > FILE_BYTES_MAX) {
+    if (this.bytes > this.bytesMax) {
       const before = this.file
       Object.assign(this, await begin(this.disk, this.path, this.promises, this.isUpgraded))
       await before?.close()
     }
-    const file = this.file!
+    const { file } = this
+    invariant(file !== undefined, 'a log without a file begins a new one')
     const bytes = records.reduce((sum, { length }) => sum + length, 0)
     // A sync needs a thread anyway.
     const inline = this.isSynced ? undefined : this.inline

@@ -1,4 +1,11 @@
-import { CELL_STAMP_AT, cellKey, compareStamps, isSerial, STAMP_BYTES } from '@cassiopeia/protocol'
+import {
+  CELL_STAMP_AT,
+  cellKey,
+  compareStamps,
+  invariant,
+  isSerial,
+  STAMP_BYTES,
+} from '@cassiopeia/protocol'
 
 /**
  * While a promise is open, this node refuses cells of the key that are older than the ballot. It
@@ -42,6 +49,7 @@ export class Promises {
     const others = (this.byHash.get(hash) ?? []).filter((each) => !each.key.equals(key))
     this.size += others.length + 1 - (this.byHash.get(hash)?.length ?? 0)
     this.byHash.set(hash, [...others, promise])
+    invariant(this.size >= this.byHash.size, 'every promise is counted')
   }
 
   lift(promise: OpenPromise): void {
@@ -51,6 +59,10 @@ export class Promises {
     if (others.length === 0) this.byHash.delete(promise.hash)
     else this.byHash.set(promise.hash, others)
     this.size -= 1
+    invariant(
+      this.size > 0 === this.byHash.size > 0,
+      'writes look for promises while there are any',
+    )
   }
 
   /** Removes the promises of partitions that this node gives up. */

@@ -87,6 +87,7 @@ export class PurgeRecord {
 
   /** This node takes over a partition with this fence. Call `save` before its replica counts. */
   onJoined(partition: number, fenceMs: number): void {
+    invariant(partition < this.byPartition.length, 'the partition exists')
     this.byPartition[partition] = Math.max(this.byPartition[partition]!, fenceMs)
   }
 

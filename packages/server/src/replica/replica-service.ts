@@ -7,6 +7,7 @@ import {
   cellKeyLength,
   cellSize,
   copyBytes,
+  invariant,
   KEY_BYTES_MAX,
   keyHash,
   MessageType,
@@ -213,6 +214,7 @@ export class ReplicaService implements WriteSink, ReadSink {
   }
 
   private async getMap(version: number): Promise<void> {
+    invariant(!this.hasGivenUp, 'no request is held while the held ones are refused')
     this.isCatchingUp = true
     await this.catchUp(version)
     this.isCatchingUp = false
@@ -249,6 +251,7 @@ export class ReplicaService implements WriteSink, ReadSink {
 
   private remember(link: Link, buffer: Buffer, from: number, mode: number): number {
     const token = this.free.pop() ?? this.links.length
+    invariant(this.links[token] === undefined, 'a token stands for one request')
     this.links[token] = link
     this.slots[token] = readUint32(buffer, from + ReplicaRequest.slot)
     this.sequences[token] = readUint32(buffer, from + ReplicaRequest.sequence)
@@ -258,7 +261,8 @@ export class ReplicaService implements WriteSink, ReadSink {
 
   /** @returns where to write the other `bytes`; -1 if the connection has closed. */
   private answer(token: number, type: number, outcome: ReplicaOutcome, bytes: number): number {
-    const link = this.links[token]!
+    const link = this.links[token]
+    invariant(link !== undefined, 'a request is answered once')
     this.links[token] = undefined
     this.free.push(token)
     if (link.closed) return -1

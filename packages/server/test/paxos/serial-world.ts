@@ -13,6 +13,7 @@ import { Counters } from '../../src/common/counters'
 import type { Standing } from '../../src/paxos/advance'
 import { type KeyCommand, perform } from '../../src/paxos/commands'
 import { KnowingPeer, KnownCells } from '../../src/paxos/known-cells'
+import { USUAL_TUNING } from '../../src/paxos/paxos-tuning'
 import { SerialCoordinator } from '../../src/paxos/serial-coordinator'
 import type { SerialPeer } from '../../src/paxos/serial-peer'
 import { SerialReplica } from '../../src/paxos/serial-replica'
@@ -222,7 +223,7 @@ export class SerialWorld {
   private coordinator(index: number): SerialCoordinator {
     const { simulation, random } = this
     this.known[index] = 1
-    const cells = new KnownCells(0, Number.POSITIVE_INFINITY)
+    const cells = new KnownCells({ ...USUAL_TUNING, largeCellBytes: 0 }, Number.POSITIVE_INFINITY)
     const tag = Buffer.alloc(8, index + 1)
     // Their clocks are as they like.
     const skewMs = this.row === undefined ? random.below(300) - 150 : random.below(4_000) - 1_000

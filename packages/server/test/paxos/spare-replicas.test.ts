@@ -1,6 +1,6 @@
 import { keyHash } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../src'
-import { HOLD_MS } from '../../src/paxos/held-calls'
+import { USUAL_TUNING } from '../../src/paxos/paxos-tuning'
 import { SerialReplica } from '../../src/paxos/serial-replica'
 import { withCluster } from '../node/support'
 import { RespClient } from '../redis/resp-client'
@@ -8,6 +8,7 @@ import { partsOf } from '../transactions/internals'
 
 afterEach(() => jest.restoreAllMocks())
 
+const HOLD_MS = USUAL_TUNING.holdMs
 const THREE = { nodes: 3, seed: 1, node: { sync: 'periodic' } } as const
 
 /** Counts the calls of a method, for each node. */
