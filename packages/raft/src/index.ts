@@ -1,5 +1,6 @@
 export type { Configuration, NodeId } from './configuration'
 export type { Effect, Event, Refusal } from './events'
+export { BrokenInvariant } from './invariant'
 export type { Entry, Snapshot } from './log'
 export type { Message } from './messages'
 export { Raft, type RaftOptions } from './raft'

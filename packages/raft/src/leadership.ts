@@ -1,4 +1,5 @@
 import { isQuorum, membersOf, type NodeId, reachedByQuorum } from './configuration'
+import { invariant } from './invariant'
 import type { Log } from './log'
 import type { Body } from './messages'
 
@@ -81,6 +82,8 @@ export class Leadership<Command, Data> {
 
   /** This node has saved its own entries up to `index`. */
   onSaved(index: number): void {
+    invariant(index >= this.matched(this.id), 'a leader saves its entries in order')
+    invariant(index <= this.log.lastIndex, 'a leader removes none of its entries')
     this.member(this.id).matched = index
   }
 
@@ -103,6 +106,8 @@ export class Leadership<Command, Data> {
   }
 
   private sendTo(id: NodeId, member: Member, committed: number): void {
+    invariant(member.matched < member.next, 'entries that a member has saved are not sent again')
+    invariant(member.next <= this.log.lastIndex + 1, 'the next entry is at most one past the log')
     const { snapshot } = this.log
     const lacksSnapshot = member.next <= snapshot.index
     if (lacksSnapshot && member.snapshotTicks <= 0) {
@@ -111,7 +116,8 @@ export class Leadership<Command, Data> {
       return
     }
     const previousIndex = lacksSnapshot ? snapshot.index : member.next - 1
-    const previousTerm = this.log.termAt(previousIndex)!
+    const previousTerm = this.log.termAt(previousIndex)
+    invariant(previousTerm !== undefined, 'the entry before those that are sent is known')
     const { entriesPerMessage = 64 } = this.options
     const last = lacksSnapshot ? previousIndex : previousIndex + entriesPerMessage
     const entries = this.log.between(previousIndex + 1, last)

@@ -1,4 +1,5 @@
 import { type Configuration, isVoter, type NodeId } from './configuration'
+import { invariant } from './invariant'
 
 /** The content of an entry. Each leader begins its term with an `empty` one (§8). */
 export type Content<Command> =
@@ -89,6 +90,8 @@ export class Log<Command, Data> {
   }
 
   append(entry: Entry<Command>): void {
+    invariant(entry.index === this.lastIndex + 1, 'an entry follows the last one')
+    invariant(entry.term >= this.lastTerm, 'the terms of entries never fall')
     this.keep(this.start, [...this.kept, entry])
   }
 
@@ -113,6 +116,10 @@ export class Log<Command, Data> {
 
   /** Replaces the entries up to `index`, which must be in the log, by the owner's data. */
   compact(index: number, data: Data): void {
+    invariant(
+      index > this.start.index && index <= this.lastIndex,
+      'compacted entries are in the log',
+    )
     const { configuration } = this.configurationAt(index)
     this.install({ index, term: this.termAt(index)!, configuration, data })
   }
@@ -127,6 +134,11 @@ export class Log<Command, Data> {
   }
 
   private keep(start: Snapshot<Data>, entries: readonly Entry<Command>[]): void {
+    invariant(start.index >= this.start.index, 'the snapshot never goes back')
+    invariant(
+      (entries.at(-1)?.index ?? start.index) === start.index + entries.length,
+      'the log has no gap',
+    )
     this.start = start
     this.kept = entries
     this.latest = this.configurationAt(this.lastIndex)

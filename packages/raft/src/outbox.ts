@@ -1,3 +1,5 @@
+import { invariant } from './invariant'
+
 /** How many effects may wait for the disk. Further messages are dropped, as a network may do. */
 const HELD_MAX = 1_000
 
@@ -17,6 +19,7 @@ export class Outbox<Effect> {
    * @param droppable Whether the effect may be lost.
    */
   hold(effect: Effect, after: number, droppable: boolean): void {
+    invariant(after >= (this.held.at(-1)?.after ?? 0), 'effects wait in the order of their states')
     if (droppable && this.held.length >= HELD_MAX) return
     this.held.push({ effect, after })
   }

@@ -1,6 +1,7 @@
 import { type Configuration, isVoter, membersOf, type NodeId, sameMembers } from './configuration'
 import { type Ballot, Election, type ElectionOptions } from './election'
 import type { Effect, Event, Refusal } from './events'
+import { invariant } from './invariant'
 import { Leadership, type LeadershipOptions } from './leadership'
 import { Lives } from './lives'
 import { type Content, Log } from './log'
@@ -117,8 +118,9 @@ export class Raft<Command, Data> {
     return this.leadership && this.log.lastIndex - this.leadership.matched(id)
   }
 
-  /** @returns what the owner must do, in this order. */
+  /** @returns what the owner must do, in this order. @throws BrokenInvariant */
   step(event: Event<Command, Data>): Effect<Command, Data>[] {
+    const { currentTerm: term, vote, commitIndex, saves } = this
     if (event.type === 'saved') this.onSaved(event.saves)
     else if (event.type === 'compact') this.onCompact(event.index, event.data)
     else if (event.type === 'tick') this.onTick()
@@ -126,7 +128,33 @@ export class Raft<Command, Data> {
     else if (event.type === 'message') this.onMessage(event.message)
     else if (event.type === 'propose') this.onPropose(event.command)
     else this.onReconfigure({ voters: event.voters, listeners: event.listeners })
-    return this.settle()
+    const effects = this.settle()
+    invariant(this.currentTerm >= term, 'the term never falls')
+    invariant(this.commitIndex >= commitIndex, 'the commit index never falls')
+    const isVoteKept = this.currentTerm > term || vote === null || this.vote === vote
+    invariant(isVoteKept, 'a node votes once in a term')
+    const isSame = this.currentTerm === term && this.vote === vote
+    invariant(isSame || this.saves > saves, 'a new term or vote is saved')
+    this.checkState()
+    return effects
+  }
+
+  /** What holds between any two events. */
+  private checkState(): void {
+    const { log, commitIndex, options } = this
+    invariant(log.snapshot.index <= commitIndex, 'a snapshot covers only committed entries')
+    invariant(this.delivered <= commitIndex, 'only committed entries are delivered')
+    invariant(commitIndex <= log.lastIndex, 'committed entries stay in the log')
+    invariant(log.lastTerm <= this.currentTerm, 'no entry is of a later term than its node')
+    const leads = this.leadership !== undefined
+    invariant(
+      leads === (this.knownLeader === options.id),
+      'a node names itself only while it leads',
+    )
+    if (!leads) return
+    invariant(!this.outdated, 'an outdated node does not lead')
+    invariant(!this.election.isCandidate, 'a leader is no candidate')
+    invariant(log.lastTerm === this.currentTerm, "a leader's log ends with an entry of its term")
   }
 
   private onSaved(saves: number): void {
@@ -161,8 +189,13 @@ export class Raft<Command, Data> {
   }
 
   private delivering(effect: Effect<Command, Data>): Effect<Command, Data> {
-    if (effect.type === 'commit') this.delivered = effect.entries.at(-1)!.index
-    if (effect.type === 'install') this.delivered = effect.snapshot.index
+    if (effect.type === 'commit') {
+      invariant(effect.entries[0]?.index === this.delivered + 1, 'entries are delivered in order')
+      this.delivered = effect.entries.at(-1)!.index
+    } else if (effect.type === 'install') {
+      invariant(effect.snapshot.index > this.delivered, 'an installed snapshot undoes nothing')
+      this.delivered = effect.snapshot.index
+    }
     return effect
   }
 
@@ -200,6 +233,7 @@ export class Raft<Command, Data> {
    * disturb the others (thesis, §9.6).
    */
   private stand(trial: boolean): void {
+    invariant(this.leadership === undefined && !this.outdated, 'only a follower stands')
     if (!trial) {
       this.currentTerm += 1
       this.vote = this.options.id
@@ -273,11 +307,17 @@ export class Raft<Command, Data> {
 
   private onVote(from: NodeId, ballot: Ballot): void {
     if (!this.election.count(from, ballot, this.log.configuration)) return
+    invariant(
+      ballot.wanted === this.currentTerm + (ballot.trial ? 1 : 0),
+      'an election ends with its term',
+    )
     if (ballot.trial) this.stand(false)
     else this.lead()
   }
 
   private lead(): void {
+    invariant(this.vote === this.options.id, 'a leader has voted for itself')
+    invariant(this.log.lastTerm < this.currentTerm, 'a new leader has no entry of its term yet')
     this.election.end()
     this.knownLeader = this.options.id
     this.leadership = new Leadership(this.options.id, this.log, this.options, (to, body) =>
@@ -289,6 +329,7 @@ export class Raft<Command, Data> {
 
   /** A higher term ends any role that this node had in the lower one (§5.1). */
   private follow(term: number, leader?: NodeId): void {
+    invariant(term >= this.currentTerm, 'a node follows no earlier term')
     if (term > this.currentTerm) {
       this.currentTerm = term
       this.vote = null
@@ -364,6 +405,7 @@ export class Raft<Command, Data> {
 
   private commit(index: number): void {
     if (index <= this.commitIndex) return
+    invariant(index <= this.log.lastIndex, 'only entries of the log are committed')
     this.fresh.push({ type: 'commit', entries: this.log.between(this.commitIndex + 1, index) })
     this.commitIndex = index
   }
@@ -410,12 +452,13 @@ export class Raft<Command, Data> {
   }
 
   private append(content: Content<Command>): void {
+    invariant(this.leadership !== undefined, 'only a leader creates entries')
     const index = this.log.lastIndex + 1
     const term = this.currentTerm
     this.log.append({ index, term, ...content })
     this.changed = true
     this.fresh.push({ type: 'ownEntries', term, index })
-    this.leadership?.broadcast(this.commitIndex)
+    this.leadership.broadcast(this.commitIndex)
   }
 
   private onCompact(index: number, data: Data): void {

@@ -6,7 +6,8 @@ const factor = Number(process.env.CASSIO_SEEDS_FACTOR ?? 1)
 const FIRST_SEED = Number(process.env.CASSIO_RAFT_SEED ?? 0)
 
 /** What the checks say; anything else would be a bug that was planted badly. */
-const RULE = /safety|completeness|matching|joint consensus|liveness|was committed|not noticed/
+const RULE =
+  /safety|completeness|matching|joint consensus|liveness|was committed|not noticed|votes once|stay in the log/
 
 /** @returns the first seed that fails, and why. */
 function search(raft: typeof api, first: number, count: number): string | undefined {

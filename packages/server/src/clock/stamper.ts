@@ -1,5 +1,5 @@
 import type { Clock, Disk, Logger, Timer, Timers } from '@cassiopeia/env'
-import { CassioError, formatDuration, STAMP_MS_MAX, stampMs } from '@cassiopeia/protocol'
+import { CassioError, formatDuration, invariant, STAMP_MS_MAX, stampMs } from '@cassiopeia/protocol'
 import { isDiskFull } from '@cassiopeia/storage'
 import { asDiskFailure } from '../common/disk-failure'
 import { type BothClocks, readBothClocks } from './both-clocks'
@@ -393,6 +393,7 @@ export class Stamper {
     if (this.writing !== undefined || this.closed) return
     const dueMs = this.reservationDue()
     if (dueMs === undefined) return
+    invariant(dueMs > this.clock.frontMs, 'a reservation lies ahead of all stamps')
     this.writing = this.grant(dueMs)
     try {
       await this.writing

@@ -23,6 +23,9 @@ export const SHORTCUTS = [
   // Redis clients
 
   // Repair and moves
+  'repair.cached-roots',
+  'moves.copy',
+  'moves.sums',
 ] as const
 
 export type Shortcut = (typeof SHORTCUTS)[number]

@@ -1,4 +1,4 @@
-import type { Logger, Ports, Random, Timer } from '@cassiopeia/env'
+import { type Logger, type Ports, type Random, type Timer, tuningOf } from '@cassiopeia/env'
 import { MessageType, type NodeLoad, pack, unpack } from '@cassiopeia/protocol'
 import { type ReadBetween, readClocks } from '../clock/clock-watch'
 import type { Stamper } from '../clock/stamper'
@@ -59,6 +59,7 @@ export interface GossipSender {
 
 export interface GossipServicePorts {
   readonly buggify: Ports['buggify']
+  readonly tuning?: Ports['tuning']
   readonly logger: Logger
   readonly regular: SharedTimer
   readonly random: Random
@@ -77,6 +78,7 @@ export class GossipService {
   private isLeaving = false
   private latestLoad: NodeLoad | undefined
   private loadedMs = 0
+  private readonly toldPeersMax: number
 
   constructor(
     private readonly core: GossipCore,
@@ -86,7 +88,9 @@ export class GossipService {
     private readonly load: () => NodeLoad,
     private readonly intervalMs: number,
     private readonly ports: GossipServicePorts,
-  ) {}
+  ) {
+    this.toldPeersMax = tuningOf(ports).threshold('gossip.told-peers', TOLD_PEERS_MAX, 1)
+  }
 
   start(): void {
     this.timer = this.ports.regular.add({
@@ -181,7 +185,7 @@ export class GossipService {
 
   private beat(): void {
     const { peers } = this.membership
-    const toAll = peers.length <= TOLD_PEERS_MAX
+    const toAll = peers.length <= this.toldPeersMax
     const message = this.heartbeat(toAll)
     const open = peers.filter((peer) => peer.open)
     for (const { link } of toAll ? open : this.choose(open)) link!.send(MessageType.GOSSIP, message)

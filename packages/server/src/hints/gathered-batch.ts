@@ -1,4 +1,4 @@
-import { cellSize } from '@cassiopeia/protocol'
+import { cellSize, invariant } from '@cassiopeia/protocol'
 import { BATCH_HEADER_BYTES, encodeBatchHeader, HINT_HEADER_BYTES } from './hint-format'
 
 /**
@@ -26,6 +26,7 @@ export class GatheredBatch {
 
   /** Copies a cell into the batch. The caller has checked that there is space. */
   add(partition: number, cell: Buffer, at: number, size: number): void {
+    invariant(this.fits(size), 'a hint fits into its batch')
     this.buffer.writeUInt32BE(partition, this.bytes)
     cell.copy(this.buffer, this.bytes + HINT_HEADER_BYTES, at, at + size)
     this.bytes += HINT_HEADER_BYTES + size

@@ -1,4 +1,5 @@
 import type { Clock, Logger } from '@cassiopeia/env'
+import { invariant } from '@cassiopeia/protocol'
 import type { Counters } from '../common/counters'
 import type { HintOwner } from './hints'
 
@@ -36,6 +37,8 @@ export class HintLedger {
   }
 
   fits(bytes: number): boolean {
+    invariant(this.pendingBytes >= 0 && this.reservedBytes >= 0, 'no budget of hints is negative')
+    invariant(this.pendingBytes <= this.bytes, 'hints in memory count towards the limit')
     return this.bytes + this.reservedBytes + bytes <= this.bytesMax
   }
 

@@ -1,4 +1,4 @@
-import type { Clock, Disk, Timers } from '@cassiopeia/env'
+import type { Clock, Disk, Timers, Tuning } from '@cassiopeia/env'
 import { decodeFileHeader, FILE_HEADER_BYTES, hintFileName, hintFileNumberOf } from './hint-format'
 import type { HintLedger } from './hint-ledger'
 
@@ -9,6 +9,7 @@ export interface HintPorts {
   readonly disk: Disk
   readonly timers: Timers
   readonly clock: Clock
+  readonly tuning?: Tuning | undefined
 }
 
 /** A file with hints. */

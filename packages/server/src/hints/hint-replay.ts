@@ -1,5 +1,5 @@
-import type { Random, Timer } from '@cassiopeia/env'
-import { ReplicaOutcome } from '@cassiopeia/protocol'
+import { type Random, type Timer, tuningOf } from '@cassiopeia/env'
+import { invariant, ReplicaOutcome } from '@cassiopeia/protocol'
 import { Backoff } from '../transport/backoff'
 import type { HintCursor } from './hint-cursor'
 import type { HintLedger } from './hint-ledger'
@@ -51,12 +51,17 @@ export class HintReplay implements HintSender {
   private isPumping = false
   private mustPumpAgain = false
   private isClosed = false
+  private readonly windowHintsMax: number
+  private readonly windowBytesMax: number
 
   constructor(
     private readonly memberId: string,
     private readonly parts: HintReplayParts,
   ) {
     this.backoff = new Backoff(BACKOFF_MIN_MS, BACKOFF_MAX_MS, parts.ports.random)
+    const tuning = tuningOf(parts.ports)
+    this.windowHintsMax = tuning.threshold('hints.window-hints', WINDOW_HINTS_MAX, 1)
+    this.windowBytesMax = tuning.threshold('hints.window-bytes', WINDOW_BYTES_MAX, 1)
   }
 
   /** When the oldest hint was stored, or an earlier time; undefined if there are no hints. */
@@ -67,6 +72,7 @@ export class HintReplay implements HintSender {
   }
 
   onAnswer(hint: PendingHint, outcome: number): void {
+    invariant(hint.state === HintState.sent, 'only a hint in flight is answered')
     this.inFlight -= 1
     if (isSettling(outcome)) {
       hint.state = HintState.settled
@@ -138,12 +144,18 @@ export class HintReplay implements HintSender {
   private shrinkWindow(): void {
     const { window } = this
     while (window[0]?.state === HintState.settled) this.windowBytes -= window.shift()!.bytes
+    invariant(this.waiting >= 0 && this.inFlight >= 0, 'no count of hints is negative')
+    invariant(this.waiting + this.inFlight <= window.length, 'unsettled hints are in the window')
+    invariant(
+      (this.windowBytes === 0) === (window.length === 0),
+      'the bytes of the window are counted',
+    )
   }
 
   private send(oldestMs: number): void {
     if (this.waiting > 0 && !this.sendWaiting(oldestMs)) return
     const { cursor } = this.parts
-    while (this.window.length < WINDOW_HINTS_MAX) {
+    while (this.window.length < this.windowHintsMax) {
       if (!cursor.toHint()) {
         if (!cursor.isAtEnd) this.load()
         return
@@ -155,7 +167,7 @@ export class HintReplay implements HintSender {
         continue
       }
       const { bytes } = hint
-      if (this.windowBytes > 0 && this.windowBytes + bytes > WINDOW_BYTES_MAX) return
+      if (this.windowBytes > 0 && this.windowBytes + bytes > this.windowBytesMax) return
       cursor.pass()
       this.window.push(hint)
       this.windowBytes += bytes
@@ -185,6 +197,7 @@ export class HintReplay implements HintSender {
 
   private trySend(hint: PendingHint): boolean {
     const { owner, tokens, ports } = this.parts
+    invariant(hint.state === HintState.waiting, 'a hint is in flight only once')
     tokens.give(hint)
     hint.state = HintState.sent
     hint.sentMs = ports.clock.monotonicMs()
@@ -214,6 +227,7 @@ export class HintReplay implements HintSender {
   }
 
   private takeBack(hint: PendingHint): void {
+    invariant(hint.state === HintState.sent, 'only a hint in flight is taken back')
     this.parts.tokens.forget(hint)
     hint.state = HintState.waiting
     this.inFlight -= 1

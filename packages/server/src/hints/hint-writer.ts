@@ -1,4 +1,4 @@
-import type { DiskFile, Timer } from '@cassiopeia/env'
+import { type DiskFile, type Timer, tuningOf } from '@cassiopeia/env'
 import { cellSize } from '@cassiopeia/protocol'
 import { GatheredBatch } from './gathered-batch'
 import {
@@ -52,6 +52,7 @@ export class HintWriter {
   private readonly full: GatheredBatch[] = []
   private capacityBytes = BATCH_BYTES_MIN
   private tail: Tail | undefined
+  private readonly fileBytesMax: number
   private writing: Promise<void> | undefined
   private gatherTimer: Timer | undefined
   private syncTimer: Timer | undefined
@@ -68,6 +69,7 @@ export class HintWriter {
     private readonly onWritten: () => void,
   ) {
     ledger.reservedBytes += FILE_HEADER_BYTES
+    this.fileBytesMax = tuningOf(ports).threshold('hints.file-bytes', FILE_BYTES_MAX, 256)
   }
 
   /** When the oldest hint that is not in a file was stored; undefined if there is none. */
@@ -202,7 +204,7 @@ export class HintWriter {
 
   private async append(batches: readonly GatheredBatch[]): Promise<void> {
     const { tail } = this
-    if (tail === undefined || tail.isSpoilt || tail.file.bytes >= FILE_BYTES_MAX) {
+    if (tail === undefined || tail.isSpoilt || tail.file.bytes >= this.fileBytesMax) {
       if (tail !== undefined) this.roll(tail)
       await this.begin(batches)
       return

@@ -1,4 +1,4 @@
-import { type Disk, type Logger, sleep, type Timers } from '@cassiopeia/env'
+import { type Disk, type Logger, sleep, type Timers, type Tuning, tuningOf } from '@cassiopeia/env'
 import {
   type AccessEdit,
   CassioError,
@@ -34,7 +34,7 @@ import { BAD_REPORT, LEADER, type Leader, type LeaderMethod } from './leader-cal
 import { MoveWatch } from './move-watch'
 import { cancelChange, type PlanFacts, planChange } from './plan'
 import { readRequest } from './plan-input'
-import { Rebalancer, type RebalancerFacts } from './rebalancer'
+import { Rebalancer, type RebalancerFacts, ROWS_MOVING_MAX } from './rebalancer'
 import { Recovery } from './recovery'
 
 /** A voter that has been silent for this long is replaced by another member. */
@@ -58,6 +58,7 @@ export interface MembersServiceParts {
   readonly time: LoopTime
   readonly logger: Logger
   readonly stamper: Pick<Stamper, 'passedMs'>
+  readonly tuning?: Tuning | undefined
 }
 
 /** The id of the node that asks, and how often the call was forwarded. */
@@ -76,7 +77,7 @@ interface Passed {
  * partitions until they are where the placement has them.
  */
 export class MembersService {
-  private readonly rebalancer = new Rebalancer()
+  private readonly rebalancer: Rebalancer
   private readonly damaged = new DamagedReplicas()
   private isRebalancing = false
   private term = 0
@@ -94,6 +95,8 @@ export class MembersService {
   readonly watch: MoveWatch
 
   constructor(private readonly parts: MembersServiceParts) {
+    const rowsMovingMax = tuningOf(parts).threshold('moves.rows-moving', ROWS_MOVING_MAX, 200)
+    this.rebalancer = new Rebalancer({ rowsMovingMax })
     this.watch = new MoveWatch(() => parts.membership.view, this.load)
     this.recovery = new Recovery(parts)
   }

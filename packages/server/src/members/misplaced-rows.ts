@@ -1,4 +1,4 @@
-import type { ClusterMap } from '@cassiopeia/protocol'
+import { type ClusterMap, invariant } from '@cassiopeia/protocol'
 import { GoalRows } from '../topology/map-change'
 import { differenceOf, isLost, type RowDifference } from './row-moves'
 
@@ -82,7 +82,10 @@ export class MisplacedRows {
   }
 
   private count({ row: { holders, move } }: RowDifference, by: number): void {
-    for (const seat of holders) this.uses[seat]! += by
+    for (const seat of holders) {
+      this.uses[seat]! += by
+      invariant(this.uses[seat]! >= 0, 'a node gives up no more rows than it holds')
+    }
     if (move !== undefined && move.joiner >= 0) this.uses[move.joiner]! += by
   }
 }

@@ -1,15 +1,16 @@
-import type {
-  ClusterMap,
-  ClusterMember,
-  MapChange,
-  MoveReport,
-  ReplicaRow,
+import {
+  type ClusterMap,
+  type ClusterMember,
+  invariant,
+  type MapChange,
+  type MoveReport,
+  type ReplicaRow,
 } from '@cassiopeia/protocol'
 import { MisplacedRows } from './misplaced-rows'
 import { MoveQueues } from './move-queues'
 import { NodeLiveness } from './node-liveness'
 import { RackSpread } from './rack-spread'
-import { isForDamage, leadsToGoal, nextHolders, type RowDifference } from './row-moves'
+import { isForDamage, leadsToGoal, nextHolders, type RowDifference, replicasOf } from './row-moves'
 
 export interface RebalancerFacts {
   /** Whether the node with this seat answers. */
@@ -41,6 +42,9 @@ type ChangedRow = readonly [partition: number, row: ReplicaRow]
  * small.
  */
 const REPORTED_MIN = 1 / 8
+
+/** The default of `rowsMovingMax`. Each moving row is a task for a node, and a part of the map. */
+export const ROWS_MOVING_MAX = 1_024
 
 /** At most this many rows begin to move in one change, which keeps changes small. */
 const OPENED_MAX = 256
@@ -85,7 +89,7 @@ export class Rebalancer {
   /** By seat, then by partition: the version of the row that the node has reported. */
   private readonly reports = new Map<number, Map<number, number>>()
 
-  constructor({ rowsMovingMax = 1_024, silenceMaxMs = 5_000 }: RebalancerOptions = {}) {
+  constructor({ rowsMovingMax = ROWS_MOVING_MAX, silenceMaxMs = 5_000 }: RebalancerOptions = {}) {
     this.rowsMovingMax = rowsMovingMax
     this.silenceMaxMs = silenceMaxMs
   }
@@ -118,6 +122,7 @@ export class Rebalancer {
     rows.push(...this.mend(map, nodes))
     rows.push(...this.open(map, nodes, rows))
     if (rows.length === 0) return this.finish(map, facts)
+    checkRows(rows)
     if (isReport && rows.length < this.misplaced.moving.size * REPORTED_MIN) return undefined
     return { epoch: map.epoch, rows }
   }
@@ -235,6 +240,22 @@ export class Rebalancer {
   }
 }
 
+/** What holds for the rows of each change. */
+function checkRows(rows: readonly ChangedRow[]): void {
+  invariant(new Map(rows).size === rows.length, 'a change has one row for a partition')
+  for (const [, { holders, factor, move }] of rows) {
+    invariant(holders.length > 0, 'a row has a holder')
+    invariant(new Set(holders).size === holders.length, 'no holder is counted twice')
+    invariant(factor >= holders.length, 'any two quorums of a row share a replica')
+    if (move === undefined) continue
+    invariant(!holders.includes(move.joiner), 'a joiner is no holder yet')
+    invariant(move.leaver < 0 || holders.includes(move.leaver), 'a leaver is a holder')
+    invariant(move.joiner >= 0 || move.leaver >= 0, 'a move changes the holders')
+    const next = nextHolders({ holders, factor, move })
+    invariant(next.length > 0 && move.factor >= next.length, 'the next holders have quorums too')
+  }
+}
+
 /**
  * A row without the holders that were removed from the cluster. A node that was joining counts as a
  * holder, because it may have the only copy of some writes. If no holder is left, the partition
@@ -244,7 +265,7 @@ export class Rebalancer {
  */
 function remainsOf({ row, missing }: RowDifference, nodes: NodeLiveness): ReplicaRow | undefined {
   const { holders, move } = row
-  const known = move?.stage === 'joining' ? [...holders, move.joiner] : holders
+  const known = move?.stage === 'joining' ? replicasOf(row) : holders
   const left = known.filter((seat) => nodes.isMember(seat))
   if (left.length > 0) return { holders: left, factor: left.length }
   const heirs = move === undefined ? missing : [move.joiner, ...missing]

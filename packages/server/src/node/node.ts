@@ -167,7 +167,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     const { carrier } = parts
     carrier.onHintDropped = (partition) => this.repair.mark(partition)
     carrier.onHintsLost = () => this.repair.markAll()
-    this.membership = new Membership(settings, identity, this, ports.disk, transport)
+    this.membership = new Membership(settings, identity, this, ports.disk, { ...transport, tuning })
     this.gossip = gossipCoreFor(identity, settings)
     const { coordinator, membership, gossip, repair, mover } = this
     this.reports = new NodeReports({
@@ -191,7 +191,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       this.membership,
       this.reports.load,
       gossipIntervalMs,
-      { buggify, logger, random, time, regular: this.regular },
+      { buggify, tuning, logger, random, time, regular: this.regular },
     )
     this.members = new MembersService({
       settings,
@@ -206,6 +206,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       time,
       logger: ports.logger,
       stamper,
+      tuning,
     })
     this.mover.onReport = (report) => this.members.report(report)
     this.watches = openWatches(parts, () => this.membership.view)

@@ -8,6 +8,7 @@ import {
 } from '@cassiopeia/env'
 import {
   CassioError,
+  invariant,
   type RepairParams,
   type RepairProgress,
   type RepairStatus,
@@ -19,6 +20,7 @@ import type { Counters } from '../common/counters'
 import type { ClusterView } from '../topology/cluster-view'
 import { Leadership, type Led } from '../topology/leadership'
 import { Marks } from './marks'
+import type { RepairLimits } from './repair-limits'
 import { RepairRun } from './repair-run'
 import {
   type Blocker,
@@ -29,10 +31,9 @@ import {
 import type { RepairState } from './repair-state'
 
 /**
- * The most partitions in one session. Sessions get smaller when they take longer than
- * `SESSION_MS_MAX`, and grow again when they take less than `SESSION_MS_MIN`.
+ * Sessions get smaller when they take longer than `SESSION_MS_MAX`, and grow again when they take
+ * less than `SESSION_MS_MIN`.
  */
-const BATCH_MAX = 256
 const SESSION_MS_MAX = 8_000
 const SESSION_MS_MIN = 2_000
 /** Blocked partitions are tried again after this time, or after the interval if that is shorter. */
@@ -81,6 +82,7 @@ export interface AntiEntropyOptions {
 
 export interface AntiEntropyParts {
   readonly options: AntiEntropyOptions
+  readonly limits: RepairLimits
   readonly state: RepairState
   readonly clock: Clock
   readonly timers: Timers
@@ -127,13 +129,14 @@ export class AntiEntropy {
   /** None of these partitions is due before `untilMs`, unless more are marked. */
   private rest: { led: readonly Led[]; marksSet: number; untilMs: number } | undefined
   private active = false
-  private batchSize = BATCH_MAX
+  private batchSize: number
   private closed = false
   private readonly pause: Rest
   private looping: Promise<void> | undefined
 
   constructor(private readonly parts: AntiEntropyParts) {
     this.pause = new Rest(parts.timers)
+    this.batchSize = parts.limits.sessionPartitions
   }
 
   /** Uses this cluster map from now on. The first call starts the work. */
@@ -247,7 +250,7 @@ export class AntiEntropy {
   }
 
   private async loop(): Promise<void> {
-    const { options, logger } = this.parts
+    const { options, limits, logger } = this.parts
     // Hints may bring the missing writes first.
     await this.sleep(Math.min(options.repairLagMs, options.repairIntervalMs))
     while (!this.closed) {
@@ -271,7 +274,8 @@ export class AntiEntropy {
       }
       const tookMs = this.parts.clock.monotonicMs() - startedMs
       if (tookMs > SESSION_MS_MAX) this.batchSize = Math.max(1, this.batchSize >>> 1)
-      else if (tookMs < SESSION_MS_MIN) this.batchSize = Math.min(BATCH_MAX, this.batchSize * 2)
+      else if (tookMs < SESSION_MS_MIN)
+        this.batchSize = Math.min(limits.sessionPartitions, this.batchSize * 2)
       const restMs = Math.min(REST_MS_MAX, tookMs * (100 / options.repairShare - 1))
       if (!this.run.running) await this.sleep(restMs)
     }
@@ -346,6 +350,19 @@ export class AntiEntropy {
     const { parts } = this
     const { view } = this.leadership!
     const complete = batch[0]!.absent.length === 0
+    invariant(!this.active, 'a node leads one session at a time')
+    for (const { partition, others, absent } of batch) {
+      const { holders, move } = view.rowOf(partition)
+      invariant(move === undefined, 'a moving partition is not compared by repair')
+      invariant(
+        (absent.length === 0) === complete,
+        'all partitions of a session are complete, or none',
+      )
+      invariant(
+        !complete || others.length + 1 === holders.length,
+        'a complete session has every holder',
+      )
+    }
     const participants = new Map<number, Participant>()
     const participant = (member: number): Participant => {
       const known = participants.get(member) ?? parts.participant(view, member)
@@ -367,7 +384,7 @@ export class AntiEntropy {
       losesCommit: () => parts.buggify?.('repair.lose-commit') === true,
     }
     try {
-      const outcomes = await new RepairSession(parts.own, plan, watch).run()
+      const outcomes = await new RepairSession(parts.own, plan, watch, parts.limits).run()
       for (const [i, outcome] of outcomes.entries()) this.note(batch[i]!, outcome)
     } finally {
       this.active = false
@@ -394,6 +411,11 @@ export class AntiEntropy {
       ...outcome.blockers,
       ...absent.map((node) => ({ node, reason: 'it is not reached' })),
     ]
+    invariant(outcome.partition === partition, 'outcomes are in the order of their partitions')
+    invariant(
+      outcome.state !== 'verified' || blockers.length === 0,
+      'a verified partition has no blocker',
+    )
     this.rest = undefined
     this.tried.set(partition, {
       atMs: nowMs,

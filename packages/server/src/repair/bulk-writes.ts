@@ -5,6 +5,7 @@ import {
   CELL_STAMP_AT,
   cellKeyLength,
   cellSize,
+  invariant,
   keyHash,
   ReplicaOutcome,
   WriteMode,
@@ -46,6 +47,7 @@ export class BulkWrites implements WriteSink {
         this.settled = resolve
       })
     }
+    invariant(this.pending === 0, 'all writes have ended')
     if (this.error !== undefined) throw this.error
   }
 
@@ -84,6 +86,7 @@ export class BulkWrites implements WriteSink {
   }
 
   private settle(): void {
+    invariant(this.pending > 0, 'the store answers each write once')
     this.pending -= 1
     if (this.pending === 0) this.settled?.()
   }

@@ -10,6 +10,7 @@ import {
   cellKeyLength,
   cellSize,
   compareStamps,
+  invariant,
   isLocked,
   isTombstone,
   type KeyPromise,
@@ -56,13 +57,9 @@ import { promisesAbout } from './moved-promises'
 import type { PartitionDigests } from './partition-digests'
 import { presentRoots } from './present-roots'
 import type { ProofNotifier } from './proof-notifier'
+import { type RepairLimits, USUAL_LIMITS } from './repair-limits'
 import type { RepairPeer } from './repair-peer'
 import type { RepairState } from './repair-state'
-
-/** The most bytes of entries or of cells in one answer, unless a single cell is larger. */
-export const REPAIR_BYTES_MAX = 256 * 1024
-/** The most cells that are examined for one answer. */
-const EXAMINED_MAX = 20_000
 
 export interface LocalRepairParts {
   readonly store: Pick<CellStore, 'read' | 'scanRange' | 'sync'>
@@ -76,11 +73,16 @@ export interface LocalRepairParts {
   readonly generation: number
   readonly wallMs: () => number
   readonly monotonicMs: () => number
+  readonly limits?: RepairLimits
 }
 
 /** This node's own replicas in a comparison. */
 export class LocalRepairPeer implements RepairPeer {
-  constructor(private readonly parts: LocalRepairParts) {}
+  private readonly limits: RepairLimits
+
+  constructor(private readonly parts: LocalRepairParts) {
+    this.limits = parts.limits ?? USUAL_LIMITS
+  }
 
   async begin({ partitions, cutoffMs }: RepairBegin): Promise<RepairBegun> {
     const { local, generation, stamper } = this.parts
@@ -89,7 +91,10 @@ export class LocalRepairPeer implements RepairPeer {
       const message = "the comparison reaches too far ahead, or this node's clock may be wrong"
       throw new CassioError('CASSIO_STAMP_AHEAD', message)
     }
-    for (const partition of partitions) fences.raise(partition, cutoffMs)
+    for (const partition of partitions) {
+      fences.raise(partition, cutoffMs)
+      invariant(fences.provenOf(partition) <= fences.fenceOf(partition), 'what is proven is fenced')
+    }
     return { generation, provenMs: partitions.map((partition) => fences.provenOf(partition)) }
   }
 
@@ -107,6 +112,7 @@ export class LocalRepairPeer implements RepairPeer {
 
   async list(call: RepairList): Promise<RepairListed> {
     const { partition, cutoffMs, judgedMs = cutoffMs, provenMs, leaves, afterKey } = call
+    const { messageBytes, examinedCells } = this.limits
     const entries: Buffer[] = []
     let bytes = 0
     let examined = 0
@@ -124,10 +130,14 @@ export class LocalRepairPeer implements RepairPeer {
         entries.push(entry)
         bytes += entry.length
       }
-      if (bytes < REPAIR_BYTES_MAX && examined < EXAMINED_MAX) return Visit.next
+      if (bytes < messageBytes && examined < examinedCells) return Visit.next
       until = Buffer.from(cellKey(cell, at))
       return Visit.stop
     })
+    invariant(
+      until === undefined || afterKey === undefined || until.compare(afterKey) > 0,
+      'a list goes forward',
+    )
     return { entries: Buffer.concat(entries), ...(until === undefined ? {} : { until }) }
   }
 
@@ -139,12 +149,13 @@ export class LocalRepairPeer implements RepairPeer {
       const cell = await this.read(partition, key)
       if (cell !== undefined) {
         // A single cell may have any size.
-        if (cells.length > 0 && bytes + cell.length > REPAIR_BYTES_MAX) break
+        if (cells.length > 0 && bytes + cell.length > this.limits.messageBytes) break
         cells.push(cell)
         bytes += cell.length
       }
       looked += 1
     }
+    invariant(looked > 0 || keys.length === 0, 'a fetch goes forward')
     return { cells, looked }
   }
 
@@ -171,6 +182,7 @@ export class LocalRepairPeer implements RepairPeer {
     if (call.generation !== generation || !partitions.every(holds)) return { prepared: false }
     await store.sync()
     await state.save()
+    invariant(partitions.every(holds), 'a fence never falls')
     return { prepared: true }
   }
 
@@ -193,7 +205,7 @@ export class LocalRepairPeer implements RepairPeer {
     // Writes that were accepted under an earlier version of the row must be visible to the
     // comparison.
     await this.parts.store.sync()
-    return promisesAbout(this.parts.local.promises, call)
+    return promisesAbout(this.parts.local.promises, call, this.limits)
   }
 
   async promise({ partition, promises }: RepairPromise): Promise<void> {
@@ -201,7 +213,7 @@ export class LocalRepairPeer implements RepairPeer {
   }
 
   sums({ partitions }: RepairSums): Promise<RepairSummed> {
-    return presentRoots(this.parts.store, partitions)
+    return presentRoots(this.parts.store, partitions, this.limits.examinedCells)
   }
 
   /** Makes a promise that another replica has made, unless this replica covers it already. */
@@ -239,6 +251,11 @@ export class LocalRepairPeer implements RepairPeer {
       madeMs: monotonicMs(),
       ...(isHeld && { isLocked: true }),
     }
+    invariant(!isLater(ballot, 0, promise.ballot, 0), 'a moved promise covers its ballot')
+    invariant(
+      earlier === undefined || !isLater(earlier.ballot, 0, promise.ballot, 0),
+      'promises never fall',
+    )
     local.promises.add(promise)
     await local.keep(promise)
   }

@@ -1,13 +1,9 @@
 import { forEachLimited } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { DIGEST_BYTES } from '@cassiopeia/storage'
+import { USUAL_LIMITS } from './repair-limits'
 import type { Participant } from './repair-session'
 
-/**
- * This many partitions are summed up together. With fewer, the replicas read them at nearly the
- * same time, and fewer writes arrive in between.
- */
-const TOGETHER_MAX = 8
 /** This many calls to a replica are in flight, so that it need not wait for the next one. */
 const GROUPS_MAX = 3
 /**
@@ -35,14 +31,15 @@ export class MovedDifferences<Work extends Compared> {
     private readonly own: Participant,
     private readonly epoch: number,
     private readonly onCompared: (keys: number) => void,
+    private readonly togetherMax: number = USUAL_LIMITS.summedPartitions,
   ) {}
 
   /** @returns the partitions that may differ, each with the replicas that differ from this one. */
   async among(works: readonly Work[]): Promise<Map<Work, readonly Participant[]>> {
     const differing = new Map<Work, readonly Participant[]>()
     const groups: (readonly Work[])[] = []
-    for (let from = 0; from < works.length; from += TOGETHER_MAX) {
-      groups.push(works.slice(from, from + TOGETHER_MAX))
+    for (let from = 0; from < works.length; from += this.togetherMax) {
+      groups.push(works.slice(from, from + this.togetherMax))
     }
     const errors = await forEachLimited(groups.values(), GROUPS_MAX, async (group) => {
       let suspects = group

@@ -1,10 +1,12 @@
 import {
   compareStamps,
+  invariant,
   type KeyPromise,
   type RepairPromised,
   type RepairPromises,
 } from '@cassiopeia/protocol'
 import type { Promises } from '../replica/promises'
+import { type RepairLimits, USUAL_LIMITS } from './repair-limits'
 import type { RepairPeer } from './repair-peer'
 
 /**
@@ -47,10 +49,15 @@ import type { RepairPeer } from './repair-peer'
  * cell is locked.
  */
 export class MovedPromises {
+  /** Step 3 has begun. */
+  private isHandingOver = false
   /** By partition and key: the highest ballot that was named. */
   private readonly found = new Map<number, Map<string, KeyPromise>>()
 
-  constructor(private readonly epoch: number) {}
+  constructor(
+    private readonly epoch: number,
+    private readonly limits: RepairLimits,
+  ) {}
 
   /** Step 1 for one participant. @param partitions In rising order. @throws CassioError. */
   async gather(peer: RepairPeer, partitions: readonly number[]): Promise<void> {
@@ -68,10 +75,12 @@ export class MovedPromises {
   /** Step 3 for one participant. @throws CassioError. */
   async handOver(peer: RepairPeer, partitions: readonly number[]): Promise<void> {
     const { epoch } = this
+    this.isHandingOver = true
     for (const partition of partitions) {
       const all = [...(this.found.get(partition)?.values() ?? [])]
       for (let at = 0; at < all.length; ) {
-        const promises = firstOf(all.slice(at, at + PROMISES_MAX))
+        const promises = firstOf(all, at, this.limits)
+        invariant(promises.length > 0, 'each message hands over a promise')
         await peer.promise({ epoch, partition, promises })
         at += promises.length
       }
@@ -79,6 +88,7 @@ export class MovedPromises {
   }
 
   private note(promise: KeyPromise): void {
+    invariant(!this.isHandingOver, 'all promises are gathered before any is handed over')
     const { partition, key, ballot } = promise
     const ofPartition = this.found.get(partition) ?? new Map<string, KeyPromise>()
     this.found.set(partition, ofPartition)
@@ -90,14 +100,11 @@ export class MovedPromises {
   }
 }
 
-/** The most promises in one message, and the most bytes of their keys. */
-const PROMISES_MAX = 1_024
-const KEY_BYTES_SUM_MAX = 256 * 1024
-
 /** Answers step 1 with the promises of this node. */
 export function promisesAbout(
   open: Promises,
   { partitions, afterKey }: RepairPromises,
+  limits: RepairLimits = USUAL_LIMITS,
 ): RepairPromised {
   if (open.size === 0) return { promises: [] }
   const wanted = new Set(partitions)
@@ -106,19 +113,24 @@ export function promisesAbout(
   const all = [...open.all()]
     .filter((each) => wanted.has(each.partition) && isLeft(each))
     .sort((a, b) => a.partition - b.partition || Buffer.compare(a.key, b.key))
-  const promises = firstOf(all.slice(0, PROMISES_MAX))
+  const promises = firstOf(all, 0, limits)
   return {
     promises: promises.map(({ partition, key, ballot }) => ({ partition, key, ballot })),
     ...(promises.length < all.length && { isCut: true }),
   }
 }
 
-/** Returns as many promises as fit into a message, but at least one. */
-function firstOf(promises: readonly KeyPromise[]): readonly KeyPromise[] {
+/** Returns as many promises from `from` on as fit into a message, but at least one. */
+function firstOf(
+  all: readonly KeyPromise[],
+  from: number,
+  limits: RepairLimits,
+): readonly KeyPromise[] {
+  const promises = all.slice(from, from + limits.messageKeys)
   let bytes = 0
   const end = promises.findIndex(({ key }, i) => {
     bytes += key.length
-    return i > 0 && bytes > KEY_BYTES_SUM_MAX
+    return i > 0 && bytes > limits.messageBytes
   })
   return end < 0 ? promises : promises.slice(0, end)
 }

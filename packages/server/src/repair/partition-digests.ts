@@ -1,6 +1,8 @@
 import type { Ports } from '@cassiopeia/env'
+import { invariant } from '@cassiopeia/protocol'
 import { type CellStore, DIGEST_BYTES, type PartitionDigest, rootOf } from '@cassiopeia/storage'
 import type { Fences } from '../replica/fences'
+import { USUAL_LIMITS } from './repair-limits'
 
 /**
  * The cached root of a partition, and the limits for which it was computed. If it differs from
@@ -27,8 +29,15 @@ export interface Roots {
   readonly damaged: readonly number[]
 }
 
-/** Leaves are cached for this many partitions, enough for one or two sessions. Each takes 2 KiB. */
-const LEAVES_MAX = 512
+export interface DigestOptions {
+  readonly buggify?: Ports['buggify']
+  /** Whether roots are used again in later comparisons. */
+  readonly keepsRoots: boolean
+  /** Leaves are cached for this many partitions. */
+  readonly leavesMax: number
+}
+
+const USUAL_OPTIONS: DigestOptions = { keepsRoots: true, leavesMax: USUAL_LIMITS.cachedLeaves }
 const NOTHING = Buffer.alloc(DIGEST_BYTES)
 
 /**
@@ -49,7 +58,7 @@ export class PartitionDigests {
   constructor(
     private readonly store: Pick<CellStore, 'digest' | 'sync'>,
     private readonly fences: Fences,
-    private readonly buggify?: Ports['buggify'],
+    private readonly options: DigestOptions = USUAL_OPTIONS,
   ) {}
 
   /**
@@ -63,9 +72,11 @@ export class PartitionDigests {
     provenMs: readonly number[],
     judgedMs: number = cutoffMs,
   ): Promise<Roots> {
-    if (this.buggify?.('repair.forget-roots')) this.kept.clear()
+    invariant(provenMs.length === partitions.length, 'each partition has a proven limit')
+    const { keepsRoots, buggify } = this.options
+    const mayReuse = keepsRoots && buggify?.('repair.forget-roots') !== true
     const missing = partitions.filter((partition, i) => {
-      const kept = this.kept.get(partition)
+      const kept = mayReuse ? this.kept.get(partition) : undefined
       return kept === undefined || !this.isValid(kept, partition, cutoffMs, provenMs[i]!, judgedMs)
     })
     this.reused += partitions.length - missing.length
@@ -111,8 +122,10 @@ export class PartitionDigests {
     await this.store.sync()
     const digests = await this.store.digest({ partitions, cutoffMs, judgedMs, provenMs })
     this.built += partitions.length
+    invariant(digests.length === partitions.length, 'the store hashes each partition')
     digests.forEach((digest, i) => {
       const { partition, leaves, dead, above, expiryMs, damaged } = digest
+      invariant(partition === partitions[i], 'digests come in the order of their partitions')
       this.keepLeaves(partition, leaves)
       if (damaged) this.kept.delete(partition)
       else {
@@ -134,7 +147,7 @@ export class PartitionDigests {
   private keepLeaves(partition: number, leaves: Uint8Array | undefined): void {
     this.leavesOf.delete(partition)
     this.leavesOf.set(partition, leaves)
-    if (this.leavesOf.size <= LEAVES_MAX) return
+    if (this.leavesOf.size <= this.options.leavesMax) return
     const [oldest] = this.leavesOf.keys()
     this.leavesOf.delete(oldest!)
   }

@@ -1,4 +1,10 @@
-import { CELL_HEADER_BYTES, cellKeyLength, keyHash, type RepairSummed } from '@cassiopeia/protocol'
+import {
+  CELL_HEADER_BYTES,
+  cellKeyLength,
+  invariant,
+  keyHash,
+  type RepairSummed,
+} from '@cassiopeia/protocol'
 import {
   type CellStore,
   DIGEST_BYTES,
@@ -7,12 +13,7 @@ import {
   rootOf,
   Visit,
 } from '@cassiopeia/storage'
-
-/**
- * An answer ends with the partition in which it reaches this many cells, so that a call stays
- * short.
- */
-const CELLS_MAX = 20_000
+import { USUAL_LIMITS } from './repair-limits'
 
 /**
  * Hashes the current cells of partitions, in memory and in tables. Unlike `CellStore.digest` it
@@ -20,12 +21,14 @@ const CELLS_MAX = 20_000
  * the same result, unless one of them receives a write meanwhile.
  *
  * @param partitions In rising order.
+ * @param cellsMax The answer ends with the partition in which it reaches this many cells.
  * @returns the roots of the first partitions, as many as fit into one answer, but at least one.
  * @throws the errors of `CellStore.scanRange`.
  */
 export async function presentRoots(
   store: Pick<CellStore, 'scanRange'>,
   partitions: readonly number[],
+  cellsMax: number = USUAL_LIMITS.examinedCells,
 ): Promise<RepairSummed> {
   const builder = new DigestBuilder(Number.POSITIVE_INFINITY)
   const roots = Buffer.alloc(partitions.length * DIGEST_BYTES)
@@ -38,8 +41,9 @@ export async function presentRoots(
     if (partition !== partitions[index]) {
       end()
       builder.begin(0)
-      while (partitions[index] !== partition) index += 1
-      isCut = cells >= CELLS_MAX
+      index = partitions.indexOf(partition, index)
+      invariant(index > 0, 'a scan returns the partitions that were asked for, in order')
+      isCut = cells >= cellsMax
       if (isCut) return Visit.stop
     }
     cells += 1

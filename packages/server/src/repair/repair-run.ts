@@ -1,4 +1,4 @@
-import type { RepairProgress } from '@cassiopeia/protocol'
+import { invariant, type RepairProgress } from '@cassiopeia/protocol'
 import type { Blocker } from './repair-session'
 
 /** A repair that a user has started: its partitions, and its progress. */
@@ -49,6 +49,7 @@ export class RepairRun {
 
   progress(): RepairProgress {
     const { total, pending, verified, differed, cells, bytes } = this
+    invariant(verified + pending.size <= total, 'each partition of a run is counted once')
     return {
       running: this.running,
       total,

@@ -4,6 +4,7 @@ import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../clock/stamper'
 import type { Counters } from '../common/counters'
 import type { NodeSettings } from '../common/options'
+import { usesShortcut } from '../common/shortcuts'
 import type { LocalReplica } from '../replica/local-replica'
 import type { ClusterView } from '../topology/cluster-view'
 import type { Identity } from '../topology/identity'
@@ -13,6 +14,7 @@ import { LocalRepairPeer } from './local-repair-peer'
 import { PartitionDigests } from './partition-digests'
 import { ProofNotifier } from './proof-notifier'
 import { REPAIR } from './repair-calls'
+import { type RepairLimits, repairLimits } from './repair-limits'
 import type { Participant } from './repair-session'
 import type { RepairState } from './repair-state'
 
@@ -39,6 +41,7 @@ export interface RepairServiceParts {
 /** Keeps replicas equal: leads comparisons, and takes part in those of other nodes. */
 export class RepairService {
   readonly state: RepairState
+  readonly limits: RepairLimits
   /** This node's own replicas in the comparisons that it leads. */
   readonly ownSide: Participant
   private readonly own: LocalRepairPeer
@@ -50,13 +53,21 @@ export class RepairService {
     const { settings, identity, store, local, state, stamper, counters, ports } = parts
     const { clock } = ports
     this.state = state
+    const limits = repairLimits(ports)
+    this.limits = limits
+    const keepsRoots = usesShortcut(ports, 'repair.cached-roots')
     const notifyMs = Math.min(settings.repairIntervalMs, NOTIFY_MS_MAX)
     this.notifier = new ProofNotifier(() => store.proofsMoved(), notifyMs, ports.timers)
     this.own = new LocalRepairPeer({
       store,
       local,
       state,
-      digests: new PartitionDigests(store, local.fences, ports.buggify),
+      digests: new PartitionDigests(store, local.fences, {
+        buggify: ports.buggify,
+        keepsRoots,
+        leavesMax: limits.cachedLeaves,
+      }),
+      limits,
       notifier: this.notifier,
       stamper,
       counters,
@@ -69,6 +80,7 @@ export class RepairService {
     this.ownSide = { name: settings.advertise, peer: own, sumsUp: true }
     this.antiEntropy = new AntiEntropy({
       options: settings,
+      limits,
       state,
       clock,
       timers: ports.timers,

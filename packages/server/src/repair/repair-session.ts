@@ -3,23 +3,22 @@ import {
   CassioError,
   CELL_STAMP_AT,
   expiredTombstone,
+  invariant,
   isTombstone,
   type RepairCells,
   stampMs,
 } from '@cassiopeia/protocol'
 import { DIGEST_BYTES, DIGEST_LEAVES, isDeadIn } from '@cassiopeia/storage'
 import { compareEntries, type Difference, entryKey, splitEntries } from './entries'
-import { REPAIR_BYTES_MAX } from './local-repair-peer'
 import { MovedDifferences } from './moved-differences'
 import { MovedPromises } from './moved-promises'
+import { type RepairLimits, USUAL_LIMITS } from './repair-limits'
 import type { RepairPeer } from './repair-peer'
 
 /** Partitions that still differ are compared this many times in one session. */
 const PASSES_MAX = 4
 /** Copies between replicas run for this many partitions at a time. */
 const COPIES_MAX = 8
-/** The most keys in one call. */
-const KEYS_MAX = 1_024
 const ALL_LEAVES = Buffer.alloc(DIGEST_LEAVES / 8, 0xff)
 
 /** Another replica that takes part in the comparison. */
@@ -86,6 +85,8 @@ interface Work {
   readonly partition: number
   readonly others: readonly Participant[]
   provenMs: number
+  /** Whether cells may have been copied since the roots were compared. */
+  isCopied: boolean
 }
 
 /**
@@ -127,7 +128,9 @@ export class RepairSession {
     private readonly own: Participant,
     private readonly plan: SessionPlan,
     private readonly watch: SessionWatch,
+    private readonly sizes: RepairLimits = USUAL_LIMITS,
   ) {
+    checkPlan(plan, own)
     const isKnown = plan.others.flat().every(({ judgesByCutoff }) => judgesByCutoff !== true)
     this.judgedMs = isKnown ? plan.judgedMs : undefined
   }
@@ -142,9 +145,11 @@ export class RepairSession {
       partition,
       others: plan.others[i]!,
       provenMs: 0,
+      isCopied: false,
     }))
     if (plan.isMove) await this.move(works)
     else await this.compareAll(await this.begin(works))
+    invariant(this.outcomes.size === works.length, 'each partition of a session has an outcome')
     return plan.partitions.map((partition) => this.outcomes.get(partition)!)
   }
 
@@ -174,10 +179,11 @@ export class RepairSession {
   private async move(all: readonly Work[]): Promise<void> {
     const { own, watch } = this
     const { epoch } = this.plan
-    const promises = new MovedPromises(epoch)
+    const promises = new MovedPromises(epoch, this.sizes)
     let works = await this.onAll(all, (peer, mine) => promises.gather(peer, mine))
     const onCompared = (keys: number) => watch.onCompared?.(keys)
-    const differing = await new MovedDifferences<Work>(own, epoch, onCompared).among(works)
+    const sums = new MovedDifferences<Work>(own, epoch, onCompared, this.sizes.summedPartitions)
+    const differing = await sums.among(works)
     watch.onDiffered(differing.size)
     await this.copyAll(differing)
     works = works.filter((work) => !this.isBlocked(work))
@@ -201,6 +207,7 @@ export class RepairSession {
 
   /** @returns the partitions that are not blocked. */
   private async begin(works: readonly Work[]): Promise<Work[]> {
+    invariant(this.plan.isMove !== true, 'no fence rises while a partition moves')
     const { epoch, complete, cutoffMs } = this.plan
     await this.askAll(works, async (participant, mine) => {
       const partitions = mine.map(({ partition }) => partition)
@@ -242,9 +249,11 @@ export class RepairSession {
     const differing = new Map<Work, readonly Participant[]>()
     for (const work of works) {
       if (this.isBlocked(work)) continue
-      const mine = roots.get(this.own)!.get(work)!
+      const mine = roots.get(this.own)?.get(work)
+      invariant(mine !== undefined, 'a partition without a root is blocked')
       const from = work.others.filter((other) => !roots.get(other)!.get(work)!.equals(mine))
       if (from.length > 0) differing.set(work, from)
+      else work.isCopied = false
     }
     return differing
   }
@@ -258,7 +267,9 @@ export class RepairSession {
   }
 
   private async copyOne(work: Work, from: readonly Participant[]): Promise<void> {
+    work.isCopied = true
     for (const other of from) {
+      invariant(work.others.includes(other), 'cells are copied only between participants')
       try {
         await this.copy(work, other)
       } catch (error) {
@@ -333,8 +344,9 @@ export class RepairSession {
     keys: readonly Buffer[],
   ): Promise<void> {
     const { epoch } = this.plan
+    invariant(!to.includes(from), 'no replica copies to itself')
     for (let at = 0; at < keys.length; ) {
-      const asked = keys.slice(at, at + KEYS_MAX)
+      const asked = keys.slice(at, at + this.sizes.messageKeys)
       const { cells, looked }: RepairCells = await from.peer.fetch({
         epoch,
         partition,
@@ -348,7 +360,7 @@ export class RepairSession {
         { to: [from, ...to], cells: ended.map((cell) => expiredTombstone(cell, 0)) },
       ]
       for (const copy of copies) {
-        for (const batch of inBatches(copy.cells)) {
+        for (const batch of inBatches(copy.cells, this.sizes.messageBytes)) {
           const call = { epoch, partition, cells: batch }
           await Promise.all(copy.to.map(({ peer }) => peer.apply(call)))
           this.watch.onCopied(batch.length, bytesOf(batch))
@@ -373,6 +385,10 @@ export class RepairSession {
   /** Steps 4 and 5, for partitions whose replicas were all found equal. */
   private async agree(equal: readonly Work[]): Promise<void> {
     if (equal.length === 0) return
+    invariant(
+      equal.every((work) => !work.isCopied),
+      'nothing was copied since the replicas were found equal',
+    )
     if (!this.plan.complete) {
       for (const work of equal) this.finish(work, 'compared')
       return
@@ -384,7 +400,8 @@ export class RepairSession {
       partitions: mine.map(({ partition }) => partition),
     })
     await this.askAll(equal, async (participant, mine) => {
-      const generation = this.generations.get(participant)!
+      const generation = this.generations.get(participant)
+      invariant(generation !== undefined, 'a replica has raised its fence before it prepares')
       const { prepared } = await participant.peer.prepare({ ...callFor(mine), generation })
       if (prepared) return
       for (const work of mine) this.block(work, participant, 'it has restarted meanwhile')
@@ -438,14 +455,32 @@ export class RepairSession {
 
   private block({ partition }: Work, { name }: Participant, reason: string): void {
     const blockers = this.outcomes.get(partition)?.blockers ?? []
+    invariant(this.outcomes.get(partition)?.state !== 'verified', 'a proof is never taken back')
     const known = blockers.some(({ node }) => node === name)
     const all = known ? blockers : [...blockers, { node: name, reason }]
     this.outcomes.set(partition, { partition, state: 'blocked', blockers: all })
   }
 
   private finish({ partition }: Work, state: PartitionOutcome['state']): void {
+    invariant(
+      !this.outcomes.has(partition),
+      'a blocked or finished partition is not finished again',
+    )
+    invariant(state !== 'verified' || this.plan.complete, 'a proof needs all replicas')
     this.outcomes.set(partition, { partition, state, blockers: [] })
   }
+}
+
+function checkPlan({ partitions, others, complete, isMove }: SessionPlan, own: Participant): void {
+  invariant(others.length === partitions.length, 'each partition has its participants')
+  invariant(!(complete && isMove === true), 'nothing is proven while a partition moves')
+  partitions.forEach((partition, i) => {
+    invariant(i === 0 || partitions[i - 1]! < partition, 'the partitions of a session rise')
+    invariant(
+      new Set([own, ...others[i]!]).size === others[i]!.length + 1,
+      'no replica takes part twice',
+    )
+  })
 }
 
 /** One bit for each leaf that differs; undefined if none does. */
@@ -461,11 +496,11 @@ function differingLeaves(a: Buffer, b: Buffer): Buffer | undefined {
   return any ? bits : undefined
 }
 
-function* inBatches(cells: readonly Buffer[]): Generator<Buffer[]> {
+function* inBatches(cells: readonly Buffer[], bytesMax: number): Generator<Buffer[]> {
   let batch: Buffer[] = []
   let bytes = 0
   for (const cell of cells) {
-    if (batch.length > 0 && bytes + cell.length > REPAIR_BYTES_MAX) {
+    if (batch.length > 0 && bytes + cell.length > bytesMax) {
       yield batch
       batch = []
       bytes = 0

@@ -1,5 +1,5 @@
 import type { Disk } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, invariant } from '@cassiopeia/protocol'
 import { readRecord, writeRecord } from '@cassiopeia/storage'
 import type { Fences } from '../replica/fences'
 import { COUNT_BYTES, RepairRows, ROW_BYTES } from './repair-rows'
@@ -147,6 +147,7 @@ export class RepairState {
     for (let partition = 0; partition < fences.partitions; partition += 1) {
       const fenceMs = fences.fenceOf(partition)
       const provenMs = fences.provenOf(partition)
+      invariant(provenMs <= fenceMs, 'a proof is stored with its fence')
       rows.set(partition, fenceMs, provenMs, verifiedMs[partition]!, marks[partition]!)
     }
     return rows.encode()

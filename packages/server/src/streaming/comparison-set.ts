@@ -1,4 +1,4 @@
-import { replicaBits } from '@cassiopeia/protocol'
+import { invariant, replicaBits } from '@cassiopeia/protocol'
 import { type MovingRow, majoritiesOf, replicasOf } from '../members/row-moves'
 
 /**
@@ -28,6 +28,10 @@ export function comparisonSet(
   const { present, next } = majoritiesOf(row)
   const leaver = move?.leaver ?? -1
   const chosen = new Set([own])
+  invariant(
+    replicas.includes(own) && own !== leaver,
+    'one of the next holders leads the comparison',
+  )
   if (leaver >= 0 && isUsable(leaver)) chosen.add(leaver)
   else if (leaver >= 0 && !isGone(leaver)) return undefined
   const removed = replicaBits(replicas, (seat) => !isMember(seat))

@@ -1,6 +1,7 @@
-import type { Clock, Logger, Random, Timers } from '@cassiopeia/env'
+import type { Clock, Logger, Random, Timers, Tuning } from '@cassiopeia/env'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Counters } from '../common/counters'
+import type { RepairLimits } from '../repair/repair-limits'
 import type { Participant } from '../repair/repair-session'
 import type { RepairState } from '../repair/repair-state'
 import type { LocalReplica } from '../replica/local-replica'
@@ -31,4 +32,6 @@ export interface MoverPorts {
   /** The number of client requests in flight. */
   readonly operations: () => number
   readonly bytesPerSecondMax: number
+  readonly limits: RepairLimits
+  readonly tuning: Tuning | undefined
 }

@@ -1,3 +1,4 @@
+import { usesShortcut } from '../common/shortcuts'
 import type { RepairService } from '../repair/repair-service'
 import { Mover } from './mover'
 
@@ -6,7 +7,8 @@ export type { Mover }
 /** Creates a node's mover from the parts of its repair service. */
 export function openMover(repair: RepairService, bytesPerSecondMax: number): Mover {
   const { store, local, state, calls, counters, operations, ports } = repair.parts
-  const { clock, timers, random, logger, buggify } = ports
+  const { clock, timers, random, logger, buggify, tuning } = ports
+  const usesSums = usesShortcut(ports, 'moves.sums')
   return new Mover({
     store,
     local,
@@ -23,8 +25,11 @@ export function openMover(repair: RepairService, bytesPerSecondMax: number): Mov
     participant: (view, seat) => {
       const participant = repair.participant(view, seat)
       // In simulations some replicas are compared key by key, like those of earlier versions.
-      return buggify?.('moving.key-by-key') ? { ...participant, sumsUp: false } : participant
+      const isKeyByKey = !usesSums || buggify?.('moving.key-by-key') === true
+      return isKeyByKey ? { ...participant, sumsUp: false } : participant
     },
     bytesPerSecondMax,
+    limits: repair.limits,
+    tuning,
   })
 }

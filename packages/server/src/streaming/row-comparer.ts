@@ -1,4 +1,5 @@
-import { STAMP_MS_MAX } from '@cassiopeia/protocol'
+import { tuningOf } from '@cassiopeia/env'
+import { invariant, STAMP_MS_MAX } from '@cassiopeia/protocol'
 import { type Participant, RepairSession, type SessionWatch } from '../repair/repair-session'
 import type { ClusterView } from '../topology/cluster-view'
 import { comparisonSet } from './comparison-set'
@@ -33,7 +34,8 @@ interface Absence {
  * participants.
  */
 export class RowComparer {
-  private batchSize = BATCH_MAX
+  private readonly batchMax: number
+  private batchSize: number
   /** The tasks of running comparisons. */
   private readonly taken = new Set<RowTask>()
   private readonly troubledUntilMs = new Map<number, number>()
@@ -45,7 +47,10 @@ export class RowComparer {
     private readonly ports: MoverPorts,
     private readonly pace: Pace,
     private readonly onCompared: () => void,
-  ) {}
+  ) {
+    this.batchMax = tuningOf(ports).threshold('moves.compared-partitions', BATCH_MAX, 8)
+    this.batchSize = this.batchMax
+  }
 
   readonly step = async (): Promise<StepResult> => {
     const view = this.rows.view!
@@ -76,7 +81,7 @@ export class RowComparer {
     } finally {
       for (const task of batch.keys()) this.taken.delete(task)
     }
-    this.batchSize = Math.min(BATCH_MAX, this.batchSize * 2)
+    this.batchSize = Math.min(this.batchMax, this.batchSize * 2)
     const tookMs = clock.monotonicMs() - startedMs
     await this.pace.giveWay(keys, tookMs, isUrgent(view, [...batch.keys()]))
     return 'more'
@@ -113,6 +118,14 @@ export class RowComparer {
   ): Promise<number> {
     const { own, store } = this.ports
     const tasks = [...batch.keys()]
+    for (const { partition, row } of tasks) {
+      invariant(
+        row.move?.stage === 'joining',
+        'a row is compared when writes need its next holders',
+      )
+      invariant(row.version === view.map.versions[partition], 'a task is for the present row')
+      invariant(!this.ports.local.closed.has(partition), 'a compared partition accepts writes')
+    }
     const seats = [...new Set([...batch.values()].flat())]
     const participants = new Map<number, Participant>(
       seats.map((seat) => [seat, this.ports.participant(view, seat)]),
@@ -133,7 +146,7 @@ export class RowComparer {
       },
       onCopied: (_cells, bytes) => this.count(bytes),
     }
-    const outcomes = await new RepairSession(own, plan, watch).run()
+    const outcomes = await new RepairSession(own, plan, watch, this.ports.limits).run()
     // The copied cells must be durable before this node counts for consistency levels.
     await store.sync()
     let reason = ''
@@ -142,6 +155,7 @@ export class RowComparer {
       const task = tasks[i]!
       if (!this.rows.isCurrent(task)) return
       if (state === 'compared') {
+        invariant(task.work === 'compare', 'a row is reported after one comparison')
         task.work = 'report'
         for (const seat of batch.get(task)!) this.absences.delete(seat)
         if (task.row.move!.joiner >= 0) this.ports.counters.partitionsJoined += 1

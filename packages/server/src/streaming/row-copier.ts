@@ -1,4 +1,6 @@
-import type { PageParams } from '@cassiopeia/protocol'
+import { tuningOf } from '@cassiopeia/env'
+import { invariant, type PageParams } from '@cassiopeia/protocol'
+import { usesShortcut } from '../common/shortcuts'
 import { readPageAnswer } from '../coordinator/scan-messages'
 import { PAGE_CELLS_MAX } from '../replica/page-reader'
 import type { ClusterView } from '../topology/cluster-view'
@@ -19,21 +21,32 @@ const PAGE_MS_MAX = 10_000
 export class RowCopier {
   /** The tasks of running batches. */
   private readonly taken = new Set<RowTask>()
+  private readonly isUsed: boolean
+  private readonly batchMax: number
+  private readonly pageCellsMax: number
 
   constructor(
     private readonly rows: MovingRows,
     private readonly ports: MoverPorts,
     private readonly pace: Pace,
     private readonly onCopied: () => void,
-  ) {}
+  ) {
+    this.isUsed = usesShortcut(ports, 'moves.copy')
+    this.batchMax = tuningOf(ports).threshold('moves.copied-partitions', BATCH_MAX, 8)
+    this.pageCellsMax = tuningOf(ports).threshold('moves.page-cells', PAGE_CELLS_MAX, 1)
+  }
 
   readonly step = async (): Promise<StepResult> => {
     const view = this.rows.view!
     const waiting = this.rows.waiting('copy').filter((task) => !this.taken.has(task))
     if (waiting.length === 0) return 'idle'
+    if (!this.isUsed) {
+      this.finish(waiting)
+      return 'more'
+    }
     const source = waiting.map((task) => sourceOf(view, task)).find((seat) => seat >= 0)
     if (source === undefined) return 'later'
-    const batch = waiting.filter((task) => sourceOf(view, task) === source).slice(0, BATCH_MAX)
+    const batch = waiting.filter((task) => sourceOf(view, task) === source).slice(0, this.batchMax)
     for (const task of batch) this.taken.add(task)
     try {
       await this.copy(source, batch)
@@ -48,6 +61,7 @@ export class RowCopier {
   }
 
   private async copy(source: number, batch: readonly RowTask[]): Promise<void> {
+    invariant(source !== this.rows.view!.ownIndex, 'a joiner copies from another node')
     const { calls, clock } = this.ports
     let left = batch
     let afterKey: Buffer | undefined
@@ -64,7 +78,7 @@ export class RowCopier {
         epoch: view.map.epoch,
         partitions: left.map(({ partition }) => partition),
         ...(afterKey && { afterKey }),
-        limit: PAGE_CELLS_MAX,
+        limit: this.pageCellsMax,
         keysOnly: false,
         packed: true,
       }
@@ -114,6 +128,7 @@ export class RowCopier {
       const to = ends.readUInt32BE(at + 4)
       const task = byPartition.get(partition)
       if (task !== undefined && this.rows.isCurrent(task)) {
+        invariant(!local.closed.has(partition), 'cells are copied only to an opened partition')
         writes.push(applyAll(partition, cells.subarray(from, to)))
         written.push(task)
       }
@@ -130,6 +145,7 @@ export class RowCopier {
 
   private finish(tasks: readonly RowTask[]): void {
     for (const task of tasks) {
+      invariant(task.work === 'copy', 'a partition is copied once')
       task.work = task.row.move!.stage === 'copying' ? 'report' : 'compare'
     }
     if (tasks.length > 0) this.onCopied()

@@ -1,3 +1,4 @@
+import { invariant } from '@cassiopeia/protocol'
 import { fetchFences } from './move-fences'
 import type { MoverPorts } from './mover-ports'
 import type { MovingRows, RowTask } from './moving-rows'
@@ -27,7 +28,15 @@ export class RowOpener {
     const partitions = [...leaving, ...joining]
       .map(({ partition }) => partition)
       .sort((a, b) => a - b)
-    for (const partition of partitions) state.leave(partition)
+    const view = this.rows.view!
+    for (const partition of partitions) {
+      invariant(local.closed.has(partition), 'a partition is closed to writes before it is emptied')
+      invariant(
+        !view.rowOf(partition).holders.includes(view.ownIndex),
+        'a holder never empties its replica',
+      )
+      state.leave(partition)
+    }
     // After a crash from here on, half-emptied partitions must not count as joined.
     await state.save()
     // Cells that were passed to the store before the map changed are visible after this.
@@ -61,6 +70,7 @@ export class RowOpener {
     let opened = 0
     for (const task of ready) {
       if (!this.rows.isCurrent(task)) continue
+      invariant(state.hasJoined(task.partition), 'a joiner has its fence before it accepts writes')
       local.closed.delete(task.partition)
       task.work = 'copy'
       opened += 1

@@ -1,4 +1,4 @@
-import type { Disk, Random } from '@cassiopeia/env'
+import { type Disk, type Random, type Tuning, tuningOf } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
@@ -6,11 +6,13 @@ import {
   decodeMapChange,
   encodeClusterMap,
   encodeMapChange,
+  invariant,
   type MapChange,
   pack,
   unpack,
 } from '@cassiopeia/protocol'
 import {
+  BrokenInvariant,
   type Effect,
   type Event,
   foundingState,
@@ -64,6 +66,7 @@ interface Proposal {
 export interface AuthorityPorts {
   readonly disk: Disk
   readonly random: Random
+  readonly tuning?: Tuning | undefined
 }
 
 /**
@@ -109,13 +112,19 @@ export class Authority {
   private closed = false
   /** True while `recover` replaces the Raft state. The old state must not vote meanwhile. */
   private isRecovering = false
+  private readonly entriesMax: number
+  private readonly entriesPerMessage: number
 
   constructor(
     private readonly nodeId: string,
     private readonly path: string,
     private readonly owner: AuthorityOwner,
     private readonly ports: AuthorityPorts,
-  ) {}
+  ) {
+    const tuning = tuningOf(ports)
+    this.entriesMax = tuning.threshold('voters.log-entries', ENTRIES_MAX, 1)
+    this.entriesPerMessage = tuning.threshold('voters.message-entries', ENTRIES_MAX, 1)
+  }
 
   /** Continues from the saved state. @throws CassioError CASSIO_CORRUPT. */
   async open(): Promise<void> {
@@ -261,6 +270,7 @@ export class Authority {
         id: this.nodeId,
         electionTicks: ELECTION_TICKS,
         heartbeatTicks: HEARTBEAT_TICKS,
+        entriesPerMessage: this.entriesPerMessage,
         random: () => this.ports.random.unit(),
       },
       state,
@@ -280,6 +290,10 @@ export class Authority {
       for (let next = this.events.shift(); next !== undefined; next = this.events.shift()) {
         for (const effect of this.raft!.step(next)) this.carryOut(effect)
       }
+    } catch (error) {
+      // Raft imports nothing, so its invariants are reported here.
+      if (error instanceof BrokenInvariant) invariant(false, error.message)
+      throw error
     } finally {
       this.isStepping = false
     }
@@ -310,6 +324,7 @@ export class Authority {
         this.owner.onOutdated()
         return
       case 'save':
+        invariant(effect.state.saves > (this.saved?.saves ?? -1), 'states are saved in order')
         this.unsaved = effect.state
         this.saved = effect.state
         if (this.ticksToWrite === 0) this.save()
@@ -331,12 +346,13 @@ export class Authority {
         proposal?.reject(new CassioError('CASSIO_STALE_MAP', message))
         continue
       }
+      invariant(map.epoch === this.map.epoch + 1, 'each change leads to the next epoch')
       this.map = map
       this.owner.onDecided(map, change)
       proposal?.resolve(map)
     }
     this.decidedTerm = entries.at(-1)!.term
-    const isLong = this.entryCount >= ENTRIES_MAX || this.entryBytes >= ENTRY_BYTES_MAX
+    const isLong = this.entryCount >= this.entriesMax || this.entryBytes >= ENTRY_BYTES_MAX
     if (!isLong || this.map === undefined) return
     this.entryCount = 0
     this.entryBytes = 0

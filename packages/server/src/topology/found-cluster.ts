@@ -3,6 +3,7 @@ import {
   CassioError,
   type ClusterMap,
   type ClusterMember,
+  invariant,
   nodeTag,
   sha256Hex,
   unchangedMap,
@@ -28,6 +29,7 @@ export function foundCluster(
   }))
   members.sort((a, b) => (a.id < b.id ? -1 : 1))
   refuseTwins(members)
+  invariant(members.length > 0, 'a founding member is among the founders')
   const { replicationFactor, partitionBits } = options
   const table = nextPlacement(undefined, members, options)
   return unchangedMap({

@@ -1,4 +1,4 @@
-import type { Disk, Random } from '@cassiopeia/env'
+import type { Disk, Random, Tuning } from '@cassiopeia/env'
 import { CassioError, type ClusterMap, type MapChange, MessageType } from '@cassiopeia/protocol'
 import type { LoopTime } from '../transport/loop-time'
 import type { PeerLink } from '../transport/peer-link'
@@ -27,6 +27,7 @@ export interface MapExchangePorts {
   readonly disk: Disk
   readonly random: Random
   readonly time: LoopTime
+  readonly tuning?: Tuning | undefined
 }
 
 /**
@@ -35,7 +36,7 @@ export interface MapExchangePorts {
  */
 export class MapExchange implements AuthorityOwner {
   readonly authority: Authority
-  private readonly history = new MapNewsHistory()
+  private readonly history: MapNewsHistory
   /** When each peer was last sent changes, and from which epoch on. */
   private readonly told = new Map<PeerLink, { readonly epoch: number; readonly atMs: number }>()
 
@@ -45,6 +46,7 @@ export class MapExchange implements AuthorityOwner {
     private readonly owner: MapExchangeOwner,
     private readonly ports: MapExchangePorts,
   ) {
+    this.history = new MapNewsHistory(ports)
     this.authority = new Authority(nodeId, `${settings.dataDirectory}/raft`, this, ports)
   }
 

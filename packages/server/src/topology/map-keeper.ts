@@ -4,6 +4,7 @@ import {
   type ClusterMap,
   decodeClusterMap,
   encodeClusterMap,
+  invariant,
 } from '@cassiopeia/protocol'
 import { isDiskFull, readRecord, writeRecord } from '@cassiopeia/storage'
 import { asDiskFailure } from '../common/disk-failure'
@@ -66,6 +67,7 @@ export class MapKeeper {
   private async write(): Promise<void> {
     while (this.next !== undefined && !this.closed) {
       const map = this.next
+      invariant(map.epoch > (this.map?.epoch ?? 0), 'only a newer map replaces the one on disk')
       try {
         await writeRecord(this.disk, this.path, encodeClusterMap(map))
       } catch (error) {

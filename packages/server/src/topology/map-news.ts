@@ -1,9 +1,11 @@
+import { type Ports, tuningOf } from '@cassiopeia/env'
 import {
   type ClusterMap,
   decodeClusterMap,
   decodeMapChange,
   encodeClusterMap,
   encodeMapChange,
+  invariant,
   type MapChange,
   type MapNews,
   pack,
@@ -24,6 +26,11 @@ export class MapNewsHistory {
   private bytes = 0
   /** The last whole map that was sent, encoded. */
   private whole: { readonly epoch: number; readonly message: Buffer } | undefined
+  private readonly changesMax: number
+
+  constructor(ports: Pick<Ports, 'tuning'> = {}) {
+    this.changesMax = tuningOf(ports).threshold('topology.kept-changes', CHANGES_MAX, 0)
+  }
 
   add(change: MapChange): void {
     if (this.changes.has(change.epoch)) return
@@ -31,10 +38,11 @@ export class MapNewsHistory {
     this.changes.set(change.epoch, message)
     this.bytes += message.length
     for (const [epoch, { length }] of this.changes) {
-      if (this.changes.size <= CHANGES_MAX && this.bytes <= BYTES_MAX) break
+      if (this.changes.size <= this.changesMax && this.bytes <= BYTES_MAX) break
       this.changes.delete(epoch)
       this.bytes -= length
     }
+    invariant((this.bytes === 0) === (this.changes.size === 0), 'the bytes of changes are counted')
   }
 
   /** The bodies of the MAP_CHANGE messages that bring a member from this epoch to the map. */

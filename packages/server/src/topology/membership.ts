@@ -1,4 +1,4 @@
-import { type Disk, Rest } from '@cassiopeia/env'
+import { type Disk, type Ports, Rest } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
@@ -84,7 +84,7 @@ export class Membership implements PeerLinkOwner, MapKeeperOwner, MapExchangeOwn
     private readonly identity: Identity,
     private readonly owner: MembershipOwner,
     disk: Disk,
-    private readonly ports: TransportPorts,
+    private readonly ports: TransportPorts & Pick<Ports, 'tuning'>,
   ) {
     const { members, advertise, rack, datacenter, weight } = settings
     this.foundingText =

@@ -212,6 +212,16 @@ describe('rebalancer', () => {
     expect(world.map.rows.size).toBe(0)
   })
 
+  it('most holders are given up while one was leaving: only members are left in the row', () => {
+    const world = worldOf(grown, { replicationFactor: 2 })
+    world.step()
+    for (const name of ['a', 'b']) world.fail(world.seat(name))
+    const wish = { remove: ['a:1', 'b:1'], add: ['d:1'], acceptLoss: true }
+    world.commit(planChange(world.map, wish, factsOf(world.map, { down: wish.remove })).change)
+    world.run()
+    expect(world.map.rows.size).toBe(0)
+  })
+
   it('who works on a row: the joiner, else the first next holder that answers', () => {
     const move = { stage: 'joining', joiner: 5, leaver: 0, factor: 3 } as const
     const row = { holders: [0, 1, 2], factor: 3 }

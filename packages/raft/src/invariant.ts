@@ -1,0 +1,12 @@
+/** The node's state is inconsistent, so it must not take part any more. No event causes this. */
+export class BrokenInvariant extends Error {
+  override readonly name = 'BrokenInvariant'
+}
+
+/**
+ * Checks a condition about this node's own state, never about a message.
+ * @throws BrokenInvariant
+ */
+export function invariant(condition: boolean, message: string): asserts condition {
+  if (!condition) throw new BrokenInvariant(message)
+}
