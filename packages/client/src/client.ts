@@ -109,7 +109,10 @@ export class CassioClient {
     this.atomic = new AtomicCalls(this.caller, this.settings)
     this.transactions = new TransactionCalls(this.caller, this.atomic, this.settings.timeoutMs)
     this.leaseCalls = new ClientLeases(this.caller, this.settings.timeoutMs)
-    this.coordination = new Coordination(this, () => this.session.waitPorts)
+    this.coordination = new Coordination(this, () => ({
+      ...this.session.waitPorts,
+      atomic: this.atomic,
+    }))
     this.files = new ClientFiles(this, () => this.session)
     this.access = new ClientAccess(this.caller)
     this.sql = new ClientSql(this.caller, this.settings.timeoutMs, () => ({

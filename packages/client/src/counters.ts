@@ -128,7 +128,8 @@ function numberOf({ number }: SerialAnswer): number | undefined {
   return number === undefined ? undefined : Number(number)
 }
 
-function isUnknownToNode(error: unknown): error is CassioError {
+/** Whether a node of an earlier version has refused a command that it does not know. */
+export function isUnknownToNode(error: unknown): error is CassioError {
   return (
     error instanceof CassioError &&
     error.code === 'CASSIO_INVALID' &&

@@ -246,6 +246,16 @@ export {
   type ListedLease,
   leaseNameFault,
 } from './lease-calls'
+export {
+  editLine,
+  isLine,
+  keptForMs,
+  type Line,
+  type LineEdit,
+  type LineEntry,
+  withEntry,
+  withOnly,
+} from './lock-line'
 export type {
   JoinParams,
   MapNews,

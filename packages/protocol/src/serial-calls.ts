@@ -49,6 +49,11 @@ export type SerialCommand =
    * has a name that they do not know; they refuse it with `MALFORMED_COMMAND`.
    */
   | ({ readonly do: 'count'; readonly ttlMs?: number | undefined } & CounterTerms)
+  /**
+   * Changes the line of a lock. `edit` is a `LineEdit`, encoded like a value. Nodes of earlier
+   * versions refuse it with `MALFORMED_COMMAND`.
+   */
+  | { readonly do: 'line'; readonly edit: Buffer }
   /** Asks what became of an earlier operation. If that has not been done yet, it never will be. */
   | { readonly do: 'outcome'; readonly token: StampText }
 
@@ -93,6 +98,8 @@ export interface SerialAnswer {
   readonly found?: GivenValue
   /** The sum after an increment, in decimal digits. */
   readonly number?: string
+  /** After joining a line: it is known to consist of the new entry alone. */
+  readonly isAlone?: boolean
   /**
    * The answer to the command 'outcome': what became of the earlier operation. Absent means 'done'.
    */

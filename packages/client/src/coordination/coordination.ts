@@ -5,10 +5,9 @@ import type { Key } from '../keys'
 import { waitAtBarrier } from './barrier'
 import { Gate } from './gate'
 import { isAdmitted, isLine, isWithin, type Line, type LineEntry } from './line'
-import { type Held, type HoldOptions, LineMembership, TTL_MS } from './membership'
+import { type Held, type HoldOptions, LineMembership, type LinePorts, TTL_MS } from './membership'
 import { ownValue } from './others-data'
 import { Signals } from './signals'
-import type { WaitPorts } from './waiting'
 import { Workers } from './workers'
 
 export interface OnceOptions extends Omit<HoldOptions, 'ttlMs'> {
@@ -39,7 +38,7 @@ export class Coordination {
 
   constructor(
     private readonly client: CassioClient,
-    private readonly ports: () => WaitPorts,
+    private readonly ports: () => LinePorts,
   ) {}
 
   /**
@@ -151,7 +150,7 @@ export class Coordination {
     isIn: (line: Line, id: string) => boolean,
   ): Promise<Held> {
     const membership = new LineMembership(this.client, key, this.ports(), options)
-    await membership.enter(() => own, isIn)
+    await membership.enter(own, isIn)
     this.keep(membership)
     return membership
   }

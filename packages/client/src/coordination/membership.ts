@@ -1,21 +1,13 @@
 import type { Timer } from '@cassiopeia/env'
-import { CassioError, formatDuration } from '@cassiopeia/protocol'
+import { CassioError, editLine, formatDuration } from '@cassiopeia/protocol'
+import type { AtomicCalls } from '../atomic-calls'
 import { checkNames } from '../call-options'
 import type { CassioClient } from '../client'
 import { fenceOf } from '../conditions'
 import type { Key } from '../keys'
 import { despiteStandstill } from '../standstill'
-import {
-  EMPTY,
-  isLine,
-  keptForMs,
-  type Line,
-  type LineEntry,
-  Watch,
-  withEntry,
-  withOnly,
-} from './line'
-import { SharedValue } from './shared-value'
+import { EMPTY, type Line, type LineEntry, Watch, withOnly } from './line'
+import { SharedLine } from './shared-line'
 import { pause, type WaitPorts } from './waiting'
 
 /** Options for acquiring a lock or the like. */
@@ -56,6 +48,13 @@ export interface Held {
   [Symbol.asyncDispose](): Promise<void>
 }
 
+export interface LinePorts extends WaitPorts {
+  readonly atomic: Pick<AtomicCalls, 'run'>
+}
+
+/** The kind and data of a new entry, or a function that derives them from the line that it joins. */
+type Own = Pick<LineEntry, 'kind' | 'data'> | ((line: Line) => Pick<LineEntry, 'kind' | 'data'>)
+
 const HOLD_NAMES = new Set(['ttlMs', 'waitMs', 'signal', 'onLost'])
 export const TTL_MS = { min: 1_000, standard: 30_000, max: 3_600_000 }
 /** How many signs of life are sent within `ttlMs`. */
@@ -66,7 +65,7 @@ const LOOK_MS = { min: 20, max: 500 }
 export class LineMembership implements Held {
   fence = 0n
   private readonly controller = new AbortController()
-  private readonly line: SharedValue<Line>
+  private readonly line: SharedLine
   private readonly watch = new Watch()
   private readonly id: string
   private readonly ttlMs: number
@@ -83,12 +82,12 @@ export class LineMembership implements Held {
   constructor(
     client: CassioClient,
     key: Key,
-    private readonly ports: WaitPorts,
+    private readonly ports: LinePorts,
     private readonly options: HoldOptions,
   ) {
     this.ttlMs = ttlOf(options)
     checkNames(options, HOLD_NAMES)
-    this.line = new SharedValue<Line>(client, key, keptForMs, isLine)
+    this.line = new SharedLine(client, key, ports.atomic)
     this.id = Array.from({ length: 4 }, () =>
       Math.floor(ports.random.unit() * 2 ** 32)
         .toString(16)
@@ -107,19 +106,18 @@ export class LineMembership implements Held {
 
   /**
    * Joins the end of the line, and waits until it is admitted.
-   * @param ownOf Returns the kind and data of the new entry, given the line that it joins.
    * @param step Runs after each look at the line.
    * @throws CassioError CASSIO_TIMEOUT, CASSIO_ABORTED and those of all calls. It has left the line
    *   then.
    */
   async enter(
-    ownOf: (line: Line) => Pick<LineEntry, 'kind' | 'data'>,
+    own: Own,
     isIn: (line: Line, id: string) => boolean,
-    step: (line: SharedValue<Line>) => Promise<unknown> = async () => {},
+    step: (line: SharedLine) => Promise<unknown> = async () => {},
   ): Promise<void> {
     const { waitMs = Number.POSITIVE_INFINITY, signal } = this.options
     const untilMs = this.nowMs + waitMs
-    const join = () => despiteStandstill(this.ports, () => this.join(ownOf))
+    const join = () => despiteStandstill(this.ports, () => this.join(own))
     try {
       await join()
       for (;;) {
@@ -149,15 +147,13 @@ export class LineMembership implements Held {
   release(): Promise<void> {
     this.timer?.cancel()
     this.lossTimer?.cancel()
-    this.leaving ??= this.line
-      .change((line) => line && withOnly(line, ({ id }) => id !== this.id))
-      .then(
-        () => this.onReleased?.(),
-        (error) => {
-          this.leaving = undefined
-          throw error
-        },
-      )
+    this.leaving ??= this.line.edit({ leave: this.id }).then(
+      () => this.onReleased?.(),
+      (error) => {
+        this.leaving = undefined
+        throw error
+      },
+    )
     return this.leaving
   }
 
@@ -196,14 +192,16 @@ export class LineMembership implements Held {
     return Math.min(ms, LOOK_MS.max) * (0.5 + this.ports.random.unit())
   }
 
-  private async join(ownOf: (line: Line) => Pick<LineEntry, 'kind' | 'data'>): Promise<void> {
-    const { id, ttlMs } = this
+  private async join(own: Own): Promise<void> {
+    const { id, ttlMs, line } = this
     const beganMs = this.nowMs
-    const { stamp } = await this.line.change((line = EMPTY) => {
-      const { kind, data } = ownOf(line)
-      const own = { id, kind, ttlMs, beat: 0, ...(data !== undefined && { data }) }
-      return { ...line, entries: [...line.entries, own] }
-    })
+    const joining = ({ kind, data }: Pick<LineEntry, 'kind' | 'data'>) => {
+      return { join: { id, kind, ttlMs, beat: 0, ...(data !== undefined && { data }) } }
+    }
+    const stamp =
+      typeof own === 'function'
+        ? (await line.change((now) => editLine(now, joining(own(now ?? EMPTY))))).stamp
+        : await line.edit(joining(own))
     this.fence = fenceOf(stamp!)
     this.noteBeat(beganMs)
   }
@@ -214,11 +212,7 @@ export class LineMembership implements Held {
    */
   private async beat(): Promise<boolean> {
     const beganMs = this.nowMs
-    const { stamp } = await this.line.change((line) => {
-      const own = line?.entries.find(({ id }) => id === this.id)
-      return own === undefined ? line : withEntry(line!, this.id, { beat: own.beat + 1 })
-    })
-    if (stamp === undefined || this.own === undefined) return false
+    if ((await this.line.edit({ beat: this.id })) === undefined) return false
     this.noteBeat(beganMs)
     return true
   }

@@ -7,6 +7,9 @@ import { ownValue } from './others-data'
 /** A change fails after this many attempts in which another client was first. */
 const CHANGES_MAX = 200
 
+/** The result of a conditional write. */
+type Receipt = Pick<WriteReceipt, 'applied' | 'stamp' | 'current'>
+
 /** The result of a change. */
 export interface Changed<Value> {
   readonly value: Value | undefined
@@ -21,11 +24,11 @@ export interface Changed<Value> {
 export class SharedValue<Value> {
   private known: Entry<Value> | undefined
   /** Whether `known` may be wrong, because the outcome of the last write is unknown. */
-  private isUnsure = false
+  protected isUnsure = false
 
   constructor(
     private readonly client: CassioClient,
-    private readonly key: Key,
+    protected readonly key: Key,
     /** Milliseconds until the value expires if it is not changed; undefined for never. */
     private readonly ttlMsOf: (value: Value) => number | undefined,
     /** Whether a value has the expected form, and was not written by something else. */
@@ -67,17 +70,25 @@ export class SharedValue<Value> {
   }
 
   /** @throws CassioError as `ownValue` does. */
-  private see(entry: Entry<Value> | undefined): void {
+  protected see(entry: Entry<Value> | undefined): void {
     ownValue(entry?.value, this.isOwn)
     this.known = entry
   }
 
-  private async write(value: Value | undefined): Promise<WriteReceipt> {
+  private write(value: Value | undefined): Promise<Receipt> {
     const { client, key, known } = this
     const when = known === undefined ? { ifAbsent: true } : { ifStamp: known.stamp }
+    return this.settle(() =>
+      value === undefined
+        ? client.del(key, { ifStamp: known!.stamp })
+        : client.set(key, value, { ...when, ttlMs: this.ttlMsOf(value) }),
+    )
+  }
+
+  /** Makes a write. If its answer is lost, the outcome is looked up. */
+  protected async settle(write: () => Promise<Receipt>): Promise<Receipt> {
     try {
-      if (value === undefined) return await client.del(key, { ifStamp: known!.stamp })
-      return await client.set(key, value, { ...when, ttlMs: this.ttlMsOf(value) })
+      return await write()
     } catch (error) {
       this.isUnsure = true
       const receipt = await this.findOut(error as CassioError)
@@ -90,13 +101,12 @@ export class SharedValue<Value> {
    * Finds out whether a write took effect whose answer was lost.
    * @throws `error` when this cannot be found out.
    */
-  private async findOut(error: CassioError): Promise<WriteReceipt> {
+  private async findOut(error: CassioError): Promise<Receipt> {
     if (error.operation === undefined) throw error
     const { state, stamp = '' } = await this.client.outcome(error.operation)
     if (state === 'unknown') throw error
-    const receipt = { stamp, acknowledged: 0, required: 0, superseded: false }
-    if (state === 'done') return { ...receipt, applied: true }
+    if (state === 'done') return { stamp, applied: true }
     const current = await this.client.getEntry(this.key, { consistency: 'SERIAL' })
-    return { ...receipt, applied: false, ...(current && { current }) }
+    return { stamp, applied: false, ...(current && { current }) }
   }
 }

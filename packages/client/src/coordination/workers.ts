@@ -2,10 +2,10 @@ import { checkNames } from '../call-options'
 import type { CassioClient } from '../client'
 import type { Key } from '../keys'
 import { isLine, keptForMs, type Line, withEntry } from './line'
-import { type Held, type HoldOptions, LineMembership } from './membership'
+import { type Held, type HoldOptions, LineMembership, type LinePorts } from './membership'
 import { ownValue } from './others-data'
 import { SharedValue } from './shared-value'
-import { WAIT_NAMES, type WaitOptions, type WaitPorts, waitFor } from './waiting'
+import { WAIT_NAMES, type WaitOptions, waitFor } from './waiting'
 
 /** One of several programs that do the same work. */
 export interface Worker extends Held {
@@ -32,17 +32,14 @@ export class Workers {
   constructor(
     private readonly client: CassioClient,
     private readonly key: Key,
-    private readonly ports: WaitPorts,
+    private readonly ports: LinePorts,
     /** Registers a worker, so that it is released when the client disconnects. */
     private readonly keep: (member: LineMembership) => void,
   ) {}
 
   async join(name?: unknown, options: HoldOptions = {}): Promise<Worker> {
     const member = new LineMembership(this.client, this.key, this.ports, options)
-    await member.enter(
-      () => ({ kind: 'shared', data: name }),
-      () => true,
-    )
+    await member.enter({ kind: 'shared', data: name }, () => true)
     this.keep(member)
     const asked = waitFor(this.ports, {}, async () => {
       if (member.hasLeft || member.signal.aborted) return true

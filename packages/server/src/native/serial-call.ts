@@ -14,6 +14,7 @@ import { readOnlyError } from '../keyspace/read-only'
 import type { Standing } from '../paxos/advance'
 import { found, type KeyCommand, perform } from '../paxos/commands'
 import type { SerialService } from '../paxos/serial-service'
+import type { LineEdits, RunOnKey } from './line-edits'
 
 const NAME = /^[0-9a-f]{32}$/
 const FENCE = /^[0-9a-f]{16}$/
@@ -26,6 +27,7 @@ export interface SerialTerms {
   readonly deadlineMs: number
   /** The call comes from a client, and was not passed on by another node. */
   readonly isFirst: boolean
+  readonly lines: LineEdits
 }
 
 /**
@@ -62,18 +64,26 @@ export async function answerSerial(
 async function carryOut(
   serial: SerialService,
   { key, command, token, isRepeat = false }: SerialParams,
-  { wallMs, deadlineMs }: SerialTerms,
+  terms: SerialTerms,
 ): Promise<SerialAnswer> {
+  const { wallMs, deadlineMs } = terms
   if (command.do === 'outcome') return findOutcome(serial, key, command.token, deadlineMs)
-  const timed = withExpiry(command, wallMs) as KeyCommand
-  const act = (standing: Standing, stamp: StampText) => perform(timed, standing, stamp)
   const name = { tokens: [token], isRepeat }
-  // If a repeated operation has already been done, its own change may have made the condition
-  // false.
-  const isConditional = command.do === 'count' || ('when' in command && command.when !== undefined)
-  const mayBeIdle = isConditional && !isRepeat
-  const run = mayBeIdle ? 'runUnlessIdle' : 'run'
-  const answer = (await serial[run](key, act, deadlineMs, name)) as SerialAnswer
+  let answer: SerialAnswer
+  if (command.do === 'line') {
+    const run: RunOnKey = (act) => serial.run(key, act, deadlineMs, name)
+    answer = await terms.lines.carryOut(key, command.edit, terms, run)
+  } else {
+    const timed = withExpiry(command, wallMs) as KeyCommand
+    const act = (standing: Standing, stamp: StampText) => perform(timed, standing, stamp)
+    // If a repeated operation has already been done, its own change may have made the condition
+    // false.
+    const isConditional =
+      command.do === 'count' || ('when' in command && command.when !== undefined)
+    const mayBeIdle = isConditional && !isRepeat
+    const run = mayBeIdle ? 'runUnlessIdle' : 'run'
+    answer = (await serial[run](key, act, deadlineMs, name)) as SerialAnswer
+  }
   if (answer.outcome !== 'none') return answer
   throw new CassioError(
     'CASSIO_ABORTED',
@@ -127,6 +137,8 @@ function isCommand(command: Record<string, unknown> | undefined): boolean {
       return isCondition(command.when)
     case 'set':
       return isCondition(command.when) && isValue(command.value as Partial<GivenValue> | undefined)
+    case 'line':
+      return Buffer.isBuffer(command.edit)
     case 'outcome':
       return isStamp(command.token)
     case 'increment':

@@ -23,6 +23,7 @@ import { isLeaseMethod, type Leases } from '../leases/leases'
 import { isLeaderMethod, type LeaderMethod } from '../members/leader-calls'
 import type { MembersService } from '../members/members-service'
 import { checkNames } from '../native/check-names'
+import { LineEdits } from '../native/line-edits'
 import { answerSerial, type SerialTerms } from '../native/serial-call'
 import { touch } from '../native/touch'
 import { answerTransaction } from '../native/transaction-call'
@@ -70,6 +71,7 @@ const DESCRIPTION_LENGTH_MAX = 4_096
 export class NodeCalls {
   private readonly explainer: Explainer
   private readonly scanner: Scanner
+  private readonly lines = new LineEdits()
 
   constructor(private readonly parts: NodeCallsParts) {
     const { store, calls, repair, node } = parts
@@ -191,7 +193,14 @@ export class NodeCalls {
   private termsOf(deadlineMs: number, isFirst: boolean): SerialTerms {
     const { node } = this.parts
     const { maxValueBytes, readOnly: isReadOnly } = node.settings
-    return { wallMs: node.wallMs(), maxValueBytes, isReadOnly, deadlineMs, isFirst }
+    return {
+      wallMs: node.wallMs(),
+      maxValueBytes,
+      isReadOnly,
+      deadlineMs,
+      isFirst,
+      lines: this.lines,
+    }
   }
 
   /** Delivers a message that a client of another node has published. */

@@ -9,7 +9,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Effect, Standing } from './advance'
 
-export type KeyCommand = Exclude<SerialCommand, { readonly do: 'outcome' }>
+export type KeyCommand = Exclude<SerialCommand, { readonly do: 'outcome' | 'line' }>
 
 /**
  * Applies a command to the state of its key. The result of a change is short, because it is kept

@@ -1,0 +1,67 @@
+import {
+  type CassioError,
+  editLine,
+  encodeValue,
+  type LineEdit,
+  type SerialAnswer,
+} from '@cassiopeia/protocol'
+import type { Entry } from '../answers'
+import type { AtomicCalls } from '../atomic-calls'
+import type { CassioClient } from '../client'
+import { conditionalReceipt } from '../conditions'
+import { isUnknownToNode } from '../counters'
+import { encodeKey, type Key } from '../keys'
+import { isLine, keptForMs, type Line } from './line'
+import { SharedValue } from './shared-value'
+
+/**
+ * The line of a lock. A member's changes of its own entry are made by a node, so they never lose to
+ * those of other members and take effect in the order of their arrival.
+ */
+export class SharedLine extends SharedValue<Line> {
+  private isEarlierNode = false
+
+  constructor(
+    client: CassioClient,
+    key: Key,
+    private readonly atomic: Pick<AtomicCalls, 'run'>,
+  ) {
+    super(client, key, keptForMs, isLine)
+  }
+
+  /**
+   * After a join, `latest` includes the new entry. After other edits it may be older than they are.
+   * @returns the stamp of the change; undefined if the line has no such entry.
+   * @throws CassioError as `change` does.
+   */
+  async edit(edit: LineEdit): Promise<string | undefined> {
+    const command = { do: 'line', edit: encodeValue(edit).bytes } as const
+    if (!this.isEarlierNode && !this.isUnsure) {
+      if (editLine(this.latest, edit) === this.latest) return undefined
+      let answer: SerialAnswer | undefined
+      const { applied, stamp, current } = await this.settle(async () => {
+        try {
+          answer = await this.atomic.run(encodeKey(this.key), command, {})
+          return conditionalReceipt(answer)
+        } catch (error) {
+          this.isEarlierNode = isUnknownToNode(error)
+          if (!this.isEarlierNode || (error as CassioError).applied !== 'none') throw error
+          return { applied: false, stamp: '' }
+        }
+      })
+      if (applied) {
+        if (answer?.isAlone === true) this.see({ value: editLine(undefined, edit)!, stamp })
+        else if ('join' in edit) await this.readAfterWrite()
+        return stamp
+      }
+      if (answer !== undefined) this.see(current as Entry<Line> | undefined)
+    }
+    // The edit was not made. If the node has found nothing to change, this finds nothing either.
+    return (await this.change((line) => editLine(line, edit))).stamp
+  }
+
+  private async readAfterWrite(): Promise<void> {
+    this.isUnsure = true
+    await this.read()
+  }
+}
