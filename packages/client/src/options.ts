@@ -14,7 +14,7 @@ export const DEFAULT_PORT = 9000
 
 /** The parts of the outside world that the client uses. */
 export type ClientPorts = Pick<Ports, 'clock' | 'timers' | 'random' | 'network' | 'onStandstill'> &
-  Partial<Pick<Ports, 'disk'>>
+  Partial<Pick<Ports, 'disk' | 'tuning'>>
 
 /**
  * Options of `new CassioClient()`. All may be left out; `CLIENT_OPTIONS` has defaults and limits.

@@ -27,10 +27,11 @@ export class TransactionCalls {
 
   private open(): TransactionGroups {
     const { session } = this.caller
-    const { clock, timers } = session.ports
+    const { clock, timers, tuning } = session.ports
     return new TransactionGroups({
       clock,
       timers,
+      tuning,
       aborts: session.aborts,
       nodeCount: () => session.nodeCount,
       read: async (key, options) => {

@@ -83,10 +83,17 @@ export interface TransactionParams {
   }[]
   /** A null value deletes the key. */
   readonly writes: readonly { readonly key: Buffer; readonly value: GivenValue | null }[]
+  /** Asks for `TransactionAnswer.snapshot`. Only without writes. */
+  readonly wantsSnapshot?: boolean
 }
 
 export interface TransactionAnswer {
   readonly applied: boolean
+  /**
+   * If the reads no longer hold: the values of their keys at one moment, in the same order. Absent
+   * if they are large, and from nodes of earlier versions.
+   */
+  readonly snapshot?: readonly (StoredValue | null)[]
 }
 
 export interface SerialAnswer {

@@ -1,3 +1,5 @@
+import { invariant } from '@cassiopeia/protocol'
+
 /** Limits how many calls run at the same time. Further ones wait in order. */
 export class CallWindow {
   private readonly waiting: (() => void)[] = []
@@ -11,6 +13,7 @@ export class CallWindow {
     try {
       return await call()
     } finally {
+      invariant(this.underWay > 0, 'a call that ends has a slot')
       const next = this.waiting.shift()
       // The next call takes over this one's slot, so that no later call overtakes it.
       if (next === undefined) this.underWay -= 1

@@ -36,7 +36,7 @@ export type TransactionBody<Result> = (transaction: Transaction) => Result | Pro
 export interface FoundKey {
   /**
    * The stamp of the key's last change. Undefined if that change belongs to a transaction that will
-   * be committed together with this one.
+   * be committed together with this one, or if the value is from a snapshot.
    */
   readonly stamp: StampText | undefined
   readonly stored: GivenValue | undefined

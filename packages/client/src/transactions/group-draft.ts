@@ -1,4 +1,4 @@
-import type { TransactionParams } from '@cassiopeia/protocol'
+import { invariant, type TransactionParams } from '@cassiopeia/protocol'
 import type { DraftedKey, DraftedKeys, FoundKey } from './draft'
 
 /** A node accepts at most this many keys in one transaction. */
@@ -37,9 +37,14 @@ export class GroupDraft {
    * @returns false when one call could not commit all of them.
    */
   add(drafted: DraftedKeys): boolean {
+    invariant(!this.isClosed, 'no transaction follows one that sets an expiry')
     const merged = [...drafted].map(([name, after]): [string, DraftedKey] => {
       const before = this.keys.get(name)
-      if (before === undefined) return [name, after]
+      if (before === undefined) {
+        const isChecked = after.found === undefined || after.found.stamp !== undefined
+        invariant(isChecked, 'a value that no earlier transaction has set was read with its stamp')
+        return [name, after]
+      }
       return [name, { ...before, next: after.next === undefined ? before.next : after.next }]
     })
     const fresh = merged.filter(([name]) => !this.keys.has(name))
@@ -47,6 +52,7 @@ export class GroupDraft {
     const bytes = this.bytes + bytesOf(merged.map(([, each]) => each)) - bytesOf(before)
     const isTooMuch = this.keys.size + fresh.length > KEYS_MAX || bytes > GROUP_BYTES_MAX
     if (this.keys.size > 0 && isTooMuch) return false
+    invariant(bytes >= 0, 'the size of a group is not negative')
     this.bytes = bytes
     for (const [name, each] of merged) {
       this.keys.set(name, each)

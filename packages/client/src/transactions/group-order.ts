@@ -1,3 +1,5 @@
+import { invariant } from '@cassiopeia/protocol'
+
 /** The names of the keys that a transaction used when it last ran. */
 export interface KeyUse {
   readonly reads: ReadonlySet<string>
@@ -28,7 +30,7 @@ interface Forming<Job> {
 }
 
 /** At most this many transactions are committed by one call. */
-const GROUP_MAX = 64
+export const GROUP_MAX = 64
 /** All keys of a group are read at the same time, so their number and size are limited. */
 const GROUP_READS_MAX = 2_048
 const GROUP_READ_BYTES_MAX = 8 * 1024 * 1024
@@ -47,6 +49,8 @@ export class GroupOrder<Job extends Ordered> {
   private waiting: Job[] = []
   private readonly wanted = new KeysInUse()
   private readonly busy = new KeysInUse()
+
+  constructor(private readonly groupMax: number) {}
 
   /** How many transactions wait. */
   get size(): number {
@@ -91,7 +95,7 @@ export class GroupOrder<Job extends Ordered> {
       const mustWait = this.busy.meets(use) || reserved.meets(use)
       const met = mustWait ? [] : groups.filter(({ keys }) => keys.meets(use))
       const jobs = [...met.flatMap((group) => group.jobs), job]
-      if (mustWait || !canJoin(jobs, nowMs)) {
+      if (mustWait || jobs.length > this.groupMax || !canJoin(jobs, nowMs)) {
         left.push(job)
         reserved.add(use)
         continue
@@ -103,6 +107,10 @@ export class GroupOrder<Job extends Ordered> {
     this.waiting = left
     return groups.map(({ jobs }) => {
       const uses = jobs.map(({ use }) => use)
+      invariant(
+        !uses.some((use) => this.busy.meets(use)),
+        'groups that conflict never begin together',
+      )
       for (const use of uses) {
         this.wanted.remove(use)
         this.busy.add(use)
@@ -123,7 +131,7 @@ export class GroupOrder<Job extends Ordered> {
 
 function canJoin(jobs: readonly Ordered[], nowMs: number): boolean {
   if (jobs.length === 1) return true
-  if (jobs.length > GROUP_MAX || jobs.some(({ isAlone }) => isAlone)) return false
+  if (jobs.some(({ isAlone }) => isAlone)) return false
   const leftMs = jobs.map(({ endMs }) => endMs - nowMs)
   if (Math.min(...leftMs) < (1 - TIME_LOST_MAX) * Math.max(...leftMs)) return false
   const reads = jobs.reduce((sum, { use }) => sum + use.reads.size, 0)
@@ -154,7 +162,8 @@ class KeysInUse {
 }
 
 function takeOne(counts: Map<string, number>, name: string): void {
-  const count = counts.get(name)! - 1
+  const count = (counts.get(name) ?? 0) - 1
+  invariant(count >= 0, 'a transaction gives up only keys that it has used')
   if (count === 0) counts.delete(name)
   else counts.set(name, count)
 }

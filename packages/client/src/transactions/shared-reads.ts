@@ -1,4 +1,5 @@
 import { type Timers, within } from '@cassiopeia/env'
+import { invariant } from '@cassiopeia/protocol'
 import type { CallWindow } from './call-window'
 import type { FoundKey } from './draft'
 
@@ -47,6 +48,7 @@ export class SharedReads {
     const before = this.sent.get(name)
     if (before !== undefined) await within(this.timers, GATHERING_MS_MAX, before).catch(() => {})
     return this.window.run(() => {
+      invariant(this.asked.get(name) === asked, 'a key has one read that is not sent yet')
       this.asked.delete(name)
       const answer = this.read(key, asked.endMs)
       this.sent.set(name, answer)

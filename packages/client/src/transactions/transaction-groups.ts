@@ -1,7 +1,9 @@
-import { type Clock, within } from '@cassiopeia/env'
+import { type Clock, type Tuning, tuningOf, within } from '@cassiopeia/env'
 import {
   CassioError,
   errorToWire,
+  invariant,
+  type StoredValue,
   type TransactionAnswer,
   type TransactionParams,
 } from '@cassiopeia/protocol'
@@ -9,12 +11,13 @@ import type { CallOptions } from '../call-options'
 import { CallWindow } from './call-window'
 import { type FoundKey, type Run, runOnce, type TransactionBody } from './draft'
 import { GroupDraft } from './group-draft'
-import { type Group, GroupOrder } from './group-order'
+import { GROUP_MAX, type Group, GroupOrder } from './group-order'
 import { SharedReads } from './shared-reads'
 import { type JobPorts, TransactionJob } from './transaction-job'
 
 export interface TransactionPorts extends JobPorts {
   readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly tuning?: Tuning | undefined
   /** How many nodes are connected. */
   readonly nodeCount: () => number
   readonly read: (key: Buffer, options: CallOptions) => Promise<FoundKey>
@@ -80,6 +83,10 @@ const COMMITTING_MS_MAX = 1_000
  *    each on the result of those before it. One call commits all of them, so either all take
  *    effect, in this order, or none.
  *
+ * If a commit without writes fails, the node returns the values of its keys at one moment. The
+ * functions run again on this snapshot and need no further commit, so readers of many keys finish
+ * however busy the writers are.
+ *
  * A group does not wait for a function that takes long. That one continues on its own, and may run
  * alone afterwards.
  *
@@ -87,17 +94,28 @@ const COMMITTING_MS_MAX = 1_000
  * it commits; other clients know nothing of these groups.
  */
 export class TransactionGroups {
-  private readonly order = new GroupOrder<TransactionJob>()
-  private readonly reads: SharedReads
+  private readonly order: GroupOrder<TransactionJob>
+  private readonly reads: Pick<SharedReads, 'find'>
   private readonly commits: CallWindow
+  private readonly patienceMs: number
+  private readonly committingMsMax: number
   private isLooking = false
 
   constructor(private readonly ports: TransactionPorts) {
     const readOne = async (key: Buffer, endMs: number) => ports.read(key, this.until(endMs))
     const nodeCount = () => Math.max(1, ports.nodeCount())
-    const window = new CallWindow(() => READS_MAX * nodeCount())
-    this.reads = new SharedReads(readOne, window, ports.timers)
-    this.commits = new CallWindow(() => COMMITS_MAX * nodeCount())
+    const tuning = tuningOf(ports)
+    const groupMax = tuning.threshold('client.group-size', GROUP_MAX, 2)
+    const readsMax = tuning.threshold('client.transaction-reads', READS_MAX, 4)
+    const commitsMax = tuning.threshold('client.transaction-commits', COMMITS_MAX, 1)
+    this.order = new GroupOrder(tuning.uses('client.transaction-groups') ? groupMax : 1)
+    this.patienceMs = tuning.threshold('client.group-patience-ms', PATIENCE_MS, 1)
+    this.committingMsMax = tuning.threshold('client.committing-ms', COMMITTING_MS_MAX, 1)
+    const window = new CallWindow(() => readsMax * nodeCount())
+    this.reads = tuning.uses('client.shared-reads')
+      ? new SharedReads(readOne, window, ports.timers)
+      : { find: (key, _name, endMs) => window.run(() => readOne(key, endMs)) }
+    this.commits = new CallWindow(() => commitsMax * nodeCount())
   }
 
   /** @throws what the function throws; CassioError. */
@@ -149,7 +167,7 @@ export class TransactionGroups {
     const group = hasOwnReads ? this.order.begin(job, isLong) : undefined
     if (group !== undefined) {
       const draft = new GroupDraft()
-      draft.add(run.keys)
+      invariant(draft.add(run.keys), 'an empty group takes any transaction')
       void this.carryOut(group, { members: [{ job, run }], draft })
     } else if (isLong) {
       void this.runBeside(job)
@@ -181,7 +199,7 @@ export class TransactionGroups {
       this.look()
     }
     const prepared = ready ?? (await this.runGroup(group))
-    const timer = this.ports.timers.after(COMMITTING_MS_MAX, end)
+    const timer = this.ports.timers.after(this.committingMsMax, end)
     await this.commit(prepared)
     timer.cancel()
     end()
@@ -237,7 +255,11 @@ export class TransactionGroups {
     }
     const running = runOnce(job.body, find, this.now)
     try {
-      const run = await within(this.ports.timers, job.isAlone ? TURN_MS_MAX : PATIENCE_MS, running)
+      const run = await within(
+        this.ports.timers,
+        job.isAlone ? TURN_MS_MAX : this.patienceMs,
+        running,
+      )
       if (run !== undefined) {
         job.note(run)
         return run
@@ -250,7 +272,7 @@ export class TransactionGroups {
     const goOn = (run: Run<unknown>) => {
       // A function that only waited for a key may join a group again: the key is read beforehand
       // the next time.
-      if (run.ownMs > PATIENCE_MS) job.isAlone = true
+      if (run.ownMs > this.patienceMs) job.isAlone = true
       this.offer(job, run)
     }
     running.then(goOn, (error) => job.reject(error))
@@ -269,7 +291,11 @@ export class TransactionGroups {
       const options = this.until(Math.min(...jobs.map(({ endMs }) => endMs)))
       for (const job of jobs) job.mayBeApplied = job.use.writes.size > 0
       const signal = jobs.length === 1 ? jobs[0]!.signal : undefined
-      return this.ports.commit(params, { ...options, signal })
+      const wantsSnapshot = params.writes.length === 0
+      return this.ports.commit(
+        { ...params, ...(wantsSnapshot && { wantsSnapshot }) },
+        { ...options, signal },
+      )
     }
     try {
       const answer = jobs.length === 0 ? undefined : await this.commits.run(call)
@@ -278,21 +304,53 @@ export class TransactionGroups {
         return
       }
       for (const job of jobs) job.mayBeApplied = false
-      if (answer !== undefined) await this.lose(jobs)
+      if (answer !== undefined) this.lose(jobs, params)
+      if (answer?.snapshot?.length === params.reads.length) {
+        const { snapshot } = answer
+        const values = new Map(
+          params.reads.map(({ key }, i) => [key.toString('latin1'), snapshot[i]!]),
+        )
+        for (const job of jobs) if (!job.isOver) void this.runOnSnapshot(job, values)
+        return
+      }
+      if (answer !== undefined)
+        await this.ports.rest(Math.min(...jobs.map(({ losses }) => losses)) - 1)
     } catch (error) {
       this.fail(jobs, error)
     }
     this.again(jobs)
   }
 
-  private async lose(jobs: readonly TransactionJob[]): Promise<void> {
+  /** The run counts if it only reads, and only keys of the snapshot. */
+  private async runOnSnapshot(
+    job: TransactionJob,
+    values: ReadonlyMap<string, StoredValue | null>,
+  ): Promise<void> {
+    const find = async (key: Buffer, name: string): Promise<FoundKey> => {
+      if (!values.has(name)) return this.read(job, key, name)
+      return { stamp: undefined, stored: values.get(name) ?? undefined }
+    }
+    try {
+      const run = await runOnce(job.body, find, this.now)
+      const counts = [...run.keys].every(
+        ([name, { next }]) => values.has(name) && next === undefined,
+      )
+      if (counts) job.settle(run)
+      else this.offer(job, run)
+    } catch (error) {
+      job.reject(error)
+    }
+  }
+
+  private lose(jobs: readonly TransactionJob[], { writes }: TransactionParams): void {
     for (const job of jobs) {
+      // Without the writers of its group, a reader gets a snapshot the next time.
+      if (writes.length > 0 && job.use.writes.size === 0) job.isAlone = true
       job.losses += 1
       if (job.losses < LOSSES_MAX) continue
       const message = `other clients have changed its keys first, ${LOSSES_MAX} times in a row`
       job.reject(new CassioError('CASSIO_OVERLOADED', message))
     }
-    await this.ports.rest(Math.min(...jobs.map(({ losses }) => losses)) - 1)
   }
 
   /**

@@ -19,8 +19,16 @@ export const SHORTCUTS = [
   'paxos.spare-replicas',
 
   // Transactions
+  'transactions.batches',
+  'transactions.pass-on',
+  'transactions.read-at-hand',
+  'transactions.single-key',
+  'transactions.sole-commit',
 
   // Redis clients
+  'redis.gathered-reads',
+  'redis.lent-values',
+  'redis.plain-requests',
 
   // Repair and moves
   'repair.cached-roots',

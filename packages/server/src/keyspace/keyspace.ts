@@ -103,6 +103,8 @@ export class Keyspace {
   readonly values: ValueBudget
   /** Called with each key that a transaction has changed, or may have. */
   onChanged: (key: Buffer) => void = () => {}
+  /** Called with each message that a transaction has published. */
+  onPublished: (channel: Buffer, message: Buffer) => void = () => {}
   private readonly maxValueBytes: number
 
   constructor(private readonly owner: KeyspaceParts) {
@@ -273,7 +275,7 @@ export class Keyspace {
   async transact<Reply>(
     act: (keys: TransactionKeys) => Reply,
     known: readonly Buffer[],
-    { deadlineMs = this.deadlineMs(), ...terms }: TransactOptions<Reply> = {},
+    { deadlineMs = this.deadlineMs(), elsewhere, ...terms }: TransactOptions<Reply> = {},
   ): Promise<Reply> {
     for (const key of known) this.check(key)
     const { maxValueBytes } = this
@@ -285,14 +287,19 @@ export class Keyspace {
       last = keys
       return act(keys)
     }
+    const passOn = (untilMs: number) => {
+      // The runs on this node so far were undone.
+      last = undefined
+      return elsewhere?.(untilMs)
+    }
     const reply = await this.values.hold(() =>
       times.watch(Verb.transaction, SERIAL, known.length === 1 ? known[0] : undefined, () =>
-        transactions.run(program, known, deadlineMs, terms),
+        transactions.run(program, known, deadlineMs, { ...terms, elsewhere: passOn }),
       ),
     )
     // Without `last`, another node has carried out the transaction, and any key may have changed.
     for (const key of last?.changed.values() ?? known) this.onChanged(key)
-    for (const run of last?.afterwards ?? []) run()
+    for (const [channel, message] of last?.messages ?? []) this.onPublished(channel, message)
     return reply
   }
 

@@ -2,25 +2,27 @@ import { checkSizes } from '@cassiopeia/protocol'
 import { nameOf, type TransactionView } from '../transactions/transaction-view'
 import { type FoundValue, foundIn, type KeyAct, versionIn } from './found-value'
 
+type Message = readonly [channel: Buffer, message: Buffer]
+
 /**
  * The keys of the cluster, for atomic changes of several keys. The function that uses them may run
  * several times, of which only the last run counts.
  */
 export interface KeysAtOnce {
-  /** Functions that run once all changes have taken effect, for example to send messages. */
-  readonly afterwards: (() => void)[]
+  /** Messages that are published once all changes have taken effect. */
+  readonly messages: Message[]
   /** The keys that have been changed so far. */
   readonly changedKeys: Iterable<Buffer>
   find(key: Buffer): FoundValue | undefined
   /** @throws the errors of `act`; CassioError CASSIO_VALUE_TOO_LARGE. Nothing has changed then. */
   act<Result>(key: Buffer, act: KeyAct<Result>): Result
-  /** Runs a function. If it throws, its changes are undone. @throws the same error. */
+  /** Runs a function. If it throws, its changes and messages are undone. @throws the same. */
   attempt<Result>(run: () => Result): Result
 }
 
 /** The keys within a transaction. */
 export class TransactionKeys implements KeysAtOnce {
-  readonly afterwards: (() => void)[] = []
+  readonly messages: Message[] = []
   /** The changed keys, for clients that wait for a change. */
   readonly changed = new Map<string, Buffer>()
 
@@ -44,7 +46,13 @@ export class TransactionKeys implements KeysAtOnce {
   }
 
   attempt<Result>(run: () => Result): Result {
-    return this.view.attempt(run)
+    const published = this.messages.length
+    try {
+      return this.view.attempt(run)
+    } catch (error) {
+      this.messages.length = published
+      throw error
+    }
   }
 
   act<Result>(key: Buffer, act: KeyAct<Result>): Result {

@@ -48,8 +48,8 @@ import type { NodeContext } from '../keyspace/node-context'
 import { readOnlyError } from '../keyspace/read-only'
 import { PAGE_BYTES_MAX } from '../replica/page-reader'
 import type { Link, LinkOwner } from '../transport/link'
+import { answerCall } from './answer-call'
 import { putWithStamp } from './given-stamps'
-import { answerCall } from './peer-session'
 
 /**
  * The longest time limit of a request, as in the client's options. A later deadline is reduced to
@@ -405,7 +405,7 @@ export class ClientSession implements LinkOwner, Requester {
         link.heldBytes -= bytes
       })
       const isPage = bytes > 0 && !this.knowsDataTypes
-      await answerCall(link, id, isPage ? result.then(withKnownKinds) : result)
+      await answerCall(link, id, method, isPage ? result.then(withKnownKinds) : result)
     } catch (error) {
       this.refuse(id, 'CASSIO_INVALID', (error as Error).message)
     }

@@ -1,17 +1,10 @@
-import {
-  Call,
-  CassioError,
-  decodeCall,
-  encodeFault,
-  encodeResult,
-  type Hello,
-  MessageType,
-} from '@cassiopeia/protocol'
+import { Call, CassioError, decodeCall, type Hello, MessageType } from '@cassiopeia/protocol'
 import type { GossipSender, GossipService } from '../gossip/gossip-service'
 import type { ReplicaService } from '../replica/replica-service'
 import type { Membership } from '../topology/membership'
 import type { Link, LinkOwner } from '../transport/link'
 import type { LoopTime } from '../transport/loop-time'
+import { answerCall } from './answer-call'
 
 /** The parts of a node that answer its peers. */
 export interface PeerSessionParts {
@@ -86,23 +79,6 @@ export class PeerSession implements LinkOwner, GossipSender {
     const deadlineMs = body.readDoubleBE(Call.deadline)
     if (!(this.parts.time.nowMs <= deadlineMs)) return
     const answer = this.parts.calls.ofPeer(this.nodeId, method, params, deadlineMs)
-    void answerCall(this.link, id, answer)
-  }
-}
-
-/** Sends the result of a control call. Never rejects. */
-export async function answerCall(link: Link, id: number, outcome: Promise<unknown>): Promise<void> {
-  try {
-    const result = encodeResult(id, await outcome)
-    if (!link.hasBudgetFor(result.length)) {
-      throw new CassioError('CASSIO_OVERLOADED', 'too many answers are waiting to be read')
-    }
-    link.send(MessageType.RESULT, result)
-  } catch (error) {
-    const failure =
-      error instanceof CassioError
-        ? error
-        : new CassioError('CASSIO_INTERNAL', `the call failed: ${(error as Error).message}`)
-    link.send(MessageType.FAULT, encodeFault(id, failure))
+    void answerCall(this.link, id, method, answer)
   }
 }

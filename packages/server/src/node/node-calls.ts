@@ -183,8 +183,8 @@ export class NodeCalls {
   private transaction(params: unknown, deadlineMs: number, isFirst: boolean): Promise<unknown> {
     const { transactions, redis } = this.parts
     const terms = this.termsOf(deadlineMs, isFirst)
-    const elsewhere = (untilMs: number) =>
-      redis.others.askMeetingNode('transaction', params, untilMs) as
+    const elsewhere = (untilMs: number, bytes: number) =>
+      redis.others.askMeetingNode('transaction', params, untilMs, bytes) as
         | Promise<TransactionAnswer>
         | undefined
     return answerTransaction(transactions, params, terms, isFirst ? elsewhere : undefined)

@@ -237,8 +237,9 @@ export class Node implements AcceptorOwner, MembershipOwner {
       serial,
       () => membership.view,
       () => time.refresh(),
+      parts.ports,
     )
-    this.redis = new RespGateway(this.context, others, findCommand)
+    this.redis = new RespGateway(this.context, others, findCommand, parts.ports)
     this.gate = new StartGate(
       timers,
       () => time.refresh(),

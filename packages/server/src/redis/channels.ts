@@ -123,6 +123,12 @@ export class Channels {
     }
   }
 
+  /** @returns each channel with its number of subscribers; undefined if there are more than `max`. */
+  counts(max: number): readonly (readonly [Buffer, number])[] | undefined {
+    if (this.byName.size > max) return undefined
+    return [...this.byName].map(([name, { size }]) => [Buffer.from(name, 'latin1'), size])
+  }
+
   countOf(channel: Buffer): number {
     return this.byName.get(channel.toString('latin1'))?.size ?? 0
   }

@@ -12,7 +12,10 @@ import type { Subcommands } from './subcommands'
 export const NO_KEY = Number.NaN
 
 /** The client for which a command runs. It may be connected to another node. */
-export type Caller = Pick<RespSession, 'gateway' | 'version' | 'isReadOnly' | 'login'>
+export interface Caller extends Pick<RespSession, 'gateway' | 'version' | 'isReadOnly' | 'login'> {
+  /** Counts the subscribers of a channel at the client's node, if that is another one. */
+  readonly subscribersOf?: (channel: Buffer) => number
+}
 
 /** Describes a command for `COMMAND` and its relatives, and implements it. */
 export interface CommandSpec {
@@ -71,9 +74,9 @@ export interface CommandSpec {
   readonly atOnce?: (session: Caller, args: readonly Buffer[]) => ActAtOnce
   /**
    * Returns the words with which the command is forwarded to another node, if they differ from the
-   * client's.
+   * client's. Undefined if it cannot be forwarded.
    */
-  readonly passedAs?: (caller: Caller, args: readonly Buffer[]) => readonly Buffer[]
+  readonly passedAs?: (caller: Caller, args: readonly Buffer[]) => readonly Buffer[] | undefined
   /** For commands on one key: returns the command's effect as a function of the key's value. */
   readonly plan?: KeyPlan
   /**

@@ -1,3 +1,5 @@
+import { invariant } from '@cassiopeia/protocol'
+
 /** At most this many reads are gathered: a memtable prefetches no more keys at a time. */
 export const GATHERED_MAX = 64
 
@@ -15,6 +17,10 @@ export class GatheredReads {
   readonly partitions = new Uint32Array(GATHERED_MAX)
   readonly hashes = new Float64Array(GATHERED_MAX)
 
+  constructor(private readonly countMax: number) {
+    invariant(countMax >= 1 && countMax <= GATHERED_MAX, 'the gathered reads fit in their lists')
+  }
+
   /** @returns whether the list is now full. */
   add(from: number, to: number, partition: number, hash: number): boolean {
     const { count } = this
@@ -23,6 +29,6 @@ export class GatheredReads {
     this.partitions[count] = partition
     this.hashes[count] = hash
     this.count = count + 1
-    return this.count === GATHERED_MAX
+    return this.count === this.countMax
   }
 }

@@ -5,7 +5,7 @@ import { replyErrorOf, unrepeatable } from './protocol/reply-errors'
 import type { RespSession } from './resp-session'
 
 /** At most this many keys of one command are read or written at the same time. */
-const AT_ONCE_MAX = 128
+export const AT_ONCE_MAX = 128
 /** In an answer, each value needs at most this many bytes besides its own. */
 const REPLY_OVERHEAD_BYTES = 16
 
@@ -25,7 +25,7 @@ export async function forEach<Item, Result>(
   const results = new Array<Result>(items.length)
   const errors = await forEachLimited(
     items.values(),
-    Math.min(AT_ONCE_MAX, items.length),
+    Math.min(session.gateway.keysAtOnceMax, items.length),
     async (item, index) => {
       results[index] = await run(item)
     },

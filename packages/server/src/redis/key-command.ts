@@ -7,7 +7,7 @@ import { readCursor, readScan } from './data-arguments'
 import type { Change } from './data-types/change'
 import { wrongType } from './data-types/items'
 import type { ScanPage, ScanRequest } from './data-types/scan-items'
-import { elsewhereFor } from './pass-on'
+import { changeKey, elsewhereFor } from './pass-on'
 import { Encoded, encodeReply, type Reply } from './protocol/reply'
 import type { RespSession } from './resp-session'
 import { valueText } from './value-text'
@@ -100,8 +100,8 @@ export function actOnKey(
     }
     return keyspace.lookAt(key, level, answer, encodedBytes)
   }
-  const passed = keyspace.passing(key, elsewhereFor(session, command, words))
-  return (passed ?? keyspace.update(key, act, { level, ...options })).then((reply) => {
+  const here = () => keyspace.update(key, act, { level, ...options })
+  return changeKey(session, key, elsewhereFor(session, command, words), here).then((reply) => {
     waiters.wake(key)
     return reply
   })

@@ -1,22 +1,35 @@
-import { CassioError, type ControlMethod } from '@cassiopeia/protocol'
+import { type Ports, sleep } from '@cassiopeia/env'
+import { CassioError, type ControlMethod, errorToWire } from '@cassiopeia/protocol'
+import { usesShortcut } from '../common/shortcuts'
 import type { SerialService } from '../paxos/serial-service'
 import type { ClusterView } from '../topology/cluster-view'
+import { NotElsewhere } from '../transactions/passing-on'
 import type { PeerCalls } from '../transport/peer-calls'
 import type { PeerLink } from '../transport/peer-link'
 
 /** PUBLISH waits this long for the other nodes. Subscribers of slower nodes are not counted. */
 const TOLD_MS = 1_000
-/** Errors that say that the connection or the node failed, not the request. */
-const LOST: ReadonlySet<string> = new Set(['CASSIO_CONNECTION', 'CASSIO_CLOSED', 'CASSIO_TIMEOUT'])
+/** Errors of the call or of the other node itself. They say nothing about the change. */
+const IN_DOUBT: ReadonlySet<string> = new Set([
+  ...['CASSIO_CONNECTION', 'CASSIO_CLOSED', 'CASSIO_TIMEOUT'],
+  ...['CASSIO_PROTOCOL', 'CASSIO_INTERNAL'],
+])
+/** Nodes of earlier versions report this as not applied, although the change is done by then. */
+const ANSWER_REFUSED = 'too many answers are waiting to be read'
 
 /** Calls to other nodes on behalf of Redis clients. */
 export class OtherNodes {
+  private readonly passesOn: boolean
+
   constructor(
     private readonly calls: PeerCalls,
     private readonly serial: SerialService,
     private readonly view: () => ClusterView | undefined,
     private readonly nowMs: () => number,
-  ) {}
+    private readonly ports: Pick<Ports, 'timers' | 'tuning'>,
+  ) {
+    this.passesOn = usesShortcut(ports, 'transactions.pass-on')
+  }
 
   /**
    * Calls a method on all other nodes.
@@ -31,21 +44,34 @@ export class OtherNodes {
 
   /**
    * Forwards a change to the node that executes changes of contended keys.
-   * @returns undefined if that is this node, or if its version does not know the call.
+   * @param bytes Roughly the size of `params`.
+   * @returns undefined if that is this node, or if the other one cannot be asked. The promise
+   *   rejects with `NotElsewhere` if nothing was changed, and otherwise with an unknown outcome.
    */
   askMeetingNode(
     method: 'resp' | 'transaction',
     params: unknown,
     deadlineMs: number,
+    bytes: number,
   ): Promise<unknown> | undefined {
-    const node = this.serial.meetingNode
+    const node = this.passesOn ? this.serial.meetingNode : undefined
     // Nodes of an earlier version lack some commands, functions for scripts, and clients'
     // transactions.
     if (node?.knowsGroups !== true) return undefined
-    const leftMs = Math.max(1, deadlineMs - this.nowMs())
-    return this.calls.call(node, method, params, leftMs).catch((error: CassioError) => {
-      if (!LOST.has(error.code)) throw error
-      throw new CassioError(error.code, error.message, { applied: 'unknown' })
+    if (!node.open || !node.link!.hasBudgetFor(bytes)) return undefined
+    const leftMs = deadlineMs - this.nowMs()
+    if (leftMs < 1) return undefined
+    return this.calls.call(node, method, params, leftMs).catch(async (error: CassioError) => {
+      const { code, message, applied } = error
+      if (applied === 'none' && !IN_DOUBT.has(code) && message !== ANSWER_REFUSED) {
+        throw new NotElsewhere()
+      }
+      // The other node may still begin the change until the deadline. The client's next command
+      // would overtake it.
+      if (code === 'CASSIO_CONNECTION') {
+        await sleep(this.ports.timers, Math.max(0, deadlineMs - this.nowMs()))
+      }
+      throw new CassioError(code, message, { ...errorToWire(error), applied: 'unknown' })
     })
   }
 }

@@ -18,7 +18,7 @@ const KEYS_MAX = 100_000
  * to `missing`.
  */
 class ReadKeys implements KeysAtOnce {
-  readonly afterwards: (() => void)[] = []
+  readonly messages = []
   readonly changedKeys = []
   readonly missing = new Map<string, Buffer>()
   private readonly found = new Map<string, FoundValue | undefined>()

@@ -1,7 +1,16 @@
-import type { Connection, Random, RepeatedLines, Timer, Timers } from '@cassiopeia/env'
+import {
+  type Connection,
+  type Ports,
+  type Random,
+  type RepeatedLines,
+  type Timer,
+  type Timers,
+  tuningOf,
+} from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import { MemoryPages } from '../common/memory-pages'
+import { usesShortcut } from '../common/shortcuts'
 import type { Keyspace } from '../keyspace/keyspace'
 import type { NodeContext } from '../keyspace/node-context'
 import type { Flusher } from '../transport/flusher'
@@ -11,11 +20,13 @@ import type { OutputBudget } from '../transport/output-budget'
 import { Channels } from './channels'
 import type { Command } from './command'
 import { ErrorCounts } from './error-counts'
-import { GatheredReads } from './gathered-reads'
+import { GATHERED_MAX, GatheredReads } from './gathered-reads'
+import { AT_ONCE_MAX } from './key-batch'
 import type { ActWorld } from './key-command'
 import { KeyWaiters } from './key-waiters'
 import { KeyspaceEvents } from './keyspace-events'
 import type { OtherNodes } from './other-nodes'
+import { PASSED_BYTES_MAX } from './pass-on'
 import type { ReplyError } from './protocol/reply'
 import { ReplyPages } from './protocol/reply-buffer'
 import type { RequestLimits, RequestReader } from './protocol/request-reader'
@@ -60,6 +71,8 @@ const ARGUMENTS_MAX = 128 * 1024
  * unread answers. It comes on top of that memory.
  */
 const LENT_SHARE = 1 / 4
+/** Smaller values are copied, because that costs less than sending another piece of memory. */
+const LENT_BYTES_MIN = 256 * 1024
 /** A request may exceed the largest value by this much, for keys and options. */
 const REQUEST_OVERHEAD_BYTES = 1024 * 1024
 
@@ -73,7 +86,7 @@ const REQUEST_OVERHEAD_BYTES = 1024 * 1024
 export class RespGateway {
   readonly requestPages = new MemoryPages()
   readonly replyPages = new ReplyPages()
-  readonly gathered = new GatheredReads()
+  readonly gathered: GatheredReads
   readonly keyspace: Keyspace
   readonly sessions = new Set<RespSession>()
   readonly errors = new ErrorCounts()
@@ -93,6 +106,16 @@ export class RespGateway {
   )
   readonly scriptRunner: ScriptRunner
   readonly repeatedLines: RepeatedLines
+  /** Whether GET and SET without options take the path of `KeyRequests`. */
+  readonly usesPlainRequests: boolean
+  /** Values of this size are sent from the store's memory. Infinity if none are. */
+  readonly lentBytesMin: number
+  /** How many keys of one command are read or written at the same time. */
+  readonly keysAtOnceMax: number
+  /** The limit for one answer to commands that another node has passed on. */
+  readonly passedAnswerBytesMax: number
+  /** The size of all such answers that wait for their commit. */
+  passedAnswerBytes = 0
   /** The clients that have not authenticated yet, each with a timer that disconnects it. */
   private readonly strangers = new Map<RespSession, Timer>()
   private lastId = 0
@@ -102,7 +125,17 @@ export class RespGateway {
     readonly node: NodeContext,
     readonly others: OtherNodes,
     readonly findCommand: FindCommand,
+    ports: Pick<Ports, 'tuning'>,
   ) {
+    const tuning = tuningOf(ports)
+    const gatheredMax = tuning.threshold('redis.gathered-keys', GATHERED_MAX, 2)
+    this.gathered = new GatheredReads(usesShortcut(ports, 'redis.gathered-reads') ? gatheredMax : 1)
+    this.usesPlainRequests = usesShortcut(ports, 'redis.plain-requests')
+    this.lentBytesMin = usesShortcut(ports, 'redis.lent-values')
+      ? tuning.threshold('redis.lent-bytes', LENT_BYTES_MIN, 1)
+      : Number.POSITIVE_INFINITY
+    this.keysAtOnceMax = tuning.threshold('redis.keys-at-once', AT_ONCE_MAX, 1)
+    this.passedAnswerBytesMax = tuning.threshold('redis.passed-answer-bytes', PASSED_BYTES_MAX, 64)
     const { timers, time, flusher, random, outputBudget, repeatedLines } = node.transport
     this.timers = timers
     this.time = time
@@ -122,6 +155,7 @@ export class RespGateway {
     this.scriptRunner = new ScriptRunner(() => time.refresh())
     this.keyspace = node.keyspace
     this.keyspace.onChanged = (key) => this.waiters.wake(key)
+    this.keyspace.onPublished = (channel, message) => void this.publish(channel, message)
     const { maxValueBytes, connectionBytesMax } = node.settings
     this.limits = {
       argumentsMax: ARGUMENTS_MAX,
@@ -151,6 +185,13 @@ export class RespGateway {
 
   private readonly onSqueezed = (entries: number): void => {
     this.node.counters.entriesSqueezed += entries
+  }
+
+  /** Sends a message to a channel's subscribers on all nodes. @returns their number. */
+  async publish(channel: Buffer, message: Buffer): Promise<number> {
+    const elsewhere = this.others.askAll('publish', { channel, message })
+    const here = this.channels.publish(channel, message)
+    return (await elsewhere).reduce<number>((sum, count) => sum + Number(count), here)
   }
 
   limitsFor(isAuthorized: boolean): RequestLimits {

@@ -40,8 +40,6 @@ const OK_BYTES = encodeReply(OK, 2)
  * More wait in the socket.
  */
 const HELD_BYTES_MAX = 16 * 1024
-/** Smaller values are copied, because that costs less than sending another piece of memory. */
-const LENT_BYTES_MIN = 256 * 1024
 /**
  * Answers are sent before the turn ends if they exceed this size. The same memory, which is still
  * in the processor's cache, is then used again.
@@ -302,8 +300,8 @@ export class RespSession
   }
 
   private writeValue(cell: Buffer, from: number, to: number): void {
-    const { lentMemory, store } = this.gateway
-    const isLent = to - from >= LENT_BYTES_MIN && lentMemory.hold(this, cell, store)
+    const { lentMemory, lentBytesMin, store } = this.gateway
+    const isLent = to - from >= lentBytesMin && lentMemory.hold(this, cell, store)
     if (isLent) this.out.writeBulkInPlace(cell, from, to)
     else this.out.writeBulk(cell, from, to)
   }
@@ -375,7 +373,7 @@ export class RespSession
     const { reader } = this
     const { source, starts, ends, count } = reader
     const at = starts[0]!
-    if (ends[0]! - at === 3 && this.isAuthorized && !this.isSpecial) {
+    if (ends[0]! - at === 3 && this.isAuthorized && this.takesPlainRequests) {
       const name = (source[at]! << 16) | (source[at + 1]! << 8) | source[at + 2]! | 0x202020
       let begun: Begun = Begun.no
       if (name === GET && count === 2 && (this.login.isUnchecked || this.isPlain(GET))) {
@@ -458,11 +456,10 @@ export class RespSession
     this.requestFlush()
   }
 
-  /**
-   * Whether GET and SET need the general path: between MULTI and EXEC, and for subscribed clients.
-   */
-  private get isSpecial(): boolean {
-    return this.transaction !== undefined || this.subscriptions > 0
+  /** Between MULTI and EXEC, and for subscribed clients, GET and SET need the general path. */
+  private get takesPlainRequests(): boolean {
+    const isSpecial = this.transaction !== undefined || this.subscriptions > 0
+    return !isSpecial && this.gateway.usesPlainRequests
   }
 
   /** Whether a command is queued until EXEC. */

@@ -89,7 +89,7 @@ export class Transaction {
     const known = [...names, ...sound.flatMap(({ command, args }) => keysOf(command.spec, args))]
     const elsewhere = (deadlineMs: number) =>
       passAllOn(session, sound, watched, deadlineMs)?.then((replies) => {
-        const left = replies && [...replies]
+        const left = replies?.map((each) => (each instanceof ReplyError ? partError(each) : each))
         return left && acts.map((act) => (typeof act === 'function' ? left.shift() : act))
       })
     const act = (keys: TransactionKeys): Reply[] | undefined => {
@@ -142,7 +142,7 @@ function passAllOn(
   const versions = [...watched].map(
     ([name, before]) => [Buffer.from(name, 'latin1'), before] as const,
   )
-  return passOn(session, commands, versions, deadlineMs)?.then((replies) => replies ?? undefined)
+  return passOn(session, commands, versions, deadlineMs)
 }
 
 function isAboutKeys({ spec }: Command): boolean {

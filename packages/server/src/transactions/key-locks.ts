@@ -1,15 +1,15 @@
 import { sleep, type Timers } from '@cassiopeia/env'
-import type { KeyLock, StampText, StoredValue } from '@cassiopeia/protocol'
+import { invariant, type KeyLock, type StampText, type StoredValue } from '@cassiopeia/protocol'
 import type { Effect, Standing } from '../paxos/advance'
 import type { SerialService } from '../paxos/serial-service'
-import { barring, type KeyWrite } from './transaction-record'
+import { barring, type KeyWrite, readRecord, renewalsOf } from './transaction-record'
 import { nameOf, type SeenKey } from './transaction-view'
 
 /**
  * If a transaction keeps others waiting for longer, its node is probably gone or stuck. The waiting
- * node ends it then.
+ * node ends it then, unless it has renewed its locks meanwhile.
  */
-const PATIENCE_MS = 1_000
+export const PATIENCE_MS = 1_000
 /** At most this many keys are remembered, with the time since when operations wait for them. */
 const NOTICED_MAX = 16_384
 const ATTEMPT_MS = 5_000
@@ -18,16 +18,20 @@ const TERMS = { mayRepeat: true, seesLocks: true } as const
 const LOCK_TERMS = { ...TERMS, comesBack: true } as const
 
 export interface KeyLocksParts {
-  readonly serial: Pick<SerialService, 'run' | 'lookUp'>
+  readonly serial: Pick<SerialService, 'run' | 'read' | 'lookUp'>
   readonly timers: Timers
   readonly time: { readonly nowMs: number; refresh(): number }
+  /** See `PATIENCE_MS`. */
+  readonly patienceMs: number
   /** Whether this node coordinates a transaction. */
   readonly isOwn: (transaction: StampText) => boolean
 }
 
 interface Noticed {
   readonly transaction: StampText
-  readonly sinceMs: number
+  sinceMs: number
+  /** How often the transaction had renewed its locks by `sinceMs`. */
+  renewals: number
   isEnding: boolean
 }
 
@@ -47,9 +51,25 @@ export class KeyLocks {
    * @throws CassioError.
    */
   async hold(key: Buffer, lock: KeyLock, deadlineMs: number): Promise<Standing> {
-    const act = (standing: Standing): Effect => ({ lock, result: standing })
+    const act = (standing: Standing): Effect => {
+      const holder = standing.lock?.transaction ?? lock.transaction
+      invariant(holder === lock.transaction, 'a lock never replaces that of another transaction')
+      return { lock, result: standing }
+    }
     const terms = { mayRepeat: true, transaction: lock.transaction, comesBack: true }
     return (await this.parts.serial.run(key, act, deadlineMs, terms)) as Standing
+  }
+
+  /**
+   * Like `hold`, but does not wait.
+   * @returns undefined if another transaction has locked the key.
+   */
+  async tryHold(key: Buffer, lock: KeyLock, deadlineMs: number): Promise<Standing | undefined> {
+    const act = (standing: Standing): Effect => {
+      const isFree = (standing.lock?.transaction ?? lock.transaction) === lock.transaction
+      return isFree ? { lock, result: standing } : { result: undefined }
+    }
+    return (await this.parts.serial.run(key, act, deadlineMs, LOCK_TERMS)) as Standing | undefined
   }
 
   /**
@@ -131,15 +151,16 @@ export class KeyLocks {
         if (this.noticed.size < NOTICED_MAX) break
         this.noticed.delete(oldest)
       }
-      this.noticed.set(name, { transaction, sinceMs: nowMs, isEnding: false })
+      this.noticed.set(name, { transaction, sinceMs: nowMs, renewals: 0, isEnding: false })
+      invariant(this.noticed.size <= NOTICED_MAX, 'the noticed locks stay within their bound')
       return
     }
-    if (known.isEnding || nowMs - known.sinceMs < PATIENCE_MS) return
+    if (known.isEnding || nowMs - known.sinceMs < this.parts.patienceMs) return
     known.isEnding = true
     const end = () => {
       known.isEnding = false
     }
-    this.end(key, transaction, recordKey).then(end, end)
+    this.end(key, known, recordKey).then(end, end)
   }
 
   close(): void {
@@ -162,8 +183,16 @@ export class KeyLocks {
   }
 
   /** @throws CassioError. This is tried again as long as operations wait. */
-  private async end(key: Buffer, transaction: StampText, recordKey: Buffer): Promise<void> {
-    const untilMs = this.parts.time.refresh() + ATTEMPT_MS
+  private async end(key: Buffer, noticed: Noticed, recordKey: Buffer): Promise<void> {
+    const { serial, time } = this.parts
+    const { transaction } = noticed
+    const untilMs = time.refresh() + ATTEMPT_MS
+    const renewals = renewalsOf(readRecord(await serial.read(recordKey, untilMs)), transaction)
+    if (renewals > noticed.renewals) {
+      noticed.renewals = renewals
+      noticed.sinceMs = time.refresh()
+      return
+    }
     const writes = await this.outcomeOf(transaction, recordKey, untilMs)
     await this.unlock(key, transaction, writes?.find((write) => write.key.equals(key))?.value)
     this.noticed.delete(nameOf(key))

@@ -1,14 +1,16 @@
 import type { Timer, Timers } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, invariant } from '@cassiopeia/protocol'
 import type { Standing } from '../paxos/advance'
 import type { SerialService } from '../paxos/serial-service'
 import {
   bytesOf,
   committing,
   emptying,
+  isBarred,
   type KeyWrite,
   readRecord,
   recordKeyOf,
+  renewing,
 } from './transaction-record'
 
 /** This many transactions with several keys can be committed through a node at a time. */
@@ -20,18 +22,21 @@ const SLOTS_MAX = 1_024
 const OPEN_EVERY_MS = 100
 const ATTEMPT_MS = 5_000
 /** Smaller records are not emptied after use. */
-const EMPTIED_BYTES_MIN = 4 * 1024
+export const EMPTIED_BYTES_MIN = 4 * 1024
 
 /** A record. It serves one transaction at a time. */
 export interface RecordSlot {
   readonly key: Buffer
+  isLent: boolean
 }
 
 export interface RecordSlotsParts {
-  readonly serial: Pick<SerialService, 'run' | 'isReachable'>
+  readonly serial: Pick<SerialService, 'run' | 'read' | 'isReachable'>
   readonly nodeId: string
   readonly timers: Timers
   readonly time: { refresh(): number }
+  /** See `EMPTIED_BYTES_MIN`. */
+  readonly emptiedBytesMin: number
   /** Gives all keys the values that a transaction wrote. */
   readonly apply: (transaction: string, writes: readonly KeyWrite[]) => Promise<void>
 }
@@ -54,7 +59,7 @@ export class RecordSlots {
   /** @throws CassioError if no record becomes free in time. */
   take(deadlineMs: number): Promise<RecordSlot> {
     const at = this.free.findIndex(({ key }) => this.parts.serial.isReachable(key))
-    if (at >= 0) return Promise.resolve(this.free.splice(at, 1)[0]!)
+    if (at >= 0) return Promise.resolve(lent(this.free.splice(at, 1)[0]!))
     return new Promise((resolve, reject) => {
       const waiter: Waiter = { timer: undefined, resolve }
       this.waiting.push(waiter)
@@ -64,6 +69,7 @@ export class RecordSlots {
           waiter.timer = this.parts.timers.after(OPEN_EVERY_MS, look)
           return
         }
+        invariant(this.waiting.includes(waiter), 'a transaction that has a record waits no longer')
         this.waiting.splice(this.waiting.indexOf(waiter), 1)
         const message = 'no transaction record of this node can be written'
         reject(new CassioError('CASSIO_TIMEOUT', message))
@@ -73,10 +79,17 @@ export class RecordSlots {
   }
 
   giveBack(slot: RecordSlot): void {
+    invariant(slot.isLent, 'a record is given back once')
+    slot.isLent = false
+    this.offer(slot)
+  }
+
+  private offer(slot: RecordSlot): void {
     const waiter = this.waiting.shift()
     waiter?.timer?.cancel()
-    if (waiter !== undefined) waiter.resolve(slot)
+    if (waiter !== undefined) waiter.resolve(lent(slot))
     else this.free.push(slot)
+    invariant(this.free.length + this.closed.length <= this.count, 'no record is listed twice')
   }
 
   /**
@@ -85,14 +98,29 @@ export class RecordSlots {
    * @throws CassioError if that is unknown.
    */
   async decide(
-    { key }: RecordSlot,
+    { key, isLent }: RecordSlot,
     transaction: string,
     writes: readonly KeyWrite[],
     deadlineMs: number,
   ): Promise<boolean> {
+    invariant(isLent, 'a transaction is committed in a record that it has taken')
     const act = committing(transaction, writes)
     const terms = { mayRepeat: true, comesBack: true }
     return (await this.parts.serial.run(key, act, deadlineMs, terms)) as boolean
+  }
+
+  /**
+   * Whether a transaction has kept all its locks until now. Another node removes one only after it
+   * has barred the transaction.
+   * @throws CassioError.
+   */
+  async hasKeptLocks({ key }: RecordSlot, transaction: string, deadlineMs: number) {
+    return !isBarred(readRecord(await this.parts.serial.read(key, deadlineMs)), transaction)
+  }
+
+  /** Asks other nodes to wait longer for a transaction's locks. @throws CassioError. */
+  async renew({ key }: RecordSlot, transaction: string, deadlineMs: number): Promise<void> {
+    await this.parts.serial.run(key, renewing(transaction), deadlineMs, { mayRepeat: true })
   }
 
   /**
@@ -100,7 +128,7 @@ export class RecordSlots {
    * them.
    */
   async empty({ key }: RecordSlot, transaction: string, writes: readonly KeyWrite[]) {
-    if (bytesOf(writes) < EMPTIED_BYTES_MIN) return
+    if (bytesOf(writes) < this.parts.emptiedBytesMin) return
     const untilMs = this.parts.time.refresh() + ATTEMPT_MS
     await this.parts.serial.run(key, emptying(transaction), untilMs, { mayRepeat: true })
   }
@@ -111,7 +139,7 @@ export class RecordSlots {
     const at = this.closed.findIndex(isReachable)
     let slot = at < 0 ? undefined : this.closed.splice(at, 1)[0]
     while (slot === undefined && this.count < SLOTS_MAX) {
-      const next = { key: recordKeyOf(this.parts.nodeId, this.count) }
+      const next = { key: recordKeyOf(this.parts.nodeId, this.count), isLent: false }
       this.count += 1
       if (isReachable(next)) slot = next
       else this.closed.push(next)
@@ -119,7 +147,7 @@ export class RecordSlots {
     if (slot === undefined) return
     const opened = slot
     this.finish(opened).then(
-      () => this.giveBack(opened),
+      () => this.offer(opened),
       () => this.closed.push(opened),
     )
   }
@@ -136,4 +164,10 @@ export class RecordSlots {
     await apply(transaction, writes)
     await this.empty(slot, transaction, writes)
   }
+}
+
+function lent(slot: RecordSlot): RecordSlot {
+  invariant(!slot.isLent, 'a record serves one transaction at a time')
+  slot.isLent = true
+  return slot
 }

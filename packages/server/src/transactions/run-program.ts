@@ -1,4 +1,4 @@
-import { CassioError, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
+import { CassioError, invariant, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
 import { READ_BYTES_MAX, type TransactionView } from './transaction-view'
 
 /** What a transaction does. It may be called several times, and only the last call counts. */
@@ -7,7 +7,10 @@ export type Program<Result> = (view: TransactionView) => Result
 export interface Outcome {
   readonly result?: unknown
   readonly error?: Error
-  /** It has failed only because it, or the transactions before it, read or write too much. */
+  /**
+   * It, or a command in it, may have failed only because the transactions before it read or write
+   * too much.
+   */
   readonly isLarge?: boolean
 }
 
@@ -15,20 +18,22 @@ export interface Outcome {
  * Runs a program. It changes nothing if it fails, or if it needs keys that must be read first. It
  * has found these empty, so its result does not count.
  */
-export function runIn(view: TransactionView, program: Program<unknown>): Outcome {
+export function runIn(view: TransactionView, program: Program<unknown>, isFirst: boolean): Outcome {
   const missing = view.missing.size
+  const { writtenBytes } = view
   let isLarge = false
   view.begin()
   try {
     const result = view.attempt(() => {
       const made = program(view)
       if (view.missing.size > missing) throw new Error('keys must be read first')
-      isLarge = view.writtenBytes > VALUE_BYTES_MAX
+      isLarge = view.writtenBytes > VALUE_BYTES_MAX || (!isFirst && view.bytes > READ_BYTES_MAX)
       if (isLarge) throw tooLarge()
       return made
     })
     return { result }
   } catch (error) {
+    invariant(view.writtenBytes === writtenBytes, 'a program that fails changes nothing')
     return { error: error as Error, isLarge: isLarge || view.bytes > READ_BYTES_MAX }
   }
 }

@@ -1,4 +1,11 @@
-import { CELL_STAMP_AT, keyHash, NEVER, STAMP_BYTES, type StoredValue } from '@cassiopeia/protocol'
+import {
+  CELL_STAMP_AT,
+  invariant,
+  keyHash,
+  NEVER,
+  STAMP_BYTES,
+  type StoredValue,
+} from '@cassiopeia/protocol'
 import { advance, standingOf, type Task } from '../paxos/advance'
 import { forgottenBy } from '../paxos/round'
 import type { SoleTerms } from '../paxos/serial-service'
@@ -49,7 +56,8 @@ export class SoleCommit {
     if (refusal !== undefined) throw refusal
     const cells: PlacedCell[] = []
     for (const { key, next } of written) {
-      const found = this.found.get(nameOf(key))!
+      const found = this.found.get(nameOf(key))
+      invariant(found !== undefined, 'a key is read in the turn in which it is written')
       const cell = this.cellOf(key, found, next!)
       if (cell === undefined) return undefined
       cells.push({ cell, partition: found.partition, hash: found.hash })

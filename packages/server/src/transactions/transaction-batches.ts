@@ -1,3 +1,5 @@
+import { invariant } from '@cassiopeia/protocol'
+
 /** What is known of a transaction before it runs. */
 export interface Batched {
   /** The keys that it needs, as far as they are known, by their names. */
@@ -17,7 +19,8 @@ export interface Batch<Job extends Batched> {
   readonly names: Set<BatchName>
 }
 
-const JOBS_MAX = 64
+/** At most this many transactions are committed together. */
+export const JOBS_MAX = 64
 
 /**
  * Decides which transactions of this node run together, and which at the same time. Transactions
@@ -26,6 +29,8 @@ const JOBS_MAX = 64
 export class TransactionBatches<Job extends Batched> {
   private waiting: Job[] = []
   private readonly busy = new Set<BatchName>()
+
+  constructor(private readonly jobsMax: number) {}
 
   add(job: Job): void {
     this.waiting.push(job)
@@ -56,9 +61,9 @@ export class TransactionBatches<Job extends Batched> {
         if (other === undefined || sharing.includes(other)) continue
         sharing.push(other)
         count += other.jobs.length
-        if (count > JOBS_MAX) break
+        if (count > this.jobsMax) break
       }
-      if (mustWait || count > JOBS_MAX) {
+      if (mustWait || count > this.jobsMax) {
         left.push(job)
         for (const name of names) reserved.add(name)
         continue
@@ -71,10 +76,13 @@ export class TransactionBatches<Job extends Batched> {
         for (const name of other.names) add(batch, name)
       }
       batch.jobs.push(job)
+      invariant(batch.jobs.length <= this.jobsMax, 'a batch stays within its bound')
       for (const name of names) add(batch, name)
     }
     this.waiting = left
+    const busyBefore = this.busy.size
     for (const name of byName.keys()) this.busy.add(name)
+    invariant(this.busy.size === busyBefore + byName.size, 'no two batches share a key or line')
     return [...batches]
 
     function add(batch: Batch<Job>, name: BatchName): void {
@@ -93,16 +101,17 @@ export class TransactionBatches<Job extends Batched> {
   }
 
   end({ names }: Batch<Job>): void {
-    for (const name of names) this.busy.delete(name)
+    for (const name of names) invariant(this.busy.delete(name), 'a batch keeps its keys to its end')
   }
 
-  /** Keeps transactions of this line waiting until `free`, even after the batch has ended. */
-  hold({ names }: Batch<Job>, line: object): void {
-    names.delete(line)
-  }
-
-  free(line: object): void {
-    this.busy.delete(line)
+  /**
+   * Keeps the transactions of a line waiting, even after the batch has ended.
+   * @returns a function that lets them begin.
+   */
+  hold({ names }: Batch<Job>, line: object | undefined): () => void {
+    if (line === undefined) return () => {}
+    invariant(names.delete(line), 'a line is held by the batch that has it')
+    return () => invariant(this.busy.delete(line), 'a held line stays busy until it is freed')
   }
 
   /** Removes all transactions that have not begun. */

@@ -1,9 +1,21 @@
-import { sleep, type Timer } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { sleep, tuningOf, within } from '@cassiopeia/env'
+import { CassioError, invariant } from '@cassiopeia/protocol'
+import { usesShortcut } from '../common/shortcuts'
 import type { SerialService } from '../paxos/serial-service'
+import { passOn } from './passing-on'
 import { type Outcome, type Program, runIn } from './run-program'
 import { SoleCommit } from './sole-commit'
-import { type Batch, TransactionBatches } from './transaction-batches'
+import { type Batch, JOBS_MAX, TransactionBatches } from './transaction-batches'
+import {
+  byName,
+  closed,
+  endOf,
+  type Job,
+  keysOf,
+  late,
+  settle,
+  type TransactionTerms,
+} from './transaction-job'
 import {
   KEYS_MAX,
   nameOf,
@@ -15,46 +27,10 @@ import {
 } from './transaction-view'
 import { all, type CommitPorts, KeyFailure, TwoPhaseCommit } from './two-phase-commit'
 
+export type { TransactionTerms }
+
 export interface TransactionPorts extends CommitPorts {
   readonly clock: { wallMs(): number }
-}
-
-export interface TransactionTerms<Result> {
-  /**
-   * Passes the transaction to the node that carries out contended changes for all nodes. Returns
-   * undefined if it is this one.
-   */
-  readonly elsewhere?: ((deadlineMs: number) => Promise<Result> | undefined) | undefined
-  /**
-   * Transactions of one line take effect in the order in which they were begun. The time limit of
-   * each starts when the one before has ended.
-   */
-  readonly line?: object | undefined
-  /**
-   * Only for transactions of a line. If the program has failed because it lacks something, returns
-   * a function that supplies it. The program is then run again.
-   */
-  readonly supplyFor?: ((error: Error) => (() => Promise<void>) | undefined) | undefined
-}
-
-/** The other node cannot carry out the transaction, and has not done so. */
-export class NotElsewhere extends Error {}
-
-interface Job {
-  readonly program: Program<unknown>
-  readonly keys: Map<string, Buffer>
-  deadlineMs: number
-  /** The time that it may take. */
-  readonly givenMs: number
-  isOver: boolean
-  /** Its commit has begun, so it may have taken place. */
-  mayBeDone: boolean
-  timer: Timer | undefined
-  elsewhere: ((deadlineMs: number) => Promise<unknown> | undefined) | undefined
-  readonly line: object | undefined
-  readonly supplyFor: TransactionTerms<unknown>['supplyFor']
-  resolve(result: unknown): void
-  reject(error: Error): void
 }
 
 /** The progress of a batch. */
@@ -85,7 +61,7 @@ const HASTY_ATTEMPTS = 3
  * Transactions of this node that share keys run one after the other, and are committed together.
  */
 export class TransactionCoordinator {
-  private readonly batches = new TransactionBatches<Job>()
+  private readonly batches: TransactionBatches<Job>
   private readonly commits: TwoPhaseCommit
   /** The number of transactions in progress. */
   size = 0
@@ -93,6 +69,9 @@ export class TransactionCoordinator {
   private readonly lineEndsMs = new WeakMap<object, number>()
   private isBeginning = false
   private closed = false
+  private readonly hastyAttempts: number
+  private readonly usesSoleCommit: boolean
+  private readonly readsAtHand: boolean
 
   constructor(
     private readonly serial: SerialService,
@@ -100,6 +79,12 @@ export class TransactionCoordinator {
     nodeId: string,
     private readonly ports: TransactionPorts,
   ) {
+    const tuning = tuningOf(ports)
+    const jobsMax = tuning.threshold('transactions.batch-size', JOBS_MAX, 2)
+    this.batches = new TransactionBatches(usesShortcut(ports, 'transactions.batches') ? jobsMax : 1)
+    this.hastyAttempts = tuning.threshold('transactions.hasty-attempts', HASTY_ATTEMPTS, 0)
+    this.usesSoleCommit = usesShortcut(ports, 'transactions.sole-commit')
+    this.readsAtHand = usesShortcut(ports, 'transactions.read-at-hand')
     this.commits = new TwoPhaseCommit(serial, nodeId, ports)
     serial.onLocked = (key, lock) => this.commits.onLocked(key, lock)
   }
@@ -124,6 +109,7 @@ export class TransactionCoordinator {
           if (job.isOver) return
           job.isOver = true
           this.size -= 1
+          invariant(this.size >= 0, 'a transaction ends once')
           job.timer?.cancel()
           if (line !== undefined) this.lineEndsMs.set(line, time.nowMs)
           settle(given)
@@ -231,52 +217,9 @@ export class TransactionCoordinator {
     return false
   }
 
-  /**
-   * Other nodes are changing the same keys, so one node should carry out the transactions of all.
-   * Passes it as many as possible. That node does not know of lines, so it gets one transaction of
-   * a line at a time.
-   */
+  /** Other nodes are changing the same keys, so one node should carry out all transactions. */
   private passOn(batch: Batch<Job>): void {
-    const passedLines = new Set<object>()
-    const left: Job[] = []
-    const later: Job[] = []
-    for (const job of batch.jobs) {
-      const { line } = job
-      if (line !== undefined && passedLines.has(line)) {
-        later.push(job)
-        continue
-      }
-      const passed = job.isOver ? undefined : job.elsewhere?.(job.deadlineMs)
-      if (passed === undefined) {
-        left.push(job)
-        continue
-      }
-      job.mayBeDone = true
-      const answered = passed.then(job.resolve, (error) => {
-        if (error instanceof NotElsewhere) this.keep(job)
-        else job.reject(error)
-      })
-      if (line !== undefined) passedLines.add(line)
-      this.holdUntil(answered, batch, line)
-    }
-    batch.jobs = left
-    this.batches.putBack(later)
-  }
-
-  /** Keeps further transactions of the line waiting until `done` resolves. */
-  private holdUntil(done: Promise<void>, batch: Batch<Job>, line: object | undefined): void {
-    if (line !== undefined) this.batches.hold(batch, line)
-    void done.then(() => {
-      if (line !== undefined) this.batches.free(line)
-      this.begin()
-    })
-  }
-
-  /** Carries out the transaction here after all, before those behind it. */
-  private keep(job: Job): void {
-    job.elsewhere = undefined
-    job.mayBeDone = false
-    this.batches.putBack([job])
+    passOn(batch, this.batches, () => this.begin())
   }
 
   /** Rejects the transactions that the error concerns. */
@@ -292,15 +235,16 @@ export class TransactionCoordinator {
 
   /** @returns whether the whole batch is done. False: another change came between. */
   private async attempt(batch: Batch<Job>, attempts: number): Promise<boolean> {
-    const isFirst = attempts === 0
+    const isAtHand = attempts === 0 && this.readsAtHand
     // While the keys are locked, no other node can change them.
-    const locksFirst = attempts >= HASTY_ATTEMPTS
-    const alone = locksFirst ? undefined : await this.attemptAlone(batch)
+    const locksFirst = attempts >= this.hastyAttempts
+    const mayBeAlone = this.usesSoleCommit && !locksFirst
+    const alone = mayBeAlone ? await this.attemptAlone(batch) : undefined
     if (alone !== undefined) return alone
     const wallMs = this.ports.clock.wallMs()
-    const view = new TransactionView(wallMs, isFirst ? this.readerFor(batch, wallMs) : undefined)
+    const view = new TransactionView(wallMs, isAtHand ? this.readerFor(batch, wallMs) : undefined)
     const held = locksFirst ? await this.commits.hold(keysOf(batch), view, endOf(batch)) : undefined
-    if (!isFirst) await this.load(keysOf(batch), view, endOf(batch))
+    if (!isAtHand && !locksFirst) await this.load(keysOf(batch), view, endOf(batch))
     const outcomes = await this.perform(batch, view).catch(async (error) => {
       if (held !== undefined) await this.commits.giveUp(held)
       throw error
@@ -315,10 +259,12 @@ export class TransactionCoordinator {
      * commit if a caller has already been told that its transaction failed.
      */
     const decide = (): boolean => {
+      this.rejectLate(batch)
       if (jobs.some(({ isOver }) => isOver)) return false
       for (const job of jobs) job.mayBeDone = true
       return true
     }
+    invariant(view.missing.size === 0, 'only runs that have found all their keys are committed')
     const committed = await this.commits.commit(view, decide, endOf(batch), held)
     if (committed === undefined) {
       for (const job of jobs) job.mayBeDone = false
@@ -326,16 +272,7 @@ export class TransactionCoordinator {
     }
     const applied = committed.applied.then(() => settle(jobs, outcomes))
     // If one key is out of reach, transactions that need the others should not wait for long.
-    let goOn = () => {}
-    const isLate = new Promise<void>((resolve) => {
-      goOn = resolve
-    })
-    const timer = this.ports.timers.after(APPLYING_MS_MAX, () => goOn())
-    try {
-      await Promise.race([applied, isLate])
-    } finally {
-      timer.cancel()
-    }
+    await within(this.ports.timers, APPLYING_MS_MAX, applied)
     return true
   }
 
@@ -405,7 +342,7 @@ export class TransactionCoordinator {
     while (outcomes.length < jobs.length) {
       const job = jobs[outcomes.length]!
       const before = view.missing.size
-      const outcome = runIn(view, job.program)
+      const outcome = runIn(view, job.program, outcomes.length === 0)
       if (view.missing.size > before) {
         // The program has found the missing keys empty, so its result is wrong.
         run.isSpoiled = true
@@ -416,11 +353,16 @@ export class TransactionCoordinator {
       }
       const supply = run.isSpoiled ? undefined : outcome.error && job.supplyFor?.(outcome.error)
       if (supply !== undefined) {
+        invariant(job.line !== undefined, 'only a transaction of a line is supplied')
         // The supplied data must include the changes of the transactions before it, so these are
         // committed first.
         if (outcomes.length === 0) {
           job.elsewhere = undefined
-          this.holdUntil(supply().catch(job.reject), batch, job.line)
+          const free = this.batches.hold(batch, job.line)
+          void supply()
+            .catch(job.reject)
+            .then(free)
+            .then(() => this.begin())
         }
         return true
       }
@@ -437,6 +379,7 @@ export class TransactionCoordinator {
    */
   private leaveRest(batch: Batch<Job>, { outcomes }: Run): void {
     const { jobs } = batch
+    invariant(outcomes.length <= jobs.length, 'each outcome belongs to a transaction')
     batch.jobs = jobs.slice(0, outcomes.length)
     this.batches.putBack(jobs.slice(outcomes.length))
   }
@@ -477,38 +420,3 @@ export class TransactionCoordinator {
 }
 
 const newRun = (): Run => ({ outcomes: [], missing: [], isSpoiled: false })
-
-function settle(jobs: readonly Job[], outcomes: readonly Outcome[]): void {
-  jobs.forEach((job, i) => {
-    const { error, result } = outcomes[i]!
-    if (error !== undefined) job.reject(error)
-    else job.resolve(result)
-  })
-}
-
-function byName(keys: readonly Buffer[]): Map<string, Buffer> {
-  const named = new Map<string, Buffer>()
-  for (const key of keys) named.set(nameOf(key), key)
-  return named
-}
-
-/** All keys that the transactions need, as far as they are known. */
-function keysOf({ jobs }: Batch<Job>): ReadonlyMap<string, Buffer> {
-  return new Map(jobs.flatMap(({ keys }) => [...keys]))
-}
-
-/** The latest deadline of all transactions. */
-function endOf({ jobs }: Batch<Job>): number {
-  return Math.max(0, ...jobs.map(({ deadlineMs }) => deadlineMs))
-}
-
-function late({ mayBeDone }: Job): CassioError {
-  const applied = mayBeDone ? 'unknown' : 'none'
-  const message = 'the transaction was not decided in time'
-  return new CassioError('CASSIO_TIMEOUT', message, { applied })
-}
-
-function closed({ mayBeDone }: Job): CassioError {
-  const applied = mayBeDone ? 'unknown' : 'none'
-  return new CassioError('CASSIO_CLOSED', 'the node is stopping', { applied })
-}

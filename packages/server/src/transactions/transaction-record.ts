@@ -1,6 +1,7 @@
 import {
   CELL_HEADER_BYTES,
   cellKeyLength,
+  invariant,
   type Moment,
   momentOf,
   NEVER,
@@ -21,8 +22,9 @@ import type { Effect, Standing } from '../paxos/advance'
  * A record serves one transaction after the other. It is used again once all keys have the values
  * of the transaction before.
  *
- * The value is MessagePack: [barred, transaction, [[key, value] …]]. In it, a value is null for a
- * delete, and otherwise [bytes, kind, expiry].
+ * The value is MessagePack: [barred, transaction, [[key, value] …], renewal]. In it, a value is null
+ * for a delete, and otherwise [bytes, kind, expiry]. The renewal is optional: [transaction, count].
+ * Nodes of earlier versions ignore it, and drop it when they write the record.
  */
 export interface TransactionRecord {
   /**
@@ -32,7 +34,11 @@ export interface TransactionRecord {
   /** The latest transaction that takes place. */
   readonly transaction: StampText
   readonly writes: readonly KeyWrite[]
+  /** The latest transaction that has renewed its locks, and how often. */
+  readonly renewal?: Renewal | undefined
 }
+
+type Renewal = readonly [transaction: StampText, count: number]
 
 export interface KeyWrite {
   readonly key: Buffer
@@ -60,10 +66,12 @@ export function isTransactionRecord(cell: Buffer, at: number): boolean {
 
 export function readRecord({ value }: Standing): TransactionRecord {
   if (value === undefined) return EMPTY
-  const [barred, transaction, writes] = unpack(value.bytes) as [Moment, StampText, PackedWrite[]]
+  const packed = unpack(value.bytes) as [Moment, StampText, PackedWrite[], Renewal?]
+  const [barred, transaction, writes, renewal] = packed
   return {
     barred,
     transaction,
+    renewal,
     writes: writes.map(([key, given]) => {
       if (given === null) return { key, value: null }
       const [bytes, kind, expiryMs] = given
@@ -72,16 +80,35 @@ export function readRecord({ value }: Standing): TransactionRecord {
   }
 }
 
+/** Whether another node may have removed locks of a transaction that is not committed. */
+export function isBarred({ barred }: TransactionRecord, transaction: StampText): boolean {
+  return momentOf(transaction) <= barred
+}
+
+export function renewalsOf({ renewal }: TransactionRecord, transaction: StampText): number {
+  return renewal?.[0] === transaction ? renewal[1] : 0
+}
+
+/** @returns an operation that asks other nodes to wait longer for a transaction. */
+export function renewing(transaction: StampText) {
+  return (standing: Standing): Effect => {
+    const record = readRecord(standing)
+    const renewal: Renewal = [transaction, renewalsOf(record, transaction) + 1]
+    return { next: recordValue({ ...record, renewal }), result: undefined }
+  }
+}
+
 /**
  * @returns an operation that commits a transaction, unless it is barred. Its result is whether the
  * transaction takes place.
  */
 export function committing(transaction: StampText, writes: readonly KeyWrite[]) {
+  invariant(writes.length > 0, 'only a transaction that writes is committed')
   return (standing: Standing): Effect => {
-    const { barred, transaction: latest } = readRecord(standing)
-    if (latest === transaction) return { result: true }
-    if (momentOf(transaction) <= barred) return { result: false }
-    return { next: recordValue({ barred, transaction, writes }), result: true }
+    const record = readRecord(standing)
+    if (record.transaction === transaction) return { result: true }
+    if (isBarred(record, transaction)) return { result: false }
+    return { next: recordValue({ barred: record.barred, transaction, writes }), result: true }
   }
 }
 
@@ -93,9 +120,8 @@ export function barring(transaction: StampText) {
   return (standing: Standing): Effect => {
     const record = readRecord(standing)
     if (record.transaction === transaction) return { result: record.writes }
-    const moment = momentOf(transaction)
-    if (moment <= record.barred) return { result: undefined }
-    return { next: recordValue({ ...record, barred: moment }), result: undefined }
+    if (isBarred(record, transaction)) return { result: undefined }
+    return { next: recordValue({ ...record, barred: momentOf(transaction) }), result: undefined }
   }
 }
 
@@ -116,10 +142,10 @@ export function bytesOf(writes: readonly KeyWrite[]): number {
   return writes.reduce((sum, { key, value }) => sum + key.length + (value?.bytes.length ?? 0), 0)
 }
 
-function recordValue({ barred, transaction, writes }: TransactionRecord): StoredValue {
+function recordValue({ barred, transaction, writes, renewal }: TransactionRecord): StoredValue {
   const packed = writes.map(({ key, value }): PackedWrite => {
     return [key, value && [value.bytes, value.kind, value.expiryMs]]
   })
-  const bytes = pack([barred, transaction, packed])
+  const bytes = pack([barred, transaction, packed, ...(renewal === undefined ? [] : [renewal])])
   return { bytes, kind: ValueKind.messagePack, expiryMs: 0 }
 }

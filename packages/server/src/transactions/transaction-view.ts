@@ -1,4 +1,10 @@
-import { CassioError, NO_STAMP, type StampText, type StoredValue } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  invariant,
+  NO_STAMP,
+  type StampText,
+  type StoredValue,
+} from '@cassiopeia/protocol'
 import type { Standing } from '../paxos/advance'
 
 /** The state of a key, as a transaction reads it. */
@@ -51,10 +57,13 @@ export class TransactionView {
   }
 
   load(key: Buffer, found: FoundKey): void {
-    this.add(key, nameOf(key), found, false)
+    const name = nameOf(key)
+    invariant(!this.seen.has(name), 'a view reads each key once')
+    this.add(key, name, found, false)
   }
 
   private add(key: Buffer, name: string, { value, changed }: FoundKey, isAtHand: boolean): void {
+    invariant(changed !== JUST_NOW, 'a key that was read has a stamp')
     this.bytes += value?.bytes.length ?? 0
     this.seen.set(name, { key, value, changed, isAtHand, next: undefined })
   }
@@ -98,6 +107,7 @@ export class TransactionView {
 
   private replace(name: string, next: SeenKey): void {
     this.writtenBytes += writtenBytesOf(next) - writtenBytesOf(this.seen.get(name)!)
+    invariant(this.writtenBytes >= 0, 'the size of the writes is not negative')
     this.seen.set(name, next)
   }
 
@@ -121,6 +131,7 @@ export class TransactionView {
   reset(): void {
     this.missing.clear()
     for (const [name, seen] of this.seen) this.replace(name, { ...seen, next: undefined })
+    invariant(this.writtenBytes === 0, 'a view that was reset has no writes')
   }
 
   /** Keys with a new value. */

@@ -1,17 +1,28 @@
-import { type Random, sleep, type Timers } from '@cassiopeia/env'
+import { type Random, sleep, type Timers, type Tuning, tuningOf, within } from '@cassiopeia/env'
 import {
   type CassioError,
+  invariant,
   type KeyLock,
   NO_STAMP,
   STAMP_BYTES,
   type StampText,
   stampText,
 } from '@cassiopeia/protocol'
+import { usesShortcut } from '../common/shortcuts'
+import type { Standing } from '../paxos/advance'
 import type { SerialService } from '../paxos/serial-service'
-import { KeyLocks } from './key-locks'
-import { type RecordSlot, RecordSlots } from './record-slots'
+import { KeyLocks, PATIENCE_MS } from './key-locks'
+import { type Locker, lockInOrder, WINDOW_MAX } from './lock-in-order'
+import { LockRenewal } from './lock-renewal'
+import { EMPTIED_BYTES_MIN, type RecordSlot, RecordSlots } from './record-slots'
 import type { KeyWrite } from './transaction-record'
-import { nameOf, type SeenKey, type TransactionView } from './transaction-view'
+import {
+  nameOf,
+  READ_BYTES_MAX,
+  type SeenKey,
+  type TransactionView,
+  tooMuch,
+} from './transaction-view'
 
 /**
  * Makes all writes of a transaction take effect at the same moment, by a two-phase commit. Each
@@ -31,7 +42,11 @@ import { nameOf, type SeenKey, type TransactionView } from './transaction-view'
  *
  * A transaction that writes a single key and has read no other is one SERIAL operation. Keys are
  * locked before they are read only after several attempts have failed (`hold`), because that takes
- * a round for each key, one after the other.
+ * two rounds for each key, and keeps others waiting.
+ *
+ * A lock proves nothing by itself, because another node may remove it at any time. Only the record
+ * shows that none was removed. So a transaction that has locked keys and writes nothing reads its
+ * record in place of step 3.
  */
 
 /** What a two-phase commit needs of its node. */
@@ -40,13 +55,16 @@ export interface CommitPorts {
   readonly random: Random
   readonly time: { readonly nowMs: number; refresh(): number }
   readonly stamper: { readonly hybridMs: number }
+  readonly tuning?: Tuning | undefined
 }
 
 /** A transaction's record, and the keys that it has locked. */
 export interface Held {
   readonly slot: RecordSlot
   readonly transaction: StampText
+  /** Includes keys whose lock has an unknown outcome. */
   readonly keys: Map<string, Buffer>
+  readonly renewal: LockRenewal
 }
 
 /** A transaction that takes place. */
@@ -76,6 +94,9 @@ export class TwoPhaseCommit {
   private readonly running = new Set<StampText>()
   private readonly locks: KeyLocks
   private readonly slots: RecordSlots
+  private readonly patienceMs: number
+  private readonly windowMax: number
+  private readonly usesSingleKey: boolean
   private closed = false
   private lastMs = 0
   private counter = 0
@@ -87,10 +108,16 @@ export class TwoPhaseCommit {
   ) {
     const { timers, time } = ports
     const isOwn = (transaction: StampText) => this.running.has(transaction)
-    this.locks = new KeyLocks({ serial, timers, time, isOwn })
+    const tuning = tuningOf(ports)
+    const patienceMs = tuning.threshold('transactions.patience-ms', PATIENCE_MS, 50)
+    const emptiedBytesMin = tuning.threshold('transactions.emptied-bytes', EMPTIED_BYTES_MIN, 1)
+    this.patienceMs = patienceMs
+    this.windowMax = tuning.threshold('transactions.lock-window', WINDOW_MAX, 1)
+    this.usesSingleKey = usesShortcut(ports, 'transactions.single-key')
+    this.locks = new KeyLocks({ serial, timers, time, patienceMs, isOwn })
     const apply = (transaction: StampText, writes: readonly KeyWrite[]) =>
       this.apply(transaction, writes)
-    this.slots = new RecordSlots({ serial, nodeId, timers, time, apply })
+    this.slots = new RecordSlots({ serial, nodeId, timers, time, emptiedBytesMin, apply })
   }
 
   onLocked(key: Buffer, lock: KeyLock): void {
@@ -104,8 +131,7 @@ export class TwoPhaseCommit {
 
   /**
    * Locks keys before they are read, for transactions that other changes have interrupted several
-   * times. All nodes lock keys in the same order, one after the other, so two transactions never
-   * wait for each other.
+   * times.
    * @throws KeyFailure.
    */
   async hold(
@@ -115,18 +141,30 @@ export class TwoPhaseCommit {
   ): Promise<Held> {
     const held = await this.begin(deadlineMs)
     const lock = { transaction: held.transaction, recordKey: held.slot.key }
+    const { onStep } = held.renewal
+    const take = <Found>(key: Buffer, locked: Promise<Found>): Promise<Found> => {
+      held.keys.set(nameOf(key), key)
+      return locked.then(onStep)
+    }
+    const locker: Locker<Standing> = {
+      lock: (key) =>
+        take(key, this.locks.hold(key, lock, deadlineMs)).catch((error) => {
+          throw new KeyFailure(key, error)
+        }),
+      tryAll: (window) =>
+        all(
+          window.map((key) => ({ key })),
+          ({ key }) => take(key, this.locks.tryHold(key, lock, deadlineMs)),
+        ),
+      unlock: (key) => this.locks.unlock(key, held.transaction, undefined),
+      onLocked: (key, found) => {
+        if (view.bytes > READ_BYTES_MAX) throw new KeyFailure(key, tooMuch())
+        view.load(key, found)
+      },
+    }
     try {
-      for (const name of [...keys.keys()].sort()) {
-        const key = keys.get(name)!
-        held.keys.set(name, key)
-        const found = this.locks.hold(key, lock, deadlineMs)
-        view.load(
-          key,
-          await found.catch((error) => {
-            throw new KeyFailure(key, error)
-          }),
-        )
-      }
+      const sorted = [...keys.keys()].sort().map((name) => keys.get(name)!)
+      await lockInOrder(sorted, locker, this.windowMax)
       return held
     } catch (error) {
       await this.giveUp(held)
@@ -156,28 +194,32 @@ export class TwoPhaseCommit {
           ((await this.hasMajority(read, deadlineMs)) && (await this.areSame(read, deadlineMs)))
         return isWhole ? AT_ONCE : undefined
       }
-      if (written.length === 1 && read.length === 0) {
+      if (this.usesSingleKey && written.length === 1 && read.length === 0) {
         return decide() && (await this.replace(written[0]!, deadlineMs)) ? AT_ONCE : undefined
       }
     }
     const held = before ?? (await this.begin(deadlineMs))
-    const { slot, transaction, keys } = held
+    const { slot, transaction, keys, renewal } = held
+    invariant(this.running.has(transaction), 'a transaction is committed before it has ended')
     const isFree = ({ key }: SeenKey) => !keys.has(nameOf(key))
     const toCheck = read.filter(isFree)
     const toLock = written.filter(isFree)
     for (const { key } of toLock) keys.set(nameOf(key), key)
     const writes = written.map(({ key, next }): KeyWrite => ({ key, value: next! }))
+    invariant(writes.length > 0 || before !== undefined, 'only locks or writes need a record')
     let isDone = false
     try {
       const lock = { transaction, recordKey: slot.key }
-      const hasMajority = this.hasMajority(toCheck, deadlineMs)
+      const hasMajority = this.hasMajority(toCheck, deadlineMs, renewal)
       // A failure counts once all locks have been answered.
       hasMajority.catch(() => {})
       const isWhole =
-        (await this.lockAll(toLock, lock, deadlineMs)) &&
+        (await this.lockAll(toLock, lock, deadlineMs, renewal)) &&
         (await hasMajority) &&
-        (await this.areSame(toCheck, deadlineMs))
-      if (isWhole && writes.length === 0) return AT_ONCE
+        (await this.areSame(toCheck, deadlineMs, renewal))
+      if (isWhole && writes.length === 0) {
+        return (await this.slots.hasKeptLocks(slot, transaction, deadlineMs)) ? AT_ONCE : undefined
+      }
       isDone = isWhole && decide() && (await this.decide(slot, transaction, writes, deadlineMs))
     } finally {
       if (!isDone) await this.giveUp(held)
@@ -188,14 +230,18 @@ export class TwoPhaseCommit {
   private async begin(deadlineMs: number): Promise<Held> {
     const slot = await this.slots.take(deadlineMs)
     const transaction = this.newName()
+    invariant(!this.running.has(transaction), 'no two transactions have the same name')
     this.running.add(transaction)
-    return { slot, transaction, keys: new Map() }
+    const renew = () => this.slots.renew(slot, transaction, deadlineMs)
+    const renewal = new LockRenewal(renew, this.ports.time, this.patienceMs)
+    return { slot, transaction, keys: new Map(), renewal }
   }
 
   /** Carries out step 4. The record is used again once all keys have the new values. */
   private async finish({ slot, transaction, keys }: Held, writes: readonly KeyWrite[]) {
     const written = new Set(writes.map(({ key }) => nameOf(key)))
     const others = [...keys].filter(([name]) => !written.has(name))
+    invariant(others.length + writes.length === keys.size, 'each written key is locked')
     const unlocked = others.map(([, key]) => this.locks.unlock(key, transaction, undefined))
     await Promise.all([this.apply(transaction, writes), ...unlocked])
     this.running.delete(transaction)
@@ -211,17 +257,18 @@ export class TwoPhaseCommit {
       [...keys.values()].map((key) => this.locks.unlock(key, transaction, undefined)),
     )
     void unlocked.then(() => this.running.delete(transaction))
-    await Promise.race([unlocked, sleep(this.ports.timers, UNLOCKING_MS_MAX)])
+    await within(this.ports.timers, UNLOCKING_MS_MAX, unlocked)
   }
 
   /** Writes a single key, for which one operation is enough. */
   private async replace({ key, changed, value, next }: SeenKey, deadlineMs: number) {
+    invariant(next !== undefined, 'a written key has a new value')
     const isDone = await this.serial.run(
       key,
       (standing) => {
         const isSame =
           standing.changed === changed && (standing.value === undefined) === (value === undefined)
-        return isSame ? { next: next!, result: true } : { result: false }
+        return isSame ? { next, result: true } : { result: false }
       },
       deadlineMs,
     )
@@ -233,8 +280,9 @@ export class TwoPhaseCommit {
     written: readonly SeenKey[],
     lock: KeyLock,
     deadlineMs: number,
+    { onStep }: LockRenewal,
   ): Promise<boolean> {
-    const locked = await all(written, (each) => this.locks.lock(each, lock, deadlineMs))
+    const locked = await all(written, (key) => this.locks.lock(key, lock, deadlineMs).then(onStep))
     return locked.every((isLocked) => isLocked)
   }
 
@@ -246,16 +294,27 @@ export class TwoPhaseCommit {
    * A key that was never written needs no such check. If a majority still finds it so afterwards,
    * it was so all the time before.
    */
-  private async hasMajority(read: readonly SeenKey[], deadlineMs: number): Promise<boolean> {
+  private async hasMajority(
+    read: readonly SeenKey[],
+    deadlineMs: number,
+    renewal?: LockRenewal,
+  ): Promise<boolean> {
     if (read.length < 2) return true
     return this.areSame(
       read.filter(({ isAtHand, changed }) => isAtHand && changed !== NO_STAMP),
       deadlineMs,
+      renewal,
     )
   }
 
-  private async areSame(read: readonly SeenKey[], deadlineMs: number): Promise<boolean> {
-    const same = await all(read, (each) => this.locks.isSame(each, deadlineMs))
+  private async areSame(
+    read: readonly SeenKey[],
+    deadlineMs: number,
+    renewal?: LockRenewal,
+  ): Promise<boolean> {
+    const same = await all(read, (each) =>
+      this.locks.isSame(each, deadlineMs).then(renewal?.onStep),
+    )
     return same.every((isSame) => isSame)
   }
 

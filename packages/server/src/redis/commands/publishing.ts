@@ -77,11 +77,7 @@ export const PUBLISHING_COMMANDS: readonly CommandSpec[] = [
     since: '2.0.0',
     arguments: [CHANNEL, argument('message')],
     summary: "Sends a message to a channel's subscribers on all nodes. Returns their number.",
-    run: async ({ gateway }, [channel, message]) => {
-      const elsewhere = gateway.others.askAll('publish', { channel, message })
-      const here = gateway.channels.publish(channel!, message!)
-      return (await elsewhere).reduce<number>((sum, count) => sum + Number(count), here)
-    },
+    run: ({ gateway }, [channel, message]) => gateway.publish(channel!, message!),
   },
   {
     name: 'pubsub',

@@ -1,12 +1,12 @@
 import { cellBytes } from '@cassiopeia/protocol'
 import type { KeysAtOnce } from '../../keyspace/transaction-keys'
-import { NotElsewhere } from '../../transactions/transaction-coordinator'
+import { NotElsewhere } from '../../transactions/passing-on'
 import { checkCommand, firstUnmet } from '../check-command'
 import { type Caller, type CommandSpec, planOn } from '../command'
 import { Glob } from '../glob'
 import type { ActWorld } from '../key-command'
 import { ownRefusal, refusal } from '../protocol/refusals'
-import { Encoded, type Reply, ReplyError, Status } from '../protocol/reply'
+import { type Reply, ReplyError, Status } from '../protocol/reply'
 import { replyErrorOf } from '../protocol/reply-errors'
 import type { RespSession } from '../resp-session'
 import type { ScriptCall } from '../scripts/run-script'
@@ -31,7 +31,6 @@ const LOOKING: ReadonlySet<string> = new Set(['keys', 'scan', 'dbsize', 'randomk
 /** The replies to such commands, by the words of the call. */
 export type Answers = Map<string, Reply>
 
-const ERROR_MARK = 45
 const WITHIN = 'cannot be called from a script within a transaction'
 
 /** Stops a script, because it needs a reply that is not there yet. */
@@ -64,14 +63,12 @@ export function answerFor(
 }
 
 /**
- * Checks the reply of another node that has run the script.
+ * Checks the error of another node that has run the script.
  * @throws NotElsewhere if the script needed a reply that the other node could not fetch. Then this
- *   node must run it.
+ *   node must run it. Otherwise the error itself.
  */
-export function checkAnswered(reply: Reply): Reply {
-  const isError = reply instanceof Encoded && reply.bytes[0] === ERROR_MARK
-  if (isError && reply.bytes.includes(WITHIN)) throw new NotElsewhere()
-  return reply
+export function checkAnswered(error: Error): never {
+  throw error instanceof ReplyError && error.message.includes(WITHIN) ? new NotElsewhere() : error
 }
 
 /** The conditions under which a script runs. */
@@ -114,7 +111,7 @@ export function callsOn(
     }
     try {
       const own = OWN.get(name)
-      if (own !== undefined) return own(keys, session, args, spec)
+      if (own !== undefined) return own(keys, session, args)
       return runOn(keys, session, spec, args)
     } catch (error) {
       return replyErrorOf(error as Error)
@@ -166,12 +163,7 @@ const unknownCommand = () => refusal('Unknown Redis command called from script')
 const notAllowed = () => refusal('This Redis command is not allowed from script')
 const wrongArguments = () => refusal('Wrong number of args calling Redis command from script')
 
-type OwnCommand = (
-  keys: KeysAtOnce,
-  session: Caller,
-  args: readonly Buffer[],
-  spec: CommandSpec,
-) => Reply
+type OwnCommand = (keys: KeysAtOnce, session: Caller, args: readonly Buffer[]) => Reply
 
 /**
  * Commands that cannot be part of a transaction in general, with their implementation for scripts.
@@ -189,11 +181,9 @@ const OWN_COMMANDS: Readonly<Record<string, OwnCommand>> = Object.freeze({
     if (more.length > 0) return refusal("wrong number of arguments for 'ping' command")
     return message ?? new Status('PONG')
   },
-  publish: (keys, session, args, spec) => {
-    keys.afterwards.push(
-      () => void Promise.resolve(spec.run(session as RespSession, [...args])).catch(() => {}),
-    )
-    return session.gateway.channels.countOf(args[0]!)
+  publish: (keys, { gateway, subscribersOf }, [channel, message]) => {
+    keys.messages.push([channel!, message!])
+    return subscribersOf?.(channel!) ?? gateway.channels.countOf(channel!)
   },
   time: (_keys, { gateway }) => timeOf(gateway.actWorld),
 })

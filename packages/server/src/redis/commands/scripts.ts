@@ -117,7 +117,9 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
     keysIn: (args) => readWords(args).keys,
     passedAs: (caller, [given, ...rest]) => {
       const plain = isReadOnly ? 'eval_ro' : 'eval'
-      return [Buffer.from(plain), findSource(caller, given!).source, ...rest]
+      // SCRIPT FLUSH may have removed the script since the command began.
+      const source = findSource === sent ? given : caller.gateway.scripts.get(nameOf(given!))
+      return source && [Buffer.from(plain), source, ...rest]
     },
     atOnce: (session, args) => start(session, read(session, args), new Map()),
     run: (session, args) => {
@@ -127,7 +129,7 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
       const pass = elsewhereFor(session, command, args)
       return session.gateway.keyspace.transact(act, script.keys, {
         line: session,
-        elsewhere: (deadlineMs) => pass(deadlineMs)?.then(checkAnswered),
+        elsewhere: (deadlineMs) => pass(deadlineMs)?.catch(checkAnswered),
         supplyFor: (error) => answerFor(session, answers, error),
       })
     },

@@ -1,5 +1,6 @@
 import type { ConsistencyCode } from '@cassiopeia/protocol'
 import type { FoundValue, KeyAct } from '../../keyspace/found-value'
+import { NotElsewhere } from '../../transactions/passing-on'
 import type { CommandSpec } from '../command'
 import { argument, block, KEY, many, optional, word } from '../command-arguments'
 import { readIndex } from '../data-arguments'
@@ -8,7 +9,7 @@ import { findGroup, type HandedOut } from '../data-types/stream-groups'
 import { after, compareIds, formatId, ID_MAX, type StreamId } from '../data-types/stream-id'
 import { changing, dataOf, typeOf } from '../key-command'
 import type { ActAtOnce } from '../keys-at-once'
-import { elsewhereFor } from '../pass-on'
+import { changeKey, type Elsewhere, elsewhereFor } from '../pass-on'
 import { refusal, syntaxError } from '../protocol/refusals'
 import {
   Encoded,
@@ -179,7 +180,8 @@ function handOut(
 ): Promise<Reply> {
   const { keyspace, actWorld } = session.gateway
   const isGone = () => session.closed || (look > 0 && session.hasArrived)
-  const elsewhere = elsewhereFor(session, XREADGROUP, args)
+  const elsewhere =
+    look === 0 ? elsewhereFor(session, XREADGROUP, args) : afterWaiting(session, request, args)
   const { keys, ids } = request
   if (keys.length > 1) {
     const act = handingOut(session, request, look)
@@ -192,8 +194,26 @@ function handOut(
     const { reply, ...effect } = act(found, changed)
     return { ...effect, reply: reply ? answer([[key, reply]], session.version) : NO_ARRAY }
   }
-  const passed = keyspace.passing(key, elsewhere)
-  return passed ?? keyspace.update(key, actUnlessGone, { mayBeIdle: true })
+  const here = () => keyspace.update(key, actUnlessGone, { mayBeIdle: true })
+  return changeKey(session, key, elsewhere, here)
+}
+
+/** Passes on an XREADGROUP that has waited. The other node knows nothing of the wait. */
+function afterWaiting(
+  session: RespSession,
+  { count, keys }: GroupRequest,
+  args: readonly Buffer[],
+): Elsewhere {
+  const limit = ['COUNT', String(count ?? COUNT_AFTER_WAITING)].map((word) => Buffer.from(word))
+  const words = args.toSpliced(-2 * keys.length - 1, 0, ...limit)
+  const pass = elsewhereFor(session, XREADGROUP, words)
+  return (deadlineMs) => {
+    if (session.hasArrived) return undefined
+    // A stream or group that has gone during the wait has other errors, which this node gives.
+    return pass(deadlineMs)?.catch((error) => {
+      throw error instanceof ReplyError ? new NotElsewhere() : error
+    })
+  }
 }
 
 function handingOut(

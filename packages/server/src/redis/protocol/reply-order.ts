@@ -1,3 +1,5 @@
+import { invariant } from '@cassiopeia/protocol'
+
 /** How many requests of one connection may be in progress. More of them wait in the socket. */
 export const IN_FLIGHT_MAX = 256
 
@@ -68,6 +70,7 @@ export class ReplyOrder {
    * @returns whether the answer of the next one is already here.
    */
   pass(): boolean {
+    invariant(this.head < this.tail, 'only a request that has begun is answered')
     const at = this.head & MASK
     this.bytes -= this.sizes[at]!
     this.head += 1
@@ -77,6 +80,8 @@ export class ReplyOrder {
   /** Keeps the answer of a request that is not the oldest. */
   park(number: number, answer: Buffer): void {
     const at = number & MASK
+    invariant(number > this.head && number < this.tail, 'a parked answer waits for an earlier one')
+    invariant(this.answers[at] === undefined, 'a request is answered once')
     this.answers[at] = answer
     this.bytes += answer.length - this.sizes[at]!
     this.sizes[at] = answer.length
@@ -85,7 +90,8 @@ export class ReplyOrder {
   /** Returns the kept answer of the oldest request. */
   takeParked(): Buffer {
     const at = this.head & MASK
-    const answer = this.answers[at]!
+    const answer = this.answers[at]
+    invariant(answer !== undefined, 'an answer is taken only after it was parked')
     this.answers[at] = undefined
     return answer
   }

@@ -1,0 +1,59 @@
+import { invariant } from '@cassiopeia/protocol'
+
+/**
+ * Locks many keys in few round trips, and without deadlock.
+ *
+ * All nodes sort keys in the same way. A transaction waits for a key only while it has no lock on a
+ * later one, so no two transactions ever wait for each other.
+ *
+ * 1. Try to lock the next few keys at the same time, without waiting.
+ * 2. If all are free, continue with twice as many.
+ * 3. Otherwise unlock those after the first busy key, wait for that one, and continue with half as
+ *    many. So the locks that were taken in vain stay in proportion to those that are kept.
+ *
+ * Rejected: one key after the other. That takes a round trip for each, and longer than other nodes
+ * wait for a lock if there are a few hundred.
+ */
+
+/** The steps of one transaction on single keys. */
+export interface Locker<Found> {
+  /** Locks a key as soon as it is free. */
+  lock(key: Buffer): Promise<Found>
+  /** Locks the keys that are free. @returns undefined for each of the others. */
+  tryAll(keys: readonly Buffer[]): Promise<readonly (Found | undefined)[]>
+  unlock(key: Buffer): Promise<void>
+  /** Called in the order of the keys, for locks that are kept. */
+  onLocked(key: Buffer, found: Found): void
+}
+
+/** At most this many keys are tried at the same time. */
+export const WINDOW_MAX = 1_024
+const FIRST_WINDOW = 32
+
+/** @throws what the locker throws. Any of the keys may be locked then. */
+export async function lockInOrder<Found>(
+  sorted: readonly Buffer[],
+  locker: Locker<Found>,
+  windowMax: number,
+): Promise<void> {
+  let width = Math.min(FIRST_WINDOW, windowMax)
+  // The first key is waited for, so transactions on the same keys do not take turns in each window.
+  let mustWait = true
+  for (let at = 0; at < sorted.length; ) {
+    if (mustWait) {
+      locker.onLocked(sorted[at]!, await locker.lock(sorted[at]!))
+      at += 1
+    }
+    const window = sorted.slice(at, at + width)
+    const found = await locker.tryAll(window)
+    invariant(found.length === window.length, 'each key of a window has a result')
+    const busyAt = found.indexOf(undefined)
+    mustWait = busyAt >= 0
+    const kept = mustWait ? busyAt : window.length
+    for (let i = 0; i < kept; i += 1) locker.onLocked(window[i]!, found[i]!)
+    const beyond = window.filter((_, i) => i > kept && found[i] !== undefined)
+    await Promise.all(beyond.map((key) => locker.unlock(key)))
+    at += kept
+    width = mustWait ? Math.ceil(width / 2) : Math.min(width * 2, windowMax)
+  }
+}

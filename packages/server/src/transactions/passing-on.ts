@@ -1,0 +1,50 @@
+import { invariant } from '@cassiopeia/protocol'
+import type { Batch, TransactionBatches } from './transaction-batches'
+import type { Job } from './transaction-job'
+
+/** The other node cannot carry out the transaction, and has not done so. */
+export class NotElsewhere extends Error {}
+
+/**
+ * Passes as many transactions of a batch as possible to the node that carries out those of all
+ * nodes. The others stay in the batch, or wait again.
+ *
+ * That node does not know of lines. So it gets only the first transaction of a line, and the rest
+ * of the line waits for the answer. If the first one stays here, all of its line stay.
+ * @param onAnswered Called when waiting transactions may begin.
+ */
+export function passOn(
+  batch: Batch<Job>,
+  batches: TransactionBatches<Job>,
+  onAnswered: () => void,
+): void {
+  const isLinePassed = new Map<object, boolean>()
+  const left: Job[] = []
+  const later: Job[] = []
+  for (const job of batch.jobs) {
+    if (job.isOver) continue
+    invariant(!job.mayBeDone, 'a transaction that may have taken place is not passed on')
+    const { line } = job
+    const isBehindPassed = line && isLinePassed.get(line)
+    const passed = isBehindPassed === undefined ? job.elsewhere?.(job.deadlineMs) : undefined
+    if (line !== undefined && isBehindPassed === undefined) {
+      isLinePassed.set(line, passed !== undefined)
+    }
+    if (passed === undefined) {
+      ;(isBehindPassed === true ? later : left).push(job)
+      continue
+    }
+    job.mayBeDone = true
+    const answered = passed.then(job.resolve, (error) => {
+      if (!(error instanceof NotElsewhere)) return job.reject(error)
+      // It is carried out here after all, before those behind it.
+      job.elsewhere = undefined
+      job.mayBeDone = false
+      batches.putBack([job])
+    })
+    const free = batches.hold(batch, line)
+    void answered.then(free).then(onAnswered)
+  }
+  batch.jobs = left
+  batches.putBack(later)
+}
