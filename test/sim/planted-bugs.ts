@@ -7,6 +7,7 @@
 import { ACCESS_BUGS } from './planted/access'
 import { ATOMIC_BUGS } from './planted/atomic'
 import { CLOCK_BUGS } from './planted/clocks'
+import { CONTENTION_BUGS } from './planted/contention'
 import { CONVERGENCE_BUGS } from './planted/convergence'
 import { FILE_BUGS } from './planted/files'
 import { LEASE_BUGS } from './planted/leases'
@@ -30,6 +31,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...ATOMIC_BUGS,
   ...SERIAL_BUGS,
   ...TRANSACTION_BUGS,
+  ...CONTENTION_BUGS,
   ...FILE_BUGS,
   ...LEASE_BUGS,
   ...ACCESS_BUGS,

@@ -1,12 +1,24 @@
+import { bank } from './bank'
 import { counters } from './counters'
+import { locks } from './locks'
+import { messages } from './messages'
 import { outages } from './outages'
+import { pipelines } from './pipelines'
+import { queues } from './queues'
 import type { Scene, Workload } from './scene'
 import { sharedLeases } from './shared-leases'
+import { streams } from './streams'
 import { timestamps } from './timestamps'
 
 /** The workloads of `npm run simulate -- --protocols`, by name. Each has keys of its own. */
 export const WORKLOADS: Readonly<Record<string, (scene: Scene) => Workload>> = Object.freeze({
   counters,
+  bank,
+  pipelines,
+  messages,
+  queues,
+  streams,
+  locks,
   leases: sharedLeases,
   outages,
   timestamps,

@@ -1,0 +1,125 @@
+import { CassioError, editLine, type LineEdit } from '@cassiopeia/protocol'
+import { SharedLine } from '../../../packages/client/src/coordination/shared-line'
+import { Keyspace } from '../../../packages/server/src/keyspace/keyspace'
+import { TransactionKeys } from '../../../packages/server/src/keyspace/transaction-keys'
+import { OtherNodes } from '../../../packages/server/src/redis/other-nodes'
+import { RecordSlots } from '../../../packages/server/src/transactions/record-slots'
+import type { Batch } from '../../../packages/server/src/transactions/transaction-batches'
+import { TransactionCoordinator } from '../../../packages/server/src/transactions/transaction-coordinator'
+import type { Job } from '../../../packages/server/src/transactions/transaction-job'
+import { type PlantedBug, replace } from './planted-bug'
+
+/** Bugs that show when clients of several nodes contend for keys. */
+export const CONTENTION_BUGS: readonly PlantedBug[] = [
+  {
+    // Seeds show it too seldom: a transfer must break one lock of an audit and get ahead of it.
+    rig: 'tests',
+    name: 'a transaction that only reads trusts its locks without asking its record',
+    suites: ['packages/server/test/transactions/large-readers'],
+    tests: 'locks are broken',
+    plant: () => replace(RecordSlots, 'hasKeptLocks', () => async () => true),
+  },
+  {
+    name: 'a script is passed on while an earlier one of its connection stays',
+    workload: 'pipelines',
+    needs: [],
+    seedsMax: 12,
+    rules: ['pipeline-order'],
+    plant: () =>
+      replace(
+        TransactionCoordinator,
+        'passOn',
+        (passOn) =>
+          function (this: TransactionCoordinator, batch: Batch<Job>) {
+            const kept = batch.jobs.filter(({ elsewhere }) => elsewhere === undefined)
+            batch.jobs = batch.jobs.filter((job) => !kept.includes(job))
+            passOn.call(this, batch)
+            batch.jobs.unshift(...kept)
+          },
+      ),
+  },
+  {
+    name: 'a command whose answer cannot be passed back is reported as not applied',
+    workload: 'pipelines',
+    needs: [],
+    seedsMax: 60,
+    rules: ['not-applied'],
+    plant: () =>
+      replace(
+        OtherNodes,
+        'askMeetingNode',
+        (ask) =>
+          function (this: OtherNodes, method: string, params: object, ...rest: unknown[]) {
+            const unlimited = { ...params, origin: undefined }
+            return ask.call(this, method, unlimited, ...rest)?.catch((error: CassioError) => {
+              if (!error.message.startsWith('too many answers')) throw error
+              throw new CassioError('CASSIO_OVERLOADED', error.message)
+            })
+          },
+      ),
+  },
+  {
+    name: 'a script that fails within a transaction keeps its messages',
+    workload: 'messages',
+    needs: [],
+    seedsMax: 4,
+    rules: ['shows-refused'],
+    plant: () =>
+      replace(
+        TransactionKeys,
+        'attempt',
+        (attempt) =>
+          function (this: TransactionKeys, run: () => unknown) {
+            let published = this.messages
+            try {
+              return attempt.call(this, () => {
+                try {
+                  return run()
+                } finally {
+                  published = [...this.messages]
+                }
+              })
+            } finally {
+              this.messages.splice(0, this.messages.length, ...published)
+            }
+          },
+      ),
+  },
+  {
+    name: 'the messages of a run that is undone are sent',
+    workload: 'messages',
+    needs: [],
+    seedsMax: 12,
+    rules: ['shows-refused', 'counted-once'],
+    plant: () =>
+      replace(
+        Keyspace,
+        'transact',
+        (transact) =>
+          function (this: Keyspace, act: (keys: TransactionKeys) => unknown, ...rest: unknown[]) {
+            const hasty = (keys: TransactionKeys) => {
+              const reply = act(keys)
+              for (const message of keys.messages.splice(0)) this.onPublished(...message)
+              return reply
+            }
+            return transact.call(this, hasty, ...rest)
+          },
+      ),
+  },
+  {
+    name: "callers join a lock's line by conditional writes",
+    workload: 'locks',
+    needs: [],
+    seedsMax: 16,
+    rules: ['lock-order'],
+    plant: () =>
+      replace(
+        SharedLine,
+        'edit',
+        () =>
+          async function (this: SharedLine, edit: LineEdit) {
+            return (await this.change((line) => editLine(line, edit))).stamp
+          },
+      ),
+  },
+]
