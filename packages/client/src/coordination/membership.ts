@@ -52,7 +52,7 @@ export interface LinePorts extends WaitPorts {
   readonly atomic: Pick<AtomicCalls, 'run'>
 }
 
-/** The kind and data of a new entry, or a function that derives them from the line that it joins. */
+/** The kind and data of a new entry, or a function that derives them from the line. */
 type Own = Pick<LineEntry, 'kind' | 'data'> | ((line: Line) => Pick<LineEntry, 'kind' | 'data'>)
 
 const HOLD_NAMES = new Set(['ttlMs', 'waitMs', 'signal', 'onLost'])

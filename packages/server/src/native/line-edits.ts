@@ -24,7 +24,7 @@ import { found } from '../paxos/commands'
  *
  * A member's fencing token is the moment of the stamp with which it has joined, and all operations
  * of a round share that moment. So a round has at most one join: joins of a key wait for each
- * other here, and a join waits for the next round if a write of unknown kind precedes it in its own.
+ * other here, and a join waits for the next round if its own has a write that may be a join.
  */
 
 export interface LineTerms {

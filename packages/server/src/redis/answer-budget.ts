@@ -1,4 +1,4 @@
-import { cellKey } from '@cassiopeia/protocol'
+import { cellKey, invariant } from '@cassiopeia/protocol'
 import { type OutputBudget, type OutputHolder, OutputShare } from '../transport/output-budget'
 import type { ReplyOrder } from './protocol/reply-order'
 
@@ -62,6 +62,7 @@ export class AnswerBudget implements OutputHolder {
 
   /** Remembers that the key of this cell must be read again to answer request `number`. */
   postpone(number: number, cell: Buffer, at: number, bytes: number): void {
+    invariant(!this.postponed.has(number), 'a request has one postponed read')
     this.postponed.set(number, { key: Buffer.from(cellKey(cell, at)), bytes })
   }
 
@@ -98,6 +99,8 @@ export class AnswerBudget implements OutputHolder {
     while (gatherings.length > 0 && gatherings[0]!.until <= order.head) {
       this.gatheredBytes -= gatherings.shift()!.bytes
     }
+    const isAllCounted = gatherings.length > 0 ? this.gatheredBytes >= 0 : this.gatheredBytes === 0
+    invariant(isAllCounted, 'the gathered bytes are those of unfinished answers')
     this.share.trim(owner.outputBytes + order.bytes + this.gatheredBytes)
   }
 

@@ -1,3 +1,4 @@
+import { invariant } from '@cassiopeia/protocol'
 import { mayMatch, mayReceive, maySubscribe } from './channel-access'
 import { Glob } from './glob'
 import { checkChannel, isAboutKeys } from './keyspace-events'
@@ -65,17 +66,19 @@ export class Channels {
   }
 
   unsubscribe(session: RespSession, name: string): void {
-    session.channels.delete(name)
+    const wasSubscribed = session.channels.delete(name)
     const sessions = this.byName.get(name)
-    sessions?.delete(session)
+    const wasListed = sessions?.delete(session) ?? false
+    invariant(wasListed === wasSubscribed, 'a client and its channel know of each other')
     if (sessions?.size === 0) this.byName.delete(name)
     this.onLeft(name)
   }
 
   unsubscribePattern(session: RespSession, name: string): void {
-    session.patterns.delete(name)
+    const wasSubscribed = session.patterns.delete(name)
     const pattern = this.patterns.get(name)
-    pattern?.sessions.delete(session)
+    const wasListed = pattern?.sessions.delete(session) ?? false
+    invariant(wasListed === wasSubscribed, 'a client and its pattern know of each other')
     if (pattern?.sessions.size === 0) this.patterns.delete(name)
     this.onLeft(name)
   }
@@ -83,6 +86,7 @@ export class Channels {
   forget(session: RespSession): void {
     for (const name of session.channels) this.unsubscribe(session, name)
     for (const name of session.patterns) this.unsubscribePattern(session, name)
+    invariant(session.subscriptions === 0, 'a client that is forgotten has no subscriptions')
   }
 
   /** Whether a client's permissions still cover all its subscriptions. */
@@ -123,7 +127,7 @@ export class Channels {
     }
   }
 
-  /** @returns each channel with its number of subscribers; undefined if there are more than `max`. */
+  /** @returns each channel with its number of subscribers; undefined if more than `max` exist. */
   counts(max: number): readonly (readonly [Buffer, number])[] | undefined {
     if (this.byName.size > max) return undefined
     return [...this.byName].map(([name, { size }]) => [Buffer.from(name, 'latin1'), size])

@@ -2,6 +2,7 @@ import { partitionOf } from '@cassiopeia/placement'
 import {
   CELL_HEADER_BYTES,
   type ConsistencyCode,
+  invariant,
   KEY_BYTES_MAX,
   keyHash,
   ValueKind,
@@ -96,7 +97,12 @@ export class KeyRequests {
     const cell = writes.reservedBuffer
     writeCellParts(cell, at, source, from, to, valueFrom, valueTo, ValueKind.untyped)
     const number = this.order.begin(hash, size)
-    this.budgetedBytes[number % IN_FLIGHT_MAX] = size
+    const slot = number % IN_FLIGHT_MAX
+    invariant(
+      this.budgetedBytes[slot] === 0,
+      'each SET gives its bytes back before its slot is used',
+    )
+    this.budgetedBytes[slot] = size
     writes.put(this.requester, number, level, deadlineMs, cell, at, partition, hash)
     return Begun.yes
   }

@@ -1,4 +1,5 @@
 import type { Timers } from '@cassiopeia/env'
+import { invariant } from '@cassiopeia/protocol'
 
 /**
  * Wakes blocked commands, such as BLPOP, when one of their keys changes through this node. To find
@@ -30,6 +31,7 @@ export class KeyWaiters {
   }
 
   remove(waiter: KeyWaiter): void {
+    invariant(this.clients >= 0, 'the number of blocked clients is not negative')
     for (const name of waiter.names) {
       const waiting = this.byKey.get(name)
       waiting?.delete(waiter)
@@ -58,6 +60,7 @@ export class KeyWaiter {
    * @returns whether a key was changed through this node since the last wait.
    */
   wait(ms: number): Promise<boolean> {
+    invariant(this.endWait === undefined, 'a command has one wait at a time')
     return new Promise((resolve) => {
       const end = () => {
         timer.cancel()

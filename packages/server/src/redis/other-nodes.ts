@@ -66,9 +66,9 @@ export class OtherNodes {
       if (applied === 'none' && !IN_DOUBT.has(code) && message !== ANSWER_REFUSED) {
         throw new NotElsewhere()
       }
-      // The other node may still begin the change until the deadline. The client's next command
-      // would overtake it.
-      if (code === 'CASSIO_CONNECTION') {
+      // The other node may still begin the change until the deadline. The next command of the
+      // client's connection would overtake it.
+      if (method === 'resp' && code === 'CASSIO_CONNECTION') {
         await sleep(this.ports.timers, Math.max(0, deadlineMs - this.nowMs()))
       }
       throw new CassioError(code, message, { ...errorToWire(error), applied: 'unknown' })

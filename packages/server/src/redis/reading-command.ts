@@ -1,3 +1,4 @@
+import { invariant } from '@cassiopeia/protocol'
 import type { FoundValue, KeyAct } from '../keyspace/found-value'
 import type { KeysAtOnce } from '../keyspace/transaction-keys'
 import type { CommandSpec } from './command'
@@ -39,7 +40,9 @@ class ReadKeys implements KeysAtOnce {
   }
 
   act<Result>(key: Buffer, act: KeyAct<Result>): Result {
-    return act(this.find(key), '').reply
+    const { next, reply } = act(this.find(key), '')
+    invariant(next === undefined, 'a command that reads changes nothing')
+    return reply
   }
 
   attempt<Result>(run: () => Result): Result {

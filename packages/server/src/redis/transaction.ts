@@ -1,4 +1,4 @@
-import { CassioError, type Permissions } from '@cassiopeia/protocol'
+import { CassioError, invariant, type Permissions } from '@cassiopeia/protocol'
 import type { Login } from '../access/login'
 import type { Keyspace } from '../keyspace/keyspace'
 import type { KeysAtOnce, TransactionKeys } from '../keyspace/transaction-keys'
@@ -51,6 +51,7 @@ export class Transaction {
    */
   run(session: RespSession, watched: Watched): Promise<Reply> {
     const { gateway } = session
+    invariant(!this.isAborted, 'a transaction with a refused command is not run')
     this.checkAgain(session, watched)
     const isWhole = this.queue.every(isPart)
     if (isWhole && gateway.keyspace.isAtomic) return this.runAtOnce(session, watched)
@@ -107,6 +108,7 @@ export class Transaction {
     }
     const replies = await session.gateway.keyspace.transact(act, known, { elsewhere })
     if (replies === undefined) return NO_ARRAY
+    invariant(replies.length === this.queue.length, 'each queued command has a reply')
     for (const [i, queued] of this.queue.entries()) {
       if (acts[i] === undefined) replies[i] = await replyOf(session, queued)
     }
@@ -117,6 +119,7 @@ export class Transaction {
     const { keyspace } = session.gateway
     if (await hasChanged(keyspace, watched)) return NO_ARRAY
     const replies: Reply[] = []
+    invariant(!session.isExecuting, 'a connection has one EXEC at a time')
     session.isExecuting = true
     try {
       for (const queued of this.queue) replies.push(await replyOf(session, queued))

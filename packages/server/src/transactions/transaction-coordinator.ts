@@ -244,7 +244,8 @@ export class TransactionCoordinator {
     const wallMs = this.ports.clock.wallMs()
     const view = new TransactionView(wallMs, isAtHand ? this.readerFor(batch, wallMs) : undefined)
     const held = locksFirst ? await this.commits.hold(keysOf(batch), view, endOf(batch)) : undefined
-    if (!isAtHand && !locksFirst) await this.load(keysOf(batch), view, endOf(batch))
+    if (locksFirst) view.expire(this.ports.clock.wallMs())
+    else if (!isAtHand) await this.load(keysOf(batch), view, endOf(batch))
     const outcomes = await this.perform(batch, view).catch(async (error) => {
       if (held !== undefined) await this.commits.giveUp(held)
       throw error

@@ -22,7 +22,7 @@ import type { Effect, Standing } from '../paxos/advance'
  * A record serves one transaction after the other. It is used again once all keys have the values
  * of the transaction before.
  *
- * The value is MessagePack: [barred, transaction, [[key, value] …], renewal]. In it, a value is null
+ * The value is MessagePack: [barred, transaction, [[key, value] …], renewal]. A value is null
  * for a delete, and otherwise [bytes, kind, expiry]. The renewal is optional: [transaction, count].
  * Nodes of earlier versions ignore it, and drop it when they write the record.
  */

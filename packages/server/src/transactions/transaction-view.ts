@@ -62,6 +62,18 @@ export class TransactionView {
     this.add(key, name, found, false)
   }
 
+  /**
+   * Treats the values that have expired by now as absent. Locks do not stop expiry, so of keys that
+   * expire together, those that were read first would otherwise still be there.
+   */
+  expire(wallMs: number): void {
+    for (const [name, seen] of this.seen) {
+      invariant(seen.next === undefined, 'values expire before any program has run')
+      const expiryMs = seen.value?.expiryMs ?? 0
+      if (expiryMs > 0 && expiryMs <= wallMs) this.seen.set(name, { ...seen, value: undefined })
+    }
+  }
+
   private add(key: Buffer, name: string, { value, changed }: FoundKey, isAtHand: boolean): void {
     invariant(changed !== JUST_NOW, 'a key that was read has a stamp')
     this.bytes += value?.bytes.length ?? 0

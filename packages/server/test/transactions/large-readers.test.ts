@@ -107,6 +107,17 @@ describe('transactions: a reader takes longer to lock its keys than others wait'
     })
   })
 
+  test('its keys expire together meanwhile: it sees none of them', async () => {
+    await withCluster({ nodes: 3, seed: 1, tuning }, async (cluster) => {
+      const keys = Array.from({ length: 100 }, (_, i) => `key:${1000 + i}`)
+      const client = await RespClient.dial(cluster)
+      const atMs = Math.ceil(cluster.clientPorts().clock.wallMs()) + 1_000
+      await cluster.run(Promise.all(keys.map((key) => client.ask('SET', key, 1, 'PXAT', atMs))))
+      await cluster.advance(atMs - 50 - cluster.clientPorts().clock.wallMs())
+      expect(await READERS.EXEC!(cluster, keys)).toEqual(keys.map(() => null))
+    })
+  })
+
   test('its node is lost after a renewal: the keys are free again soon', async () => {
     const renewed = jest.spyOn(RecordSlots.prototype, 'renew')
     await withCluster({ nodes: 3, seed: 1, tuning }, async (cluster) => {

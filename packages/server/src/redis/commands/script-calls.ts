@@ -1,4 +1,4 @@
-import { cellBytes } from '@cassiopeia/protocol'
+import { cellBytes, invariant } from '@cassiopeia/protocol'
 import type { KeysAtOnce } from '../../keyspace/transaction-keys'
 import { NotElsewhere } from '../../transactions/passing-on'
 import { checkCommand, firstUnmet } from '../check-command'
@@ -58,6 +58,7 @@ export function answerFor(
     if (answers.size >= ANSWERS_MAX) {
       throw ownRefusal(`a script may scan keys ${ANSWERS_MAX} times; use a larger COUNT`)
     }
+    invariant(!answers.has(error.words), 'a script stops once for each reply')
     answers.set(error.words, await error.spec.run(session, [...error.args]))
   }
 }
