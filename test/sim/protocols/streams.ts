@@ -8,7 +8,8 @@ const GROUP = 'group'
 const BLOCK_MS = 200
 const PENDING_MAX = 100_000
 const ADD = "return redis.call('XADD', KEYS[1], '*', 'item', ARGV[1])"
-const READ = `return redis.call('XREADGROUP', 'GROUP', '${GROUP}', ARGV[1], 'STREAMS', KEYS[1], '>')`
+const READ = `return redis.call('XREADGROUP', 'GROUP', '${GROUP}', ARGV[1],
+  'STREAMS', KEYS[1], '>')`
 
 type Entry = readonly [id: string, fields: readonly [string, string]]
 
