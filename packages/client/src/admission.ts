@@ -13,6 +13,8 @@ const ATOMIC_MAX = 200
  * share the load, and each operation weighs less.
  */
 const ATOMIC_WEIGHT = 60
+/** A backlog up to this size is no overload: a few busy callers only get slower. */
+const BACKLOG_MIN = 128
 
 export interface AdmissionSettings {
   readonly maxInFlight: number
@@ -87,6 +89,11 @@ export class Admission {
     this.operations?.delete(operation)
     ;(operation.isSerial ? this.atomicWindow : this.window).leave(operation)
     if (this.inFlight === 0) this.onIdle?.()
+  }
+
+  /** Whether the backlog of this operation's window is large enough to be an overload. */
+  isCrowded({ isSerial }: Operation): boolean {
+    return (isSerial ? this.atomicWindow : this.window).backlog > BACKLOG_MIN
   }
 
   /** An answer to a read has this size: the next ones are expected to be similar. */

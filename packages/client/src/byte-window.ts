@@ -37,6 +37,11 @@ export class ByteWindow<Call extends Weighed> {
     return this.bytes >= this.bytesMax || this.waiting.size > 0
   }
 
+  /** How many calls wait. */
+  get backlog(): number {
+    return this.waiting.size
+  }
+
   /** The expected size of the answer to a read. */
   get usualAnswerBytes(): number {
     return this.answerBytes

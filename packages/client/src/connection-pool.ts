@@ -32,7 +32,7 @@ export interface PoolSettings extends ConnectionSettings, SecurityOptions {
 
 /** What the dispatcher is notified of. */
 export interface PoolOwner
-  extends Pick<ConnectionOwner, 'onOutput' | 'onMuchOutput' | 'onSend' | 'onAnswer'> {
+  extends Pick<ConnectionOwner, 'onOutput' | 'onMuchOutput' | 'onSend' | 'onAnswer' | 'onOverdue'> {
   /** No node of the old cluster is left: the cluster was founded anew at the same addresses. */
   onClusterGone(): void
   /** A node is connected, and can be asked. */
@@ -136,6 +136,12 @@ export class ConnectionPool implements ConnectionOwner {
   reachedAs(node: PoolNode): PoolNode {
     if (node.isReady || node.memberId === undefined) return node
     return this.ready.find((each) => each.connection?.nodeId === node.memberId) ?? node
+  }
+
+  /** The connections to all other nodes that are ready and take writes. */
+  connectionsBeside(node: PoolNode): NodeConnection[] {
+    const others = this.ready.filter((each) => each !== node && each.isReady && !each.isReadOnly)
+    return others.map(({ connection }) => connection!)
   }
 
   get addresses(): string[] {
@@ -278,6 +284,10 @@ export class ConnectionPool implements ConnectionOwner {
 
   onAnswer(attempt: Attempt, type: number, buffer: Buffer, from: number, to: number): void {
     this.owner.onAnswer(attempt, type, buffer, from, to)
+  }
+
+  onOverdue(attempt: Attempt, error: CassioError): void {
+    this.owner.onOverdue(attempt, error)
   }
 
   onClosed(connection: NodeConnection, error: CassioError, lost: Attempt[]): void {

@@ -4,12 +4,14 @@ import { AbortWatch } from './abort-watch'
 import { Admission } from './admission'
 import { Alarm } from './alarm'
 import { type AnswerShape, readAnswer, readFault } from './answers'
+import { BurstWatch } from './burst-watch'
 import type { ClusterView } from './cluster-view'
 import { ConnectionPool, type PoolOwner, type PoolSettings } from './connection-pool'
-import { abortedError, expiredError, unroutableError } from './failures'
+import { abortedError, expiredError, heldBackError, unroutableError } from './failures'
 import type { NodeConnection } from './node-connection'
 import { Attempt, asksForMap, type Body, Operation, type WaitingFor } from './operation'
 import { nameOperation } from './operation-name'
+import { givesUp } from './overdue-policy'
 import type { PoolNode } from './pool-node'
 import {
   ATTEMPT_GRACE_MS,
@@ -21,7 +23,10 @@ import {
   pauseLength,
   READ_ATTEMPTS_MAX,
   RetryBudget,
+  SERVING_MS,
+  STALL_MS,
   travelTime,
+  windowPatience,
 } from './retry-policy'
 import { RouteTable } from './route-table'
 import { chooseNode } from './routing-policy'
@@ -67,7 +72,7 @@ export interface Submission {
  *    the call waits for a connection, for the cluster map or for a pause to end.
  * 3. `onAnswer` settles the call, or decides by `retry-policy` what follows a refusal.
  * 4. `wake` looks at calls without an answer: it sends a slow read to a second node as well,
- *    repeats a write whose attempt is over, and ends every call at its deadline.
+ *    repeats a write whose attempt `overdue-policy` gives up, and ends every call at its deadline.
  *
  * A write has at most one live attempt. It is sent again only after the node has refused it or
  * answered CASSIO_TIMEOUT, or after the attempt's own deadline: a node drops what it receives
@@ -88,6 +93,9 @@ export class Dispatcher implements PoolOwner {
   private readonly admission: Admission
   /** Operations without a request in flight that wait for a connection, the map or the window. */
   private readonly waiting = new Set<Operation>()
+  private readonly bursts: BurstWatch
+  /** When a call last succeeded. */
+  private answeredMs = Number.NEGATIVE_INFINITY
   private turn = 0
   private resolve!: (answer: unknown) => void
   private reject!: (error: unknown) => void
@@ -101,6 +109,7 @@ export class Dispatcher implements PoolOwner {
     this.pool = new ConnectionPool(settings, ports, this)
     this.routes = new RouteTable(this.pool)
     this.alarm = new Alarm(ports, (operation, nowMs) => this.wake(operation, nowMs))
+    this.bursts = new BurstWatch(ports.timers)
     this.flusher = new TurnFlusher(ports, () => this.epoch)
     this.admission = new Admission(settings, ports.onStandstill !== undefined, (operation) =>
       this.dispatch(operation, this.flusher.nowMs()),
@@ -148,11 +157,11 @@ export class Dispatcher implements PoolOwner {
     const { resolve, reject } = this
     const promised = { resolve, reject, signal }
     const operation = new Operation(body, hash, level, shape, nowMs, timeoutMs, target, promised)
-    this.budget.earn()
+    operation.isOfBurst = this.bursts.includes(this.admission.inFlight)
     if (signal !== undefined) this.aborts.add(signal, operation)
     const sharers = operation.isSerial ? this.sharers : 1
     if (this.admission.enter(operation, sharers)) this.dispatch(operation, nowMs)
-    else this.wait(operation, 'window', operation.deadlineMs, nowMs)
+    else this.wait(operation, 'window', nowMs + windowPatience(timeoutMs), nowMs)
     return promise as Promise<T>
   }
 
@@ -181,6 +190,7 @@ export class Dispatcher implements PoolOwner {
 
   close(): Promise<void> {
     this.alarm.close()
+    this.bursts.close()
     return this.pool.close()
   }
 
@@ -234,6 +244,7 @@ export class Dispatcher implements PoolOwner {
       nameOperation(operation.body, momentMs, operation.mayBeApplied, this.ports.random)
     }
     if (leftMs >= attemptTimeoutMs) operation.hasFullAttempt = true
+    if (sentCount === 0) this.budget.earn()
     operation.sentCount += 1
     this.setAlarm(operation, nowMs)
   }
@@ -248,6 +259,7 @@ export class Dispatcher implements PoolOwner {
       }
       const answer = readAnswer(operation.shape, operation.key, type, buffer, from, to)
       connection.observeLatency(attempt, nowMs)
+      this.answeredMs = nowMs
       if (operation.key !== undefined) this.admission.observeAnswer(to - from)
       this.finish(operation)
       operation.resolve(answer)
@@ -262,6 +274,11 @@ export class Dispatcher implements PoolOwner {
       this.lose(attempt, error, nowMs)
       throw error
     }
+  }
+
+  onOverdue({ operation, node }: Attempt, error: CassioError): void {
+    operation.note(node.address, error)
+    operation.timeout = error
   }
 
   private readonly capture = (
@@ -293,7 +310,8 @@ export class Dispatcher implements PoolOwner {
     const hasWriter = node !== undefined && !node.isReadOnly
     const awaitsWriter = !hasWriter && operation.mayChange && this.pool.awaitsWriter
     if (node !== undefined && !awaitsWriter) {
-      this.send(operation, node)
+      if (operation.yields && node.isAtCapacity(nowMs)) this.divert(operation, nowMs)
+      else this.send(operation, node)
       return
     }
     const error = awaitsWriter ? undefined : unroutableError(operation, this.pool)
@@ -311,6 +329,20 @@ export class Dispatcher implements PoolOwner {
     } else {
       this.fail(operation, error)
     }
+  }
+
+  /** Sends a call to another node than the best one, which is overloaded, or holds it back. */
+  private divert(operation: Operation, nowMs: number): void {
+    const others = this.pool.ready.filter(
+      (node) => !node.isAtCapacity(nowMs) && node.isResponsive(nowMs) && !node.isReadOnly,
+    )
+    const node = chooseNode(others, [], operation, this.turn, nowMs)
+    if (node !== undefined) this.send(operation, node)
+    // Never refused in the same turn: a caller that tries again at once would block the answers.
+    else if (operation.pauses === 0) {
+      operation.isHeldBack = true
+      this.pause(operation, 'pause', nowMs)
+    } else this.fail(operation, heldBackError(operation))
   }
 
   private chooseNode(operation: Operation, nowMs: number): PoolNode | undefined {
@@ -334,6 +366,7 @@ export class Dispatcher implements PoolOwner {
       this.fail(operation, operation.failure('CASSIO_VALUE_TOO_LARGE', message))
       return
     }
+    operation.isHeldBack = false
     const attempt = new Attempt(operation, node, connection)
     operation.begin(attempt)
     connection.enqueue(attempt)
@@ -378,6 +411,9 @@ export class Dispatcher implements PoolOwner {
       return
     }
     if (action === 'askAnother') operation.refuse(node, error)
+    if (action === 'pauseIfBudget' && operation.takesTurn && error.causes.length === 0) {
+      attempt.connection.capacity.onRefused(attempt.connection.inFlight, nowMs)
+    }
     const hasNewerMap = attempt.epoch !== this.epoch
     if (action === 'refreshMap' && !hasNewerMap) this.onMapWanted()
     if (action === 'repeat') operation.timeout = error
@@ -387,13 +423,19 @@ export class Dispatcher implements PoolOwner {
       this.waitOut(attempt, nowMs)
     } else if (action === 'askAnother' || (action === 'refreshMap' && hasNewerMap)) {
       this.dispatch(operation, nowMs)
-    } else if (action === 'pauseIfBudget' && !this.budget.spend()) {
+    } else if (action === 'pauseIfBudget' && !this.mayAskAgain(operation, nowMs)) {
       this.fail(operation, operation.failureFrom(error))
     } else if (action === 'repeat') {
       this.repeat(operation, false, nowMs)
     } else {
       this.pause(operation, action === 'refreshMap' ? 'map' : 'pause', nowMs)
     }
+  }
+
+  /** Whether a call that was refused as overloaded is sent again. */
+  private mayAskAgain({ isOfBurst, deadlineMs, timeoutMs }: Operation, nowMs: number): boolean {
+    const isServing = this.answeredMs > Math.max(deadlineMs - timeoutMs, nowMs - SERVING_MS)
+    return (isOfBurst && isServing) || this.budget.spend()
   }
 
   /** The connection was lost while a request was in flight on it. */
@@ -429,7 +471,7 @@ export class Dispatcher implements PoolOwner {
     if (operation.isDone) return
     const { newest, deadlineMs } = operation
     if (newest === undefined && nowMs < deadlineMs) {
-      if (nowMs >= operation.resumeMs) this.dispatch(operation, nowMs)
+      if (nowMs >= operation.resumeMs) this.wakeWaiting(operation, nowMs)
     } else if (newest === undefined || nowMs >= deadlineMs + ATTEMPT_GRACE_MS) {
       this.fail(operation, expiredError(operation, this.pool))
     } else if (newest.isSent) {
@@ -439,18 +481,42 @@ export class Dispatcher implements PoolOwner {
     if (!operation.isDone) this.setAlarm(operation, nowMs)
   }
 
+  /**
+   * Sends a call whose pause is over. One that still waits in a crowded window is refused: it would
+   * get its turn when its time is nearly up, and so would all that follow it.
+   */
+  private wakeWaiting(operation: Operation, nowMs: number): void {
+    if (operation.waiting !== 'window') this.dispatch(operation, nowMs)
+    else if (operation.isOfBurst) operation.resumeMs = operation.deadlineMs
+    else if (nowMs - this.answeredMs <= STALL_MS && this.admission.isCrowded(operation)) {
+      this.fail(operation, heldBackError(operation))
+    } else operation.resumeMs = nowMs + STALL_MS
+  }
+
   private wakeWrite(operation: Operation, attempt: Attempt, nowMs: number): void {
     const { connection, node, sentMs, deadlineMs } = attempt
-    if (nowMs < deadlineMs + ATTEMPT_GRACE_MS) {
+    const isLate = nowMs >= deadlineMs + ATTEMPT_GRACE_MS
+    if (!isLate || !this.givesUp(attempt, nowMs)) {
       connection.ping()
+      if (connection.isResponsive(nowMs)) return
+      // Their answers show whether only this node is silent.
+      for (const other of this.pool.connectionsBeside(node)) other.ping()
       return
     }
-    const message = `no answer within ${formatDuration(deadlineMs - sentMs)}`
     operation.mayBeApplied = true
-    operation.note(node.address, new CassioError('CASSIO_TIMEOUT', message))
+    if (!attempt.isOverdue) {
+      const message = `no answer within ${formatDuration(deadlineMs - sentMs)}`
+      operation.note(node.address, new CassioError('CASSIO_TIMEOUT', message))
+    }
     operation.end(attempt)
     connection.forget(attempt)
     this.repeat(operation, !connection.isResponsive(nowMs), nowMs)
+  }
+
+  private givesUp(attempt: Attempt, nowMs: number): boolean {
+    const { operation, node, connection } = attempt
+    const others = operation.target === undefined ? this.pool.connectionsBeside(node) : []
+    return givesUp(attempt, connection, others, this.settings.attemptTimeoutMs, nowMs)
   }
 
   /**
@@ -468,6 +534,7 @@ export class Dispatcher implements PoolOwner {
     if (operation.target !== undefined || operation.outCount >= READ_ATTEMPTS_MAX) return
     const node = this.chooseNode(operation, nowMs)
     if (node === undefined || !node.isResponsive(nowMs)) return
+    if (!isSilent && node.isAtCapacity(nowMs)) return
     if (isSilent || this.budget.spend()) this.send(operation, node)
   }
 

@@ -8,6 +8,11 @@ export function overloadedError(message: string): CassioError {
   return new CassioError('CASSIO_OVERLOADED', message)
 }
 
+/** The error of a call that is not sent, because the cluster is overloaded. */
+export function heldBackError(operation: Operation): CassioError {
+  return operation.failure('CASSIO_OVERLOADED', 'the nodes get more calls than they can serve')
+}
+
 export function abortedError(applied: 'none' | 'unknown', signal: AbortSignal): CassioError {
   const message = 'the call was aborted by its signal'
   return new CassioError('CASSIO_ABORTED', message, { applied }, { cause: signal.reason })
@@ -25,6 +30,7 @@ export function expiredError(
   if (operation.isShortOfReplicas && !operation.hasFullAttempt && operation.outcome === 'none') {
     return operation.failureFrom(refusal!)
   }
+  if (operation.isHeldBack && operation.outcome === 'none') return heldBackError(operation)
   if (timeout !== undefined) {
     return operation.failureFrom(timeout, `no success within ${time}: ${timeout.message}`)
   }

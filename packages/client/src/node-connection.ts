@@ -27,8 +27,10 @@ import {
   VALUE_BYTES_MAX,
   type Welcome,
 } from '@cassiopeia/protocol'
-import { protocolError } from './answers'
+import { protocolError, readFault } from './answers'
+import { NodeCapacity } from './node-capacity'
 import type { Attempt } from './operation'
+import type { NodeSigns } from './overdue-policy'
 import { encodeRequest } from './request-encoder'
 import { RequestTable } from './request-table'
 import { hedgeDelay, usualLatency } from './retry-policy'
@@ -65,6 +67,8 @@ export interface ConnectionOwner {
   onSend(attempt: Attempt, nowMs: number): void
   /** Called for FOUND, NOT_FOUND, WRITTEN, RESULT and FAULT. An exception closes the connection. */
   onAnswer(attempt: Attempt, type: number, buffer: Buffer, from: number, to: number): void
+  /** Called for OVERDUE. The attempt stays in flight. */
+  onOverdue(attempt: Attempt, error: CassioError): void
   /** Called once. `lost` are the requests without an answer, sent or not. */
   onClosed(connection: NodeConnection, error: CassioError, lost: Attempt[]): void
 }
@@ -78,7 +82,7 @@ export interface ConnectionSettings {
  * A connection to one node. It performs the handshake, sends what was enqueued during a turn,
  * assigns answers to their requests, and notices when the node is silent.
  */
-export class NodeConnection {
+export class NodeConnection implements NodeSigns {
   /** 'leaving': it gets no new requests, and closes when those in flight are over. */
   state: 'opening' | 'ready' | 'leaving' | 'closed' = 'opening'
   /** Set once the connection is ready. */
@@ -103,6 +107,12 @@ export class NodeConnection {
   hybrid: HybridReading = NO_READING
   readLatencyMs = 0
   writeLatencyMs = 0
+  pongedMs = Number.NEGATIVE_INFINITY
+  wroteMs = Number.NEGATIVE_INFINITY
+  wroteSentMs = Number.NEGATIVE_INFINITY
+  troubledMs = Number.NEGATIVE_INFINITY
+  overdue = 0
+  readonly capacity = new NodeCapacity()
   /** Why the connection is 'leaving'. */
   leaveReason: CassioError | undefined
 
@@ -142,7 +152,7 @@ export class NodeConnection {
   ) {
     this.address = node.address
     const nonce = ports.random.bytes(NONCE_BYTES)
-    const abilities = { dataTypes: true, knowsLeaving: true }
+    const abilities = { dataTypes: true, knowsLeaving: true, knowsOverdue: true }
     const hello = { protocol: PROTOCOL_VERSION, role: 'client', nonce, ...abilities } as const
     this.handshake = security.handshake(hello)
     this.reader = new FrameReader(HANDSHAKE_FRAME_BYTES, this.onMessage)
@@ -243,10 +253,13 @@ export class NodeConnection {
    */
   observeLatency(attempt: Attempt, nowMs: number): void {
     const measuredMs = nowMs - attempt.sentMs
+    this.capacity.onAnswered()
     if (attempt.operation.body.type === MessageType.GET) {
       this.readLatencyMs = usualLatency(this.readLatencyMs, measuredMs)
     } else if (attempt.operation.isWrite) {
       this.writeLatencyMs = usualLatency(this.writeLatencyMs, measuredMs)
+      this.wroteMs = nowMs
+      this.wroteSentMs = attempt.sentMs
     }
   }
 
@@ -282,6 +295,10 @@ export class NodeConnection {
   private end(attempt: Attempt): void {
     attempt.isOver = true
     this.inFlight -= 1
+    if (attempt.isOverdue) {
+      this.overdue -= 1
+      this.troubledMs = this.receivedMs
+    }
     if (attempt.operation.isLongPoll) this.longPolls -= 1
     this.inFlightBytes -= attempt.operation.bytes
     if (this.inFlight === 0 && this.leaveReason !== undefined) this.close(this.leaveReason)
@@ -333,6 +350,9 @@ export class NodeConnection {
   private onData(chunk: Buffer): void {
     if (this.state === 'closed') return
     this.receivedMs = this.ports.clock.monotonicMs()
+    if (!this.isResponsive(this.receivedMs)) this.troubledMs = this.receivedMs
+    // Calls that these answers send again must not take the node for silent.
+    this.owedSinceMs = this.receivedMs
     try {
       this.reader.push(chunk)
     } catch (error) {
@@ -418,6 +438,9 @@ export class NodeConnection {
         this.owner.onAnswer(attempt, type, buffer, from, to)
         return
       }
+      case MessageType.OVERDUE:
+        this.onOverdue(buffer.subarray(from, to))
+        return
       case MessageType.PONG:
         this.onPong(buffer, from, to)
         return
@@ -432,6 +455,15 @@ export class NodeConnection {
     }
   }
 
+  private onOverdue(body: Buffer): void {
+    if (body.length < ANSWER_ID_BYTES) throw protocolError('an answer without an id')
+    const attempt = this.requests.get(readUint32(body, 0))
+    if (attempt === undefined || attempt.isOverdue) return
+    attempt.isOverdue = true
+    this.overdue += 1
+    this.owner.onOverdue(attempt, readFault(body))
+  }
+
   private onPong(buffer: Buffer, from: number, to: number): void {
     const isWhole = to - from === Pong.bytes
     const remoteMs = isWhole ? buffer.readDoubleBE(from + Pong.monotonicMs) : Number.NaN
@@ -439,6 +471,7 @@ export class NodeConnection {
     if (!Number.isFinite(remoteMs + hybridMs)) throw protocolError('the PONG is malformed')
     if (!this.pingPending || buffer.readDoubleBE(from) !== this.pingToken) return
     this.pingPending = false
+    this.pongedMs = this.pingSentMs
     this.observeHybrid(hybridMs, this.pingSentMs)
     this.owner.onAlive(this)
     this.observeRemote(remoteMs)

@@ -32,6 +32,9 @@ export class Attempt {
   deadlineMs = 0
   /** Whether the attempt no longer counts: an answer, or its absence, changes nothing. */
   isOver = false
+  /** See `OverdueAttempt`. */
+  isOverdue = false
+  outdoneMs = Number.POSITIVE_INFINITY
   /** The operation's next older attempt in flight. */
   older: Attempt | undefined
 
@@ -114,6 +117,10 @@ export class Operation implements Sleeper, Weighed, RoutableRequest<PoolNode> {
   refusal: CassioError | undefined
   /** Whether an attempt has had its full time since the last refusal. */
   hasFullAttempt = false
+  /** Whether it was made in a burst. It then waits for an overloaded cluster: see `BurstWatch`. */
+  isOfBurst = false
+  /** Whether it waits because all nodes have as many calls as they take. */
+  isHeldBack = false
   private refusedBy: PoolNode[] | undefined
   private isForgiving = false
   private lastNode: PoolNode | undefined
@@ -183,6 +190,16 @@ export class Operation implements Sleeper, Weighed, RoutableRequest<PoolNode> {
     const { body } = this
     if (this.isWrite || this.isOnce) return true
     return body.type === MessageType.CALL && CHANGING.has(body.method)
+  }
+
+  /** Whether it reads or changes one key, so that an overloaded node may refuse it. */
+  get takesTurn(): boolean {
+    return this.body.type !== MessageType.CALL || this.body.method === 'serial'
+  }
+
+  /** Whether it is held back when its node has as many calls as it takes. */
+  get yields(): boolean {
+    return this.takesTurn && !this.isOfBurst && !this.mayBeApplied
   }
 
   /** Whether a node may leave it unanswered for long without being slow. */

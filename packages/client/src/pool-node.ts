@@ -50,6 +50,11 @@ export class PoolNode implements Routable {
     return this.connection?.isResponsive(nowMs) ?? false
   }
 
+  /** Whether it is overloaded, and has as many calls as it takes. */
+  isAtCapacity(nowMs: number): boolean {
+    return this.connection?.capacity.isReached(this.inFlight, nowMs) ?? false
+  }
+
   canBuffer(bytes: number): boolean {
     return this.connection?.canBuffer(bytes) ?? false
   }

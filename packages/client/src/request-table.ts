@@ -37,6 +37,11 @@ export class RequestTable<T> {
     return id
   }
 
+  get(id: number): T | undefined {
+    const slot = id & this.mask
+    return this.ids[slot] === id ? this.entries[slot] : undefined
+  }
+
   /**
    * Removes an entry.
    * @returns the entry; undefined when nothing awaits this id.

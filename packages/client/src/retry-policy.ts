@@ -5,7 +5,7 @@ import type { CassioError, ErrorCode } from '@cassiopeia/protocol'
  * Decides when a request is sent again, and how often. Pure.
  *
  * A budget keeps retries from feeding an overload: each hedge or retry costs one token, and each
- * new call earns a tenth of one. Only leaving a silent node is free.
+ * call that is sent earns a tenth. Only leaving a silent node is free.
  */
 
 /**
@@ -36,6 +36,14 @@ const PAUSE_MAX_MS = 500
  * whose clock was set, or which was suspended, say so until they have compared their clocks.
  */
 export const CLOCKS_SETTLE_MS = 500
+
+/** A cluster that has answered nothing for this long is stalled, which is no overload. */
+export const STALL_MS = 250
+/** Calls of a burst are repeated for free while the cluster has answered within this time. */
+export const SERVING_MS = 1_000
+/** A call may wait in a crowded window for this share of its time, and at least this long. */
+const WINDOW_SHARE = 1 / 10
+const WINDOW_MIN_MS = 250
 
 /** What to do after a node's refusal. */
 export type FaultAction =
@@ -129,6 +137,11 @@ export function attemptLife(
  */
 export function pauseLength(round: number, unit: number): number {
   return jitteredBackoffMs(round, PAUSE_MIN_MS, PAUSE_MAX_MS, unit)
+}
+
+/** How long a call may wait in a crowded window before it is refused. */
+export function windowPatience(timeoutMs: number): number {
+  return Math.max(WINDOW_MIN_MS, timeoutMs * WINDOW_SHARE)
 }
 
 /** The tokens that hedges and retries cost. */

@@ -13,7 +13,7 @@ export function patienceOf({ operation, connection }: Attempt, hedgeAfterMs: num
 /**
  * When to look at a call next. A call without a request in flight: when it may be sent again. A
  * read: each time that its newest node has been slow. A write: when its node has been slow, and
- * when its attempt is over. All of them: when their time is up.
+ * at each tick once its attempt's time is up. All of them: when their time is up.
  */
 export function nextWakeMs(operation: Operation, hedgeAfterMs: number, nowMs: number): number {
   const { newest, deadlineMs, resumeMs, hasOneAttempt } = operation
@@ -25,6 +25,6 @@ export function nextWakeMs(operation: Operation, hedgeAfterMs: number, nowMs: nu
   // One ping shows that the node has the long poll. Further ones would cost it 20 wake-ups a second.
   if (operation.isLongPoll && doubtMs <= nowMs) return endMs
   if (!hasOneAttempt) return Math.min(endMs, doubtMs > nowMs ? doubtMs : nowMs + patienceMs)
-  const attemptEndMs = newest.deadlineMs + ATTEMPT_GRACE_MS
-  return doubtMs > nowMs ? Math.min(doubtMs, attemptEndMs) : attemptEndMs
+  const attemptEndMs = Math.max(newest.deadlineMs + ATTEMPT_GRACE_MS, nowMs + 1)
+  return Math.min(endMs, doubtMs > nowMs ? Math.min(doubtMs, attemptEndMs) : attemptEndMs)
 }

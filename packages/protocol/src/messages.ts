@@ -37,6 +37,11 @@ export const MessageType = Object.freeze({
   FOUND: 18,
   NOT_FOUND: 19,
   WRITTEN: 20,
+  /**
+   * Like FAULT, at the deadline of a PUT whose replicas may still confirm it. Its answer follows.
+   * Sent only to clients whose HELLO has `knowsOverdue`.
+   */
+  OVERDUE: 21,
 
   // Node to node.
   WRITE: 32,
@@ -196,6 +201,8 @@ export interface Hello {
   readonly dataTypes?: boolean
   /** Clients only: whether they know the message LEAVING. */
   readonly knowsLeaving?: boolean
+  /** Clients only: whether they know the message OVERDUE. */
+  readonly knowsOverdue?: boolean
   /** Whether the dialler knows the code CASSIO_TLS_REQUIRED. */
   readonly knowsTls?: boolean
   /**

@@ -9,17 +9,19 @@ import { Coordination, type CoordinationOptions, type CoordinationPorts } from '
 import { type Operation, ReadOperation, WriteOperation } from './operation'
 import type { SerialWrites } from './plain-operations'
 import { ReadCoordinator } from './read-coordinator'
+import { RequestGate } from './request-gate'
 import { WriteCoordinator } from './write-coordinator'
 
 /**
  * Serves requests of clients. `WriteCoordinator` and `ReadCoordinator` do the work, each around a
- * pure core (`write-core`, `read-core`). `Coordination` holds what they share. This class passes
- * answers of replicas to the operations that they belong to.
+ * pure core (`write-core`, `read-core`). `Coordination` holds what they share, and `RequestGate`
+ * decides when requests begin. This class passes answers of replicas to their operations.
  */
 export class Coordinator {
   readonly shared: Coordination
   readonly writes: WriteCoordinator
   readonly reads: ReadCoordinator
+  readonly gate: RequestGate
 
   constructor(
     store: CellStore,
@@ -44,10 +46,18 @@ export class Coordinator {
     )
     this.writes = new WriteCoordinator(this.shared)
     this.reads = new ReadCoordinator(this.shared)
+    const { times } = this.shared
+    const inProgress = () => this.begun - this.writes.lingering + times.inProgress
+    this.gate = new RequestGate(inProgress, counters, options, ports)
+    times.onAnswered = (...answers) => this.gate.onAnswered(...answers)
   }
 
-  /** Requests in flight. */
+  /** Requests in flight, including those that wait for their turn. */
   get size(): number {
+    return this.begun + this.gate.waiting
+  }
+
+  private get begun(): number {
     return this.shared.operations.size + this.writes.singleReplica.size
   }
 
@@ -108,6 +118,7 @@ export class Coordinator {
   close(): void {
     this.shared.close()
     this.writes.singleReplica.close()
+    this.gate.close()
   }
 
   private findAnswered(buffer: Buffer, from: number, to: number): Operation | undefined {

@@ -1,4 +1,5 @@
 import {
+  type CassioError,
   CELL_STAMP_AT,
   type ConsistencyCode,
   cellKey,
@@ -21,6 +22,11 @@ export interface Requester {
    * it.
    */
   readonly readsRecords?: boolean
+  /**
+   * If set, a write that lacks answers of replicas at its deadline goes on waiting for them. This is
+   * called then, with the error that the write would have had. Its answer follows.
+   */
+  readonly onOverdue?: ((token: number, error: CassioError) => void) | undefined
   /** @param stamps Contains the write's stamp at offset `at`. Valid during the call only. */
   onWritten(
     token: number,
@@ -143,6 +149,10 @@ export class WriteOperation extends Operation {
   isWaiting = false
   /** The requester has been answered, but some replicas have not answered yet. */
   acknowledged = false
+  /** Until when replicas may take it. After `deadlineMs` it gets no stamp any more. */
+  lastMs = 0
+  /** The requester has been told that the deadline has passed. */
+  isOverdue = false
 
   get stampAt(): number {
     return this.cellAt + CELL_STAMP_AT

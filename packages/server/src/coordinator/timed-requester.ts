@@ -14,7 +14,9 @@ export class TimedRequester implements Requester {
     private readonly level: LevelCode,
     private readonly startedMs: number,
     private readonly key: Buffer,
-  ) {}
+  ) {
+    times.begin()
+  }
 
   onWritten(
     token: number,

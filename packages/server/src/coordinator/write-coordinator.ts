@@ -43,6 +43,12 @@ const ROUNDS_MAX = 4
  * replicas. Beyond it, a replica that is behind gets a hint instead.
  */
 const LINGERING_SHARE = 1 / 4
+/**
+ * How long after its deadline a write may still be confirmed, if its client waits for that. This
+ * outlasts the usual stall of a disk or a process. The write gets no new stamp in that time, so a
+ * replica that takes it late does no more than it would with a hint.
+ */
+const OVERDUE_MS = 1_000
 /** Outcomes that come with a stamp. */
 const TELLS_STAMP: ReadonlySet<ReplicaOutcome> = new Set([
   ReplicaOutcome.dominated,
@@ -50,6 +56,9 @@ const TELLS_STAMP: ReadonlySet<ReplicaOutcome> = new Set([
   ReplicaOutcome.fenced,
   ReplicaOutcome.promised,
 ])
+
+/** Why a write fails. An error if this node itself refuses. */
+type Reason = 'CASSIO_TIMEOUT' | 'CASSIO_FAILED' | CassioError
 
 /**
  * Serves writes and deletes: stamps the cell, sends it to every replica, and answers when the level
@@ -78,7 +87,7 @@ export class WriteCoordinator implements WriteSink {
           this.perform(operation, operation.core.onOutcome(0, outcome, newest, newestAt))
         } else this.replan(operation)
       },
-      onLate: (write) => this.onDue(this.takeOver(write)),
+      onLate: (write) => this.timeOut(this.takeOver(write)),
     })
   }
 
@@ -227,6 +236,8 @@ export class WriteCoordinator implements WriteSink {
     write.isWaiting = false
     write.acknowledged = false
     write.deadlineMs = deadlineMs
+    write.lastMs = requester.onOverdue === undefined ? deadlineMs : deadlineMs + OVERDUE_MS
+    write.isOverdue = false
     write.page = this.pageOf(cell)
     write.page?.retain()
     // The store's memory is only for cells that it takes immediately.
@@ -300,14 +311,23 @@ export class WriteCoordinator implements WriteSink {
   }
 
   onDue(write: WriteOperation): void {
-    const { ports, counters } = this.shared
-    if (ports.time.nowMs < write.deadlineMs) {
-      this.shared.watch(write, write.deadlineMs)
-    } else if (write.acknowledged) this.settle(write)
-    else {
-      counters.timeouts += 1
-      this.giveUp(write, 'CASSIO_TIMEOUT')
-    }
+    const { nowMs } = this.shared.ports.time
+    if (nowMs < write.deadlineMs) this.shared.watch(write, write.deadlineMs)
+    else if (write.acknowledged) this.settle(write)
+    else if (nowMs < write.lastMs && write.core.mayReach) this.keepOverdue(write)
+    else this.timeOut(write)
+  }
+
+  private keepOverdue(write: WriteOperation): void {
+    this.shared.watch(write, write.lastMs)
+    if (write.isOverdue) return
+    write.isOverdue = true
+    write.requester.onOverdue!(write.token, this.errorOf(write, 'CASSIO_TIMEOUT'))
+  }
+
+  private timeOut(write: WriteOperation): void {
+    this.shared.counters.timeouts += 1
+    this.giveUp(write, 'CASSIO_TIMEOUT')
   }
 
   /** Called when the node stops. Replicas that have not answered get a hint. */
@@ -367,8 +387,11 @@ export class WriteCoordinator implements WriteSink {
       if (write.core.pending === 0) this.settle(write)
     } else if (step === WriteStep.written) this.acknowledge(write)
     else if (step === WriteStep.restamp) this.restamp(write)
+    else if (step === WriteStep.wait) return
+    // The client may have sent the write again by now.
+    else if (write.isOverdue) this.timeOut(write)
     else if (step === WriteStep.serial) this.finishAsSerial(write)
-    else if (step === WriteStep.failed) this.fail(write)
+    else this.fail(write)
   }
 
   private fail(write: WriteOperation): void {
@@ -459,11 +482,14 @@ export class WriteCoordinator implements WriteSink {
     return this.shared.ports.time.refresh() >= write.deadlineMs
   }
 
-  /** @param reason An error if this node itself refuses. */
-  private giveUp(
-    write: WriteOperation,
-    reason: 'CASSIO_TIMEOUT' | 'CASSIO_FAILED' | CassioError,
-  ): void {
+  private giveUp(write: WriteOperation, reason: Reason): void {
+    const error = this.errorOf(write, reason)
+    // A write reported as not applied never takes effect.
+    if (error.applied === 'unknown') this.keepHints(write)
+    this.shared.fail(write, error)
+  }
+
+  private errorOf(write: WriteOperation, reason: Reason): CassioError {
     const { core, view, members, required, cell, stampAt } = write
     const causes: NodeCause[] = []
     const isLate = reason === 'CASSIO_TIMEOUT'
@@ -478,14 +504,9 @@ export class WriteCoordinator implements WriteSink {
     const details: ErrorDetails = isUnknown
       ? { applied: 'unknown', causes, stamp: formatStamp(cell, stampAt) }
       : { applied: 'none', causes }
-    // A write reported as not applied never takes effect.
-    if (isUnknown) this.keepHints(write)
-    if (typeof reason !== 'string') {
-      this.shared.fail(write, new CassioError(reason.code, reason.message, details))
-      return
-    }
+    if (typeof reason !== 'string') return new CassioError(reason.code, reason.message, details)
     const code = failureCode(reason, causes, isUnknown)
-    this.shared.fail(write, shortfall(code, what, core.received, required, details))
+    return shortfall(code, what, core.received, required, details)
   }
 
   private findOwn(ticket: number): WriteOperation | undefined {

@@ -162,7 +162,7 @@ export class WriteCore {
       const mustRise = this.dominated && !this.keepStamp && (this.metSerial || !this.isAbove)
       return mustRise ? this.again : WriteStep.written
     }
-    if (this.isPossible()) return WriteStep.wait
+    if (this.mayReach) return WriteStep.wait
     if (!this.fenced) return WriteStep.failed
     if (!this.keepStamp) return this.again
     // If all replicas refuse, the write is nowhere. A client that has chosen the stamp needs to
@@ -209,7 +209,7 @@ export class WriteCore {
   }
 
   /** Whether the missing answers can still complete the level. */
-  private isPossible(): boolean {
+  get mayReach(): boolean {
     return this.quorum.joint.isMet(this.holding | this.pending)
   }
 

@@ -2,6 +2,7 @@ import type { HttpRequest, HttpResponse } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { Login } from '../access/login'
 import { needOfRoute } from '../access/needs/http'
+import { WaitingLine } from '../coordinator/waiting-line'
 import type { NodeContext } from '../keyspace/node-context'
 import { checkRoute } from './exchange/access'
 import { hasEvents } from './exchange/event-stream'
@@ -20,6 +21,12 @@ import { Router } from './router'
  * a time.
  */
 const EXCHANGES_MAX = 64
+/** The paths whose requests wait for their turn at the `RequestGate`. All have `timeout`. */
+const TAKING_TURNS: ReadonlySet<string> = new Set([
+  '/v1/keys/{key...}',
+  '/v1/counters/{key...}',
+  '/v1/batch',
+])
 
 /** Holds requests back while the node starts. */
 export interface Gate {
@@ -35,6 +42,7 @@ export interface Gate {
 export class Api {
   private readonly router: Router
   private readonly logins: Logins
+  private readonly line = new WaitingLine(true)
   private readonly names: ReadonlyMap<Route, string>
 
   constructor(
@@ -80,8 +88,13 @@ export class Api {
         }
       }
       if (changes) checkHeeded(route, exchange.header('if-match'))
-      const parameters = readParameters(route.parameters, url.slice(queryAt + 1), request.headers)
+      let parameters = readParameters(route.parameters, url.slice(queryAt + 1), request.headers)
       await session.untilTurnOf(exchange)
+      if (!this.node.coordinator.gate.isOpen && TAKING_TURNS.has(route.path)) {
+        const timeout = await this.untilTurn(parameters.timeout as number | undefined)
+        if (exchange.isOver) throw new CallerGone()
+        parameters = { ...parameters, timeout }
+      }
       exchange.checkAgain()
       this.node.counters.requests += 1
       await route.run(exchange, parameters)
@@ -100,6 +113,17 @@ export class Api {
       })
     })
     if (exchange.isOver) throw new CallerGone()
+  }
+
+  /**
+   * @returns how much of the request's time is left.
+   * @throws CassioError CASSIO_OVERLOADED, CASSIO_TIMEOUT
+   */
+  private async untilTurn(timeoutMs = this.node.settings.respTimeoutMs): Promise<number> {
+    const { coordinator, transport } = this.node
+    const deadlineMs = transport.time.nowMs + timeoutMs
+    await coordinator.gate.turn(this.line, deadlineMs)
+    return deadlineMs - transport.time.nowMs
   }
 
   private notFound(method: string, path: string): HttpProblem {

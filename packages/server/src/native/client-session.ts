@@ -44,12 +44,14 @@ import {
 } from '@cassiopeia/protocol'
 import type { Login } from '../access/login'
 import type { Requester } from '../coordinator/operation'
+import type { RequestGate } from '../coordinator/request-gate'
 import type { NodeContext } from '../keyspace/node-context'
 import { readOnlyError } from '../keyspace/read-only'
 import { PAGE_BYTES_MAX } from '../replica/page-reader'
 import type { Link, LinkOwner } from '../transport/link'
 import { answerCall } from './answer-call'
 import { putWithStamp } from './given-stamps'
+import { refuseUnbegun, WaitingRequests } from './waiting-requests'
 
 /**
  * The longest time limit of a request, as in the client's options. A later deadline is reduced to
@@ -63,6 +65,9 @@ const CALLS_MAX = 256
  * consistency level.
  */
 const LEVEL_BITS = 3
+
+/** Calls on keys. They wait for their turn, like GET and PUT. */
+const TAKING_TURNS: ReadonlySet<string> = new Set(['serial', 'transaction', 'touch'])
 
 const NOTHING = Buffer.alloc(0)
 
@@ -99,6 +104,9 @@ export class ClientSession implements LinkOwner, Requester {
   private readonly knowsDataTypes: boolean
   /** Whether the client itself closes the connection when the node stops. */
   readonly knowsLeaving: boolean
+  readonly onOverdue: Requester['onOverdue']
+  private readonly gate: RequestGate
+  private readonly waiting: WaitingRequests
   private readonly adoptedMs: number
   /** The `membersEpoch` for which the client was last told to fetch the map. */
   private toldEpoch = 0
@@ -107,12 +115,21 @@ export class ClientSession implements LinkOwner, Requester {
   constructor(
     private readonly link: Link,
     private readonly node: NodeContext,
-    hello: Pick<Hello, 'dataTypes' | 'knowsLeaving'>,
+    hello: Pick<Hello, 'dataTypes' | 'knowsLeaving' | 'knowsOverdue'>,
     private readonly login: Login,
     private readonly onClosed: (session: ClientSession) => void,
   ) {
     this.knowsDataTypes = hello.dataTypes === true
     this.knowsLeaving = hello.knowsLeaving === true
+    this.onOverdue =
+      hello.knowsOverdue === true
+        ? (id, error) => link.send(MessageType.OVERDUE, encodeFault(id, error))
+        : undefined
+    this.gate = node.coordinator.gate
+    this.waiting = new WaitingRequests(this.gate, link, {
+      serve: (type, buffer, from, to) => this.serve(type, buffer, from, to),
+      countBytes: (bytes) => this.countBytes(bytes),
+    })
     this.adoptedMs = node.nowMs()
     node.counters.connections += 1
     link.shareBudget(node.transport.outputBudget)
@@ -122,9 +139,10 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   onMessage(type: number, buffer: Buffer, from: number, to: number): void {
-    if (type === MessageType.GET) this.onGet(buffer, from, to)
-    else if (type === MessageType.PUT) this.onPut(buffer, from, to)
-    else if (type === MessageType.CALL) this.onCall(buffer.subarray(from, to))
+    if (type === MessageType.GET || type === MessageType.PUT) {
+      if (this.gate.isOpen || to - from < Request.rest) this.serve(type, buffer, from, to)
+      else this.wait(type, buffer, from, to)
+    } else if (type === MessageType.CALL) this.onCall(buffer.subarray(from, to))
     else this.abandon(`unexpected message ${type}`)
   }
 
@@ -197,6 +215,22 @@ export class ClientSession implements LinkOwner, Requester {
   onFailed(token: number, error: Error): void {
     if (!this.settle(token)) return
     this.link.send(MessageType.FAULT, encodeFault(token, error as CassioError))
+  }
+
+  private serve(type: number, buffer: Buffer, from: number, to: number): void {
+    if (type === MessageType.GET) this.onGet(buffer, from, to)
+    else this.onPut(buffer, from, to)
+  }
+
+  /** Lets a GET or PUT wait for its turn. It is checked only then. */
+  private wait(type: number, buffer: Buffer, from: number, to: number): void {
+    const id = readUint32(buffer, from + Request.id)
+    const deadlineMs = this.deadlineOf(buffer, from + Request.deadline)
+    if (!(this.node.nowMs() <= deadlineMs)) this.refuseLate(id)
+    else if (!this.waiting.add(type, buffer, from, to, deadlineMs)) {
+      this.node.counters.overloads += 1
+      refuseUnbegun(this.link, id, 'overloaded')
+    }
   }
 
   private onGet(buffer: Buffer, from: number, to: number): void {
@@ -401,7 +435,7 @@ export class ClientSession implements LinkOwner, Requester {
       link.heldBytes += bytes
       const deadlineMs = this.deadlineOf(body, Call.deadline)
       if (method === 'touch' && this.node.settings.readOnly) await this.untilAcquainted()
-      const result = this.node.call(method, params, deadlineMs, this.login).finally(() => {
+      const result = this.callInTurn(method, params, deadlineMs).finally(() => {
         link.heldBytes -= bytes
       })
       const isPage = bytes > 0 && !this.knowsDataTypes
@@ -411,6 +445,13 @@ export class ClientSession implements LinkOwner, Requester {
     }
     this.calls -= 1
     this.settle(id)
+  }
+
+  private callInTurn(method: string, params: unknown, deadlineMs: number): Promise<unknown> {
+    const call = () => this.node.call(method, params, deadlineMs, this.login)
+    if (this.gate.isOpen || !TAKING_TURNS.has(method)) return call()
+    const isRepeat = (params as { isRepeat?: unknown } | null | undefined)?.isRepeat === true
+    return this.gate.turn(this.waiting.line, deadlineMs, isRepeat).then(call)
   }
 
   /**
@@ -430,7 +471,7 @@ export class ClientSession implements LinkOwner, Requester {
 
   private refuseLate(id: number): void {
     this.node.counters.expired += 1
-    this.refuse(id, 'CASSIO_TIMEOUT', 'the request arrived after its deadline; it was not begun')
+    refuseUnbegun(this.link, id, 'expired')
   }
 
   private refuse(id: number, code: CassioError['code'], message: string): void {
@@ -450,16 +491,19 @@ export class ClientSession implements LinkOwner, Requester {
 
   private open(id: number, bytes: number, level: number): void {
     this.requests.set(id, (bytes << LEVEL_BITS) | level)
+    this.countBytes(bytes)
+  }
+
+  private countBytes(bytes: number): void {
     this.bytesInFlight += bytes
-    if (this.bytesInFlight > this.node.settings.connectionBytesMax) this.link.holdInput(true)
+    this.link.holdInput(this.bytesInFlight > this.node.settings.connectionBytesMax)
   }
 
   /** @returns whether the client is still connected. */
   private settle(id: number): boolean {
-    this.bytesInFlight -= this.requests.get(id)! >>> LEVEL_BITS
+    this.countBytes(-(this.requests.get(id)! >>> LEVEL_BITS))
     this.requests.delete(id)
     if (this.servedAgain === id) this.servedAgain = -1
-    if (this.bytesInFlight <= this.node.settings.connectionBytesMax) this.link.holdInput(false)
     return !this.link.closed
   }
 

@@ -11,6 +11,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import { MemoryPages } from '../common/memory-pages'
 import { usesShortcut } from '../common/shortcuts'
+import { WaitingLine } from '../coordinator/waiting-line'
 import type { Keyspace } from '../keyspace/keyspace'
 import type { NodeContext } from '../keyspace/node-context'
 import type { Flusher } from '../transport/flusher'
@@ -87,6 +88,8 @@ export class RespGateway {
   readonly requestPages = new MemoryPages()
   readonly replyPages = new ReplyPages()
   readonly gathered: GatheredReads
+  /** The connections whose next request waits for its turn. */
+  readonly line = new WaitingLine(true)
   readonly keyspace: Keyspace
   readonly sessions = new Set<RespSession>()
   readonly errors = new ErrorCounts()

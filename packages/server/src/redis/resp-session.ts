@@ -26,6 +26,7 @@ import { EVERY_KEY, ReplyOrder } from './protocol/reply-order'
 import { RequestReader } from './protocol/request-reader'
 import type { RespGateway } from './resp-gateway'
 import { initialLogin, passwordLogin, strangerLogin } from './session-login'
+import { SessionTurn, takesTurn } from './session-turn'
 import { findSubcommand } from './subcommands'
 import { valueText } from './value-text'
 
@@ -73,6 +74,7 @@ export class RespSession
   readonly order = new ReplyOrder()
   private readonly out: ReplyBuffer
   private readonly keys: KeyRequests
+  private readonly turn: SessionTurn
   private readonly watch: ProgressWatch
   /** Whether the last request that was read must wait until others are answered. */
   private isHeld = false
@@ -103,6 +105,9 @@ export class RespSession
     this.reader = new RequestReader(gateway.limitsFor(this.isAuthorized), gateway.requestPages)
     this.out = new ReplyBuffer(gateway.replyPages)
     this.keys = new KeyRequests(this, this.order, gateway)
+    this.turn = new SessionTurn(gateway, () => {
+      if (!this.closed) this.serve()
+    })
     this.answers = new AnswerBudget(gateway.outputBudget, outputPauseBytes, this, this.order)
     this.watch = new ProgressWatch(
       timers,
@@ -373,8 +378,14 @@ export class RespSession
     const { reader } = this
     const { source, starts, ends, count } = reader
     const at = starts[0]!
-    if (ends[0]! - at === 3 && this.isAuthorized && this.takesPlainRequests) {
+    if (
+      ends[0]! - at === 3 &&
+      this.isAuthorized &&
+      this.takesPlainRequests &&
+      !this.turn.isRefused
+    ) {
       const name = (source[at]! << 16) | (source[at + 1]! << 8) | source[at + 2]! | 0x202020
+      if ((name === GET || name === SET) && !this.turn.allows()) return false
       let begun: Begun = Begun.no
       if (name === GET && count === 2 && (this.login.isUnchecked || this.isPlain(GET))) {
         begun = this.keys.get(this.level, source, starts[1]!, ends[1]!)
@@ -420,6 +431,9 @@ export class RespSession
     const hash = found instanceof Error || isQueued ? NO_KEY : found.hashOf(reader)
     const isCrowded = this.gateway.keyspace.values.isShort && order.head < order.tail
     if (isCrowded || !order.admits(hash)) return false
+    const spec = found instanceof Command && !isQueued ? found.spec : undefined
+    if (spec !== undefined && takesTurn(spec) && !this.turn.allows(spec)) return false
+    const refusal = this.turn.takeRefusal(spec)
     const number = order.begin(hash, reader.bytes)
     if (found instanceof Error) {
       if (this.transaction !== undefined) this.transaction.isAborted = true
@@ -428,6 +442,7 @@ export class RespSession
     }
     this.lastCommand = found.spec.name
     try {
+      if (refusal !== undefined) throw refusal
       const args = reader.argumentsAfter(1)
       if (!isQueued && !this.login.isUnchecked) this.check(found, args)
       const reply = isQueued ? this.enqueue(found, args) : found.run(this, args)

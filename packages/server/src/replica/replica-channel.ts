@@ -26,6 +26,8 @@ export interface ReadCall extends ReplicaCall {
 }
 
 export interface WriteCall extends ReplicaCall {
+  /** The deadline for replicas, which may be later than the write's own. */
+  readonly lastMs: number
   readonly cell: Buffer
   readonly cellAt: number
 }
@@ -80,8 +82,8 @@ export function sendRead(peer: PeerLink, operation: ReadCall, mode: number): boo
 }
 
 export function sendWriteOperation(peer: PeerLink, write: WriteCall): boolean {
-  const { slot, sequence, row, deadlineMs, cell, cellAt } = write
-  return sendCell(peer, WriteMode.write, slot, sequence, row.version, deadlineMs, cell, cellAt)
+  const { slot, sequence, row, lastMs, cell, cellAt } = write
+  return sendCell(peer, WriteMode.write, slot, sequence, row.version, lastMs, cell, cellAt)
 }
 
 /** Nothing more is sent to a peer whose output buffer is full. */

@@ -69,6 +69,13 @@ export interface RequestSeries {
  * is read once for all requests that end in the same turn.
  */
 export class RequestTimes {
+  /** The requests between `begin` and `endLate`. */
+  inProgress = 0
+  /**
+   * Called for `count` requests that began together, and have succeeded or timed out.
+   * `ended` is the number of all requests that have ended with them.
+   */
+  onAnswered: (count: number, startedMs: number, nowMs: number, ended: number) => void = () => {}
   private readonly counts = new Float64Array(SERIES * TIME_BUCKETS)
   private settled = 0
   private readonly sumsMs = new Float64Array(SERIES)
@@ -112,6 +119,7 @@ export class RequestTimes {
     }
     const startedMs = this.clock.monotonicMs()
     const result = run()
+    this.begin()
     result.then(
       () => this.endLate(verb, level, Outcome.ok, startedMs, key),
       (error: Error) => this.endLate(verb, level, outcomeOf(error), startedMs, key),
@@ -119,8 +127,14 @@ export class RequestTimes {
     return result
   }
 
+  /** Counts a request as in progress, until `endLate`. */
+  begin(): void {
+    this.inProgress += 1
+  }
+
   /** Like `end`, for requests that have waited for other nodes and may have been slow. */
   endLate(verb: Verb, level: LevelCode, outcome: Outcome, startedMs: number, key?: Buffer): void {
+    this.inProgress -= 1
     this.end(verb, level, outcome, startedMs)
     this.judge(verb, level, outcome, this.clock.monotonicMs() - startedMs, key)
   }
@@ -176,12 +190,17 @@ export class RequestTimes {
     if (this.ended === 0) return
     const { counts, sumsMs, endedSeries, endedStartsMs, endedCounts, ended } = this
     const nowMs = this.clock.monotonicMs()
+    let all = 0
+    for (let i = 0; i < ended; i += 1) all += endedCounts[i]!
     for (let i = 0; i < ended; i += 1) {
       const series = endedSeries[i]!
       const ms = nowMs - endedStartsMs[i]!
       const at = series * TIME_BUCKETS + bucketOf(ms)
       counts[at] = counts[at]! + endedCounts[i]!
       sumsMs[series] = sumsMs[series]! + endedCounts[i]! * ms
+      if (series % OUTCOMES.length <= Outcome.timeout) {
+        this.onAnswered(endedCounts[i]!, endedStartsMs[i]!, nowMs, all)
+      }
     }
     this.ended = 0
     this.settled += 1

@@ -1,0 +1,68 @@
+import { ATTEMPT_GRACE_MS } from './retry-policy'
+
+/**
+ * Decides whether to go on waiting for a write or an atomic operation whose attempt is past its
+ * deadline. Pure.
+ *
+ * The attempt may be given up at any time from then on. But its outcome is then unknown, and the
+ * repeated write is an atomic operation, which costs the cluster many times as much. That pays only
+ * if another node does better. So a node that is merely slow keeps the attempt, and so does any node
+ * while the others are in the same trouble. Its answer then says that the write is done, or that it
+ * was never begun and can be sent like a new one.
+ */
+
+/** What a connection has shown of its node. Times are by this process's monotonic clock. */
+export interface NodeSigns {
+  /** False if the node owes an answer and has sent nothing lately. */
+  isResponsive(nowMs: number): boolean
+  /** When its last bytes arrived. */
+  readonly receivedMs: number
+  /** When the last PING was sent that it has answered. It has read everything before that. */
+  readonly pongedMs: number
+  /** When it last acknowledged a write, and when that write had been sent. */
+  readonly wroteMs: number
+  readonly wroteSentMs: number
+  /** How many writes it has reported as overdue, and not answered yet. */
+  readonly overdue: number
+  /** When it last ended a silence, or answered an overdue write. */
+  readonly troubledMs: number
+}
+
+export interface OverdueAttempt {
+  readonly sentMs: number
+  readonly deadlineMs: number
+  /** The node has said that it is still waiting for replicas. */
+  readonly isOverdue: boolean
+  /** Since when the node has been silent while another one answers. Infinity at first. */
+  outdoneMs: number
+}
+
+/**
+ * Whether to give the attempt up. Sets its `outdoneMs`.
+ * @param others The other nodes that could get the write.
+ * @param steadyMs After a stall nodes come back one after the other. One counts as better only when
+ *   it has been well for this long.
+ */
+export function givesUp(
+  attempt: OverdueAttempt,
+  own: NodeSigns,
+  others: readonly NodeSigns[],
+  steadyMs: number,
+  nowMs: number,
+): boolean {
+  const isWell = (node: NodeSigns) =>
+    node.isResponsive(nowMs) && node.overdue === 0 && nowMs - node.troubledMs >= steadyMs
+  if (!own.isResponsive(nowMs)) {
+    const sinceMs = Math.max(own.receivedMs, attempt.sentMs) + ATTEMPT_GRACE_MS
+    const heard = others.filter((node) => node.receivedMs > sinceMs && node.isResponsive(nowMs))
+    if (heard.length === 0) return false
+    attempt.outdoneMs = Math.min(attempt.outdoneMs, nowMs)
+    return heard.some(isWell) || nowMs - attempt.outdoneMs >= steadyMs
+  }
+  // A node answers every request by its deadline, so the request or its answer was lost.
+  if (!attempt.isOverdue) return own.pongedMs > attempt.deadlineMs
+  // A slow node acknowledges writes in their order. If later ones overtake, this one is stuck.
+  const isOvertaken = own.wroteSentMs > (attempt.sentMs + attempt.deadlineMs) / 2
+  const isSlow = nowMs - own.wroteMs < steadyMs && !isOvertaken
+  return !isSlow && others.some(isWell)
+}

@@ -1,0 +1,74 @@
+/**
+ * Finds how many requests a node should have in progress. More would only wait in the sockets of
+ * its replicas or for its disk, and be served when their deadlines have nearly passed.
+ *
+ * An answer is quick if it takes at most `QUEUE_MS` more than twice the base time, which is the time
+ * that a request takes while there are few. So distant replicas and slow disks are no overload.
+ *
+ * - Each quick answer raises the limit by one, so it doubles in a round trip, as in TCP.
+ * - Each slow answer lowers it by a half, unless a quick one has come lately. As in CoDel, only a
+ *   queue that delays every request counts. Requests that wait for a lock lower nothing.
+ * - While little of the limit is used, it returns to its resting value.
+ *
+ * Pure.
+ */
+
+/** How long requests in progress may queue. A few of these fit in the SDK's 250 ms for a write. */
+const QUEUE_MS = 50
+/** The lowest limit. A batch of this size still shares its system calls and syncs. */
+const LIMIT_MIN = 16
+/** Requests that meet no more than this many others show the base time. */
+const FEW = 32
+/** The limit grows only while at least this share of it is used. */
+const USED_SHARE = 1 / 4
+/** How much one answer counts in an average time. */
+const NEWEST_SHARE = 1 / 8
+
+export class ConcurrencyLimit {
+  value: number
+  /** The average time from the beginning of a request to its answer. */
+  usualMs = 0
+  private baseMs = 0
+  private quickAtMs = Number.NEGATIVE_INFINITY
+  private crowdedAtMs = Number.NEGATIVE_INFINITY
+
+  /** @param resting The limit of a node with little to do. */
+  constructor(private readonly resting: number) {
+    this.value = resting
+  }
+
+  /** The longest time of a quick answer. */
+  get quickMs(): number {
+    return QUEUE_MS + 2 * this.baseMs
+  }
+
+  /**
+   * Call it for `count` requests that began together and have ended now.
+   * @param inProgress How many requests were in progress, including these.
+   */
+  onAnswered(count: number, startedMs: number, nowMs: number, inProgress: number): void {
+    const tookMs = nowMs - startedMs
+    const share = Math.min(1, count * NEWEST_SHARE)
+    this.usualMs += share * (tookMs - this.usualMs)
+    if (inProgress > FEW) this.crowdedAtMs = nowMs
+    if (tookMs < this.baseMs || startedMs > this.crowdedAtMs) {
+      this.baseMs += share * (tookMs - this.baseMs)
+    }
+    if (tookMs <= this.quickMs) {
+      this.quickAtMs = nowMs
+      if (inProgress >= this.value * USED_SHARE) this.value += count
+      else if (this.value < this.resting) this.value = Math.min(this.resting, this.value + count)
+      else this.value = Math.max(this.resting, this.value - count)
+    } else if (nowMs - this.quickAtMs > QUEUE_MS) {
+      this.value = Math.max(Math.min(LIMIT_MIN, this.resting), this.value - count / 2)
+    }
+  }
+
+  /**
+   * Lets a few more requests begin, because none is answered. Those in progress may wait for
+   * something that others do not need.
+   */
+  probe(inProgress: number): void {
+    this.value = Math.max(this.value, inProgress + LIMIT_MIN)
+  }
+}

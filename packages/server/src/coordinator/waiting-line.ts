@@ -1,0 +1,72 @@
+/** Why a request that has waited is not begun. */
+export type Refusal =
+  /** The node has more work than it can do. */
+  | 'overloaded'
+  /** Too little of the request's time is left. */
+  | 'late'
+
+/** A request that waits for its turn. Exactly one of its methods is called, once. */
+export interface Waiter {
+  /** By the node's monotonic clock. */
+  readonly deadlineMs: number
+  /** The memory that it holds. */
+  readonly bytes: number
+  /** Whether it waits until its deadline, however overloaded the node is. */
+  readonly isPatient: boolean
+  /** @returns how many requests have begun, which is more than one for a pipeline. */
+  begin(): number
+  refuse(why: Refusal): void
+}
+
+/** Taken places at the front are removed when there are this many. */
+const TAKEN_MAX = 1_024
+
+/** The requests of one source that wait at the `RequestGate`, in the order of their arrival. */
+export class WaitingLine {
+  private waiters: Waiter[] = []
+  /** For each waiter, the gate's busy time at its arrival. Infinity if it is never refused. */
+  private sincesMs: number[] = []
+  private head = 0
+
+  /**
+   * @param isRationed Whether a request that is refused costs a good part of one that is served,
+   *   because it has a connection and system calls of its own.
+   */
+  constructor(readonly isRationed: boolean) {}
+
+  get size(): number {
+    return this.waiters.length - this.head
+  }
+
+  push(waiter: Waiter, sinceMs: number): void {
+    this.waiters.push(waiter)
+    this.sincesMs.push(sinceMs)
+  }
+
+  /** Removes the first waiter. The line must not be empty. */
+  shift(): Waiter {
+    const waiter = this.waiters[this.head]!
+    this.head += 1
+    if (this.size === 0 || (this.head >= TAKEN_MAX && this.head > this.size)) {
+      this.waiters = this.waiters.slice(this.head)
+      this.sincesMs = this.sincesMs.slice(this.head)
+      this.head = 0
+    }
+    return waiter
+  }
+
+  /** Removes the waiters for which `leaves` returns true. It must not use the line. */
+  remove(leaves: (waiter: Waiter, sinceMs: number) => boolean): void {
+    const { waiters, sincesMs } = this
+    let kept = 0
+    for (let at = this.head; at < waiters.length; at += 1) {
+      if (leaves(waiters[at]!, sincesMs[at]!)) continue
+      waiters[kept] = waiters[at]!
+      sincesMs[kept] = sincesMs[at]!
+      kept += 1
+    }
+    waiters.length = kept
+    sincesMs.length = kept
+    this.head = 0
+  }
+}

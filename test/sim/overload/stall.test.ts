@@ -1,0 +1,94 @@
+import type { ClientOptions } from '@cassiopeia/client'
+import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { sdkDoor } from './doors'
+import { Load, timeOf } from './open-loop'
+
+const NODES = [0, 1, 2]
+const WRITES = 2_000
+const STALL_MS = 600
+const VALUE = 'x'.repeat(400)
+
+/** Begins a stall of all nodes. It ends by itself. */
+type Stall = (cluster: SimulatedCluster) => void
+
+function pause(afterMs: number): Stall {
+  return (cluster) => {
+    const { simulation } = cluster
+    for (const node of NODES) {
+      simulation.at(simulation.nowMs + afterMs, () => cluster.pause(node))
+      // The nodes do not come back at the same moment.
+      simulation.at(simulation.nowMs + afterMs + STALL_MS + 30 * node, () => cluster.resume(node))
+    }
+  }
+}
+
+const STALLS: Record<string, Stall> = {
+  'processes stop before the writes arrive': pause(0),
+  'processes stop in the middle of the writes': pause(15),
+  'disks stall': ({ simulation }) => {
+    for (const { disk } of simulation.processes) {
+      disk.faults.slowFactor = 1_000
+      simulation.at(simulation.nowMs + STALL_MS / 2, () => disk.faults.clear())
+    }
+  },
+}
+
+async function start(options: Partial<ClientOptions> = {}) {
+  const cluster = await startCluster({ simulated: true })
+  const door = await sdkDoor(cluster, (client, key) => client.set(key, VALUE), options)
+  const load = new Load(cluster, door)
+  for (const node of NODES) cluster.slowDown(node, 5)
+  await load.offer(200, 1_000)
+  await load.settle()
+  load.calls.length = 0
+  return { cluster, load }
+}
+
+/** @returns the processor time of all nodes for a burst of writes that meets the stall. */
+async function costOf(stall: Stall, options: Partial<ClientOptions>): Promise<number> {
+  const { cluster, load } = await start(options)
+  const usedMs = () =>
+    NODES.reduce((sum, node) => sum + cluster.machine(node).ports.usage!.loopActiveMs(), 0)
+  const beforeMs = usedMs()
+  stall(cluster)
+  await load.burst(WRITES)
+  expect(load.with('ok').length).toBe(WRITES)
+  expect(timeOf(load.calls, 1)).toBeGreaterThan(300)
+  return usedMs() - beforeMs
+}
+
+describe('stall', () => {
+  test.each(Object.keys(STALLS))(
+    'stall: %s: the writes cost little more than with a client that just waits',
+    async (name) => {
+      const patientMs = await costOf(STALLS[name]!, { attemptTimeoutMs: 5_000 })
+      expect((await costOf(STALLS[name]!, {})) / patientMs).toBeLessThan(1.5)
+    },
+    60_000,
+  )
+
+  test.each<[string, Stall]>([
+    ['stops', (cluster) => cluster.pause(0)],
+    ['loses its power', (cluster) => cluster.powerCut(0)],
+    ['is cut off from the other nodes', (cluster) => cluster.partition([[0], [1, 2]])],
+  ])('stall: one node %s: its writes go to the others after one attempt', async (_, harm) => {
+    for (const writes of [3, 60]) {
+      const { cluster, load } = await start()
+      harm(cluster)
+      await load.burst(writes)
+      expect(load.with('ok').length).toBe(writes)
+      expect(timeOf(load.calls, 1)).toBeGreaterThan(250)
+      expect(timeOf(load.calls, 1)).toBeLessThan(350)
+    }
+  })
+
+  test('stall: all nodes stop, and one never comes back: its writes go to the others', async () => {
+    const { cluster, load } = await start()
+    const { simulation } = cluster
+    for (const node of NODES) cluster.pause(node)
+    for (const node of [1, 2]) simulation.at(load.nowMs + STALL_MS, () => cluster.resume(node))
+    await load.burst(60)
+    expect(load.with('ok').length).toBe(60)
+    expect(timeOf(load.calls, 1)).toBeLessThan(STALL_MS + 350)
+  })
+})
