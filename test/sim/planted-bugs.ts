@@ -12,6 +12,7 @@ import { CONVERGENCE_BUGS } from './planted/convergence'
 import { FILE_BUGS } from './planted/files'
 import { LEASE_BUGS } from './planted/leases'
 import { MEMBER_BUGS } from './planted/members'
+import { OVERLOAD_BUGS } from './planted/overload'
 import type { PlantedBug } from './planted/planted-bug'
 import { QUORUM_BUGS } from './planted/quorums'
 import { READ_BUGS } from './planted/reads'
@@ -35,4 +36,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...FILE_BUGS,
   ...LEASE_BUGS,
   ...ACCESS_BUGS,
+  ...OVERLOAD_BUGS,
 ]

@@ -36,7 +36,8 @@ async function readAfterPause(pauseAfterMs: number): Promise<unknown> {
   simulation.cut('node-0', 'node-1')
   simulation.cut('node-0', 'node-2')
   await cluster.run(theirs.set('key', 'first', { timeoutMs: 200 }))
-  await cluster.advance(300)
+  // Until the write is too old for it.
+  await cluster.advance(1_300)
   simulation.heal('node-0', 'node-1')
   await cluster.advance(700)
 
