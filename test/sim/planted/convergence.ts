@@ -53,7 +53,7 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
               return true
             },
         ),
-        replace(RepairSession, 'copyAll', () => () => Promise.resolve([])),
+        replace(RepairSession, 'copyOne', () => () => Promise.resolve()),
       ),
   },
   {

@@ -5,11 +5,12 @@ import { Operation } from '../../../packages/server/src/coordinator/operation'
 import { WriteCore } from '../../../packages/server/src/coordinator/write-core'
 import { RackSpread } from '../../../packages/server/src/members/rack-spread'
 import { StartGate } from '../../../packages/server/src/node/start-gate'
+import { AntiEntropy } from '../../../packages/server/src/repair/anti-entropy'
 import { MovedDifferences } from '../../../packages/server/src/repair/moved-differences'
 import { RepairState } from '../../../packages/server/src/repair/repair-state'
 import { Authority } from '../../../packages/server/src/topology/authority'
+import type { ClusterView } from '../../../packages/server/src/topology/cluster-view'
 import { FoundingGuard } from '../../../packages/server/src/topology/founding-guard'
-import { Leadership } from '../../../packages/server/src/topology/leadership'
 import { MapKeeper } from '../../../packages/server/src/topology/map-keeper'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
 import { all, LOST, type PlantedBug, replace, replaceGetter } from './planted-bug'
@@ -128,15 +129,13 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     suites: DELETES,
     tests: 'misses a delete',
     plant: () =>
-      replaceGetter(
-        Leadership,
-        'led',
-        (led) =>
-          function (this: Leadership) {
-            const { view } = this
+      replace(
+        AntiEntropy,
+        'setView',
+        (setView) =>
+          function (this: AntiEntropy, view: ClusterView) {
             const rowOf = (partition: number) => ({ ...view.rowOf(partition), move: undefined })
-            const blind = Object.create(view, { rowOf: { value: rowOf } })
-            return led.call(Object.create(this, { view: { value: blind } }))
+            setView.call(this, Object.create(view, { rowOf: { value: rowOf } }))
           },
       ),
   },

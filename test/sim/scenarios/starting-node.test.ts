@@ -1,4 +1,4 @@
-import type { SimulatedCluster } from '@cassiopeia/server'
+import type { SimulatedCluster } from '../../../packages/server/src'
 import { withCluster } from '../../../packages/server/test/node/support'
 import { httpCall } from '../files/http-call'
 import { RedisClient } from '../protocols/redis-client'

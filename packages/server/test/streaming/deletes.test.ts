@@ -1,11 +1,12 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { isTombstone, unpackCells } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../src'
+import { AntiEntropy } from '../../src/repair/anti-entropy'
 import { RepairState } from '../../src/repair/repair-state'
 import { Fences } from '../../src/replica/fences'
 import { readPage } from '../../src/replica/page-reader'
 import { RowCopier } from '../../src/streaming/row-copier'
-import { Leadership } from '../../src/topology/leadership'
+import type { ClusterView } from '../../src/topology/cluster-view'
 import { connectClient, withCluster } from '../node/support'
 import { contentsOf, partitionOfKey, storeOf } from './contents'
 import { ManualRebalancer } from './manual-rebalancer'
@@ -164,15 +165,13 @@ test('a newcomer misses a delete: the others keep the tombstone until it has it'
     })
   expect(await missDelete()).toEqual({ onNode: null, read: undefined })
   // Partitions are proven as if nothing moved.
-  const seesNoMoves = ({ get }: PropertyDescriptor) => ({
-    get(this: Leadership) {
-      const { view } = this
+  const seesNoMoves = ({ value }: PropertyDescriptor) => ({
+    value(this: AntiEntropy, view: ClusterView) {
       const rowOf = (partition: number) => ({ ...view.rowOf(partition), move: undefined })
-      const blind = Object.create(view, { rowOf: { value: rowOf } })
-      return get!.call(Object.create(this, { view: { value: blind } }))
+      value.call(this, Object.create(view, { rowOf: { value: rowOf } }))
     },
   })
-  const ending = await planting(Leadership.prototype, 'led', seesNoMoves, missDelete)
+  const ending = await planting(AntiEntropy.prototype, 'setView', seesNoMoves, missDelete)
   expect(ending.onNode).toBe('old')
 })
 
