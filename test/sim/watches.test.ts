@@ -25,13 +25,11 @@ describe('watches: nodes crash, are cut off and stand still', () => {
         const { add } = ChangeVotes.prototype
         return jest.spyOn(ChangeVotes.prototype, 'add').mockImplementation(function (
           this: ChangeVotes,
-          replica,
           change,
-          isLate,
-          _factor,
+          replicas,
           nowMs,
         ) {
-          return add.call(this, replica, change, isLate, 1, nowMs)
+          return add.call(this, change, { ...replicas, factor: 1 }, nowMs)
         })
       },
     ],

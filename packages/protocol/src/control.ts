@@ -70,6 +70,7 @@ export type ControlMethod =
   | 'serial-many'
   | 'sweep-keys'
   | 'watch'
+  | 'watch-hurry'
   | 'changes'
   | RepairMethod
   | AccessMethod

@@ -395,7 +395,7 @@ export type {
 export { decodeValue, type EncodedValue, encodeText, encodeValue } from './value'
 export { allocateValue } from './value-memory'
 export { VOTE_BYTES, votesAgree, writeVote } from './vote'
-export type { PrefixesFilter } from './watch-calls'
+export type { HurryParams, PrefixesFilter } from './watch-calls'
 export {
   ChangeMark,
   type ChangesAnswer,
@@ -403,6 +403,7 @@ export {
   type ChangesParams,
   type ExpiryFilter,
   heldAtLeastMs,
+  ROUND_BYTES,
   type WatchAnswer,
   type WatchFilter,
   type WatchParams,

@@ -58,6 +58,19 @@ export interface WatchAnswer {
   readonly waitedMs?: number
   /** The time by the nodes' clocks, for judging expiry. Nodes of earlier versions send none. */
   readonly wallMs?: number
+  /** The `mark` of a call 'watch-hurry'. Every write that was acknowledged before it is reported. */
+  readonly reached?: number
+}
+
+/**
+ * The call 'watch-hurry', from a client: the node checks for changes now, and answers the watch
+ * `id` as soon as it has reported all that were acknowledged before this call. Nodes of earlier
+ * versions refuse it.
+ */
+export interface HurryParams {
+  readonly id: string
+  /** Any number. It is returned as `reached`. */
+  readonly mark: number
 }
 
 /** Monotonic clocks of two machines differ in their rates by less than this. */
@@ -97,6 +110,13 @@ export interface ChangesAnswer {
   readonly cells: Buffer
   /** `ChangeMark`s, one byte for each cell. */
   readonly marks: Buffer
+  /**
+   * `ROUND_BYTES` for each cell with the mark `atomic`. Absent if there are no cells, or if the node
+   * runs an earlier version, which does not set that mark.
+   */
+  readonly rounds?: Buffer
+  /** The epoch of the node's cluster map. Earlier versions send none. */
+  readonly epoch?: number | undefined
   /** How long the node has held the question, and its wall clock. Earlier versions send neither. */
   readonly waitedMs?: number
   readonly wallMs?: number
@@ -110,4 +130,12 @@ export const ChangeMark = Object.freeze({
   late: 1,
   /** The value is large and was left out. */
   valueless: 2,
+  /** Node to node only: an atomic operation has proposed it, and it may not have been decided. */
+  atomic: 4,
 })
+
+/**
+ * What a journal says about a change of an atomic operation: the round's ballot, then the stamp of
+ * the version that the round has found. If that is unknown, the ballot stands in its place.
+ */
+export const ROUND_BYTES = 32

@@ -1,9 +1,11 @@
 import {
   CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
   type CellPacker,
   cellKey,
   cellSize,
   compareKeyOf,
+  compareStamps,
   HIDDEN_KEYS,
   isExpired,
   isSerial,
@@ -39,6 +41,8 @@ export function mergePages(
   page: CellPacker,
   /** Whether parts of files are wanted. Replicas of earlier versions always send them. */
   withHidden = false,
+  /** The decided versions of the keys that `findProposals` has returned, by their names. */
+  decided?: ReadonlyMap<string, Buffer>,
 ): ScanCursor | undefined {
   const merged = new SkippingMerge(shown.map((each) => new PageCursor(each)))
   let last = from
@@ -46,8 +50,11 @@ export function mergePages(
   const here = () =>
     hasTaken ? { ...last, afterKey: Buffer.from(cellKey(page.buffer, page.lastAt)) } : from
   for (merged.skipTo(0, NO_KEY); !merged.ended; merged.advance()) {
-    const { buffer, at, partition } = merged
+    const { partition } = merged
+    let { buffer, at } = merged
     if (frontier !== undefined && isBeyond(buffer, at, partition, frontier)) return undefined
+    const instead = decided?.get(cellKey(buffer, at).toString('latin1'))
+    if (instead !== undefined) [buffer, at] = [instead, 0]
     if (isTombstone(buffer, at) || isExpired(buffer, at, wallMs)) continue
     if (isTransactionRecord(buffer, at) || (!withHidden && isHiddenCell(buffer, at))) continue
     const plain = isSerial(buffer, at) ? withoutRecord(buffer, at) : undefined
@@ -63,6 +70,47 @@ export function mergePages(
     hasTaken = true
   }
   return undefined
+}
+
+/**
+ * Finds the keys whose newest cell was written by an atomic operation, and may not have been
+ * decided. Its caller may be told that nothing was written, so a scan must not show it. Pure.
+ *
+ * @param isDecided Called with such a cell, and the number of replicas that have shown it.
+ * @returns the positions of the first `countMax` of these keys.
+ */
+export function findProposals(
+  shown: readonly PackedPage[],
+  frontier: PackedPage['until'],
+  countMax: number,
+  isDecided: (cell: Buffer, at: number, partition: number, replicas: number) => boolean,
+): NonNullable<PackedPage['until']>[] {
+  const found: NonNullable<PackedPage['until']>[] = []
+  if (!shown.some(hasSerialCell)) return found
+  const cursors = shown.map((each) => new PageCursor(each))
+  const merged = new SkippingMerge(cursors)
+  for (merged.skipTo(0, NO_KEY); !merged.ended && found.length < countMax; merged.advance()) {
+    const { buffer, at, partition } = merged
+    if (!isSerial(buffer, at) || isTransactionRecord(buffer, at)) continue
+    if (frontier !== undefined && isBeyond(buffer, at, partition, frontier)) break
+    const key = cellKey(buffer, at)
+    let replicas = 0
+    for (const each of cursors) {
+      if (each.ended || each.partition !== partition) continue
+      if (compareStamps(each.buffer, each.at + CELL_STAMP_AT, buffer, at + CELL_STAMP_AT) !== 0)
+        continue
+      if (compareKeyOf(each.buffer, each.at, key) === 0) replicas += 1
+    }
+    if (!isDecided(buffer, at, partition, replicas))
+      found.push({ partition, afterKey: Buffer.from(key) })
+  }
+  return found
+}
+
+function hasSerialCell({ cells }: PackedPage): boolean {
+  for (let at = 0; at < cells.length; at += cellSize(cells, at))
+    if (isSerial(cells, at)) return true
+  return false
 }
 
 /** Whether a cell belongs to a file or a lease, and is not a value of a user. */

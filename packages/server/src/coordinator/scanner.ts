@@ -1,14 +1,19 @@
 import {
   CassioError,
+  CELL_STAMP_AT,
   CellPacker,
   ConsistencyLevel,
+  cellWithoutValue,
   type ErrorCode,
+  isBelowQuorum,
   type PackedPage,
   type PackedScanPage,
   type PageParams,
+  quorum,
   type ScanCursor,
   type ScanPage,
   type ScanParams,
+  stampMs,
   unpackCells,
   wantsHiddenKeys,
 } from '@cassiopeia/protocol'
@@ -17,7 +22,7 @@ import { PAGE_BYTES_MAX, PAGE_CELLS_MAX, readPage, readPageByKey } from '../repl
 import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 import { downCause } from '../topology/down-cause'
 import type { PeerCalls } from '../transport/peer-calls'
-import { frontierOf, mergePages } from './page-merge'
+import { findProposals, frontierOf, isHiddenCell, mergePages } from './page-merge'
 import { readPageAnswer, readScanParams } from './scan-messages'
 
 /**
@@ -35,6 +40,11 @@ const DEAD_GROWTH = 4
  */
 const SHARE_SLACK = 1.1
 const SHARE_SLACK_CELLS = 16
+
+/** At most this many keys of atomic operations are read for one request to the replicas. */
+const PROPOSALS_MAX = 128
+/** A round that is this old has been finished, by its coordinator or by a replica. */
+const ROUND_AGE_MS_MAX = 60_000
 
 const PASSING: ReadonlySet<ErrorCode> = new Set([
   'CASSIO_STALE_MAP',
@@ -73,14 +83,19 @@ interface Question {
  * Serves pages of a scan over the whole cluster, in the order (partition, key) or in the order of
  * keys alone. For each partition it asks as many replicas as the level requires, and the newest
  * version of each key wins. So a scan at QUORUM shows every write that was acknowledged at QUORUM
- * before its page was read. If a replica fails, another one is asked. A scan repairs nothing, and
- * its pages are read at different times.
+ * before its page was read. If a replica fails, another one is asked. A scan repairs no plain
+ * write, and its pages are read at different times.
+ *
+ * From QUORUM upwards, a cell of an atomic operation counts only if a majority has shown exactly
+ * this cell. Otherwise the key is read atomically.
  */
 export class Scanner {
   constructor(
     private readonly store: CellStore,
     private readonly calls: PeerCalls,
     private readonly ports: { nowMs(): number; wallMs(): number },
+    /** See `readDecided`. */
+    private readonly readDecided: (key: Buffer, deadlineMs: number) => Promise<Buffer>,
   ) {}
 
   /**
@@ -202,13 +217,50 @@ export class Scanner {
         else failed.set(requests[i]!.member, answer.reason)
       }
       if (pages.length < answers.length) continue
-      const frontier = frontierOf(pages)
+      const { frontier, decided } = await this.decide(view, scan, pages, deadlineMs)
       const limits = { cells: scan.limit, bytes: PAGE_BYTES_MAX }
       const wallMs = this.ports.wallMs()
       const withHidden = wantsHiddenKeys(scan)
-      const last = mergePages(pages, question.from, frontier, wallMs, limits, page, withHidden)
+      const last = mergePages(
+        pages,
+        question.from,
+        frontier,
+        wallMs,
+        limits,
+        page,
+        withHidden,
+        decided,
+      )
       return { next: last ?? frontier, isFull: last !== undefined }
     }
+  }
+
+  /** Reads the keys on which the pages show no decision. If they are many, the page ends early. */
+  private async decide(
+    view: ClusterView,
+    scan: Scan,
+    pages: readonly PackedPage[],
+    deadlineMs: number,
+  ): Promise<{ readonly frontier: PackedPage['until']; readonly decided?: Map<string, Buffer> }> {
+    const frontier = frontierOf(pages)
+    const withHidden = wantsHiddenKeys(scan)
+    const finishedMs = this.ports.wallMs() - ROUND_AGE_MS_MAX
+    const open = findProposals(pages, frontier, PROPOSALS_MAX, (cell, at, partition, replicas) => {
+      const { factor, move } = view.rowOf(partition)
+      if (isBelowQuorum(ConsistencyLevel[scan.level], factor)) return true
+      if (!withHidden && isHiddenCell(cell, at)) return true
+      // While a partition moves, a round also needs the next replicas, which a scan does not ask.
+      const isFinal = move === undefined || stampMs(cell, at + CELL_STAMP_AT) < finishedMs
+      return isFinal && replicas >= quorum(factor)
+    })
+    if (open.length === 0) return { frontier }
+    const decided = new Map<string, Buffer>()
+    const reads = open.map(async ({ afterKey: key }) => {
+      const cell = await this.readDecided(key, deadlineMs)
+      decided.set(key.toString('latin1'), scan.keysOnly ? cellWithoutValue(cell, 0) : cell)
+    })
+    await Promise.all(reads)
+    return { frontier: open.length === PROPOSALS_MAX ? open.at(-1) : frontier, decided }
   }
 
   private async askMember(

@@ -28,6 +28,7 @@ import { answerSerial, type SerialTerms } from '../native/serial-call'
 import { touch } from '../native/touch'
 import { answerTransaction } from '../native/transaction-call'
 import { serveTogether } from '../paxos/peer-batches'
+import { readDecided } from '../paxos/read-decided'
 import type { SerialService } from '../paxos/serial-service'
 import type { Subscribers } from '../redis/channels'
 import { carryOutPassed } from '../redis/commands/passed-commands'
@@ -74,9 +75,11 @@ export class NodeCalls {
   private readonly lines = new LineEdits()
 
   constructor(private readonly parts: NodeCallsParts) {
-    const { store, calls, repair, node } = parts
+    const { store, calls, repair, node, serial } = parts
     this.explainer = new Explainer(store, calls, repair, node)
-    this.scanner = new Scanner(store, calls, node)
+    this.scanner = new Scanner(store, calls, node, (key, deadlineMs) =>
+      readDecided(serial, key, deadlineMs),
+    )
   }
 
   async ofClient(
@@ -108,6 +111,7 @@ export class NodeCalls {
     if (method === 'touch' && settings.readOnly) throw readOnlyError()
     if (method === 'touch') return touch(keyspace, params, node.wallMs(), deadlineMs)
     if (method === 'watch') return node.watches.answer(params, login)
+    if (method === 'watch-hurry') return node.watches.answerHurry(params)
     if (method === 'explain') return this.explainer.explain(view, params, deadlineMs)
     const answer = this.ofRequest(view, method, params, deadlineMs, login)
     if (answer !== undefined) return answer

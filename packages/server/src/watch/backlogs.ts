@@ -1,3 +1,4 @@
+import { invariant } from '@cassiopeia/protocol'
 import type { WatchEvent, Watcher } from './watcher'
 
 /** The limit for events that wait for all slow watchers of a node. */
@@ -24,12 +25,14 @@ export class Backlogs {
 
   release(events: readonly WatchEvent[], bytes: number): void {
     const holders = this.holders.get(events)! - 1
+    invariant(holders >= 0, 'only events that are held are released')
     if (holders > 0) {
       this.holders.set(events, holders)
       return
     }
     this.holders.delete(events)
     this.bytes -= bytes
+    invariant(this.bytes >= 0, 'backlogs free no more than they hold')
   }
 
   /** Call it when no events wait for the watcher any more. */

@@ -10,12 +10,15 @@ import {
   cellKey,
   cellSize,
   cellWithoutValue,
-  compareStamps,
   type ExpiryFilter,
   FILE_KEY_PREFIX,
-  isLocked,
+  invariant,
   isSerial,
+  momentOf,
+  ROUND_BYTES,
+  type StampText,
   stampMs,
+  stampText,
   WriteMode,
   withoutRecord,
   writeCell,
@@ -76,13 +79,22 @@ export class ChangeJournal {
     private readonly random: Random,
   ) {}
 
-  /** Returns a sink to use instead of `sink`. It also records the write, once that is durable. */
-  noting(mode: WriteMode, cell: Buffer, at: number, sink: WriteSink): WriteSink {
+  /**
+   * Returns a sink to use instead of `sink`. It also records the write, once that is durable. That
+   * includes a lock: its round may also have changed the key, or decided on an earlier proposal.
+   */
+  noting(
+    mode: WriteMode,
+    cell: Buffer,
+    at: number,
+    sink: WriteSink,
+    parent?: StampText,
+  ): WriteSink {
     const isOwn = isTransactionRecord(cell, at) || isHiddenCell(cell, at)
     if (!isOwn && this.expiries?.isActive === true) this.expiries.note(cell, at)
-    if (mode === WriteMode.repair || isLocked(cell, at) || isOwn) return sink
+    if (mode === WriteMode.repair || isOwn) return sink
     const recorders = this.recordersOf(cellKey(cell, at))
-    const change = recorders.length === 0 ? undefined : newsIn(cell, at, mode)
+    const change = recorders.length === 0 ? undefined : newsIn(cell, at, mode, parent)
     if (change === undefined) return sink
     return {
       onWritten: (token, newest, newestAt) => {
@@ -148,6 +160,7 @@ export class ChangeJournal {
       this.orderHead += 1
       this.bytes -= recorder.forgetOldest() + OVERHEAD_BYTES
     }
+    invariant(this.bytes >= 0, 'the journal frees no more than it holds')
     if (this.orderHead * 2 > this.order.length) {
       this.order = this.order.slice(this.orderHead)
       this.orderHead = 0
@@ -241,15 +254,27 @@ function nothingSince(recorder: Recorder): ChangesAnswer {
 }
 
 /** @returns a copy of the cell as users see it. Undefined if it contains nothing new. */
-function newsIn(cell: Buffer, at: number, mode: WriteMode): RecordedChange | undefined {
-  const size = cellSize(cell, at)
-  const plain = isSerial(cell, at)
+function newsIn(
+  cell: Buffer,
+  at: number,
+  mode: WriteMode,
+  parent: StampText | undefined,
+): RecordedChange | undefined {
+  const isAtomic = isSerial(cell, at)
+  const plain = isAtomic
     ? withoutRecord(cell, at)
-    : Buffer.from(cell.subarray(at, at + size))
-  const ageMs = stampMs(cell, at + CELL_STAMP_AT) - stampMs(plain, CELL_STAMP_AT)
-  if (ageMs > NEWS_MS) return undefined
-  const isAgain = compareStamps(cell, at + CELL_STAMP_AT, plain, CELL_STAMP_AT) !== 0
-  const late = mode === WriteMode.hint || isAgain ? ChangeMark.late : 0
-  if (plain.length <= CELL_BYTES_MAX) return { cell: plain, marks: late }
-  return { cell: cellWithoutValue(plain, 0), marks: late | ChangeMark.valueless }
+    : Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
+  let marks = mode === WriteMode.hint ? ChangeMark.late : 0
+  let round: Buffer | undefined
+  if (isAtomic) {
+    const ageMs = stampMs(cell, at + CELL_STAMP_AT) - stampMs(plain, CELL_STAMP_AT)
+    if (ageMs > NEWS_MS) return undefined
+    const ballot = stampText(cell, at + CELL_STAMP_AT)
+    const isAgain = momentOf(ballot) !== momentOf(stampText(plain, CELL_STAMP_AT))
+    marks |= ChangeMark.atomic | (isAgain ? ChangeMark.late : 0)
+    round = Buffer.alloc(ROUND_BYTES)
+    round.write(ballot + (parent ?? ballot), 'hex')
+  }
+  if (plain.length <= CELL_BYTES_MAX) return { cell: plain, marks, round }
+  return { cell: cellWithoutValue(plain, 0), marks: marks | ChangeMark.valueless, round }
 }

@@ -1,35 +1,31 @@
+import { cellKey, invariant, type StampText } from '@cassiopeia/protocol'
 import {
-  CELL_STAMP_AT,
-  cellKey,
-  quorum,
-  type StampText,
-  stampMs,
-  stampText,
-} from '@cassiopeia/protocol'
+  type Change,
+  type Journals,
+  KeyVersions,
+  type Question,
+  type Replicas,
+  type ShownChange,
+} from './key-versions'
 
-/** A new version of a key. */
-export interface Change {
-  /** The cell as users see it, without the record of atomic operations. */
-  readonly cell: Buffer
-  readonly isValueless: boolean
+/** A change that may have been reported before. */
+export interface Doubt {
+  readonly change: ShownChange
+  readonly replicas: Replicas
 }
 
-interface Version extends Change {
-  readonly stamp: StampText
-  readonly cameMs: number
-  /** How many checkpoints came before it. */
-  readonly age: number
+/** A question about one key: see `KeyVersions.ask`. */
+export interface KeyQuestion extends Question {
+  readonly versions: KeyVersions
 }
 
-/** What is known about one key. */
-interface KeyState {
-  /** The highest version that was reported. */
-  told: StampText
-  /** The highest version that each replica has shown. */
-  readonly shown: Map<string, StampText>
-  /** Versions that are not reported yet, in order. */
-  pending: readonly Version[]
-  touchedMs: number
+export interface VotesTerms {
+  /** Versions with older stamps existed before the watch began. */
+  readonly sinceMs: number
+  /** Versions with older stamps may have been reported by an earlier feed of the watch. */
+  readonly resumedMs: number
+  /** At most this many keys are remembered. */
+  readonly keysMax: number
 }
 
 /**
@@ -37,119 +33,107 @@ interface KeyState {
  * again.
  */
 const MEMORY_MS = 60_000
-/** At most this many keys are remembered. */
-const KEYS_MAX = 16_384
-const NOTHING: StampText = ''
 
 /**
  * Merges the changes that replicas show into one order: each version once, and the versions of a
- * key in the order of their stamps. Pure.
- *
- * A version is reported when enough replicas have shown it, or a newer one. Enough means that one
- * of them must hold whatever a quorum acknowledged before. That replica has shown the earlier write
- * first. So no acknowledged write is skipped because a later one arrives sooner. A version that
- * fewer replicas have taken is reported once enough others have answered that they have no other
- * changes.
+ * key in the order of their stamps. `KeyVersions` has the rules for one key. This class remembers
+ * the keys that have changed lately, and sorts out old changes of others. Pure.
  */
 export class ChangeVotes {
-  /**
-   * Changes that may have been reported before. The owner must look up whether they are still the
-   * current versions.
-   */
-  doubtful: Change[] = []
-  private readonly keys = new Map<string, KeyState>()
+  /** The owner must look up whether these changes are still the current versions. */
+  doubts: Doubt[] = []
+  /** Set when an acknowledged change may have been dropped. The owner resets it. */
+  hasGap = false
+  /** In the order of their last changes. */
+  private readonly keys = new Map<string, KeyVersions>()
+  /** The keys with versions that wait, and those with one that came before the last checkpoint. */
+  private readonly waiting = new Set<KeyVersions>()
+  private unsettled = new Set<KeyVersions>()
   /** Late changes of keys that are not remembered, and the replicas that have shown them. */
   private readonly late = new Map<string, Set<string>>()
   /** The time of the newest stamp that was reported for any key that is forgotten now. */
   private floorMs = 0
   private age = 0
-  private pendingVersions = 0
-  /** How many of the pending versions came before the last checkpoint. */
-  private unsettled = 0
 
-  /** @param sinceMs Versions with older stamps existed before the watch began. */
-  constructor(private readonly sinceMs: number) {}
+  constructor(
+    private readonly journals: Journals,
+    private readonly terms: VotesTerms,
+  ) {}
 
   /** Whether any changes wait for more replicas. */
   get isWaiting(): boolean {
-    return this.pendingVersions > 0
+    return this.waiting.size > 0
   }
 
-  /** Whether everything that was shown before the last `checkpoint` has been reported. */
+  /** Whether everything that was shown before the last `checkpoint` is reported or dropped. */
   get isSettled(): boolean {
-    return this.unsettled === 0
+    return this.unsettled.size === 0
   }
 
   checkpoint(): void {
     this.age += 1
-    this.unsettled = this.pendingVersions
+    this.unsettled = new Set(this.waiting)
   }
 
-  /**
-   * Adds a change that a replica has shown.
-   * @param isLate The change may be an old one.
-   * @param factor How many replicas the key has.
-   * @returns the changes to report now, in order.
-   */
-  add(
-    replica: string,
-    change: Change,
-    isLate: boolean,
-    factor: number,
-    nowMs: number,
-  ): readonly Change[] {
-    const { cell } = change
-    const ms = stampMs(cell, CELL_STAMP_AT)
-    const name = cellKey(cell, 0).toString('latin1')
-    let state = this.keys.get(name)
-    if (state === undefined) {
-      if (isLate && ms < this.sinceMs) return []
-      if (isLate ? this.isNews(replica, change, factor) : ms <= this.floorMs) {
-        this.doubtful.push(change)
-        return []
-      }
-      if (isLate) return []
-      state = newState(nowMs)
-    } else this.keys.delete(name)
-    // The keys stay in the order of their last changes.
-    this.keys.set(name, state)
-    state.touchedMs = nowMs
+  /** Adds a change that a replica has shown. @returns the changes to report now, in order. */
+  add(change: ShownChange, replicas: Replicas, nowMs: number): readonly Change[] {
+    const name = nameOf(change)
+    if (!this.keys.get(name)?.knows(change.stamp) && !this.isUnreported(change)) {
+      const isDoubt = !change.isLate || this.isNews(name, change, replicas.factor)
+      if (isDoubt) this.doubts.push({ change, replicas })
+      return []
+    }
+    const versions = this.touch(name, replicas, nowMs)
+    versions.add(change, replicas, this.age, nowMs)
+    const told = this.take(versions, nowMs)
     this.forget(nowMs)
-
-    const stamp = stampText(cell, CELL_STAMP_AT)
-    if (stamp > (state.shown.get(replica) ?? NOTHING)) state.shown.set(replica, stamp)
-    this.insert(state, stamp, change, nowMs)
-    const shown = [...state.shown.values()].sort()
-    const needed = factor - quorum(factor) + 1
-    return this.tell(state, shown.at(-needed) ?? NOTHING)
+    return told
   }
 
-  /**
-   * Call it if a doubtful change is the current version of its key. @returns it, if it must be
-   * reported.
-   */
-  confirm(change: Change, nowMs: number): readonly Change[] {
-    const name = cellKey(change.cell, 0).toString('latin1')
-    const stamp = stampText(change.cell, CELL_STAMP_AT)
-    const state = this.keys.get(name) ?? newState(nowMs)
-    this.keys.set(name, state)
-    this.insert(state, stamp, change, nowMs)
-    return this.tell(state, stamp)
+  /** Call it if a doubted change is the current version of its key. @returns as `add`. */
+  confirm({ change, replicas }: Doubt, nowMs: number): readonly Change[] {
+    const versions = this.touch(nameOf(change), replicas, nowMs)
+    versions.addCurrent(change, this.age, nowMs)
+    return this.take(versions, nowMs)
   }
 
   /**
    * Call it when enough replicas have shown everything that they had taken by `untilMs`. Then no
    * unknown write can have been acknowledged before the changes that had arrived by that time.
-   * @returns these changes.
+   * @returns as `add`.
    */
-  complete(untilMs: number): readonly Change[] {
-    if (this.pendingVersions === 0) return []
-    const told: Change[] = []
-    for (const state of this.keys.values()) {
-      const last = state.pending.findLast(({ cameMs }) => cameMs < untilMs)
-      if (last !== undefined) told.push(...this.tell(state, last.stamp))
+  complete(untilMs: number, nowMs: number): readonly Change[] {
+    return [...this.waiting].flatMap((versions) => {
+      versions.onPolled(untilMs)
+      return this.take(versions, nowMs)
+    })
+  }
+
+  /** Returns keys that must be read, because a version has had no verdict since `beforeMs`. */
+  ask(beforeMs: number, countMax: number): readonly KeyQuestion[] {
+    const questions: KeyQuestion[] = []
+    for (const versions of this.waiting) {
+      if (questions.length === countMax) break
+      const question = versions.ask(beforeMs)
+      if (question !== undefined) questions.push({ ...question, versions })
     }
-    return told
+    return questions
+  }
+
+  /** See `KeyVersions.onFound`. @returns as `add`. */
+  onFound(question: KeyQuestion, found: StampText | undefined, nowMs: number): readonly Change[] {
+    question.versions.onFound(question, found, nowMs)
+    return this.take(question.versions, nowMs)
+  }
+
+  /** Whether it is certain that a change of a key that is not remembered is new to the watchers. */
+  private isUnreported({ stamp, isLate, isAtomic }: ShownChange): boolean {
+    const ms = msOf(stamp)
+    if (ms <= this.floorMs) return false
+    // A round that finds a proposal on one replica decides it by writing it again.
+    return (
+      !isLate || (isAtomic === true && ms >= Math.max(this.terms.sinceMs, this.terms.resumedMs))
+    )
   }
 
   /**
@@ -157,46 +141,48 @@ export class ChangeVotes {
    * away, the others have shown it in time. So it must reach two replicas late, or the key's only
    * replica.
    */
-  private isNews(replica: string, { cell }: Change, factor: number): boolean {
-    const name = `${stampText(cell, CELL_STAMP_AT)} ${cellKey(cell, 0).toString('latin1')}`
+  private isNews(key: string, { replica, stamp }: ShownChange, factor: number): boolean {
+    if (msOf(stamp) < this.terms.sinceMs) return false
+    const name = `${stamp} ${key}`
     const shown = this.late.get(name) ?? new Set()
+    if (shown.has(replica)) return false
     this.late.set(name, shown.add(replica))
-    if (this.late.size > KEYS_MAX) this.late.delete(this.late.keys().next().value!)
+    if (this.late.size > this.terms.keysMax) this.late.delete(this.late.keys().next().value!)
     return shown.size === Math.min(factor, 2)
   }
 
-  private insert(state: KeyState, stamp: StampText, change: Change, cameMs: number): void {
-    const { pending, told } = state
-    if (stamp <= told || pending.some((each) => each.stamp === stamp)) return
-    this.pendingVersions += 1
-    const version = { ...change, stamp, cameMs, age: this.age }
-    state.pending = [...pending, version].sort((a, b) => (a.stamp < b.stamp ? -1 : 1))
+  private touch(name: string, replicas: Replicas, nowMs: number): KeyVersions {
+    const versions = this.keys.get(name) ?? new KeyVersions(replicas)
+    this.keys.delete(name)
+    this.keys.set(name, versions)
+    versions.touchedMs = nowMs
+    return versions
   }
 
-  /** Returns the versions up to `limit`, which count as reported from now on. */
-  private tell(state: KeyState, limit: StampText): readonly Change[] {
-    const { pending } = state
-    if (pending.length === 0 || pending[0]!.stamp > limit) return []
-    const told = pending.filter(({ stamp }) => stamp <= limit)
-    state.pending = pending.slice(told.length)
-    state.told = told.at(-1)!.stamp
-    this.pendingVersions -= told.length
-    this.unsettled -= told.filter(({ age }) => age < this.age).length
+  private take(versions: KeyVersions, nowMs: number): readonly Change[] {
+    const told = versions.take(this.journals, nowMs)
+    this.hasGap ||= versions.hasGap
+    versions.hasGap = false
+    if (versions.isWaiting) this.waiting.add(versions)
+    else this.waiting.delete(versions)
+    if (!versions.waitsSince(this.age)) this.unsettled.delete(versions)
+    invariant(this.unsettled.size <= this.waiting.size, 'only keys that wait are unsettled')
     return told
   }
 
   private forget(nowMs: number): void {
-    for (const [name, { told, pending, touchedMs }] of this.keys) {
-      const isOld = nowMs - touchedMs > MEMORY_MS || this.keys.size > KEYS_MAX
-      if (!isOld || pending.length > 0) return
+    for (const [name, versions] of this.keys) {
+      const isOld = nowMs - versions.touchedMs > MEMORY_MS || this.keys.size > this.terms.keysMax
+      if (!isOld || versions.isWaiting) return
+      invariant(!this.waiting.has(versions), 'a key that waits is remembered')
       this.keys.delete(name)
-      if (told !== NOTHING) this.floorMs = Math.max(this.floorMs, msOf(told))
+      this.floorMs = Math.max(this.floorMs, msOf(versions.told))
     }
   }
 }
 
-function newState(nowMs: number): KeyState {
-  return { told: NOTHING, shown: new Map(), pending: [], touchedMs: nowMs }
+function nameOf({ cell }: Change): string {
+  return cellKey(cell, 0).toString('latin1')
 }
 
 function msOf(stamp: StampText): number {

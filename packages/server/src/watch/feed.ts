@@ -1,31 +1,33 @@
-import { sleep, type Timer, type Timers } from '@cassiopeia/env'
+import { sleep, type Timer, type Tuning, tuningOf } from '@cassiopeia/env'
 import { partitionOf } from '@cassiopeia/placement'
 import {
   CassioError,
   CELL_STAMP_AT,
-  ChangeMark,
   type ChangesAnswer,
   type ChangesCursor,
   type ChangesParams,
   ConsistencyLevel,
   cellKey,
-  compareStamps,
+  invariant,
   keyHash,
   replicaBits,
-  unpackCells,
+  stampText,
 } from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
-import { type Change, ChangeVotes } from './change-votes'
+import { ChangeVotes, type Doubt, type KeyQuestion } from './change-votes'
 import { isSameJournal, type WatchCursor } from './cursor'
 import type { KeyFilter } from './filter'
 import { Freshness } from './freshness'
+import type { Change } from './key-versions'
 import { Losses } from './losses'
 import { ANSWER_BYTES_MAX } from './recorder'
-import type { WatchEvent, Watcher } from './watcher'
+import { isSameVersion, Reporter, type ReporterPorts } from './reporter'
+import { shownChanges } from './shown-changes'
+import type { Watcher } from './watcher'
 
 /** What a feed needs of its node. */
-export interface FeedPorts {
-  readonly timers: Timers
+export interface FeedPorts extends ReporterPorts {
+  readonly tuning?: Tuning | undefined
   view(): ClusterView | undefined
   /** The current time. The clock is read at each call. */
   nowMs(): number
@@ -33,26 +35,24 @@ export interface FeedPorts {
   stampTimeMs(): number
   /** Asks a member, or this node itself, for the changes that it has taken. */
   ask(seat: number, params: ChangesParams): Promise<ChangesAnswer>
-  /**
-   * Returns the current version of a key, as users see it. It is a tombstone if the key has no
-   * value.
-   */
-  read(key: Buffer): Promise<Buffer>
 }
 
 /** A member whose changes this feed follows. */
 interface Followed {
   /** The cursor in the member's journal. Undefined until it has answered once. */
   cursor: ChangesCursor | undefined
-  /**
-   * `heardMs`: when the member last answered. `shownMs`: when the request for that answer was sent.
-   * The member has sent all changes that it had stored by `shownMs`.
-   */
+  /** When the member last answered. */
   heardMs: number
+  /** The member has sent all changes that it had stored by this time, unless it has lost them. */
   shownMs: number
+  /** When it last reported a loss. */
+  lostMs: number
   isFollowing: boolean
-  /** Its latest answer has arrived, and nothing has failed since. */
-  isHeard: boolean
+  /** Whether its latest request has been answered. Undefined until the first one has ended. */
+  isHeard: boolean | undefined
+  /** Whether it holds a long poll, and whether it is asked beside that (`probe`). */
+  isHolding: boolean
+  isProbed: boolean
 }
 
 /** A member waits this long for changes, before it answers that there are none. */
@@ -67,14 +67,18 @@ const LOOK_MS = 250
 const BLIND_MS_MAX = 10_000
 /** If a feed cannot begin in this time, its watchers get an error. */
 const START_MS_MAX = 4_000
-/**
- * At most this many doubtful changes of a member are looked up at a time. Each is tried `READS_MAX`
- * times.
- */
+/** At most this many keys are read at a time for the doubts of a member, and for verdicts. */
 const LOOK_UPS_MAX = 100
-const READS_MAX = 5
+/**
+ * If the journals bring no verdict on a version in this time, its key is read. An earlier read
+ * could disturb a round that is only slow.
+ */
+const UNDECIDED_MS = 500
 /** The approximate size of a batch for watchers. Answers to clients have a size limit. */
 const BATCH_BYTES = 256 * 1024
+/** The number of recently changed keys that a feed remembers. Old changes of others are read. */
+const KEYS_MAX = 16_384
+const NEVER = Number.NEGATIVE_INFINITY
 
 /**
  * Follows the changes of some keys in the whole cluster. Every member is asked for the writes that
@@ -82,7 +86,6 @@ const BATCH_BYTES = 256 * 1024
  * in the order of their stamps.
  */
 export class Feed {
-  readonly watchers = new Set<Watcher>()
   /**
    * Resolves when every change that begins from now on will be reported.
    * @throws CassioError CASSIO_UNAVAILABLE.
@@ -90,6 +93,9 @@ export class Feed {
   readonly started: Promise<void>
   readonly freshness = new Freshness((isKnown) => this.sees(isKnown))
   private readonly votes: ChangeVotes
+  private readonly reporter: Reporter
+  private readonly lookUpsMax: number
+  private readonly undecidedMs: number
   private readonly losses = new Losses()
   private readonly members = new Map<string, Followed>()
   private readonly sinceMs: number
@@ -99,17 +105,14 @@ export class Feed {
   private isStarted = false
   private isClosed = false
   private seenMs: number
-  /**
-   * `told`: everything up to here has been reported. `next` replaces it once the waiting changes
-   * have been reported, too.
-   */
-  private told: WatchCursor
+  /** Replaces `cursor` once the waiting changes have been reported, too. */
   private next: WatchCursor
   /** What `freshness` had seen when `next` was set. */
-  private nextSeenMs = Number.NEGATIVE_INFINITY
-  /** Changes are reported one after the other, although some values must be read first. */
-  private telling: Promise<void> = Promise.resolve()
-  private untold = 0
+  private nextSeenMs = NEVER
+  /** A watcher waits until it has all changes up to this time. */
+  private wantedMs = NEVER
+  /** The number of keys that are being read for a verdict. */
+  private asking = 0
   private doubts = 0
 
   /**
@@ -124,11 +127,23 @@ export class Feed {
   ) {
     this.isResumed = from !== undefined
     this.sinceMs = from?.sinceMs ?? ports.stampTimeMs()
-    this.votes = new ChangeVotes(this.sinceMs)
+    const tuning = tuningOf(ports)
+    this.lookUpsMax = tuning.threshold('watch.look-ups', LOOK_UPS_MAX, 2)
+    this.undecidedMs = tuning.threshold('watch.undecided-ms', UNDECIDED_MS, 0)
+    const journals = {
+      shownMs: (id: string) => this.members.get(id)?.shownMs ?? NEVER,
+      lostMs: (id: string) => this.members.get(id)?.lostMs ?? NEVER,
+    }
+    this.votes = new ChangeVotes(journals, {
+      sinceMs: this.sinceMs,
+      resumedMs: this.isResumed ? ports.stampTimeMs() : 0,
+      keysMax: tuning.threshold('watch.keys', KEYS_MAX, 8),
+    })
     this.seenMs = ports.nowMs()
     for (const [id, cursor] of from?.nodes ?? []) this.members.set(id, this.newMember(cursor))
-    this.told = from ?? this.cursors()
-    this.next = this.told
+    this.next = from ?? this.cursors()
+    const batchBytes = tuning.threshold('watch.batch-bytes', BATCH_BYTES, 1)
+    this.reporter = new Reporter(this.next, batchBytes, ports)
     this.started = new Promise((resolve, reject) => {
       this.settleStart = { resolve, reject }
     })
@@ -140,7 +155,11 @@ export class Feed {
 
   /** Everything up to here has been reported. */
   get cursor(): WatchCursor {
-    return this.told
+    return this.reporter.cursor
+  }
+
+  get watchers(): Set<Watcher> {
+    return this.reporter.watchers
   }
 
   /**
@@ -163,7 +182,7 @@ export class Feed {
   }
 
   private get isQuiet(): boolean {
-    return this.isStarted && !this.votes.isWaiting && this.doubts === 0 && this.untold === 0
+    return this.isStarted && !this.votes.isWaiting && this.doubts === 0 && this.reporter.isIdle
   }
 
   /** Call it when the members may have changed. */
@@ -178,16 +197,33 @@ export class Feed {
     }
   }
 
+  /** Asks the members for their changes now, instead of waiting until their polls end. */
+  hurry(nowMs: number): void {
+    this.wantedMs = Math.max(this.wantedMs, nowMs)
+    for (const [id, member] of this.members) {
+      if (member.isHolding && !member.isProbed) void this.probe(id, member)
+    }
+  }
+
   close(why = new CassioError('CASSIO_CLOSED', 'the node is stopping')): void {
     if (this.isClosed) return
     this.isClosed = true
     this.timer?.cancel()
     this.settleStart.reject(why)
-    for (const watcher of this.watchers) watcher.fail(why)
+    this.reporter.close(why)
   }
 
   private newMember(cursor: ChangesCursor | undefined): Followed {
-    return { cursor, heardMs: this.ports.nowMs(), shownMs: 0, isFollowing: false, isHeard: false }
+    return {
+      cursor,
+      heardMs: this.ports.nowMs(),
+      shownMs: NEVER,
+      lostMs: NEVER,
+      isFollowing: false,
+      isHeard: undefined,
+      isHolding: false,
+      isProbed: false,
+    }
   }
 
   private async follow(id: string, member: Followed): Promise<void> {
@@ -204,78 +240,111 @@ export class Feed {
         const askedMs = this.ports.nowMs()
         const { cursor: from } = member
         const params = { filter: this.filter, waitMs: this.waitMsOf(member), ...(from && { from }) }
+        member.isHolding = params.waitMs > 0
         const answer = await this.ports.ask(seat, params)
+        member.isHolding = false
         if (this.isClosed) return
         const { cells, waitedMs, wallMs } = answer
         const isPartial = cells.length >= ANSWER_BYTES_MAX
         this.freshness.onAnswer(id, { askedMs, isPartial, waitedMs, wallMs }, this.ports.nowMs())
-        member.shownMs = askedMs
-        const doubtful = this.onAnswer(id, seat, member, answer)
+        const doubts = this.onAnswer(id, member, answer)
+        // Not before the changes are added: a replica that lacks a version counts against it.
+        if (!isPartial) member.shownMs = Math.max(member.shownMs, askedMs)
+        this.advance()
         // What the member has shown is reported before it is asked for more. So at most one answer
         // waits here.
-        await this.lookUp(doubtful)
-        await this.telling
+        await this.lookUp(doubts)
+        await this.reporter.done
       } catch (error) {
         // This node is stopping, and closes the feed next. A retry's timer would outlive it.
         const isOwn = seat === this.ports.view()!.ownIndex
         if (this.isClosed || (isOwn && (error as CassioError).code === 'CASSIO_CLOSED')) return
         member.isHeard = false
+        member.isHolding = false
         this.freshness.onSilence(id)
+        if (!this.isStarted) this.advance()
         await sleep(this.ports.timers, RETRY_MS)
       }
     }
   }
 
   /**
-   * How long a member may wait for changes: not at all before its first answer or after a failure.
+   * How long a member may wait for changes: not at all before its first answer, after a failure, or
+   * while a watcher waits for its answer.
    */
-  private waitMsOf({ isHeard }: Followed): number {
-    if (!isHeard) return 0
+  private waitMsOf({ isHeard, shownMs }: Followed): number {
+    if (!isHeard || shownMs < this.wantedMs) return 0
     return this.votes.isWaiting ? HURRY_MS : WAIT_MS
   }
 
+  /**
+   * Has a member that holds a long poll confirm that it has no changes. If it has some, or fails,
+   * that poll ends too, and the next one does not wait.
+   */
+  private async probe(id: string, member: Followed): Promise<void> {
+    member.isProbed = true
+    while (member.isHolding && member.shownMs < this.wantedMs) {
+      const [askedMs, from] = [this.ports.nowMs(), member.cursor]
+      invariant(from !== undefined, 'a member that holds a poll has answered before')
+      const seat = this.ports.view()!.seatOf(id)
+      const params = { filter: this.filter, from, waitMs: 0 }
+      const answer =
+        seat < 0 ? undefined : await this.ports.ask(seat, params).catch(() => undefined)
+      if (this.isClosed || answer === undefined || !this.members.has(id)) break
+      const { cells, next, isCutOff, wallMs } = answer
+      const { journal, number } = member.cursor!
+      const isWhole = !isCutOff && cells.length < ANSWER_BYTES_MAX
+      if (isWhole && next.journal === journal && next.number <= number) {
+        member.shownMs = Math.max(member.shownMs, askedMs)
+        this.freshness.onAnswer(id, { askedMs, isPartial: false, wallMs }, this.ports.nowMs())
+        this.advance()
+      } else if (member.cursor === from) break
+    }
+    member.isProbed = false
+  }
+
   /** @returns the changes that must be looked up. */
-  private onAnswer(
-    id: string,
-    seat: number,
-    member: Followed,
-    answer: ChangesAnswer,
-  ): readonly Change[] {
+  private onAnswer(id: string, member: Followed, answer: ChangesAnswer): readonly Doubt[] {
     const nowMs = this.ports.nowMs()
     const isNew = member.cursor === undefined && this.isResumed
     // A member records changes only from its first answer on.
     const isBehind = member.cursor === undefined && this.isStarted
-    if (answer.isCutOff || isNew || isBehind) this.onLoss(id, isNew ? 0 : member.heardMs, nowMs)
+    if (answer.isCutOff || isNew || isBehind) {
+      member.lostMs = nowMs
+      this.onLoss(id, isNew ? 0 : member.heardMs, nowMs)
+    }
     member.cursor = answer.next
     member.heardMs = nowMs
     member.isHeard = true
-    const view = this.ports.view()!
     const told: Change[] = []
-    for (const [i, cell] of unpackCells(answer.cells).entries()) {
-      const marks = answer.marks[i]!
-      const key = cellKey(cell, 0)
-      const hash = keyHash(key, 0, key.length)
-      const { holders, factor } = view.rowOf(partitionOf(hash, view.table.partitionBits))
-      // A node that is only joining the replicas may lack earlier changes.
-      if (!holders.includes(seat)) continue
-      const change = { cell, isValueless: (marks & ChangeMark.valueless) !== 0 }
-      const isLate = (marks & ChangeMark.late) !== 0
-      told.push(...this.votes.add(id, change, isLate, factor, nowMs))
+    for (const [change, replicas] of shownChanges(this.ports.view()!, id, answer)) {
+      for (const each of this.votes.add(change, replicas, nowMs)) told.push(each)
     }
     this.tell(told)
-    const { doubtful } = this.votes
-    this.votes.doubtful = []
-    this.doubts += doubtful.length
-    this.freshness.advanceByAll(this.members.keys())
+    const doubts = this.votes.doubts.splice(0)
+    this.doubts += doubts.length
+    return doubts
+  }
+
+  /** Call it when a member has answered. */
+  private advance(): void {
+    const { freshness, wantedMs } = this
+    freshness.advanceByAll(this.members.keys())
+    if (freshness.seenMs < wantedMs) freshness.advanceByQuorums(this.ports.nowMs(), wantedMs)
     this.settle()
-    if (!this.isStarted && this.sees((each) => this.members.get(each)?.isHeard === true)) {
-      this.isStarted = true
-      this.next = this.cursors()
-      if (!this.isResumed) this.told = this.next
-      this.votes.checkpoint()
-      this.settleStart.resolve()
-    }
-    return doubtful
+    // A member that first answers after the start counts as one that has lost changes. So the start
+    // waits for slow members, until the next `look`.
+    if (this.isStarted) return
+    if ([...this.members.values()].every(({ isHeard }) => isHeard !== undefined)) this.start()
+  }
+
+  private start(): void {
+    if (this.isStarted || !this.sees((id) => this.members.get(id)?.isHeard === true)) return
+    this.isStarted = true
+    this.next = this.cursors()
+    if (!this.isResumed) this.reporter.cursor = this.next
+    this.votes.checkpoint()
+    this.settleStart.resolve()
   }
 
   /**
@@ -290,7 +359,7 @@ export class Feed {
 
   private tellLoss(): void {
     this.freshness.onGap()
-    this.tellGap('nodes have restarted, or no longer know all their changes')
+    this.reporter.tellGap('nodes have restarted, or no longer know all their changes')
   }
 
   /** Whether every acknowledged write is known to at least one of these members. */
@@ -313,9 +382,11 @@ export class Feed {
   private look(): void {
     const nowMs = this.ports.nowMs()
     if (this.sees((id) => this.members.get(id)?.isHeard === true)) this.seenMs = nowMs
-    this.freshness.advanceByQuorums(nowMs)
+    this.freshness.advanceByQuorums(nowMs, this.wantedMs)
     if (this.freshness.isStuck(nowMs)) this.tellLoss()
-    this.complete()
+    this.complete(nowMs)
+    this.askVerdicts()
+    this.start()
     this.settle()
     const blindMs = nowMs - this.seenMs
     if (blindMs > (this.isStarted ? BLIND_MS_MAX : START_MS_MAX)) {
@@ -331,11 +402,32 @@ export class Feed {
    * Reports changes that only few replicas have applied. Such a change waits until enough other
    * replicas have answered a request that was sent after the change was seen.
    */
-  private complete(): void {
+  private complete(nowMs: number): void {
     if (!this.votes.isWaiting) return
     const times = [...this.members.values()].map(({ shownMs }) => shownMs).sort((a, b) => b - a)
     const shownMs = times.find((ms) => this.sees((id) => this.members.get(id)!.shownMs >= ms))
-    if (shownMs !== undefined) this.tell(this.votes.complete(shownMs))
+    this.tell(this.votes.complete(shownMs ?? NEVER, nowMs))
+  }
+
+  /** Reads the keys of versions that the journals neither prove nor refute. */
+  private askVerdicts(): void {
+    const beforeMs = this.ports.nowMs() - this.undecidedMs
+    for (const question of this.votes.ask(beforeMs, this.lookUpsMax - this.asking)) {
+      void this.askVerdict(question)
+    }
+    invariant(this.asking <= this.lookUpsMax, 'a feed reads a limited number of keys at a time')
+  }
+
+  private async askVerdict(question: KeyQuestion): Promise<void> {
+    this.asking += 1
+    const found = await this.reporter.read(cellKey(question.cell, 0), question.proposed)
+    this.asking -= 1
+    if (this.isClosed) return
+    const stamp = found && stampText(found, CELL_STAMP_AT)
+    this.tell(this.votes.onFound(question, stamp, this.ports.nowMs()))
+    if (this.asking > 0) return
+    this.settle()
+    this.askVerdicts()
   }
 
   private cursors(): WatchCursor {
@@ -357,79 +449,33 @@ export class Feed {
     this.next = this.cursors()
     this.nextSeenMs = seenMs
     this.votes.checkpoint()
-    this.inOrder(async () => {
-      this.told = next
-      for (const watcher of this.watchers) watcher.tell({ events: [], cursor: next, currentMs })
-    })
+    invariant(currentMs <= seenMs, 'a feed is current no further than it has seen')
+    this.reporter.tellProgress(next, currentMs)
   }
 
   /**
    * Looks up changes that may have been reported before, and reports those that are still the
    * current version. In that case, nothing newer can have been reported.
    */
-  private async lookUp(changes: readonly Change[]): Promise<void> {
-    for (let at = 0; at < changes.length; at += LOOK_UPS_MAX) {
-      const some = changes.slice(at, at + LOOK_UPS_MAX).map(async (change) => {
-        const present = await this.read(cellKey(change.cell, 0))
+  private async lookUp(doubts: readonly Doubt[]): Promise<void> {
+    for (let at = 0; at < doubts.length; at += this.lookUpsMax) {
+      const some = doubts.slice(at, at + this.lookUpsMax).map(async (doubt) => {
+        const { cell, isAtomic, stamp } = doubt.change
+        const present = await this.reporter.read(cellKey(cell, 0), isAtomic ? stamp : undefined)
         this.doubts -= 1
-        if (present === undefined || !isSame(present, change.cell)) return
-        this.tell(this.votes.confirm(change, this.ports.nowMs()))
+        invariant(this.doubts >= 0, 'each doubt is resolved once')
+        if (present === undefined || !isSameVersion(present, cell)) return
+        this.tell(this.votes.confirm(doubt, this.ports.nowMs()))
       })
       await Promise.all(some)
     }
   }
 
   private tell(changes: readonly Change[]): void {
-    if (changes.length === 0) return
-    this.inOrder(async () => {
-      const events: WatchEvent[] = []
-      let bytes = 0
-      for (const { cell, isValueless } of changes) {
-        const whole = isValueless ? await this.read(cellKey(cell, 0)) : cell
-        const isWhole = whole !== undefined && isSame(whole, cell)
-        events.push({ type: 'change', cell: isWhole ? whole : cell, isOverwritten: !isWhole })
-        bytes += cell.length
-        // A large value is passed on alone.
-        if (!isValueless && bytes < BATCH_BYTES) continue
-        this.pass(events.splice(0))
-        bytes = 0
-      }
-      this.pass(events)
-    })
-  }
-
-  private tellGap(reason: string): void {
-    this.inOrder(async () => this.pass([{ type: 'gap', reason }]))
-  }
-
-  private pass(events: readonly WatchEvent[]): void {
-    if (events.length === 0) return
-    for (const watcher of this.watchers) watcher.tell({ events, cursor: this.told })
-  }
-
-  private inOrder(run: () => Promise<void>): void {
-    this.untold += 1
-    this.telling = this.telling.then(run).finally(() => {
-      this.untold -= 1
-    })
-  }
-
-  /**
-   * @returns undefined if all attempts to read the key have failed. The watchers get a gap then.
-   */
-  private async read(key: Buffer): Promise<Buffer | undefined> {
-    for (let i = 0; i < READS_MAX && !this.isClosed; i += 1) {
-      try {
-        return await this.ports.read(key)
-      } catch {
-        await sleep(this.ports.timers, RETRY_MS)
-      }
+    if (this.votes.hasGap) {
+      this.reporter.tellGap('too few replicas can tell whether an overwritten change took effect')
     }
-    this.tellGap('a change could not be read')
-    return undefined
+    this.votes.hasGap = false
+    this.reporter.tell(changes)
   }
-}
-
-function isSame(a: Buffer, b: Buffer): boolean {
-  return compareStamps(a, CELL_STAMP_AT, b, CELL_STAMP_AT) === 0
 }

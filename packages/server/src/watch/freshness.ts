@@ -53,7 +53,8 @@ export class Freshness {
   onAnswer(id: string, showing: Showing, nowMs: number): void {
     const witness = this.witness(id)
     const { askedMs, isPartial, waitedMs, wallMs } = showing
-    if (!isPartial) witness.shownMs = Math.min(nowMs, askedMs + heldAtLeastMs(waitedMs))
+    const shownMs = Math.min(nowMs, askedMs + heldAtLeastMs(waitedMs))
+    if (!isPartial) witness.shownMs = Math.max(witness.shownMs, shownMs)
     witness.offsetMs = typeof wallMs === 'number' ? wallMs - nowMs : undefined
   }
 
@@ -88,9 +89,12 @@ export class Freshness {
     if (Number.isFinite(leastMs)) this.seenMs = Math.max(this.seenMs, leastMs)
   }
 
-  /** Advances `seenMs` without members that lag. It may look at every row of the table. */
-  advanceByQuorums(nowMs: number): void {
-    if (this.seenMs > nowMs - USUAL_LAG_MS) return
+  /**
+   * Advances `seenMs` without members that lag. It may look at every row of the table, so it does
+   * nothing while the lag is as usual, unless a watcher waits for `wantedMs`.
+   */
+  advanceByQuorums(nowMs: number, wantedMs: number): void {
+    if (this.seenMs > nowMs - USUAL_LAG_MS && this.seenMs >= wantedMs) return
     const times = [...this.witnesses.keys()].map((id) => this.shownBy(id)).sort((a, b) => b - a)
     const isSeen = (ms: number) => ms > this.seenMs && this.sees((id) => this.shownBy(id) >= ms)
     this.seenMs = times.find(isSeen) ?? this.seenMs

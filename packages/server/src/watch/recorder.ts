@@ -1,4 +1,10 @@
-import { CellPacker, type ChangesAnswer, type ChangesCursor, cellSize } from '@cassiopeia/protocol'
+import {
+  CellPacker,
+  type ChangesAnswer,
+  type ChangesCursor,
+  cellSize,
+  invariant,
+} from '@cassiopeia/protocol'
 import { isSameJournal } from './cursor'
 
 /**
@@ -12,6 +18,8 @@ export interface RecordedChange {
   readonly cell: Buffer
   /** Flags of `ChangeMark`. */
   readonly marks: number
+  /** `ROUND_BYTES`, if it has the mark `atomic`. */
+  readonly round?: Buffer | undefined
 }
 
 /** The latest changes that this node has taken for one filter, in order. Pure. */
@@ -51,6 +59,7 @@ export class Recorder {
 
   /** Drops the oldest change. @returns its size in bytes. */
   forgetOldest(): number {
+    invariant(this.head < this.changes.length, 'only a recorded change is forgotten')
     const bytes = cellSize(this.changes[this.head]!.cell, 0)
     this.head += 1
     // Copying the remaining entries takes linear time, so it is done only when half are dropped.
@@ -73,10 +82,12 @@ export class Recorder {
     let at = (isCutOff ? oldest : from.number) - this.firstNumber
     const packer = new CellPacker()
     const marks: number[] = []
+    const rounds: Buffer[] = []
     for (; at < this.changes.length && packer.bytes < ANSWER_BYTES_MAX; at += 1) {
       const change = this.changes[at]!
       packer.add(change.cell, 0, false)
       marks.push(change.marks)
+      if (change.round !== undefined) rounds.push(change.round)
     }
     const next = { journal: this.name, number: this.firstNumber + at }
     return {
@@ -84,6 +95,7 @@ export class Recorder {
       ...(isCutOff && { isCutOff }),
       cells: packer.finish(),
       marks: Buffer.from(marks),
+      rounds: Buffer.concat(rounds),
     }
   }
 

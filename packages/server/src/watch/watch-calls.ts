@@ -1,4 +1,9 @@
-import type { ChangesAnswer, ChangesParams } from '@cassiopeia/protocol'
+import {
+  ChangeMark,
+  type ChangesAnswer,
+  type ChangesParams,
+  ROUND_BYTES,
+} from '@cassiopeia/protocol'
 import { fieldsOf, PeerInterface } from '../topology/peer-interface'
 
 /** A member whose changes a feed follows. */
@@ -15,8 +20,14 @@ export const WATCH_PEERS = new PeerInterface<WatchPeer>({
     method: 'changes',
     timeoutMs: ({ waitMs }) => waitMs + GRACE_MS,
     isAnswer: (answer) => {
-      const { next, cells, marks } = fieldsOf<ChangesAnswer>(answer)
-      return next !== undefined && cells instanceof Uint8Array && marks instanceof Uint8Array
+      const { next, cells, marks, rounds } = fieldsOf<ChangesAnswer>(answer)
+      if (!(cells instanceof Uint8Array && marks instanceof Uint8Array)) return false
+      return next !== undefined && (rounds === undefined || areRounds(rounds, marks))
     },
   },
 })
+
+function areRounds(rounds: unknown, marks: Uint8Array): boolean {
+  const count = marks.filter((mark) => (mark & ChangeMark.atomic) !== 0).length
+  return rounds instanceof Uint8Array && rounds.length === count * ROUND_BYTES
+}

@@ -1,5 +1,5 @@
 import type { Rest } from '@cassiopeia/env'
-import { cellSize } from '@cassiopeia/protocol'
+import { cellSize, invariant } from '@cassiopeia/protocol'
 import type { Backlogs } from './backlogs'
 import type { WatchCursor } from './cursor'
 
@@ -38,6 +38,8 @@ export class Watcher {
    * that were taken, or behind a gap.
    */
   currentMs = Number.NEGATIVE_INFINITY
+  /** The reader is woken once `currentMs` has reached this time, even if there are no events. */
+  wantedMs = Number.POSITIVE_INFINITY
   private waiting: WatchBatch[] = []
   private bytes = 0
   private wake: (() => void) | undefined
@@ -81,7 +83,8 @@ export class Watcher {
    */
   whenReady(wake: () => void): void {
     this.wake = wake
-    if (this.waiting.length > 0 || this.hasDropped || this.error !== undefined) this.rouse()
+    const hasNews = this.waiting.length > 0 || this.hasDropped || this.currentMs >= this.wantedMs
+    if (hasNews || this.error !== undefined) this.rouse()
   }
 
   /** Like `whenReady`, but resolves after `waitMs` at the latest, or when `rest` is woken. */
@@ -110,6 +113,7 @@ export class Watcher {
       this.pass(batch)
     }
     this.letGo(count)
+    if (this.currentMs >= this.wantedMs) this.wantedMs = Number.POSITIVE_INFINITY
     if (events.length === 0 && this.error !== undefined) throw this.error
     return { events, cursor: this.cursor }
   }
@@ -121,6 +125,7 @@ export class Watcher {
       const last = this.waiting.pop()
       if (last === undefined) this.pass(batch)
       else this.waiting.push({ ...batch, events: last.events })
+      if (this.currentMs >= this.wantedMs) this.rouse()
       return
     }
     const bytes = bytesOf(batch)
@@ -164,7 +169,9 @@ export class Watcher {
       }
     }
     this.waiting = this.waiting.slice(count)
-    if (this.waiting.length === 0) this.backlogs.leave(this)
+    if (this.waiting.length > 0) return
+    invariant(this.bytes === 0, 'a watcher without events holds no bytes')
+    this.backlogs.leave(this)
   }
 
   private rouse(): void {

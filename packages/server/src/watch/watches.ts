@@ -1,9 +1,11 @@
-import { Rest, type Timer } from '@cassiopeia/env'
+import { Rest, type Timer, tuningOf } from '@cassiopeia/env'
 import {
   CassioError,
   ChangeMark,
   type ChangesAnswer,
   type ChangesParams,
+  type HurryParams,
+  invariant,
   type WatchAnswer,
   type WatchParams,
 } from '@cassiopeia/protocol'
@@ -36,6 +38,8 @@ interface Session {
   askedMs: number
   /** The wait of the current question. The next question ends it. */
   readonly rest: Rest
+  /** The last call 'watch-hurry', and when it came. */
+  hurry?: { readonly mark: number; readonly cameMs: number }
 }
 
 /** All watches through this node, by the native protocol and by HTTP. */
@@ -47,6 +51,7 @@ export class Watches implements WatchPeer {
   private readonly feedOf = new Map<Watcher, Feed>()
   private readonly sessions = new Map<string, Session>()
   private readonly backlogs = new Backlogs()
+  private readonly answerBytesMax: number
   private timer: Timer | undefined
   private gathering: Timer | undefined
   private isClosed = false
@@ -55,7 +60,9 @@ export class Watches implements WatchPeer {
     private readonly journal: ChangeJournal,
     private readonly calls: PeerCalls,
     private readonly ports: Omit<FeedPorts, 'ask'> & { wallMs(): number },
-  ) {}
+  ) {
+    this.answerBytesMax = tuningOf(ports).threshold('watch.answer-bytes', ANSWER_BYTES_MAX, 1024)
+  }
 
   /** The number of watchers of all kinds. */
   get size(): number {
@@ -69,7 +76,7 @@ export class Watches implements WatchPeer {
     const askedMs = this.ports.nowMs()
     const answer = await this.journal.answer(params)
     const waitedMs = Math.floor(this.ports.nowMs() - askedMs)
-    return { ...answer, waitedMs, wallMs: this.ports.wallMs() }
+    return { ...answer, waitedMs, wallMs: this.ports.wallMs(), epoch: this.ports.view()?.map.epoch }
   }
 
   /** Call it when the cluster map has changed. */
@@ -100,6 +107,23 @@ export class Watches implements WatchPeer {
     }
     if (from === undefined) watcher.startAt(feed.cursor)
     return watcher
+  }
+
+  /** Wakes a watcher's reader as soon as it has every write that is acknowledged by now. */
+  hurry(watcher: Watcher, nowMs = this.ports.nowMs()): void {
+    watcher.wantedMs = nowMs
+    this.feedOf.get(watcher)?.hurry(nowMs)
+  }
+
+  /** Serves call 'watch-hurry'. It ignores a watch that does not go through this node. */
+  answerHurry(params: unknown): null {
+    const { id, mark } = (params ?? {}) as Partial<HurryParams>
+    if (typeof id !== 'string' || typeof mark !== 'number') throw malformed()
+    const session = this.sessions.get(id)
+    if (session === undefined) return null
+    session.hurry = { mark, cameMs: this.ports.nowMs() }
+    this.hurry(session.watcher, session.hurry.cameMs)
+    return null
   }
 
   /** @param tell Called with each key of the cluster that expires from now on. */
@@ -159,10 +183,13 @@ export class Watches implements WatchPeer {
     if (answered < number) return session.last
     const { watcher } = session
     await watcher.untilReady(session.rest, Math.min(waitMs, WAIT_MS_MAX))
-    const batch = watcher.take(ANSWER_BYTES_MAX)
+    const batch = watcher.take(this.answerBytesMax)
     session.askedMs = this.ports.nowMs()
     session.last = this.answerOf(batch, session.last.number + 1)
-    return this.dated(session.last, watcher, askedMs)
+    const { hurry } = session
+    const isReached = hurry !== undefined && watcher.currentMs >= hurry.cameMs
+    const answer = this.dated(session.last, watcher, askedMs)
+    return isReached ? { ...answer, reached: hurry.mark } : answer
   }
 
   close(): void {
@@ -188,7 +215,7 @@ export class Watches implements WatchPeer {
     this.sessions.get(id)?.watcher.close()
     this.sessions.delete(id)
     const watcher = await this.open(filter, cursor === undefined ? undefined : readCursor(cursor))
-    const last = this.answerOf(watcher.take(ANSWER_BYTES_MAX), 1)
+    const last = this.answerOf(watcher.take(this.answerBytesMax), 1)
     const askedMs = this.ports.nowMs()
     const rest = new Rest(this.ports.timers)
     this.sessions.set(id, { watcher, name: filterName(filter), last, askedMs, rest })
@@ -273,6 +300,7 @@ export class Watches implements WatchPeer {
 
   /** Moves all watchers of one feed to another. */
   private move(from: Feed, to: Feed): void {
+    invariant(from !== to, 'watchers move to another feed')
     for (const watcher of from.watchers) {
       to.watchers.add(watcher)
       this.feedOf.set(watcher, to)
@@ -321,6 +349,10 @@ function readParams(params: unknown): WatchParams {
     Number.isSafeInteger(answered) &&
     Number(waitMs) >= 0 &&
     (place === undefined || typeof place === 'string')
-  if (!isSound) throw new CassioError('CASSIO_INVALID', 'the request to watch is malformed')
+  if (!isSound) throw malformed()
   return { ...(params as WatchParams), filter: readFilter(filter) }
+}
+
+function malformed(): CassioError {
+  return new CassioError('CASSIO_INVALID', 'the request to watch is malformed')
 }

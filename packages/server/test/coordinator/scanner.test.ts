@@ -20,7 +20,8 @@ function scanRefused(holders: number[], refusalOf: (peer: number) => ErrorCode) 
   }
   const calls = { call: (peer: number) => Promise.reject(new CassioError(refusalOf(peer), 'no')) }
   const store = { stats: () => ({ cells: 1 }) }
-  const scanner = new Scanner(store as never, calls as never, { nowMs: () => 0, wallMs: () => 0 })
+  const clock = { nowMs: () => 0, wallMs: () => 0 }
+  const scanner = new Scanner(store as never, calls as never, clock, jest.fn())
   const scan = { partition: 0, limit: 10, level: 'QUORUM', keysOnly: false }
   return scanner.answer(view as never, 'scan', scan, 1_000)
 }

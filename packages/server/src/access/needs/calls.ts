@@ -17,6 +17,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   scan: 'read',
   'scan-by-key': 'read',
   watch: 'read',
+  'watch-hurry': 'login',
   // These need 'write' for the lease's name and keys, which `leases/lease-access.ts` checks.
   'lease-take': 'login',
   'lease-beat': 'login',

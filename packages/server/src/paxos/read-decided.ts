@@ -1,0 +1,47 @@
+import {
+  CELL_STAMP_AT,
+  CellFlag,
+  cellBytes,
+  NO_STAMP,
+  type StampText,
+  setCellExpiryMs,
+  type ValueKind,
+  writeCell,
+} from '@cassiopeia/protocol'
+import type { Standing } from './advance'
+import type { SerialService } from './serial-service'
+
+const NOTHING = Buffer.alloc(0)
+
+/**
+ * Returns the decided version of a key, as a plain write would have left it: a tombstone if the key
+ * has no value. It does not wait for a transaction that has locked the key.
+ *
+ * @param proposed A version that some replica has taken in a round. If the result is older, this
+ * one can no longer take effect: the result was then decided again, under a later ballot.
+ * @throws as `SerialService.run`.
+ */
+export async function readDecided(
+  serial: Pick<SerialService, 'lookUp' | 'run'>,
+  key: Buffer,
+  deadlineMs: number,
+  proposed: StampText = NO_STAMP,
+): Promise<Buffer> {
+  const agreed = await serial.lookUp(key, deadlineMs)
+  if (agreed !== undefined && agreed.changed >= proposed) return cellOf(key, agreed)
+  const terms = { mayRepeat: true, seesLocks: true }
+  const found = await serial.run(key, (standing) => ({ result: standing }), deadlineMs, terms)
+  return cellOf(key, found as Standing)
+}
+
+function cellOf(key: Buffer, { value, changed }: Standing): Buffer {
+  const bytes = value?.bytes ?? NOTHING
+  const cell = Buffer.allocUnsafe(cellBytes(key.length, bytes.length))
+  const expiryMs = value?.expiryMs ?? 0
+  const flags =
+    (value === undefined ? CellFlag.tombstone : 0) | (expiryMs > 0 ? CellFlag.expires : 0)
+  writeCell(cell, 0, key, bytes, flags, (value?.kind ?? 0) as ValueKind)
+  if (expiryMs > 0) setCellExpiryMs(cell, 0, expiryMs)
+  Buffer.from(changed, 'hex').copy(cell, CELL_STAMP_AT)
+  return cell
+}

@@ -1,0 +1,296 @@
+import { invariant, NO_STAMP, quorum, type StampText } from '@cassiopeia/protocol'
+
+/**
+ * Decides which versions of one key a watch reports, and when. Pure.
+ *
+ * A replica's journal has each cell that it has taken. A plain write may be reported as soon as one
+ * replica has it, because it is never refused afterwards. The cell of an atomic operation is only a
+ * proposal: another round may win, and the caller is then told that nothing was written.
+ *
+ * A version of an atomic operation is reported only with one of three proofs:
+ *
+ * 1. A majority of the replicas has taken it under the same ballot. Every later round finds that
+ *    cell or a descendant. The same version under different ballots proves nothing: a rival with a
+ *    ballot between them may still win.
+ * 2. It is the parent of a proven version: the round of that one has found it, and built on it.
+ * 3. An atomic read returns it (`onFound`). This covers replicas that the feed cannot reach.
+ *
+ * It is dropped when it has lost:
+ *
+ * 4. It lies between a proven version and its parent, or between a version and the ballot under
+ *    which a majority has taken that one. Stamps rise from parent to child, and later rounds have
+ *    stamps above that ballot, so no decided version lies there.
+ * 5. An atomic read returns an older version. That read is a round if necessary, after which the
+ *    proposal can no longer win.
+ *
+ * What remains is a version without a proof that a newer one has overwritten. It must be reported
+ * if it was acknowledged before the newer one began. Then a majority took it under one ballot,
+ * before the newer one appeared. So:
+ *
+ * 6. It is dropped when too many replicas have shown their journals up to there without it.
+ * 7. If the replicas that could tell stay silent, or have lost their journals, it is dropped and
+ *    the watchers get a gap.
+ *
+ * Order. Versions are reported by their stamps, which is the order of decisions, and one without a
+ * verdict holds back all newer ones. A version also waits until enough replicas have shown it or a
+ * newer one, or have answered a later poll. Enough means that one of them holds whatever a quorum
+ * acknowledged before, and has shown that first. So no acknowledged write is skipped.
+ *
+ * Nodes of earlier versions do not say which changes are atomic, so all of theirs need a proof.
+ *
+ * Rejected: to have coordinators announce their decisions. That is a message for each round, and a
+ * coordinator that is lost after its answer would take the decision with it.
+ */
+
+/** A new version of a key. */
+export interface Change {
+  /** The cell as users see it, without the record of atomic operations. */
+  readonly cell: Buffer
+  readonly isValueless: boolean
+}
+
+/** An entry of a replica's journal. */
+export interface ShownChange extends Change {
+  readonly replica: string
+  readonly stamp: StampText
+  /** Undefined if the replica runs an earlier version. */
+  readonly isAtomic: boolean | undefined
+  /** The change may be an old one. */
+  readonly isLate: boolean
+  /** False for a node that joins or has left the replicas. It may lack earlier changes. */
+  readonly isHolder: boolean
+  /** The stamp under which the replica has stored it. Undefined if it must not count as a vote. */
+  readonly ballot: StampText | undefined
+  /** The version that its round has found, if known. */
+  readonly parent: StampText | undefined
+}
+
+/** The replicas of a key. */
+export interface Replicas {
+  readonly ids: readonly string[]
+  readonly factor: number
+  /** While the replicas change, this needs a majority of the present and of the next ones. */
+  isMajority(ids: ReadonlySet<string>): boolean
+}
+
+/** How far a feed has followed the journals of the members, by this node's monotonic clock. */
+export interface Journals {
+  /** The member has sent all that it had taken by this time, except for what it has lost. */
+  shownMs(id: string): number
+  /** The end of its latest loss. */
+  lostMs(id: string): number
+}
+
+/** A version, and the time by which some replica had it. */
+interface Sighting {
+  readonly stamp: StampText
+  readonly cameMs: number
+}
+
+interface Version extends Change, Sighting {
+  /** The number of checkpoints before it. */
+  readonly age: number
+  isAtomic: boolean | undefined
+  isProven: boolean
+  /** Enough replicas have answered a poll that was sent after it came. */
+  isPolled: boolean
+  parent: StampText | undefined
+  /** The replicas that have taken it, by ballot. */
+  readonly takers: Map<StampText | undefined, Set<string>>
+  /** The newer version that a read has returned. */
+  overwriter: Sighting | undefined
+}
+
+/** The versions that a read is to settle. */
+export interface Question {
+  readonly cell: Buffer
+  readonly stamps: readonly StampText[]
+  /** The newest one that is known to be atomic. */
+  readonly proposed: StampText | undefined
+}
+
+/** The replicas that make up a round's majority take its cell within this time of each other. */
+const ROUND_MS_MAX = 2_000
+/** An overwritten version waits this long for silent replicas: longer than a poll can take. */
+const SILENCE_MS_MAX = 5_000
+
+/** See the rules at the top of this file. */
+export class KeyVersions {
+  /** The highest version that was reported. */
+  told: StampText = NO_STAMP
+  touchedMs = 0
+  /** Set when rule 7 applies. The owner resets it. */
+  hasGap = false
+  /** The highest version that each replica has shown. */
+  private readonly shown = new Map<string, StampText>()
+  /** Versions that are neither reported nor dropped yet, in order. */
+  private pending: Version[] = []
+  /** The highest ballot that is known to be decided, and its version. */
+  private decided = { stamp: NO_STAMP, ballot: NO_STAMP }
+  private isAsking = false
+
+  constructor(private replicas: Replicas) {}
+
+  get isWaiting(): boolean {
+    return this.pending.length > 0
+  }
+
+  /** Whether it is known if this version was reported, also before the key was last forgotten. */
+  knows(stamp: StampText): boolean {
+    return this.told !== NO_STAMP || this.find(stamp) !== undefined
+  }
+
+  /** Whether a version waits that came before this checkpoint. */
+  waitsSince(age: number): boolean {
+    return this.pending.some((version) => version.age < age)
+  }
+
+  add(change: ShownChange, replicas: Replicas, age: number, nowMs: number): void {
+    const { replica, stamp, ballot, parent } = change
+    this.replicas = replicas
+    if (change.isHolder && stamp > (this.shown.get(replica) ?? NO_STAMP)) {
+      this.shown.set(replica, stamp)
+    }
+    if (stamp <= this.told || (stamp > this.decided.stamp && stamp < this.decided.ballot)) return
+    const version = this.find(stamp) ?? this.insert(change, age, nowMs)
+    // A round that changes nothing writes a plain version again.
+    if (version.isAtomic !== false) version.isAtomic = change.isAtomic ?? version.isAtomic
+    if (parent !== undefined && parent < stamp) version.parent = parent
+    const takers = version.takers.get(ballot) ?? new Set()
+    version.takers.set(ballot, takers.add(replica))
+    if (ballot !== undefined && replicas.isMajority(takers)) this.onDecided(version, ballot)
+    else if (version.isProven) this.prove(version)
+  }
+
+  /** Adds a version that a read has returned. */
+  addCurrent(change: ShownChange, age: number, nowMs: number): void {
+    if (change.stamp <= this.told) return
+    this.prove(this.find(change.stamp) ?? this.insert(change, age, nowMs))
+    for (const version of this.pending) version.isPolled ||= version.stamp <= change.stamp
+  }
+
+  /** Call it when enough replicas have shown everything that they had taken by `untilMs`. */
+  onPolled(untilMs: number): void {
+    const last = this.pending.findLastIndex(({ cameMs }) => cameMs < untilMs)
+    for (let at = 0; at <= last; at += 1) this.pending[at]!.isPolled = true
+  }
+
+  /**
+   * Returns the versions that came before `beforeMs`, and for which the journals have brought no
+   * verdict. The caller must read the key, and call `onFound`.
+   */
+  ask(beforeMs: number): Question | undefined {
+    if (this.isAsking) return undefined
+    const open = this.pending.filter(
+      (each) => needsProof(each) && each.isPolled && each.cameMs < beforeMs && !each.overwriter,
+    )
+    if (open.length === 0) return undefined
+    this.isAsking = true
+    const proposed = open.findLast(({ isAtomic }) => isAtomic)?.stamp
+    return { cell: open[0]!.cell, stamps: open.map(({ stamp }) => stamp), proposed }
+  }
+
+  /** @param found Undefined if the key could not be read, and the watchers have got a gap. */
+  onFound({ stamps }: Question, found: StampText | undefined, nowMs: number): void {
+    invariant(this.isAsking, 'a key is read for a watch only after a question')
+    this.isAsking = false
+    const current = found === undefined ? undefined : this.find(found)
+    if (current !== undefined) this.prove(current)
+    this.pending = this.pending.filter((version) => {
+      if (!needsProof(version) || !stamps.includes(version.stamp)) return true
+      if (found === undefined || found < version.stamp) return false
+      version.overwriter = { stamp: found, cameMs: nowMs }
+      return true
+    })
+  }
+
+  /** Returns the versions to report now, in order. */
+  take(journals: Journals, nowMs: number): readonly Change[] {
+    const told: Change[] = []
+    const { factor } = this.replicas
+    const witnessed = [...this.shown.values()].sort().at(quorum(factor) - factor - 1) ?? NO_STAMP
+    for (let first = this.pending[0]; first !== undefined; first = this.pending[0]) {
+      if (needsProof(first)) {
+        if (!this.maySkip(first, journals, nowMs)) break
+      } else {
+        if (first.stamp > witnessed && !first.isPolled) break
+        invariant(first.stamp > this.told, 'a watch reports the versions of a key in order')
+        this.told = first.stamp
+        told.push(first)
+      }
+      this.pending.shift()
+    }
+    return told
+  }
+
+  /** Applies rules 6 and 7. */
+  private maySkip(version: Version, journals: Journals, nowMs: number): boolean {
+    const newer = version.overwriter ?? this.pending.find((each) => !needsProof(each))
+    if (newer === undefined) return false
+    invariant(newer.stamp > version.stamp, 'only a newer version overwrites another')
+    const hasShownAll = (id: string) =>
+      journals.lostMs(id) < version.cameMs - ROUND_MS_MAX &&
+      ((this.shown.get(id) ?? NO_STAMP) >= newer.stamp || journals.shownMs(id) > newer.cameMs)
+    const silent = this.replicas.ids.filter((id) => !hasShownAll(id))
+    const unnamed = version.takers.get(undefined) ?? []
+    const mayBeDecided = [[], ...version.takers.values()].some(
+      (takers) => new Set([...takers, ...unnamed, ...silent]).size >= quorum(this.replicas.factor),
+    )
+    if (!mayBeDecided) return true
+    if (nowMs - newer.cameMs < SILENCE_MS_MAX) return false
+    this.hasGap = true
+    return true
+  }
+
+  private onDecided(version: Version, ballot: StampText): void {
+    const { stamp } = version
+    if (ballot > this.decided.ballot) this.decided = { stamp, ballot }
+    this.pending = this.pending.filter(
+      (each) => each.isProven || each.stamp <= stamp || each.stamp >= ballot,
+    )
+    this.prove(version)
+  }
+
+  /** Proves a version and its ancestors, and drops their rivals. */
+  private prove(newest: Version): void {
+    for (let version: Version | undefined = newest; version !== undefined; ) {
+      const { parent, stamp }: Version = version
+      version.isProven = true
+      if (parent === undefined) return
+      invariant(parent < stamp, 'a version is newer than its parent')
+      this.pending = this.pending.filter(
+        (each) => !needsProof(each) || each.stamp <= parent || each.stamp >= stamp,
+      )
+      version = this.find(parent)
+    }
+  }
+
+  private find(stamp: StampText): Version | undefined {
+    return this.pending.findLast((version) => version.stamp === stamp)
+  }
+
+  private insert(change: ShownChange, age: number, cameMs: number): Version {
+    const { cell, isValueless, stamp, isAtomic } = change
+    const version: Version = {
+      cell,
+      isValueless,
+      stamp,
+      cameMs,
+      age,
+      isAtomic,
+      isProven: false,
+      isPolled: false,
+      parent: undefined,
+      takers: new Map(),
+      overwriter: undefined,
+    }
+    const at = this.pending.findLastIndex((each) => each.stamp < stamp) + 1
+    invariant(this.pending[at]?.stamp !== stamp, 'a version waits only once')
+    this.pending.splice(at, 0, version)
+    return version
+  }
+}
+
+function needsProof({ isAtomic, isProven }: Version): boolean {
+  return isAtomic !== false && !isProven
+}
