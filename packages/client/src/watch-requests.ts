@@ -1,6 +1,7 @@
 import { sleep } from '@cassiopeia/env'
 import {
   CassioError,
+  type HurryParams,
   heldAtLeastMs,
   packedCellsFault,
   type WatchAnswer,
@@ -70,6 +71,17 @@ export class WatchRequests {
     )
   }
 
+  /** Has the node prove soon that all writes so far have been reported. It never fails. */
+  hurry(): void {
+    const { node: target, id, caller, signal } = this
+    if (target === undefined || signal.aborted || caller.session.isClosed) return
+    const params: HurryParams = { id, mark: caller.session.ports.clock.monotonicMs() }
+    // Without it, as with a node of an earlier version, the proof takes a few seconds.
+    caller
+      .call('watch-hurry', params, -1, { timeoutMs: GRACE_MS, signal }, { target, isOnce: true })
+      .catch(() => {})
+  }
+
   /** Tries one node after another until one answers. */
   private async askNodes(): Promise<DatedAnswer> {
     const { session } = this.caller
@@ -112,11 +124,12 @@ export class WatchRequests {
     }
     this.answered = answer.number
     this.place = answer.place
-    const { staleMs, waitedMs, wallMs } = answer
+    const { staleMs, waitedMs, wallMs, reached = Number.NEGATIVE_INFINITY } = answer
     if (needsFreshness && wallMs === undefined) this.avoid(target)
     // The time of arrival proves nothing: the answer may have been on its way for long.
     const madeMs = askedMs + heldAtLeastMs(waitedMs)
-    return { answer, madeMs, currentMs: typeof staleMs === 'number' ? madeMs - staleMs : undefined }
+    const currentMs = typeof staleMs === 'number' ? Math.max(madeMs - staleMs, reached) : undefined
+    return { answer, madeMs, currentMs }
   }
 
   /** Continues through another node, if one may have a later version. */

@@ -4,6 +4,7 @@ import {
   cellExpiryMs,
   cellKey,
   formatStamp,
+  invariant,
   isTombstone,
   stampMs,
   unpackCells,
@@ -89,6 +90,7 @@ export class MirrorCore {
 
   /** Adds cells of an earlier copy. Call it before anything else. */
   restore(cells: Buffer): void {
+    invariant(this.scan.number === 0, 'a copy is restored before the first scan')
     for (const cell of this.wanted(cells)) this.entries.put(nameOf(cell), cell, -1, -IN_FLIGHT_MS)
   }
 
@@ -116,6 +118,14 @@ export class MirrorCore {
     this.hasOpenGap = true
   }
 
+  /** Stops waiting with reads and scans that keep the mirror from being current up to `wantedMs`. */
+  hurry(wantedMs: number): void {
+    for (const read of this.reads.values()) {
+      if (read.currentMs < wantedMs) read.dueMs = Math.min(read.dueMs, wantedMs)
+    }
+    if (!this.isDated && this.scan.startMs < wantedMs) this.hasNewGap = true
+  }
+
   /** Takes an event of a watch on the cluster. */
   onChanges({ cells, marks, signal, currentMs, time }: SourceEvent, nowMs: number): void {
     this.isDated = time !== undefined
@@ -126,6 +136,7 @@ export class MirrorCore {
       this.onChange(cell, ((marks?.[i] ?? 0) & ChangeMark.valueless) !== 0, nowMs)
     }
     this.watchedMs = Math.max(this.watchedMs, currentMs ?? NEVER)
+    invariant(this.hasOpenGap || this.scan.number > 0, 'only a scan closes a gap')
     if (!this.hasOpenGap) this.basisMs = Math.max(this.basisMs, this.watchedMs)
   }
 
@@ -136,6 +147,7 @@ export class MirrorCore {
   }
 
   onPage(cells: Buffer, nowMs: number): void {
+    invariant(this.scan.isRunning, 'a page belongs to a running scan')
     for (const cell of this.wanted(cells)) {
       if (!isTombstone(cell, 0)) this.offer(nameOf(cell), cell, nowMs)
     }
@@ -143,6 +155,7 @@ export class MirrorCore {
 
   /** Call it after the last page. */
   endScan(nowMs: number): void {
+    invariant(this.scan.isRunning, 'only a running scan ends')
     for (const [name, { scan }] of this.entries.present) {
       if (scan !== this.scan.number) this.readAgain(name, nowMs)
     }
@@ -173,6 +186,7 @@ export class MirrorCore {
   /** @param cell Undefined if the key has no value. */
   onRead(read: Read, cell: Buffer | undefined, nowMs: number): void {
     const { name, sentMs, isOvertaken } = read
+    invariant(sentMs !== NEVER, 'only a read that was sent is answered')
     const { entries, reads } = this
     reads.delete(name)
     const isTaken = cell !== undefined && this.offer(name, cell, nowMs)

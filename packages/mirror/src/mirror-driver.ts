@@ -9,6 +9,7 @@ import {
   type MirrorState,
   NEVER,
   type SourceReads,
+  type SourceWatch,
 } from './ports'
 
 export interface DriverOptions {
@@ -47,6 +48,8 @@ const TICK_MS = 10
 /** A loop without work looks for some again after a time within these limits. */
 const IDLE_MS = 1_000
 const SLEEP_MS_MAX = 30_000
+/** A source that was asked to hurry is asked again after this time: the request may be lost. */
+const HURRY_AGAIN_MS = 500
 
 /**
  * Keeps a sink equal to a source. Three loops run beside each other: one follows the watch, one
@@ -69,7 +72,10 @@ export class MirrorDriver {
   private readonly rests: Readonly<Record<'watch' | 'scan' | 'read' | 'failed', Rest>>
   private flushed: Promise<void> = Promise.resolve()
   private expiry: { readonly timer: Timer; readonly dueMs: number } | undefined
-  private isWatching = false
+  /** The watch, once it has begun. */
+  private watching: SourceWatch | undefined
+  /** The times up to which the mirror should be current, the watch was asked to be, and is. */
+  private readonly hurry = { wantedMs: NEVER, askedMs: NEVER, reachedMs: NEVER }
   private isReadIdle = false
 
   /** Nothing happens before `start`. */
@@ -129,6 +135,15 @@ export class MirrorDriver {
     void this.readAlways(reads)
   }
 
+  /**
+   * Makes the mirror prove sooner than usual that it has every write that is acknowledged by now.
+   * The sink learns of that by the state of a batch.
+   */
+  catchUp(): void {
+    this.hurry.wantedMs = this.nowMs()
+    this.hurryUp()
+  }
+
   /** May be called twice. */
   close(error: Error = new CassioError('CASSIO_CLOSED', 'the mirror has been closed')): void {
     if (this.error !== undefined) return
@@ -139,6 +154,20 @@ export class MirrorDriver {
     for (const rest of Object.values(this.rests)) rest.wake()
     this.settleReady.reject(error)
     this.options.onEnd?.(error)
+  }
+
+  /** Calls of `catchUp` that come while the source is being asked share the next request. */
+  private hurryUp(): void {
+    const { core, hurry, rests } = this
+    if (this.state.currentMs >= hurry.wantedMs || this.error !== undefined) return
+    core.hurry(hurry.wantedMs)
+    if (this.isReadIdle && core.hasReads) rests.read.wake()
+    if (core.needsScan) rests.scan.wake()
+    const nowMs = this.nowMs()
+    const isAsking = hurry.askedMs > hurry.reachedMs && nowMs - hurry.askedMs < HURRY_AGAIN_MS
+    if (isAsking || hurry.reachedMs >= hurry.wantedMs || this.watching === undefined) return
+    hurry.askedMs = nowMs
+    this.watching.hurry?.()
   }
 
   private async watchAlways(): Promise<void> {
@@ -158,7 +187,7 @@ export class MirrorDriver {
         failures += 1
         await this.pause(this.rests.watch, error, failures)
       } finally {
-        this.isWatching = false
+        this.watching = undefined
         aborter.abort()
       }
     }
@@ -171,8 +200,9 @@ export class MirrorDriver {
     while (this.error === undefined) {
       const event = await watch.next()
       onAlive()
-      if (!this.isWatching) core.onGap()
-      this.isWatching = true
+      if (this.watching === undefined) core.onGap()
+      this.watching = watch
+      this.hurry.reachedMs = event.currentMs ?? this.hurry.reachedMs
       if (source.reads === undefined) this.apply(() => core.onMirrored(event, this.nowMs()))
       else this.apply(() => core.onChanges(event, this.nowMs()))
       await this.flush()
@@ -192,7 +222,7 @@ export class MirrorDriver {
         ? options.rescanMs
         : Math.min(options.rescanMs, UNDATED_RESCAN_MS)
       const leftMs = endedMs + Math.max(everyMs, tookMs * RESCAN_REST_FACTOR) - this.nowMs()
-      if (!this.isWatching || (!core.needsScan && leftMs > 0)) {
+      if (this.watching === undefined || (!core.needsScan && leftMs > 0)) {
         await this.rests.scan.sleep(Math.min(Math.max(leftMs, IDLE_MS), SLEEP_MS_MAX))
         continue
       }
@@ -267,6 +297,7 @@ export class MirrorDriver {
         await this.sink.flush(state)
         this.state = state
         if (state.isComplete) this.settleReady.resolve()
+        this.hurryUp()
       })
       .catch((error: Error) => this.close(error))
     return this.flushed

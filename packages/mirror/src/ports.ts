@@ -29,6 +29,8 @@ export interface SourceWatch {
    *   row.
    */
   next(): Promise<SourceEvent>
+  /** Asks for an event whose `currentMs` is now or later, sooner than usual. It never fails. */
+  hurry?(): void
 }
 
 export interface SourceReads {

@@ -225,7 +225,10 @@ export class SqlEngine {
     return { columns, rows, tookMs: this.nowMs() - startMs, staleMs }
   }
 
-  private needsOf(terms: SqlTerms, access: SqlAccess | undefined): Required<Needs> {
+  private needsOf(
+    terms: SqlTerms,
+    access: SqlAccess | undefined,
+  ): Needs & Required<Pick<Needs, 'after'>> {
     const tables = keyTablesOf(terms)
     const prefixes = tables.map(([, prefix]) => prefix)
     demand(access, 'read', prefixes)

@@ -1,4 +1,4 @@
-import type { Clock, Random, Timers } from '@cassiopeia/env'
+import type { Clock, Random, Timers, Tuning } from '@cassiopeia/env'
 import type { MirrorSource } from '@cassiopeia/mirror'
 import type { SqlAccess, StampText, StoredValue, TransactionParams } from '@cassiopeia/protocol'
 
@@ -6,6 +6,7 @@ export interface SqlPorts {
   readonly clock: Clock
   readonly timers: Timers
   readonly random: Random
+  readonly tuning?: Tuning | undefined
 }
 
 /** A key as an atomic read finds it. */

@@ -19,6 +19,8 @@ export interface Needs {
   readonly tables: KeyTableNames
   readonly deadline: Deadline
   readonly after?: readonly Seen[]
+  /** The view must have every write that was acknowledged before this time. */
+  readonly currentMs?: number | undefined
 }
 
 /** A failure to reach the cluster is reported for this long. */
@@ -71,10 +73,20 @@ export class ViewKeeper implements ViewOwner, WriterOwner, SubscriptionsOwner {
 
   /** Calls `run` in the same step in which it has found the view ready. */
   async whenReady<Result>(needs: Needs, run: (statements: Statements) => Result): Promise<Result> {
-    const { tables, deadline, after = [] } = needs
+    const { tables, deadline, after = [], currentMs } = needs
     const askedMs = this.nowMs()
+    let hurried: View | undefined
+    const isCurrent = (sinceMs: number) => {
+      const { view } = this
+      const parts = [view, ...tables.map(([, prefix]) => view.keyTable(prefix))]
+      const behind = parts.filter(({ state }) => state.currentMs < sinceMs)
+      if (hurried !== view) for (const part of behind) part.catchUp()
+      hurried = view
+      return behind.length === 0
+    }
     const isReady = () =>
       this.readyFor(tables) !== undefined &&
+      (currentMs === undefined || isCurrent(currentMs)) &&
       after.every((seen) => hasSeen(this.view, seen, askedMs))
     while (!isReady()) {
       if (!(await this.waiters.until(isReady, deadline.endMs))) throw this.late(needs)
@@ -134,10 +146,16 @@ export class ViewKeeper implements ViewOwner, WriterOwner, SubscriptionsOwner {
     }
   }
 
-  private late({ tables, deadline }: Needs): CassioError {
-    const what = this.readyFor(tables) ? 'the earlier write' : 'all rows'
+  private late({ tables, deadline, currentMs }: Needs): CassioError {
     const cause = this.problem === undefined ? '' : `: ${this.problem}`
     const time = formatDuration(deadline.timeoutMs)
+    const isFull = this.readyFor(tables) !== undefined
+    if (isFull && currentMs !== undefined) {
+      const message = `the view could not confirm within ${time} that it has all writes${cause}`
+      const advice = 'Nothing was written. It may be cut off: try again, or use another node.'
+      return new CassioError('CASSIO_TIMEOUT', message, { advice })
+    }
+    const what = isFull ? 'the earlier write' : 'all rows'
     const message = `the view has not got ${what} within ${time}${cause}`
     const advice = 'It keeps loading: try again, or allow more time.'
     return new CassioError('CASSIO_TIMEOUT', message, { advice })

@@ -22,6 +22,8 @@ interface Watcher {
   readonly lastDueMs: Map<string, number>
   readonly rest: Rest
   hasGap: boolean
+  /** When it was last asked to hurry. */
+  hurriedMs?: number
 }
 
 /** A cluster in one Map. Its watches bring each key after a delay of its own, as real ones do. */
@@ -96,10 +98,15 @@ export class MemoryStore implements SqlStore {
         rest.wake()
         let waitMs = 0
         return {
+          hurry: () => {
+            watcher.hurriedMs = this.ports.clock.monotonicMs()
+            waitMs = 0
+            rest.wake()
+          },
           next: async () => {
-            const event = await this.next(watcher, waitMs)
+            const givenMs = waitMs
             waitMs = 2_000
-            return event
+            return this.next(watcher, givenMs)
           },
         }
       },
@@ -129,8 +136,9 @@ export class MemoryStore implements SqlStore {
     watcher.queue = watcher.queue.filter(({ dueMs }) => dueMs > nowMs + 0.01)
     const signal = watcher.hasGap ? 'gap' : undefined
     watcher.hasGap = false
-    // Real watches prove their freshness only after a while.
-    const currentMs = Math.min(nowMs - 1_000, ...watcher.queue.map(({ sentMs }) => sentMs - 1))
+    // Real watches prove their freshness only after a while, unless they are asked to hurry.
+    const provenMs = Math.max(nowMs - 1_000, watcher.hurriedMs ?? Number.NEGATIVE_INFINITY)
+    const currentMs = Math.min(provenMs, ...watcher.queue.map(({ sentMs }) => sentMs - 1))
     const time = { wallMs: clock.wallMs(), sinceMs: nowMs }
     return { cells: Buffer.concat(cells), signal, currentMs, time }
   }

@@ -61,12 +61,41 @@ describe('sql: writes', () => {
       await world.write("INSERT INTO users VALUES (1, 'a', 1)")
       world.store.isCutOff = true
       world.store.set('sql/users/1', { id: 1, name: 'b', score: 10 })
-      const { runs, seen } = await world.write("UPDATE users SET name = 'a'")
+      const { runs, seen } = await world.write("UPDATE users SET name = 'a' WHERE id = 1")
       expect([runs, world.stored('sql/users/1')]).toEqual([2, { id: 1, name: 'a', score: 10 }])
       const params = { sql: 'SELECT score FROM users', after: seen, timeoutMs: 1_000 }
       expect(await failure(world.sql.query(params))).toMatch('has not got the earlier write')
       world.store.isCutOff = false
       expect((await world.sql.query(params)).rows).toEqual([[10]])
+    }))
+
+  test.each([
+    ['DELETE FROM users WHERE id = 2', 1],
+    ['UPDATE users SET score = 5 WHERE id = 1 AND score = 1', 1],
+    ["UPDATE users SET score = 5 WHERE name = 'a'", 2],
+    ["INSERT INTO users VALUES (3, 'c', 0)", 1],
+    ["INSERT OR IGNORE INTO users VALUES (3, 'c', 0), (4, 'd', 0)", 2],
+    ['INSERT INTO users SELECT id + 10, name, score FROM users WHERE id < 3', 2],
+  ])('sql: a view that is cut off: %s fails, and is right once the view is back', (sql, rows) =>
+    inWorld(async (world) => {
+      await world.write("INSERT INTO users VALUES (1, 'a', 0), (3, 'c', 0)")
+      world.store.isCutOff = true
+      world.store.set('sql/users/1', { id: 1, name: 'a', score: 1 })
+      world.store.set('sql/users/2', { id: 2, name: 'a', score: 0 })
+      world.store.set('sql/users/3', undefined)
+      expect(await failure(world.write(sql))).toMatch('CASSIO_TIMEOUT: the view could not confirm')
+      world.store.isCutOff = false
+      expect((await world.write(sql)).results[0]!.rowsAffected).toBe(rows)
+    }),
+  )
+
+  test('sql: a view that is cut off: a schema is not checked against its rows', () =>
+    inWorld(async (world) => {
+      const { sql } = await world.sql.schema()
+      world.store.isCutOff = true
+      const grown = `${sql}; CREATE INDEX by_field ON users (name ->> 'field')`
+      world.store.set('sql/users/1', { id: 1, name: 'no JSON', score: 1 })
+      expect(await failure(world.sql.applySchema({ sql: grown }))).toMatch('could not confirm')
     }))
 
   test('sql: after: another view shows inserts, deletes and large writes at once', () =>
@@ -183,7 +212,7 @@ describe('sql: the view', () => {
         store.isCutOff = true
         return commit(params)
       }
-      const statements = [{ sql: 'UPDATE users SET score = 1' }]
+      const statements = [{ sql: 'UPDATE users SET score = 1 WHERE id = 1' }]
       const { seen } = await world.sql.write({ statements, timeoutMs: 1_000 })
       const read = other.query({ sql: 'SELECT name, score FROM users', after: seen })
       store.isCutOff = false

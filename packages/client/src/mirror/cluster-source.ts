@@ -65,6 +65,7 @@ export function clusterSource(caller: Caller, scans: ScanCaller, prefix: Buffer)
       const requests = new WatchRequests(caller, terms, signal)
       let connected: Promise<void> | undefined
       return {
+        hurry: () => requests.hurry(),
         async next(): Promise<SourceEvent> {
           connected ??= session.connect()
           await connected

@@ -30,6 +30,9 @@ export const SHORTCUTS = [
   'redis.lent-values',
   'redis.plain-requests',
 
+  // SQL
+  'sql.by-key',
+
   // Repair and moves
   'repair.cached-roots',
   'moves.copy',

@@ -70,6 +70,9 @@ export function nodeSource(node: NodeContext, filter: PrefixFilter): MirrorSourc
         } else await watcher.untilReady(rest, WAIT_MS)
         return eventOf(watcher)
       },
+      hurry() {
+        if (watcher !== undefined) watches.hurry(watcher)
+      },
     }
   }
 

@@ -6,6 +6,7 @@ import {
   type TransactionParams,
 } from '@cassiopeia/protocol'
 import type { Login } from '../access/login'
+import { usesShortcut } from '../common/shortcuts'
 import type { NodeContext } from '../keyspace/node-context'
 import { accessOf, checkCommit } from './sql-access'
 import { StoreCalls } from './store-calls'
@@ -98,8 +99,9 @@ export class NodeView {
 
   constructor(
     private readonly node: NodeContext,
-    { workers, random }: Pick<Ports, 'workers' | 'random'>,
+    ports: Pick<Ports, 'workers' | 'random' | 'tuning'>,
   ) {
+    const { workers, random } = ports
     const { timers } = node.transport
     this.store = new StoreCalls(node)
     this.outbox = new Outbox(timers, (messages) => this.deliver(messages))
@@ -107,6 +109,7 @@ export class NodeView {
       sqlite: readSqliteBinary(),
       bytesMax: node.settings.sqlBytesMax,
       seed: random.bytes(16).toString('hex'),
+      trustsKeys: usesShortcut(ports, 'sql.by-key'),
     }
     this.worker = workers.start(sqlEntry)
     const running = this.worker.run(job, {
@@ -250,7 +253,7 @@ export class NodeView {
   private async serve(id: number, call: StoreCall): Promise<void> {
     try {
       const result = await (call.do === 'commit' ? this.commit(call) : this.store.serve(call))
-      if (call.do !== 'end') this.send({ type: 'result', id, result })
+      if (call.do !== 'end' && call.do !== 'hurry') this.send({ type: 'result', id, result })
     } catch (error) {
       this.send({ type: 'fault', id, error: wireErrorOf(error) })
     }

@@ -43,7 +43,7 @@ export class SqlService {
 
   constructor(
     private readonly node: NodeContext,
-    private readonly ports: Pick<Ports, 'workers' | 'random'>,
+    private readonly ports: Pick<Ports, 'workers' | 'random' | 'tuning'>,
   ) {
     this.feeds = new Feeds(node.transport.timers, this.total)
   }

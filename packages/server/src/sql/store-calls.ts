@@ -19,6 +19,7 @@ export class StoreCalls {
 
   async serve(call: Exclude<StoreCall, { readonly do: 'commit' }>): Promise<unknown> {
     if (call.do === 'end') return this.end(call.cursor)
+    if (call.do === 'hurry') return this.watches.get(call.cursor)?.watch.hurry?.()
     if (call.do === 'get') return this.source(call.key).reads!.get(call.key, NEVER_ABORTED)
     if (call.do === 'read') return this.read(call.key, call.timeoutMs)
     return call.do === 'scan'

@@ -1,4 +1,4 @@
-import type { StampText, StoredValue } from '@cassiopeia/protocol'
+import { invariant, type StampText, type StoredValue } from '@cassiopeia/protocol'
 import type { Fields, Mark } from '../rows'
 
 /** A new version of a key. */
@@ -90,7 +90,9 @@ export class HoldBack {
     const kept = this.blockedBy(blocked)
     const free = this.held.filter((each) => !kept.has(each))
     this.held = this.held.filter((each) => kept.has(each))
-    this.releasedCount = this.held[0]?.number ?? this.addedCount
+    const releasedCount = this.held[0]?.number ?? this.addedCount
+    invariant(releasedCount >= this.releasedCount, 'a released version is not held again')
+    this.releasedCount = releasedCount
     this.stamps = new Map()
     for (const { version } of this.held) {
       if (version.stamp !== undefined) this.stamps.set(version.name, version.stamp)

@@ -100,6 +100,11 @@ export class KeyTable implements MirrorSink {
     return `SELECT ${[...OWN_COLUMNS, ...columns].join(', ')} FROM ${this.name}`
   }
 
+  /** See `MirrorDriver.catchUp`. */
+  catchUp(): void {
+    this.driver.catchUp()
+  }
+
   put(name: string, cell: Buffer): void {
     const stamp = formatStamp(cell, CELL_STAMP_AT)
     this.batch.push([textOf(name), this.jsonOf(cell), stamp, cellExpiryMs(cell, 0) || null])

@@ -11,6 +11,7 @@ import {
   cellExpiryMs,
   cellKind,
   cellValue,
+  invariant,
   parseStamp,
   type StampText,
   type StoredValue,
@@ -124,6 +125,11 @@ export class View implements MirrorSink {
     return name === SCHEMA_KEY ? this.schemaStamp : this.tables.lastStampOf(name)
   }
 
+  /** See `MirrorDriver.catchUp`. */
+  catchUp(): void {
+    this.driver.catchUp()
+  }
+
   put(name: string, cell: Buffer): void {
     const kind = cellKind(cell, 0) as ValueKind
     const value = { kind, bytes: Buffer.from(cellValue(cell, 0)), expiryMs: cellExpiryMs(cell, 0) }
@@ -216,6 +222,7 @@ export class View implements MirrorSink {
 
   private advance(): void {
     const { addedCount, releasedCount } = this.holdBack
+    invariant(releasedCount <= addedCount, 'only versions that have come are released')
     if (this.next !== undefined && this.next.count <= releasedCount) {
       this.state = this.next.state
       this.next = undefined
@@ -263,6 +270,7 @@ export class View implements MirrorSink {
 
   private transact(change: () => void): void {
     const { db } = this
+    invariant(!db.isInTransaction, 'changes are applied between statements')
     db.run('BEGIN')
     try {
       change()

@@ -21,7 +21,11 @@ import { type Seen, seenOf } from './seen'
 
 interface Owner extends Pick<ViewOwner, 'store' | 'ports' | 'limits' | 'openDatabase'> {
   whenReady<Result>(
-    needs: { readonly tables: KeyTableNames; readonly deadline: Deadline },
+    needs: {
+      readonly tables: KeyTableNames
+      readonly deadline: Deadline
+      readonly currentMs: number
+    },
     run: (statements: Statements) => Result,
   ): Promise<Result>
 }
@@ -59,7 +63,8 @@ export async function planChange(
 
 /** Views skip a row that does not fit its table, so a new column or index could hide rows. */
 async function checkRows(owner: Owner, table: Table, deadline: Deadline): Promise<void> {
-  const reason = await owner.whenReady({ tables: [], deadline }, ({ view }) =>
+  const currentMs = owner.ports.clock.monotonicMs()
+  const reason = await owner.whenReady({ tables: [], deadline, currentMs }, ({ view }) =>
     view.tables.misfitOf(table),
   )
   if (reason === undefined) return

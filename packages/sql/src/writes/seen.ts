@@ -9,9 +9,9 @@ import type { View } from '../view/view'
  * each key that is newer than the stamp here.
  *
  * A transaction does not report its stamps, only those that its keys had before are known. These
- * are not enough: a rival write of one key that has lost may have reached a replica, and then views
- * show it for a moment. So the first key is read after the commit. The other rows of the write
- * appear together with that one.
+ * are not enough: a view that follows a node of an earlier version may show a rival write that has
+ * lost. So the first key is read after the commit. The other rows of the write appear together with
+ * that one.
  */
 export interface Seen {
   /** That of the write's mark. Empty for a single row. */

@@ -1,4 +1,5 @@
 import {
+  invariant,
   NO_STAMP,
   type SqlAccess,
   type SqlStatement,
@@ -99,6 +100,7 @@ export function runTrial(
       return shown === viewStamp || (shown ?? '') <= stamp
     }),
   )
+  invariant(!db.isInTransaction, 'a trial has the database to itself')
   db.run('BEGIN')
   try {
     for (const [name, { value }] of current) tables.show(name, value, value && fieldsOf(value))
@@ -117,6 +119,10 @@ export function runTrial(
  * @throws CassioError CASSIO_REFUSED.
  */
 export function transactionOf(touched: readonly Touched[], writeId: string): TransactionParams {
+  invariant(
+    touched.length > 1 === (writeId !== ''),
+    'exactly the writes of several rows have marks',
+  )
   const reads = touched.map(({ name, stamp, isThere }) => ({
     key: Buffer.from(name),
     stamp,

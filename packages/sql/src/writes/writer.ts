@@ -1,15 +1,19 @@
-import { forEachLimited, sleep } from '@cassiopeia/env'
-import { CassioError, type SqlAccess, type SqlWriteAnswer } from '@cassiopeia/protocol'
+import { forEachLimited, sleep, tuningOf } from '@cassiopeia/env'
+import { CassioError, invariant, type SqlAccess, type SqlWriteAnswer } from '@cassiopeia/protocol'
 import { WRITE_ID_BYTES } from '../rows'
 import type { Deadline, Statements } from '../statements/statements'
 import type { ViewOwner } from '../view/view'
+import { isByKey } from './by-key'
 import { formatSeen, NOTHING_SEEN, type Seen, seenOf } from './seen'
 import { type Correction, runTrial, type Trial, transactionOf, type WriteRequest } from './trial'
 
 /** What writes need of their engine. */
 export interface WriterOwner extends Pick<ViewOwner, 'store' | 'ports' | 'limits'> {
   /** Calls `run` as soon as the view is ready for the request. */
-  whenReady<Result>(request: WriteRequest, run: (statements: Statements) => Result): Promise<Result>
+  whenReady<Result>(
+    request: WriteRequest & { readonly currentMs: number | undefined },
+    run: (statements: Statements) => Result,
+  ): Promise<Result>
   /** Resolves when the view has a write, or at the deadline. It never fails. */
   untilSeen(seen: Seen, deadline: Deadline): Promise<void>
 }
@@ -20,15 +24,23 @@ const READS_IN_FLIGHT_MAX = 64
 /** After this many conflicts a write pauses between its runs, up to `PAUSE_MS_MAX`. */
 const CONFLICTS_WITHOUT_PAUSE = 2
 const PAUSE_MS_MAX = 100
+/** A view that follows the cluster is never staler than this. Beyond it, step 0 is not skipped. */
+const USUAL_STALE_MS = 6_000
 
 /**
  * Turns statements into a transaction of the cluster.
  *
+ * 0. Wait until the view has every write that was acknowledged before this one began. Otherwise a
+ *    statement could miss a row, or be refused because of one that is gone, and step 2 would not
+ *    notice: it checks only the rows that are changed.
  * 1. Run them on trial. This gives the new rows, and the stamps of those that they replace.
  * 2. Commit the rows, on the condition that their keys still have these stamps. Nothing is read
  *    first, so a single row is one atomic operation.
  * 3. If a stamp differs, read the keys, and go back to 1 with these rows in place of the view's.
  * 4. Read the new stamp of one key, and wait until the view has the write.
+ *
+ * Step 0 takes a request to each node. Statements that read only the rows that they change
+ * (`isByKey`) skip it, unless one of them fails or changes nothing.
  *
  * Writes of this view that change the same key take turns, since all but one would lose step 2.
  */
@@ -37,7 +49,14 @@ export class Writer {
   private readonly claims = new Map<string, Promise<void>>()
   private running = 0
 
-  constructor(private readonly owner: WriterOwner) {}
+  private readonly trustsKeys: boolean
+  private readonly conflictsWithoutPause: number
+
+  constructor(private readonly owner: WriterOwner) {
+    const tuning = tuningOf(owner.ports)
+    this.trustsKeys = tuning.uses('sql.by-key')
+    this.conflictsWithoutPause = tuning.threshold('sql.conflicts', CONFLICTS_WITHOUT_PAUSE, 0)
+  }
 
   async write(request: WriteRequest): Promise<SqlWriteAnswer> {
     if (this.running >= WRITES_MAX) {
@@ -55,19 +74,32 @@ export class Writer {
     const { owner } = this
     const { deadline } = request
     const corrections = new Map<string, Correction>()
+    const beganMs = owner.ports.clock.monotonicMs()
+    let currentMs = this.trustsKeys ? undefined : beganMs
+    let runs = 0
     let conflicts = 0
     let endTurn: (() => void) | undefined
     try {
-      for (let runs = 1; ; runs += 1) {
-        const [trial, viewStamps] = await owner.whenReady(request, (statements) => {
-          const trial = runTrial(statements, request, corrections, owner)
+      for (;;) {
+        const tried = await owner.whenReady({ ...request, currentMs }, (statements) => {
           endTurn?.()
+          endTurn = undefined
+          const run = () => runTrial(statements, request, corrections, owner)
+          const isCurrent = currentMs !== undefined
+          const trial = isCurrent ? run() : this.runByKeys(statements, request, beganMs, run)
+          if (trial === undefined) return undefined
           endTurn = this.claim(trial)
           return [
             trial,
             trial.touched.map(({ name }) => statements.view.lastStampOf(name)),
           ] as const
         })
+        if (tried === undefined) {
+          currentMs = beganMs
+          continue
+        }
+        runs += 1
+        const [trial, viewStamps] = tried
         const { results, touched } = trial
         const names = touched.map(({ name }) => name)
         if (names.length === 0) return { results, seen: formatSeen(NOTHING_SEEN), runs }
@@ -100,6 +132,26 @@ export class Writer {
     }
   }
 
+  /** Runs the statements without step 0. @returns undefined if their result needs that step. */
+  private runByKeys(
+    { view }: Statements,
+    { statements }: WriteRequest,
+    beganMs: number,
+    run: () => Trial,
+  ): Trial | undefined {
+    // The commit does not check the schema, so the view must at least be following the cluster.
+    if (beganMs - view.state.currentMs > USUAL_STALE_MS) return undefined
+    const texts = new Set(statements.map(({ sql }) => sql))
+    if (![...texts].every((sql) => isByKey(sql, view.tables.schema))) return undefined
+    try {
+      const trial = run()
+      return trial.results.every(({ rowsAffected }) => rowsAffected > 0) ? trial : undefined
+    } catch (error) {
+      if ((error as CassioError).code !== 'CASSIO_INVALID' || view.db.isBroken) throw error
+      return undefined
+    }
+  }
+
   /** @returns undefined after a conflict. */
   private async commit(
     { touched }: Trial,
@@ -107,6 +159,10 @@ export class Writer {
     access: SqlAccess | undefined,
   ): Promise<Seen | undefined> {
     const { store, ports } = this.owner
+    invariant(
+      touched.every(({ name }) => this.claims.has(name)),
+      'a write commits in its turn',
+    )
     const writeId = touched.length > 1 ? ports.random.bytes(WRITE_ID_BYTES).toString('hex') : ''
     const endMs = ports.clock.monotonicMs() + timeoutMs
     if (!(await store.commit(transactionOf(touched, writeId), timeoutMs, access))) return undefined
@@ -124,7 +180,10 @@ export class Writer {
     })
     for (const { name } of touched) claims.set(name, ended)
     return () => {
-      for (const { name } of touched) claims.delete(name)
+      for (const { name } of touched) {
+        invariant(claims.get(name) === ended, 'a write ends only its own turn')
+        claims.delete(name)
+      }
       wake()
     }
   }
@@ -151,7 +210,7 @@ export class Writer {
 
   private async pause(conflicts: number): Promise<void> {
     const { timers, random } = this.owner.ports
-    if (conflicts <= CONFLICTS_WITHOUT_PAUSE) return
+    if (conflicts <= this.conflictsWithoutPause) return
     await sleep(timers, random.unit() * Math.min(PAUSE_MS_MAX, 2 ** conflicts))
   }
 

@@ -8,6 +8,8 @@ export interface ViewJob {
   readonly sqlite: Uint8Array
   readonly bytesMax: number
   readonly seed: string
+  /** Whether the shortcut 'sql.by-key' is on. */
+  readonly trustsKeys: boolean
 }
 
 /** The encoding of answers and events: `PackedSql` for the SDK, or the JSON of HTTP. */
@@ -44,6 +46,7 @@ export type ToView =
 export type StoreCall =
   | { readonly do: 'watch' | 'scan'; readonly cursor: number; readonly prefix: Buffer }
   | { readonly do: 'end'; readonly cursor: number }
+  | { readonly do: 'hurry'; readonly cursor: number }
   | { readonly do: 'get'; readonly key: Buffer }
   | { readonly do: 'read'; readonly key: Buffer; readonly timeoutMs: number }
   | {

@@ -33,7 +33,8 @@ export class RemoteStore implements SqlStore {
         if (signal.aborted) throw new CassioError('CASSIO_CLOSED', 'the watch has ended')
         return this.call<SourceEvent>({ do: 'watch', cursor, prefix })
       }
-      return { next }
+      const hurry = () => this.send({ type: 'call', id: 0, call: { do: 'hurry', cursor } })
+      return { next, hurry }
     }
     const get = (key: Buffer) => this.call<Buffer | undefined>({ do: 'get', key })
     return { watch, reads: { scan: () => this.scan(prefix), get } }
