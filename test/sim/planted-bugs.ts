@@ -19,6 +19,7 @@ import { READ_BUGS } from './planted/reads'
 import { SERIAL_BUGS } from './planted/serial'
 import { STORAGE_BUGS } from './planted/storage'
 import { TRANSACTION_BUGS } from './planted/transactions'
+import { WATCH_BUGS } from './planted/watches'
 import { WRITE_BUGS } from './planted/writes'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
@@ -33,6 +34,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...SERIAL_BUGS,
   ...TRANSACTION_BUGS,
   ...CONTENTION_BUGS,
+  ...WATCH_BUGS,
   ...FILE_BUGS,
   ...LEASE_BUGS,
   ...ACCESS_BUGS,

@@ -1,5 +1,6 @@
 import { bank } from './bank'
 import { counters } from './counters'
+import { followers } from './followers'
 import { locks } from './locks'
 import { messages } from './messages'
 import { outages } from './outages'
@@ -8,6 +9,7 @@ import { queues } from './queues'
 import type { Scene, Workload } from './scene'
 import { sharedLeases } from './shared-leases'
 import { streams } from './streams'
+import { tables } from './tables'
 import { timestamps } from './timestamps'
 
 /** The workloads of `npm run simulate -- --protocols`, by name. Each has keys of its own. */
@@ -19,7 +21,9 @@ export const WORKLOADS: Readonly<Record<string, (scene: Scene) => Workload>> = O
   queues,
   streams,
   locks,
+  followers,
   leases: sharedLeases,
   outages,
   timestamps,
+  tables,
 })

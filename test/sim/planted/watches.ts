@@ -1,0 +1,68 @@
+import { frontierOf } from '../../../packages/server/src/coordinator/page-merge'
+import { Scanner } from '../../../packages/server/src/coordinator/scanner'
+import { KeyVersions } from '../../../packages/server/src/watch/key-versions'
+import { ViewKeeper } from '../../../packages/sql/src/view-keeper'
+import { type PlantedBug, replace } from './planted-bug'
+
+/** Changes the arguments of a method. */
+function before(
+  on: { readonly prototype: object },
+  name: string,
+  change: (first: object) => object,
+): () => void {
+  return replace(
+    on,
+    name,
+    (original) =>
+      function (this: unknown, first: object, ...rest: unknown[]) {
+        return original.call(this, change(first), ...rest)
+      },
+  )
+}
+
+const reportsProposals = () =>
+  before(KeyVersions, 'add', (change) => ({ ...change, isAtomic: false, ballot: undefined }))
+
+/** Bugs of watches, and of the mirrors and SQL views that are built on them. */
+export const WATCH_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'a watch reports a proposal as it does a plain write',
+    needs: [],
+    workload: 'followers',
+    seedsMax: 12,
+    rules: ['shows-refused', 'decided-once', 'copy-differs'],
+    plant: reportsProposals,
+  },
+  {
+    name: 'an SQL view shows proposals',
+    needs: [],
+    workload: 'tables',
+    seedsMax: 40,
+    rules: ['shows-refused', 'copy-differs'],
+    plant: reportsProposals,
+  },
+  {
+    name: 'an SQL write trusts a stale view',
+    needs: [],
+    workload: 'tables',
+    seedsMax: 12,
+    rules: ['stale-write'],
+    plant: () => before(ViewKeeper, 'whenReady', (needs) => ({ ...needs, currentMs: undefined })),
+  },
+  {
+    rig: 'tests',
+    // A proposal that loses is replaced within milliseconds, so few scans meet one.
+    suites: ['packages/server/test/watch/decided'],
+    name: 'a scan shows a proposal',
+    plant: () =>
+      replace(Scanner, 'decide', () => async (_view, _scan, pages) => ({
+        frontier: frontierOf(pages),
+      })),
+  },
+  {
+    rig: 'tests',
+    suites: ['packages/server/test/watch/decided'],
+    name: 'a watch does not learn the parents of versions',
+    plant: () => before(KeyVersions, 'add', (change) => ({ ...change, parent: undefined })),
+  },
+]
