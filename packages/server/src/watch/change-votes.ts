@@ -152,7 +152,7 @@ export class ChangeVotes {
   }
 
   private touch(name: string, replicas: Replicas, nowMs: number): KeyVersions {
-    const versions = this.keys.get(name) ?? new KeyVersions(replicas)
+    const versions = this.keys.get(name) ?? new KeyVersions(replicas, this.journals)
     this.keys.delete(name)
     this.keys.set(name, versions)
     versions.touchedMs = nowMs
@@ -160,7 +160,7 @@ export class ChangeVotes {
   }
 
   private take(versions: KeyVersions, nowMs: number): readonly Change[] {
-    const told = versions.take(this.journals, nowMs)
+    const told = versions.take(nowMs)
     this.hasGap ||= versions.hasGap
     versions.hasGap = false
     if (versions.isWaiting) this.waiting.add(versions)

@@ -90,6 +90,8 @@ interface Sighting {
 interface Version extends Change, Sighting {
   /** The number of checkpoints before it. */
   readonly age: number
+  /** The replica that has shown it first did not have it yet at this time. */
+  readonly absentMs: number
   isAtomic: boolean | undefined
   isProven: boolean
   /** Enough replicas have answered a poll that was sent after it came. */
@@ -111,8 +113,12 @@ export interface Question {
 
 /** The replicas that make up a round's majority take its cell within this time of each other. */
 const ROUND_MS_MAX = 2_000
-/** An overwritten version waits this long for silent replicas: longer than a poll can take. */
+/**
+ * An overwritten version waits this long for silent replicas, while the others answer: longer than
+ * a poll can take. If too few others answer, it waits longer than a feed that is cut off lives.
+ */
 const SILENCE_MS_MAX = 5_000
+const CUT_OFF_MS_MAX = 20_000
 
 /** See the rules at the top of this file. */
 export class KeyVersions {
@@ -129,7 +135,10 @@ export class KeyVersions {
   private decided = { stamp: NO_STAMP, ballot: NO_STAMP }
   private isAsking = false
 
-  constructor(private replicas: Replicas) {}
+  constructor(
+    private replicas: Replicas,
+    private readonly journals: Journals,
+  ) {}
 
   get isWaiting(): boolean {
     return this.pending.length > 0
@@ -205,13 +214,13 @@ export class KeyVersions {
   }
 
   /** Returns the versions to report now, in order. */
-  take(journals: Journals, nowMs: number): readonly Change[] {
+  take(nowMs: number): readonly Change[] {
     const told: Change[] = []
     const { factor } = this.replicas
     const witnessed = [...this.shown.values()].sort().at(quorum(factor) - factor - 1) ?? NO_STAMP
     for (let first = this.pending[0]; first !== undefined; first = this.pending[0]) {
       if (needsProof(first)) {
-        if (!this.maySkip(first, journals, nowMs)) break
+        if (!this.maySkip(first, nowMs)) break
       } else {
         if (first.stamp > witnessed && !first.isPolled) break
         invariant(first.stamp > this.told, 'a watch reports the versions of a key in order')
@@ -224,20 +233,24 @@ export class KeyVersions {
   }
 
   /** Applies rules 6 and 7. */
-  private maySkip(version: Version, journals: Journals, nowMs: number): boolean {
+  private maySkip(version: Version, nowMs: number): boolean {
+    const { journals, replicas } = this
     const newer = version.overwriter ?? this.pending.find((each) => !needsProof(each))
     if (newer === undefined) return false
     invariant(newer.stamp > version.stamp, 'only a newer version overwrites another')
     const hasShownAll = (id: string) =>
-      journals.lostMs(id) < version.cameMs - ROUND_MS_MAX &&
+      journals.lostMs(id) <= version.absentMs - ROUND_MS_MAX &&
       ((this.shown.get(id) ?? NO_STAMP) >= newer.stamp || journals.shownMs(id) > newer.cameMs)
-    const silent = this.replicas.ids.filter((id) => !hasShownAll(id))
+    const silent = replicas.ids.filter((id) => !hasShownAll(id))
     const unnamed = version.takers.get(undefined) ?? []
     const mayBeDecided = [[], ...version.takers.values()].some(
-      (takers) => new Set([...takers, ...unnamed, ...silent]).size >= quorum(this.replicas.factor),
+      (takers) => new Set([...takers, ...unnamed, ...silent]).size >= quorum(replicas.factor),
     )
     if (!mayBeDecided) return true
-    if (nowMs - newer.cameMs < SILENCE_MS_MAX) return false
+    const sinceMs = Math.max(version.cameMs, newer.cameMs)
+    const heard = replicas.ids.filter((id) => journals.shownMs(id) > sinceMs + SILENCE_MS_MAX)
+    const isCutOff = heard.length <= replicas.factor - quorum(replicas.factor)
+    if (isCutOff && nowMs - sinceMs < CUT_OFF_MS_MAX) return false
     this.hasGap = true
     return true
   }
@@ -277,6 +290,7 @@ export class KeyVersions {
       stamp,
       cameMs,
       age,
+      absentMs: this.journals.shownMs(change.replica),
       isAtomic,
       isProven: false,
       isPolled: false,

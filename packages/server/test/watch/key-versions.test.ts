@@ -6,7 +6,10 @@ const stampOf = (number: number | string) => String(number).padStart(32, '0')
 
 /** One key of three replicas. Versions are numbers, which are also their stamps. */
 class Key {
-  readonly versions = new KeyVersions(REPLICAS)
+  readonly versions = new KeyVersions(REPLICAS, {
+    shownMs: (id) => this.shownMs.get(id) ?? Number.NEGATIVE_INFINITY,
+    lostMs: (id) => this.lostMs.get(id) ?? Number.NEGATIVE_INFINITY,
+  })
   readonly told: number[] = []
   readonly shownMs = new Map<string, number>()
   readonly lostMs = new Map<string, number>()
@@ -56,12 +59,7 @@ class Key {
   }
 
   private take(): this {
-    const journals = {
-      shownMs: (id: string) => this.shownMs.get(id) ?? Number.NEGATIVE_INFINITY,
-      lostMs: (id: string) => this.lostMs.get(id) ?? Number.NEGATIVE_INFINITY,
-    }
-    for (const { cell } of this.versions.take(journals, this.nowMs))
-      this.told.push(Number(`${cell}`))
+    for (const { cell } of this.versions.take(this.nowMs)) this.told.push(Number(`${cell}`))
     return this
   }
 }
@@ -85,12 +83,14 @@ test.each<[string, string, (key: Key) => Key]>([
   ['that one then shows it', '5 6', (key) => key.show('a5<0 a6 c6').poll('ac').show('b5<0')],
   ['that one then shows nothing', '6', (key) => key.show('a5<0 a6 c6').poll('abc')],
   ['that one stays silent', '6 gap', (key) => key.show('a5<0 a6 c6').poll('ac', 6_000)],
+  ['the feed is cut off meanwhile', 'waits', (key) => key.show('a5<0 a6 c6').poll('a', 6_000)],
   [
     'that one has lost its journal',
     '6 gap',
     (key) => {
       key.lostMs.set('b', 0)
-      return key.show('a5<0 a6 b6 c6').poll('abc', 6_000)
+      // Replica a is heard long after that loss.
+      return key.poll('bc', 9_000).show('a5<0 a6 b6 c6').poll('abc', 6_000)
     },
   ],
   ['an earlier node alone shows it', 'waits', (key) => key.show('a5?').poll('abc')],
