@@ -11,7 +11,7 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
     name: 'every key up to the fence counts as purged',
     workload: 'outages',
     needs: [],
-    seedsMax: 10,
+    seedsMax: 30,
     rules: ['repeat-refused'],
     plant: () =>
       replace(
