@@ -42,7 +42,7 @@ async function startWriters(cluster: SimulatedCluster, count: number) {
   await cluster.run(payer.ask('MSET', ...accounts.flatMap((key) => [key, BALANCE]), 'visits', 0))
   let isOver = false
   const repeat = async (call: (i: number) => Promise<unknown>) => {
-    for (let i = 0; !isOver; i += 1) await call(i % 10)
+    for (let i = 0; !isOver && !payer.closed && !visitor.closed; i += 1) await call(i % 10)
   }
   const done = Promise.all([
     repeat((i) => payer.ask('EVAL', TRANSFER, 2, accounts[i]!, accounts.at(-1 - i)!)),
