@@ -24,7 +24,7 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
     workload: 'pipelines',
     needs: [],
     seedsMax: 12,
-    rules: ['pipeline-order'],
+    rules: ['pipeline-order', 'invariant'],
     plant: () =>
       replace(
         TransactionCoordinator,
