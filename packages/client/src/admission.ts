@@ -1,4 +1,5 @@
-import { type CassioError, MessageType } from '@cassiopeia/protocol'
+import { type Ports, tuningOf } from '@cassiopeia/env'
+import { type CassioError, invariant, MessageType } from '@cassiopeia/protocol'
 import { ByteWindow } from './byte-window'
 import { overloadedError } from './failures'
 import type { Operation } from './operation'
@@ -39,17 +40,18 @@ export class Admission {
   private onIdle: (() => void) | undefined
 
   /**
-   * @param isWatched Whether the client runs in a simulation that may stop.
+   * @param ports With `onStandstill`, the client runs in a simulation that may stop.
    * @param onAdmitted Called with an operation that had to wait and may begin now.
    */
   constructor(
     private readonly settings: AdmissionSettings,
-    isWatched: boolean,
+    ports: Pick<Ports, 'onStandstill' | 'tuning'>,
     onAdmitted: (operation: Operation) => void,
   ) {
-    this.operations = isWatched ? new Set() : undefined
+    this.operations = ports.onStandstill === undefined ? undefined : new Set()
     this.window = new ByteWindow(settings.maxInFlightBytes, onAdmitted)
-    this.atomicWindow = new ByteWindow(ATOMIC_MAX * ATOMIC_WEIGHT, onAdmitted)
+    const atomicMax = tuningOf(ports).threshold('client.atomic-window', ATOMIC_MAX, 2)
+    this.atomicWindow = new ByteWindow(atomicMax * ATOMIC_WEIGHT, onAdmitted)
   }
 
   /** Why no further call is accepted; undefined if it is. */
@@ -86,6 +88,7 @@ export class Admission {
   leave(operation: Operation): void {
     this.inFlight -= 1
     if (operation.isMapCall) this.mapCalls -= 1
+    invariant(this.mapCalls >= 0 && this.inFlight >= this.mapCalls, 'a call leaves once')
     this.operations?.delete(operation)
     ;(operation.isSerial ? this.atomicWindow : this.window).leave(operation)
     if (this.inFlight === 0) this.onIdle?.()

@@ -1,5 +1,11 @@
-import type { Ports } from '@cassiopeia/env'
-import { CassioError, formatDuration, MessageType, type Welcome } from '@cassiopeia/protocol'
+import { type Ports, tuningOf } from '@cassiopeia/env'
+import {
+  CassioError,
+  formatDuration,
+  invariant,
+  MessageType,
+  type Welcome,
+} from '@cassiopeia/protocol'
 import { AbortWatch } from './abort-watch'
 import { Admission } from './admission'
 import { Alarm } from './alarm'
@@ -22,6 +28,7 @@ import {
   lacksReplicas,
   pauseLength,
   READ_ATTEMPTS_MAX,
+  RETRY_TOKENS,
   RetryBudget,
   SERVING_MS,
   STALL_MS,
@@ -49,7 +56,7 @@ export interface DispatcherSettings extends PoolSettings {
 
 export type DispatcherPorts = Pick<
   Ports,
-  'clock' | 'timers' | 'random' | 'network' | 'onStandstill'
+  'clock' | 'timers' | 'random' | 'network' | 'onStandstill' | 'tuning'
 >
 
 /** One call, as the API submits it. */
@@ -86,7 +93,8 @@ export class Dispatcher implements PoolOwner {
   private readonly routes: RouteTable
   private readonly alarm: Alarm<Operation>
   private readonly flusher: TurnFlusher
-  private readonly budget = new RetryBudget()
+  private readonly budget: RetryBudget
+  private readonly routesToReplicas: boolean
   private readonly aborts = new AbortWatch<Operation>((operation) => {
     this.fail(operation, abortedError(operation.outcome, operation.signal!))
   })
@@ -106,12 +114,15 @@ export class Dispatcher implements PoolOwner {
     private readonly ports: DispatcherPorts,
     private readonly onMapWanted: () => void,
   ) {
+    const tuning = tuningOf(ports)
+    this.budget = new RetryBudget(tuning.threshold('client.retry-budget', RETRY_TOKENS, 1))
+    this.routesToReplicas = tuning.uses('client.replica-routing')
     this.pool = new ConnectionPool(settings, ports, this)
     this.routes = new RouteTable(this.pool)
     this.alarm = new Alarm(ports, (operation, nowMs) => this.wake(operation, nowMs))
     this.bursts = new BurstWatch(ports.timers)
     this.flusher = new TurnFlusher(ports, () => this.epoch)
-    this.admission = new Admission(settings, ports.onStandstill !== undefined, (operation) =>
+    this.admission = new Admission(settings, ports, (operation) =>
       this.dispatch(operation, this.flusher.nowMs()),
     )
   }
@@ -225,6 +236,7 @@ export class Dispatcher implements PoolOwner {
   onSend(attempt: Attempt, nowMs: number): void {
     const { operation, connection } = attempt
     const { deadlineMs, sentCount } = operation
+    invariant(!operation.isDone, 'a call that has ended is not sent')
     const { attemptTimeoutMs } = this.settings
     const { writeLatencyMs, inFlightBytes } = connection
     const leftMs = deadlineMs - nowMs
@@ -235,6 +247,7 @@ export class Dispatcher implements PoolOwner {
     attempt.deadlineMs = operation.hasOneAttempt
       ? nowMs + attemptLife(leftMs, lifeMs, writeLatencyMs, sentCount, travelMs)
       : deadlineMs
+    invariant(attempt.deadlineMs <= deadlineMs + 1, 'an attempt ends with its call')
     if (operation.isWrite && sentCount === 0) operation.sinceMs = hybridSince(connection.hybrid)
     else if (operation.isWrite) {
       markRepeat(operation, this.pool.stampFloor(nowMs), this.ports.random)
@@ -296,6 +309,7 @@ export class Dispatcher implements PoolOwner {
 
   /** Sends an operation that has no request in flight, lets it wait, or ends it. */
   private dispatch(operation: Operation, nowMs: number): void {
+    invariant(operation.newest === undefined, 'a call is dispatched with no request in flight')
     const leftMs = operation.deadlineMs - nowMs
     if (leftMs < (operation.sentCount > 0 ? ATTEMPT_MIN_MS : 0)) {
       this.fail(operation, expiredError(operation, this.pool))
@@ -351,7 +365,7 @@ export class Dispatcher implements PoolOwner {
       return chooseNode([this.pool.reachedAs(target)], [], operation, 0, nowMs)
     }
     this.turn = (this.turn + 1) & 0xffff
-    const replicas = this.routes.nodesFor(operation.hash)
+    const replicas = this.routesToReplicas ? this.routes.nodesFor(operation.hash) : []
     return chooseNode(replicas, this.pool.ready, operation, this.turn, nowMs)
   }
 
@@ -503,6 +517,7 @@ export class Dispatcher implements PoolOwner {
       for (const other of this.pool.connectionsBeside(node)) other.ping()
       return
     }
+    invariant(nowMs > deadlineMs, 'a write is repeated only after the deadline of its attempt')
     operation.mayBeApplied = true
     if (!attempt.isOverdue) {
       const message = `no answer within ${formatDuration(deadlineMs - sentMs)}`
@@ -544,6 +559,7 @@ export class Dispatcher implements PoolOwner {
   }
 
   private finish(operation: Operation): void {
+    invariant(!operation.isDone, 'a call ends once')
     operation.isDone = true
     const { signal } = operation
     if (signal !== undefined) this.aborts.remove(signal, operation)

@@ -5,6 +5,7 @@ import {
   isNoTls,
   type Ports,
   type Timer,
+  tuningOf,
 } from '@cassiopeia/env'
 import {
   CassioError,
@@ -15,6 +16,7 @@ import {
   FrameWriter,
   formatDuration,
   HANDSHAKE_FRAME_BYTES,
+  invariant,
   MessageType,
   NONCE_BYTES,
   Pong,
@@ -119,6 +121,7 @@ export class NodeConnection implements NodeSigns {
   readonly address: string
 
   private connection: Connection
+  private readonly earlyBytes: number
   private readonly handshake: DiallerHandshake
   private readonly handshakeTimer: Timer
   private readonly writer = new FrameWriter()
@@ -145,12 +148,13 @@ export class NodeConnection implements NodeSigns {
 
   constructor(
     private readonly node: Destination,
-    private readonly ports: Pick<Ports, 'clock' | 'timers' | 'random' | 'network'>,
+    private readonly ports: Pick<Ports, 'clock' | 'timers' | 'random' | 'network' | 'tuning'>,
     private readonly settings: ConnectionSettings,
     private readonly security: Security,
     private readonly owner: ConnectionOwner,
   ) {
     this.address = node.address
+    this.earlyBytes = tuningOf(ports).threshold('client.early-bytes', EARLY_BYTES, 1)
     const nonce = ports.random.bytes(NONCE_BYTES)
     const abilities = { dataTypes: true, knowsLeaving: true, knowsOverdue: true }
     const hello = { protocol: PROTOCOL_VERSION, role: 'client', nonce, ...abilities } as const
@@ -188,7 +192,7 @@ export class NodeConnection implements NodeSigns {
     this.queuedBytes += attempt.operation.bytes
     this.queue.push(attempt)
     this.announceOutput()
-    if (this.queuedBytes >= EARLY_BYTES) this.owner.onMuchOutput(this)
+    if (this.queuedBytes >= this.earlyBytes) this.owner.onMuchOutput(this)
   }
 
   /** Ignores the answer to this attempt, if one still comes. */
@@ -293,6 +297,7 @@ export class NodeConnection implements NodeSigns {
   }
 
   private end(attempt: Attempt): void {
+    invariant(!attempt.isOver, 'an attempt ends once')
     attempt.isOver = true
     this.inFlight -= 1
     if (attempt.isOverdue) {
@@ -301,10 +306,15 @@ export class NodeConnection implements NodeSigns {
     }
     if (attempt.operation.isLongPoll) this.longPolls -= 1
     this.inFlightBytes -= attempt.operation.bytes
+    invariant(
+      this.longPolls <= this.inFlight && this.overdue <= this.inFlight,
+      'long polls and overdue writes are in flight',
+    )
     if (this.inFlight === 0 && this.leaveReason !== undefined) this.close(this.leaveReason)
   }
 
   private send(attempt: Attempt, nowMs: number, epoch: number): void {
+    invariant(!attempt.isSent, 'an attempt is sent once')
     attempt.isSent = true
     attempt.sentMs = nowMs
     attempt.epoch = epoch

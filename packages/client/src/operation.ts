@@ -2,6 +2,7 @@ import {
   CassioError,
   type ControlMethod,
   type ErrorDetails,
+  invariant,
   MessageType,
   type NodeCause,
   type SerialParams,
@@ -250,6 +251,7 @@ export class Operation implements Sleeper, Weighed, RoutableRequest<PoolNode> {
   }
 
   begin(attempt: Attempt): void {
+    invariant(this.newest === undefined || !this.hasOneAttempt, 'a write has one live attempt')
     attempt.older = this.newest
     this.newest = attempt
     this.lastNode = attempt.node

@@ -15,6 +15,8 @@ import type { CassioError, ErrorCode } from '@cassiopeia/protocol'
 export const ATTEMPT_GRACE_MS = 20
 /** With less time left than this, nothing is sent again. */
 export const ATTEMPT_MIN_MS = 5
+/** How many hedges and retries a client may make before it has earned any. */
+export const RETRY_TOKENS = 100
 /** How many nodes may work on one read at the same time. */
 export const READ_ATTEMPTS_MAX = 3
 /** An answer is late after this many times the usual latency. */
@@ -153,7 +155,7 @@ export class RetryBudget {
    * @param share How much of a token each call earns.
    */
   constructor(
-    private readonly burst = 100,
+    private readonly burst: number = RETRY_TOKENS,
     private readonly share = 0.1,
   ) {
     this.tokens = burst

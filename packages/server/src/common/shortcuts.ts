@@ -6,7 +6,11 @@ import { type Ports, type Tuning, tuningOf } from '@cassiopeia/env'
  */
 export const SHORTCUTS = [
   // Plain operations
+  'coordinator.read-at-hand',
   'coordinator.single-replica',
+  'coordinator.store-memory',
+  'coordinator.votes',
+  'transport.prompt-flush',
 
   // Atomic operations
   'paxos.busy-keys',

@@ -1,3 +1,5 @@
+import { invariant } from '@cassiopeia/protocol'
+
 /**
  * Finds how many requests a node should have in progress. More would only wait in the sockets of
  * its replicas or for its disk, and be served when their deadlines have nearly passed.
@@ -48,6 +50,7 @@ export class ConcurrencyLimit {
    */
   onAnswered(count: number, startedMs: number, nowMs: number, inProgress: number): void {
     const tookMs = nowMs - startedMs
+    invariant(this.value >= 1, 'some request may always begin')
     const share = Math.min(1, count * NEWEST_SHARE)
     this.usualMs += share * (tookMs - this.usualMs)
     if (inProgress > FEW) this.crowdedAtMs = nowMs

@@ -1,9 +1,19 @@
-import type { Clock, Logger, Ports, Random, RepeatedLines, Timer, Timers } from '@cassiopeia/env'
+import {
+  type Clock,
+  type Logger,
+  type Ports,
+  type Random,
+  type RepeatedLines,
+  type Timer,
+  type Timers,
+  tuningOf,
+} from '@cassiopeia/env'
 import {
   CassioError,
   type ConsistencyCode,
   type ErrorCode,
   type ErrorDetails,
+  invariant,
   type NodeCause,
   ReplicaOutcome,
 } from '@cassiopeia/protocol'
@@ -84,7 +94,8 @@ export class Coordination {
     /** Called for an acknowledged write when no more answers will come. */
     private readonly onClosing: (write: WriteOperation) => void,
   ) {
-    this.wheel = new DeadlineWheel(TICK_MS, WHEEL_SLOTS, ports.time.nowMs)
+    const wheelSlots = tuningOf(ports).threshold('coordinator.wheel-slots', WHEEL_SLOTS, 2)
+    this.wheel = new DeadlineWheel(TICK_MS, wheelSlots, ports.time.nowMs)
     this.slow = new SlowRequests(options.slowRequestMs, ports.clock, ports.repeatedLines)
     this.hotKeys = new HotKeys(ports.time.nowMs)
     this.times = new RequestTimes(ports.clock, this.slow, this.hotKeys)
@@ -227,8 +238,10 @@ export class Coordination {
 
   end(operation: Operation): void {
     this.bytes -= operation.bytes
+    invariant(this.bytes >= 0, 'operations return the bytes that they took')
     this.wheel.remove(operation.slot)
     this.operations.release(operation)
+    invariant(this.wheel.size <= this.operations.size, 'only operations in flight are watched')
   }
 
   /** Ends the operation, and answers the requester with an error. */

@@ -1,3 +1,5 @@
+import { invariant } from '@cassiopeia/protocol'
+
 const NONE = -1
 
 /**
@@ -31,6 +33,7 @@ export class DeadlineWheel {
     private readonly turns: number,
     nowMs: number,
   ) {
+    invariant(turns >= 2, 'a slot that is not due needs another list')
     this.heads = new Int32Array(turns).fill(NONE)
     this.tick = Math.floor(nowMs / tickMs)
   }
@@ -76,6 +79,7 @@ export class DeadlineWheel {
   }
 
   private insert(slot: number, tick: number): void {
+    invariant(tick > this.tick, 'a slot is due after the ticks that were visited')
     const list = Math.min(tick, this.tick + this.turns - 1) % this.turns
     const head = this.heads[list]!
     this.ticks[slot] = tick

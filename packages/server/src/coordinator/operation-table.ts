@@ -1,3 +1,4 @@
+import { invariant } from '@cassiopeia/protocol'
 import { type Operation, ReadOperation, serialOf, slotOf, WriteOperation } from './operation'
 
 /**
@@ -30,6 +31,7 @@ export class OperationTable {
   }
 
   release(operation: Operation): void {
+    invariant(operation.serial !== 0, 'an operation ends once')
     operation.serial = 0
     operation.sequence = 0
     this.size -= 1
@@ -50,7 +52,9 @@ export class OperationTable {
 
   /** Returns the operation in a slot that is in use. */
   at(slot: number): Operation {
-    return this.slots[slot]!
+    const operation = this.slots[slot]!
+    invariant(operation.serial !== 0, 'only operations in flight come due')
+    return operation
   }
 
   /** Returns the operation with this ticket. Undefined if it has ended. */
@@ -65,6 +69,7 @@ export class OperationTable {
   }
 
   private occupy<T extends Operation>(operation: T): T {
+    invariant(operation.serial === 0, 'a slot holds one operation')
     operation.serial = this.nextSequence()
     operation.sequence = operation.serial
     this.size += 1

@@ -7,6 +7,7 @@ import {
   cellFlags,
   cellKey,
   cellSize,
+  invariant,
   isBelowQuorum,
   isExpired,
   isLocked,
@@ -20,6 +21,7 @@ import {
   withoutRecord,
 } from '@cassiopeia/protocol'
 import type { ReadSink } from '@cassiopeia/storage'
+import { usesShortcut } from '../common/shortcuts'
 import { sendRead } from '../replica/replica-channel'
 import { Outcome, Verb } from '../telemetry/request-times'
 import { type Coordination, replicaCause, shortfall } from './coordination'
@@ -55,9 +57,13 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   }
 
   readonly repairs: ReadRepairs
+  private readonly readsAtHand: boolean
+  private readonly asksForVotes: boolean
 
   constructor(private readonly shared: Coordination) {
     this.repairs = new ReadRepairs(shared, this)
+    this.readsAtHand = usesShortcut(shared.ports, 'coordinator.read-at-hand')
+    this.asksForVotes = usesShortcut(shared.ports, 'coordinator.votes')
   }
 
   /**
@@ -82,7 +88,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     const view = shared.view!
     const row = view.rowOf(partition)
     const mayLookDeeper = isBelowQuorum(level, row.factor)
-    if (isAtHand(view, row, level)) {
+    if (this.readsAtHand && isAtHand(view, row, level)) {
       // This node's own vote is enough, so there is nothing to coordinate.
       this.reader = requester
       this.readerDeadlineMs = deadlineMs
@@ -114,7 +120,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
    */
   isAtHand(partition: number, level: ConsistencyCode): boolean {
     const view = this.shared.view!
-    return isAtHand(view, view.rowOf(partition), level)
+    return this.readsAtHand && isAtHand(view, view.rowOf(partition), level)
   }
 
   /** Begins a read anew with the current replicas, because they have changed. */
@@ -247,6 +253,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   }
 
   private askSelf(read: ReadOperation): void {
+    invariant(read.members[0] === read.view.ownIndex, 'a node votes only as a replica')
     read.core.asked(0)
     const ticket = ticketOf(read.slot, read.sequence)
     const { store } = this.shared
@@ -259,7 +266,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     const replica = chooseRemote(read)
     if (replica < 0) return false
     const needsValue = !holdsReplica(read) && core.pending === 0 && core.voted === 0
-    const mode = needsValue ? ReadMode.value : ReadMode.stamp
+    const mode = needsValue || !this.asksForVotes ? ReadMode.value : ReadMode.stamp
+    invariant(!core.isPending(replica), 'a replica is asked once at a time')
     const peer = view.peers[read.members[replica]!]!
     if (!sendRead(peer, read, mode)) return false
     core.asked(replica)
@@ -326,6 +334,10 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
 
   private answer(read: ReadOperation): void {
     const { core, requester, token, deadlineMs, level, row, startedMs } = read
+    invariant(
+      read.quorum.present.isMet(core.voted) || core.isRepairing,
+      'an answer has the votes of its level',
+    )
     const cell = core.winningCell
     const at = cell === undefined ? 0 : core.winningCellAt
     const isWeak = isBelowQuorum(level, row.factor)
@@ -351,6 +363,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     const { shared } = this
     const isOfSerial = cell !== undefined && isSerial(cell, at)
     if (isOfSerial && isLocked(cell, at) && !isWeak) {
+      invariant(shared.serial !== undefined, 'a locked key is read atomically')
       shared.counters.serialReads += 1
       const key = Buffer.from(cellKey(cell, at))
       const asker = shared.timed({ requester, verb: Verb.read, level, startedMs }, key)

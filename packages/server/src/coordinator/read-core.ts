@@ -2,6 +2,7 @@ import {
   CellFlag,
   compareStamps,
   copyBytes,
+  invariant,
   type RowQuorum,
   reconcile,
   VOTE_BYTES,
@@ -90,6 +91,7 @@ export class ReadCore {
   private readonly cellsAt: number[] = []
 
   begin(replicas: number, quorum: RowQuorum): void {
+    invariant(replicas <= 32, 'a bit mask holds all replicas')
     if (this.state.length < replicas) {
       this.state = new Uint8Array(replicas)
       this.ballot = Buffer.alloc(replicas * VOTE_BYTES)
@@ -132,6 +134,7 @@ export class ReadCore {
 
   /** Call it when a replica was asked for its vote or its cell, or was sent a repair. */
   asked(replica: number): void {
+    invariant(replica >= 0 && replica < this.replicas, 'only replicas are asked')
     if (this.state[replica] === State.unasked) this.state[replica] = State.silent
     this.pending |= 1 << replica
   }
@@ -248,6 +251,7 @@ export class ReadCore {
 
   private onVoteIn(replica: number, state: number): ReadStep {
     if (!this.takePending(replica)) return ReadStep.wait
+    invariant(this.mayVote(replica) || this.isRepairing, 'only present replicas vote')
     this.state[replica] = state
     this.voted |= 1 << replica
     return this.phase === Phase.fetch ? this.judgeFetched() : this.judgeVotes()
@@ -290,11 +294,13 @@ export class ReadCore {
   }
 
   private resolve(): ReadStep {
+    invariant(this.quorum.present.isMet(this.voted), 'a winner needs the votes of the level')
     if (this.winner >= 0 && (this.winningCell === undefined || this.isTied())) {
       this.enter(Phase.fetch)
       return ReadStep.fetch
     }
     if (!this.disagreed && this.isHeldByNext()) return ReadStep.answer
+    invariant(this.winningCell !== undefined, 'a repair has a cell to write')
     this.enter(Phase.repair)
     this.countHolders()
     return this.quorum.joint.isMet(this.holding) ? ReadStep.answer : ReadStep.repair

@@ -1,5 +1,6 @@
 import {
   CELL_STAMP_AT,
+  invariant,
   isRefusal,
   isSerial,
   ReplicaAnswer,
@@ -75,6 +76,7 @@ export class ReadRepairs implements WriteSink {
   /** Sends the winning cell to replicas that lack it, until enough hold it. */
   begin(read: ReadOperation): void {
     const { core, members } = read
+    invariant(core.isRepairing && core.pending === 0, 'a repair begins with no replica asked')
     this.shared.counters.readRepairs += 1
     this.reads.nextRound(read)
     for (let replica = 0; replica < members.length; replica += 1) {
@@ -108,6 +110,7 @@ export class ReadRepairs implements WriteSink {
     const member = read.members[replica]!
     const cell = core.winningCell!
     const at = core.winningCellAt
+    invariant(!core.isPending(replica), 'a replica gets one repair at a time')
     if (member === view.ownIndex) {
       this.repairSelf(read, cell, at)
     } else {

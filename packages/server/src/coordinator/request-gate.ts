@@ -183,6 +183,7 @@ export class RequestGate {
     if (silentMs <= STALL_MS) this.busyMs += Math.min(nowMs - this.tickedAtMs, STALL_MS)
     this.tickedAtMs = nowMs
     this.sweep()
+    invariant((this.waiting === 0) === (this.lines.size === 0), 'every waiter has a turn to come')
     if (this.waiting === 0) {
       invariant(this.waitingBytes === 0, 'empty lines hold no bytes')
       this.timer = undefined

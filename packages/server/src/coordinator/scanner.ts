@@ -1,3 +1,4 @@
+import { type Ports, tuningOf } from '@cassiopeia/env'
 import {
   CassioError,
   CELL_STAMP_AT,
@@ -5,6 +6,7 @@ import {
   ConsistencyLevel,
   cellWithoutValue,
   type ErrorCode,
+  invariant,
   isBelowQuorum,
   type PackedPage,
   type PackedScanPage,
@@ -90,13 +92,18 @@ interface Question {
  * this cell. Otherwise the key is read atomically.
  */
 export class Scanner {
+  private readonly pageBytes: number
+
   constructor(
     private readonly store: CellStore,
     private readonly calls: PeerCalls,
     private readonly ports: { nowMs(): number; wallMs(): number },
     /** See `readDecided`. */
     private readonly readDecided: (key: Buffer, deadlineMs: number) => Promise<Buffer>,
-  ) {}
+    tuned: Pick<Ports, 'tuning'> = {},
+  ) {
+    this.pageBytes = tuningOf(tuned).threshold('coordinator.scan-page-bytes', PAGE_BYTES_MAX, 256)
+  }
 
   /**
    * Answers a client, with packed cells if it has asked for these. @returns undefined if `method`
@@ -138,6 +145,7 @@ export class Scanner {
       const limitOf = isBounded ? shareOf(wanted, to - cursor.partition) : () => wanted
       const question: Question = { method: 'page', from: cursor, to, limitOf }
       const { next, isFull } = await this.ask(view, scan, question, page, deadlineMs)
+      invariant(page.count <= scan.limit, 'a page keeps its limit')
       cursor = next ?? { partition: to }
       if (isFull || this.isEnough(page, scan.limit) || this.ports.nowMs() > halfwayMs) break
       // If few keys match, or few are live, each request covers more partitions than the one
@@ -179,7 +187,7 @@ export class Scanner {
   }
 
   private isEnough(page: CellPacker, limit: number): boolean {
-    return page.count >= limit * FULL_ENOUGH || page.bytes >= PAGE_BYTES_MAX * FULL_ENOUGH
+    return page.count >= limit * FULL_ENOUGH || page.bytes >= this.pageBytes * FULL_ENOUGH
   }
 
   /** Estimates how many partitions contain this many keys, by those that this node holds. */
@@ -218,7 +226,7 @@ export class Scanner {
       }
       if (pages.length < answers.length) continue
       const { frontier, decided } = await this.decide(view, scan, pages, deadlineMs)
-      const limits = { cells: scan.limit, bytes: PAGE_BYTES_MAX }
+      const limits = { cells: scan.limit, bytes: this.pageBytes }
       const wallMs = this.ports.wallMs()
       const withHidden = wantsHiddenKeys(scan)
       const last = mergePages(

@@ -5,6 +5,7 @@ import {
   type ConsistencyCode,
   cellKey,
   cellSize,
+  invariant,
   type ReplicaOutcome,
   STAMP_BYTES,
   WriteMode,
@@ -92,6 +93,7 @@ export class SingleReplicaWrites implements WriteSink {
   ): void {
     const { local, ports } = this.shared
     const number = this.free.pop() ?? this.requesters.length
+    invariant(this.requesters[number] === undefined, 'a number belongs to one write')
     this.requesters[number] = requester
     this.tokens[number] = token
     this.levels[number] = level
@@ -200,5 +202,6 @@ export class SingleReplicaWrites implements WriteSink {
     this.pages[number]?.release()
     this.pages[number] = undefined
     this.size -= 1
+    invariant(this.size >= 0, 'a write is answered once')
   }
 }

@@ -1,3 +1,5 @@
+import { invariant } from '@cassiopeia/protocol'
+
 /** Why a request that has waited is not begun. */
 export type Refusal =
   /** The node has more work than it can do. */
@@ -45,6 +47,7 @@ export class WaitingLine {
 
   /** Removes the first waiter. The line must not be empty. */
   shift(): Waiter {
+    invariant(this.size > 0, 'a line that has its turn is not empty')
     const waiter = this.waiters[this.head]!
     this.head += 1
     if (this.size === 0 || (this.head >= TAKEN_MAX && this.head > this.size)) {

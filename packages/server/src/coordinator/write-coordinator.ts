@@ -1,3 +1,4 @@
+import { tuningOf } from '@cassiopeia/env'
 import { partitionOf } from '@cassiopeia/placement'
 import {
   CassioError,
@@ -11,6 +12,7 @@ import {
   cellSize,
   type ErrorDetails,
   formatStamp,
+  invariant,
   keyHash,
   type NodeCause,
   ReplicaAnswer,
@@ -77,9 +79,17 @@ export class WriteCoordinator implements WriteSink {
   private readonly fence = Buffer.alloc(STAMP_BYTES)
   private readonly pages = new MemoryPages()
   private readonly usesSingleReplica: boolean
+  private readonly usesStoreMemory: boolean
+  private readonly lingeringMax: number
+  private readonly overdueMs: number
 
   constructor(private readonly shared: Coordination) {
     this.usesSingleReplica = usesShortcut(shared.ports, 'coordinator.single-replica')
+    this.usesStoreMemory = usesShortcut(shared.ports, 'coordinator.store-memory')
+    const tuning = tuningOf(shared.ports)
+    const lingeringMax = Math.floor(shared.options.operationsMax * LINGERING_SHARE)
+    this.lingeringMax = tuning.threshold('coordinator.lingering-writes', lingeringMax, 0)
+    this.overdueMs = tuning.threshold('coordinator.overdue-ms', OVERDUE_MS, 0)
     this.singleReplica = new SingleReplicaWrites(shared, {
       onRefused: (write, outcome, newest, newestAt) => {
         const operation = this.takeOver(write)
@@ -98,7 +108,7 @@ export class WriteCoordinator implements WriteSink {
    */
   reserve(partition: number, size: number): number {
     const { view, store } = this.shared
-    const at = view?.isSole(partition) === true ? store.reserve(size) : -1
+    const at = this.usesStoreMemory && view?.isSole(partition) === true ? store.reserve(size) : -1
     if (at >= 0) {
       this.reservedBuffer = store.reservedBuffer!
       return at
@@ -236,7 +246,7 @@ export class WriteCoordinator implements WriteSink {
     write.isWaiting = false
     write.acknowledged = false
     write.deadlineMs = deadlineMs
-    write.lastMs = requester.onOverdue === undefined ? deadlineMs : deadlineMs + OVERDUE_MS
+    write.lastMs = requester.onOverdue === undefined ? deadlineMs : deadlineMs + this.overdueMs
     write.isOverdue = false
     write.page = this.pageOf(cell)
     write.page?.retain()
@@ -265,6 +275,7 @@ export class WriteCoordinator implements WriteSink {
   replan(write: WriteOperation): void {
     const { operations, counters } = this.shared
     counters.replans += 1
+    invariant(!write.acknowledged, 'an acknowledged write is not planned anew')
     write.isSpread ||= write.core.mayBeApplied()
     write.sequence = operations.nextSequence()
     this.place(write, write.level)
@@ -319,6 +330,7 @@ export class WriteCoordinator implements WriteSink {
   }
 
   private keepOverdue(write: WriteOperation): void {
+    invariant(!write.isWaiting, 'an overdue write has its stamp')
     this.shared.watch(write, write.lastMs)
     if (write.isOverdue) return
     write.isOverdue = true
@@ -336,6 +348,8 @@ export class WriteCoordinator implements WriteSink {
   }
 
   private stampAndSend(write: WriteOperation): void {
+    invariant(!write.isOverdue, 'an overdue write gets no stamp')
+    invariant(!keepsStamp(write.cell, write.cellAt), "a client's stamp is never replaced")
     const { stamper, ports } = this.shared
     const refusal = this.shared.stampRefusal()
     if (refusal !== undefined) {
@@ -357,6 +371,7 @@ export class WriteCoordinator implements WriteSink {
   }
 
   private send(write: WriteOperation): void {
+    invariant(write.core.pending === 0, 'a round begins with no replica asked')
     const { core, view, members } = write
     for (let replica = 0; replica < members.length; replica += 1) {
       const member = members[replica]!
@@ -403,6 +418,8 @@ export class WriteCoordinator implements WriteSink {
   private acknowledge(write: WriteOperation): void {
     const { core, requester, token, required, level, startedMs, cell, stampAt } = write
     const { received, dominated } = core
+    invariant(core.isReached, 'an acknowledged write has reached its level')
+    invariant(!write.acknowledged, 'a write is acknowledged once')
     write.acknowledged = true
     this.shared.judge(write, Outcome.ok)
     this.lingering += 1
@@ -415,11 +432,10 @@ export class WriteCoordinator implements WriteSink {
 
   private lingersTooMuch(): boolean {
     const { options, ports } = this.shared
-    const { operationsMax, operationBytesMax } = options
     return (
       ports.buggify?.('write.settle-early') === true ||
-      this.lingering > operationsMax * LINGERING_SHARE ||
-      this.lingeringBytes > operationBytesMax * LINGERING_SHARE
+      this.lingering > this.lingeringMax ||
+      this.lingeringBytes > options.operationBytesMax * LINGERING_SHARE
     )
   }
 
@@ -427,6 +443,8 @@ export class WriteCoordinator implements WriteSink {
   private settle(write: WriteOperation): void {
     this.lingering -= 1
     this.lingeringBytes -= write.bytes
+    invariant(this.lingering >= 0 && this.lingeringBytes >= 0, 'a write is settled once')
+    invariant(write.acknowledged, 'only acknowledged writes linger')
     this.keepHints(write)
     this.shared.end(write)
   }
@@ -450,6 +468,8 @@ export class WriteCoordinator implements WriteSink {
     const { token, cell, cellAt, stampAt, deadlineMs, required, level } = write
     const { serial, counters } = this.shared
     const requester = this.shared.timed(write, write.copyKey())
+    invariant(!write.acknowledged, 'an acknowledged write is not done again')
+    invariant(!write.isOverdue, 'an overdue write begins no atomic operation')
     counters.serialWrites += 1
     const tokens = name ?? [...write.earlierStamps, stampText(cell, stampAt)]
     const written = Buffer.from(cell.subarray(cellAt, cellAt + cellSize(cell, cellAt)))
@@ -461,6 +481,7 @@ export class WriteCoordinator implements WriteSink {
     const { stamper, counters, operations } = this.shared
     write.earlierStamps.push(stampText(write.cell, write.stampAt))
     counters.restamps += 1
+    invariant(write.rounds < ROUNDS_MAX, 'a write has a bounded number of rounds')
     write.rounds += 1
     const isTooFarAhead = stamper.isTooFarAhead(write.core.newest, 0)
     if (write.rounds >= ROUNDS_MAX || isTooFarAhead || this.isTooLate(write)) {
@@ -483,6 +504,7 @@ export class WriteCoordinator implements WriteSink {
   }
 
   private giveUp(write: WriteOperation, reason: Reason): void {
+    invariant(!write.acknowledged, 'an acknowledged write never fails')
     const error = this.errorOf(write, reason)
     // A write reported as not applied never takes effect.
     if (error.applied === 'unknown') this.keepHints(write)
@@ -501,6 +523,10 @@ export class WriteCoordinator implements WriteSink {
     })
     const what = core.dominated ? 'hold the write, below a newer version' : 'acknowledged the write'
     const isUnknown = write.rounds > 0 || write.isSpread || core.mayBeApplied()
+    invariant(
+      isUnknown || (core.holding | core.pending) === 0,
+      'no replica may hold a write that is reported as not applied',
+    )
     const details: ErrorDetails = isUnknown
       ? { applied: 'unknown', causes, stamp: formatStamp(cell, stampAt) }
       : { applied: 'none', causes }

@@ -1,5 +1,6 @@
 import {
   compareStamps,
+  invariant,
   isRefusal,
   ReplicaOutcome,
   type RowQuorum,
@@ -83,6 +84,7 @@ export class WriteCore {
    * @param isAbove The stamp is above all that was acknowledged when the write began.
    */
   begin(replicas: number, quorum: RowQuorum, keepStamp: boolean, isAbove = false): void {
+    invariant(replicas <= 32, 'a bit mask holds all replicas')
     if (this.outcomes.length < replicas) this.outcomes = new Uint8Array(replicas)
     for (let i = 0; i < replicas; i += 1) this.outcomes[i] = UNSENT
     this.replicas = replicas
@@ -99,6 +101,7 @@ export class WriteCore {
 
   /** Call it when the write has been sent to a replica. */
   sent(replica: number): void {
+    invariant(this.outcomes[replica] === UNSENT, 'a replica gets a write once in a round')
     this.outcomes[replica] = PENDING
     this.pending |= 1 << replica
   }
@@ -158,6 +161,7 @@ export class WriteCore {
 
   /** Returns the next step. Call it also once after the write has been sent to all replicas. */
   judge(): WriteStep {
+    invariant((this.holding & this.pending) === 0, 'a replica that holds a write has answered')
     if (this.isReached) {
       const mustRise = this.dominated && !this.keepStamp && (this.metSerial || !this.isAbove)
       return mustRise ? this.again : WriteStep.written

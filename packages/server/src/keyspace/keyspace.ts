@@ -1,3 +1,4 @@
+import { tuningOf } from '@cassiopeia/env'
 import { partitionOf } from '@cassiopeia/placement'
 import {
   atLeastQuorum,
@@ -71,7 +72,7 @@ export interface KeyspaceParts {
     NodeSettings,
     'maxValueBytes' | 'respTimeoutMs' | 'repairLagMs' | 'operationsMax'
   >
-  readonly transport: Pick<TransportPorts, 'outputBudget' | 'time' | 'timers'>
+  readonly transport: Pick<TransportPorts, 'outputBudget' | 'time' | 'timers' | 'tuning'>
   readonly notFormed: () => CassioError
 }
 
@@ -111,7 +112,12 @@ export class Keyspace {
     const { settings, transport } = owner
     const { outputBudget, time, timers } = transport
     this.maxValueBytes = settings.maxValueBytes
-    const bytesMax = Math.min(CHANGE_BYTES_MAX, settings.operationsMax * SMALLEST_BYTES)
+    const changeBytes = tuningOf(transport).threshold(
+      'keyspace.change-bytes',
+      CHANGE_BYTES_MAX,
+      1_024,
+    )
+    const bytesMax = Math.min(changeBytes, settings.operationsMax * SMALLEST_BYTES)
     this.budget = new RequestBudget(bytesMax, timers, () => time.refresh())
     this.values = new ValueBudget(outputBudget, timers, () => time.refresh())
   }

@@ -1,5 +1,5 @@
 import type { Timer, Timers } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, invariant } from '@cassiopeia/protocol'
 
 /** A request that has to wait. */
 export interface BudgetWaiter {
@@ -65,6 +65,7 @@ export class RequestBudget {
 
   give(bytes: number): void {
     this.bytes -= bytes + OVERHEAD_BYTES
+    invariant(this.bytes >= 0, 'requests return the bytes that they took')
     // Waits until half of the limit is free, so that several requests can continue together.
     if (this.waiting.length === 0 || this.bytes > this.bytesMax / 2) return
     const { waiting } = this

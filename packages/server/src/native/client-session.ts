@@ -23,6 +23,7 @@ import {
   type Hello,
   hasEmptyTag,
   hasGivenStamp,
+  invariant,
   isConsistencyCode,
   keyHash,
   MessageType,
@@ -166,6 +167,7 @@ export class ClientSession implements LinkOwner, Requester {
       const next = this.postponed[0]
       if (next === undefined || !this.link.hasBudgetFor(next.bytes)) break
       this.postponed.shift()
+      invariant(this.requests.has(next.id), 'a postponed request is still open')
       this.servedAgain = next.id
       next.serve()
     }
@@ -443,6 +445,7 @@ export class ClientSession implements LinkOwner, Requester {
     } catch (error) {
       this.refuse(id, 'CASSIO_INVALID', (error as Error).message)
     }
+    invariant(this.calls > 0, 'a call ends once')
     this.calls -= 1
     this.settle(id)
   }
@@ -490,18 +493,22 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   private open(id: number, bytes: number, level: number): void {
+    invariant(bytes < 2 ** (31 - LEVEL_BITS), 'a size fits beside its level')
     this.requests.set(id, (bytes << LEVEL_BITS) | level)
     this.countBytes(bytes)
   }
 
   private countBytes(bytes: number): void {
     this.bytesInFlight += bytes
+    invariant(this.bytesInFlight >= 0, 'requests return the bytes that they took')
     this.link.holdInput(this.bytesInFlight > this.node.settings.connectionBytesMax)
   }
 
   /** @returns whether the client is still connected. */
   private settle(id: number): boolean {
-    this.countBytes(-(this.requests.get(id)! >>> LEVEL_BITS))
+    const sizeAndLevel = this.requests.get(id)
+    invariant(sizeAndLevel !== undefined, 'a request is answered once')
+    this.countBytes(-(sizeAndLevel >>> LEVEL_BITS))
     this.requests.delete(id)
     if (this.servedAgain === id) this.servedAgain = -1
     return !this.link.closed

@@ -77,9 +77,8 @@ export class NodeCalls {
   constructor(private readonly parts: NodeCallsParts) {
     const { store, calls, repair, node, serial } = parts
     this.explainer = new Explainer(store, calls, repair, node)
-    this.scanner = new Scanner(store, calls, node, (key, deadlineMs) =>
-      readDecided(serial, key, deadlineMs),
-    )
+    const decided = (key: Buffer, deadlineMs: number) => readDecided(serial, key, deadlineMs)
+    this.scanner = new Scanner(store, calls, node, decided, node.transport)
   }
 
   async ofClient(

@@ -1,5 +1,10 @@
 import type { Clock } from '@cassiopeia/env'
-import { CONSISTENCY_LEVELS, type ConsistencyCode, type ErrorCode } from '@cassiopeia/protocol'
+import {
+  CONSISTENCY_LEVELS,
+  type ConsistencyCode,
+  type ErrorCode,
+  invariant,
+} from '@cassiopeia/protocol'
 import type { HotKeys } from './hot-keys'
 import type { SlowRequests } from './slow-requests'
 import { bucketOf, TIME_BUCKETS } from './time-buckets'
@@ -134,6 +139,7 @@ export class RequestTimes {
 
   /** Like `end`, for requests that have waited for other nodes and may have been slow. */
   endLate(verb: Verb, level: LevelCode, outcome: Outcome, startedMs: number, key?: Buffer): void {
+    invariant(this.inProgress > 0, 'a request ends once')
     this.inProgress -= 1
     this.end(verb, level, outcome, startedMs)
     this.judge(verb, level, outcome, this.clock.monotonicMs() - startedMs, key)

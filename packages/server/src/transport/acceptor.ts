@@ -1,5 +1,5 @@
 import type { Address, Connection, Listener, Timer } from '@cassiopeia/env'
-import { CassioError, formatAddress, type PlainConnections } from '@cassiopeia/protocol'
+import { CassioError, formatAddress, invariant, type PlainConnections } from '@cassiopeia/protocol'
 import {
   type InboundConnection,
   type InboundConnectionOwner,
@@ -169,6 +169,7 @@ export class Acceptor {
     this.visitors.delete(visitor)
     this.dispensable.delete(visitor)
     if (visitor.isClient) this.clients -= 1
+    invariant(this.clients >= 0, 'a client leaves once')
   }
 
   /** @returns the handler for a protocol. */

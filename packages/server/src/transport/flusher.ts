@@ -1,8 +1,15 @@
-import type { Timers } from '@cassiopeia/env'
+import { type Ports, type Timers, tuningOf } from '@cassiopeia/env'
 import { FrameMemory } from '@cassiopeia/protocol'
+import { usesShortcut } from '../common/shortcuts'
 
 /** The limit for buffers that are kept for later frames. */
 const MEMORY_BYTES_MAX = 8 * 1024 * 1024
+/**
+ * If a link has collected more than this in a turn, it is sent immediately. The other side can work
+ * on it while this one continues. Otherwise nodes that are busy for milliseconds in each turn would
+ * wait for each other.
+ */
+const EARLY_BYTES = 16 * 1024
 
 /** An output that collects data during a turn of the event loop. */
 export interface Flushable {
@@ -17,11 +24,19 @@ export interface Flushable {
 export class Flusher {
   /** The frames of all connections are built in this memory. */
   readonly memory: FrameMemory = new FrameMemory(MEMORY_BYTES_MAX)
+  readonly earlyBytes: number
+  private readonly isPrompt: boolean
   private waiting: Flushable[] = []
   private spare: Flushable[] = []
   private urgent: Flushable[] = []
 
-  constructor(private readonly timers: Timers) {}
+  constructor(
+    private readonly timers: Timers,
+    ports: Pick<Ports, 'tuning'> = {},
+  ) {
+    this.earlyBytes = tuningOf(ports).threshold('transport.early-bytes', EARLY_BYTES, 1)
+    this.isPrompt = usesShortcut(ports, 'transport.prompt-flush')
+  }
 
   /** Do not request an item again before its `flush` has run. */
   request(item: Flushable): void {
@@ -33,7 +48,8 @@ export class Flusher {
    * other side is waiting for.
    */
   requestSoon(item: Flushable): void {
-    if (this.urgent.push(item) === 1) void Promise.resolve().then(this.runUrgent)
+    if (!this.isPrompt) this.request(item)
+    else if (this.urgent.push(item) === 1) void Promise.resolve().then(this.runUrgent)
   }
 
   private readonly runUrgent = (): void => {

@@ -5,6 +5,7 @@ import {
   FrameReader,
   FrameWriter,
   HANDSHAKE_FRAME_BYTES,
+  invariant,
   MessageType,
   Pong,
   pack,
@@ -19,13 +20,6 @@ import type { Progress } from './progress-watch'
  * sent.
  */
 const VALUES_SHARE = 7 / 8
-
-/**
- * If a turn has collected more than this, it is sent immediately. The other side can work on it
- * while this one continues. Otherwise nodes that are busy for milliseconds in each turn would wait
- * for each other.
- */
-const EARLY_BYTES = 16 * 1024
 
 /** Messages whose buffer is valid during the call only: see `LinkOwner`. */
 const PASSING: ReadonlySet<number> = new Set([
@@ -124,6 +118,7 @@ export class Link implements OutputHolder, Progress {
 
   /** From now on, answers need memory from `budget`, which all clients of the node share. */
   shareBudget(budget: OutputBudget): void {
+    invariant(this.share === undefined, 'a link has one share of the budget')
     this.share = new OutputShare(budget, this, this.limits.outputPauseBytes)
   }
 
@@ -157,7 +152,7 @@ export class Link implements OutputHolder, Progress {
    * fills all of it.
    */
   begin(type: number, bodyBytes: number): number {
-    if (this.writer.pendingBytes >= EARLY_BYTES) this.push()
+    if (this.writer.pendingBytes >= this.flusher.earlyBytes) this.push()
     this.requestFlush()
     return this.writer.begin(type, bodyBytes)
   }
@@ -197,6 +192,7 @@ export class Link implements OutputHolder, Progress {
   }
 
   trim(): void {
+    invariant(this.heldBytes >= 0, 'answers return the bytes that they held')
     this.share?.trim(this.outputBytes + this.heldBytes)
   }
 

@@ -1,4 +1,5 @@
 import { type Connection, drainHighWaterBytes, type Timer, type Timers } from '@cassiopeia/env'
+import { invariant } from '@cassiopeia/protocol'
 
 /** A connection with answers that the other side must take. */
 export interface OutputHolder {
@@ -60,6 +61,7 @@ export class OutputBudget {
    */
   extend(share: OutputShare, neededBytes: number, isSendable: boolean): boolean {
     const more = neededBytes - share.lease
+    invariant(more > 0, 'a lease is extended only if it is too small')
     const othersHold = this.bytes > share.lease - FREE_BYTES
     const max = isSendable ? this.bytesMax : this.bytesMax / 2
     if (this.bytes + more > max && (othersHold || !isSendable)) return false
@@ -81,7 +83,9 @@ export class OutputBudget {
     }
     this.bytes += more
     share.lease = next
+    invariant(this.bytes >= 0, 'connections return the bytes that they leased')
     if (next === FREE_BYTES) this.holders.delete(share)
+    invariant((this.bytes === 0) === (this.holders.size === 0), 'leased bytes have holders')
     if (more < 0 && this.waiting.size > 0) this.wake()
   }
 

@@ -14,6 +14,7 @@ import {
   formatAddress,
   formatDuration,
   type Hello,
+  invariant,
   MessageType,
   NONCE_BYTES,
   Pong,
@@ -202,6 +203,7 @@ export class PeerLink implements LinkOwner {
 
   /** @param isFallback Whether the peer has just answered that it has no TLS. */
   private dial(isFallback = false): void {
+    invariant(!this.open, 'a peer has one connection')
     const { network, random, time, flusher, timers, tls } = this.ports
     const hello: Hello = { ...this.hello(), nonce: random.bytes(NONCE_BYTES) }
     const handshake = new DiallerHandshake(hello, this.options.secret, this.options)
@@ -313,6 +315,7 @@ export class PeerLink implements LinkOwner {
     this.knowsLeases = welcome.knowsLeases === true
     this.knowsGroups = welcome.knowsGroups === true
     this.takesDifferences = welcome.takesDifferences === true
+    invariant(!this.open, 'a connection has one handshake')
     this.open = true
     this.isLeaving = false
     this.lastError = undefined

@@ -20,6 +20,7 @@ export interface TransportPorts {
   /** For log lines that unknown callers and slow clients can cause by the thousand. */
   readonly repeatedLines: RepeatedLines
   readonly time: LoopTime
+  readonly tuning?: Ports['tuning']
   readonly flusher: Flusher
   readonly outputBudget: OutputBudget
   /** Undefined if the node has no TLS. */
@@ -28,7 +29,7 @@ export interface TransportPorts {
 
 /** @param answerBytesMax The limit for answers that wait for slow clients. */
 export function transportPorts(
-  { network, timers, random, logger }: Ports,
+  { network, timers, random, logger, tuning }: Ports,
   time: LoopTime,
   answerBytesMax: number,
   tls?: NodeTls,
@@ -40,7 +41,8 @@ export function transportPorts(
     logger,
     repeatedLines: new RepeatedLines(logger, timers),
     time,
-    flusher: new Flusher(timers),
+    tuning,
+    flusher: new Flusher(timers, { tuning }),
     outputBudget: new OutputBudget(answerBytesMax, timers),
     tls,
   }
