@@ -13,8 +13,8 @@ interface StamperInside {
 
 /**
  * In a run without faults of clocks, no node refuses requests because of its clock, however late
- * its messages are. The node is asked after each report of a peer, so no request has to come at that
- * moment. A node that has just started may wait for its first reports.
+ * its messages are. The node is asked after each report of a peer, so no request has to come at
+ * that moment. A node that has just started may wait for its first reports.
  */
 export function watchClock(index: number, node: Node, history: History): void {
   if (CLOCK_KINDS.some((kind) => history.plan.kinds.includes(kind))) return

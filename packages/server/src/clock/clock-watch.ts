@@ -105,7 +105,7 @@ export class ClockWatch {
    * make the peer seem too far behind, and the peer's earlier report stays.
    *
    * @param theirs A lower bound for what the peer's clocks show now.
-   * @param doubtMs By how much they may be further, because the report's delay is not known exactly.
+   * @param doubtMs By how much they may be further, because the report's delay is uncertain.
    * @returns the peer's stamp time if this node must continue from there. Usually undefined.
    */
   observe(peer: string, theirs: ClockReading, own: ClockReading, doubtMs = 0): number | undefined {

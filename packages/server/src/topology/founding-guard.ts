@@ -23,10 +23,10 @@ type GuardSettings = Pick<
  * Keeps founding members that have lost their disks from founding a second, empty cluster.
  *
  * An empty founder cannot tell its first start from a start after a loss. But the members of a
- * cluster never stop calling each other's addresses, and each call names the cluster. So the founder
- * listens for as long as a member may pause between two calls, and each such call starts a longer
- * wait. Until then it does not describe itself to the other founders. Founding needs all of them, so
- * one call to one founder stops it.
+ * cluster never stop calling each other's addresses, and each call names the cluster. So the
+ * founder listens for as long as a member may pause between two calls, and each such call starts a
+ * longer wait. Until then it does not describe itself to the other founders. Founding needs all of
+ * them, so one call to one founder stops it.
  *
  * Members that are down or cut off for the whole wait cannot be heard.
  *

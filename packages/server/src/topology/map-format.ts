@@ -41,7 +41,7 @@ export function checkAllReadAccess(map: ClusterMap, view: ClusterView): void {
   })
   if (behind.length === 0) return
   const names = behind.map(({ address }) => address).join(', ')
-  const message = `users and TLS need this version on all members, but these are down or run an earlier one: ${names}`
+  const message = `users and TLS need this version on all members, but these are down or run an earlier one: ${names}; upgrade them`
   const advice = 'Upgrade and start them, or remove them: cassio members --remove ADDRESS'
   throw new CassioError('CASSIO_REFUSED', message, { advice })
 }

@@ -3,9 +3,9 @@ import { isLost, nextHolders } from '../../src/members/row-moves'
 import { GoalRows } from '../../src/topology/map-change'
 
 /**
- * Judges the rows that have changed from one epoch to the next. Neither their holders nor their next
- * holders may fill a rack beyond both the earlier row and the placement. Nor may they add a replica
- * to a rack while the placement wants one in an emptier rack.
+ * Judges the rows that have changed from one epoch to the next. Neither their holders nor their
+ * next holders may fill a rack beyond both the earlier row and the placement. Nor may they add a
+ * replica to a rack while the placement wants one in an emptier rack.
  *
  * @returns the first violation in words; undefined if there is none.
  */
