@@ -32,11 +32,10 @@ function ofRound(stamp: StampText): StampText {
 /** Bugs in what a majority decides on. */
 export const ATOMIC_BUGS: readonly PlantedBug[] = [
   {
+    // Seeds show it too seldom: a replica must restart between the two halves of a round.
+    rig: 'tests',
     name: 'a promise is not kept over a restart',
-    kind: 'atomic',
-    needs: ['kill'],
-    seedsMax: 60,
-    rules: RULES,
+    suites: ['packages/server/test/replica/promise-log'],
     plant: () => replace(PromiseLog, 'keep', () => async () => {}),
   },
   {
