@@ -25,12 +25,13 @@ export interface StampedWrite extends PlacedCell {
 
 /**
  * Writes a cell whose stamp may already name a version of the key. The key is read first, because a
- * version must not change under its stamp:
+ * version must not change under its stamp. If the read finds a version with that stamp:
  *
- * - If the version has the same content, the write is a repeat. The read has made sure that the
- *   level is reached, so nothing is written.
- * - If the write wins against that version by `reconcile`, it gets the next stamp.
- * - Otherwise it is written as it is, and superseded if the stamp is in use.
+ * - A write with the same content is a repeat. The read has made sure that the level is reached, so
+ *   nothing is written.
+ * - A write that wins by `reconcile` gets the next stamp.
+ * - A write that loses is superseded, and is not sent: a store that keeps the version in a value
+ *   file would take the write for a repeat (`reconcileStored`).
  */
 export function putWithStamp(
   { reads, writes, shared }: Coordinator,
@@ -43,12 +44,13 @@ export function putWithStamp(
   const reader: Requester = {
     onFound(_token, found, at) {
       const isTied = compareStamps(found, at + CELL_STAMP_AT, cell, CELL_STAMP_AT) === 0
-      if (isTied && isRepeatOf(write, found, at)) {
+      const isRepeat = isTied && isRepeatOf(write, found, at)
+      if (isRepeat || (isTied && reconcile(cell, 0, found, at) < 0)) {
         const { required } = quorumOf(shared.view!.rowOf(partition), level).present
-        requester.onWritten(token, required, required, false, cell, CELL_STAMP_AT)
+        requester.onWritten(token, required, required, !isRepeat, cell, CELL_STAMP_AT)
         return
       }
-      if (isTied && reconcile(cell, 0, found, at) > 0) stampJustAfter(cell, 0)
+      if (isTied) stampJustAfter(cell, 0)
       // The store may be in the middle of this read.
       shared.ports.timers.soon(put)
     },

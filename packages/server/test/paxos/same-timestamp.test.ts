@@ -16,6 +16,8 @@ import { RespClient } from '../redis/resp-client'
 import { partsOf } from '../transactions/internals'
 
 const LARGE = 'x'.repeat(20_000)
+/** Large enough for a value file. */
+const SEPARATE = 'x'.repeat(1_000_000)
 const KEY = Buffer.from('k')
 const DAY_MS = 86_400_000
 
@@ -92,6 +94,22 @@ describe.each([1, 3])('same timestamp: %d nodes', (nodes) => {
       expect([mirror.get('k'), await cluster.run(client.get('k'))]).toEqual([undefined, undefined])
       await cluster.run(mirror.close())
     })
+  })
+
+  test('a smaller value with the stamp of one in a value file: it is superseded', async () => {
+    await withClient(nodes, (client, _timestamp, cluster) =>
+      cluster.run(async () => {
+        const { stamp } = await client.set('k', SEPARATE)
+        for (let node = 0; node < nodes; node += 1) {
+          const { store } = partsOf(cluster, node)
+          await store.compact()
+          expect(store.stats().valueFiles).toBe(1)
+        }
+        const receipt = await client.set('k', 'a', { timestamp: stamp })
+        expect(String(await client.get('k')).length).toBe(SEPARATE.length)
+        expect(receipt).toMatchObject({ stamp, superseded: true })
+      }),
+    )
   })
 
   test('the same write again: it has the same stamp, and is not superseded', async () => {

@@ -66,9 +66,9 @@ export function isReference(cell: Buffer, at: number): boolean {
 }
 
 /**
- * Like `reconcile`, for cells that may be references, whose bytes say nothing about their values. A
- * client that repeats a write with its stamp sends the same value again. That cell wins, as it does
- * against the whole first one, unless the first one also has a SERIAL record.
+ * Like `reconcile`, for cells that may be references, whose bytes say nothing about their values.
+ * A value to which a client has given the stamp of a reference counts as a repeat of that write. So
+ * it wins as it would against the whole cell: unless that cell has a SERIAL record.
  */
 export function reconcileStored(a: Buffer, aAt: number, b: Buffer, bAt: number): number {
   const byStamp = compareStamps(a, aAt + CELL_STAMP_AT, b, bAt + CELL_STAMP_AT)
