@@ -5,9 +5,9 @@ import type { Effect, Standing } from '../paxos/advance'
  * What a run of a lease may do to a key. Each rule runs inside an atomic operation on the key. Pure.
  *
  * A run has an even fence F, and writes its keys with it. So a value belongs to the run exactly
- * while the key's fence is F and not inherited: another lease or a lock's holder raises the fence, a
- * plain write discards it, and a write that creates the deleted key anew inherits it. The end of the
- * run leaves F + 1, which is above every write of the run and below the fence of any later run.
+ * while the key's fence is F and not inherited: another lease or a lock's holder raises the fence,
+ * a plain write discards it, and a write that creates the deleted key anew inherits it. The end of
+ * the run leaves F + 1, which is above every write of the run and below the fence of any later run.
  */
 export const FenceRules = {
   /**
@@ -36,8 +36,8 @@ export const FenceRules = {
   /**
    * The end of a run. A key without a value gets a tombstone, too: it refuses a write that is still
    * in flight. The value of another writer must keep its fence, so such a write can still replace
-   * it. Keepers therefore apply this rule again when no write can be
-   * in flight any more. The result is whether a value was deleted.
+   * it. Keepers therefore apply this rule again when no write can be in flight any more. The result
+   * is whether a value was deleted.
    */
   end({ value, fence: found, isFenceInherited }: Standing, fence: Moment): Effect {
     const isOfAnother = value !== undefined && (found < fence || isFenceInherited === true)

@@ -229,8 +229,9 @@ export class SerialService {
 
   /**
    * Like `run`, for an operation that may find nothing to change. If that is likely, this first
-   * reads the key. One request to each replica is then enough, and nothing is written. A round would
-   * write the key again, above a write at ONE that the majority has not seen yet.
+   * reads the key. One request to each replica is then enough, and nothing is written. A round
+   * would write the key again, above a write at ONE that the majority has not seen yet. Not for
+   * repeats: their own first attempt may be why they find nothing to change.
    */
   async runUnlessIdle(
     key: Buffer,
@@ -254,8 +255,9 @@ export class SerialService {
   }
 
   /**
-   * Tries an operation on this node's own replica. False if it changes the key there, and for keys
-   * whose rounds follow each other: these are written again in any case.
+   * Guesses whether an operation will change nothing, by trying it on this node's own replica. True
+   * if that is not at hand. False for a busy key, which is written again anyway, and for a sole
+   * replica, whose rounds write only changes.
    */
   private mayBeIdle(key: Buffer, act: Task['run']): boolean {
     const isSole = this.soleReplica(this.partitionOf(key)) !== undefined

@@ -15,13 +15,16 @@ import type { Fences } from './fences'
  * What a replica may have forgotten about a key of which it has no cell.
  *
  * An operation that is repeated must not run if the cell that lists it may have been purged. A
- * decided cell was on a majority, so one replica of each later majority had it. If that replica has
- * no cell now, it has purged a tombstone of the key that was at least as new. Or it has joined since,
- * and the tombstone was proven before: then that one is not above the fence that it took over.
+ * decided cell was on a majority. So if a later majority has no cell of the key, one of these holds
+ * for one of its replicas:
  *
- * Both are noted here, durably, before they take effect. Versions that do not know this file purge
- * without a note. So it counts only if the node's last run has written it. Otherwise everything up
- * to the fences may be forgotten.
+ * - It has purged a tombstone of the key that was at least as new as the decided cell.
+ * - It has joined after the others had proven such a tombstone. The fence that it took over is then
+ *   at least as new.
+ *
+ * Purges and joins are noted here, durably, before they take effect. Earlier versions purge without
+ * a note, so the file counts only if the node's last run has written it. Otherwise everything up to
+ * the fences may be forgotten.
  *
  * Rejected: the fence alone. It passes every key after a comparison, so a write of a new key that
  * was repeated for ten seconds could never succeed.

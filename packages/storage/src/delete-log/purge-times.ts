@@ -1,4 +1,4 @@
-/** Takes 128 KiB. Of a thousand recent purges, one key in a hundred seems to be concerned. */
+/** Takes 128 KiB. After a thousand purges, about one other key in a hundred seems purged too. */
 export const PURGE_SLOTS = 16_384
 
 /**
