@@ -13,7 +13,13 @@ import { type AnswerShape, readAnswer, readFault } from './answers'
 import { BurstWatch } from './burst-watch'
 import type { ClusterView } from './cluster-view'
 import { ConnectionPool, type PoolOwner, type PoolSettings } from './connection-pool'
-import { abortedError, expiredError, heldBackError, unroutableError } from './failures'
+import {
+  abortedError,
+  expiredError,
+  heldBackError,
+  unroutableError,
+  withoutStack,
+} from './failures'
 import type { NodeConnection } from './node-connection'
 import { Attempt, asksForMap, type Body, Operation, type WaitingFor } from './operation'
 import { nameOperation } from './operation-name'
@@ -267,7 +273,8 @@ export class Dispatcher implements PoolOwner {
     const nowMs = connection.receivedMs
     try {
       if (type === MessageType.FAULT) {
-        this.onFault(attempt, readFault(buffer.subarray(from, to)), nowMs)
+        const fault = withoutStack(() => readFault(buffer.subarray(from, to)))
+        this.onFault(attempt, fault, nowMs)
         return
       }
       const answer = readAnswer(operation.shape, operation.key, type, buffer, from, to)
@@ -347,9 +354,7 @@ export class Dispatcher implements PoolOwner {
 
   /** Sends a call to another node than the best one, which is overloaded, or holds it back. */
   private divert(operation: Operation, nowMs: number): void {
-    const others = this.pool.ready.filter(
-      (node) => !node.isAtCapacity(nowMs) && node.isResponsive(nowMs) && !node.isReadOnly,
-    )
+    const others = this.pool.ready.filter((node) => node.hasSpareCapacity(nowMs))
     const node = chooseNode(others, [], operation, this.turn, nowMs)
     if (node !== undefined) this.send(operation, node)
     // Never refused in the same turn: a caller that tries again at once would block the answers.
@@ -438,7 +443,10 @@ export class Dispatcher implements PoolOwner {
     } else if (action === 'askAnother' || (action === 'refreshMap' && hasNewerMap)) {
       this.dispatch(operation, nowMs)
     } else if (action === 'pauseIfBudget' && !this.mayAskAgain(operation, nowMs)) {
-      this.fail(operation, operation.failureFrom(error))
+      this.fail(
+        operation,
+        withoutStack(() => operation.failureFrom(error)),
+      )
     } else if (action === 'repeat') {
       this.repeat(operation, false, nowMs)
     } else {

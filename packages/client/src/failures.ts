@@ -10,7 +10,23 @@ export function overloadedError(message: string): CassioError {
 
 /** The error of a call that is not sent, because the cluster is overloaded. */
 export function heldBackError(operation: Operation): CassioError {
-  return operation.failure('CASSIO_OVERLOADED', 'the nodes get more calls than they can serve')
+  const message = 'the nodes get more calls than they can serve'
+  return withoutStack(() => operation.failure('CASSIO_OVERLOADED', message))
+}
+
+/**
+ * Makes an error without a stack trace, which costs several times as much as a call. The trace of
+ * an error that is made in a timer or for a socket shows nothing of the caller anyway.
+ */
+export function withoutStack(make: () => CassioError): CassioError {
+  const { stackTraceLimit } = Error
+  // Unlike an assignment, this does not throw if the program has frozen `Error`.
+  Reflect.set(Error, 'stackTraceLimit', 0)
+  try {
+    return make()
+  } finally {
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+  }
 }
 
 export function abortedError(applied: 'none' | 'unknown', signal: AbortSignal): CassioError {

@@ -1,7 +1,9 @@
 /** The lowest limit. Refusals of a few calls have other causes than their number. */
 const LIMIT_MIN = 16
-/** Each answer raises the limit by this much, so that it follows a node that gets faster. */
-const GROWTH = 1 / 16
+/** An answer within this time has hardly waited: nodes refuse only after twice as long. */
+const QUICK_MS = 250
+/** How much an answer raises the limit. After quick ones it doubles in a round trip. */
+const GROWTH = { quick: 1, slow: 1 / 16 }
 /** The limit is lifted when it has held no call back for this long. */
 const LIMIT_MS = 1_000
 
@@ -12,6 +14,7 @@ const LIMIT_MS = 1_000
 export class NodeCapacity {
   private limit = Number.POSITIVE_INFINITY
   private reachedMs = 0
+  private isQuick = true
 
   /** @param inFlight The calls that the node still has. */
   onRefused(inFlight: number, nowMs: number): void {
@@ -19,8 +22,9 @@ export class NodeCapacity {
     this.reachedMs = nowMs
   }
 
-  onAnswered(): void {
-    this.limit += GROWTH
+  onAnswered(tookMs: number): void {
+    this.isQuick = tookMs < QUICK_MS
+    this.limit += this.isQuick ? GROWTH.quick : GROWTH.slow
   }
 
   /** Whether a further call must be held back. */
@@ -32,5 +36,14 @@ export class NodeCapacity {
     }
     this.reachedMs = nowMs
     return true
+  }
+
+  /**
+   * Whether the node can take the calls of another one. A slow node without a limit cannot: it has
+   * only not refused any yet.
+   */
+  hasSpare(inFlight: number, nowMs: number): boolean {
+    if (this.isReached(inFlight, nowMs)) return false
+    return this.isQuick || this.limit < Number.POSITIVE_INFINITY
   }
 }

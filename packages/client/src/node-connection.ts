@@ -257,7 +257,7 @@ export class NodeConnection implements NodeSigns {
    */
   observeLatency(attempt: Attempt, nowMs: number): void {
     const measuredMs = nowMs - attempt.sentMs
-    this.capacity.onAnswered()
+    this.capacity.onAnswered(measuredMs)
     if (attempt.operation.body.type === MessageType.GET) {
       this.readLatencyMs = usualLatency(this.readLatencyMs, measuredMs)
     } else if (attempt.operation.isWrite) {

@@ -55,6 +55,12 @@ export class PoolNode implements Routable {
     return this.connection?.capacity.isReached(this.inFlight, nowMs) ?? false
   }
 
+  /** Whether it can take calls that an overloaded node does not. */
+  hasSpareCapacity(nowMs: number): boolean {
+    if (this.isReadOnly || !this.isResponsive(nowMs)) return false
+    return this.connection!.capacity.hasSpare(this.inFlight, nowMs)
+  }
+
   canBuffer(bytes: number): boolean {
     return this.connection?.canBuffer(bytes) ?? false
   }

@@ -7,7 +7,8 @@ const SLOW = 100
 const NODES = [0, 1, 2]
 /** More than the nodes serve in half a second, so that they have to refuse some. */
 const CONNECTIONS = 900
-const LOAD_MS = 3_000
+/** In the first second the SDK sends 10,000 calls, most of which these nodes must refuse. */
+const LOAD_MS = 4_000
 const TIMEOUT_MS = 120_000
 
 const DOORS: Record<string, (cluster: SimulatedCluster) => Door | Promise<Door>> = {
