@@ -39,11 +39,11 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
+    // Seeds show it too seldom: few runs have answers that fill a link of nodes.
+    rig: 'tests',
     name: 'a command whose answer cannot be passed back is reported as not applied',
-    workload: 'pipelines',
-    needs: [],
-    seedsMax: 60,
-    rules: ['not-applied'],
+    suites: ['packages/server/test/redis/passing-on'],
+    tests: 'no script that counts',
     plant: () =>
       replace(
         OtherNodes,
