@@ -37,7 +37,7 @@ export const WATCH_BUGS: readonly PlantedBug[] = [
     name: 'an SQL view shows proposals',
     needs: [],
     workload: 'tables',
-    seedsMax: 40,
+    seedsMax: 12,
     rules: ['shows-refused', 'copy-differs'],
     plant: reportsProposals,
   },

@@ -272,7 +272,7 @@ function newsIn(
     const ballot = stampText(cell, at + CELL_STAMP_AT)
     const isAgain = momentOf(ballot) !== momentOf(stampText(plain, CELL_STAMP_AT))
     marks |= ChangeMark.atomic | (isAgain ? ChangeMark.late : 0)
-    round = Buffer.alloc(ROUND_BYTES)
+    round = Buffer.allocUnsafe(ROUND_BYTES).fill(0)
     round.write(ballot + (parent ?? ballot), 'hex')
   }
   if (plain.length <= CELL_BYTES_MAX) return { cell: plain, marks, round }

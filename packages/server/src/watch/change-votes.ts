@@ -71,6 +71,7 @@ export class ChangeVotes {
   }
 
   checkpoint(): void {
+    invariant(this.isSettled, 'a checkpoint follows only one that is settled')
     this.age += 1
     this.unsettled = new Set(this.waiting)
   }

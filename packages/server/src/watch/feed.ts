@@ -227,6 +227,7 @@ export class Feed {
   }
 
   private async follow(id: string, member: Followed): Promise<void> {
+    invariant(!member.isFollowing, 'a feed follows each member once')
     member.isFollowing = true
     while (!this.isClosed) {
       const seat = this.ports.view()!.seatOf(id)
@@ -282,6 +283,7 @@ export class Feed {
    * that poll ends too, and the next one does not wait.
    */
   private async probe(id: string, member: Followed): Promise<void> {
+    invariant(!member.isProbed, 'a member has one probe at a time')
     member.isProbed = true
     while (member.isHolding && member.shownMs < this.wantedMs) {
       const [askedMs, from] = [this.ports.nowMs(), member.cursor]

@@ -257,6 +257,7 @@ export class KeyVersions {
 
   private onDecided(version: Version, ballot: StampText): void {
     const { stamp } = version
+    invariant(stamp > this.told, 'a version that was reported gets no more votes')
     if (ballot > this.decided.ballot) this.decided = { stamp, ballot }
     this.pending = this.pending.filter(
       (each) => each.isProven || each.stamp <= stamp || each.stamp >= ballot,

@@ -80,6 +80,7 @@ export class Recorder {
     if (!isCutOff && from.number === end.number) return undefined
     // If some changes are lost, the others are returned nevertheless.
     let at = (isCutOff ? oldest : from.number) - this.firstNumber
+    invariant(at >= this.head && at <= this.changes.length, 'an answer has only recorded changes')
     const packer = new CellPacker()
     const marks: number[] = []
     const rounds: Buffer[] = []
