@@ -79,7 +79,9 @@ describe('http: watch', () => {
       const next = linesOf(
         await ask(cluster, 'GET', `/v1/watch?timeout=2s&from=${id}`, { node: 1 }),
       )
-      expect(next).toMatchObject([{ event: 'heartbeat' }, { event: 'change', key: 'k' }])
+      // A heartbeat comes first only if the node does not have the change yet.
+      const events = next.filter(({ event }) => event !== 'heartbeat')
+      expect(events).toMatchObject([{ event: 'change', key: 'k' }])
     })
   })
 
