@@ -402,7 +402,9 @@ function settle(job: Job, outcome: Exclude<Outcome, { state: 'locked' }>): void 
   else {
     invariant(job.mayBeDone, 'only a repeated operation can have been forgotten')
     const message = 'the operation may have been done earlier, which is no longer known'
-    job.reject(new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown', isFinal: true }))
+    // A call that the client has not named gets a new name if it is repeated, and may succeed.
+    const details = { applied: 'unknown', isFinal: job.isNamed } as const
+    job.reject(new CassioError('CASSIO_TIMEOUT', message, details))
   }
 }
 
