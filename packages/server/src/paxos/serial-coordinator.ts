@@ -403,7 +403,7 @@ function settle(job: Job, outcome: Exclude<Outcome, { state: 'locked' }>): void 
     invariant(job.mayBeDone, 'only a repeated operation can have been forgotten')
     const message = 'the operation may have been done earlier, which is no longer known'
     // A call that the client has not named gets a new name if it is repeated, and may succeed.
-    const details = { applied: 'unknown', isFinal: job.isNamed } as const
+    const details = { applied: 'unknown', isFinal: job.task.isNamed } as const
     job.reject(new CassioError('CASSIO_TIMEOUT', message, details))
   }
 }
