@@ -83,7 +83,7 @@ export function findProposals(
   shown: readonly PackedPage[],
   frontier: PackedPage['until'],
   countMax: number,
-  isDecided: (cell: Buffer, at: number, partition: number, replicas: number) => boolean,
+  isDecided: (cell: Buffer, at: number, replicas: number) => boolean,
 ): NonNullable<PackedPage['until']>[] {
   const found: NonNullable<PackedPage['until']>[] = []
   if (!shown.some(hasSerialCell)) return found
@@ -101,8 +101,7 @@ export function findProposals(
         continue
       if (compareKeyOf(each.buffer, each.at, key) === 0) replicas += 1
     }
-    if (!isDecided(buffer, at, partition, replicas))
-      found.push({ partition, afterKey: Buffer.from(key) })
+    if (!isDecided(buffer, at, replicas)) found.push({ partition, afterKey: Buffer.from(key) })
   }
   return found
 }

@@ -1,13 +1,16 @@
 import { type Ports, tuningOf } from '@cassiopeia/env'
+import { partitionOf } from '@cassiopeia/placement'
 import {
   CassioError,
   CELL_STAMP_AT,
   CellPacker,
   ConsistencyLevel,
+  cellKey,
   cellWithoutValue,
   type ErrorCode,
   invariant,
   isBelowQuorum,
+  keyHash,
   type PackedPage,
   type PackedScanPage,
   type PageParams,
@@ -253,7 +256,10 @@ export class Scanner {
     const frontier = frontierOf(pages)
     const withHidden = wantsHiddenKeys(scan)
     const finishedMs = this.ports.wallMs() - ROUND_AGE_MS_MAX
-    const open = findProposals(pages, frontier, PROPOSALS_MAX, (cell, at, partition, replicas) => {
+    const open = findProposals(pages, frontier, PROPOSALS_MAX, (cell, at, replicas) => {
+      // Pages in the order of keys do not say to which partition a cell belongs.
+      const key = cellKey(cell, at)
+      const partition = partitionOf(keyHash(key, 0, key.length), view.table.partitionBits)
       const { factor, move } = view.rowOf(partition)
       if (isBelowQuorum(ConsistencyLevel[scan.level], factor)) return true
       if (!withHidden && isHiddenCell(cell, at)) return true
