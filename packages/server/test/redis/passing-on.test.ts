@@ -1,3 +1,4 @@
+import { CassioError } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../src'
 import { PeerCalls } from '../../src/transport/peer-calls'
 import { withCluster } from '../node/support'
@@ -115,6 +116,24 @@ describe('passing on: large answers', () => {
       const sizes = (await cluster.run(Promise.all(asked))).map((each) => String(each).length)
       expect(new Set(sizes)).toEqual(new Set([900_000]))
       expect(await cluster.run(client.ask('GET', 'n'))).toBe('80')
+    })
+  })
+
+  test('commands still run after their time is up: later answers are not declined', async () => {
+    await withPassing(async ({ cluster, client }) => {
+      const { transactions } = partsOf(cluster, 0)
+      const { run } = Object.getPrototypeOf(transactions)
+      const late = jest.spyOn(transactions, 'run').mockImplementation(async (...given) => {
+        run.apply(transactions, given).catch(() => {})
+        throw new CassioError('CASSIO_TIMEOUT', 'late')
+      })
+      const padded = () => cluster.run(client.ask('EVAL', PADDED, 1, 'n', 900))
+      for (let i = 0; i < 10; i += 1) await padded()
+      late.mockRestore()
+      await cluster.advance(100)
+      const here = jest.spyOn(partsOf(cluster, ORIGIN).transactions.commits, 'commit')
+      expect(String(await padded())).toHaveLength(900_000)
+      expect(here).not.toHaveBeenCalled()
     })
   })
 

@@ -63,7 +63,10 @@ async function execute(
   const parts = commands.map((words) => readCommand(caller, words))
   const known = [...watched.map(([key]) => key), ...parts.flatMap(({ keys }) => keys)]
   let reservedBytes = 0
+  let hasEnded = false
   const reserve = (bytes: number): void => {
+    // A batch may still run the program after its time is up.
+    if (hasEnded) return
     gateway.passedAnswerBytes += bytes - reservedBytes
     reservedBytes = bytes
     invariant(gateway.passedAnswerBytes >= 0, 'the size of waiting answers is not negative')
@@ -83,6 +86,7 @@ async function execute(
     return await gateway.keyspace.transact(program, known, { deadlineMs })
   } finally {
     reserve(0)
+    hasEnded = true
   }
 }
 
