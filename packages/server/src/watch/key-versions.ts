@@ -267,15 +267,17 @@ export class KeyVersions {
 
   /** Proves a version and its ancestors, and drops their rivals. */
   private prove(newest: Version): void {
-    for (let version: Version | undefined = newest; version !== undefined; ) {
-      const { parent, stamp }: Version = version
-      version.isProven = true
-      if (parent === undefined) return
-      invariant(parent < stamp, 'a version is newer than its parent')
-      this.pending = this.pending.filter(
-        (each) => !needsProof(each) || each.stamp <= parent || each.stamp >= stamp,
-      )
-      version = this.find(parent)
+    const { pending } = this
+    newest.isProven = true
+    let { parent } = newest
+    // A single pass, because thousands of versions may wait behind one without a verdict.
+    for (let at = pending.lastIndexOf(newest) - 1; at >= 0 && parent !== undefined; at -= 1) {
+      const version = pending[at]!
+      if (version.stamp < parent) return
+      if (version.stamp === parent) {
+        version.isProven = true
+        parent = version.parent
+      } else if (needsProof(version)) pending.splice(at, 1)
     }
   }
 

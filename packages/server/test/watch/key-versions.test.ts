@@ -99,3 +99,11 @@ test.each<[string, string, (key: Key) => Key]>([
 ])('watch: versions of a key: %s: reports "%s"', (_, outcome, run) => {
   expect(run(new Key()).outcome).toBe(outcome)
 })
+
+test('watch: 2,000 decided versions wait behind one without a verdict: all are reported', () => {
+  const key = new Key().show('a1<0 a2 c2')
+  const numbers = Array.from({ length: 2_000 }, (_, i) => i + 3)
+  for (const number of numbers) key.show(`a${number}<${number - 1} c${number}<${number - 1}`)
+  expect(key.outcome).toBe('waits')
+  expect(key.poll('abc').told).toEqual([2, ...numbers])
+})
