@@ -80,6 +80,8 @@ export interface Effect {
    * Keep the result even if nothing has changed, so that a repeated request gets the same answer.
    */
   readonly isKept?: boolean
+  /** It changes nothing because its change is there already, and is acknowledged after this. */
+  readonly isDoneBefore?: boolean
   /** The write's fencing token, if it has one. Only a plain write lowers the one that it found. */
   readonly fence?: Moment
   /** Undefined: the lock stays as it is; null: the key is unlocked. */
@@ -153,6 +155,8 @@ export interface Advance {
   readonly outcomes: readonly Outcome[]
   /** Whether the cell differs from the newest one in more than its stamp. */
   readonly hasEffect: boolean
+  /** The version stays, but a change in it is acknowledged only now: an earlier round made it. */
+  readonly confirms?: boolean
   /** The operations of the cell, if its record does not list all that are known. */
   readonly history?: History | undefined
 }
@@ -191,6 +195,7 @@ export function advance(
   const done = [...known.done]
   let isAfterPlain = isAllPlain(before)
   let hasEffect = false
+  let isDoneBefore = false
   let standing: Standing = {
     value: liveValue(newest, wallMs),
     changed: before.changed,
@@ -203,6 +208,7 @@ export function advance(
     const isNew = !task.isNamed && !task.isRepeat && task.isPlain !== true
     const earlier = isNew ? undefined : done.find(({ token }) => task.tokens.includes(token))
     if (earlier !== undefined) {
+      isDoneBefore = true
       const isOwn = task.results.has(earlier.at)
       const result = isOwn ? task.results.get(earlier.at) : resultOf(earlier)
       return { state: 'done', result }
@@ -221,6 +227,7 @@ export function advance(
       const { next, result, isKept = false } = effect
       const lock = lockAfter(standing, effect)
       hasEffect ||= next !== undefined || isKept || lock !== standing.lock
+      isDoneBefore ||= effect.isDoneBefore === true
       if (next !== undefined) standing = afterWrite(standing, effect, stamp, lock)
       else if (lock !== standing.lock) standing = { ...standing, lock }
       if ((next !== undefined || isKept) && (isAskedFor(task) || isAfterPlain)) {
@@ -259,7 +266,8 @@ export function advance(
   invariant(isLocked(cell, 0) === (lock !== undefined), 'the header of a cell shows its lock')
   invariant(lock === undefined || !isTombstone(cell, 0), 'storage never drops a locked cell')
   const whole = done.length > REMEMBERED_MAX ? withoutOld(record, at, HISTORY_MAX) : undefined
-  return { cell, outcomes, hasEffect, history: whole && { ...whole, stamp: last } }
+  const confirms = isDoneBefore && changed === before.changed
+  return { cell, outcomes, hasEffect, confirms, history: whole && { ...whole, stamp: last } }
 }
 
 /** A key keeps its fence when it is deleted, so that it still refuses older tokens. */

@@ -205,7 +205,8 @@ async function decide(
   const isNextPromised = comesBack ?? all.some((task) => task.comesBack)
   const next = isNextPromised ? await ports.ballot() : undefined
   invariant(next === undefined || isLater(next, 0, ballot, 0), "a node's ballots rise")
-  const parent = standing.cell === undefined ? NO_STAMP : versionOf(standing.cell, 0)
+  const found = standing.cell === undefined ? NO_STAMP : versionOf(standing.cell, 0)
+  const parent = done.confirms === true ? stampText(ballot, 0) : found
   const call =
     next === undefined
       ? { epoch, partition, cell, parent }

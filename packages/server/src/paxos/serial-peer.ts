@@ -50,6 +50,9 @@ export interface SerialAccept {
   /**
    * The version that the round has found (`versionOf`). Watches learn from it which versions have
    * taken effect. Earlier versions of the node send none.
+   *
+   * A round that `confirms` a version names its own ballot instead. Watches then treat the version
+   * as new, because they may have begun after its first round.
    */
   readonly parent?: StampText | undefined
 }

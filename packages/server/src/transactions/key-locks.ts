@@ -123,7 +123,9 @@ export class KeyLocks {
     value: StoredValue | null | undefined,
   ): Promise<void> {
     const act = ({ lock }: Standing): Effect => {
-      if (lock?.transaction !== transaction) return { result: undefined }
+      if (lock?.transaction !== transaction) {
+        return { result: undefined, isDoneBefore: value !== undefined }
+      }
       if (value === undefined || lock.isOverwritten) return { lock: null, result: undefined }
       return { next: value, lock: null, result: undefined }
     }

@@ -270,7 +270,9 @@ function newsIn(
     const ageMs = stampMs(cell, at + CELL_STAMP_AT) - stampMs(plain, CELL_STAMP_AT)
     if (ageMs > NEWS_MS) return undefined
     const ballot = stampText(cell, at + CELL_STAMP_AT)
-    const isAgain = momentOf(ballot) !== momentOf(stampText(plain, CELL_STAMP_AT))
+    // See `SerialAccept.parent` for a round that names its own ballot.
+    const isAgain =
+      parent !== ballot && momentOf(ballot) !== momentOf(stampText(plain, CELL_STAMP_AT))
     marks |= ChangeMark.atomic | (isAgain ? ChangeMark.late : 0)
     round = Buffer.allocUnsafe(ROUND_BYTES).fill(0)
     round.write(ballot + (parent ?? ballot), 'hex')

@@ -1,5 +1,5 @@
 import type { CassioClient } from '@cassiopeia/client'
-import { ChangeMark, cellKey, cellValue } from '@cassiopeia/protocol'
+import { ChangeMark, cellKey, cellValue, isLocked } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../src'
 import { SerialReplica } from '../../src/paxos/serial-replica'
 import { connectClient, withCluster } from '../node/support'
@@ -35,16 +35,16 @@ function makeEarlier(cluster: SimulatedCluster, node: number): void {
   })
 }
 
-/** The first replica that is asked takes a round's cell. The others never answer. */
-function loseNextAccepts(): void {
+/** The first replica that is asked takes a round's cell. The others refuse it after `delay`. */
+function loseNextAccepts(delay = new Promise<void>(() => {}), isMeant = (_: Buffer) => true): void {
   const { accept } = SerialReplica.prototype
   let first: Buffer | undefined
   jest.spyOn(SerialReplica.prototype, 'accept').mockImplementation(function (
     this: SerialReplica,
     call,
   ) {
-    if (first?.equals(call.cell)) return new Promise(() => {})
-    first ??= call.cell
+    if (first?.equals(call.cell)) return delay.then(() => ({ above: Buffer.alloc(16) }))
+    if (isMeant(call.cell)) first ??= call.cell
     return accept.call(this, call)
   })
 }
@@ -156,5 +156,33 @@ test('scan: a replica has missed many atomic writes: each key is returned once',
         keys.map((key) => `${key}=1`).sort(),
       )
     }
+  })
+})
+
+test('watch: a write is proposed before the watch begins, and decided afterwards: it is reported', async () => {
+  await withCluster({ seed: 'proposal' }, async (cluster) => {
+    const redis = await RespClient.dial(cluster, 0)
+    loseNextAccepts(cluster.simulation.sleep(300))
+    const answer = redis.ask('SET', 'seat', 'ann', 'NX')
+    await cluster.advance(50)
+    // A scan may miss it now, so a mirror that begins depends on its watch.
+    const events = await follow(cluster, 1)
+    expect(await cluster.run(answer)).toBe('OK')
+    await cluster.advance(5_000)
+    expect(events).toEqual(['seat=ann'])
+  })
+})
+
+test('watch: a transaction unlocks a key before the watch begins, on one replica: it is reported', async () => {
+  await withCluster({ seed: 'proposal' }, async (cluster) => {
+    const redis = await RespClient.dial(cluster, 0)
+    const isUnlocked = (cell: Buffer) => `${cellKey(cell, 0)}` === 'seat' && !isLocked(cell, 0)
+    loseNextAccepts(cluster.simulation.sleep(300), isUnlocked)
+    const answer = redis.ask('MSETNX', 'seat', 'ann', 'hall', 'full')
+    await cluster.advance(100)
+    const events = await follow(cluster, 1)
+    expect(await cluster.run(answer)).toBe(1)
+    await cluster.advance(5_000)
+    expect(events).toEqual(['seat=ann'])
   })
 })
