@@ -80,7 +80,7 @@ describe('http: watch', () => {
         await ask(cluster, 'GET', `/v1/watch?timeout=2s&from=${id}`, { node: 1 }),
       )
       // A heartbeat comes first only if the node does not have the change yet.
-      const events = next.filter(({ event }) => event !== 'heartbeat')
+      const events = next.filter((line) => (line as { event: string }).event !== 'heartbeat')
       expect(events).toMatchObject([{ event: 'change', key: 'k' }])
     })
   })
