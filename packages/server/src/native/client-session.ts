@@ -454,7 +454,11 @@ export class ClientSession implements LinkOwner, Requester {
     const call = () => this.node.call(method, params, deadlineMs, this.login)
     if (this.gate.isOpen || !TAKING_TURNS.has(method)) return call()
     const isRepeat = (params as { isRepeat?: unknown } | null | undefined)?.isRepeat === true
-    return this.gate.turn(this.waiting.line, deadlineMs, isRepeat).then(call)
+    return this.gate.turn(this.waiting.line, deadlineMs, isRepeat).then(() => {
+      // The login of a closed connection is not kept current, so its permissions may be outdated.
+      if (this.link.closed) throw new CassioError('CASSIO_CLOSED', 'the connection has closed')
+      return call()
+    })
   }
 
   /**
