@@ -94,9 +94,13 @@ export class Admission {
     if (this.inFlight === 0) this.onIdle?.()
   }
 
-  /** Whether the backlog of this operation's window is large enough to be an overload. */
+  /**
+   * Whether the backlog of this operation's window is an overload. Reads and writes behind a burst
+   * are none: its callers go on with them, as in a `Promise.all` of tasks that read and then write.
+   */
   isCrowded({ isSerial }: Operation): boolean {
-    return (isSerial ? this.atomicWindow : this.window).backlog > BACKLOG_MIN
+    if (isSerial) return this.atomicWindow.backlog > BACKLOG_MIN
+    return this.window.backlog > BACKLOG_MIN && !this.window.first!.isOfBurst
   }
 
   /** An answer to a read has this size: the next ones are expected to be similar. */

@@ -42,6 +42,11 @@ export class ByteWindow<Call extends Weighed> {
     return this.waiting.size
   }
 
+  /** The call that has waited longest. */
+  get first(): Call | undefined {
+    return this.waiting.values().next().value
+  }
+
   /** The expected size of the answer to a read. */
   get usualAnswerBytes(): number {
     return this.answerBytes
