@@ -60,6 +60,10 @@ export class SwarmRun {
     clearInterval(progress)
     process.off('SIGINT', onInterrupt)
 
+    if (this.done === 0 && !this.stopped) {
+      console.error('no seed has run: none of this range fits --workload or --nodes; widen --seeds')
+      return false
+    }
     const elapsedMs = performance.now() - this.startMs
     const { length: failed } = this.failures
     this.out(this.summary.toText(elapsedMs))
