@@ -407,7 +407,9 @@ export class Feed {
   private complete(nowMs: number): void {
     if (!this.votes.isWaiting) return
     const times = [...this.members.values()].map(({ shownMs }) => shownMs).sort((a, b) => b - a)
-    const shownMs = times.find((ms) => this.sees((id) => this.members.get(id)!.shownMs >= ms))
+    // The map may name a node that this feed does not follow yet, or any more.
+    const shownBy = (id: string) => this.members.get(id)?.shownMs ?? NEVER
+    const shownMs = times.find((ms) => this.sees((id) => shownBy(id) >= ms))
     this.tell(this.votes.complete(shownMs ?? NEVER, nowMs))
   }
 
