@@ -8,9 +8,7 @@ export const SHORTCUTS = [
   // Plain operations
   'coordinator.read-at-hand',
   'coordinator.single-replica',
-  'coordinator.store-memory',
   'coordinator.votes',
-  'transport.prompt-flush',
 
   // Atomic operations
   'paxos.busy-keys',

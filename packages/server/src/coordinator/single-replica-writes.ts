@@ -189,7 +189,7 @@ export class SingleReplicaWrites implements WriteSink {
       token: this.tokens[number]!,
       startedMs: this.startsMs[number]!,
       deadlineMs: this.deadlinesMs[number]!,
-      // The cell may lie in the store's memory, which is needed for other writes.
+      // The cell may lie in a page that is reused for other writes.
       cell: Buffer.from(cell.subarray(at, at + cellSize(cell, at))),
     }
   }

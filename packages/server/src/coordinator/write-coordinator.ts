@@ -79,13 +79,11 @@ export class WriteCoordinator implements WriteSink {
   private readonly fence = Buffer.alloc(STAMP_BYTES)
   private readonly pages = new MemoryPages()
   private readonly usesSingleReplica: boolean
-  private readonly usesStoreMemory: boolean
   private readonly lingeringMax: number
   private readonly overdueMs: number
 
   constructor(private readonly shared: Coordination) {
     this.usesSingleReplica = usesShortcut(shared.ports, 'coordinator.single-replica')
-    this.usesStoreMemory = usesShortcut(shared.ports, 'coordinator.store-memory')
     const tuning = tuningOf(shared.ports)
     const lingeringMax = Math.floor(shared.options.operationsMax * LINGERING_SHARE)
     this.lingeringMax = tuning.threshold('coordinator.lingering-writes', lingeringMax, 0)
@@ -102,21 +100,13 @@ export class WriteCoordinator implements WriteSink {
   }
 
   /**
-   * Reserves memory for a cell of `size` bytes that is passed to `put` next. It is the store's own
-   * memory if that is possible, so that the cell need not be copied.
+   * Reserves memory for a cell of `size` bytes that is passed to `put` next.
    * @returns the offset in `reservedBuffer`, which is valid until the next call.
    */
-  reserve(partition: number, size: number): number {
-    const { view, store } = this.shared
-    const at = this.usesStoreMemory && view?.isSole(partition) === true ? store.reserve(size) : -1
-    if (at >= 0) {
-      this.reservedBuffer = store.reservedBuffer!
-      return at
-    }
-    const { pages } = this
-    const own = pages.reserve(size)
-    this.reservedBuffer = pages.page.buffer
-    return own
+  reserve(size: number): number {
+    const at = this.pages.reserve(size)
+    this.reservedBuffer = this.pages.page.buffer
+    return at
   }
 
   /**
@@ -250,8 +240,6 @@ export class WriteCoordinator implements WriteSink {
     write.isOverdue = false
     write.page = this.pageOf(cell)
     write.page?.retain()
-    // The store's memory is only for cells that it takes immediately.
-    if (cell === shared.store.reservedBuffer) keepCell(write)
     this.place(write, level)
     shared.begin(write, cellSize(cell, at))
     return write
@@ -539,13 +527,6 @@ export class WriteCoordinator implements WriteSink {
     const operation = this.shared.operations.find(slotOf(ticket), serialOf(ticket))
     return operation instanceof WriteOperation ? operation : undefined
   }
-}
-
-/** Copies the cell, because its memory will be used again. */
-function keepCell(write: WriteOperation): void {
-  const { cell, cellAt } = write
-  write.cell = Buffer.from(cell.subarray(cellAt, cellAt + cellSize(cell, cellAt)))
-  write.cellAt = 0
 }
 
 function keepsStamp(cell: Buffer, at: number): boolean {

@@ -307,7 +307,7 @@ export class ClientSession implements LinkOwner, Requester {
     const hash = keyHash(buffer, keyAt, keyAt + keyLength)
     const partition = this.partitionOf(hash)
     const { writes } = this.node.coordinator
-    const at = writes.reserve(partition, bytes)
+    const at = writes.reserve(bytes)
     const cell = writes.reservedBuffer
     copyBytes(buffer, sourceAt, to, cell, at)
     const isAbsolute = takeAbsoluteFlag(cell, at)

@@ -93,7 +93,7 @@ export class KeyRequests {
     const size = CELL_HEADER_BYTES + to - from + valueBytes
     if (!keyspace.budget.take(size, this.requester)) return Begun.later
     const partition = partitionOf(hash, view.table.partitionBits)
-    const at = writes.reserve(partition, size)
+    const at = writes.reserve(size)
     const cell = writes.reservedBuffer
     writeCellParts(cell, at, source, from, to, valueFrom, valueTo, ValueKind.untyped)
     const number = this.order.begin(hash, size)

@@ -534,15 +534,7 @@ export class RespSession
   private pass(): void {
     const { order, out } = this
     while (order.pass()) out.write(order.takeParked())
-    if (this.isServing || this.flushRequested) return
-    if (order.head < order.tail) {
-      this.requestFlush()
-      return
-    }
-    // A client that has all its answers probably waits for them before it sends more, so they are
-    // sent soon.
-    this.flushRequested = true
-    this.gateway.flusher.requestSoon(this)
+    if (!this.isServing) this.requestFlush()
   }
 
   private writeOk(): void {

@@ -1,6 +1,5 @@
 import { type Ports, type Timers, tuningOf } from '@cassiopeia/env'
 import { FrameMemory } from '@cassiopeia/protocol'
-import { usesShortcut } from '../common/shortcuts'
 
 /** The limit for buffers that are kept for later frames. */
 const MEMORY_BYTES_MAX = 8 * 1024 * 1024
@@ -25,37 +24,19 @@ export class Flusher {
   /** The frames of all connections are built in this memory. */
   readonly memory: FrameMemory = new FrameMemory(MEMORY_BYTES_MAX)
   readonly earlyBytes: number
-  private readonly isPrompt: boolean
   private waiting: Flushable[] = []
   private spare: Flushable[] = []
-  private urgent: Flushable[] = []
 
   constructor(
     private readonly timers: Timers,
     ports: Pick<Ports, 'tuning'> = {},
   ) {
     this.earlyBytes = tuningOf(ports).threshold('transport.early-bytes', EARLY_BYTES, 1)
-    this.isPrompt = usesShortcut(ports, 'transport.prompt-flush')
   }
 
   /** Do not request an item again before its `flush` has run. */
   request(item: Flushable): void {
     if (this.waiting.push(item) === 1) this.timers.soon(this.run)
-  }
-
-  /**
-   * Like `request`, but flushes as soon as the current event has been handled. For output that the
-   * other side is waiting for.
-   */
-  requestSoon(item: Flushable): void {
-    if (!this.isPrompt) this.request(item)
-    else if (this.urgent.push(item) === 1) void Promise.resolve().then(this.runUrgent)
-  }
-
-  private readonly runUrgent = (): void => {
-    const items = this.urgent
-    this.urgent = []
-    for (const item of items) item.flush()
   }
 
   private readonly run = (): void => {
