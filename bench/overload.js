@@ -72,12 +72,9 @@ async function measureDoor(name, { addresses, pids }) {
   const door = await DOORS[name](addresses, checkout)
   let release = async () => {}
   try {
-    // V8 compiles the hot code while the nodes run freely.
-    await closedLoop(door, CALLERS[0], size.stepMs)
-    await closedLoop(door, CALLERS[1], size.stepMs / 2)
+    await warmUp(door, pids)
     release = throttle(pids, size.share)
     const maximum = await maximumOf(door)
-    await door.fit(maximum)
     const usual = await openLoop(door, USUAL_SHARE * maximum, size.stepMs).settled()
     const normalMs = NORMAL_FACTOR * quantile(usual.okMs, 0.99)
     const loads = []
@@ -93,6 +90,23 @@ async function measureDoor(name, { addresses, pids }) {
     await release()
     await door.close()
   }
+}
+
+/**
+ * Lets V8 compile the paths of usual work and of overload. A throttled node would spend most of a
+ * measurement on that.
+ */
+async function warmUp(door, pids) {
+  const throttled = async (share, run) => {
+    const release = throttle(pids, share)
+    return run().finally(release)
+  }
+  await closedLoop(door, CALLERS[0], 2 * size.stepMs)
+  const maximum = await throttled(size.share, () => closedLoop(door, CALLERS[1], size.stepMs))
+  await door.fit(maximum)
+  const overload = () => openLoop(door, size.times.at(-1) * maximum, 2 * size.stepMs).settled()
+  await throttled(3 * size.share, overload)
+  await closedLoop(door, CALLERS[1], size.stepMs)
 }
 
 async function maximumOf(door) {
