@@ -27,10 +27,10 @@ class Cluster {
   }
 
   /** @returns the address of a node that joins through those that are there. */
-  async join() {
+  async join(flags = []) {
     const seeds = [...this.nodes.keys()].join(',')
     const [address] = await addressesFor(1)
-    this.start(address, '--join', seeds)
+    this.start(address, '--join', seeds, ...flags)
     return address
   }
 
@@ -60,8 +60,8 @@ async function addressesFor(count) {
 }
 
 /** Looks again and again; an error is one more "not yet". @returns what was found. */
-async function until(what, look) {
-  const limitMs = performance.now() + LIMIT_MS
+async function until(what, look, { everyMs = LOOK_EVERY_MS, withinMs = LIMIT_MS } = {}) {
+  const limitMs = performance.now() + withinMs
   let failure
   for (;;) {
     try {
@@ -71,9 +71,9 @@ async function until(what, look) {
       failure = error
     }
     if (performance.now() > limitMs) {
-      throw new Error(`not within ${LIMIT_MS} ms: ${what}`, { cause: failure })
+      throw new Error(`not within ${withinMs} ms: ${what}`, { cause: failure })
     }
-    await sleep(LOOK_EVERY_MS)
+    await sleep(everyMs)
   }
 }
 

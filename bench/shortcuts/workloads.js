@@ -1,0 +1,263 @@
+/** For each shortcut, the work that it was made for. */
+const { performance } = require('node:perf_hooks')
+const { setTimeout: sleep } = require('node:timers/promises')
+const { until } = require('../members/cluster')
+
+const KIB = 1024
+const TWO_KEYS = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])"
+const ONE_KEY = "return redis.call('INCR', KEYS[1])"
+/** Like BullMQ's scripts, it learns the names of keys from other keys. */
+const CHAIN = `local key = KEYS[1]
+  for i = 1, 8 do key = redis.call('GET', key) end
+  return redis.call('INCR', 'n')`
+const PERIODIC = ['--sync', 'periodic']
+const nodesText = (nodes) => (nodes === 1 ? 'one node' : `${nodes} nodes`)
+
+/** Callers that each make one call after the other. @param weight Requests in one call. */
+function loop(callers, call, weight = 1) {
+  let serial = 0
+  return async (ms) => {
+    const untilMs = performance.now() + ms
+    const counts = { done: 0, failed: 0 }
+    const onDone = () => {
+      counts.done += weight
+    }
+    const onError = (error) => {
+      if (error.applied === undefined) throw error
+      counts.failed += weight
+    }
+    const work = async (_, caller) => {
+      do await call(serial++, caller).then(onDone, onError)
+      while (performance.now() < untilMs)
+    }
+    await Promise.all(Array.from({ length: callers }, work))
+    return counts
+  }
+}
+
+/** Calls of one SDK client. */
+function bySdk(what, { nodes, callers, flags, fill }, call) {
+  const prepare = async (side) => {
+    const client = await side.sdk()
+    await fill?.(client, side)
+    return loop(callers, (serial, caller) => call(client, serial, caller))
+  }
+  return { what: `${what}; SDK, ${callers} at a time, ${nodesText(nodes)}`, nodes, flags, prepare }
+}
+
+/** Commands of Redis clients with a connection each, to the first node unless `isSpread`. */
+function byRedis(what, { nodes, callers, flags, fill, isSpread }, call) {
+  const prepare = async (side) => {
+    const clients = Array.from({ length: callers }, (_, i) => side.redis(isSpread ? i : 0))
+    await fill?.(await side.sdk(), side)
+    return loop(callers, (serial, caller) => call(clients[caller], serial, caller))
+  }
+  const where = isSpread ? `through all ${nodes} nodes` : nodesText(nodes)
+  return { what: `${what}; Redis, ${callers} at a time, ${where}`, nodes, flags, prepare }
+}
+
+/** Requests that are encoded beforehand: the work of a client would hide what one node gains. */
+function pipelined(verb, valueBytes, depth) {
+  const what = `${verb} of ${valueBytes < KIB ? `${valueBytes} B` : `${valueBytes / KIB} KiB`}`
+  const prepare = async (side) => {
+    const keys = Math.min(side.keys * 4, Math.floor((side.keys * KIB) / valueBytes) + 1)
+    const value = 'v'.repeat(valueBytes)
+    if (verb === 'GET') await stored(keys, valueBytes)(await side.sdk())
+    const words = (key) => (verb === 'GET' ? [verb, key] : [verb, key, value])
+    const request = (_, i) => encode(words(`k${(i * 7_919) % keys}`))
+    const all = Array.from({ length: keys }, request)
+    const chunks = Array.from({ length: Math.ceil(keys / depth) }, (_, chunk) =>
+      Buffer.from(
+        Array.from({ length: depth }, (_, i) => all[(chunk * depth + i) % keys]).join(''),
+      ),
+    )
+    const answer = verb === 'GET' ? `$${valueBytes}\r\n${value}\r\n` : '+OK\r\n'
+    const sockets = Array.from({ length: 16 }, () => side.socket())
+    const call = (serial, caller) =>
+      sockets[caller](chunks[serial % chunks.length], answer.length * depth)
+    return loop(sockets.length, call, depth)
+  }
+  const how = `Redis, 16 pipelines of ${depth}, one node, sync periodic`
+  return {
+    what: `${what}; ${how}`,
+    nodes: 1,
+    flags: [...PERIODIC, '--max-value-bytes', '16MiB'],
+    prepare,
+  }
+}
+
+function encode(words) {
+  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`
+}
+
+/** Stores the keys k0, k1, … */
+function stored(count, valueBytes) {
+  const value = 'v'.repeat(valueBytes)
+  return async (client, side) => {
+    const keys = count ?? side.keys
+    for (let from = 0; from < keys; from += 1_000) {
+      const length = Math.min(1_000, keys - from)
+      await client.setMany(Array.from({ length }, (_, i) => [`k${from + i}`, value]))
+    }
+  }
+}
+
+const longList = byRedis(
+  'RPOPLPUSH within a list of 256 KiB',
+  {
+    nodes: 3,
+    callers: 1,
+    fill: (_, side) => side.redis().rpush('list', ...new Array(1_024).fill('v'.repeat(256))),
+  },
+  (redis) => redis.rpoplpush('list', 'list'),
+)
+
+/** A busy key's rounds skip the prepare, so this one is written too seldom to be busy. */
+const manyLargeHashes = byRedis(
+  'HINCRBY in 100 hashes of 100 KiB',
+  {
+    nodes: 3,
+    callers: 1,
+    flags: ['--shortcuts-off', 'paxos.busy-keys'],
+    async fill(_, side) {
+      const redis = side.redis()
+      for (let i = 0; i < 100; i += 1) await redis.hset(`h${i}`, 'pad', 'v'.repeat(100 * KIB))
+    },
+  },
+  (redis, serial) => redis.hincrby(`h${serial % 100}`, 'n', 1),
+)
+
+const hotScript = (isSpread) =>
+  byRedis('a script on two hot keys', { nodes: 3, callers: 24, isSpread }, (redis) =>
+    redis.eval(TWO_KEYS, 2, 'a', 'b'),
+  )
+
+const raiseHot = (client, _, caller) =>
+  client.transaction(async (transaction) => {
+    transaction.set('hot', ((await transaction.get('hot')) ?? 0) + 1)
+    transaction.set(`own${caller}`, 1)
+  })
+
+/** Each round adds a node, which gets a replica of every key. */
+const moving = {
+  what: 'keys of 1 KiB that move to a new node',
+  nodes: 1,
+  roundsMax: 2,
+  async prepare(side) {
+    const client = await side.sdk()
+    await stored(undefined, KIB)(client, side)
+    return async () => {
+      const address = await side.cluster.join(side.flags)
+      const wish = { add: [address], replicationFactor: side.cluster.nodes.size }
+      const change = () => client.members({ action: 'change', wish })
+      const { epoch } = await until('the node is added', change, { everyMs: 20, withinMs: 60_000 })
+      const isDone = (status) => status.epoch >= epoch && status.move === null
+      while (!isDone(await client.status(side.addresses[0]))) await sleep(50)
+      return { done: side.keys, failed: 0 }
+    }
+  },
+}
+
+const WORKLOADS = {
+  'coordinator.single-replica': pipelined('SET', 100, 16),
+  'coordinator.read-at-hand': pipelined('GET', 100, 16),
+  'coordinator.votes': bySdk(
+    'get of 64 KiB',
+    { nodes: 3, callers: 32, fill: stored(200, 64 * KIB) },
+    (client, serial) => client.get(`k${serial % 200}`),
+  ),
+  'paxos.busy-keys': byRedis('INCR of one key', { nodes: 3, callers: 1 }, (redis) =>
+    redis.incr('n'),
+  ),
+  'paxos.cell-differences': longList,
+  'paxos.idle-keys': byRedis(
+    'a refused SET NX of a key that was busy',
+    { nodes: 3, callers: 1 },
+    (redis, serial) => (serial % 20 === 0 ? redis.incr('n') : redis.set('n', 0, 'NX')),
+  ),
+  'paxos.known-cells': manyLargeHashes,
+  'paxos.leaders': {
+    what: 'increment of one key; 6 SDK clients, 24 at a time, 3 nodes',
+    nodes: 3,
+    async prepare(side) {
+      const clients = await Promise.all(Array.from({ length: 6 }, () => side.sdk()))
+      return loop(24, (_, caller) => clients[caller % 6].increment('n'))
+    },
+  },
+  'paxos.peer-batches': bySdk(
+    'increment of many keys',
+    { nodes: 3, callers: 256 },
+    (client, serial) => client.increment(`n${serial % 10_000}`),
+  ),
+  'paxos.sole-replica': bySdk(
+    'increment of many keys',
+    { nodes: 1, callers: 64 },
+    (client, serial) => client.increment(`n${serial % 10_000}`),
+  ),
+  'paxos.spare-replicas': byRedis('INCR of one key', { nodes: 3, callers: 1 }, (redis) =>
+    redis.incr('n'),
+  ),
+  'transactions.batches': hotScript(false),
+  'transactions.pass-on': hotScript(true),
+  'transactions.read-at-hand': byRedis(
+    'a script that follows a chain of eight keys',
+    {
+      nodes: 3,
+      callers: 1,
+      fill: (client) => client.setMany(Array.from({ length: 8 }, (_, i) => [`c${i}`, `c${i + 1}`])),
+    },
+    (redis) => redis.eval(CHAIN, 1, 'c0'),
+  ),
+  'transactions.single-key': byRedis(
+    'a script on one key',
+    { nodes: 3, callers: 8 },
+    (redis, serial) => redis.eval(ONE_KEY, 1, `n${serial % 1_000}`),
+  ),
+  'transactions.sole-commit': byRedis(
+    'a script on two keys of its own',
+    { nodes: 1, callers: 8 },
+    (redis, _, caller) => redis.eval(TWO_KEYS, 2, `a${caller}`, `b${caller}`),
+  ),
+  'redis.gathered-reads': pipelined('GET', 100, 64),
+  'redis.lent-values': pipelined('GET', 8 * KIB * KIB, 1),
+  'redis.plain-requests': pipelined('GET', 100, 16),
+  'repair.cached-roots': bySdk(
+    'a repair of equal replicas',
+    { nodes: 3, callers: 1, fill: stored(undefined, 3 * KIB) },
+    (client) => client.repair(),
+  ),
+  'moves.copy': moving,
+  'moves.sums': moving,
+  'sql.by-key': bySdk(
+    'UPDATE by the primary key',
+    {
+      nodes: 3,
+      callers: 1,
+      async fill({ sql }) {
+        await sql.applySchema('CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, n INTEGER) STRICT')
+        await sql.write('INSERT INTO t VALUES (1, 0)')
+      },
+    },
+    ({ sql }) => sql.write('UPDATE t SET n = n + 1 WHERE id = 1'),
+  ),
+  'client.replica-routing': bySdk(
+    'get with one replica of each key',
+    { nodes: 3, callers: 256, flags: ['--rf', '1'], fill: stored(1_000, 100) },
+    (client, serial) => client.get(`k${serial % 1_000}`),
+  ),
+  'client.shared-reads': bySdk(
+    'transactions that read the same two keys',
+    { nodes: 3, callers: 64 },
+    (client) =>
+      client.transaction((transaction) =>
+        Promise.all([transaction.get('a'), transaction.get('b')]),
+      ),
+  ),
+  'client.transaction-groups': bySdk(
+    'transactions on one hot key',
+    { nodes: 3, callers: 32 },
+    raiseHot,
+  ),
+}
+
+module.exports = { WORKLOADS }
