@@ -17,7 +17,7 @@ class Site {
   readonly simulation: Simulation
   readonly addresses: string[]
   readonly nodes: Node[] = []
-  /** Of every cluster that a node has formed or joined. */
+  /** The ids of all clusters that a node has formed or joined. */
   readonly clusterIds = new Set<string>()
   private readonly machines: SimProcess[]
 

@@ -2,11 +2,11 @@ import type { SimEvent } from './event-heap'
 
 /** How much virtual time a process needs for its work. */
 export interface ProcessorCost {
-  /** For each event: a timer, a read from a socket, an answer of the disk. */
+  /** The cost of each event: a timer, a read from a socket, an answer of the disk. */
   readonly eventMs: number
-  /** For each KiB that is read from a socket or written to one. */
+  /** The cost of each KiB that is read from a socket or written to one. */
   readonly kibMs: number
-  /** For each step that the program reports: see `SimProcess.countSteps`. */
+  /** The cost of each step that the program reports: see `SimProcess.countSteps`. */
   readonly stepMs: number
 }
 
