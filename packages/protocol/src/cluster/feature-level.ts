@@ -21,10 +21,20 @@ export const FeatureLevel = Object.freeze({
   ordinarySchemas: 1,
   /** Every node checks that a lease that takes itself again takes nothing from other holders. */
   leaseRetakes: 1,
+  /** Tables have format 2. */
+  tableFormat2: 2,
+  /** Repair compares only the cells above a partition's proof, in pages and without a flush. */
+  partialRepair: 2,
+  /** Gossip sends one counter for each seat, and idle links may close. */
+  seatGossip: 2,
+  /** One poll between two nodes serves all their watches. */
+  sharedPolls: 2,
+  /** A node announces its subscribers, and PUBLISH goes only to nodes that have some. */
+  announcedSubscribers: 2,
 })
 
 /** The highest level that this release supports. */
-export const FEATURE_LEVEL_MAX: number = FeatureLevel.baseline
+export const FEATURE_LEVEL_MAX: number = FeatureLevel.tableFormat2
 
 /** The manifest has two bytes for a level. */
 const LEVEL_LIMIT = 0xffff
