@@ -1,4 +1,5 @@
 import type { CassioClient } from '@cassiopeia/client'
+import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
 import { placeForCluster } from '../integration/local-clusters'
 import { CASSIO, type Cluster, cassio, type NodeProcess } from '../integration/processes'
 import { Workload } from '../integration/workload'
@@ -14,13 +15,13 @@ type Three = [NodeProcess, NodeProcess, NodeProcess]
 
 async function untilLevel(client: CassioClient, { addresses }: Cluster): Promise<void> {
   for (const address of addresses) {
-    await until(`${address} has level 1`, async () => {
-      return (await client.status(address)).featureLevel === 1
+    await until(`${address} has the latest level`, async () => {
+      return (await client.status(address)).featureLevel === FEATURE_LEVEL_MAX
     })
   }
 }
 
-describe('processes: upgrade to feature level 1', () => {
+describe('processes: upgrade to the latest feature level', () => {
   test.each(RELEASES)(
     'from %s, node by node: it rises last, and no call fails',
     async (release) => {
@@ -66,7 +67,7 @@ describe('processes: upgrade to feature level 1', () => {
       const join = ['--join', first.address, '--data', await cleanup.directory()]
       const newcomer = await cassio(['node', ...listen, ...join], cleanup, released)
       expect(newcomer.stdout + newcomer.stderr).toMatch(
-        /has feature level 1, .* only 0: upgrade it/,
+        new RegExp(`has feature level ${FEATURE_LEVEL_MAX}, .* only 0: upgrade it`),
       )
     },
   )
@@ -124,9 +125,10 @@ describe('processes: upgrade to feature level 1', () => {
     expect(await status()).toContain('feature level 0, held back')
     await stop()
     expect(await start()).toMatchObject({ code: 0 })
-    await until('the level has risen', async () => /^feature level 1$/m.test(await status()))
+    const level = `feature level ${FEATURE_LEVEL_MAX}`
+    await until('the level has risen', async () => (await status()).includes(`${level}\n`))
     await stop()
     const { code, stderr } = await start(...limit)
-    expect([code, stderr]).toEqual([2, expect.stringContaining('has feature level 1')])
+    expect([code, stderr]).toEqual([2, expect.stringContaining(`has ${level}`)])
   })
 })

@@ -3,7 +3,7 @@ import {
   type CassioError,
   type ClusterMap,
   ConsistencyLevel,
-  FeatureLevel,
+  FEATURE_LEVEL_MAX,
   featureLevelOf,
   type Hello,
   type MapChange,
@@ -62,11 +62,12 @@ export class LevelCheckers {
     const { world } = this
     const address = world.cluster.contactPoints[earlier]!
     for (const index of world.nodes) {
-      if (this.storedLevel(index) > 0) world.violate('way-back', `node ${index} has a level`)
+      if (this.storedLevel(index) <= world.earlier.featureLevelMax) continue
+      world.violate('way-back', `node ${index} has the later level`)
     }
     for (const index of world.running) {
       try {
-        world.cluster.node(index).context.features.require(FeatureLevel.baseline, 'the feature')
+        world.cluster.node(index).context.features.require(FEATURE_LEVEL_MAX, 'the feature')
       } catch (error) {
         if ((error as CassioError).message.includes(address)) continue
       }
@@ -79,7 +80,7 @@ export class LevelCheckers {
     const { world } = this
     for (const index of world.running) {
       const node = world.cluster.node(index)
-      if (!node.context.features.has(FeatureLevel.baseline)) continue
+      if (!node.context.features.has(FEATURE_LEVEL_MAX)) continue
       this.keys += 1
       const key = Buffer.from(`${FEATURE_PREFIX}${this.keys}`)
       const deadlineMs = node.nowMs() + WRITE_MS
@@ -134,8 +135,8 @@ export class LevelCheckers {
   private onFeature({ view, store }: { view?: ClusterView; store: CellStore }): void {
     // A node without a map stores nothing.
     if (view === undefined) return
-    if (!view.hasBaseline) this.world.seen.add('feature before map')
-    if (store.featureLevel >= FeatureLevel.baseline) return
+    if (featureLevelOf(view.map) < FEATURE_LEVEL_MAX) this.world.seen.add('feature before map')
+    if (store.featureLevel >= FEATURE_LEVEL_MAX) return
     const address = view.addressOf(view.ownIndex)
     this.world.violate('manifests-first', `${address} gets a feature that its manifest lacks`)
   }

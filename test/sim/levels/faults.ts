@@ -1,6 +1,6 @@
 import type { CassioError } from '@cassiopeia/protocol'
 import { votersOf } from '../../../packages/server/src/cluster/topology/voters'
-import { EARLIER, LATER, type LevelWorld } from './world'
+import { LATER, type LevelWorld, type Program } from './world'
 
 /** The faults that meet an attempt to raise the level. Each resolves when it is over. */
 export const FAULTS = Object.freeze([
@@ -52,30 +52,30 @@ function downgrade(world: LevelWorld): Promise<void> {
 
 /** Runs the earlier program for a while, if it starts. */
 async function tryEarlier(world: LevelWorld, index: number): Promise<void> {
-  const error = await world.start(index, EARLIER)
+  const error = await world.start(index, world.earlier)
   world.seen.add(error?.code === 'CASSIO_CONFIG' ? 'downgrade refused' : 'downgraded')
   if (error === undefined) await world.sleep(500, 5_000)
   await world.start(index, LATER)
 }
 
 function joinEarlier(world: LevelWorld): Promise<void> {
-  return join(world, EARLIER)
+  return join(world, world.earlier)
 }
 
 function joinLater(world: LevelWorld): Promise<void> {
   return join(world, LATER)
 }
 
-async function join(world: LevelWorld, program: typeof LATER): Promise<void> {
+async function join(world: LevelWorld, program: Program): Promise<void> {
   const { cluster } = world
   const index = cluster.contactPoints.length
   world.note(`node ${index} joins with ${JSON.stringify(program)}`)
   cluster.startNewcomer(program).then(
-    () => world.seen.add(program === EARLIER ? 'earlier node joined' : 'later node joined'),
+    () => world.seen.add(program === world.earlier ? 'earlier node joined' : 'later node joined'),
     ({ code }: CassioError) => code === 'CASSIO_REFUSED' && world.seen.add('join refused'),
   )
   await world.sleep(3_000, 6_000)
-  if (program === EARLIER) await world.start(index, LATER)
+  if (program === world.earlier) await world.start(index, LATER)
 }
 
 async function lateMap(world: LevelWorld): Promise<void> {
@@ -117,7 +117,7 @@ export async function loseVoters(world: LevelWorld, atMoment: Promise<void>): Pr
   world.late.clear()
   const [heir, ...others] = survivors
   for (const index of others) {
-    const error = await world.start(index, world.pick([EARLIER, LATER]))
+    const error = await world.start(index, world.pick([world.earlier, LATER]))
     if (error !== undefined) await world.start(index, LATER)
   }
   await world.start(heir!, { ...LATER, recover: true })

@@ -1,3 +1,4 @@
+import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
 import { HAS_USUAL_SEEDS, replayCommand, seeds } from '../../seed'
 import { LEVEL_WORLD_BUGS } from '../planted/levels'
 import { runLevelWorld } from './run'
@@ -15,7 +16,7 @@ const EXPECTED = [
   'join refused',
   'feature before map',
   'recovered at level 0',
-  'recovered at level 1',
+  `recovered at level ${FEATURE_LEVEL_MAX}`,
 ]
 
 describe('feature level: an upgrade under faults', () => {

@@ -11,12 +11,12 @@ import { Membership } from '../../../packages/server/src/cluster/topology/member
 import { all, replace } from '../planted/planted-bug'
 import { LevelCheckers } from './checkers'
 import { FAULTS, loseVoters } from './faults'
-import { EARLIER, LATER, LevelWorld, MOMENTS } from './world'
+import { LATER, LevelWorld, MOMENTS } from './world'
 
 /**
- * One seeded upgrade of a cluster at level 0, node by node. The two steps that raise the level take
- * milliseconds, which faults at random times would miss. So the seed aims each of its faults at one
- * of the `MOMENTS`. Afterwards the level must rise on all nodes.
+ * One seeded upgrade of a cluster at level 0 or at the level before the latest, node by node. The
+ * two steps that raise the level take milliseconds, which faults at random times would miss. So the
+ * seed aims each of its faults at one of the `MOMENTS`. Afterwards the level must rise on all nodes.
  */
 
 /** The share of runs in which most voters are lost for good. */
@@ -33,14 +33,15 @@ const USE_EVERY_MS = 200
 
 export async function runLevelWorld(seed: number): Promise<LevelWorld> {
   const random = new KeyedRandom(seed, 'level world')
+  const earlier = { featureLevelMax: seed % 3 === 0 ? FEATURE_LEVEL_MAX - 1 : 0 }
   const cluster = await startCluster({
     nodes: 3 + random.below(3),
     simulated: true,
     seed: `level ${seed}`,
-    node: { partitionBits: 10, ...EARLIER },
+    node: { partitionBits: 10, ...earlier },
     tuning: random.chance(0.5) ? 'drawn' : undefined,
   })
-  const world = new LevelWorld(cluster, random)
+  const world = new LevelWorld(cluster, random, earlier)
   world.latest = await cluster.node(0).formed
   const checkers = new LevelCheckers(world)
   const stop = all(
@@ -56,7 +57,7 @@ export async function runLevelWorld(seed: number): Promise<LevelWorld> {
   }
   for (const { message } of cluster.fatalErrors) {
     // Only a node that joins may stop: when it is refused, or finds its disk full.
-    if (!/supports only 0|ENOSPC/.test(message)) world.violate('fatal', message)
+    if (!/supports only \d|ENOSPC/.test(message)) world.violate('fatal', message)
   }
   return world
 }
@@ -144,12 +145,13 @@ function noticeMoments(world: LevelWorld): () => void {
       (store) =>
         async function (this: Membership, level: number) {
           const index = indexOf(this)
-          if (level > 0 && world.slow.has(index)) {
+          const isRise = level > world.earlier.featureLevelMax
+          if (isRise && world.slow.has(index)) {
             const { timers } = world.cluster.machine(index).ports
             await new Promise<void>((resolve) => timers.after(SLOW_MANIFEST_MS, resolve))
           }
           await store.call(this, level)
-          if (level > 0) world.reach('stored')
+          if (isRise) world.reach('stored')
         },
     ),
     replace(

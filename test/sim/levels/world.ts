@@ -7,13 +7,16 @@ export const MOMENTS = ['upgraded', 'asked', 'stored', 'confirmed', 'decided'] a
 export type Moment = (typeof MOMENTS)[number]
 
 /**
- * The earlier program. It announces 0, and starts on no directory with a level. `test/formats` does
- * the same with the real releases.
+ * A version of the program. It announces its level, and starts on no directory with a higher one.
+ * `test/formats` does the same with the real releases.
  */
-export const EARLIER: typeof LATER = Object.freeze({ featureLevelMax: 0 })
-export const LATER = Object.freeze({ featureLevelMax: FEATURE_LEVEL_MAX })
+export interface Program {
+  readonly featureLevelMax: number
+}
 
-/** Keys with this prefix stand for a feature of level 1, which no earlier node may get. */
+export const LATER: Program = Object.freeze({ featureLevelMax: FEATURE_LEVEL_MAX })
+
+/** Keys with this prefix stand for a feature of the latest level, which no earlier node may get. */
 export const FEATURE_PREFIX = 'feature/'
 
 /** What the faults and the checkers of one run share. */
@@ -38,6 +41,8 @@ export class LevelWorld {
   constructor(
     readonly cluster: SimulatedCluster,
     readonly random: KeyedRandom,
+    /** The program that the cluster runs before the upgrade. */
+    readonly earlier: Program,
   ) {
     this.simulation = cluster.simulation
   }

@@ -1,5 +1,6 @@
 import {
   type ClusterMap,
+  FEATURE_LEVEL_MAX,
   featureLevelOf,
   type MapChange,
   MessageType,
@@ -54,7 +55,11 @@ export const LEVEL_WORLD_BUGS: readonly LevelBug[] = [
           function (this: ReplicaService, link, buffer: Buffer, from, to) {
             const view: ClusterView | undefined = Reflect.get(this, 'view')
             const isFeature = buffer.subarray(from, to).includes(FEATURE_PREFIX)
-            if (!isFeature || view?.hasBaseline !== false) {
+            if (
+              !isFeature ||
+              view === undefined ||
+              featureLevelOf(view.map) === FEATURE_LEVEL_MAX
+            ) {
               return onWriteRequest.call(this, link, buffer, from, to)
             }
             const answer = [link, MessageType.WRITE_ACK, buffer, from, to, ReplicaOutcome.invalid]

@@ -1,10 +1,10 @@
 import { Simulation } from '@cassiopeia/env'
-import { FeatureLevel } from '@cassiopeia/protocol'
+import { FEATURE_LEVEL_MAX, FeatureLevel } from '@cassiopeia/protocol'
 import { type SimulatedCluster, startNode } from '../../../src'
 import { connectClient, failure, withCluster } from '../../node/support'
 
 const HELD = { partitionBits: 10, featureLevelMax: 0 }
-const FREE = { featureLevelMax: 1 }
+const FREE = { featureLevelMax: FEATURE_LEVEL_MAX }
 /** An election and both steps take less. */
 const RISE_MS = 8_000
 
@@ -26,11 +26,11 @@ describe('feature level', () => {
   test.each([1, 3])('feature level: %d founders: the first map has it', async (nodes) => {
     await withCluster({ nodes }, async (cluster) => {
       const client = await connectClient(cluster)
-      expect(client.clusterMap()).toMatchObject({ epoch: 1, featureLevel: 1 })
+      expect(client.clusterMap()).toMatchObject({ epoch: 1, featureLevel: FEATURE_LEVEL_MAX })
       expect(await cluster.run(client.status())).toMatchObject({
-        featureLevel: 1,
+        featureLevel: FEATURE_LEVEL_MAX,
         featureLevelBlockers: [],
-        members: Array(nodes).fill({ featureLevelMax: 1 }),
+        members: Array(nodes).fill({ featureLevelMax: FEATURE_LEVEL_MAX }),
       })
       await requireLevel(cluster)
     })
@@ -83,13 +83,13 @@ describe('feature level', () => {
 
       await restart(cluster, [1, 2])
       await cluster.advance(RISE_MS + 10_000)
-      expect(levels(cluster)).toEqual([1, 1, 1])
-      expect(client.clusterMap()).toMatchObject({ epoch: 2, featureLevel: 1 })
+      expect(levels(cluster)).toEqual(Array(3).fill(FEATURE_LEVEL_MAX))
+      expect(client.clusterMap()).toMatchObject({ epoch: 2, featureLevel: FEATURE_LEVEL_MAX })
       await requireLevel(cluster)
       const refusal = await failure(cluster.run(cluster.restart(1)))
       expect([refusal.code, refusal.message]).toEqual([
         'CASSIO_CONFIG',
-        'the data in /data has feature level 1, but featureLevelMax is 0',
+        `the data in /data has feature level ${FEATURE_LEVEL_MAX}, but featureLevelMax is 0`,
       ])
     })
   })
@@ -99,7 +99,7 @@ describe('feature level', () => {
       await restart(cluster, [0, 1, 2])
       await cluster.run(cluster.remove(3))
       await cluster.advance(RISE_MS)
-      expect(levels(cluster)).toEqual([1, 1, 1])
+      expect(levels(cluster)).toEqual(Array(3).fill(FEATURE_LEVEL_MAX))
     })
   })
 
@@ -119,7 +119,7 @@ describe('feature level', () => {
       expect(warnings.map(({ fields }) => fields.peer)).toEqual([cluster.contactPoints[full]])
       disk.faults.clear()
       await cluster.advance(RISE_MS)
-      expect(levels(cluster)).toEqual([1, 1, 1])
+      expect(levels(cluster)).toEqual(Array(3).fill(FEATURE_LEVEL_MAX))
     })
   })
 
@@ -130,7 +130,7 @@ describe('feature level', () => {
         message: expect.stringContaining('2.invalid:9000 supports only 0: upgrade it'),
       })
       await restart(cluster, [1])
-      expect(levels(cluster)).toEqual([1, 1])
+      expect(levels(cluster)).toEqual([FEATURE_LEVEL_MAX, FEATURE_LEVEL_MAX])
       expect((await failure(cluster.run(cluster.restart(1, HELD)))).code).toBe('CASSIO_CONFIG')
     })
   })
@@ -152,7 +152,7 @@ describe('feature level', () => {
       const { causes } = cluster.node(2).notFormed()
       expect(causes.map(({ code }) => code)).toEqual(Array(2).fill('CASSIO_FOUNDING_MISMATCH'))
       expect(causes[0]!.message).toContain(
-        'has feature level 1, and 3.invalid:9000 supports only 0',
+        `has feature level ${FEATURE_LEVEL_MAX}, and 3.invalid:9000 supports only 0`,
       )
       expect(cluster.node(0).sees(cluster.contactPoints)).toBe(false)
     })
