@@ -68,6 +68,8 @@ export interface TableRef {
   readonly after: Position | undefined
   /** Partitions whose cells the job ignores in this table, in rising order. */
   readonly hidden?: Uint32Array | undefined
+  /** Cursors may leave out cells whose stamps have at most this many milliseconds. */
+  readonly aboveMs?: number | undefined
 }
 
 /**

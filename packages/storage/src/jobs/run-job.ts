@@ -36,9 +36,9 @@ export const runStoreJob: WorkerMain = (job: unknown, context: WorkerContext): P
 
 /** Restores Buffers, which structured cloning has turned into Uint8Arrays. */
 function reviveRefs(refs: readonly TableRef[]): TableRef[] {
-  return refs.map(({ info, after, hidden }) => ({
+  return refs.map(({ info, after, ...rest }) => ({
     info: reviveTableInfo(info),
     after: after === undefined ? undefined : revivePosition(after),
-    hidden,
+    ...rest,
   }))
 }

@@ -217,6 +217,16 @@ export class Table implements CacheOwner {
   }
 
   /**
+   * The only block that may hold a position; 0 if the position is below the table's first cell.
+   * @returns -1 when something must be loaded first, by `loadSync` or `load`; then call again.
+   * @throws CassioError CASSIO_CORRUPT when the index is damaged.
+   */
+  findBlock(partition: number, key: Buffer, from: number, to: number): number {
+    const index = this.cachedIndex()
+    return index === undefined ? -1 : Math.max(0, index.find(partition, key, from, to))
+  }
+
+  /**
    * The cache entry of a block, for scans. Valid until the next call into any table or the cache.
    * @returns -1 when something must be loaded first, by `loadSync` or `load`; then call again.
    * @throws CassioError CASSIO_CORRUPT when the block is damaged.
