@@ -18,6 +18,7 @@ const BENCHMARKS = {
   hosts: { about: 'the cost of 1,000 services and 300 followers' },
   http: { about: "keys and watches over HTTP, beside etcd's gateway" },
   idle: { about: 'the cost of an idle node, beside Redis' },
+  'large-node': { about: 'a node with 20 GB: its start, memory, cold reads and repair' },
   members: { about: 'adding and replacing a node under load' },
   'moved-cells': { about: 'processor time for each cell that moves to another node' },
   overload: { about: 'twice and ten times the load that three nodes can take' },
@@ -37,6 +38,7 @@ const BENCHMARKS = {
   tls: { about: 'requests and connections with and without TLS' },
   transfer: { about: 'export and import' },
   values: { about: 'large values, in nodes and in the storage engine' },
+  ycsb: { about: "YCSB's workloads A, B and C with more data than memory, beside Kvrocks" },
 }
 
 const USAGE = `npm run bench -- NAME [FLAGS]              builds, and runs a benchmark
