@@ -17,7 +17,7 @@ const GROUPS: readonly (readonly [title: string, names: RegExp])[] = [
   ],
   ['Secrets, TLS and audit', /^(secret|tls|audit)/],
   ['Logs', /^(log|slowRequest)/],
-  ['Storage', /^(sync|segment|valueFile|mem|rewrite|inline|readInPlace|compression|disk)/],
+  ['Storage', /^(sync|segment|valueFile|mem|rewrite|inline|readInPlace|compress|disk)/],
   ['Hints, repair and moves', /^(hint|antiEntropy|repair|readRepair|move|hedge)/],
   ['Clocks and peers', /clock|^(reserveAhead|gossip|phi|ping|silence|backoff)/i],
   ['Clients', /valueBytes|^(connection|operation|output|answer|handshake|frame|resp|http|sql)/i],

@@ -2,6 +2,8 @@
 export interface Timer {
   /** Prevents the call. */
   cancel(): void
+  /** Lets the process end while this timer is pending. Absent where timers never hold it. */
+  unref?(): void
 }
 
 /** Calls functions later. In a simulation this is the only way that time passes. */

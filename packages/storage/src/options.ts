@@ -42,8 +42,8 @@ export interface StoreOptions {
   readonly rewriteLivePercentMax?: number | undefined
   /**
    * Values of this size or more are written once, to the commit log, and stay in its files, or move
-   * to value files. Tables refer to them. 0 (never) to 16 MiB; default 4,096. With `compression`
-   * all values lie in tables, because only tables are compressed.
+   * to value files. Tables refer to them. 0 (never) to 16 MiB; default 4,096. With
+   * `compression: 'deflate'` all values lie in tables, because only tables are compressed.
    */
   readonly valueFileBytesMin?: number | undefined
   /** A log file of this size takes no further batch. 1 KiB to 1 GiB; default 64 MiB. */
@@ -81,8 +81,14 @@ export interface StoreOptions {
    * Bits of Bloom filter for each key. 0 (no filter) to 32; default 10, for 1 % false positives.
    */
   readonly filterBitsPerKey?: number | undefined
-  /** How blocks are compressed. 'none' or 'deflate'; default 'none'. */
+  /** How the blocks of all tables are compressed. 'none' or 'deflate'; default 'none'. */
   readonly compression?: Compression | undefined
+  /**
+   * Whether merges compress the largest sorted run, which has most of the data, where that saves a
+   * third or more. Recent writes and large values stay as they are. Default true; false if
+   * `compression` is given.
+   */
+  readonly compressBottomRun?: boolean | undefined
   /** Bytes that compaction may read and write in a second. 0 (no limit) to 2^40; default 0. */
   readonly compactionBytesPerSecondMax?: number | undefined
   /**
@@ -204,7 +210,12 @@ export const STORE_OPTIONS: OptionTable<StoreOptions> = Object.freeze({
     type: 'choice',
     default: 'none',
     choices: ['none', 'deflate'],
-    doc: 'How blocks of tables are compressed.',
+    doc: 'How the blocks of all tables are compressed; with deflate, large values lie in tables.',
+  },
+  compressBottomRun: {
+    type: 'flag',
+    default: true,
+    doc: 'Whether merges compress the bulk of the data; false by default if compression is given.',
   },
   compactionBytesPerSecondMax: integer(
     0,
@@ -260,6 +271,7 @@ export function parseStoreOptions(options: StoreOptions): StoreSettings {
     ...settings,
     memtableBytes: settings.memtableBytes || Math.min(share, MEMTABLE_BYTES_DEFAULT),
     valueFileBytesMin: settings.compression === 'none' ? settings.valueFileBytesMin : 0,
+    compressBottomRun: options.compressBottomRun ?? options.compression === undefined,
     pendingBytesMax: Math.min(
       settings.pendingBytesMax,
       Math.max(PENDING_BYTES_MIN, Math.floor(settings.memoryBytesMax * PENDING_SHARE)),

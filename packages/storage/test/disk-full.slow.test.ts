@@ -270,7 +270,7 @@ describe('disk full: tables', () => {
     const { sim, node } = simulate(1)
     const written = newWritten()
     await sim.run(async () => {
-      const client = await openClient(node.ports, TINY)
+      const client = await openClient(node.ports, { ...TINY, compressBottomRun: false })
       for (let i = 0; i < 3; i += 1) {
         await write(client, written, [`${i}-a`, `${i}-b`, `${i}-c`], 700)
         await client.store.flush()

@@ -49,6 +49,7 @@ export function randomOptions(random: KeyedRandom, stamps: Stamps): TestOptions 
     tableBytes: 4_096 * (1 + random.below(4)),
     filterBitsPerKey: random.below(11),
     compression: (['none', 'deflate'] as const)[random.below(2)],
+    compressBottomRun: true,
     compactionBytesPerSecondMax: random.chance(0.2) ? 4 * 1_024 * 1_024 : 0,
     proof: stamps === 'ties' ? NEVER_PROVEN : PROVEN_ALONE,
     rewriteLivePercentMax: random.chance(0.5) ? 0 : 80,

@@ -33,6 +33,10 @@ class NodeTimer implements Timer {
     clearTimeout(this.handle)
   }
 
+  unref(): void {
+    this.handle.unref()
+  }
+
   private arm(delayMs: number): NodeJS.Timeout {
     return setTimeout(() => this.fire(), Math.min(delayMs, delayMaxMs))
   }
@@ -41,7 +45,12 @@ class NodeTimer implements Timer {
     // setTimeout counts whole milliseconds from the beginning of the turn, so it may fire early.
     // `after` must never be early.
     const earlyMs = this.dueMs - performance.now()
-    if (earlyMs > 0) this.handle = this.arm(earlyMs)
-    else this.run()
+    if (earlyMs <= 0) {
+      this.run()
+      return
+    }
+    const hadRef = this.handle.hasRef()
+    this.handle = this.arm(earlyMs)
+    if (!hadRef) this.handle.unref()
   }
 }

@@ -1,8 +1,8 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 
 /**
- * At level 1 a block of 4 KiB takes some 12 µs to compress and 7 µs to decompress. Higher levels
- * gain little.
+ * At level 1 a block of 4 KiB takes some 50 µs to compress and 15 µs to decompress. Level 6 takes a
+ * fifth longer, and makes JSON 5 % smaller.
  */
 const LEVEL = 1
 /** The smallest chunk that zlib accepts. */

@@ -271,6 +271,7 @@ export function openNodeStore(
       inlineWriteBytesMax,
       readInPlace,
       compression,
+      compressBottomRun: settings.compressBottomRun,
       diskReserveBytes,
       partitions: 2 ** settings.partitionBits,
       partitionOf: (hash) => partitionOf(hash, settings.partitionBits),

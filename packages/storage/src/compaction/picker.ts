@@ -1,12 +1,10 @@
 import { storedBytes, type TableInfo } from '../table/table-info'
 import type { ValueFileId } from '../values/value-file-id'
+import { bottomOf, diskBytesOf, isSeries, plainBytesOf, type SizedInfo, weightOf } from './sizes'
 import { groupDisjoint, pickTier } from './tiers'
 
 /** The properties of a table that the picker uses. */
-export type PickedInfo = Pick<
-  TableInfo,
-  'number' | 'bytes' | 'cells' | 'first' | 'last' | 'halfExpiredMs' | 'values'
->
+export type PickedInfo = SizedInfo & Pick<TableInfo, 'number' | 'cells' | 'first' | 'last'>
 
 export interface PickedTable {
   readonly info: PickedInfo
@@ -56,6 +54,11 @@ export interface PickerInput {
    * values unless there are very few. Default false.
    */
   readonly needsSpace?: boolean
+  /**
+   * Whether few writes arrive and merges compress the bottom run. Then the upper runs are merged
+   * into it early. Default false.
+   */
+  readonly isQuiet?: boolean
   /** Value files to compact: see `garbage`. Default none. */
   readonly moved?: readonly ValueFileId[]
   readonly options: PickerOptions
@@ -65,7 +68,8 @@ export interface PickerOptions {
   /** This many runs of similar size are merged into one; 2 or more. */
   readonly tierRuns: number
   /**
-   * All runs are merged into the bottom run when the others have more than this share of its bytes.
+   * All runs are merged into the bottom run when the others have more than this share of its
+   * weight: see `sizes`.
    */
   readonly spaceShare: number
   /**
@@ -116,6 +120,11 @@ const UPPER_RUNS_MAX = 8
  * bytes.
  */
 const FULL_DISK_SHARE = 0.05
+/**
+ * In a quiet store all runs are merged if compressing the upper ones frees more than this share of
+ * the plain bytes that the merge reads.
+ */
+const QUIET_SAVING_SHARE = 0.05
 /** Unapplied tombstones cause a full merge when they exceed this share of the cells. */
 const DELETES_SHARE = 0.2
 /**
@@ -148,6 +157,7 @@ const DROPPED_SHARE = 0.25
  * 5. Half the cells of a table have expired.
  * 6. Many partitions of a table were dropped.
  * 7. Delete tables may have tombstones to purge, or there are many of them.
+ * 8. The store is quiet, and compressing the upper runs frees much space.
  *
  * While another merge runs, only tiers are picked.
  *
@@ -164,9 +174,10 @@ export function pickCompaction(input: PickerInput): Compaction | undefined {
     pickTiers(input, upper) ??
     pickMoved(input, bottom, upper) ??
     pickDeletes(input, bottom, upper) ??
-    pickExpired(input, undamaged) ??
+    pickExpired(input, bottom, upper) ??
     pickDropped(input, undamaged) ??
-    pickPurge(input, undamaged.length === 0)
+    pickPurge(input, undamaged.length === 0) ??
+    pickQuiet(input, bottom, upper)
   )
 }
 
@@ -178,9 +189,9 @@ function pickSpace(
 ): Compaction | undefined {
   if (bottom === undefined) return undefined
   const bytes = sum(upper, storedBytesOf)
-  const share = bytes / storedBytesOf(bottom)
+  const share = bytes / (weightOf(bottom, upper) + valueBytesOf(bottom))
   const isWorthwhile = share > options.spaceShare && bytes >= options.spaceBytesMin
-  const mergedBytes = tableBytesOf(bottom) + totalBytes(upper)
+  const mergedBytes = diskBytesOf(bottom) + totalBytes(upper)
   if (!isWorthwhile && !(needsSpace === true && bytes > mergedBytes * FULL_DISK_SHARE))
     return undefined
   const percent = Math.round(share * 100)
@@ -189,7 +200,7 @@ function pickSpace(
 
 function pickTiers({ options }: PickerInput, upper: readonly DataRun[]): Compaction | undefined {
   const idle = upper.filter(({ busy }) => !busy)
-  const tier = pickTier(idle, options.tierRuns, UPPER_RUNS_MAX, tableBytesOf)
+  const tier = pickTier(idle, options.tierRuns, UPPER_RUNS_MAX, plainBytesOf)
   if (tier === undefined) return undefined
   const inputs = numbersOf(tier)
   const reason = `${tier.length} of ${upper.length} upper runs are merged into one`
@@ -215,7 +226,7 @@ function pickDeletes(
   const unapplied = deletes.filter(({ applied, damaged }) => !applied && !damaged)
   const tombstones = sum(unapplied, ({ info }) => info.cells)
   const cells = sum([bottom, ...upper], ({ tables }) => sum(tables, ({ info }) => info.cells))
-  const bytes = tableBytesOf(bottom) + totalBytes(upper)
+  const bytes = totalBytes([bottom, ...upper])
   const tablesShare = bytes / sum([bottom, ...upper], storedBytesOf)
   const share = Math.max(DELETES_SHARE_MIN, DELETES_SHARE * tablesShare)
   const isWorthwhile =
@@ -225,14 +236,19 @@ function pickDeletes(
 }
 
 function pickExpired(
-  { nowMs }: PickerInput,
-  undamaged: readonly DataRun[],
+  { nowMs, options }: PickerInput,
+  bottom: DataRun | undefined,
+  upper: readonly DataRun[],
 ): Compaction | undefined {
-  for (const { run, tables } of undamaged) {
+  if (bottom === undefined) return undefined
+  for (const { run, tables } of [bottom, ...upper]) {
     const due = tables.filter(({ info }) => info.halfExpiredMs > 0 && info.halfExpiredMs <= nowMs)
     if (due.length === 0) continue
-    const full = undamaged.length === 1 && due.length === tables.length
+    const full = upper.length === 0 && due.length === tables.length
     const reason = `half the cells have expired in ${due.length} of ${tables.length} tables`
+    // The merge of all runs has waited for this moment: see `weightOf`.
+    const hasWaited = totalBytes(upper) > plainBytesOf(bottom) * options.spaceShare
+    if (run === bottom.run && hasWaited && isSeries(bottom)) return fullMerge(bottom, upper, reason)
     return {
       type: 'merge',
       inputs: due.map(({ info }) => info.number),
@@ -271,6 +287,19 @@ function dueByDrops<Table extends PickedTable>(
   if (needsSpace === true || bytes >= options.spaceBytesMin) return due
   // A table whose partitions were all dropped is removed without writing anything.
   return due.filter((table) => shareOf(table) === 1)
+}
+
+/** Expects the upper runs to shrink as the bottom run has. A time series will expire instead. */
+function pickQuiet(
+  { isQuiet }: PickerInput,
+  bottom: DataRun | undefined,
+  upper: readonly DataRun[],
+): Compaction | undefined {
+  if (isQuiet !== true || bottom === undefined || isSeries(bottom)) return undefined
+  const ratio = diskBytesOf(bottom) / plainBytesOf(bottom)
+  const saving = Math.round(sum(upper, diskBytesOf) - totalBytes(upper) * ratio)
+  if (saving <= totalBytes([bottom, ...upper]) * QUIET_SAVING_SHARE) return undefined
+  return fullMerge(bottom, upper, `the store is quiet, and compression frees ${saving} bytes`)
 }
 
 function pickPurge(input: PickerInput, noData: boolean): Compaction | undefined {
@@ -326,28 +355,21 @@ function fullMerge(bottom: DataRun, upper: readonly DataRun[], reason: string) {
   return { type: 'merge', inputs, outputRun: bottom.run, full: true, reason } as const
 }
 
-/** The largest run; of several equally large ones the first. */
-function bottomOf(runs: readonly DataRun[]): DataRun | undefined {
-  let bottom: DataRun | undefined
-  for (const run of runs)
-    if (bottom === undefined || tableBytesOf(run) > tableBytesOf(bottom)) bottom = run
-  return bottom
-}
-
 function numbersOf(runs: readonly Pick<DataRun, 'tables'>[]): number[] {
   return runs.flatMap(({ tables }) => tables.map(({ info }) => info.number))
 }
 
 function totalBytes(runs: readonly DataRun[]): number {
-  return sum(runs, tableBytesOf)
+  return sum(runs, plainBytesOf)
 }
 
-function tableBytesOf({ tables }: DataRun): number {
-  return sum(tables, ({ info }) => info.bytes)
+/** The plain bytes of a run's tables, and its values in value files. */
+function storedBytesOf(run: DataRun): number {
+  return plainBytesOf(run) + valueBytesOf(run)
 }
 
-function storedBytesOf({ tables }: DataRun): number {
-  return sum(tables, ({ info }) => storedBytes(info))
+function valueBytesOf({ tables }: DataRun): number {
+  return sum(tables, ({ info }) => storedBytes(info) - info.bytes)
 }
 
 function sum<Item>(items: readonly Item[], of: (item: Item) => number): number {

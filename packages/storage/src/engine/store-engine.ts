@@ -155,6 +155,7 @@ export class StoreEngine implements CellStore {
       ...background,
       worker: workers.start(storageEntry),
       memoryMinStamp: () => this.memoryMinStamp(),
+      bytesTaken: () => this.committer.bytesTaken,
       onProgress: () => this.committer.hurry(),
       onFailed: this.fail,
     })

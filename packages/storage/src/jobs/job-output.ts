@@ -2,7 +2,7 @@ import { type Disk, systemCode } from '@cassiopeia/env'
 import { tableName, valueFileName } from '../file-names'
 import { syncDirectory } from '../file-operations'
 import type { ValueFileInfo } from '../manifest/format'
-import type { TableInfo, TableKind, TableSettings } from '../table/table-info'
+import { type TableInfo, TableKind, type TableSettings } from '../table/table-info'
 import { TableWriter } from '../table/table-writer'
 import { WriterMemory } from '../table/writer-memory'
 import { ValueWriter } from '../values/value-writer'
@@ -43,7 +43,8 @@ export class JobOutput {
   }
 
   async begin(kind: TableKind): Promise<TableWriter> {
-    const { directory, createdMs, settings } = this.job
+    const { directory, createdMs } = this.job
+    const settings = settingsFor(kind, this.job.settings)
     const number = this.nextNumber
     this.nextNumber += 1
     this.ours.add(number)
@@ -147,4 +148,10 @@ export class JobOutput {
     this.ours.clear()
     this.finished = []
   }
+}
+
+/** Tombstones do not belong to the bottom run, and are read often. */
+function settingsFor(kind: TableKind, settings: TableSettings): TableSettings {
+  const isPlain = kind === TableKind.tombstones && settings.compression === 'sampled'
+  return isPlain ? { ...settings, compression: 'none' } : settings
 }

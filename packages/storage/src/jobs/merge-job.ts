@@ -27,6 +27,12 @@ import { MeteredDisk } from './metered-disk'
 import { openCursors } from './open-cursors'
 
 /**
+ * A table is also full with this many bytes of cells, however well they compress. Its writer keeps
+ * several bytes for each cell in memory.
+ */
+const TABLE_CELL_BYTES_MAX = 1024 * 1024 * 1024
+
+/**
  * Merges data tables:
  *
  * 1. `MergeIterator` yields the newest version of each key of the inputs and the covers, in order.
@@ -82,6 +88,7 @@ interface MergeParts {
 /** A running merge. It does not wait for every cell, only when a buffer must be written or read. */
 class DataMerge {
   private data: TableWriter | undefined
+  private dataCellBytes = 0
   private tombstones: TableWriter | undefined
   /**
    * Set when the data table is full: the position of its last cell. The next cell starts another
@@ -121,7 +128,9 @@ class DataMerge {
           await values.prepare()
           this.add(writer, values.rewrite(buffer, at), 0)
         } else this.add(writer, buffer, at)
-        if (this.isFull(writer)) this.fullAt = this.position(buffer, at)
+        this.dataCellBytes += cellSize(buffer, at)
+        const isFull = this.isFull(writer) || this.dataCellBytes >= TABLE_CELL_BYTES_MAX
+        if (isFull) this.fullAt = this.position(buffer, at)
       }
       if (writer?.wantsDrain) {
         await writer.drain()
@@ -176,6 +185,7 @@ class DataMerge {
   private async finish(): Promise<void> {
     const { data } = this
     this.data = undefined
+    this.dataCellBytes = 0
     if (data !== undefined) await this.output.finish(data)
     await this.finishTombstones()
   }

@@ -47,6 +47,12 @@ export function storedBytes({ bytes, values = [] }: Pick<TableInfo, 'bytes' | 'v
   return values.reduce((sum, use) => sum + use.bytes, bytes)
 }
 
+/** About the size that the file would have without compression. Never less than `bytes`. */
+export function plainBytes(info: Pick<TableInfo, 'bytes' | 'cellBytes' | 'values'>): number {
+  const valueBytes = storedBytes(info) - info.bytes
+  return Math.max(info.bytes, info.cellBytes - valueBytes)
+}
+
 /** Options for the tables that a job writes. */
 export interface TableSettings {
   /**
@@ -56,12 +62,15 @@ export interface TableSettings {
   readonly blockBytes: number
   /** Bits of Bloom filter for each cell, up to 32; 0: neither filters nor locators. */
   readonly filterBitsPerKey: number
-  readonly compression: Compression
+  readonly compression: BlockCompression
   /** A merge starts another table above this size. */
   readonly tableBytes: number
 }
 
 export type Compression = 'none' | 'deflate'
+
+/** 'sampled' deflates only where samples show that it saves much: see `BlockCompressor`. */
+export type BlockCompression = Compression | 'sampled'
 
 /** Restores Buffers, which structured cloning has turned into Uint8Arrays. */
 export function reviveTableInfo(info: TableInfo): TableInfo {

@@ -8,7 +8,6 @@ import {
   cellFlags,
   cellKeyLength,
   compareStamps,
-  deflateBlock,
   invariant,
   STAMP_BYTES,
   STAMP_MS_MAX,
@@ -19,6 +18,7 @@ import { syncFile } from '../file-operations'
 import { isReference, locationOf } from '../values/reference'
 import type { ValueFileId } from '../values/value-file-id'
 import type { BlockBuilder } from './block-builder'
+import { BlockCompressor } from './block-compressor'
 import { KeyFilter } from './bloom-filter'
 import {
   BlockKind,
@@ -44,8 +44,6 @@ import { WriterMemory, type WriterTools } from './writer-memory'
 
 /** When this much is buffered, the caller should call `drain`. */
 const DRAIN_BYTES = 1024 * 1024
-/** A block is stored compressed when that saves at least one byte in this many. */
-const SAVING_DIVISOR = 8
 
 /**
  * Tables are synced in pieces of this size. Otherwise the next sync of the log would wait until the
@@ -70,6 +68,7 @@ export interface NewTable extends TableHeader {
 export class TableWriter {
   cells = 0
   private readonly builder: BlockBuilder
+  private readonly compressor: BlockCompressor
   private readonly index: TableIndexBuilder
   private readonly output: OutputBuffer
   private readonly hashes: NumberList
@@ -101,6 +100,7 @@ export class TableWriter {
   ) {
     this.settings = table.settings
     this.builder = tools.builder
+    this.compressor = new BlockCompressor(table.settings.compression)
     this.index = tools.index
     this.hashes = tools.hashes
     this.blockCells = tools.blockCells
@@ -315,7 +315,7 @@ export class TableWriter {
   /** @returns the size of the frame. */
   private pushBlock(kind: BlockKind, payload: readonly Buffer[], cells = 0): number {
     const payloadBytes = payload.reduce((sum, part) => sum + part.length, 0)
-    const compressed = kind === BlockKind.data ? this.compressed(payload[0]!) : undefined
+    const compressed = kind === BlockKind.data ? this.compressor.compress(payload[0]!) : undefined
     const codec = compressed === undefined ? Codec.none : Codec.deflate
     const stored = compressed === undefined ? payload : [compressed]
     const storedBytes = compressed?.length ?? payloadBytes
@@ -326,14 +326,6 @@ export class TableWriter {
     sealFrame(frame, this.seed, { offset, payloadBytes, codec, kind, cells })
     this.offset = offset + frame.length
     return frame.length
-  }
-
-  /** @returns undefined when compression is off or saves too little. */
-  private compressed(payload: Buffer): Buffer | undefined {
-    if (this.settings.compression === 'none') return undefined
-    const stored = deflateBlock(payload)
-    const worthwhile = stored.length <= payload.length - payload.length / SAVING_DIVISOR
-    return worthwhile ? stored : undefined
   }
 
   private last(): Position {

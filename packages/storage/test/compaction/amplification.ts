@@ -57,6 +57,7 @@ interface Merge {
 
 /** Steps of the simulation between two flushes. */
 const STEPS = 20
+const NO_STAMP = Buffer.alloc(16)
 
 /**
  * @param memtableKeys Keys in a memtable when it is flushed.
@@ -94,7 +95,10 @@ export function amplification(
       const info = {
         number: run,
         bytes,
+        cellBytes: bytes,
         cells: bytes,
+        minStamp: NO_STAMP,
+        maxStamp: NO_STAMP,
         first: position,
         last: position,
         halfExpiredMs: 0,

@@ -105,7 +105,7 @@ describe('drop', () => {
   test('drop: no table is written for it, and merges give the space back by themselves', async () => {
     const { sim, node } = simulate(1)
     await sim.run(async () => {
-      const client = await openClient(node.ports, LARGE)
+      const client = await openClient(node.ports, { ...LARGE, compressBottomRun: false })
       const cells = await fill(client, 1, { keys: 2_000 })
       await client.store.compact()
       const before = client.store.stats()

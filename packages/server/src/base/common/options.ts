@@ -130,8 +130,14 @@ export interface NodeOptions {
   readonly inlineWriteBytesMax?: number | undefined
   /** Whether the event loop itself reads blocks of tables while that is quick. Default true. */
   readonly readInPlace?: boolean | undefined
-  /** How blocks of tables are compressed. 'none', 'deflate'; default 'none'. */
+  /** How the blocks of all tables are compressed. 'none', 'deflate'; default 'none'. */
   readonly compression?: Compression | undefined
+  /**
+   * Whether merges compress the largest sorted run, which has most of the data, where that saves a
+   * third or more. Recent writes and large values stay as they are. Default true; false if
+   * `compression` is given.
+   */
+  readonly compressBottomRun?: boolean | undefined
   /** Only removals are accepted while the disk has fewer bytes free. 0 to 1 TiB; default 64 MiB. */
   readonly diskReserveBytes?: number | undefined
   /**
@@ -409,7 +415,12 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     type: 'choice',
     default: 'none',
     choices: ['none', 'deflate'],
-    doc: 'How blocks of tables are compressed.',
+    doc: 'How the blocks of all tables are compressed; with deflate, large values lie in tables.',
+  },
+  compressBottomRun: {
+    type: 'flag',
+    default: true,
+    doc: 'Whether merges compress the bulk of the data; false by default if compression is given.',
   },
   diskReserveBytes: integer(
     64 * MIB,
@@ -670,6 +681,7 @@ export function parseNodeOptions(options: NodeOptions): NodeSettings {
     secretsAlso: parsed.secretsAlso ?? [],
     auditPrefixes: parsed.auditPrefixes ?? [],
     shortcutsOff: parsed.shortcutsOff ?? [],
+    compressBottomRun: options.compressBottomRun ?? options.compression === undefined,
     answerBytesMax:
       parsed.answerBytesMax || Math.max(parsed.memoryBytesMax / 2, ANSWER_BYTES_LEAST),
     // The default is for clusters that are large enough for it.

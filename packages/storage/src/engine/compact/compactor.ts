@@ -23,13 +23,21 @@ import type {
 } from '../../jobs/job'
 import type { ManifestTable, ValueFileInfo } from '../../manifest/format'
 import type { StoreSettings } from '../../options'
-import { revivePosition, reviveTableInfo, type TableInfo, TableKind } from '../../table/table-info'
+import {
+  type BlockCompression,
+  plainBytes,
+  revivePosition,
+  reviveTableInfo,
+  type TableInfo,
+  TableKind,
+} from '../../table/table-info'
 import type { ValueFileId } from '../../values/value-file-id'
 import type { DiskSpaceMonitor } from '../budgets/disk-space'
 import { smallestStamp } from '../stamps'
 import type { TableSet } from '../versions/table-set'
+import { CompactionTimer } from './compaction-timer'
 import { installMerge, type JobOutcome, mayJoin, replaceDeletes } from './install'
-import { fullCompaction, nextCompaction, passedMs } from './next-compaction'
+import { fullCompaction, nextCompaction, passedMs, untilExpiryMs } from './next-compaction'
 import { ValueMover } from './value-mover'
 
 /**
@@ -61,6 +69,8 @@ export interface CompactorParts {
   readonly space: DiskSpaceMonitor
   /** The smallest stamp of any cell in memory; undefined without cells. */
   readonly memoryMinStamp: () => Buffer | undefined
+  /** The bytes of all writes so far. */
+  readonly bytesTaken: () => number
   readonly onProgress: () => void
   readonly onFailed: (cause: unknown) => void
 }
@@ -86,11 +96,14 @@ export class Compactor {
   /** The smallest stamp of any cell that was flushed during the current purge job. */
   private flushedMinStamp: Buffer | undefined
   private readonly mover: ValueMover
+  private readonly timer: CompactionTimer
   private readonly requests: CompactionRequest[] = []
 
   constructor(private readonly parts: CompactorParts) {
     this.mover = new ValueMover(parts)
     this.rest = new Sleeper(parts.timers)
+    const { memtableBytes } = parts.settings
+    this.timer = new CompactionTimer({ ...parts, memtableBytes, wake: () => this.wake() })
   }
 
   /** Looks for something to merge. */
@@ -174,6 +187,7 @@ export class Compactor {
   /** Starts no more jobs, and cancels the running one. */
   halt(): void {
     this.closed = true
+    this.timer.cancel()
     for (const { answer } of this.requests.splice(0)) answer()
     this.rest.wake()
     this.parts.worker.cancel()
@@ -206,12 +220,12 @@ export class Compactor {
       const { parts, mover, tried } = this
       const compaction =
         request === undefined
-          ? nextCompaction({ ...parts, mover, tried })
+          ? nextCompaction({ ...parts, mover, tried }, this.timer.takeQuiet())
           : fullCompaction({ ...parts, mover }, request.type, request.moved)
       let isAnswered = request !== undefined
       try {
         if (compaction !== undefined) await this.perform(compaction)
-        else if (request === undefined) return
+        else if (request === undefined) return this.setTimer()
         if (compaction?.type === 'merge') {
           for (const file of compaction.moved ?? []) request?.moved.delete(file)
         }
@@ -224,6 +238,13 @@ export class Compactor {
         if (isAnswered) this.requests.shift()?.answer()
       }
     }
+  }
+
+  /** Sets the timer for work that may become due without another flush. */
+  private setTimer(): void {
+    const { parts, mover, tried, timer } = this
+    if (nextCompaction({ ...parts, mover, tried }, true) !== undefined) timer.countWrites()
+    else timer.awaitExpiry(untilExpiryMs(parts))
   }
 
   /** @returns whether compaction continues after an error. */
@@ -263,7 +284,9 @@ export class Compactor {
     const { tables, settings } = this.parts
     const runs = new Set(tables.state.tables.map(({ run }) => run)).size
     const isUrgent = this.requests.length > 0 || runs > UNHURRIED_RUNS_MAX
-    return isUrgent || sizeOf(inputs) > settings.memtableBytes * SMALL_MERGE_MEMTABLES ? 1 : 1 / 2
+    return isUrgent || plainSizeOf(inputs) > settings.memtableBytes * SMALL_MERGE_MEMTABLES
+      ? 1
+      : 1 / 2
   }
 
   private async merge({ inputs, outputRun, full, moved = [] }: MergeCompaction): Promise<void> {
@@ -273,13 +296,13 @@ export class Compactor {
     )
     const refs = tables.refs(this.entries(inputs))
     const job: MergeJob = {
-      ...this.outputSettings(refs),
+      ...this.outputSettings(refs, compressionOf(settings, refs, full)),
       type: 'merge',
       inputs: refs,
       covers: tables.refs(covers),
       workShare: this.workShare(refs),
       nowMs: passedMs(this.parts),
-      values: this.mover.planFor(sizeOf(refs), moved),
+      values: this.mover.planFor(plainSizeOf(refs), moved),
       bytesPerSecondMax: settings.compactionBytesPerSecondMax,
     }
     const target = {
@@ -335,7 +358,7 @@ export class Compactor {
     const { proofChanges } = this
     this.flushedMinStamp = undefined
     const job: PurgeJob = {
-      ...this.outputSettings(refs),
+      ...this.outputSettings(refs, settings.compression),
       type: 'purge',
       inputs: refs,
       data: tables.refs(tables.state.tables.filter(({ info }) => info.kind === TableKind.data)),
@@ -390,9 +413,9 @@ export class Compactor {
     for (const number of numbers) this.tried.add(number)
   }
 
-  private outputSettings(refs: readonly TableRef[]) {
+  private outputSettings(refs: readonly TableRef[], compression: BlockCompression) {
     const { settings, directory, tables, clock } = this.parts
-    const { blockBytes, filterBitsPerKey, compression } = settings
+    const { blockBytes, filterBitsPerKey } = settings
     const share = Math.ceil(sizeOf(refs) / TABLES_PER_MERGE)
     const tableBytes =
       settings.tableBytes || Math.min(TABLE_BYTES_MAX, Math.max(TABLE_BYTES_MIN, share))
@@ -442,6 +465,23 @@ interface CompactionRequest {
 
 function sizeOf(refs: readonly TableRef[]): number {
   return refs.reduce((sum, { info }) => sum + info.bytes, 0)
+}
+
+function plainSizeOf(refs: readonly TableRef[]): number {
+  return refs.reduce((sum, { info }) => sum + plainBytes(info), 0)
+}
+
+/**
+ * A merge compresses if it writes the bottom run. So does one with a compressed input, such as a
+ * part of that run, because the space that is kept free for merges assumes that no data grows.
+ */
+function compressionOf(
+  { compression, compressBottomRun }: StoreSettings,
+  inputs: readonly TableRef[],
+  full: boolean,
+): BlockCompression {
+  if (compression !== 'none' || !compressBottomRun) return compression
+  return full || plainSizeOf(inputs) > sizeOf(inputs) ? 'sampled' : 'none'
 }
 
 function isDamage(error: unknown): boolean {

@@ -32,8 +32,12 @@ export interface PickerParts {
   readonly tried: ReadonlySet<number>
 }
 
-/** Describes the store to the picker. @returns undefined when nothing needs a compaction. */
-export function nextCompaction(parts: PickerParts): Compaction | undefined {
+/**
+ * Describes the store to the picker.
+ * @param isQuiet Whether few writes arrive.
+ * @returns undefined when nothing needs a compaction.
+ */
+export function nextCompaction(parts: PickerParts, isQuiet: boolean): Compaction | undefined {
   const { tables, settings, space, mover, tried } = parts
   const runs = new Map<number, { run: number; tables: PickedTable[]; damaged: boolean }>()
   const deletes: DeleteTable[] = []
@@ -58,6 +62,7 @@ export function nextCompaction(parts: PickerParts): Compaction | undefined {
     nowMs: passedMs(parts),
     proofsPossible: mayProve(settings.proof.proofs()),
     needsSpace: space.full,
+    isQuiet: isQuiet && settings.compressBottomRun,
     moved: mover.pick(),
     options: { ...PICKER_DEFAULTS, spaceBytesMin: settings.memtableBytes * SPACE_MEMTABLES },
   })
@@ -89,6 +94,20 @@ export function fullCompaction(
   const reason = 'asked for'
   if (type === 'purge') return { type, inputs, reason }
   return { type, inputs, outputRun: 'new', full: true, moved, reason }
+}
+
+/** Milliseconds until half of a table that can be merged has expired. Infinity if that never happens. */
+export function untilExpiryMs(parts: Pick<PickerParts, 'settings' | 'clock' | 'tables'>): number {
+  const { state, damage } = parts.tables
+  const damagedRuns = new Set(
+    state.tables.filter(({ info }) => damage.tables.has(info.number)).map(({ run }) => run),
+  )
+  let firstMs = Number.POSITIVE_INFINITY
+  for (const { info, run } of state.tables) {
+    const expires = info.kind === TableKind.data && info.halfExpiredMs > 0
+    if (expires && !damagedRuns.has(run)) firstMs = Math.min(firstMs, info.halfExpiredMs)
+  }
+  return firstMs === Number.POSITIVE_INFINITY ? firstMs : firstMs - passedMs(parts)
 }
 
 /** The time by which expired values are judged. */

@@ -1,5 +1,6 @@
 import { type Disk, isDiskFull, type Logger, messageOf, systemCode } from '@cassiopeia/env'
 import { featureLevelOf } from '@cassiopeia/protocol'
+import { bottomOf, plainBytesOf, type SizedRun, weightOf } from '../../compaction/sizes'
 import { tableName, tableNumberOf, valueFileNumberOf } from '../../file-names'
 import { removeIfThere } from '../../file-operations'
 import type { TableDamage, TableRef } from '../../jobs/job'
@@ -323,18 +324,18 @@ export class TableSet {
 
   /** Leaves out damaged runs, since they are not merged. */
   private backlogNow(): Backlog {
-    let bottomBytes = 0
-    let bytes = 0
+    const data: SizedRun[] = []
     let count = 0
     for (const { kind, tables } of this.version.runs) {
       if (tables.some(({ entry }) => this.damage.tables.has(entry.info.number))) continue
       count += 1
-      if (kind !== TableKind.data) continue
-      const ofRun = tables.reduce((sum, { entry }) => sum + entry.info.bytes, 0)
-      bottomBytes = Math.max(bottomBytes, ofRun)
-      bytes += ofRun
+      if (kind === TableKind.data) data.push({ tables: tables.map(({ entry }) => entry) })
     }
-    return { runs: count, bottomBytes, upperBytes: bytes - bottomBytes }
+    const bottom = bottomOf(data)
+    const upper = data.filter((run) => run !== bottom)
+    const bottomBytes = bottom === undefined ? 0 : weightOf(bottom, upper)
+    const upperBytes = upper.reduce((sum, run) => sum + plainBytesOf(run), 0)
+    return { runs: count, bottomBytes, upperBytes }
   }
 
   private versionOf({ tables, drops, valueFiles }: ManifestState): Version {

@@ -26,7 +26,7 @@ const STUCK_MS = 50
 export interface Backlog {
   /** Sorted runs of tables. */
   readonly runs: number
-  /** Bytes in the largest run of values, and in all others. */
+  /** The weight of the largest run of values, and the plain bytes of all others: see `sizes`. */
   readonly bottomBytes: number
   readonly upperBytes: number
 }

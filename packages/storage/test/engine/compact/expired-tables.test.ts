@@ -36,7 +36,8 @@ describe('expired tables', () => {
   test('expired tables: before and behind others of their run: merged, every other cell is found', async () => {
     const { sim, node } = simulate(1)
     await sim.run(async () => {
-      const client = await openClient(node.ports, { tableBytes: 4_096, blockBytes: 1_024 })
+      const options = { tableBytes: 4_096, blockBytes: 1_024, compressBottomRun: false }
+      const client = await openClient(node.ports, options)
       const expiryMs = Math.floor(node.ports.clock.wallMs()) + 60_000
       const kept: { partition: number; key: string }[] = []
       const writes: Promise<void>[] = []
@@ -56,7 +57,7 @@ describe('expired tables', () => {
       await client.store.compact()
       const tables = client.store.stats().tables
       expect(tables).toBeGreaterThan(6)
-      await sim.sleep(120_000)
+      node.skewClock(120_000)
       // A flush makes compaction look for work again.
       await writeTo(client, 15, makeCell({ key: 'late', ms: 2 }))
       await client.store.flush()

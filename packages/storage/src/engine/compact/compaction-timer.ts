@@ -1,0 +1,66 @@
+import type { Timer, Timers } from '@cassiopeia/env'
+
+/** Writes are counted for this long. */
+const QUIET_MS = 500
+/**
+ * The store is quiet if it takes less than this share of a memtable in `QUIET_MS`: about a thousand
+ * small writes a second. Merges for a quiet store then take a few percent of a processor.
+ */
+const QUIET_SHARE = 1 / 256
+/** Merges for expired values are at least this far apart, so that each finds more of them. */
+const EXPIRY_DELAY_MS = 1_000
+/** The wall clock may jump, so an expiry is checked again after this time. */
+const EXPIRY_WAIT_MS_MAX = 60_000
+
+export interface CompactionTimerParts {
+  readonly timers: Timers
+  readonly memtableBytes: number
+  /** The bytes of all writes so far. */
+  readonly bytesTaken: () => number
+  readonly wake: () => void
+}
+
+/**
+ * Wakes the compactor for work that no flush announces: a merge that waits for a pause in the
+ * writes, or values that expire. It does not keep the process alive.
+ */
+export class CompactionTimer {
+  private timer: Timer | undefined
+  private isQuiet = false
+
+  constructor(private readonly parts: CompactionTimerParts) {}
+
+  /** Wakes the compactor after counting the writes for a while. */
+  countWrites(): void {
+    const { bytesTaken, memtableBytes, wake } = this.parts
+    const before = bytesTaken()
+    this.set(QUIET_MS, () => {
+      this.isQuiet = bytesTaken() - before < memtableBytes * QUIET_SHARE
+      wake()
+    })
+  }
+
+  /** Whether the last count has found few writes. Each count answers one call. */
+  takeQuiet(): boolean {
+    const { isQuiet } = this
+    this.isQuiet = false
+    return isQuiet
+  }
+
+  /** Wakes the compactor for values that expire in `leftMs`. Infinity: none do. */
+  awaitExpiry(leftMs: number): void {
+    if (leftMs === Number.POSITIVE_INFINITY) this.cancel()
+    else this.set(Math.min(EXPIRY_WAIT_MS_MAX, Math.max(EXPIRY_DELAY_MS, leftMs)), this.parts.wake)
+  }
+
+  cancel(): void {
+    this.timer?.cancel()
+    this.timer = undefined
+  }
+
+  private set(delayMs: number, run: () => void): void {
+    this.cancel()
+    this.timer = this.parts.timers.after(delayMs, run)
+    this.timer.unref?.()
+  }
+}
