@@ -159,10 +159,11 @@ async function openParts(
   const damage = new DamageWatch()
   const hooks = { onFatal, onDamage: () => damage.note() }
   let stamper: Stamper | undefined
+  let journal: ChangeJournal | undefined
   const passedMs = () => stamper?.passedMs ?? 0
   const proof: TombstoneProof = {
     proofs: () => repairState.proofs(),
-    passedMs,
+    passedMs: () => journal?.expiries?.removableUntilMs(passedMs()) ?? passedMs(),
     beforePurge: (times) => purges.beforePurge(times),
   }
   const store = await spare.use(() => openNodeStore(settings, ports, proof, hooks))
@@ -190,7 +191,7 @@ async function openParts(
     const hintSettings = { directory, hintBytesMax, hintAgeMaxMs, passedMs }
     const hints = await openHints(hintSettings, ports, carrier, counters)
     carrier.hints = hints
-    const journal = new ChangeJournal(ports.timers, time, random)
+    journal = new ChangeJournal(ports.timers, time, random)
     const local = new LocalReplica(store, cutoffs, counters, ports.buggify, journal)
     const path = `${dataDirectory}/promises`
     const inline = new InlineWrites(ports.clock, settings.inlineWriteBytesMax)

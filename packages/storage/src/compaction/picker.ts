@@ -171,7 +171,7 @@ export function pickCompaction(input: PickerInput): Compaction | undefined {
   if (undamaged.some(({ busy }) => busy)) return pickTiers(input, upper)
   return (
     pickSpace(input, bottom, upper) ??
-    pickTiers(input, upper) ??
+    (mayTiersWait(input, bottom, upper) ? undefined : pickTiers(input, upper)) ??
     pickMoved(input, bottom, upper) ??
     pickDeletes(input, bottom, upper) ??
     pickExpired(input, bottom, upper) ??
@@ -205,6 +205,19 @@ function pickTiers({ options }: PickerInput, upper: readonly DataRun[]): Compact
   const inputs = numbersOf(tier)
   const reason = `${tier.length} of ${upper.length} upper runs are merged into one`
   return { type: 'merge', inputs, outputRun: 'new', full: false, reason }
+}
+
+/**
+ * A time series is merged completely each time half of it has expired, which makes most merges of
+ * tiers useless. So they wait as long as reads search few runs.
+ */
+function mayTiersWait(
+  { deletes }: PickerInput,
+  bottom: DataRun | undefined,
+  upper: readonly DataRun[],
+): boolean {
+  if (bottom === undefined || !isSeries(bottom)) return false
+  return upper.length + groupDisjoint(deletes).length < UPPER_RUNS_MAX
 }
 
 function pickMoved(

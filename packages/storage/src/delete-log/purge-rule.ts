@@ -1,16 +1,16 @@
 import { CELL_STAMP_AT, compareStamps, STAMP_BYTES } from '@cassiopeia/protocol'
-import type { PurgeJob } from '../jobs/job'
+import type { PurgeConditions } from '../jobs/job'
 
 /**
  * The part of the purge rule that needs no table: every replica is proven to hold the tombstone,
  * and memory holds no cell that is as old. Compares only stamps, and counts equal ones as old.
- * Pure. `tombstone-proof.ts` has the reason, `purge-job.ts` the steps.
+ * Pure. `tombstone-proof.ts` has the reason, `purger.ts` the steps.
  */
 export class PurgeRule {
   private readonly proofs: 'all' | 'none' | Buffer
   private readonly memtableMinStamp: Buffer | undefined
 
-  constructor({ proofs, memtableMinStamp }: Pick<PurgeJob, 'proofs' | 'memtableMinStamp'>) {
+  constructor({ proofs, memtableMinStamp }: Pick<PurgeConditions, 'proofs' | 'memtableMinStamp'>) {
     this.proofs = typeof proofs === 'string' ? proofs : bufferOf(proofs)
     this.memtableMinStamp = memtableMinStamp === undefined ? undefined : bufferOf(memtableMinStamp)
   }

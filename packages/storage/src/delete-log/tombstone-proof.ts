@@ -23,11 +23,11 @@ export interface TombstoneProof {
    */
   proofs(): 'all' | 'none' | Uint8Array
   /**
-   * A time that has certainly passed, in milliseconds since the Unix epoch. Merges turn values that
-   * had expired by then into tombstones. Default: the wall clock.
+   * A time that has certainly passed, in milliseconds since the Unix epoch. Merges treat values that
+   * had expired by then as tombstones. Default: the wall clock.
    */
   passedMs?(): number
-  /** Called before tombstones disappear. They stay until it resolves, and if it rejects. */
+  /** Called before tombstones or expired values are purged. They stay until it has resolved. */
   beforePurge?(times: PurgeTimes): Promise<void>
 }
 

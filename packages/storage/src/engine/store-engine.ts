@@ -154,6 +154,7 @@ export class StoreEngine implements CellStore {
     this.compactor = new Compactor({
       ...background,
       worker: workers.start(storageEntry),
+      startWorker: () => workers.start(storageEntry),
       memoryMinStamp: () => this.memoryMinStamp(),
       bytesTaken: () => this.committer.bytesTaken,
       onProgress: () => this.committer.hurry(),

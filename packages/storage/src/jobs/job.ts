@@ -76,7 +76,8 @@ export interface TableRef {
  * Merges data tables into new ones, in the order of their keys. Drops a version if another input
  * has a newer one, or if a tombstone deletes it. These tombstones are in `covers`, tables of the
  * delete log that are only read. A cell that has expired at `nowMs` becomes a tombstone with the
- * same stamp in a new delete table, unless a cover or another input has something newer.
+ * same stamp in a new delete table, unless a cover or another input has something newer, or
+ * `purging` allows it to be left out.
  *
  * Reports `MergeProgress` after each output table, so that the store can release the inputs piece
  * by piece. The result contains the last outputs.
@@ -88,6 +89,8 @@ export interface MergeJob extends WritingJob {
   readonly inputs: readonly TableRef[]
   readonly covers: readonly TableRef[]
   readonly nowMs: number
+  /** Absent when every expired cell becomes a tombstone. */
+  readonly purging?: PurgeConditions | undefined
   /** Absent when large values stay where they are. */
   readonly values?: MovedValues | undefined
   /** Limit for the bytes read and written in a second, added up; 0: no limit. */
@@ -108,17 +111,21 @@ export interface MovedValues {
   readonly from: readonly ValueFileId[]
 }
 
+/** Merges tables of the delete log into one or more, and purges tombstones. */
+export interface PurgeJob extends WritingJob, PurgeConditions {
+  readonly type: 'purge'
+  readonly inputs: readonly TableRef[]
+}
+
 /**
- * Merges tables of the delete log into one or more, and purges tombstones. A tombstone is purged
- * when all of this holds:
+ * A tombstone or an expired cell is purged when all of this holds:
  *
  * - the proof of its partition (`proofs`) reaches its stamp;
  * - its stamp is below `memtableMinStamp`;
  * - no table in `data` may hold an older cell of its key, according to the stamps and the filter.
  */
-export interface PurgeJob extends WritingJob {
-  readonly type: 'purge'
-  readonly inputs: readonly TableRef[]
+export interface PurgeConditions {
+  /** All data tables that are not inputs of the job. */
   readonly data: readonly TableRef[]
   /** Like `TombstoneProof.proofs` returns it. */
   readonly proofs: 'all' | 'none' | Uint8Array
@@ -149,7 +156,16 @@ export interface DigestJob extends DigestRequest {
   readonly bytesPerSecondMax: number
 }
 
-export interface MergeProgress {
+/** The tombstones and expired cells that a job has left out since its last report. */
+export interface Purged {
+  readonly purged: number
+  /** Only if there are any: their largest stamp (16 bytes). */
+  readonly purgedMaxStamp: Uint8Array | undefined
+  /** Only if there are any: the slots of their `PurgeTimes`. */
+  readonly purgeTimes?: Float64Array | undefined
+}
+
+export interface MergeProgress extends Purged {
   readonly tables: readonly TableInfo[]
   /** Value files to which these tables refer and that are new or have grown. */
   readonly valueFiles: readonly ValueFileInfo[]
@@ -160,7 +176,7 @@ export interface MergeProgress {
   readonly upTo: Position | undefined
 }
 
-export interface JobResult {
+export interface JobResult extends Purged {
   readonly tables: readonly TableInfo[]
   /** New or grown value files to which these tables refer. */
   readonly valueFiles: readonly ValueFileInfo[]
@@ -168,11 +184,6 @@ export interface JobResult {
   readonly bytesWritten: number
   /** Milliseconds, without the job's rests. */
   readonly workedMs: number
-  /** Only for `PurgeJob`: the largest stamp of a purged tombstone (16 bytes). */
-  readonly purgedMaxStamp: Uint8Array | undefined
-  readonly purged: number
-  /** Only if tombstones were purged: the slots of their `PurgeTimes`. */
-  readonly purgeTimes?: Float64Array | undefined
 }
 
 /** The result fields of jobs that purge no tombstones. */

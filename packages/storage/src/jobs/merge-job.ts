@@ -8,6 +8,7 @@ import {
   isTombstone,
   keyHash,
 } from '@cassiopeia/protocol'
+import { Purger } from '../delete-log/purger'
 import { MergeIterator } from '../merge/merge-iterator'
 import { copyKey, type Position } from '../table/position'
 import { TableKind } from '../table/table-info'
@@ -37,7 +38,8 @@ const TABLE_CELL_BYTES_MAX = 1024 * 1024 * 1024
  *
  * 1. `MergeIterator` yields the newest version of each key of the inputs and the covers, in order.
  * 2. If it comes from a cover, it is a tombstone, and the key is dropped: all its values are older.
- * 3. A tombstone or an expired cell goes to a delete table, every other cell to a data table.
+ * 3. An expired cell is left out if `Purger` allows it, and otherwise goes to a delete table as a
+ *    tombstone. Every other cell goes to a data table.
  * 4. When a data table is full, both are made durable and reported. The store then releases the
  *    inputs up to that position, so a merge needs little extra space and can be interrupted at any
  *    time.
@@ -57,13 +59,15 @@ export async function runMergeJob(job: MergeJob, context: WorkerContext): Promis
   try {
     const pacer = new JobPacer(context, disk, job.bytesPerSecondMax, job.workShare)
     const coverCount = covers.length
-    await new DataMerge({ job, context, merge, coverCount, output, values, pacer }).run()
+    const purger = job.purging && new Purger(disk, job.directory, job.inputs, job.purging)
+    await new DataMerge({ job, context, merge, coverCount, output, values, pacer, purger }).run()
     await output.endValues()
     const tables = await output.handOver()
     const valueFiles = output.takeValueFiles()
     const { bytesRead, bytesWritten } = disk
     const { workedMs } = pacer
-    return { ...NOTHING_PURGED, tables, valueFiles, bytesRead, bytesWritten, workedMs }
+    const purged = purger?.take() ?? NOTHING_PURGED
+    return { ...purged, tables, valueFiles, bytesRead, bytesWritten, workedMs }
   } catch (error) {
     await output.abandon()
     throw error
@@ -83,6 +87,7 @@ interface MergeParts {
   readonly output: JobOutput
   readonly values: MergedValues
   readonly pacer: JobPacer
+  readonly purger: Purger | undefined
 }
 
 /** A running merge. It does not wait for every cell, only when a buffer must be written or read. */
@@ -107,7 +112,7 @@ class DataMerge {
   }
 
   async run(): Promise<void> {
-    const { merge, coverCount, pacer, output, values } = this.parts
+    const { merge, coverCount, pacer, output, values, purger } = this.parts
     const { inputs, nowMs } = this.job
     // Covers may be much longer than the inputs, so read only the part with the inputs' partitions.
     const { from, lastPartition } = spanOf(inputs)
@@ -118,9 +123,14 @@ class DataMerge {
       if (merge.winnerIndex < coverCount) {
         if (merge.partition > lastPartition) break
       } else if (isTombstone(buffer, at) || isExpired(buffer, at, nowMs)) {
-        if (this.isFull(this.tombstones)) await this.finishTombstones()
-        writer = this.tombstones ??= await output.begin(TableKind.tombstones)
-        this.addTombstone(writer, buffer, at)
+        // A purge must be reported together with the release of its cell.
+        if (this.fullAt !== undefined) await this.report(this.fullAt)
+        const purges = purger?.purges(buffer, at, merge.partition) ?? false
+        if (!(typeof purges === 'boolean' ? purges : await purges)) {
+          if (this.isFull(this.tombstones)) await this.finishTombstones()
+          writer = this.tombstones ??= await output.begin(TableKind.tombstones)
+          this.addTombstone(writer, buffer, at)
+        }
       } else {
         if (this.fullAt !== undefined) await this.report(this.fullAt)
         writer = this.data ??= await output.begin(TableKind.data)
@@ -172,14 +182,16 @@ class DataMerge {
 
   /**
    * Reports finished tables, so that the store can release the inputs up to a position. Expired
-   * cells up to there go with them, so their tombstones must be reported at the same time.
+   * cells up to there go with them, so their tombstones, or their purge, must be reported at the
+   * same time.
    */
   private async report(upTo: Position): Promise<void> {
     await this.finish()
     this.fullAt = undefined
     const tables = await this.output.handOver()
     const valueFiles = this.output.takeValueFiles()
-    this.parts.context.progress({ tables, valueFiles, upTo } satisfies MergeProgress)
+    const purged = this.parts.purger?.take() ?? NOTHING_PURGED
+    this.parts.context.progress({ ...purged, tables, valueFiles, upTo } satisfies MergeProgress)
   }
 
   private async finish(): Promise<void> {

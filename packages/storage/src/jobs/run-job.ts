@@ -21,7 +21,8 @@ export const runStoreJob: WorkerMain = (job: unknown, context: WorkerContext): P
       return runFlushJob(given, context)
     case 'merge': {
       const inputs = reviveRefs(given.inputs)
-      return runMergeJob({ ...given, inputs, covers: reviveRefs(given.covers) }, context)
+      const purging = given.purging && { ...given.purging, data: reviveRefs(given.purging.data) }
+      return runMergeJob({ ...given, inputs, covers: reviveRefs(given.covers), purging }, context)
     }
     case 'purge': {
       const inputs = reviveRefs(given.inputs)

@@ -32,6 +32,8 @@ const CELLS_AT_ONCE = 2_000
 const REST_FACTOR = 4
 const REST_MS_MIN = 5
 const RETRY_MS = 5_000
+/** If the watch is further behind than this, freeing the disk matters more than its events. */
+const HOLD_MS_MAX = 10 * 60_000
 
 /**
  * Notices when keys that this node holds expire, while another node asks for that. Among the
@@ -52,7 +54,11 @@ export class ExpiryWatch {
   private timerMs = Number.POSITIVE_INFINITY
   /** The current search through the store. */
   private search: symbol | undefined
+  /** The current search looks for keys that expire at this time or later. */
+  private searchSinceMs = 0
   private isReporting = false
+  /** The first expiry of the keys that are being looked up. */
+  private lookupSinceMs = Number.POSITIVE_INFINITY
 
   constructor(
     private readonly ports: ExpiryWatchPorts,
@@ -63,6 +69,18 @@ export class ExpiryWatch {
 
   get isActive(): boolean {
     return this.report !== undefined
+  }
+
+  /**
+   * The time up to which merges may remove expired values: `passedMs`, or earlier if keys that have
+   * expired are not reported yet. They could not be found afterwards.
+   */
+  removableUntilMs(passedMs: number): number {
+    if (!this.isActive) return passedMs
+    const { nextMs = Number.POSITIVE_INFINITY, horizonMs } = this.upcoming
+    const searchedMs = this.search === undefined ? Number.POSITIVE_INFINITY : this.searchSinceMs
+    const pendingMs = Math.min(nextMs, horizonMs, searchedMs, this.lookupSinceMs)
+    return Math.max(passedMs - HOLD_MS_MAX, Math.min(passedMs, pendingMs - 1))
   }
 
   /** @param report Called with each key that has expired. */
@@ -94,6 +112,7 @@ export class ExpiryWatch {
   private async seek(sinceMs: number): Promise<void> {
     const search = Symbol('search')
     this.search = search
+    this.searchSinceMs = sinceMs
     const { clock, timers, view } = this.ports
     const wait = (ms: number) => sleep(timers, ms)
     let partition = 0
@@ -174,12 +193,14 @@ export class ExpiryWatch {
     while (this.isActive) {
       const due = this.upcoming.takeDue(clock.wallMs(), DUE_MAX)
       if (due.length === 0) break
+      this.lookupSinceMs = due[0]!.expiryMs
       const expired = await Promise.all(due.map((each) => this.hasExpired(each)))
       due.forEach(({ key }, i) => {
         if (expired[i]) this.report?.(key)
       })
     }
     this.isReporting = false
+    this.lookupSinceMs = Number.POSITIVE_INFINITY
     const { upcoming } = this
     if (!this.isActive) return
     const { horizonMs, nextMs } = upcoming

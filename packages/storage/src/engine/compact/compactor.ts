@@ -8,55 +8,25 @@ import {
   type Timers,
   type WorkerHandle,
 } from '@cassiopeia/env'
-import { compareStamps } from '@cassiopeia/protocol'
 import type { Compaction } from '../../compaction/picker'
-import { PurgeTimes } from '../../delete-log/purge-times'
 import { SYNC_FAILED } from '../../file-operations'
-import type {
-  JobResult,
-  MergeJob,
-  MergeProgress,
-  PurgeJob,
-  TableRef,
-  VerifyJob,
-  VerifyResult,
-} from '../../jobs/job'
-import type { ManifestTable, ValueFileInfo } from '../../manifest/format'
+import type { JobResult, PurgeJob, VerifyJob, VerifyResult } from '../../jobs/job'
 import type { StoreSettings } from '../../options'
-import {
-  type BlockCompression,
-  plainBytes,
-  revivePosition,
-  reviveTableInfo,
-  type TableInfo,
-  TableKind,
-} from '../../table/table-info'
+import { reviveTableInfo } from '../../table/table-info'
 import type { ValueFileId } from '../../values/value-file-id'
 import type { DiskSpaceMonitor } from '../budgets/disk-space'
-import { smallestStamp } from '../stamps'
 import type { TableSet } from '../versions/table-set'
 import { CompactionTimer } from './compaction-timer'
-import { installMerge, type JobOutcome, mayJoin, replaceDeletes } from './install'
-import { fullCompaction, nextCompaction, passedMs, untilExpiryMs } from './next-compaction'
+import { replaceDeletes } from './install'
+import { entriesOf, outputSettings } from './job-tables'
+import { type CompactionCounts, type MergeCompaction, Merger, PurgeRefused } from './merger'
+import { fullCompaction, nextCompaction, untilExpiryMs } from './next-compaction'
+import { PurgeGate } from './purge-gate'
+import { SideMerges } from './side-merges'
 import { ValueMover } from './value-mover'
 
-/**
- * A merge is small if it reads at most this many memtables of data. Small merges run at half speed,
- * unless there are more than `UNHURRIED_RUNS_MAX` sorted runs.
- */
-const SMALL_MERGE_MEMTABLES = 4
-const UNHURRIED_RUNS_MAX = 6
 /** Compaction waits this long after a failure. */
 const RETRY_MS = 1_000
-/** Table numbers reserved for one job. */
-const NUMBERS_PER_JOB = 1_000_000
-/**
- * A merge of all data writes about this many tables. It releases its inputs table by table, so more
- * tables need less extra space. But small tables need many files for little gain, hence the limits.
- */
-const TABLES_PER_MERGE = 32
-const TABLE_BYTES_MIN = 2 * 1024 * 1024
-const TABLE_BYTES_MAX = 1024 * 1024 * 1024
 
 export interface CompactorParts {
   readonly settings: StoreSettings
@@ -65,6 +35,8 @@ export interface CompactorParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly worker: WorkerHandle
+  /** Starts another worker, for `SideMerges`. */
+  readonly startWorker: () => WorkerHandle
   readonly tables: TableSet
   readonly space: DiskSpaceMonitor
   /** The smallest stamp of any cell in memory; undefined without cells. */
@@ -75,11 +47,15 @@ export interface CompactorParts {
   readonly onFailed: (cause: unknown) => void
 }
 
-/** Merges tables in the background, one job at a time. `compaction/picker` decides which. */
+/**
+ * Merges tables in the background, one job at a time. `compaction/picker` decides which.
+ *
+ * - `Merger` runs a merge of data tables, and `SideMerges` small ones beside a long one.
+ * - `PurgeGate` checks what a job has purged, and `ValueMover` picks value files to empty.
+ * - `CompactionTimer` wakes the compactor when no flush does.
+ */
 export class Compactor {
-  compactions = 0
-  bytesCompacted = 0
-  tombstonesPurged = 0
+  readonly counts: CompactionCounts = { compactions: 0, bytesCompacted: 0, tombstonesPurged: 0 }
   private running: Promise<void> | undefined
   /**
    * Whether `wake` was called while `run` was busy. It may have missed the new work, so it is
@@ -93,14 +69,18 @@ export class Compactor {
   private readonly tried = new Set<number>()
   /** Counts the calls of `proofsMoved`. */
   private proofChanges = 0
-  /** The smallest stamp of any cell that was flushed during the current purge job. */
-  private flushedMinStamp: Buffer | undefined
+  private readonly gate: PurgeGate
+  /** Set when the gate has stopped a merge. The next one purges nothing, so that it ends. */
+  private wasRefused = false
+  /** Exists during a full merge. */
+  private side: SideMerges | undefined
   private readonly mover: ValueMover
   private readonly timer: CompactionTimer
   private readonly requests: CompactionRequest[] = []
 
   constructor(private readonly parts: CompactorParts) {
     this.mover = new ValueMover(parts)
+    this.gate = new PurgeGate(parts)
     this.rest = new Sleeper(parts.timers)
     const { memtableBytes } = parts.settings
     this.timer = new CompactionTimer({ ...parts, memtableBytes, wake: () => this.wake() })
@@ -111,6 +91,7 @@ export class Compactor {
     if (this.closed) return
     if (this.running !== undefined) {
       this.again = true
+      this.side?.wake()
       return
     }
     this.running = this.run().finally(() => {
@@ -130,7 +111,7 @@ export class Compactor {
 
   /** Notes that cells with stamps from `minStamp` on were just flushed. */
   noteFlushed(minStamp: Buffer | undefined): void {
-    this.flushedMinStamp = smallestStamp([this.flushedMinStamp, minStamp])
+    this.gate.noteFlushed(minStamp)
   }
 
   /** Tombstones that could not be purged before may be purgeable now. */
@@ -179,9 +160,13 @@ export class Compactor {
       const result = (await worker.run(job)) as VerifyResult
       for (const damage of result.damages) tables.quarantine(damage)
       return result
+    } catch (error) {
+      // A merge that cannot be installed cancels all jobs of the worker.
+      if (this.closed || systemCode(error) !== 'ECANCELED') throw error
     } finally {
       version.release()
     }
+    return this.verify()
   }
 
   /** Starts no more jobs, and cancels the running one. */
@@ -191,6 +176,7 @@ export class Compactor {
     for (const { answer } of this.requests.splice(0)) answer()
     this.rest.wake()
     this.parts.worker.cancel()
+    this.side?.halt()
   }
 
   async close(): Promise<void> {
@@ -220,7 +206,7 @@ export class Compactor {
       const { parts, mover, tried } = this
       const compaction =
         request === undefined
-          ? nextCompaction({ ...parts, mover, tried }, this.timer.takeQuiet())
+          ? nextCompaction({ ...parts, mover, tried }, { isQuiet: this.timer.takeQuiet() })
           : fullCompaction({ ...parts, mover }, request.type, request.moved)
       let isAnswered = request !== undefined
       try {
@@ -231,7 +217,7 @@ export class Compactor {
         }
       } catch (error) {
         // Damaged tables are quarantined now, so try again without them.
-        isAnswered = request !== undefined && !isDamage(error)
+        isAnswered = request !== undefined && !isDamage(error) && !(error instanceof PurgeRefused)
         if (isAnswered) request!.error = error
         if (!(await this.recoverFrom(error))) return
       } finally {
@@ -243,25 +229,30 @@ export class Compactor {
   /** Sets the timer for work that may become due without another flush. */
   private setTimer(): void {
     const { parts, mover, tried, timer } = this
-    if (nextCompaction({ ...parts, mover, tried }, true) !== undefined) timer.countWrites()
+    if (nextCompaction({ ...parts, mover, tried }, { isQuiet: true })) timer.countWrites()
     else timer.awaitExpiry(untilExpiryMs(parts))
   }
 
   /** @returns whether compaction continues after an error. */
   private async recoverFrom(error: unknown): Promise<boolean> {
     if (this.closed) return false
+    if (error instanceof PurgeRefused) {
+      this.wasRefused = true
+      return true
+    }
+    this.noteFailure(error)
+    if (this.closed) return false
+    if (!isDamage(error) && this.requests.length === 0) await this.rest.sleep(RETRY_MS)
+    return true
+  }
+
+  /** Makes the store fail, which halts the compactor, if the error leaves its files in doubt. */
+  private noteFailure(error: unknown): void {
     const { logger, space, tables, onFailed } = this.parts
     const code = systemCode(error)
     logger.warn('compaction failed', { error: messageOf(error) })
-    if (code === SYNC_FAILED || code === 'CASSIO_INTERNAL') {
-      onFailed(error)
-      return false
-    }
-    if (tables.quarantineThrown(error)) return true
-    if (isDiskFull(error)) space.noteFull()
-    if (this.requests.length > 0) return true
-    await this.rest.sleep(RETRY_MS)
-    return true
+    if (code === SYNC_FAILED || code === 'CASSIO_INTERNAL') onFailed(error)
+    else if (!tables.quarantineThrown(error) && isDiskFull(error)) space.noteFull()
   }
 
   private async perform(compaction: Compaction): Promise<void> {
@@ -270,120 +261,52 @@ export class Compactor {
     const { type, inputs, reason } = compaction
     if (compaction.type === 'merge') await this.merge(compaction)
     else await this.purge(compaction.inputs)
-    this.compactions += 1
+    this.counts.compactions += 1
     const durationMs = Math.round(clock.monotonicMs() - startedMs)
     logger.debug('compacted', { type, tables: inputs.length, reason, durationMs })
     this.parts.onProgress()
   }
 
-  /**
-   * The share of the time in which a merge may work: half for small ones that are not urgent, which
-   * leaves processors to others.
-   */
-  private workShare(inputs: readonly TableRef[]): number {
-    const { tables, settings } = this.parts
-    const runs = new Set(tables.state.tables.map(({ run }) => run)).size
-    const isUrgent = this.requests.length > 0 || runs > UNHURRIED_RUNS_MAX
-    return isUrgent || plainSizeOf(inputs) > settings.memtableBytes * SMALL_MERGE_MEMTABLES
-      ? 1
-      : 1 / 2
-  }
-
-  private async merge({ inputs, outputRun, full, moved = [] }: MergeCompaction): Promise<void> {
-    const { tables, worker, settings } = this.parts
-    const covers = tables.state.tables.filter(
-      ({ info }) => info.kind === TableKind.tombstones && !tables.damage.tables.has(info.number),
-    )
-    const refs = tables.refs(this.entries(inputs))
-    const job: MergeJob = {
-      ...this.outputSettings(refs, compressionOf(settings, refs, full)),
-      type: 'merge',
-      inputs: refs,
-      covers: tables.refs(covers),
-      workShare: this.workShare(refs),
-      nowMs: passedMs(this.parts),
-      values: this.mover.planFor(plainSizeOf(refs), moved),
-      bytesPerSecondMax: settings.compactionBytesPerSecondMax,
-    }
-    const target = {
-      run:
-        outputRun === 'new' || !mayJoin(tables.state, outputRun, inputs)
-          ? tables.takeRun()
-          : outputRun,
-      inputs: new Set(inputs),
-      full,
-    }
-    const written = new UninstalledOutputs()
-    // Install the outputs in order, and stop at the first failure. Each step releases inputs, which
-    // is safe only if the outputs of all earlier steps are installed.
-    let installed = Promise.resolve()
-    const install = (message: MergeProgress, applied?: ReadonlySet<number>) => {
-      const infos = message.tables.map(reviveTableInfo)
-      const outcome = { infos, valueFiles: message.valueFiles }
-      written.add(outcome)
-      const upTo = message.upTo === undefined ? undefined : revivePosition(message.upTo)
-      installed = installed.then(async () => {
-        await tables.edit(
-          (state) => installMerge(state, outcome, upTo, { ...target, applied }, tables.takeRun),
-          this.parts.onProgress,
-        )
-        written.remove(outcome)
-      })
-      installed.catch(() => worker.cancel())
-      return installed
+  private async merge(compaction: MergeCompaction): Promise<void> {
+    const { parts, mover, counts, tried } = this
+    const gate = this.wasRefused ? undefined : this.gate
+    this.wasRefused = false
+    const isRequested = this.requests.length > 0
+    const merger = new Merger({ ...parts, mover, counts, gate, isRequested }, compaction)
+    if (compaction.full) {
+      const onError = (error: unknown) => this.noteFailure(error)
+      this.side = new SideMerges({ ...parts, mover, counts, onError }, merger.runs)
     }
     try {
-      const onProgress = (message: unknown) => void install(message as MergeProgress)
-      const result = (await worker.run(job, { onProgress })) as JobResult
-      this.bytesCompacted += result.bytesWritten
-      const applied = full ? new Set(covers.map(({ info }) => info.number)) : undefined
-      await install({ ...result, upTo: undefined }, applied)
-      if (full) this.tried.clear()
-      this.mover.emptied(moved)
-    } catch (error) {
-      await installed.catch((cause: unknown) => {
-        // This failure is why the job was cancelled, so report it instead.
-        throw cause
-      })
-      throw error
+      await merger.run()
     } finally {
-      await tables.discard(written.outcome)
+      await this.side?.close()
+      this.side = undefined
     }
+    if (compaction.full) tried.clear()
+    mover.emptied(compaction.moved ?? [])
   }
 
   private async purge(inputs: readonly number[]): Promise<void> {
-    const { tables, settings, worker, memoryMinStamp } = this.parts
-    const entries = this.entries(inputs)
+    const { tables, settings, worker } = this.parts
+    const entries = entriesOf(tables, inputs)
     const refs = tables.refs(entries)
     const { proofChanges } = this
-    this.flushedMinStamp = undefined
     const job: PurgeJob = {
-      ...this.outputSettings(refs, settings.compression),
+      ...outputSettings(this.parts, refs, settings.compression),
+      ...this.gate.begin(inputs),
       type: 'purge',
       inputs: refs,
-      data: tables.refs(tables.state.tables.filter(({ info }) => info.kind === TableKind.data)),
-      proofs: settings.proof.proofs(),
-      memtableMinStamp: memoryMinStamp(),
     }
     const result = (await worker.run(job)) as JobResult
-    this.bytesCompacted += result.bytesWritten
+    this.counts.bytesCompacted += result.bytesWritten
     const infos = result.tables.map(reviveTableInfo)
     const outcome = { infos, valueFiles: [] }
-    const { purgedMaxStamp, purgeTimes } = result
-    try {
-      if (purgeTimes !== undefined) await settings.proof.beforePurge?.(new PurgeTimes(purgeTimes))
-    } catch (error) {
+    const isAdmitted = await this.gate.admits(result).catch(async (error: unknown) => {
       await tables.discard(outcome)
       throw error
-    }
-    // If a cell that is as old as a purged tombstone has arrived meanwhile, a deleted value could
-    // reappear. Then discard the output.
-    const arrived = smallestStamp([this.flushedMinStamp, memoryMinStamp()])
-    if (
-      purgedMaxStamp !== undefined &&
-      arrived !== undefined &&
-      compareStamps(arrived, 0, Buffer.from(purgedMaxStamp), 0) <= 0
-    ) {
+    })
+    if (!isAdmitted) {
       this.noteTried(inputs, proofChanges)
       await tables.discard(outcome)
       return
@@ -398,7 +321,7 @@ export class Compactor {
       await tables.discard(outcome)
       throw error
     }
-    this.tombstonesPurged += result.purged
+    this.counts.tombstonesPurged += result.purged
     this.noteTried(
       infos.map(({ number }) => number),
       proofChanges,
@@ -412,45 +335,6 @@ export class Compactor {
     if (proofChanges !== this.proofChanges) return
     for (const number of numbers) this.tried.add(number)
   }
-
-  private outputSettings(refs: readonly TableRef[], compression: BlockCompression) {
-    const { settings, directory, tables, clock } = this.parts
-    const { blockBytes, filterBitsPerKey } = settings
-    const share = Math.ceil(sizeOf(refs) / TABLES_PER_MERGE)
-    const tableBytes =
-      settings.tableBytes || Math.min(TABLE_BYTES_MAX, Math.max(TABLE_BYTES_MIN, share))
-    return {
-      directory,
-      settings: { blockBytes, filterBitsPerKey, compression, tableBytes },
-      firstNumber: tables.takeNumbers(NUMBERS_PER_JOB),
-      createdMs: clock.wallMs(),
-    }
-  }
-
-  private entries(numbers: readonly number[]): ManifestTable[] {
-    const wanted = new Set(numbers)
-    return this.parts.tables.state.tables.filter(({ info }) => wanted.has(info.number))
-  }
-}
-
-/** The files that a merge has written and the manifest does not name yet. */
-class UninstalledOutputs {
-  private readonly infos = new Set<TableInfo>()
-  private readonly files = new Map<ValueFileId, ValueFileInfo>()
-
-  get outcome(): JobOutcome {
-    return { infos: [...this.infos], valueFiles: [...this.files.values()] }
-  }
-
-  add({ infos, valueFiles }: JobOutcome): void {
-    for (const info of infos) this.infos.add(info)
-    for (const file of valueFiles) this.files.set(file.file, file)
-  }
-
-  remove({ infos, valueFiles }: JobOutcome): void {
-    for (const info of infos) this.infos.delete(info)
-    for (const { file } of valueFiles) this.files.delete(file)
-  }
 }
 
 /** A compaction that a caller has requested, and its error. */
@@ -463,30 +347,7 @@ interface CompactionRequest {
   answer: () => void
 }
 
-function sizeOf(refs: readonly TableRef[]): number {
-  return refs.reduce((sum, { info }) => sum + info.bytes, 0)
-}
-
-function plainSizeOf(refs: readonly TableRef[]): number {
-  return refs.reduce((sum, { info }) => sum + plainBytes(info), 0)
-}
-
-/**
- * A merge compresses if it writes the bottom run. So does one with a compressed input, such as a
- * part of that run, because the space that is kept free for merges assumes that no data grows.
- */
-function compressionOf(
-  { compression, compressBottomRun }: StoreSettings,
-  inputs: readonly TableRef[],
-  full: boolean,
-): BlockCompression {
-  if (compression !== 'none' || !compressBottomRun) return compression
-  return full || plainSizeOf(inputs) > sizeOf(inputs) ? 'sampled' : 'none'
-}
-
 function isDamage(error: unknown): boolean {
   const { table } = error as { table?: unknown }
   return systemCode(error) === 'CASSIO_CORRUPT' && table !== undefined
 }
-
-type MergeCompaction = Extract<Compaction, { type: 'merge' }>

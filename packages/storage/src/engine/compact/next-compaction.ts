@@ -32,12 +32,18 @@ export interface PickerParts {
   readonly tried: ReadonlySet<number>
 }
 
-/**
- * Describes the store to the picker.
- * @param isQuiet Whether few writes arrive.
- * @returns undefined when nothing needs a compaction.
- */
-export function nextCompaction(parts: PickerParts, isQuiet: boolean): Compaction | undefined {
+export interface Situation {
+  /** Whether few writes arrive. Default false. */
+  readonly isQuiet?: boolean
+  /** The runs of a merge that is running. Default none. */
+  readonly busyRuns?: ReadonlySet<number>
+}
+
+/** Describes the store to the picker. @returns undefined when nothing needs a compaction. */
+export function nextCompaction(
+  parts: PickerParts,
+  { isQuiet = false, busyRuns }: Situation,
+): Compaction | undefined {
   const { tables, settings, space, mover, tried } = parts
   const runs = new Map<number, { run: number; tables: PickedTable[]; damaged: boolean }>()
   const deletes: DeleteTable[] = []
@@ -57,7 +63,9 @@ export function nextCompaction(parts: PickerParts, isQuiet: boolean): Compaction
     }
   }
   return pickCompaction({
-    runs: [...runs.values()] satisfies DataRun[],
+    runs: [...runs.values()].map(
+      (each): DataRun => ({ ...each, busy: busyRuns?.has(each.run) === true }),
+    ),
     deletes,
     nowMs: passedMs(parts),
     proofsPossible: mayProve(settings.proof.proofs()),

@@ -1,0 +1,91 @@
+import type { Disk } from '@cassiopeia/env'
+import { CELL_STAMP_AT, compareStamps, STAMP_BYTES, stampMs } from '@cassiopeia/protocol'
+import { NOTHING_PURGED, type PurgeConditions, type Purged, type TableRef } from '../jobs/job'
+import { cellKeyHash } from '../memtable/key-bytes'
+import { OverlapChecker } from './overlap-checker'
+import { PurgeRule } from './purge-rule'
+import { PurgeTimes } from './purge-times'
+
+/**
+ * Decides which dead cells a job leaves out for good, and counts them. A purge job asks it about
+ * tombstones, and a merge about values that have expired. The cell must be the newest of its key in
+ * the job's inputs, and cells must come in the order of their keys.
+ *
+ * A dead cell is purged if:
+ *
+ * 1. `PurgeRule` finds that every replica has it, and that memory holds nothing as old;
+ * 2. `OverlapChecker` finds that no data table outside the job's inputs may hold an older version;
+ * 3. `PurgeGate` then lets the store install the job's outputs.
+ *
+ * Why a merge may do this: an expired cell counts as a tombstone with the same stamp. A merge could
+ * write that tombstone, and a purge job could remove it under the same three conditions. Doing both
+ * in one step therefore reaches no state that the two jobs could not reach. In detail:
+ *
+ * - **No older version appears.** Those in the inputs are released by the same change of the
+ *   manifest. Those in memory, the commit log and other tables keep the cell, by 1 and 2. Hints and
+ *   repairs that bring one later are refused, because a proof must stay true. An older tombstone
+ *   may remain, and hides nothing new.
+ * - **Digests stay equal.** They leave out dead cells up to the proof, so it does not matter
+ *   whether a replica has the value, its tombstone or neither.
+ * - **Atomic operations** learn from `beforePurge`, in 3, that the key may have had a cell. Locked
+ *   cells never expire.
+ * - **Nothing expires early.** Merges go by `passedMs`, and not by the wall clock.
+ */
+export class Purger {
+  private readonly rule: PurgeRule
+  private readonly overlaps: OverlapChecker
+  private count = 0
+  private maxStamp = Buffer.alloc(STAMP_BYTES)
+  private times: PurgeTimes | undefined
+
+  constructor(
+    disk: Disk,
+    directory: string,
+    inputs: readonly TableRef[],
+    conditions: PurgeConditions,
+  ) {
+    this.rule = new PurgeRule(conditions)
+    const maxStamp = largest(inputs.map(({ info }) => info.maxStamp))
+    this.overlaps = new OverlapChecker(disk, directory, conditions.data, maxStamp)
+  }
+
+  /**
+   * @returns whether the dead cell is purged; a promise only if a filter must be read first.
+   * @throws the disk's own errors.
+   */
+  purges(cell: Buffer, at: number, partition: number): boolean | Promise<boolean> {
+    const { rule, overlaps } = this
+    if (!rule.allows(cell, at, partition)) return false
+    if (!overlaps.mustReach(cell, at, partition)) return this.purgesProven(cell, at, partition)
+    return overlaps.reach(cell, at, partition).then(() => this.purgesProven(cell, at, partition))
+  }
+
+  /** The cells that were purged since the last call. */
+  take(): Purged {
+    const { count, maxStamp, times } = this
+    if (times === undefined) return NOTHING_PURGED
+    this.count = 0
+    this.maxStamp = Buffer.alloc(STAMP_BYTES)
+    this.times = undefined
+    return { purged: count, purgedMaxStamp: maxStamp, purgeTimes: times.slots }
+  }
+
+  private purgesProven(cell: Buffer, at: number, partition: number): boolean {
+    if (this.overlaps.mayCover(cell, at, partition)) return false
+    this.count += 1
+    const stampAt = at + CELL_STAMP_AT
+    this.times ??= new PurgeTimes()
+    this.times.note(cellKeyHash(cell, at), stampMs(cell, stampAt))
+    if (compareStamps(cell, stampAt, this.maxStamp, 0) > 0) {
+      cell.copy(this.maxStamp, 0, stampAt, stampAt + STAMP_BYTES)
+    }
+    return true
+  }
+}
+
+function largest(stamps: readonly Buffer[]): Buffer {
+  return stamps.reduce(
+    (most, stamp) => (compareStamps(stamp, 0, most, 0) > 0 ? stamp : most),
+    Buffer.alloc(STAMP_BYTES),
+  )
+}

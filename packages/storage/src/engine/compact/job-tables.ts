@@ -1,0 +1,69 @@
+/** The tables that merges and purge jobs read, and the settings of those that they write. */
+import type { Clock } from '@cassiopeia/env'
+import type { TableRef } from '../../jobs/job'
+import type { OutputSettings } from '../../jobs/job-output'
+import type { ManifestTable } from '../../manifest/format'
+import type { StoreSettings } from '../../options'
+import { type BlockCompression, plainBytes } from '../../table/table-info'
+import type { TableSet } from '../versions/table-set'
+
+/** Table numbers reserved for one job. */
+const NUMBERS_PER_JOB = 1_000_000
+/**
+ * A merge of all data writes about this many tables. It releases its inputs table by table, so more
+ * tables need less extra space. But small tables need many files for little gain, hence the limits.
+ */
+const TABLES_PER_MERGE = 32
+const TABLE_BYTES_MIN = 2 * 1024 * 1024
+const TABLE_BYTES_MAX = 1024 * 1024 * 1024
+
+export interface OutputParts {
+  readonly settings: StoreSettings
+  readonly directory: string
+  readonly clock: Clock
+  readonly tables: TableSet
+}
+
+export function entriesOf(tables: TableSet, numbers: readonly number[]): ManifestTable[] {
+  const wanted = new Set(numbers)
+  return tables.state.tables.filter(({ info }) => wanted.has(info.number))
+}
+
+/** Reserves table numbers for a job that reads `refs`. */
+export function outputSettings(
+  { settings, directory, tables, clock }: OutputParts,
+  refs: readonly TableRef[],
+  compression: BlockCompression,
+): OutputSettings {
+  const { blockBytes, filterBitsPerKey } = settings
+  const share = Math.ceil(sizeOf(refs) / TABLES_PER_MERGE)
+  const tableBytes =
+    settings.tableBytes || Math.min(TABLE_BYTES_MAX, Math.max(TABLE_BYTES_MIN, share))
+  return {
+    directory,
+    settings: { blockBytes, filterBitsPerKey, compression, tableBytes },
+    firstNumber: tables.takeNumbers(NUMBERS_PER_JOB),
+    createdMs: clock.wallMs(),
+  }
+}
+
+/**
+ * A merge compresses if it writes the bottom run. So does one with a compressed input, such as a
+ * part of that run, because the space that is kept free for merges assumes that no data grows.
+ */
+export function compressionOf(
+  { compression, compressBottomRun }: StoreSettings,
+  inputs: readonly TableRef[],
+  full: boolean,
+): BlockCompression {
+  if (compression !== 'none' || !compressBottomRun) return compression
+  return full || plainSizeOf(inputs) > sizeOf(inputs) ? 'sampled' : 'none'
+}
+
+function sizeOf(refs: readonly TableRef[]): number {
+  return refs.reduce((sum, { info }) => sum + info.bytes, 0)
+}
+
+export function plainSizeOf(refs: readonly TableRef[]): number {
+  return refs.reduce((sum, { info }) => sum + plainBytes(info), 0)
+}

@@ -1,0 +1,171 @@
+import { type Logger, messageOf, type WorkerHandle } from '@cassiopeia/env'
+import type { Compaction } from '../../compaction/picker'
+import type { JobResult, MergeJob, MergeProgress, Purged, TableRef } from '../../jobs/job'
+import type { ValueFileInfo } from '../../manifest/format'
+import { revivePosition, reviveTableInfo, type TableInfo, TableKind } from '../../table/table-info'
+import type { ValueFileId } from '../../values/value-file-id'
+import { installMerge, type JobOutcome, type MergeTarget, mayJoin } from './install'
+import {
+  compressionOf,
+  entriesOf,
+  type OutputParts,
+  outputSettings,
+  plainSizeOf,
+} from './job-tables'
+import { passedMs } from './next-compaction'
+import type { PurgeGate } from './purge-gate'
+import type { ValueMover } from './value-mover'
+
+/**
+ * A merge is small if it reads at most this many memtables of data. Small merges run at half speed,
+ * unless there are more than `UNHURRIED_RUNS_MAX` sorted runs.
+ */
+const SMALL_MERGE_MEMTABLES = 4
+const UNHURRIED_RUNS_MAX = 6
+
+export type MergeCompaction = Extract<Compaction, { type: 'merge' }>
+
+/** Totals since the store was opened. */
+export interface CompactionCounts {
+  compactions: number
+  bytesCompacted: number
+  /** Includes the expired values that were purged without becoming tombstones. */
+  tombstonesPurged: number
+}
+
+export interface MergerParts extends OutputParts {
+  readonly logger: Logger
+  readonly worker: WorkerHandle
+  readonly mover: ValueMover
+  readonly counts: CompactionCounts
+  /** Without a gate, every expired value becomes a tombstone. */
+  readonly gate: PurgeGate | undefined
+  /** Whether a caller waits for the merge. */
+  readonly isRequested: boolean
+  readonly onProgress: () => void
+}
+
+/** Ends a merge whose purges `PurgeGate` has not admitted. Its earlier outputs stay installed. */
+export class PurgeRefused extends Error {}
+
+/** Runs one merge of data tables on a worker, and installs its outputs as they come. */
+export class Merger {
+  /** The runs that the merge reads or writes. */
+  readonly runs: ReadonlySet<number>
+  private readonly job: MergeJob
+  private readonly target: MergeTarget
+  /** The delete tables that the merge applies. */
+  private readonly covers: ReadonlySet<number>
+  private readonly written = new UninstalledOutputs()
+  private installed: Promise<void> = Promise.resolve()
+
+  constructor(
+    private readonly parts: MergerParts,
+    { inputs, outputRun, full, moved = [] }: MergeCompaction,
+  ) {
+    const { tables, settings, mover, gate } = parts
+    const covers = tables.state.tables.filter(
+      ({ info }) => info.kind === TableKind.tombstones && !tables.damage.tables.has(info.number),
+    )
+    const entries = entriesOf(tables, inputs)
+    const refs = tables.refs(entries)
+    this.job = {
+      ...outputSettings(parts, refs, compressionOf(settings, refs, full)),
+      type: 'merge',
+      inputs: refs,
+      covers: tables.refs(covers),
+      workShare: this.workShare(refs),
+      nowMs: passedMs(parts),
+      purging: gate?.begin(inputs),
+      values: mover.planFor(plainSizeOf(refs), moved),
+      bytesPerSecondMax: settings.compactionBytesPerSecondMax,
+    }
+    const joins = outputRun !== 'new' && mayJoin(tables.state, outputRun, inputs)
+    const run = joins ? outputRun : tables.takeRun()
+    this.target = { run, inputs: new Set(inputs), full, applied: undefined }
+    this.covers = new Set(covers.map(({ info }) => info.number))
+    this.runs = new Set([run, ...entries.map((entry) => entry.run)])
+  }
+
+  /** Call it in the turn of the constructor. @throws the errors of the job; `PurgeRefused`. */
+  async run(): Promise<void> {
+    const { worker, tables, counts } = this.parts
+    try {
+      const onProgress = (message: unknown) => void this.install(message as MergeProgress)
+      const result = (await worker.run(this.job, { onProgress })) as JobResult
+      counts.bytesCompacted += result.bytesWritten
+      await this.install({ ...result, upTo: undefined }, this.target.full ? this.covers : undefined)
+    } catch (error) {
+      // If an install has failed, that is why the job was cancelled, so report it instead.
+      await this.installed
+      throw error
+    } finally {
+      await tables.discard(this.written.outcome)
+    }
+  }
+
+  /**
+   * Installs outputs in order, and stops at the first failure. Each step releases inputs, which is
+   * safe only if the outputs of all earlier steps are installed.
+   */
+  private install(message: MergeProgress, applied?: ReadonlySet<number>): Promise<void> {
+    const { tables, worker, counts, onProgress } = this.parts
+    const outcome = { infos: message.tables.map(reviveTableInfo), valueFiles: message.valueFiles }
+    this.written.add(outcome)
+    const upTo = message.upTo === undefined ? undefined : revivePosition(message.upTo)
+    const target = { ...this.target, applied }
+    this.installed = this.installed.then(async () => {
+      if (message.purged > 0) await this.admit(message)
+      await tables.edit(
+        (state) => installMerge(state, outcome, upTo, target, tables.takeRun),
+        onProgress,
+      )
+      this.written.remove(outcome)
+      counts.tombstonesPurged += message.purged
+    })
+    this.installed.catch(() => worker.cancel())
+    return this.installed
+  }
+
+  /** @throws PurgeRefused, also if `beforePurge` fails: merges must go on without it. */
+  private async admit(purged: Purged): Promise<void> {
+    const { gate, logger } = this.parts
+    try {
+      if (await gate?.admits(purged)) return
+    } catch (error) {
+      logger.warn('expired values not purged', { error: messageOf(error) })
+    }
+    throw new PurgeRefused()
+  }
+
+  /**
+   * The share of the time in which the merge may work: half for small ones that are not urgent,
+   * which leaves processors to others.
+   */
+  private workShare(inputs: readonly TableRef[]): number {
+    const { tables, settings, isRequested } = this.parts
+    const runs = new Set(tables.state.tables.map(({ run }) => run)).size
+    const isSmall = plainSizeOf(inputs) <= settings.memtableBytes * SMALL_MERGE_MEMTABLES
+    return isSmall && !isRequested && runs <= UNHURRIED_RUNS_MAX ? 1 / 2 : 1
+  }
+}
+
+/** The files that a merge has written and the manifest does not name yet. */
+class UninstalledOutputs {
+  private readonly infos = new Set<TableInfo>()
+  private readonly files = new Map<ValueFileId, ValueFileInfo>()
+
+  get outcome(): JobOutcome {
+    return { infos: [...this.infos], valueFiles: [...this.files.values()] }
+  }
+
+  add({ infos, valueFiles }: JobOutcome): void {
+    for (const info of infos) this.infos.add(info)
+    for (const file of valueFiles) this.files.set(file.file, file)
+  }
+
+  remove({ infos, valueFiles }: JobOutcome): void {
+    for (const info of infos) this.infos.delete(info)
+    for (const { file } of valueFiles) this.files.delete(file)
+  }
+}

@@ -1,0 +1,81 @@
+import type { WorkerHandle } from '@cassiopeia/env'
+import type { DiskSpaceMonitor } from '../budgets/disk-space'
+import { type MergeCompaction, Merger, type MergerParts } from './merger'
+import { nextCompaction } from './next-compaction'
+
+/** Side merges begin with this many sorted runs, shortly before writes would be slowed. */
+const RUNS_MIN = 10
+
+export interface SideMergesParts extends Omit<MergerParts, 'worker' | 'gate' | 'isRequested'> {
+  readonly space: DiskSpaceMonitor
+  readonly startWorker: () => WorkerHandle
+  readonly onError: (error: unknown) => void
+}
+
+/**
+ * Merges the runs that are flushed during one full merge, on a second thread. Compressing many
+ * gigabytes takes minutes, and that many flushes would otherwise slow down reads and writes.
+ *
+ * These merges purge nothing, and have no input in common with the full merge. Both read delete
+ * tables, so no purge job may begin before `close` has resolved. After an error no more begin.
+ */
+export class SideMerges {
+  private worker: WorkerHandle | undefined
+  private running: Promise<void> | undefined
+  private isEnding = false
+  private isHalted = false
+
+  /** @param busyRuns The runs of the full merge. */
+  constructor(
+    private readonly parts: SideMergesParts,
+    private readonly busyRuns: ReadonlySet<number>,
+  ) {}
+
+  /** Looks for runs to merge. */
+  wake(): void {
+    const compaction = this.running === undefined ? this.pick() : undefined
+    if (compaction === undefined) return
+    this.running = this.merge(compaction).then(() => {
+      this.running = undefined
+      this.wake()
+    })
+  }
+
+  /** Starts no more merges, and cancels the running one. */
+  halt(): void {
+    this.isEnding = true
+    this.isHalted = true
+    this.worker?.cancel()
+  }
+
+  /** Waits for the running merge, and ends the thread. */
+  async close(): Promise<void> {
+    this.isEnding = true
+    await this.running
+    await this.worker?.close()
+  }
+
+  private pick(): MergeCompaction | undefined {
+    const { tables, settings, space } = this.parts
+    // A second job would exceed the limit for bytes per second.
+    if (this.isEnding || space.full || settings.compactionBytesPerSecondMax > 0) return undefined
+    if (tables.backlog.runs < RUNS_MIN) return undefined
+    const picked = nextCompaction({ ...this.parts, tried: new Set() }, { busyRuns: this.busyRuns })
+    // The picker offers more than tiers once the full merge has no table left.
+    const isTier = picked?.type === 'merge' && picked.outputRun === 'new' && !picked.full
+    return isTier ? picked : undefined
+  }
+
+  private async merge(compaction: MergeCompaction): Promise<void> {
+    const { parts } = this
+    try {
+      this.worker ??= parts.startWorker()
+      const { worker } = this
+      await new Merger({ ...parts, worker, gate: undefined, isRequested: false }, compaction).run()
+      parts.counts.compactions += 1
+    } catch (error) {
+      this.isEnding = true
+      if (!this.isHalted) parts.onError(error)
+    }
+  }
+}
