@@ -1,13 +1,16 @@
 import type { Disk } from '../../../packages/env/src'
 import { SimDisk } from '../../../packages/env/src/sim/sim-disk'
-import { crc32 } from '../../../packages/protocol/src'
+import { crc32, isTombstone } from '../../../packages/protocol/src'
 import { BATCH_HEADER_BYTES, LOG_FRAMING } from '../../../packages/storage/src/commit-log/format'
 import { SegmentReader } from '../../../packages/storage/src/commit-log/reader'
 import { LogReplay } from '../../../packages/storage/src/commit-log/replay'
 import { Segment } from '../../../packages/storage/src/commit-log/segment'
 import { LogWriter } from '../../../packages/storage/src/commit-log/writer'
 import { OverlapChecker } from '../../../packages/storage/src/delete-log/overlap-checker'
+import { PurgeRule } from '../../../packages/storage/src/delete-log/purge-rule'
 import { DiskSpaceMonitor } from '../../../packages/storage/src/engine/budgets/disk-space'
+import { Merger } from '../../../packages/storage/src/engine/compact/merger'
+import { PurgeGate } from '../../../packages/storage/src/engine/compact/purge-gate'
 import { Lookup } from '../../../packages/storage/src/engine/read/lookup'
 import { ValueFile } from '../../../packages/storage/src/engine/versions/value-files'
 import { Manifest } from '../../../packages/storage/src/manifest/manifest'
@@ -23,7 +26,7 @@ import { MergeIterator } from '../../../packages/storage/src/merge/merge-iterato
 import { KeyFilter } from '../../../packages/storage/src/table/bloom-filter'
 import { OpenedBlock } from '../../../packages/storage/src/table/table-file'
 import type { CellLocation } from '../../../packages/storage/src/values/reference'
-import { LOST, type PlantedBug, replace, replaceStatic } from './planted-bug'
+import { all, LOST, type PlantedBug, replace, replaceStatic } from './planted-bug'
 
 const FILTER_HEADER_BYTES = 8
 const PAGE_MASK = (1 << PAGE_BITS) - 1
@@ -145,6 +148,49 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     tests: 'simulated disk|purge',
     seedsFactor: 4,
     plant: () => replace(OverlapChecker, 'mayCover', () => () => false),
+  },
+  {
+    rig: 'engine',
+    name: 'a merge purges expired values without a proof',
+    suites: storageTests('delete-log/purger'),
+    plant: () => forExpired({ proofs: 'all' }),
+  },
+  {
+    rig: 'engine',
+    name: 'a merge purges expired values while another table holds an older version',
+    suites: storageTests('delete-log/purger'),
+    plant: () =>
+      replace(
+        OverlapChecker,
+        'mayCover',
+        (mayCover) =>
+          function (this: OverlapChecker, cell: Buffer, at: number, partition: number) {
+            return mayCover.call(this, cell, at, partition) && isTombstone(cell, at)
+          },
+      ),
+  },
+  {
+    rig: 'engine',
+    name: 'a merge purges expired values while memory holds an older version',
+    suites: storageTests('delete-log/purger'),
+    plant: () =>
+      all(
+        forExpired({ memtableMinStamp: undefined }),
+        replace(
+          PurgeGate,
+          'admits',
+          (admits) =>
+            function (this: PurgeGate, purged: object) {
+              return admits.call(this, { ...purged, purgedMaxStamp: undefined })
+            },
+        ),
+      ),
+  },
+  {
+    rig: 'engine',
+    name: 'a merge purges expired values without noting them for atomic operations',
+    suites: storageTests('delete-log/purger'),
+    plant: () => replace(Merger, 'admit', () => () => Promise.resolve()),
   },
   {
     rig: 'engine',
@@ -275,6 +321,19 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
       ),
   },
 ]
+
+/** Makes `PurgeRule` judge expired values, but not tombstones, with other fields. */
+function forExpired(fields: object): () => void {
+  return replace(
+    PurgeRule,
+    'allows',
+    (allows) =>
+      function (this: PurgeRule, cell: Buffer, at: number, partition: number) {
+        const rule = isTombstone(cell, at) ? this : { ...this, ...fields }
+        return allows.call(rule, cell, at, partition)
+      },
+  )
+}
 
 /** As `Memtable.apply`, without asking which is newer. */
 function arrivalWins(apply: (...args: unknown[]) => number) {
