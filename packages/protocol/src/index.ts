@@ -201,6 +201,7 @@ export {
 } from './calls/watch-calls'
 export {
   ABSOLUTE_EXPIRY_FLAG,
+  becomeKeyOnly,
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   CellFlag,

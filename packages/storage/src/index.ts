@@ -30,6 +30,7 @@ export {
 } from './digest/digest'
 export { countsIn, DigestBuilder, digestLeafOf, isDeadIn, rootOf } from './digest/digest-builder'
 export type { StorePorts } from './engine/engine-parts'
+export type { RangePage, RangeSink, ShortRange } from './engine/range/short-range'
 export type { ScanRange } from './engine/scan/scan-span'
 export { parentOf, removeIfThere, syncDirectory, syncFile } from './file-operations'
 export { InlineWrites } from './inline-writes'

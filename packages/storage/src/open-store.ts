@@ -29,7 +29,8 @@ export async function openStore(
 ): Promise<KeyValueStore> {
   const { partitionOf, partitions } = parseStoreOptions(options)
   const cells = await openCellStore(options, ports)
-  return new KeyValueStore(cells, { clock: ports.clock, partitionOf, partitions })
+  const { clock, timers } = ports
+  return new KeyValueStore(cells, { clock, timers, partitionOf, partitions })
 }
 
 /**

@@ -1,5 +1,6 @@
 import type { CassioError } from '@cassiopeia/protocol'
 import type { DigestRequest, PartitionDigest } from './digest/digest'
+import type { RangeSink, ShortRange } from './engine/range/short-range'
 import type { ScanRange } from './engine/scan/scan-span'
 import type { TableDamage, VerifyResult } from './jobs/job'
 
@@ -133,6 +134,23 @@ export interface CellStore {
     sink: ReadSink,
     token: number,
   ): void
+
+  /**
+   * Reads the first page of a range in one partition, forwards or backwards: the newest cell of each
+   * key. Calls `sink.onRange` or `sink.onRangeFailed` once: before it returns when the answer is in
+   * memory, otherwise later. The range is copied before it returns.
+   *
+   * The page shows the store at one moment between the call and the answer, so it has all cells of
+   * a `group` that it covers, or none. Each page has its own moment.
+   */
+  readRange(range: ShortRange, sink: RangeSink, token: number): void
+
+  /**
+   * Like `readRange`, but only when the answer is in memory or the event loop can read it quickly.
+   * Then the sink has been called before this returns.
+   * @returns false when the sink will not be called; call `readRange` then.
+   */
+  readRangeNow(range: ShortRange, sink: RangeSink, token: number): boolean
 
   /**
    * Visits the newest cell of each key of the partitions `from` to `to`, both included, in order.

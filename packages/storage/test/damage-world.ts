@@ -9,6 +9,7 @@ import { readRecord } from '../src/record-file'
 import type { Position } from '../src/table/position'
 import { comparePositions } from '../src/table/position'
 import { openTableFile, readIndex } from '../src/table/table-file'
+import { readAllPages, UNLIMITED } from './engine/range/range-support'
 import { MemoryDisk, memoryPorts } from './memory-disk'
 import { Model, makeCell, openClient, partitionOf, type TestClient } from './support'
 
@@ -138,6 +139,7 @@ export async function answersOf(
   if (options.asyncFirst !== true) await readAsync()
   if (client.read('never written') !== undefined) throw new Error('found what was never written')
   await checkScan(client, model, failed, check)
+  await checkRanges(client, model, failed, check)
   return { failed }
 }
 
@@ -162,6 +164,29 @@ async function checkScan(
   if (whole && failed.size > 0) throw new Error('the scan did not see what reads have met')
   const keys = whole ? [...model.cells.keys()] : [...scanned.keys()]
   for (const key of keys) check('scan', key, scanned.get(key))
+}
+
+/** Checks that the range of a partition fails if a read of one of its keys has, or is right. */
+async function checkRanges(
+  client: TestClient,
+  model: Model,
+  failed: ReadonlySet<string>,
+  check: (how: string, key: string, found: Buffer | undefined) => void,
+): Promise<void> {
+  const keys = [...model.cells.keys()]
+  const partitions = keys.map((key) => positionOf(key).partition)
+  for (const partition of new Set(partitions)) {
+    const range = { partition, reverse: partition % 2 === 0, ...UNLIMITED, withTombstones: true }
+    const cells = await readAllPages(client.store, range).catch((error: CassioError) => {
+      if (error.code !== 'CASSIO_CORRUPT') throw error
+    })
+    if (cells === undefined) continue
+    const found = new Map(cells.map((cell) => [cellKey(cell, 0).toString('latin1'), cell]))
+    for (const key of keys.filter((_key, i) => partitions[i] === partition)) {
+      if (failed.has(key)) throw new Error('the range did not see what reads have met')
+      check('range', key, found.get(key))
+    }
+  }
 }
 
 function copy(cell: Buffer, at: number): Buffer {

@@ -11,7 +11,8 @@ import {
   isTombstone,
   keyHash,
 } from '@cassiopeia/protocol'
-import { NEVER_PROVEN, PROVEN_ALONE } from '../src'
+import { NEVER_PROVEN, PROVEN_ALONE, type ShortRange } from '../src'
+import { cellsIn, readAllPages } from './engine/range/range-support'
 import {
   copyCell,
   type Model,
@@ -130,13 +131,15 @@ export type Operation =
       readonly afterKey: Buffer | undefined
       readonly limit: number
     }
+  | { readonly type: 'range'; readonly range: ShortRange }
   | { readonly type: 'flush' | 'compact'; readonly waits: boolean }
   | { readonly type: 'digest' | 'snapshot' | 'verify' | 'reopen' }
   | { readonly type: 'sleep'; readonly ms: number }
   | { readonly type: 'drop'; readonly partitions: readonly number[] }
 
 export function randomOperation(random: KeyedRandom, maker: CellMaker): Operation {
-  const draw = random.below(1_000)
+  const draw = random.below(1_100)
+  if (draw >= 1_000) return randomRange(random, maker)
   if (draw < 500) return { type: 'write', cells: maker.cells(12) }
   if (draw < 750) {
     const keys = Array.from({ length: 1 + random.below(4) }, () => maker.key())
@@ -157,6 +160,20 @@ export function randomOperation(random: KeyedRandom, maker: CellMaker): Operatio
   if (draw < 975) return { type: 'snapshot' }
   if (draw < 985) return { type: 'verify' }
   return { type: 'reopen' }
+}
+
+function randomRange(random: KeyedRandom, maker: CellMaker): Operation {
+  const bound = () => (random.chance(0.4) ? Buffer.from(maker.key()) : undefined)
+  const range = {
+    partition: random.below(PARTITIONS),
+    lower: bound(),
+    upper: bound(),
+    reverse: random.chance(0.5),
+    cellsMax: 1 + random.below(8),
+    bytesMax: random.below(8_000),
+    withTombstones: true,
+  }
+  return { type: 'range', range }
 }
 
 function randomScan(random: KeyedRandom, maker: CellMaker): Operation {
@@ -236,6 +253,8 @@ export async function askStore(client: TestClient, operation: Operation): Promis
       })
       return cells
     }
+    case 'range':
+      return readAllPages(client.store, operation.range)
     default:
       return []
   }
@@ -256,6 +275,8 @@ export function askModel(model: Model, operation: Operation): Answer {
       }
       return cells
     }
+    case 'range':
+      return cellsIn(model.scan(operation.range.partition), operation.range)
     default:
       return []
   }
@@ -267,7 +288,7 @@ export function expectAnswer(
   expected: Answer,
   viewer: Viewer,
 ): void {
-  if (operation.type !== 'scan') {
+  if (operation.type !== 'scan' && operation.type !== 'range') {
     expect(actual.map((cell) => viewer.view(cell))).toEqual(
       expected.map((cell) => viewer.view(cell)),
     )
@@ -275,7 +296,7 @@ export function expectAnswer(
   }
   const seen = viewer.views(actual)
   // A scan with a limit may return fewer visible cells, because it also counts invisible ones.
-  const stopped = actual.length === operation.limit
+  const stopped = operation.type === 'scan' && actual.length === operation.limit
   const all = viewer.views(expected)
   expect(seen).toEqual(stopped ? all.slice(0, seen.length) : all)
 }

@@ -3,7 +3,7 @@ import { Arena } from '../memtable/arena'
 import type { ChunkPool } from '../memtable/chunk-pool'
 import { Memtable } from '../memtable/memtable'
 import { PageBounds } from '../memtable/page-bounds'
-import type { SortedSlots } from '../memtable/sorted-slots'
+import { PartitionOrders } from '../memtable/sorted-slots'
 import { LogLocations } from './write/log-locations'
 
 /**
@@ -14,8 +14,8 @@ import { LogLocations } from './write/log-locations'
 export class MemtableWithLog {
   readonly arena: Arena
   readonly memtable: Memtable
-  /** Sorted slots of its large partitions, which later scans reuse. */
-  readonly orders = new Map<number, SortedSlots>()
+  /** Sorted slots of its large partitions, which later scans and ranges reuse. */
+  readonly orders: PartitionOrders
   /** The key ranges of its pages, which later scans reuse. */
   readonly bounds: PageBounds
   /** The first log segment with its cells; undefined before the first batch. */
@@ -32,6 +32,7 @@ export class MemtableWithLog {
   constructor(bytes: number, pool: ChunkPool) {
     this.arena = new Arena(bytes, pool)
     this.memtable = new Memtable(this.arena, pool)
+    this.orders = new PartitionOrders(this.memtable, pool)
     this.bounds = new PageBounds(this.memtable)
   }
 
@@ -44,14 +45,14 @@ export class MemtableWithLog {
     this.users -= 1
     invariant(this.users >= 0, 'a memtable is released once by each of its users')
     if (this.users > 0) return
-    this.orders.clear()
+    this.orders.release()
     this.memtable.release()
     this.arena.release()
   }
 
   /** Allocated memory. */
   get memoryBytes(): number {
-    return this.arena.bytes + this.memtable.bytes
+    return this.arena.bytes + this.memtable.bytes + this.orders.bytes
   }
 
   /** Bytes in use, which decide when the memtable is full. */

@@ -25,6 +25,8 @@ import { Flusher, FullDiskFlusher } from './flush/flusher'
 import { MemtableRewriter } from './flush/memtable-rewriter'
 import { StagingMemory } from './flush/staging'
 import { MemtableWithLog } from './memtable-with-log'
+import { RangeReader } from './range/range-reader'
+import type { RangeSink, ShortRange } from './range/short-range'
 import { CellCache } from './read/cell-cache'
 import { InlineReads } from './read/inline-reads'
 import { Reader } from './read/reader'
@@ -41,7 +43,7 @@ import { WAITING_MAX } from './write/write-delay'
  * Implements `CellStore`, from these parts:
  *
  * - `committer` writes cells to the log and to memory.
- * - `reader` and `scanner` find cells in memory and in tables.
+ * - `reader`, `ranges` and `scanner` find cells in memory and in tables.
  * - `flusher` writes memtables to tables, or has `rewriter` move their cells.
  * - `compactor` merges tables, and purges tombstones.
  * - `digester` computes digests, `dropper` removes partitions.
@@ -59,6 +61,7 @@ export class StoreEngine implements CellStore {
   readonly proofsMoved = (): void => this.compactor.proofsMoved()
   readonly takeBack = (memory: ArrayBufferLike): void => this.parts.pool.takeBack(memory)
   private readonly reader: Reader
+  private readonly ranges: RangeReader
   private readonly scanner: Scanner
   private readonly digester: Digester
   private readonly dropper: PartitionDropper
@@ -84,9 +87,10 @@ export class StoreEngine implements CellStore {
     this.memory = new MemoryBudget(parts, this.staging, this.cells)
     const inlineReads = new InlineReads(clock, settings.readInPlace, ports.usage)
     this.reader = new Reader(tables, memtables, clock, this.cells, inlineReads)
-    this.scanner = new Scanner(parts, this.checkOpen, (error) =>
-      this.errorOf('the store cannot be scanned', error),
-    )
+    const onSorted = () => this.memory.shareIfGrown()
+    this.ranges = new RangeReader(parts, inlineReads, () => this.committer.writes, onSorted)
+    const scanError = (error: unknown) => this.errorOf('the store cannot be scanned', error)
+    this.scanner = new Scanner(parts, this.checkOpen, scanError, onSorted)
     this.committer = new Committer({
       settings,
       timers,
@@ -271,6 +275,15 @@ export class StoreEngine implements CellStore {
     }
     this.reads += 1
     this.reader.readSync(key, from, to, partition, hash, sink, token)
+  }
+
+  readRange(range: ShortRange, sink: RangeSink, token: number): void {
+    if (this.closing === undefined) this.ranges.read(range, sink, token)
+    else sink.onRangeFailed(token, closed())
+  }
+
+  readRangeNow(range: ShortRange, sink: RangeSink, token: number): boolean {
+    return this.closing === undefined && this.ranges.readNow(range, sink, token)
   }
 
   scan(...args: Parameters<CellStore['scan']>): Promise<void> {
@@ -480,6 +493,7 @@ export class StoreEngine implements CellStore {
     await this.flusher.close()
     await this.compactor.close()
     await this.digester.close()
+    await this.ranges.close()
     await this.reader.idle()
     try {
       if (this.failure !== undefined) await this.log.abandon()

@@ -1,8 +1,9 @@
-import type { Clock } from '@cassiopeia/env'
-import { CELL_HEADER_BYTES, cellKeyLength } from '@cassiopeia/protocol'
+import type { Clock, Timers } from '@cassiopeia/env'
+import { CELL_HEADER_BYTES, cellKeyLength, cellSize } from '@cassiopeia/protocol'
+import type { RangePage, ShortRange } from '../engine/range/short-range'
 import type { CellStore } from '../store'
 import { EntryPage, type EntryParts } from './entry-page'
-import { type IterationBounds, isEmptySpan, keyBelow } from './key-range'
+import { type IterationBounds, isEmptySpan, keyAbove, keyBelow } from './key-range'
 import { isLive } from './pending-reads'
 import { compareToKey, copyOfRange } from './write-bytes'
 
@@ -12,6 +13,8 @@ const PAGE_ENTRIES_MAX = 4_096
 const PAGE_BYTES_MIN = 4 * 1024
 const PAGE_BYTES_MAX = 512 * 1024
 const PAGE_GROWTH = 4
+/** Other work gets a turn after this many short ranges and skipped tombstones: about 2 ms. */
+const TURN_WORK = 4_096
 
 /** Makes the items of an iteration, and says which parts of each entry it needs for that. */
 export interface EntryShape<Item> {
@@ -47,13 +50,16 @@ export const VALUES: EntryShape<Buffer> = Object.freeze({
 const DONE: IteratorReturnResult<undefined> = Object.freeze({ done: true, value: undefined })
 
 /**
- * Iterates over the entries of a span in the order (partition, key).
+ * Iterates over the entries of a span in the order (partition, key), or in reverse.
  *
- * 1. A scan copies one page of entries.
+ * 1. A read copies one page of entries.
  * 2. `next` returns them one by one. From the second page on, the next page is loaded meanwhile.
- * 3. The next scan continues after the last key of the page.
+ * 3. The next read continues after the last key of the page.
  *
- * Between scans the iterator holds nothing in the store. If an entry is written meanwhile, either
+ * The first page comes from short ranges, which begin quickly. Later pages come from scans, which
+ * read ahead and leave the cache alone; but scans only run forwards.
+ *
+ * Between reads the iterator holds nothing in the store. If an entry is written meanwhile, either
  * its old or its new version is returned.
  *
  * The caller owns the returned Buffers, but those of one page share up to 512 KiB of memory: copy
@@ -69,10 +75,10 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
   private index = 0
   private pageEntries = PAGE_ENTRIES_MIN
   private pageBytes = PAGE_BYTES_MIN
-  /** The next scan begins here. */
+  /** The next read continues in this partition, after this key if it has read any there. */
   private partition: number
   private afterKey: Buffer | undefined
-  private readonly beforeLower: Buffer | undefined
+  private work = 0
   /** How many more entries may be returned, besides those of the page. */
   private left: number
   private isDone: boolean
@@ -91,15 +97,13 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
 
   constructor(
     private readonly cells: CellStore,
-    private readonly clock: Clock,
+    private readonly ports: { readonly clock: Clock; readonly timers?: Timers | undefined },
     private readonly span: IterationBounds,
     private readonly shape: EntryShape<Item>,
   ) {
     this.page = new EntryPage(shape.parts)
     this.spare = new EntryPage(shape.parts)
-    this.beforeLower = span.lower && keyBelow(span.lower)
-    this.partition = span.firstPartition
-    this.afterKey = this.beforeLower
+    this.partition = span.reverse ? span.lastPartition : span.firstPartition
     this.left = span.limit
     this.isDone = isEmptySpan(span)
   }
@@ -172,14 +176,59 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
     this.pageEntries = Math.min(this.pageEntries * PAGE_GROWTH, PAGE_ENTRIES_MAX)
     this.pageBytes = Math.min(this.pageBytes * PAGE_GROWTH, PAGE_BYTES_MAX)
     this.isFull = false
+    const { reverse, lower, firstPartition, lastPartition } = this.span
+    // Without a lower bound, one scan is quicker than a short range in each of many partitions.
+    const seeks = lower !== undefined || firstPartition === lastPartition
+    const isShort = reverse || (this.pages === 0 && seeks)
     try {
-      while (!this.isFull && !this.isDone) await this.scanOn()
+      while (!this.isFull && !this.isDone) await (isShort ? this.readOn() : this.scanOn())
     } catch (error) {
       this.end()
       throw error
     }
     this.left -= page.count
     if (this.left <= 0) this.end()
+  }
+
+  /** Reads a short range in the current partition. */
+  private readOn(): Promise<void> {
+    const { timers } = this.ports
+    if (this.work > TURN_WORK && timers !== undefined) {
+      this.work = 0
+      return new Promise((resolve) => timers.soon(resolve))
+    }
+    const { partition, afterKey, spare } = this
+    const { lower, upper, reverse } = this.span
+    const range: ShortRange = {
+      partition,
+      lower: afterKey === undefined || reverse ? lower : keyAbove(afterKey),
+      upper: reverse ? (afterKey ?? upper) : upper,
+      reverse,
+      cellsMax: spare.entriesLeft,
+      bytesMax: spare.bytesLeft,
+      keysOnly: !this.shape.parts.value,
+    }
+    return new Promise((resolve, reject) => {
+      const onRange = (_token: number, page: RangePage) => resolve(this.take(page))
+      this.cells.readRange(range, { onRange, onRangeFailed: (_token, error) => reject(error) }, 0)
+    })
+  }
+
+  private take(page: RangePage): void {
+    const { cells, bytes } = page
+    for (let at = 0; at < bytes; at += cellSize(cells, at)) {
+      if (!isLive(cells, at, this.ports.clock)) continue
+      this.isFull = !this.spare.add(cells, at, this.partition, false)
+    }
+    this.work += 1 + page.skipped
+    if (page.isComplete) this.enter(this.partition + (this.span.reverse ? -1 : 1))
+    else this.afterKey = page.lastKey()
+  }
+
+  private enter(partition: number): void {
+    this.partition = partition
+    this.afterKey = undefined
+    if (partition < this.span.firstPartition || partition > this.span.lastPartition) this.end()
   }
 
   /**
@@ -190,11 +239,9 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
     const { lastPartition, lower } = this.span
     const to = lower === undefined ? lastPartition : this.partition
     this.sawEnd = false
-    await this.cells.scan(this.partition, to, this.afterKey, this.visit, this.shape.parts.value)
-    if (this.isFull) return
-    this.partition = this.sawEnd ? this.partition + 1 : to + 1
-    this.afterKey = this.beforeLower
-    if (this.partition > lastPartition) this.end()
+    const afterKey = this.afterKey ?? (lower && keyBelow(lower))
+    await this.cells.scan(this.partition, to, afterKey, this.visit, this.shape.parts.value)
+    if (!this.isFull) this.enter(this.sawEnd ? this.partition + 1 : to + 1)
   }
 
   private readonly visit = (
@@ -213,7 +260,8 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
       return false
     }
     if (lower !== undefined && compareToKey(cell, from, to, lower) < 0) return true
-    if (!isLive(cell, at, this.clock) || this.spare.add(cell, at, partition, isKept)) return true
+    if (!isLive(cell, at, this.ports.clock)) return true
+    if (this.spare.add(cell, at, partition, isKept)) return true
     this.partition = partition
     this.afterKey = copyOfRange(cell, from, to)
     this.isFull = true

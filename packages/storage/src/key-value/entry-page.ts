@@ -40,6 +40,15 @@ export class EntryPage {
     this.count = 0
   }
 
+  /** How many more entries the page takes. */
+  get entriesLeft(): number {
+    return this.entriesMax - this.count
+  }
+
+  get bytesLeft(): number {
+    return this.bytesMax - this.bytes
+  }
+
   /** Removes all entries and releases their memory. */
   clear(): void {
     this.restart(0, 0)

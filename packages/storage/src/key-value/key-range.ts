@@ -14,6 +14,8 @@ export interface KeyRange {
   readonly prefix?: Bytes | undefined
   /** The most entries, 0 or more. Default: all. */
   readonly limit?: number | undefined
+  /** Whether the iteration begins with the last entry. Default false. */
+  readonly reverse?: boolean | undefined
 }
 
 /**
@@ -28,6 +30,7 @@ export interface IterationBounds {
   /** The smallest key that is too large; undefined: no bound. */
   readonly upper: Buffer | undefined
   readonly limit: number
+  readonly reverse: boolean
 }
 
 const NAMES: ReadonlySet<string> = new Set([
@@ -38,6 +41,7 @@ const NAMES: ReadonlySet<string> = new Set([
   'lte',
   'prefix',
   'limit',
+  'reverse',
 ])
 
 /**
@@ -46,7 +50,8 @@ const NAMES: ReadonlySet<string> = new Set([
  */
 export function parseRange(range: KeyRange, partitions: number): IterationBounds {
   checkNames(range, NAMES, 'a range')
-  const { partition } = range
+  const { partition, reverse = false } = range
+  if (typeof reverse !== 'boolean') throw new TypeError('reverse must be true or false')
   if (partition !== undefined) checkWhole('partition', partition, partitions - 1)
   const limit = range.limit ?? Number.POSITIVE_INFINITY
   if (limit !== Number.POSITIVE_INFINITY) checkWhole('limit', limit, Number.MAX_SAFE_INTEGER)
@@ -54,12 +59,13 @@ export function parseRange(range: KeyRange, partitions: number): IterationBounds
   return {
     firstPartition: partition ?? 0,
     lastPartition: partition ?? partitions - 1,
-    lower: larger(larger(prefix, boundOf('gte', range.gte)), next(boundOf('gt', range.gt))),
+    lower: larger(larger(prefix, boundOf('gte', range.gte)), keyAbove(boundOf('gt', range.gt))),
     upper: smaller(
       smaller(prefix && afterPrefix(prefix), boundOf('lt', range.lt)),
-      next(boundOf('lte', range.lte)),
+      keyAbove(boundOf('lte', range.lte)),
     ),
     limit,
+    reverse,
   }
 }
 
@@ -108,7 +114,7 @@ function encode(name: string, bound: Bytes): Buffer {
 }
 
 /** The smallest key above `key`. */
-function next(key: Buffer | undefined): Buffer | undefined {
+export function keyAbove(key: Buffer | undefined): Buffer | undefined {
   return key && Buffer.concat([key, Buffer.alloc(1)])
 }
 

@@ -1,4 +1,4 @@
-import type { Clock } from '@cassiopeia/env'
+import type { Clock, Timers } from '@cassiopeia/env'
 import { CELL_HEADER_BYTES, cellKeyLength, cellSize, keyHash } from '@cassiopeia/protocol'
 import type { VerifyResult } from '../jobs/job'
 import type { CellStore, StoreStats } from '../store'
@@ -31,6 +31,8 @@ export type { KeyRange } from './key-range'
 
 export interface KeyValueParts {
   readonly clock: Clock
+  /** Lets a long iteration in reverse pause for other work. */
+  readonly timers?: Timers | undefined
   /** Maps a key's hash to its partition, 0 to `partitions` − 1. */
   readonly partitionOf: (hash: number) => number
   readonly partitions: number
@@ -157,8 +159,8 @@ export class KeyValueStore {
 
   /**
    * The entries within `range`, ordered by partition, then by key bytes; with one partition that is
-   * the order of keys. This is not a snapshot: if an entry is written meanwhile, either its old or
-   * its new version is returned.
+   * the order of keys. `reverse` gives the opposite order. This is not a snapshot: if an entry is
+   * written meanwhile, either its old or its new version is returned.
    *
    * The caller owns the Buffers, but up to 512 KiB of them share memory: copy what is kept for
    * long.
@@ -261,6 +263,6 @@ export class KeyValueStore {
 
   private iterate<Item>(range: KeyRange, shape: EntryShape<Item>): EntryIterator<Item> {
     const span = parseRange(range, this.parts.partitions)
-    return new EntryIterator(this.cells, this.parts.clock, span, shape)
+    return new EntryIterator(this.cells, this.parts, span, shape)
   }
 }

@@ -73,3 +73,22 @@ export function cellKeyHash(cell: Buffer, at: number): number {
   const keyAt = at + CELL_HEADER_BYTES
   return keyHash(cell, keyAt, keyAt + cellKeyLength(cell, at))
 }
+
+/** Bytes in a head. */
+const HEAD_BYTES = 4
+/**
+ * Flips the sign bit, so that signed 32-bit integers sort as unsigned ones do. V8 stores signed
+ * ones without extra memory.
+ */
+const SIGN = 0x8000_0000
+
+/**
+ * The first 4 bytes of `bytes[from..to)`, padded with zeros, as a number that sorts as the bytes
+ * do.
+ */
+export function headOf(bytes: Buffer, from: number, to: number): number {
+  let head = 0
+  for (let at = from; at < from + HEAD_BYTES; at += 1)
+    head = (head << 8) | (at < to ? bytes[at]! : 0)
+  return head ^ SIGN
+}

@@ -1,95 +1,89 @@
+import { ChunkPool } from './chunk-pool'
 import { compareCellKeys } from './key-bytes'
 import type { Memtable } from './memtable'
+import { SlotTree, TreePages } from './slot-tree'
 
-/** Slots that one step sorts, or merges: about a millisecond. */
-const SORTED_PER_STEP = 1_024
-const MERGED_PER_STEP = 8_192
-
-interface Merge {
-  readonly a: Uint32Array
-  readonly b: Uint32Array
-  readonly out: Uint32Array
-  i: number
-  j: number
-}
+/** Slots that one step sorts: about half a millisecond. */
+export const SORTED_PER_STEP = 1_024
+/** A partition with at most this many slots is sorted by each reader, which saves a tree. */
+export const UNSORTED_SLOTS_MAX = 8
+/** The heap that a partition's objects take, besides the nodes of its tree. */
+const OBJECT_BYTES = 200
 
 /**
- * The slots of one partition in the order of their keys, for scans. The first scan sorts them;
- * later scans sort only the slots that were added since. The slots lie in a few sorted runs, each
- * at least twice as long as the next, so that each slot costs O(log n). Pure.
+ * The slots of one partition in the order of their keys. Writes do not maintain the order: a reader
+ * adds the slots that are new since the last one, which come first in the partition's list. Pure.
  */
 export class SortedSlots {
-  private sorted: Uint32Array[] = []
-  /** All slots from this link back are sorted. */
-  private seenLink = 0
-  private walk: { readonly top: number; link: number } | undefined
-  private merge: Merge | undefined
+  readonly tree: SlotTree
+  /** All slots up to this link are in the tree. Newer slots have higher links. */
+  seen = 0
+  /** A walk adds the slots from the link `top` back to `seen`, and continues at `link`. */
+  private top = 0
+  private link = 0
 
   constructor(
     private readonly memtable: Memtable,
     private readonly partition: number,
-  ) {}
-
-  /** The newest link that is sorted. Newer slots have higher links. */
-  get seen(): number {
-    return this.seenLink
+    pages: TreePages,
+  ) {
+    this.tree = new SlotTree(memtable, pages)
   }
 
-  /** All slots up to `seen`, in sorted runs that never change. */
-  get runs(): readonly Uint32Array[] {
-    return this.sorted
+  /** Whether the tree has all slots of the partition. */
+  get isComplete(): boolean {
+    return this.seen === this.memtable.firstLink(this.partition)
   }
 
-  /** Begins to sort the slots that were added. Call `step` until it returns true. */
-  begin(): void {
-    if (this.walk !== undefined) return
-    const top = this.memtable.firstLink(this.partition)
-    if (top !== this.seenLink) this.walk = { top, link: top }
-  }
-
-  /** Does one step. @returns whether all is done. */
-  step(): boolean {
-    if (this.merge !== undefined) this.mergeSome(this.merge)
-    else if (this.walk !== undefined) this.sortSome(this.walk)
-    if (this.merge === undefined) this.beginMerge()
-    return this.merge === undefined && this.walk === undefined
-  }
-
-  private sortSome(walk: { readonly top: number; link: number }): void {
-    const slots: number[] = []
-    while (walk.link !== this.seenLink && slots.length < SORTED_PER_STEP) {
-      const slot = walk.link - 1
-      slots.push(slot)
-      walk.link = this.memtable.linkAfter(slot)
+  /** Adds at most `slotsMax` slots to the tree. @returns how many it has added. */
+  sort(slotsMax: number): number {
+    const { memtable, tree } = this
+    let added = 0
+    for (; added < slotsMax && !this.isComplete; added += 1) {
+      if (this.top === this.seen) {
+        this.top = memtable.firstLink(this.partition)
+        this.link = this.top
+      }
+      tree.insert(this.link - 1)
+      this.link = memtable.linkAfter(this.link - 1)
+      if (this.link === this.seen) this.seen = this.top
     }
-    slots.sort((a, b) => compareSlots(this.memtable, a, b))
-    this.sorted = [...this.sorted, Uint32Array.from(slots)]
-    if (walk.link !== this.seenLink) return
-    this.seenLink = walk.top
-    this.walk = undefined
+    return added
+  }
+}
+
+/** The sorted slots of those partitions of a memtable that were read in order. Pure. */
+export class PartitionOrders {
+  private readonly orders = new Map<number, SortedSlots>()
+  private readonly pages: TreePages
+
+  /** @param pool Provides the memory, and takes it back after `release`. */
+  constructor(
+    private readonly memtable: Memtable,
+    pool = new ChunkPool(0),
+  ) {
+    this.pages = new TreePages(pool)
   }
 
-  private beginMerge(): void {
-    const b = this.sorted.at(-1)
-    const a = this.sorted.at(-2)
-    if (a === undefined || b === undefined || a.length >= b.length * 2) return
-    this.merge = { a, b, out: new Uint32Array(a.length + b.length), i: 0, j: 0 }
+  /** Allocated memory: 10 to 20 bytes for each slot of a large partition. */
+  get bytes(): number {
+    return this.pages.bytes + this.orders.size * OBJECT_BYTES
   }
 
-  private mergeSome(merge: Merge): void {
-    const { a, b, out } = merge
-    const end = Math.min(out.length, merge.i + merge.j + MERGED_PER_STEP)
-    while (merge.i + merge.j < end) {
-      const takesA =
-        merge.j === b.length ||
-        (merge.i < a.length && compareSlots(this.memtable, a[merge.i]!, b[merge.j]!) < 0)
-      out[merge.i + merge.j] = takesA ? a[merge.i]! : b[merge.j]!
-      if (takesA) merge.i += 1
-      else merge.j += 1
-    }
-    if (end < out.length) return
-    this.sorted = [...this.sorted.slice(0, -2), out]
-    this.merge = undefined
+  get(partition: number): SortedSlots | undefined {
+    return this.orders.get(partition)
+  }
+
+  /** Keeps the order of a partition from now on. No slot is sorted yet. */
+  begin(partition: number): SortedSlots {
+    const order = new SortedSlots(this.memtable, partition, this.pages)
+    this.orders.set(partition, order)
+    return order
+  }
+
+  release(): void {
+    this.orders.clear()
+    this.pages.release()
   }
 }
 

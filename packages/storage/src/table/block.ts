@@ -148,6 +148,24 @@ export class BlockReader {
     return true
   }
 
+  /** Moves to the previous cell. @returns false, and does not move, when there is none. */
+  previous(): boolean {
+    if (this.cell === 0) return false
+    if (this.cell === this.sectionCell(this.section)) this.enterSection(this.section - 1)
+    this.cell -= 1
+    this.at = this.cellAt(this.cell)
+    return true
+  }
+
+  /** Moves to the last cell below (partition, key). @returns false when the block has none. */
+  seekBelow(partition: number, key: Buffer): boolean {
+    if (this.seekFrom(partition, key)) return this.previous()
+    this.cell = this.cells - 1
+    this.at = this.cellAt(this.cell)
+    this.enterSection(this.sections - 1)
+    return true
+  }
+
   /** Moves to the first cell above (partition, key). @returns false when the block has none. */
   seekAbove(partition: number, key: Buffer): boolean {
     return this.seek(partition, key, 1)

@@ -1,10 +1,4 @@
-/** Bytes in a head. */
-const HEAD_BYTES = 4
-/**
- * Flips the sign bit, so that signed 32-bit integers sort as unsigned ones do. V8 stores signed
- * ones without extra memory.
- */
-const SIGN = 0x8000_0000
+import { headOf } from '../memtable/key-bytes'
 
 /**
  * The separators of a table's blocks, prepared for binary search. Pure.
@@ -184,15 +178,4 @@ function rangeEndsOf(partitions: Uint32Array): Uint32Array {
     range += 1
   }
   return ends
-}
-
-/**
- * The first 4 bytes of `bytes[from..to)`, padded with zeros, as a number that sorts as the bytes
- * do.
- */
-function headOf(bytes: Buffer, from: number, to: number): number {
-  let head = 0
-  for (let at = from; at < from + HEAD_BYTES; at += 1)
-    head = (head << 8) | (at < to ? bytes[at]! : 0)
-  return head ^ SIGN
 }

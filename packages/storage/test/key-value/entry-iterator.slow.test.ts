@@ -23,7 +23,7 @@ function expectedKeys(range: { [Name in keyof KeyRange]: KeyRange[Name] }): stri
   const [gt, gte, lt, lte, prefix] = (['gt', 'gte', 'lt', 'lte', 'prefix'] as const).map((name) =>
     range[name] === undefined ? undefined : (range[name] as Buffer).toString('latin1'),
   )
-  return KEYS.filter(
+  const keys = KEYS.filter(
     (key) =>
       (partition === undefined || partitionOf(key) === partition) &&
       (gt === undefined || key > gt) &&
@@ -31,9 +31,8 @@ function expectedKeys(range: { [Name in keyof KeyRange]: KeyRange[Name] }): stri
       (lt === undefined || key < lt) &&
       (lte === undefined || key <= lte) &&
       (prefix === undefined || key.startsWith(prefix)),
-  )
-    .sort((a, b) => partitionOf(a) - partitionOf(b) || (a < b ? -1 : 1))
-    .slice(0, limit)
+  ).sort((a, b) => partitionOf(a) - partitionOf(b) || (a < b ? -1 : 1))
+  return (range.reverse === true ? keys.reverse() : keys).slice(0, limit)
 }
 
 async function filled() {
@@ -74,6 +73,7 @@ describe('entries: ranges', () => {
       const range: KeyRange = {
         partition: random.chance(0.3) ? random.below(PARTITIONS) : undefined,
         limit: random.chance(0.3) ? random.below(6) : undefined,
+        reverse: random.chance(0.5),
         gt: bound(),
         gte: bound(),
         lt: bound(),
@@ -135,6 +135,7 @@ describe('entries: ranges', () => {
     [{ partition: PARTITIONS }, 'RangeError'],
     [{ partition: -1 }, 'RangeError'],
     [{ partition: 'a' }, 'RangeError'],
+    [{ reverse: 'yes' }, 'TypeError'],
     [{ limit: -1 }, 'RangeError'],
     [{ limit: 1.5 }, 'RangeError'],
     [{ gte: 'k'.repeat(65_536) }, 'CassioError'],
@@ -193,6 +194,7 @@ describe('entries: pages', () => {
     const found = texts(await all(store.keys())).sort()
     expect(found.length).toBe(66)
     expect(found.slice(0, 2)).toEqual(['key 002', 'key 005'])
+    expect(await all(store.keys({ reverse: true }))).toEqual((await all(store.keys())).reverse())
   })
 
   test('entries: returned entries: stay unchanged while the iteration continues', async () => {

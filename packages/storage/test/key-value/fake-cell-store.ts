@@ -7,13 +7,17 @@ import {
   cellKeyLength,
   cellSize,
   compareStamps,
+  isTombstone,
   keyHash,
   reconcile,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
 import type { PartitionDigest } from '../../src/digest/digest'
+import { PageBuilder } from '../../src/engine/range/page-builder'
+import type { RangeSink, ShortRange } from '../../src/engine/range/short-range'
 import type { VerifyResult } from '../../src/jobs/job'
 import type { CellStore, ReadSink, StoreStats, WriteSink } from '../../src/store'
+import { cellsIn } from '../engine/range/range-support'
 
 interface Stored {
   readonly cell: Buffer
@@ -27,6 +31,8 @@ interface Given extends Stored {
 
 /** Cells that a scan visits before it gives way to other work. */
 const SCAN_TURN_CELLS = 7
+/** Keys that a page of a range covers. */
+const RANGE_KEYS = 20
 
 /** A simple `CellStore` over a Map. The writes of one turn settle together one turn later. */
 export class FakeCellStore implements CellStore {
@@ -179,6 +185,39 @@ export class FakeCellStore implements CellStore {
       visited += 1
       if (visited % SCAN_TURN_CELLS === 0) await new Promise((resolve) => setImmediate(resolve))
     }
+  }
+
+  /** Counts as a scan. Its pages end after a few keys, as those of a store may. */
+  readRange(range: ShortRange, sink: RangeSink, token: number): void {
+    this.scans += 1
+    const failure = this.closed ? closedError() : this.scanFailure
+    if (failure !== undefined) {
+      sink.onRangeFailed(token, failure)
+      return
+    }
+    const cells = [...this.stored.values()]
+      .filter(({ partition }) => partition === range.partition)
+      .map(({ cell }) => cell)
+    const wanted = cellsIn(cells, range)
+    const page = new PageBuilder()
+    let covered = 0
+    for (const cell of wanted.slice(0, RANGE_KEYS)) {
+      if (page.count === range.cellsMax) break
+      if (page.count > 0 && page.bytes + cell.length > range.bytesMax) break
+      if (isTombstone(cell, 0)) page.endAt(cell, 0)
+      else if (range.keysOnly === true) page.addKey(cell, 0)
+      else page.add(cell, 0)
+      covered += 1
+    }
+    page.isComplete = covered === wanted.length
+    setImmediate(() => {
+      sink.onRange(token, page)
+      page.cells.fill(0xee)
+    })
+  }
+
+  readRangeNow(): boolean {
+    return false
   }
 
   async scanRange(): Promise<void> {

@@ -88,7 +88,7 @@ export class MemoryBudget {
     this.sharedBytes = this.memtableBytes
   }
 
-  /** To be called after each batch: memtables may have grown beyond their size. */
+  /** To be called after each batch, and after sorting: memtables may have outgrown their size. */
   shareIfGrown(): void {
     if (this.memtableBytes > this.sharedBytes + GROWTH_BYTES) this.share()
   }

@@ -1,17 +1,22 @@
 import type { Timers } from '@cassiopeia/env'
-import { compareKeyOf } from '@cassiopeia/protocol'
+import { CELL_HEADER_BYTES, cellKeyLength, compareKeyOf } from '@cassiopeia/protocol'
 import type { Memtable } from '../../memtable/memtable'
-import { compareSlots, SortedSlots } from '../../memtable/sorted-slots'
+import { NO_ENTRY, type SlotTree } from '../../memtable/slot-tree'
+import {
+  compareSlots,
+  type PartitionOrders,
+  SORTED_PER_STEP,
+  type SortedSlots,
+  UNSORTED_SLOTS_MAX,
+} from '../../memtable/sorted-slots'
 import type { SkippingCursor } from '../../merge/cell-cursor'
 import type { ScanSpan } from './scan-span'
 
 const NOTHING: Buffer = Buffer.alloc(0)
 /** The order of a partition with more slots than this is kept for later scans. */
 const SMALL_PARTITION = 512
-/**
- * One step of sorting counts as this many visited slots, because few partitions have more new ones.
- */
-const STEP_SLOTS = 128
+/** Adding a slot to an order takes as long as visiting this many. */
+const SORTED_COST = 4
 /** Slots that a scan may visit in one turn of the event loop: about a millisecond. */
 const TURN_SLOTS = 8_192
 
@@ -24,10 +29,13 @@ export class MemtableCursor implements SkippingCursor {
   buffer: Buffer = NOTHING
   at = 0
   partition = 0
-  private runs: readonly Uint32Array[] = []
-  private indexes: number[] = []
-  /** The run with the current slot. */
-  private current = 0
+  /** The order of the current partition, and its size when `entry` was found. */
+  private tree: SlotTree | undefined
+  private treeSize = 0
+  /** The sorted slots of a partition without a tree. */
+  private slots: readonly number[] = []
+  /** The current entry of `tree`, or index in `slots`. */
+  private entry = 0
   /** The position that the cursor is looking for, in case it must continue later. */
   private goal = 0
   private goalKey = NOTHING
@@ -38,7 +46,7 @@ export class MemtableCursor implements SkippingCursor {
   /** @param orders Sorted slots of the memtable's large partitions, shared by all scans. */
   constructor(
     private readonly memtable: Memtable,
-    private readonly orders: Map<number, SortedSlots>,
+    private readonly orders: PartitionOrders,
     private readonly span: ScanSpan,
     private readonly timers: Timers,
   ) {}
@@ -51,7 +59,7 @@ export class MemtableCursor implements SkippingCursor {
   }
 
   advance(): boolean {
-    this.indexes[this.current]! += 1
+    this.entry = this.tree === undefined ? this.entry + 1 : this.nextIn(this.tree)
     if (this.choose()) return true
     return this.skipTo(this.partition + 1, this.span.lower)
   }
@@ -68,17 +76,17 @@ export class MemtableCursor implements SkippingCursor {
   async close(): Promise<void> {
     this.ended = true
     this.buffer = NOTHING
-    this.runs = []
+    this.tree = undefined
   }
 
   /** Sorts the slots that exist now. Does not wait for later ones. */
   private async sort(order: SortedSlots): Promise<void> {
     const newest = this.memtable.firstLink(this.goal)
     // Another scan may be sorting already, but only the slots that existed when it began.
-    do {
-      order.begin()
-      while (!order.step()) await this.nextTurn()
-    } while (order.seen < newest)
+    while (order.seen < newest) {
+      await this.nextTurn()
+      order.sort(SORTED_PER_STEP)
+    }
     this.sorted = order
   }
 
@@ -103,7 +111,7 @@ export class MemtableCursor implements SkippingCursor {
       }
       if (memtable.firstLink(partition) !== 0) {
         if (this.visited > TURN_SLOTS) return false
-        if (!this.open(partition, this.goalKey)) return false
+        if (!this.open(partition)) return false
         if (this.choose()) {
           this.partition = partition
           return true
@@ -114,62 +122,51 @@ export class MemtableCursor implements SkippingCursor {
     }
   }
 
-  /** Opens the sorted slots of a partition. @returns false when they must be sorted first. */
-  private open(partition: number, from: Buffer): boolean {
-    const order = this.orders.get(partition) ?? this.beginOrder(partition)
+  /**
+   * Finds the first slot from `goalKey` on in a partition.
+   * @returns false when its slots must be sorted first.
+   */
+  private open(partition: number): boolean {
+    let order = this.orders.get(partition)
     if (order === undefined) {
-      const slots = this.sortSmall(partition, from)
+      const slots = this.sortSmall(partition, this.goalKey)
       if (slots !== undefined) {
-        this.runs = [slots]
-        this.indexes = [0]
+        this.tree = undefined
+        this.slots = slots
+        this.entry = 0
         return true
       }
-      this.orders.set(partition, new SortedSlots(this.memtable, partition))
-      return false
+      order = this.orders.begin(partition)
     }
-    if (order !== this.sorted && order.seen < this.memtable.firstLink(partition)) {
-      order.begin()
-      this.visited += STEP_SLOTS
-      if (!order.step()) return false
+    if (order !== this.sorted) {
+      this.visited += order.sort(SORTED_PER_STEP) * SORTED_COST
+      if (!order.isComplete) return false
     }
     this.sorted = undefined
-    this.runs = order.runs
-    this.indexes = this.runs.map((run) => this.search(run, from))
+    this.tree = order.tree
+    this.treeSize = order.tree.size
+    this.entry = order.tree.firstFrom(this.goalKey, 0, this.goalKey.length)
     return true
   }
 
-  /**
-   * Keeps the order of a partition when the scan wants only some of its keys: more such scans are
-   * likely to follow.
-   */
-  private beginOrder(partition: number): SortedSlots | undefined {
-    if (!this.span.isBounded) return undefined
-    const order = new SortedSlots(this.memtable, partition)
-    this.orders.set(partition, order)
-    return order
+  /** The entry after the current one. Other readers may have added slots to the tree meanwhile. */
+  private nextIn(tree: SlotTree): number {
+    if (tree.size === this.treeSize) return tree.next(this.entry)
+    this.treeSize = tree.size
+    const from = this.at + CELL_HEADER_BYTES
+    return tree.next(tree.firstFrom(this.buffer, from, from + cellKeyLength(this.buffer, this.at)))
   }
 
   /**
-   * Moves to the smallest of the runs' next slots.
+   * Moves to the cell of `entry`.
    * @returns false when the partition has no more cells in the span.
    */
   private choose(): boolean {
-    const { memtable, runs, indexes } = this
-    let best = -1
-    for (let i = 0; i < runs.length; i += 1) {
-      if (indexes[i]! >= runs[i]!.length) continue
-      if (
-        best < 0 ||
-        compareSlots(memtable, runs[i]![indexes[i]!]!, runs[best]![indexes[best]!]!) < 0
-      ) {
-        best = i
-      }
-    }
-    if (best < 0) return false
-    const slot = runs[best]![indexes[best]!]!
+    const { memtable, tree, entry } = this
+    if (tree === undefined ? entry >= this.slots.length : entry === NO_ENTRY) return false
+    const slot = tree === undefined ? this.slots[entry]! : tree.slotAt(entry)
     const { upper } = this.span
     if (upper !== undefined && this.compareToKey(slot, upper) >= 0) return false
-    this.current = best
     this.buffer = memtable.cellOf(slot)
     this.at = memtable.offsetOf(slot)
     this.ended = false
@@ -178,11 +175,13 @@ export class MemtableCursor implements SkippingCursor {
 
   /**
    * Sorts the slots of a small partition that are in the span; undefined when it has too many
-   * slots.
+   * slots. If the scan wants only some keys, more such scans are likely to follow, so the order of
+   * far smaller partitions is worth keeping.
    */
-  private sortSmall(partition: number, from: Buffer): Uint32Array | undefined {
+  private sortSmall(partition: number, from: Buffer): number[] | undefined {
     const { memtable } = this
-    const { upper } = this.span
+    const { upper, isBounded } = this.span
+    const slotsMax = isBounded ? UNSORTED_SLOTS_MAX : SMALL_PARTITION
     const slots: number[] = []
     let seen = 0
     for (
@@ -190,7 +189,7 @@ export class MemtableCursor implements SkippingCursor {
       link !== 0;
       link = memtable.linkAfter(link - 1)
     ) {
-      if (seen === SMALL_PARTITION) return undefined
+      if (seen === slotsMax) return undefined
       seen += 1
       const slot = link - 1
       if (from.length > 0 && this.compareToKey(slot, from) < 0) continue
@@ -198,19 +197,7 @@ export class MemtableCursor implements SkippingCursor {
       slots.push(slot)
     }
     this.visited += seen
-    return Uint32Array.from(slots.sort((a, b) => compareSlots(memtable, a, b)))
-  }
-
-  /** @returns the index of the first slot whose key is `key` or above. */
-  private search(run: Uint32Array, key: Buffer): number {
-    let low = 0
-    let high = run.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.compareToKey(run[middle]!, key) >= 0) high = middle
-      else low = middle + 1
-    }
-    return low
+    return slots.sort((a, b) => compareSlots(memtable, a, b))
   }
 
   private compareToKey(slot: number, key: Buffer): number {

@@ -55,6 +55,10 @@ export class ScanSpan {
     return this.lower.length > 0 || this.upper !== undefined
   }
 
+  get isInOnePartition(): boolean {
+    return this.first === this.last
+  }
+
   /**
    * The same keys, but only in those of its partitions that are in `partitions`, in rising order.
    */

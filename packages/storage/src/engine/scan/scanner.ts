@@ -38,11 +38,13 @@ export class Scanner {
   /**
    * @param check Throws when the store has been closed.
    * @param errorOf Converts an error to the one that a scan throws.
+   * @param onSorted Called when the orders of memtables may have taken more memory.
    */
   constructor(
     private readonly parts: ScannerParts,
     private readonly check: () => void,
     private readonly errorOf: (error: unknown) => Error,
+    private readonly onSorted: () => void,
   ) {
     this.inlineReads = new InlineReads(
       parts.ports.clock,
@@ -99,6 +101,7 @@ export class Scanner {
       await merged?.close()
       version.release()
       for (const mem of memtables) mem.release()
+      this.onSorted()
     }
   }
 
@@ -127,7 +130,7 @@ export class Scanner {
     { memtable, bounds }: MemtableWithLog,
     slice: TimeSlice,
   ): Promise<ScanSpan> {
-    if (!span.isBounded) return span
+    if (!span.isBounded || span.isInOnePartition) return span
     const finder = new RangeFinder(memtable, bounds, span)
     while (finder.step()) await slice.next()
     return finder.foundMany ? span : span.within(finder.partitions(this.parts.settings.partitionOf))

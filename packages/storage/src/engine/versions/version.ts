@@ -57,6 +57,17 @@ export class SortedRun {
    * The only table that may hold the key `key[from..to)` of `partition`; undefined when none does.
    */
   find(partition: number, key: Buffer, from: number, to: number): Table | undefined {
+    const { entry, table, hidden } = this.tables[this.indexOf(partition, key, from, to)]!
+    if (hidden?.has(partition)) return undefined
+    const { after } = entry
+    if (after !== undefined && compareToPosition(after, partition, key, from, to) >= 0) {
+      return undefined
+    }
+    return table
+  }
+
+  /** The index of the first table that does not end below the key; if all do, of the last one. */
+  indexOf(partition: number, key: Buffer, from: number, to: number): number {
     const { tables } = this
     let low = 0
     let high = tables.length - 1
@@ -66,13 +77,7 @@ export class SortedRun {
         low = middle + 1
       } else high = middle
     }
-    const { entry, table, hidden } = tables[low]!
-    if (hidden?.has(partition)) return undefined
-    const { after } = entry
-    if (after !== undefined && compareToPosition(after, partition, key, from, to) >= 0) {
-      return undefined
-    }
-    return table
+    return low
   }
 }
 
@@ -80,7 +85,7 @@ export class SortedRun {
  * @returns a negative number, 0 or a positive number when the position is before, at or after the
  *   key.
  */
-function compareToPosition(
+export function compareToPosition(
   position: Position,
   partition: number,
   key: Buffer,

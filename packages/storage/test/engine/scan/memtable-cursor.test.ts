@@ -5,7 +5,7 @@ import { MemtableCursor } from '../../../src/engine/scan/memtable-cursor'
 import { ScanSpan } from '../../../src/engine/scan/scan-span'
 import { Arena } from '../../../src/memtable/arena'
 import { Memtable } from '../../../src/memtable/memtable'
-import type { SortedSlots } from '../../../src/memtable/sorted-slots'
+import { PartitionOrders } from '../../../src/memtable/sorted-slots'
 import type { Position } from '../../../src/table/position'
 import { hashOf, put } from '../../memtable/memtable-support'
 import { copyCell, describeCells, makeCell, simulate } from '../../support'
@@ -13,7 +13,7 @@ import { copyCell, describeCells, makeCell, simulate } from '../../support'
 class World {
   readonly arena = new Arena()
   readonly memtable = new Memtable(this.arena)
-  readonly orders = new Map<number, SortedSlots>()
+  readonly orders = new PartitionOrders(this.memtable)
   /** The newest cells by partition and key. */
   private readonly cells = new Map<string, { partition: number; cell: Buffer }>()
   private readonly timers: Timers
@@ -119,7 +119,8 @@ describe('memtable cursor', () => {
           random.chance(0.6) ? position : undefined,
         )
       }
-      expect([...world.orders.keys()]).toEqual([3])
+      const partitions = Array.from({ length: 90 }, (_, partition) => partition)
+      expect(partitions.filter((partition) => world.orders.get(partition))).toEqual([3])
     })
   })
 
@@ -131,7 +132,7 @@ describe('memtable cursor', () => {
         turns += 1
         world.add(0, `late-${turns}`)
       })
-      for (let i = 0; i < 10_000; i += 1) world.add(0, `key-${(i * 7_919) % 10_007}`)
+      for (let i = 0; i < 13_000; i += 1) world.add(0, `key-${(i * 7_919) % 13_001}`)
       const before = new Set(world.expected(0, 0).map(keyOf))
       const scans = await Promise.all(
         Array.from({ length: 5 }, async (_, i) => {
@@ -168,6 +169,8 @@ describe('memtable cursor', () => {
           // Overwrites every key, and adds new keys between the others.
           world.add(1, keys[(seen.length * 7) % count]!, 1 + seen.length)
           world.add(1, `key-${10_000 + seen.length}-between`)
+          // Another reader adds them to the order that the cursor walks.
+          world.orders.get(1)?.sort(1)
           expect(['1', `${cell.readUIntBE(8, 6)}`]).toContain(
             cell.toString('latin1', 32 + keyOf(cell).length),
           )

@@ -1,0 +1,119 @@
+import { compareCellKeys } from '../../memtable/key-bytes'
+import type { Memtable } from '../../memtable/memtable'
+import { NO_ENTRY, type SlotTree } from '../../memtable/slot-tree'
+import type { RangeBounds, RangeCursor } from './range-cursor'
+
+const NO_MEMORY: Buffer = Buffer.alloc(0)
+
+/**
+ * The cursor over a memtable. It walks the partition's tree, which is only valid until the next
+ * write, or a list of cells, which stays valid as long as the memtable is retained. Reused for many
+ * reads. Pure.
+ */
+export class MemtableRangeCursor implements RangeCursor {
+  ended = true
+  buffer: Buffer = NO_MEMORY
+  at = 0
+  isAtHorizon = false
+  private memtable: Memtable | undefined
+  /** Undefined while the cursor walks the list. */
+  private tree: SlotTree | undefined
+  /** The current entry of the tree, or index in the list. */
+  private entry = 0
+  private readonly buffers: Buffer[] = []
+  private readonly offsets: number[] = []
+  /** Whether the range has more cells than the list. */
+  private isCut = false
+
+  constructor(private readonly bounds: RangeBounds) {}
+
+  /** @param tree Has all slots of the partition. */
+  openTree(memtable: Memtable, tree: SlotTree): void {
+    const { lower, upper, reverse } = this.bounds
+    this.memtable = memtable
+    this.tree = tree
+    this.enterTree(reverse ? tree.lastBelow(upper) : tree.firstFrom(lower, 0, lower.length))
+  }
+
+  /** Lists the wanted cells of a partition that has only a few, sorting them by insertion. */
+  openUnsorted(memtable: Memtable): void {
+    const { bounds, buffers, offsets } = this
+    const sign = bounds.reverse ? -1 : 1
+    let link = memtable.firstLink(bounds.partition)
+    for (; link !== 0; link = memtable.linkAfter(link - 1)) {
+      const cell = memtable.cellOf(link - 1)
+      const at = memtable.offsetOf(link - 1)
+      if (!bounds.has(cell, at)) continue
+      let i = buffers.length
+      for (; i > 0 && sign * compareCellKeys(buffers[i - 1]!, offsets[i - 1]!, cell, at) > 0; i--) {
+        buffers[i] = buffers[i - 1]!
+        offsets[i] = offsets[i - 1]!
+      }
+      buffers[i] = cell
+      offsets[i] = at
+    }
+    this.enterList(0)
+  }
+
+  advance(): void {
+    const { tree, entry } = this
+    if (tree === undefined) this.enterList(entry + 1)
+    else this.enterTree(this.bounds.reverse ? tree.previous(entry) : tree.next(entry))
+  }
+
+  settle(): boolean {
+    return true
+  }
+
+  /**
+   * Lists the current cell and the next ones, so that later writes do not change what the cursor
+   * returns. A cell in the arena never changes, so its address is enough.
+   *
+   * @param isEnough Called for each listed cell, until it returns true.
+   */
+  freeze(isEnough: (cell: Buffer, at: number) => boolean): void {
+    if (this.tree === undefined) return
+    let isDone = false
+    while (!this.ended && !isDone) {
+      this.buffers.push(this.buffer)
+      this.offsets.push(this.at)
+      isDone = isEnough(this.buffer, this.at)
+      this.advance()
+    }
+    this.isCut = !this.ended
+    this.tree = undefined
+    this.enterList(0)
+  }
+
+  /** Releases all references to the memtable. */
+  close(): void {
+    this.buffer = NO_MEMORY
+    this.memtable = undefined
+    this.tree = undefined
+    this.isCut = false
+    this.isAtHorizon = false
+    if (this.buffers.length === 0) return
+    this.buffers.length = 0
+    this.offsets.length = 0
+  }
+
+  private enterTree(entry: number): void {
+    this.entry = entry
+    this.ended = entry === NO_ENTRY
+    if (this.ended) return
+    const slot = this.tree!.slotAt(entry)
+    this.buffer = this.memtable!.cellOf(slot)
+    this.at = this.memtable!.offsetOf(slot)
+    this.ended = this.bounds.isBeyond(this.buffer, this.at)
+  }
+
+  private enterList(index: number): void {
+    const { buffers } = this
+    this.entry = index
+    this.ended = index >= buffers.length
+    if (this.ended) return
+    this.buffer = buffers[index]!
+    this.at = this.offsets[index]!
+    this.isAtHorizon = this.isCut && index === buffers.length - 1
+  }
+}

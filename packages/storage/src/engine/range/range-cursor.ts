@@ -1,0 +1,73 @@
+import { CELL_HEADER_BYTES, cellKeyLength, KEY_BYTES_MAX } from '@cassiopeia/protocol'
+import { compareBytes } from '../../memtable/key-bytes'
+
+/** The bounds of a whole partition: no key is this short, and none is this long. */
+const BELOW_ALL: Buffer = Buffer.alloc(0)
+const ABOVE_ALL: Buffer = Buffer.alloc(KEY_BYTES_MAX + 1, 0xff)
+
+/** The keys of a short range and its direction, shared by the cursors of one read. Pure. */
+export class RangeBounds {
+  partition = 0
+  lower: Buffer = BELOW_ALL
+  upper: Buffer = ABOVE_ALL
+  reverse = false
+
+  set(
+    partition: number,
+    lower: Buffer | undefined,
+    upper: Buffer | undefined,
+    reverse: boolean,
+  ): void {
+    this.partition = partition
+    this.lower = lower ?? BELOW_ALL
+    this.upper = upper ?? ABOVE_ALL
+    this.reverse = reverse
+  }
+
+  /** Copies the keys, which belong to the caller. */
+  detach(): void {
+    this.lower = Buffer.from(this.lower)
+    if (this.upper !== ABOVE_ALL) this.upper = Buffer.from(this.upper)
+  }
+
+  has(cell: Buffer, at: number): boolean {
+    return !this.isBelow(cell, at) && !this.isAbove(cell, at)
+  }
+
+  /** Whether a cursor that reaches this cell has left the range. */
+  isBeyond(cell: Buffer, at: number): boolean {
+    return this.reverse ? this.isBelow(cell, at) : this.isAbove(cell, at)
+  }
+
+  private isBelow(cell: Buffer, at: number): boolean {
+    return compareKey(cell, at, this.lower) < 0
+  }
+
+  private isAbove(cell: Buffer, at: number): boolean {
+    return compareKey(cell, at, this.upper) >= 0
+  }
+}
+
+function compareKey(cell: Buffer, at: number, key: Buffer): number {
+  const from = at + CELL_HEADER_BYTES
+  return compareBytes(cell, from, from + cellKeyLength(cell, at), key, 0, key.length)
+}
+
+/** Walks over the cells that a memtable or a run has in a short range, in its direction. */
+export interface RangeCursor {
+  /** Whether there is no further cell. Known once `settle` has returned true. */
+  readonly ended: boolean
+  /** The current cell lies at `buffer[at]`. */
+  readonly buffer: Buffer
+  readonly at: number
+  /** Whether the cursor cannot go beyond this cell, although more may follow. */
+  readonly isAtHorizon: boolean
+  /** Leaves the current cell. Call `settle` next. */
+  advance(): void
+  /**
+   * Finds the current cell, unless the cursor is there already.
+   * @returns false when something must be loaded first.
+   * @throws CassioError CASSIO_CORRUPT.
+   */
+  settle(): boolean
+}

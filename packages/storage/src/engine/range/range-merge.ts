@@ -1,0 +1,268 @@
+import type { Clock } from '@cassiopeia/env'
+import { cellSize, invariant, isExpired, isTombstone } from '@cassiopeia/protocol'
+import { compareCellKeys } from '../../memtable/key-bytes'
+import type { BlockCache } from '../../table/block-cache'
+import { corruption } from '../../table/damage'
+import { Find } from '../../table/table'
+import { isReference, locationOf, reconcileStored } from '../../values/reference'
+import type { MemtableWithLog } from '../memtable-with-log'
+import type { Loadable } from '../read/lookup'
+import type { ValueFiles } from '../versions/value-files'
+import type { Version } from '../versions/version'
+import { MemtableRangeCursor } from './memtable-range-cursor'
+import { keyOnlySize, PageBuilder } from './page-builder'
+import { RangeBounds, type RangeCursor } from './range-cursor'
+import { RunRangeCursor } from './run-range-cursor'
+import { RANGE_KEYS_MAX, type ShortRange } from './short-range'
+
+/** A load counts as at least this many bytes: the usual size of a block. */
+const LOAD_BYTES_MIN = 4 * 1024
+
+/**
+ * Merges memtables and runs into one page of a short range. For each key:
+ *
+ * 1. Let all cursors find their current cells.
+ * 2. Choose the first key in the range's direction, and the newest of its cells.
+ * 3. Skip that cell, or copy it to the page, from its value file if it is a reference.
+ * 4. Stop if the page is full. Otherwise advance the cursors that had the key.
+ *
+ * Steps 1 and 3 may need a load, after which `step` begins again with step 1. A full page does not
+ * advance, so it reads no block beyond its last cell. Few cursors have cells in a short range, so
+ * step 2 compares them all; `MergeIterator` keeps an order instead, but only runs forwards.
+ *
+ * Reused for many reads: one that needs no load allocates no cursor and no page.
+ */
+export class RangeMerge {
+  readonly page = new PageBuilder()
+  readonly bounds = new RangeBounds()
+  /** After a step without an end: what must be loaded, and about how many bytes that reads. */
+  source: Loadable | undefined
+  wantedBytes = 0
+  private cellsMax = 0
+  private bytesMax = 0
+  private withTombstones = false
+  private keysOnly = false
+  /** Read from the clock when the first cell needs it; -1 until then. */
+  private wallMs = -1
+  private version: Version | undefined
+  /** The memtables that `detach` has retained, together with the version. */
+  private retained: readonly MemtableWithLog[] | undefined
+  private readonly inMemory: MemtableRangeCursor[] = []
+  private memtables = 0
+  private readonly inTables: RunRangeCursor[] = []
+  private runs = 0
+  /** `cursors[0..count)` have not ended. Those in `cursors[0..tied)` have the chosen key. */
+  private readonly cursors: RangeCursor[] = []
+  private count = 0
+  private tied = 0
+
+  constructor(
+    private readonly cache: BlockCache,
+    private readonly values: ValueFiles,
+    private readonly clock: Clock,
+  ) {}
+
+  setRange(range: ShortRange): void {
+    invariant(range.cellsMax >= 1, 'a page has space for a cell')
+    this.bounds.set(range.partition, range.lower, range.upper, range.reverse === true)
+    this.cellsMax = range.cellsMax
+    this.bytesMax = range.bytesMax
+    this.withTombstones = range.withTombstones === true
+    this.keysOnly = range.keysOnly === true
+  }
+
+  /** Opens the cursors. Each memtable has a complete order of the partition, or few slots in it. */
+  open(memtables: readonly MemtableWithLog[], version: Version): void {
+    const { bounds, inMemory, inTables } = this
+    const { partition } = bounds
+    this.version = version
+    for (let i = memtables.length - 1; i >= 0; i -= 1) {
+      const { memtable, orders } = memtables[i]!
+      if (memtable.firstLink(partition) === 0) continue
+      if (this.memtables === inMemory.length) inMemory.push(new MemtableRangeCursor(bounds))
+      const cursor = inMemory[this.memtables]!
+      const order = orders.get(partition)
+      if (order === undefined) cursor.openUnsorted(memtable)
+      else cursor.openTree(memtable, order.tree)
+      this.memtables += 1
+      this.use(cursor)
+    }
+    for (const run of version.runs) {
+      if (this.runs === inTables.length) inTables.push(new RunRangeCursor(bounds, this.cache))
+      const cursor = inTables[this.runs]!
+      cursor.open(run)
+      if (cursor.ended) continue
+      this.runs += 1
+      this.use(cursor)
+    }
+  }
+
+  /**
+   * Continues to fill the page.
+   * @returns false when `source` must load something first.
+   * @throws CassioError CASSIO_CORRUPT with the field `table`.
+   */
+  step(): boolean {
+    const { page, cursors } = this
+    while (this.settle()) {
+      if (this.count === 0) {
+        page.isComplete = true
+        return true
+      }
+      const newest = this.choose()
+      const { buffer, at } = newest
+      const isSkipped = this.skips(buffer, at)
+      if (isSkipped) page.skipped += 1
+      else if (page.count > 0 && page.bytes + this.sizeOf(buffer, at) > this.bytesMax) return true
+      else if (!this.take(newest)) break
+      if (this.isFull()) {
+        if (isSkipped) page.endAt(buffer, at)
+        return true
+      }
+      for (let i = 0; i < this.tied; i += 1) cursors[i]!.advance()
+    }
+    // The load may evict the blocks of the other cursors.
+    for (let i = 0; i < this.runs; i += 1) this.inTables[i]!.copyBlock()
+    return false
+  }
+
+  /**
+   * Keeps the snapshot for later turns. Call it in the turn of `open`; later calls do nothing.
+   *
+   * Tables never change, so retaining the version is enough for them. Each memtable lists as many
+   * cells as could fill the page alone. If the merge gets to the last of these and the page is not
+   * full, because tables had newer cells, the page ends there.
+   */
+  detach(memtables: readonly MemtableWithLog[]): void {
+    if (this.retained !== undefined) return
+    this.retained = [...memtables]
+    for (const mem of memtables) mem.retain()
+    this.version!.retain()
+    this.bounds.detach()
+    for (let i = 0; i < this.memtables; i += 1) {
+      let { count, bytes, skipped } = this.page
+      this.inMemory[i]!.freeze((cell, at) => {
+        if (this.skips(cell, at)) skipped += 1
+        else {
+          count += 1
+          bytes += this.sizeOf(cell, at)
+        }
+        return count >= this.cellsMax || bytes > this.bytesMax || count + skipped >= RANGE_KEYS_MAX
+      })
+    }
+  }
+
+  /** Releases the page and the snapshot. */
+  clear(): void {
+    for (let i = 0; i < this.memtables; i += 1) this.inMemory[i]!.close()
+    for (let i = 0; i < this.runs; i += 1) this.inTables[i]!.close()
+    if (this.retained !== undefined) {
+      for (const mem of this.retained) mem.release()
+      this.version!.release()
+    }
+    this.page.clear()
+    this.memtables = 0
+    this.runs = 0
+    this.count = 0
+    this.wallMs = -1
+    this.retained = undefined
+    this.version = undefined
+    this.source = undefined
+  }
+
+  private use(cursor: RangeCursor): void {
+    this.cursors[this.count] = cursor
+    this.count += 1
+  }
+
+  /** Removes the cursors that have ended. @returns false when one of the others needs a load. */
+  private settle(): boolean {
+    const { cursors } = this
+    for (let i = this.count - 1; i >= 0; i -= 1) {
+      const cursor = cursors[i]!
+      if (!cursor.settle()) return this.want((cursor as RunRangeCursor).table, 0)
+      if (!cursor.ended) continue
+      this.count -= 1
+      cursors[i] = cursors[this.count]!
+    }
+    return true
+  }
+
+  /** Moves the cursors with the next key to the front. @returns the one with the newest cell. */
+  private choose(): RangeCursor {
+    const { cursors, count } = this
+    const sign = this.bounds.reverse ? -1 : 1
+    let newest = cursors[0]!
+    let tied = 1
+    for (let i = 1; i < count; i += 1) {
+      const cursor = cursors[i]!
+      const { buffer, at } = cursor
+      const order = sign * compareCellKeys(buffer, at, newest.buffer, newest.at)
+      if (order > 0) continue
+      if (order < 0) tied = 0
+      if (order < 0 || reconcileStored(buffer, at, newest.buffer, newest.at) > 0) newest = cursor
+      cursors[i] = cursors[tied]!
+      cursors[tied] = cursor
+      tied += 1
+    }
+    this.tied = tied
+    return newest
+  }
+
+  private skips(cell: Buffer, at: number): boolean {
+    if (this.withTombstones) return false
+    if (isTombstone(cell, at)) return true
+    if (!isExpired(cell, at, Number.POSITIVE_INFINITY)) return false
+    if (this.wallMs < 0) this.wallMs = this.clock.wallMs()
+    return isExpired(cell, at, this.wallMs)
+  }
+
+  /** The bytes that a cell or reference takes in the page. */
+  private sizeOf(cell: Buffer, at: number): number {
+    if (this.keysOnly) return keyOnlySize(cell, at)
+    return isReference(cell, at) ? locationOf(cell, at).bytes : cellSize(cell, at)
+  }
+
+  /** Adds the cursor's cell to the page. @returns false when its value must be loaded first. */
+  private take(cursor: RangeCursor): boolean {
+    const { buffer, at } = cursor
+    if (this.keysOnly) this.page.addKey(buffer, at)
+    else if (isReference(buffer, at)) return this.takeValue(cursor as RunRangeCursor)
+    else this.page.add(buffer, at)
+    return true
+  }
+
+  private takeValue({ buffer, at, table }: RunRangeCursor): boolean {
+    const location = locationOf(buffer, at)
+    const file = this.version!.valueFiles.get(location.file)
+    invariant(file !== undefined, 'a version has all value files to which its tables refer')
+    const entry = file.find(location)
+    if (entry === Find.load) return this.want(file, location.bytes)
+    if (entry === Find.damaged) {
+      throw corruption(this.values.pathOf(location.file), {
+        table: table.info.number,
+        at: location.at,
+        bytes: location.bytes,
+        what: file.faultOf(location),
+        partition: this.bounds.partition,
+      })
+    }
+    this.page.add(this.cache.buffers[entry]!, this.cache.bases[entry]!)
+    return true
+  }
+
+  private want(source: Loadable, bytes: number): false {
+    this.source = source
+    this.wantedBytes = Math.max(LOAD_BYTES_MIN, bytes)
+    return false
+  }
+
+  /** Whether the page must end with the chosen key. */
+  private isFull(): boolean {
+    const { count, skipped } = this.page
+    if (count >= this.cellsMax || count + skipped >= RANGE_KEYS_MAX) return true
+    if (this.retained === undefined) return false
+    for (let i = 0; i < this.tied; i += 1) if (this.cursors[i]!.isAtHorizon) return true
+    return false
+  }
+}

@@ -1,0 +1,199 @@
+import { compareKeyOf } from '@cassiopeia/protocol'
+import { BlockReader } from '../../table/block'
+import type { BlockCache } from '../../table/block-cache'
+import type { Position } from '../../table/position'
+import type { Table } from '../../table/table'
+import { compareToPosition, type LiveTable, type SortedRun } from '../versions/version'
+import type { RangeBounds, RangeCursor } from './range-cursor'
+
+const NO_MEMORY: Buffer = Buffer.alloc(0)
+const NO_TABLES: readonly LiveTable[] = []
+
+/** The next thing that the cursor must do. */
+const Stage = Object.freeze({
+  /** Find the block in which the range begins. */
+  findBlock: 0,
+  /** Open the block, and seek its first cell in the range. */
+  openBlock: 1,
+  /** Move to the next cell of the block. */
+  advance: 2,
+  /** Go on to the next block, if the range reaches into it. */
+  leaveBlock: 3,
+  /** Nothing: it is at a wanted cell, or has ended. */
+  settled: 4,
+})
+type Stage = (typeof Stage)[keyof typeof Stage]
+
+/**
+ * The cursor over a run. It reads blocks where they lie in the cache, and only those that may have
+ * keys of the range: another block may be cold, or damaged in a partition that was dropped since.
+ * The caller keeps the run's version in use. Reused for many reads.
+ */
+export class RunRangeCursor implements RangeCursor {
+  ended = true
+  buffer = NO_MEMORY
+  at = 0
+  readonly isAtHorizon = false
+  private stage: Stage = Stage.settled
+  private tables = NO_TABLES
+  private tableNumber = 0
+  /** The table's cells of the partition up to this key were merged elsewhere, and do not count. */
+  private floor: Buffer | undefined = undefined
+  private block = 0
+  private readonly reader = new BlockReader()
+  /** Whether `reader` refers to the cache's memory, which a load may overwrite. */
+  private isBorrowed = false
+  private copy = NO_MEMORY
+
+  constructor(
+    private readonly bounds: RangeBounds,
+    private readonly cache: BlockCache,
+  ) {}
+
+  /** The table with the current cell, or the one that must load something. */
+  get table(): Table {
+    return this.tables[this.tableNumber]!.table
+  }
+
+  /** Chooses the first table, without reading any. Ends if no table overlaps the range. */
+  open(run: SortedRun): void {
+    const { partition, lower, upper, reverse } = this.bounds
+    const key = reverse ? upper : lower
+    this.tables = run.tables
+    this.enterTable(run.indexOf(partition, key, 0, key.length))
+  }
+
+  advance(): void {
+    this.stage = Stage.advance
+  }
+
+  settle(): boolean {
+    while (this.stage !== Stage.settled) {
+      if (this.stage === Stage.advance) {
+        this.arrive(this.bounds.reverse ? this.reader.previous() : this.reader.next())
+      } else if (this.stage === Stage.findBlock || this.stage === Stage.leaveBlock) {
+        if (!this.chooseBlock()) return false
+      } else if (!this.openBlock()) return false
+    }
+    return true
+  }
+
+  /** Copies the current block, so that a load may evict it. */
+  copyBlock(): void {
+    if (!this.isBorrowed) return
+    const { reader } = this
+    if (this.copy.length < reader.length) this.copy = Buffer.allocUnsafeSlow(reader.length)
+    reader.moveTo(this.copy)
+    this.buffer = reader.bytes
+    this.at = reader.at
+    this.isBorrowed = false
+  }
+
+  /** Releases all references to tables and blocks. */
+  close(): void {
+    this.tables = NO_TABLES
+    this.buffer = NO_MEMORY
+    this.reader.bytes = NO_MEMORY
+    this.copy = NO_MEMORY
+    this.isBorrowed = false
+  }
+
+  /** Moves to the first table from `number` on, in the range's direction, that may have cells. */
+  private enterTable(number: number): void {
+    const { tables } = this
+    const { partition, reverse } = this.bounds
+    this.isBorrowed = false
+    for (let i = number; i >= 0 && i < tables.length; i += reverse ? -1 : 1) {
+      const { entry, hidden } = tables[i]!
+      const { info, after } = entry
+      const isBelow = this.isBelow(info.last)
+      const isAbove = this.isAbove(info.first) || (after !== undefined && this.isAbove(after))
+      if (reverse ? isBelow : isAbove) break
+      if (isBelow || isAbove || hidden?.has(partition)) continue
+      this.tableNumber = i
+      this.floor = after?.partition === partition ? after.key : undefined
+      this.stage = Stage.findBlock
+      this.ended = false
+      return
+    }
+    this.tables = NO_TABLES
+    this.stage = Stage.settled
+    this.ended = true
+  }
+
+  private leaveTable(): void {
+    this.enterTable(this.tableNumber + (this.bounds.reverse ? -1 : 1))
+  }
+
+  private isBelow(position: Position): boolean {
+    const { partition, lower } = this.bounds
+    return compareToPosition(position, partition, lower, 0, lower.length) < 0
+  }
+
+  private isAbove(position: Position): boolean {
+    const { partition, upper } = this.bounds
+    return compareToPosition(position, partition, upper, 0, upper.length) >= 0
+  }
+
+  /** Chooses the first block or the next one. @returns false when the index must be loaded. */
+  private chooseBlock(): boolean {
+    const { partition, lower, upper, reverse } = this.bounds
+    const isFirst = this.stage === Stage.findBlock
+    const key = isFirst === reverse ? upper : this.beginsAtFloor() ? this.floor! : lower
+    // This is the block in which the range begins, or the one in which it ends.
+    const block = this.table.findBlock(partition, key, 0, key.length)
+    if (block < 0) return false
+    if (isFirst) {
+      this.block = block
+      this.stage = Stage.openBlock
+    } else if (reverse ? this.block > block : this.block < block) {
+      this.block += reverse ? -1 : 1
+      this.stage = Stage.openBlock
+    } else this.leaveTable()
+    return true
+  }
+
+  private beginsAtFloor(): boolean {
+    return this.floor !== undefined && Buffer.compare(this.floor, this.bounds.lower) >= 0
+  }
+
+  /** @returns false when the block must be loaded. */
+  private openBlock(): boolean {
+    const { reader, cache, table } = this
+    const entry = table.cachedBlock(this.block)
+    if (entry < 0) return false
+    reader.open(cache.buffers[entry]!, cache.bases[entry]!, cache.lengths[entry]!)
+    this.isBorrowed = true
+    this.arrive(this.seek())
+    return true
+  }
+
+  /** Moves to the block's first cell in the range's direction. @returns false when it has none. */
+  private seek(): boolean {
+    const { reader } = this
+    const { partition, lower, upper, reverse } = this.bounds
+    if (reverse) return reader.seekBelow(partition, upper)
+    if (this.beginsAtFloor()) return reader.seekAbove(partition, this.floor!)
+    return reader.seekFrom(partition, lower)
+  }
+
+  /** @param hasMoved Whether the reader is at the next cell; otherwise its block has none. */
+  private arrive(hasMoved: boolean): void {
+    if (!hasMoved) {
+      this.isBorrowed = false
+      this.stage = Stage.leaveBlock
+      return
+    }
+    const { bounds, floor } = this
+    const { bytes, at, partition } = this.reader
+    const isWanted =
+      partition === bounds.partition &&
+      !bounds.isBeyond(bytes, at) &&
+      (floor === undefined || compareKeyOf(bytes, at, floor) > 0)
+    this.buffer = bytes
+    this.at = at
+    if (isWanted) this.stage = Stage.settled
+    // Below the floor, the previous table has the cells that count.
+    else this.leaveTable()
+  }
+}

@@ -1,0 +1,318 @@
+import { CELL_HEADER_BYTES, cellKeyLength } from '@cassiopeia/protocol'
+import type { ChunkPool } from './chunk-pool'
+import { compareBytes, headOf } from './key-bytes'
+import type { Memtable } from './memtable'
+
+/** No entry: a search or a walk has passed the first or the last one. */
+export const NO_ENTRY = -1
+
+/** A node has 64 words: four of a header, then the heads of its entries, then their slots. */
+const NODE_BITS = 6
+const NODE_MASK = (1 << NODE_BITS) - 1
+const COUNT = 0
+/** The length of the prefix that all keys of the node share. */
+const SHARED = 1
+/** A leaf has the addresses of its neighbours. */
+const PREVIOUS = 2
+const NEXT = 3
+/** An inner node has the address of a second node, whose words are its children. */
+const CHILDREN = 2
+const HEADS = 4
+const ENTRIES_MAX = 30
+const SLOTS = HEADS + ENTRIES_MAX
+const NO_NODE = -1
+const NO_KEY: Buffer = Buffer.alloc(0)
+
+/** A page is as large as a page of a memtable's buckets, so the pool can reuse either as both. */
+const PAGE_BITS = 12
+const PAGE_MASK = (1 << PAGE_BITS) - 1
+const PAGE_BYTES = 4 << PAGE_BITS
+
+/** Memory for the trees of one memtable. An address counts words over all pages. Pure. */
+export class TreePages {
+  readonly pages: Int32Array[] = []
+  private end = 0
+
+  constructor(private readonly pool: ChunkPool) {}
+
+  get bytes(): number {
+    return this.pages.length * PAGE_BYTES
+  }
+
+  /** @returns the address of a new node, whose words are undefined. */
+  takeNode(): number {
+    const node = this.end
+    if ((node & PAGE_MASK) === 0) this.pages.push(new Int32Array(this.pool.take(PAGE_BYTES)))
+    this.end += 1 << NODE_BITS
+    return node
+  }
+
+  /** Returns the memory to the pool. No tree may be used afterwards. */
+  release(): void {
+    for (const { buffer } of this.pages) this.pool.give(buffer as ArrayBuffer)
+    this.pages.length = 0
+  }
+}
+
+/**
+ * A B+ tree of a memtable's slots, in the order of their keys. Slots keep their keys and are never
+ * removed, so the tree only grows. An inner node has the slot of the lowest key of each child.
+ *
+ * The keys lie in the arena, where each costs two cache misses. So a node stores a *head* for each
+ * entry, as `Separators` does: the 4 bytes after the prefix that all its keys share. A search
+ * compares heads, and reads about one key in each node.
+ *
+ * An *entry* is the address of a leaf plus an index in it. It is valid until `size` changes. Pure.
+ *
+ * @see Graefe, Larson, "B-tree Indexes and CPU Caches", ICDE 2001.
+ */
+export class SlotTree {
+  /** The number of slots. */
+  size = 0
+  private readonly pages: readonly Int32Array[]
+  private root: number
+  /** The number of levels above the leaves. */
+  private height = 0
+  /** The key of the running search or insertion. */
+  private key = NO_KEY
+  private from = 0
+  private to = 0
+
+  constructor(
+    private readonly memtable: Memtable,
+    private readonly memory: TreePages,
+  ) {
+    this.pages = memory.pages
+    this.root = this.newNode(0)
+  }
+
+  /** Adds a slot that the tree does not have. */
+  insert(slot: number): void {
+    const at = this.memtable.offsetOf(slot)
+    this.key = this.memtable.cellOf(slot)
+    this.from = at + CELL_HEADER_BYTES
+    this.to = this.from + cellKeyLength(this.key, at)
+    this.size += 1
+    const { root } = this
+    const sibling = this.insertBelow(root, this.height, 0, slot)
+    if (sibling === NO_NODE) return
+    this.height += 1
+    this.root = this.newNode(this.height)
+    this.put(this.root, 0, this.slotAt(root), root)
+    this.put(this.root, 1, this.slotAt(sibling), sibling)
+  }
+
+  /** The first entry whose key is `key[from..to)` or above. */
+  firstFrom(key: Buffer, from: number, to: number): number {
+    const entry = this.search(key, from, to)
+    const leaf = entry & ~NODE_MASK
+    return entry - leaf < this.word(leaf + COUNT) ? entry : this.word(leaf + NEXT)
+  }
+
+  /** The last entry whose key is below `key`. */
+  lastBelow(key: Buffer): number {
+    return this.previous(this.search(key, 0, key.length))
+  }
+
+  next(entry: number): number {
+    const leaf = entry & ~NODE_MASK
+    return entry + 1 - leaf < this.word(leaf + COUNT) ? entry + 1 : this.word(leaf + NEXT)
+  }
+
+  previous(entry: number): number {
+    if ((entry & NODE_MASK) > 0) return entry - 1
+    const leaf = this.word(entry + PREVIOUS)
+    return leaf === NO_NODE ? NO_ENTRY : leaf + this.word(leaf + COUNT) - 1
+  }
+
+  slotAt(entry: number): number {
+    return this.word(entry + SLOTS)
+  }
+
+  private word(address: number): number {
+    return this.pages[address >>> PAGE_BITS]![address & PAGE_MASK]!
+  }
+
+  private setWord(address: number, word: number): void {
+    this.pages[address >>> PAGE_BITS]![address & PAGE_MASK] = word
+  }
+
+  private childOf(node: number, index: number): number {
+    return this.word(this.word(node + CHILDREN) + index)
+  }
+
+  /** @returns the entry at which the key would be inserted. It may be the end of its leaf. */
+  private search(key: Buffer, from: number, to: number): number {
+    this.key = key
+    this.from = from
+    this.to = to
+    let node = this.root
+    let known = 0
+    for (let level = this.height; level > 0; level -= 1) {
+      const rank = this.rank(node, known)
+      known = this.knownBelow(node, rank, known)
+      node = this.childOf(node, rank > 0 ? rank - 1 : 0)
+    }
+    return node + this.rank(node, known)
+  }
+
+  /** A key between two entries shares the node's prefix, and so do all keys of that child. */
+  private knownBelow(node: number, rank: number, known: number): number {
+    return rank > 0 && rank < this.word(node + COUNT) ? this.word(node + SHARED) : known
+  }
+
+  /**
+   * The number of a node's entries below the key. It searches as if the key had the node's prefix,
+   * and checks that afterwards with the entry that it has found, which the caller will read anyway.
+   *
+   * @param known The key is known to share this many bytes with all keys of the node.
+   */
+  private rank(node: number, known: number): number {
+    const { key, from, to, memtable } = this
+    const page = this.pages[node >>> PAGE_BITS]!
+    const at = node & PAGE_MASK
+    const count = page[at + COUNT]!
+    if (count === 0) return 0
+    const shared = page[at + SHARED]!
+    const head = headOf(key, from + shared, to)
+    let low = 0
+    let high = to - from < shared ? 0 : count
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      const other = page[at + HEADS + middle]!
+      const isBelow =
+        other === head ? this.isBelow(page[at + SLOTS + middle]!, shared) : other < head
+      if (isBelow) low = middle + 1
+      else high = middle
+    }
+    if (known >= shared) return low
+    const slot = page[at + SLOTS + Math.min(low, count - 1)]!
+    const cell = memtable.cellOf(slot)
+    const keyAt = memtable.offsetOf(slot) + CELL_HEADER_BYTES
+    const end = Math.min(shared, to - from)
+    for (let i = known; i < end; i += 1) {
+      const difference = key[from + i]! - cell[keyAt + i]!
+      if (difference !== 0) return difference < 0 ? 0 : count
+    }
+    return low
+  }
+
+  /** Whether the slot's key is below the key, if their first `shared` bytes are equal. */
+  private isBelow(slot: number, shared: number): boolean {
+    const cell = this.memtable.cellOf(slot)
+    const from = this.memtable.offsetOf(slot) + CELL_HEADER_BYTES
+    const to = from + cellKeyLength(cell, from - CELL_HEADER_BYTES)
+    return compareBytes(cell, from + shared, to, this.key, this.from + shared, this.to) < 0
+  }
+
+  /** @returns the new right sibling of the node if that was split; otherwise NO_NODE. */
+  private insertBelow(node: number, level: number, known: number, slot: number): number {
+    const rank = this.rank(node, known)
+    if (level === 0) return this.add(node, level, rank, slot, NO_NODE)
+    if (rank === 0) {
+      this.setWord(node + SLOTS, slot)
+      this.updateHeads(node, 0)
+    }
+    const index = Math.max(0, rank - 1)
+    const knownBelow = this.knownBelow(node, rank, known)
+    const sibling = this.insertBelow(this.childOf(node, index), level - 1, knownBelow, slot)
+    if (sibling === NO_NODE) return NO_NODE
+    return this.add(node, level, index + 1, this.slotAt(sibling), sibling)
+  }
+
+  /** Like `put`, but splits a full node. @returns as `insertBelow` does. */
+  private add(node: number, level: number, index: number, slot: number, child: number): number {
+    if (this.word(node + COUNT) < ENTRIES_MAX) {
+      this.put(node, index, slot, child)
+      return NO_NODE
+    }
+    const half = ENTRIES_MAX / 2
+    const sibling = this.split(node, level, half)
+    if (index <= half) this.put(node, index, slot, child)
+    else this.put(sibling, index - half, slot, child)
+    return sibling
+  }
+
+  /** Moves the entries from `kept` on to a new right sibling, and returns that. */
+  private split(node: number, level: number, kept: number): number {
+    const sibling = this.newNode(level)
+    for (let i = kept; i < ENTRIES_MAX; i += 1) {
+      this.setWord(sibling + SLOTS + i - kept, this.slotAt(node + i))
+      if (level > 0) this.setWord(this.word(sibling + CHILDREN) + i - kept, this.childOf(node, i))
+    }
+    this.setWord(node + COUNT, kept)
+    this.setWord(sibling + COUNT, ENTRIES_MAX - kept)
+    this.updateHeads(node, 0)
+    this.updateHeads(sibling, 0)
+    if (level > 0) return sibling
+    const next = this.word(node + NEXT)
+    if (next !== NO_NODE) this.setWord(next + PREVIOUS, sibling)
+    this.setWord(sibling + NEXT, next)
+    this.setWord(sibling + PREVIOUS, node)
+    this.setWord(node + NEXT, sibling)
+    return sibling
+  }
+
+  /** Inserts an entry into a node that has space. @param child NO_NODE in a leaf. */
+  private put(node: number, index: number, slot: number, child: number): void {
+    const page = this.pages[node >>> PAGE_BITS]!
+    const at = node & PAGE_MASK
+    const count = page[at + COUNT]!
+    for (let i = at + count; i > at + index; i -= 1) {
+      page[i + HEADS] = page[i + HEADS - 1]!
+      page[i + SLOTS] = page[i + SLOTS - 1]!
+    }
+    page[at + SLOTS + index] = slot
+    page[at + COUNT] = count + 1
+    if (child !== NO_NODE) {
+      const children = page[at + CHILDREN]!
+      for (let i = count; i > index; i -= 1) this.setWord(children + i, this.word(children + i - 1))
+      this.setWord(children + index, child)
+    }
+    if (index === 0 || index === count) this.updateHeads(node, index)
+    else page[at + HEADS + index] = this.headOf(slot, page[at + SHARED]!)
+  }
+
+  /**
+   * Called when the first or the last key of a node has changed. Computes the head of the entry at
+   * `index`, or all heads if the shared prefix has changed too.
+   */
+  private updateHeads(node: number, index: number): void {
+    const count = this.word(node + COUNT)
+    const shared = this.sharedBytes(this.slotAt(node), this.slotAt(node + count - 1))
+    const isSame = shared === this.word(node + SHARED)
+    this.setWord(node + SHARED, shared)
+    for (let i = isSame ? index : 0; i < (isSame ? index + 1 : count); i += 1) {
+      this.setWord(node + HEADS + i, this.headOf(this.slotAt(node + i), shared))
+    }
+  }
+
+  private headOf(slot: number, shared: number): number {
+    const cell = this.memtable.cellOf(slot)
+    const from = this.memtable.offsetOf(slot) + CELL_HEADER_BYTES
+    return headOf(cell, from + shared, from + cellKeyLength(cell, from - CELL_HEADER_BYTES))
+  }
+
+  private sharedBytes(aSlot: number, bSlot: number): number {
+    const { memtable } = this
+    const a = memtable.cellOf(aSlot)
+    const b = memtable.cellOf(bSlot)
+    const aAt = memtable.offsetOf(aSlot)
+    const bAt = memtable.offsetOf(bSlot)
+    const end = CELL_HEADER_BYTES + Math.min(cellKeyLength(a, aAt), cellKeyLength(b, bAt))
+    let i = CELL_HEADER_BYTES
+    while (i < end && a[aAt + i] === b[bAt + i]) i += 1
+    return i - CELL_HEADER_BYTES
+  }
+
+  private newNode(level: number): number {
+    const node = this.memory.takeNode()
+    this.setWord(node + COUNT, 0)
+    // No prefix has this length, so the first `updateHeads` computes all heads.
+    this.setWord(node + SHARED, -1)
+    this.setWord(node + NEXT, NO_NODE)
+    if (level === 0) this.setWord(node + PREVIOUS, NO_NODE)
+    else this.setWord(node + CHILDREN, this.memory.takeNode())
+    return node
+  }
+}
