@@ -1,4 +1,4 @@
-import { compileWhenBusy } from '@cassiopeia/env'
+import { compileWhenBusy, dedicateProcess } from '@cassiopeia/env'
 import type { Io } from './process/io'
 import { type CommandLine, runCommandLine, runThisProcess, usageHint } from './program/command-line'
 import { makeNodeProgram } from './program/node-command'
@@ -14,6 +14,7 @@ export function main(given: readonly string[], io: Io): Promise<number> {
 }
 
 export function runProcess(): Promise<void> {
+  dedicateProcess()
   compileWhenBusy()
   return runThisProcess(COMMAND_LINE)
 }

@@ -1,3 +1,19 @@
+/** How much memory a process may use. */
+export interface MemoryLimit {
+  readonly bytes: number
+  /** A container's limit is for this process. A machine's memory is shared with other programs. */
+  readonly source: 'container' | 'machine'
+  /** Whether the process runs one node and nothing else. */
+  readonly isDedicated: boolean
+}
+
+/** The limit in simulations, and of ports that know none. All budgets have their full size in it. */
+export const ORDINARY_MEMORY: MemoryLimit = Object.freeze({
+  bytes: 64 * 2 ** 30,
+  source: 'machine',
+  isDedicated: false,
+})
+
 /** The resources that this process uses. */
 export interface Usage {
   /** The size of an address: 32 or 64 bits. */
@@ -8,6 +24,7 @@ export interface Usage {
   loopActiveMs(): number
   /** How much physical memory the process uses. */
   residentBytes(): number
+  memoryLimit?(): MemoryLimit
   /**
    * How many times this process has read from a disk, as far as the system counts this. It never
    * falls.

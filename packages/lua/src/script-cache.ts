@@ -1,6 +1,5 @@
 import { sha1Of } from '@cassiopeia/protocol'
 
-/** Above this size, the oldest scripts are removed. */
 const BYTES_MAX = 16 * 1024 * 1024
 /** A script takes this much memory besides its source. */
 const SCRIPT_BYTES = 512
@@ -12,6 +11,9 @@ const SCRIPT_BYTES = 512
 export class ScriptCache {
   private readonly sources = new Map<string, Buffer>()
   private bytes = 0
+
+  /** @param bytesMax Above this size, the oldest scripts are removed. */
+  constructor(private readonly bytesMax: number = BYTES_MAX) {}
 
   get size(): number {
     return this.sources.size
@@ -27,7 +29,7 @@ export class ScriptCache {
     this.sources.set(sha1, copy)
     this.bytes += source.length + SCRIPT_BYTES
     for (const [oldest, { length }] of this.sources) {
-      if (this.bytes <= BYTES_MAX) break
+      if (this.bytes <= this.bytesMax) break
       this.sources.delete(oldest)
       this.bytes -= length + SCRIPT_BYTES
     }

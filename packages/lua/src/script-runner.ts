@@ -23,11 +23,14 @@ const LIMITS: LuaLimits = {
 export class ScriptRunner {
   private module: WasmModule | undefined
   private state: ScriptState | undefined
+  private readonly limits: LuaLimits
 
   constructor(
     private readonly monotonicMs: () => number,
-    private readonly limits = LIMITS,
-  ) {}
+    limits: Partial<LuaLimits> = {},
+  ) {
+    this.limits = { ...LIMITS, ...limits }
+  }
 
   /**
    * Compiles a script.

@@ -1,6 +1,6 @@
 import { CassioError, formatAddress, type OptionRow, parseAddress } from '@cassiopeia/protocol'
 import type { NODE_OPTION_TABLE, NodeOptions } from '@cassiopeia/server'
-import { formatBytes, parseBytes } from '../output/units'
+import { exactBytes, formatBytes, parseBytes } from '../output/units'
 
 export type NodeOptionTable = typeof NODE_OPTION_TABLE
 
@@ -240,9 +240,7 @@ function isSize(option: string): boolean {
 export function showValue(name: string, value: unknown): string {
   if (value === null || value === undefined) return '-'
   if (typeof value !== 'number') return Array.isArray(value) ? value.join(',') : String(value)
-  const text = show(attributeName(name), value)
-  // The unit is only used for round numbers.
-  return isSize(attributeName(name)) && parseBytes(text) !== value ? String(value) : text
+  return isSize(attributeName(name)) ? exactBytes(value) : String(value)
 }
 
 function show(option: string, number: number): string {

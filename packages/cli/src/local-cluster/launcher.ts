@@ -50,7 +50,9 @@ export async function launch(
 ): Promise<Launched> {
   const processes: NodeProcess[] = []
   try {
+    // The nodes divide the machine's memory, unless the user says how many there are.
     const environment = nodeEnvironment(options.environment)
+    environment.CASSIO_NODES_ON_MACHINE ||= String(plan.ports.length)
     for (const port of ports) {
       const args = nodeArguments(plan, port)
       processes.push(await NodeProcess.start(plan.directory, port, args, environment))

@@ -21,6 +21,15 @@ export function formatBytes(bytes: number): string {
   return `${trimZeros((bytes / BYTE_UNITS[unit]).toFixed(1))} ${unit}`
 }
 
+/** Formats a size so that `parseBytes` returns exactly it: `1.5GiB`, `1558MiB` or `1000001`. */
+export function exactBytes(bytes: number): string {
+  if (bytes < 2 ** 10) return `${bytes}B`
+  const unit = (['GiB', 'MiB', 'KiB'] as const).find(
+    (each) => bytes >= BYTE_UNITS[each] && bytes % (BYTE_UNITS[each] / 2) === 0,
+  )
+  return unit === undefined ? String(bytes) : `${bytes / BYTE_UNITS[unit]}${unit}`
+}
+
 function trimZeros(text: string): string {
   return text.endsWith('.0') ? text.slice(0, -2) : text
 }

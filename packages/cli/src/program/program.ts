@@ -101,6 +101,7 @@ function addCluster(program: Command, io: Io, finish: Finish): void {
       'accept only TLS, from now on; makes DIR/ca.crt, and DIR/secret if no secret is given',
     )
     .option('--sync <MODE>', 'when writes reach the disk: group, periodic or none')
+    .option('--total-memory-bytes <SIZE>', 'memory for each node (default: a part of the machine)')
     .option('--memory-bytes-max <SIZE>', 'memory for memtables and caches on each node')
     .option('--feature-level-max <N>', 'keep the cluster at or below this feature level')
     .addOption(logLevelOption())
@@ -133,6 +134,7 @@ Examples:
     .option('--rf <N>', 'replicas of each key from now on')
     .addOption(configOption('settings file for the new nodes, as for cassio node'))
     .option('--sync <MODE>', 'when writes reach the disk: group, periodic or none')
+    .option('--total-memory-bytes <SIZE>', 'memory for each node (default: a part of the machine)')
     .option('--memory-bytes-max <SIZE>', 'memory for memtables and caches on each node')
     .addOption(logLevelOption())
     .option('--start-timeout-ms <MS>', 'how long the nodes may take to join', '60000')

@@ -1,5 +1,7 @@
 import { performance } from 'node:perf_hooks'
-import type { Usage } from '../usage'
+import type { MemoryLimit, Usage } from '../usage'
+import { findMemoryLimit } from './control-groups'
+import { thisProcess } from './dedicated-process'
 
 /** Architectures with 32-bit addresses, as Node.js names them. All others have 64 bits. */
 const NARROW: readonly string[] = ['arm', 'ia32', 'mips', 'mipsel']
@@ -18,6 +20,10 @@ export class NodeUsage implements Usage {
 
   residentBytes(): number {
     return process.memoryUsage.rss()
+  }
+
+  memoryLimit(): MemoryLimit {
+    return { ...findMemoryLimit(), isDedicated: thisProcess.isDedicated }
   }
 
   diskReads(): number {

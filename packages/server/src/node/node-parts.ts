@@ -1,4 +1,4 @@
-import { nodePorts, type Ports, tuningOf } from '@cassiopeia/env'
+import { type Logger, nodePorts, type Ports, tuningOf } from '@cassiopeia/env'
 import { partitionOf } from '@cassiopeia/placement'
 import {
   type CassioError,
@@ -17,6 +17,7 @@ import {
 import { ClockWatch } from '../base/clock/clock-watch'
 import { Stamper } from '../base/clock/stamper'
 import { Counters } from '../base/common/counters'
+import type { MemoryPlan } from '../base/common/memory-plan'
 import { DEFAULT_PORT, type NodeSettings, withOwnAddress } from '../base/common/options'
 import { withoutShortcuts } from '../base/common/shortcuts'
 import { LoopTime } from '../base/transport/loop-time'
@@ -94,6 +95,7 @@ export async function openNodeParts(
       advice: 'Any caller can try to guess it offline. Make a strong one with: cassio secret',
     })
   }
+  logMemory(given.memory, ports.logger)
   const tls = await NodeTls.open(given, ports)
   const { settings, joining } = await resolveLayout(given, ports, tls)
   try {
@@ -103,6 +105,14 @@ export async function openNodeParts(
     joining?.close()
     throw error
   }
+}
+
+function logMemory({ totalBytes, source, shares, problem }: MemoryPlan, logger: Logger): void {
+  const mib = (bytes: number) => Math.round(bytes / 2 ** 20)
+  const sharesMib = Object.entries(shares).map(([name, bytes]) => `${name} ${mib(bytes)}`)
+  logger.info('memory', { totalMib: mib(totalBytes), source, sharesMib: sharesMib.join(', ') })
+  if (problem === undefined) return
+  logger.warn('under heavy load the node may run out of memory', { reason: problem })
 }
 
 /**
@@ -188,10 +198,11 @@ async function openParts(
     stamper = await Stamper.open(`${dataDirectory}/clock`, stamperOptions, ports, onFatal)
     const { hintBytesMax, hintAgeMaxMs } = settings
     const directory = `${dataDirectory}/hints`
-    const hintSettings = { directory, hintBytesMax, hintAgeMaxMs, passedMs }
+    const { hints: pendingBytesMax, watchJournal } = settings.memory.limits
+    const hintSettings = { directory, hintBytesMax, hintAgeMaxMs, pendingBytesMax, passedMs }
     const hints = await openHints(hintSettings, ports, carrier, counters)
     carrier.hints = hints
-    journal = new ChangeJournal(ports.timers, time, random)
+    journal = new ChangeJournal(ports.timers, time, random, watchJournal)
     const local = new LocalReplica(store, cutoffs, counters, ports.buggify, journal)
     const path = `${dataDirectory}/promises`
     const inline = new InlineWrites(ports.clock, settings.inlineWriteBytesMax)

@@ -218,8 +218,8 @@ function connectKeyServices(
   const { repeatedLines } = transport
   const view = () => membership.view
   const notFormed = () => membership.notFormed()
-  const budgets = clientBudgets(settings, ports.timers)
-  const watches = openWatches(parts, coordinator.reads, view, budgets.watchBytesMax)
+  const budgets = clientBudgets(settings.memory, ports.timers)
+  const watches = openWatches(parts, coordinator.reads, view)
   const keyService = new KeyService({ coordinator, transactions, settings, transport, notFormed })
   const access = new AccessControl({
     trust: parts.tls?.trust,

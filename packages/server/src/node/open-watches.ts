@@ -11,18 +11,19 @@ const READ_MS = 2_000
 
 /** @param view The cluster as the node sees it. Undefined until it has formed. */
 export function openWatches(
-  { journal, calls, serial, stamper, store, time, ports }: NodeParts,
+  { settings, journal, calls, serial, stamper, store, time, ports }: NodeParts,
   reads: Pick<ReadCoordinator, 'get'>,
   view: () => ClusterView | undefined,
-  bytesMax: number,
 ): Watches {
-  journal.expiries = new ExpiryWatch({ store, timers: ports.timers, clock: ports.clock, view })
-  return new Watches(journal, calls, bytesMax, {
-    timers: ports.timers,
+  const { memory } = settings
+  const { timers, clock } = ports
+  journal.expiries = new ExpiryWatch({ store, timers, clock, view }, memory.limits.watchExpiries)
+  return new Watches(journal, calls, memory, {
+    timers,
     tuning: ports.tuning,
     view,
     nowMs: () => time.refresh(),
-    wallMs: () => ports.clock.wallMs(),
+    wallMs: () => clock.wallMs(),
     stampTimeMs: () => stamper.reading.stampTimeMs,
     read: (key, proposed) => readDecided(serial, key, time.refresh() + READ_MS, proposed),
     repair: (key) => repairKey(reads, key, view()!.table.partitionBits, time.refresh() + READ_MS),

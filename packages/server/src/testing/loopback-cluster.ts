@@ -156,6 +156,7 @@ export class LoopbackCluster {
   private async startNode(index: number, changes: Partial<NodeOptions> = {}): Promise<Node> {
     warnOfNodeOptions(changes)
     const node = await startNode({
+      nodesOnMachine: this.contactPoints.length,
       ...this.options,
       ...changes,
       listen: this.contactPoints[index]!,

@@ -23,6 +23,7 @@ export interface PlanFlags {
   readonly secretFileAlso?: string
   readonly tlsCa?: string
   readonly sync?: string
+  readonly totalMemoryBytes?: string
   readonly memoryBytesMax?: string
   readonly featureLevelMax?: string
   readonly logLevel?: string
@@ -34,6 +35,7 @@ export interface PlanFlags {
 const NODE_FLAGS = Object.freeze([
   ['config', '--config'],
   ['sync', '--sync'],
+  ['totalMemoryBytes', '--total-memory-bytes'],
   ['memoryBytesMax', '--memory-bytes-max'],
   ['featureLevelMax', '--feature-level-max'],
   ['logLevel', '--log-level'],

@@ -1,4 +1,4 @@
-import type { Ports } from '@cassiopeia/env'
+import { type MemoryLimit, NodeUsage, ORDINARY_MEMORY, type Ports } from '@cassiopeia/env'
 import {
   type CassioError,
   FEATURE_LEVEL_MAX,
@@ -13,6 +13,7 @@ import {
   wrongOptions,
 } from '@cassiopeia/protocol'
 import type { Compression, SyncMode } from '@cassiopeia/storage'
+import { MEMTABLE_BYTES, type MemoryPlan, planMemory, STORE_BYTES } from './memory-plan'
 import { SHORTCUTS } from './shortcuts'
 import { tlsViolations } from './tls-options'
 
@@ -109,8 +110,18 @@ export interface NodeOptions {
    */
   readonly valueFileBytesMin?: number | undefined
   /**
+   * Bytes of memory for the whole node. All budgets that no other option sets are shares of it: see
+   * docs/reference/limits.md. About 384 MiB to 1 TiB; default 0: by the container or machine.
+   */
+  readonly totalMemoryBytes?: number | undefined
+  /**
+   * How many nodes share the machine or container, for the default of `totalMemoryBytes`. 1 to
+   * 1,024; default 1.
+   */
+  readonly nodesOnMachine?: number | undefined
+  /**
    * Bytes of memory for memtables, caches, filters and indexes together. 1 MiB to 64 GiB; default
-   * 256 MiB.
+   * 256 MiB, or less or more by `totalMemoryBytes`.
    */
   readonly memoryBytesMax?: number | undefined
   /**
@@ -164,7 +175,10 @@ export interface NodeOptions {
    * closes ten minutes after the last.
    */
   readonly sql?: boolean | undefined
-  /** The memory for the tables of the SQL view, in bytes. 1 MiB to 1.5 GiB; default 512 MiB. */
+  /**
+   * The memory for the tables of the SQL view, in bytes. 1 MiB to 1.5 GiB; default 512 MiB, or less
+   * on a small node.
+   */
   readonly sqlBytesMax?: number | undefined
   /** The leases of the whole cluster, beyond which new ones are refused. Default 100,000. */
   readonly leasesMax?: number | undefined
@@ -209,7 +223,7 @@ export interface NodeOptions {
   readonly operationsMax?: number | undefined
   /**
    * The limit for the size of all client requests in flight on this node, in bytes. 1,024 to 16,384
-   * MiB; default 256 MiB.
+   * MiB; default 256 MiB, or less on a small node.
    */
   readonly operationBytesMax?: number | undefined
   /**
@@ -223,14 +237,16 @@ export interface NodeOptions {
    */
   readonly outputPauseBytes?: number | undefined
   /**
-   * With more unread output, a connection is dropped. In bytes, 1,024 to 4,096 MiB; default 64 MiB.
+   * With more unread output, a connection is dropped. In bytes, 1,024 to 4,096 MiB; default 64 MiB,
+   * or less on a small node.
    */
   readonly outputBytesMax?: number | undefined
   /** @deprecated The former name of `outputBytesMax`. */
   readonly outputMaxBytes?: number | undefined
   /**
    * The limit for answers that clients have not read yet, over all connections, in bytes. 0 to 64
-   * GiB; default 0: half of `memoryBytesMax`, and at least 32 MiB.
+   * GiB; default 0: half of a given `memoryBytesMax` and at least 32 MiB, otherwise 128 MiB; less on
+   * a small node.
    */
   readonly answerBytesMax?: number | undefined
   /** Milliseconds for a handshake, once it has begun. 10 to 600,000; default 5,000. */
@@ -270,10 +286,6 @@ export interface NodeOptions {
 }
 
 const MIB = 1024 * 1024
-/**
- * By default, a node has at least this much memory for answers, however little it has for the rest.
- */
-const ANSWER_BYTES_LEAST = 32 * MIB
 
 type CurrentOptions = Omit<NodeOptions, 'maxValueBytes' | 'maxClockAheadMs' | 'outputMaxBytes'>
 
@@ -382,11 +394,23 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     16 * MIB,
     'Values of this size or more are written once, and stay outside tables; 0: never.',
   ),
+  totalMemoryBytes: integer(
+    0,
+    0,
+    1024 * 1024 * MIB,
+    'Memory for the whole node, of which all budgets are shares; 0: by the container or machine.',
+  ),
+  nodesOnMachine: integer(
+    1,
+    1,
+    1_024,
+    'Nodes that share this machine or container; its memory is divided among them.',
+  ),
   memoryBytesMax: integer(
-    256 * MIB,
+    STORE_BYTES,
     MIB,
     65_536 * MIB,
-    'Bytes of memory for memtables, caches, filters and indexes together.',
+    'Bytes of memory for memtables, caches, filters and indexes; unless given, it follows the total.',
   ),
   memtableBytes: integer(
     0,
@@ -468,7 +492,12 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     default: false,
     doc: 'Keeps the SQL view open, instead of closing it ten minutes after its last use.',
   },
-  sqlBytesMax: integer(512 * MIB, MIB, 1536 * MIB, 'Bytes of memory for the tables of SQL.'),
+  sqlBytesMax: integer(
+    512 * MIB,
+    MIB,
+    1536 * MIB,
+    'Bytes of memory for the tables of SQL; by default less on a small node.',
+  ),
   leasesMax: integer(
     100_000,
     1,
@@ -542,7 +571,7 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     256 * MIB,
     1024,
     16_384 * MIB,
-    'Largest size of all client requests in flight on this node, in bytes.',
+    'Largest size of all client requests in flight on this node, in bytes; by default less on a small node.',
   ),
   connectionBytesMax: integer(
     32 * MIB,
@@ -561,7 +590,7 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
       64 * MIB,
       1024,
       4096 * MIB,
-      'The node drops a connection with more bytes of unread output.',
+      'The node drops a connection with more bytes of unread output; by default less on a small node.',
     ),
     formerName: 'outputMaxBytes',
   },
@@ -569,7 +598,7 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     0,
     0,
     65_536 * MIB,
-    'Bytes of answers that all clients together may leave unread; 0: half of memoryBytesMax.',
+    'Bytes of answers that all clients together may leave unread; 0: half of a given memoryBytesMax, as far as the total allows.',
   ),
   handshakeTimeoutMs: integer(
     5_000,
@@ -655,6 +684,7 @@ export type NodeSettings = {
 } & {
   /** Whether the node has both `members` and `join`, and so replaces itself after a lost disk. */
   readonly foundsOrJoins: boolean
+  readonly memory: MemoryPlan
 }
 
 /** @throws CassioError CASSIO_CONFIG, with all mistakes at once. */
@@ -682,13 +712,58 @@ export function parseNodeOptions(options: NodeOptions): NodeSettings {
     auditPrefixes: parsed.auditPrefixes ?? [],
     shortcutsOff: parsed.shortcutsOff ?? [],
     compressBottomRun: options.compressBottomRun ?? options.compression === undefined,
-    answerBytesMax:
-      parsed.answerBytesMax || Math.max(parsed.memoryBytesMax / 2, ANSWER_BYTES_LEAST),
+    ...memorySettings(parsed, options),
     // The default is for clusters that are large enough for it.
     replicationFactor:
       options.replicationFactor ??
       Math.min(parsed.replicationFactor, members.length || parsed.replicationFactor),
   }
+}
+
+/** The settings that follow from the total memory, as far as `options` does not give them. */
+function memorySettings(parsed: NodeSettings, options: NodeOptions): Partial<NodeSettings> {
+  const memory = memoryPlanOf(parsed, options, memoryLimitOf(options.ports))
+  const { store, operations, answers, output, sqlTables } = memory.limits
+  const hasGrown = options.memoryBytesMax === undefined && store > STORE_BYTES
+  return {
+    memory,
+    totalMemoryBytes: memory.totalBytes,
+    memoryBytesMax: store,
+    memtableBytes: parsed.memtableBytes || (hasGrown ? MEMTABLE_BYTES : 0),
+    operationBytesMax: operations,
+    answerBytesMax: answers,
+    outputBytesMax: output,
+    outputMaxBytes: output,
+    sqlBytesMax: sqlTables,
+  }
+}
+
+function memoryPlanOf(parsed: NodeSettings, options: NodeOptions, limit: MemoryLimit): MemoryPlan {
+  const { nodesOnMachine, valueBytesMax, memtableBytes } = parsed
+  const given = {
+    totalMemoryBytes: parsed.totalMemoryBytes || undefined,
+    memoryBytesMax: options.memoryBytesMax ?? undefined,
+    operationBytesMax: options.operationBytesMax ?? undefined,
+    answerBytesMax: parsed.answerBytesMax || undefined,
+    outputBytesMax: options.outputBytesMax ?? options.outputMaxBytes ?? undefined,
+    sqlBytesMax: options.sqlBytesMax ?? undefined,
+  }
+  return planMemory({ ...given, nodesOnMachine, valueBytesMax, memtableBytes }, limit)
+}
+
+function memoryLimitOf(ports: Ports | undefined): MemoryLimit {
+  return (ports === undefined ? new NodeUsage() : ports.usage)?.memoryLimit?.() ?? ORDINARY_MEMORY
+}
+
+/** A total that is too small is a mistake if it is given. Otherwise the node starts and warns. */
+function memoryViolations(parsed: NodeSettings, options: NodeOptions): string[] {
+  const rows = Object.entries(NODE_OPTION_TABLE)
+  const areNumbers = rows.every(([name, { type }]) => {
+    return type !== 'integer' || Number.isInteger(parsed[name as keyof CurrentOptions])
+  })
+  if (!areNumbers || parsed.totalMemoryBytes <= 0) return []
+  const { problem } = memoryPlanOf(parsed, options, ORDINARY_MEMORY)
+  return problem === undefined ? [] : [problem]
 }
 
 /** Returns the settings of a node that joins, with the address by which it reaches the others. */
@@ -772,7 +847,7 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
   if (parsed.auditLog === undefined && parsed.auditPrefixes !== undefined) {
     violations.push('auditPrefixes needs auditLog, the file to write to')
   }
-  violations.push(...tlsViolations(parsed))
+  violations.push(...tlsViolations(parsed), ...memoryViolations(parsed, options))
   if (parsed.hedgeMinMs > parsed.hedgeMaxMs) violations.push('hedgeMinMs is above hedgeMaxMs')
   if (parsed.backoffMinMs > parsed.backoffMaxMs) {
     violations.push('backoffMinMs is above backoffMaxMs')

@@ -30,9 +30,11 @@ export class InputBudget {
   /** The connections that do not read, the oldest first, each with its time limit. */
   private readonly waiting = new Map<InputShare, Timer>()
 
+  /** @param option The node's option that raises `bytesMax`, for errors. */
   constructor(
     readonly bytesMax: number,
     private readonly timers: Timers,
+    private readonly option = 'operationBytesMax',
   ) {}
 
   /** See `InputShare.count`. */
@@ -62,7 +64,7 @@ export class InputBudget {
     const refuse = () => {
       const message =
         `large requests take ${this.bytesMax} bytes on this node already; send fewer at a time, ` +
-        "or raise the node's operationBytesMax"
+        `or raise the node's ${this.option}`
       share.holder.onInputRefused(new CassioError('CASSIO_OVERLOADED', message))
     }
     share.isWaiting = true

@@ -103,7 +103,7 @@ export class RespGateway {
   readonly lentMemory: LentMemory
   readonly waiters: KeyWaiters
   readonly settings = new Settings()
-  readonly scripts = new ScriptCache()
+  readonly scripts: ScriptCache
   readonly keyspaceEvents: KeyspaceEvents
   readonly channels: Channels
   readonly unreadMessages: UnreadMessages
@@ -157,7 +157,8 @@ export class RespGateway {
       () => this.keyspaceEvents.end(),
       () => this.settings.areEventsAskedFor,
     )
-    this.unreadMessages = new UnreadMessages(outputBudget.bytesMax)
+    const { messages, scripts } = node.settings.memory.limits
+    this.unreadMessages = new UnreadMessages(messages)
     this.keyspaceEvents = new KeyspaceEvents(
       (channel, message) => this.channels.publish(channel, message),
       () => node.watches,
@@ -165,7 +166,8 @@ export class RespGateway {
       repeatedLines,
       () => this.settings.events,
     )
-    this.scriptRunner = new ScriptRunner(() => time.refresh())
+    this.scripts = new ScriptCache(scripts / 4)
+    this.scriptRunner = new ScriptRunner(() => time.refresh(), { memoryBytesMax: scripts })
     this.keyService = node.keyService
     this.keyService.onChanged = (key) => this.waiters.wake(key)
     this.keyService.onPublished = (channel, message) => void this.publish(channel, message)

@@ -32,6 +32,8 @@ export class HintLedger {
     private readonly counters: Counters,
     private readonly clock: Clock,
     readonly logger: Logger,
+    /** The limit for `pendingBytes`. Further hints are dropped. */
+    readonly pendingBytesMax: number = 32 * 1024 * 1024,
   ) {}
 
   get isDiskFull(): boolean {

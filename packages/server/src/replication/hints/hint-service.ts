@@ -67,7 +67,8 @@ class HintService implements Hints {
     counters: Counters,
   ) {
     const { clock, logger } = ports
-    this.ledger = new HintLedger(settings.hintBytesMax, owner, counters, clock, logger)
+    const { hintBytesMax, pendingBytesMax } = settings
+    this.ledger = new HintLedger(hintBytesMax, owner, counters, clock, logger, pendingBytesMax)
   }
 
   get bytes(): number {

@@ -20,8 +20,6 @@ const GATHER_MS = 2
 /** A batch has space for twice as much as the one before, within these limits. */
 const BATCH_BYTES_MIN = 4 * 1024
 const BATCH_BYTES_MAX = 256 * 1024
-/** The most bytes of hints for all members that wait for the disk. Further hints are dropped. */
-const PENDING_BYTES_MAX = 32 * 1024 * 1024
 /** About how many bytes one call writes. */
 const APPEND_BYTES = 1024 * 1024
 /** After a file has reached this size, another one is begun. */
@@ -128,8 +126,8 @@ export class HintWriter {
     // Includes the header of a new batch, which the hint may need.
     const bytes = HINT_HEADER_BYTES + size + BATCH_HEADER_BYTES
     if (!this.ledger.fits(bytes)) return 'hintBytesMax is reached'
-    const { pendingBytes } = this.ledger
-    if (pendingBytes > 0 && pendingBytes + bytes > PENDING_BYTES_MAX) return 'the disk is too slow'
+    const { pendingBytes, pendingBytesMax } = this.ledger
+    if (pendingBytes > 0 && pendingBytes + bytes > pendingBytesMax) return 'the disk is too slow'
     return this.ports.clock.monotonicMs() < this.pausedUntilMs ? 'the disk has failed' : undefined
   }
 

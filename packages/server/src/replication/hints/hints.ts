@@ -72,6 +72,8 @@ export interface HintSettings {
   readonly directory: string
   /** The most bytes of hints for all members; 0 disables hints. */
   readonly hintBytesMax: number
+  /** The most bytes of hints that wait in memory for the disk. Default 32 MiB. */
+  readonly pendingBytesMax?: number
   /** Older hints are dropped. Measured by the wall clock, because hints outlive the process. */
   readonly hintAgeMaxMs: number
   /**

@@ -31,7 +31,7 @@ import type { ExpiryWatch } from './expiry-watch'
 import { EXPIRED, filterName, type KeyFilter, parsePeerFilter, prefixesOf } from './filter'
 import { type RecordedChange, Recorder } from './recorder'
 
-/** The limit for all recorders together. */
+/** The usual limit for all recorders together. */
 const BYTES_MAX = 16 * 1024 * 1024
 /** A recorded change takes this much memory besides its cell. */
 const OVERHEAD_BYTES = 100
@@ -44,8 +44,8 @@ const CELL_BYTES_MAX = 64 * 1024
 const LIFE_MS = 60_000
 const WAIT_MS_MAX = 10_000
 const RECORDERS_MAX = 10_000
-/** The limit for the names of their filters. Each is kept about three times. */
-const NAMES_BYTES_MAX = 32 * 1024 * 1024
+/** The names of filters may take this many times that limit. Each is kept about three times. */
+const NAMES_FACTOR = 2
 /**
  * An atomic operation that changes nothing writes its key's cell again. If the last real change is
  * older than this, it is not reported.
@@ -82,6 +82,7 @@ export class ChangeJournal {
     private readonly timers: Timers,
     private readonly time: LoopTime,
     private readonly random: Random,
+    private readonly bytesMax = BYTES_MAX,
   ) {}
 
   /**
@@ -160,7 +161,7 @@ export class ChangeJournal {
       this.order.push(recorder)
       this.bytes += change.cell.length + OVERHEAD_BYTES
     }
-    while (this.bytes > BYTES_MAX) {
+    while (this.bytes > this.bytesMax) {
       const recorder = this.order[this.orderHead]!
       this.orderHead += 1
       this.bytes -= recorder.forgetOldest() + OVERHEAD_BYTES
@@ -192,7 +193,8 @@ export class ChangeJournal {
     const name = filterName(filter)
     let recorder = this.recorders.get(name)
     if (recorder === undefined) {
-      while (this.recorders.size >= RECORDERS_MAX || this.namesBytes > NAMES_BYTES_MAX) {
+      const namesBytesMax = NAMES_FACTOR * this.bytesMax
+      while (this.recorders.size >= RECORDERS_MAX || this.namesBytes > namesBytesMax) {
         this.forgetLeastUsed()
       }
       const journal = this.random.bytes(8).toString('hex')

@@ -16,14 +16,18 @@ export class WatchBudget<Watcher> {
   private ownBytes = 0
   private answerBytes = 0
 
-  constructor(private readonly bytesMax: number) {}
+  /** @param option The node's option that raises `bytesMax`, for errors. */
+  constructor(
+    private readonly bytesMax: number,
+    private readonly option = 'memoryBytesMax',
+  ) {}
 
   /** @throws CassioError CASSIO_OVERLOADED if there is no memory for one more such watcher. */
   check(filterName: string): void {
     const bytesMax = Math.floor(this.bytesMax / 2)
     if (this.ownBytes + bytesOf(filterName) <= bytesMax) return
     const message = `the ${this.held.size} watches through this node take ${bytesMax} bytes already`
-    const advice = "Watch a prefix instead of many keys, or raise the node's memoryBytesMax."
+    const advice = `Watch a prefix instead of many keys, or raise the node's ${this.option}.`
     throw new CassioError('CASSIO_OVERLOADED', message, { advice })
   }
 

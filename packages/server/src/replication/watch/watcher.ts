@@ -186,7 +186,7 @@ function batchBytes({ events }: WatchBatch): number {
 }
 
 /** The limit for events that wait for all slow watchers of a node. */
-export const BACKLOGS_BYTES_MAX = 128 * 1024 * 1024
+const BACKLOGS_BYTES_MAX = 128 * 1024 * 1024
 
 /**
  * Limits the events that wait for the watchers of a node. Events that wait for several watchers are

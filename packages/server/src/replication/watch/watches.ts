@@ -9,6 +9,7 @@ import {
   type WatchAnswer,
   type WatchParams,
 } from '@cassiopeia/protocol'
+import { type MemoryPlan, optionToRaise } from '../../base/common/memory-plan'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Login } from '../../cluster/access/login'
 import type { ChangeJournal } from './change-journal'
@@ -55,7 +56,7 @@ export class Watches implements WatchPeer {
   private readonly expiryFeeds = new Set<ExpiryFeed>()
   private readonly feedOf = new Map<Watcher, Feed>()
   private readonly sessions = new Map<string, Session>()
-  private readonly backlogs = new Backlogs()
+  private readonly backlogs: Backlogs
   private readonly budget: WatchBudget<Watcher>
   private readonly answerBytesMax: number
   private timer: Timer | undefined
@@ -65,10 +66,12 @@ export class Watches implements WatchPeer {
   constructor(
     private readonly journal: ChangeJournal,
     private readonly calls: PeerCalls,
-    bytesMax: number,
+    memory: MemoryPlan,
     private readonly ports: Omit<FeedPorts, 'ask'> & { wallMs(): number },
   ) {
-    this.budget = new WatchBudget(bytesMax)
+    const option = optionToRaise(memory, 'watchers', 'memoryBytesMax')
+    this.budget = new WatchBudget(memory.limits.watchers, option)
+    this.backlogs = new Backlogs(memory.limits.watchBacklogs)
     this.answerBytesMax = tuningOf(ports).threshold('watch.answer-bytes', ANSWER_BYTES_MAX, 1024)
   }
 

@@ -1,10 +1,7 @@
 import type { Timers } from '@cassiopeia/env'
-import type { NodeSettings } from '../../base/common/options'
+import { type MemoryPlan, optionToRaise } from '../../base/common/memory-plan'
 import { ClientBudget } from '../../base/transport/client-budget'
 import { InputBudget } from '../../base/transport/input-budget'
-
-/** Half of this, the share of one client, holds a transaction or a call of the largest size. */
-const BYTES_LEAST = 64 * 1024 * 1024
 
 /**
  * The budgets for what clients make a node keep, besides their unread answers. They are separate,
@@ -19,21 +16,21 @@ export interface ClientBudgets {
   readonly calls: ClientBudget
   /** The state of Redis connections. */
   readonly redis: ClientBudget
-  /** The limit for watchers, their filters, and the answers that may have to be sent again. */
-  readonly watchBytesMax: number
 }
 
-export function clientBudgets(
-  settings: Pick<NodeSettings, 'memoryBytesMax' | 'operationBytesMax'>,
-  timers: Timers,
-): ClientBudgets {
-  const requestBytes = Math.max(settings.operationBytesMax, BYTES_LEAST)
-  const keptBytes = Math.max(Math.floor(settings.memoryBytesMax / 2), BYTES_LEAST)
-  const redisState = 'transactions, subscriptions and blocked commands'
+export function clientBudgets(plan: MemoryPlan, timers: Timers): ClientBudgets {
+  const { input, calls, redisState } = plan.limits
   return {
-    input: new InputBudget(requestBytes, timers),
-    calls: new ClientBudget(requestBytes, 'calls in flight', 'operationBytesMax'),
-    redis: new ClientBudget(keptBytes, redisState, 'memoryBytesMax'),
-    watchBytesMax: keptBytes,
+    input: new InputBudget(input, timers, optionToRaise(plan, 'input', 'operationBytesMax')),
+    calls: new ClientBudget(
+      calls,
+      'calls in flight',
+      optionToRaise(plan, 'calls', 'operationBytesMax'),
+    ),
+    redis: new ClientBudget(
+      redisState,
+      'transactions, subscriptions and blocked commands',
+      optionToRaise(plan, 'redisState', 'memoryBytesMax'),
+    ),
   }
 }

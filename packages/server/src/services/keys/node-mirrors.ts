@@ -4,9 +4,6 @@ import { filterName } from '../../replication/watch/filter'
 import type { NodeContext } from './node-context'
 import { nodeSource, type PrefixFilter } from './node-source'
 
-/** The limit for all mirrors of a node together. */
-const BYTES_MAX = 256 * 1024 * 1024
-
 interface Shared {
   readonly mirror: Mirror
   users: number
@@ -23,7 +20,7 @@ export class NodeMirrors {
 
   constructor(
     private readonly node: NodeContext,
-    private readonly bytesMax = BYTES_MAX,
+    private readonly bytesMax = node.settings.memory.limits.watchValues,
   ) {}
 
   /**

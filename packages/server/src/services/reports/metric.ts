@@ -1,6 +1,7 @@
 import type { Usage } from '@cassiopeia/env'
 import type { NodeStatus } from '@cassiopeia/protocol'
 import type { StoreStats } from '@cassiopeia/storage'
+import type { MemoryPlan } from '../../base/common/memory-plan'
 import type { RequestSeries } from '../../base/telemetry/request-times'
 import type { QuotaUsage } from '../../cluster/access/user-quotas'
 import type { PartitionStates } from '../../cluster/health/partition-states'
@@ -10,7 +11,7 @@ import type { MetricSamples, Sample, TimeSample } from './exposition'
 export interface MetricSources {
   readonly status: NodeStatus
   readonly store: StoreStats
-  readonly memoryBytesMax: number
+  readonly memory: MemoryPlan
   readonly requests: readonly RequestSeries[]
   readonly loopDelays: TimeSample
   /** undefined until the cluster has formed. */

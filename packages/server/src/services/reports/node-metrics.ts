@@ -126,6 +126,14 @@ export const NODE_METRICS: readonly Metric[] = [
   gauge(
     'cassiopeia_memory_limit_bytes',
     'Limit of that memory: --memory-bytes-max.',
-    ({ memoryBytesMax }) => memoryBytesMax,
+    ({ memory }) => memory.limits.store,
+  ),
+  gauge(
+    'cassiopeia_memory_total_bytes',
+    'Memory for the whole node, by its source: option (--total-memory-bytes), container or machine.',
+    ({ memory }) => by('source', { [memory.source]: memory.totalBytes }),
+  ),
+  gauge('cassiopeia_memory_share_bytes', 'The most that each budget takes of it.', ({ memory }) =>
+    by('budget', memory.shares),
   ),
 ]

@@ -212,7 +212,7 @@ export class NodeReports {
     return metricsText({
       status: this.status(),
       store: store.stats(),
-      memoryBytesMax: settings.memoryBytesMax,
+      memory: settings.memory,
       requests: coordinator.shared.times.series(),
       loopDelays: this.loopDelays,
       partitions: view && this.partitions.statesOf(view),

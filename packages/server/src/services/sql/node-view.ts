@@ -65,9 +65,8 @@ interface Followed {
   readonly unfollow: () => void
 }
 
-/** The limits for requests that wait for the thread. */
+/** The limit for requests that wait for the thread. */
 const REQUESTS_MAX = 4_096
-const REQUEST_BYTES_MAX = 64 * 1024 * 1024
 const STREAMS_MAX = 50_000
 /**
  * The thread reports a timeout with its cause. The node's own timer waits this long for that
@@ -215,7 +214,8 @@ export class NodeView {
       const { timers, time } = this.node.transport
       const bytes = sizeOf(params)
       if (this.error !== undefined) throw this.error
-      if (this.pending.size >= REQUESTS_MAX || this.pendingBytes > REQUEST_BYTES_MAX) {
+      const { sqlRequests } = this.node.settings.memory.limits
+      if (this.pending.size >= REQUESTS_MAX || this.pendingBytes > sqlRequests) {
         throw overloaded(`${this.pending.size} requests that wait`)
       }
       const access = accessOf(login, method === 'write')

@@ -35,7 +35,7 @@ const REQUEST_METHODS = {
 export class SqlService {
   writesInFlight = 0
   private view: NodeView | undefined
-  private readonly total: UnsentTotal = { bytes: 0 }
+  private readonly total: UnsentTotal
   private readonly feeds: SqlFeeds
   private usedAtMs = 0
   private checkTimer: Timer | undefined
@@ -45,6 +45,7 @@ export class SqlService {
     private readonly node: NodeContext,
     private readonly ports: Pick<Ports, 'workers' | 'random' | 'tuning'>,
   ) {
+    this.total = { bytes: 0, bytesMax: node.settings.memory.limits.sqlResults }
     this.feeds = new SqlFeeds(node.transport.timers, this.total)
   }
 

@@ -1,8 +1,6 @@
 import { CassioError } from '@cassiopeia/protocol'
 import type { Encoded } from './thread/messages'
 
-/** The limit for the results and events that all clients together have not read yet. */
-const BYTES_MAX = 256 * 1024 * 1024
 /** The limit for one client's unread output, not counting the largest of its events. */
 const BACKLOG_BYTES_MAX = 16 * 1024 * 1024
 /** What an event takes besides its bytes. */
@@ -11,6 +9,7 @@ const EVENT_BYTES = 200
 /** Counts what waits in all `UnsentOutput` queues of a node. */
 export interface UnsentTotal {
   bytes: number
+  readonly bytesMax: number
 }
 
 /** The results or events that one client has not read yet. */
@@ -28,7 +27,7 @@ export class UnsentOutput<Item> {
   /** Queues an item. @returns an error instead if too much output is unread already. */
   add(item: Item, content: Encoded): CassioError | undefined {
     const bytes = content.reduce((sum, part) => sum + part.length, EVENT_BYTES)
-    if (this.bytes - this.largest > BACKLOG_BYTES_MAX || this.total.bytes > BYTES_MAX) {
+    if (this.bytes - this.largest > BACKLOG_BYTES_MAX || this.total.bytes > this.total.bytesMax) {
       const advice = 'Read faster, or select less. Then ask again.'
       return new CassioError('CASSIO_OVERLOADED', 'too many rows wait to be read', { advice })
     }

@@ -3,7 +3,7 @@ import { UnsentOutput } from '../../../src/services/sql/unsent'
 const MIB = 1024 * 1024
 
 test('sql: a reader falls behind: its queue is bounded, but accepts one large result', () => {
-  const total = { bytes: 0 }
+  const total = { bytes: 0, bytesMax: 256 * MIB }
   const unsent = new UnsentOutput<number>(total)
   const part = Buffer.alloc(MIB)
   expect(unsent.add(0, Array(60).fill(part))).toBeUndefined()

@@ -4,15 +4,6 @@ import { RequestBudget } from '../../../services/keys/request-budget'
 import type { Exchange } from './exchange'
 import { decodePercent, type Parameter } from './parameters'
 
-/**
- * All bodies that are being received have at most this many bytes: a quarter of the limit for
- * clients' requests.
- *
- * Bodies cannot count against the key service's budget for changes. A body holds its memory for as
- * long as its client takes to send it, so a few slow uploads would stop all writes of the node,
- * also those by Redis. The waits for both budgets come out of the request's one timeout.
- */
-const BODY_BYTES_MAX = 64 * 1024 * 1024
 /** How long a body waits for memory before it is refused. */
 const WAIT_MS_MAX = 5_000
 const TIMEOUT_MAX_MS = 600_000
@@ -40,7 +31,11 @@ export class HttpServices {
 
   constructor(readonly node: NodeContext) {
     const { timers, time } = node.transport
-    this.bodies = new RequestBudget(BODY_BYTES_MAX, timers, () => time.refresh())
+    // Bodies cannot count against the key service's budget for changes. A body holds its memory for
+    // as long as its client takes to send it, so a few slow uploads would stop all writes of the
+    // node, also those by Redis. The waits for both budgets come out of the request's one timeout.
+    const { httpBodies } = node.settings.memory.limits
+    this.bodies = new RequestBudget(httpBodies, timers, () => time.refresh())
   }
 
   deadlineMs(timeoutMs: number | undefined): number {

@@ -4,10 +4,8 @@ import { NodeFileStore } from '../../../services/files/node-file-store'
 import { readOnlyError } from '../../../services/keys/read-only'
 import type { HttpServices } from '../exchange/services'
 
-/** The limit exists because each upload keeps up to five chunks in memory. */
-const UPLOADS_MAX = 64
-/** The limit exists because each download keeps up to three chunks in memory. */
-const DOWNLOADS_MAX = 256
+/** An upload keeps up to five chunks in memory; a download three, and one in its socket. */
+const TRANSFER_BYTES = Object.freeze({ uploads: 2.5 * 1024 * 1024, downloads: 2 * 1024 * 1024 })
 
 /** Functions that several routes for files use. */
 export class FileServices {
@@ -25,20 +23,20 @@ export class FileServices {
    */
   upload<Result>(run: () => Promise<Result>): Promise<Result> {
     if (this.services.node.settings.readOnly) throw readOnlyError()
-    return this.counted('uploads', UPLOADS_MAX, run)
+    return this.counted('uploads', run)
   }
 
   /** @throws CassioError CASSIO_OVERLOADED if there are too many downloads. */
   download(run: () => Promise<void>): Promise<void> {
-    return this.counted('downloads', DOWNLOADS_MAX, run)
+    return this.counted('downloads', run)
   }
 
   private async counted<Result>(
     what: keyof FileServices['busy'],
-    max: number,
     run: () => Promise<Result>,
   ): Promise<Result> {
     const { busy } = this
+    const max = Math.floor(this.services.node.settings.memory.limits[what] / TRANSFER_BYTES[what])
     if (busy[what] >= max) {
       throw new CassioError('CASSIO_OVERLOADED', `this node already has ${max} ${what} in progress`)
     }

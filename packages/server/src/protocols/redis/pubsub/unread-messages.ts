@@ -3,9 +3,6 @@ import { invariant } from '@cassiopeia/protocol'
 /** From this size on, all subscribers are sent the same memory instead of a copy each. */
 const SHARED_BYTES_MIN = 4 * 1024
 
-/** The least limit for all unread messages. It holds one of the largest size. */
-const BYTES_LEAST = 32 * 1024 * 1024
-
 /** An encoded message on its way to subscribers. */
 export interface Message {
   readonly bytes: Buffer
@@ -48,11 +45,8 @@ interface Backlog {
 export class UnreadMessages {
   bytes = 0
   private readonly backlogs = new Map<MessageReader, Backlog>()
-  private readonly bytesMax: number
 
-  constructor(answerBytesMax: number) {
-    this.bytesMax = Math.max(answerBytesMax, BYTES_LEAST)
-  }
+  constructor(private readonly bytesMax: number) {}
 
   /** Counts a message that was written to a connection. */
   add(reader: MessageReader, { bytes, use }: Message): void {

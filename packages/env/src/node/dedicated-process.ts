@@ -1,0 +1,10 @@
+/** What is known about this whole process. */
+export const thisProcess: { isDedicated: boolean } = { isDedicated: false }
+
+/**
+ * Declares that this process runs one node and nothing else, so that the node may take all of its
+ * memory.
+ */
+export function dedicateProcess(): void {
+  thisProcess.isDedicated = true
+}

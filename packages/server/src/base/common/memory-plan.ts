@@ -1,0 +1,289 @@
+import type { MemoryLimit } from '@cassiopeia/env'
+import { invariant } from '@cassiopeia/protocol'
+
+/**
+ * Divides a node's memory among its budgets, so that all of them can be full at the same time.
+ *
+ * 1. The total is given, or follows the container's limit or the machine.
+ * 2. A part stays outside the budgets, for the program, its threads and garbage.
+ * 3. Budgets that an option sets keep that size. All others get their least size.
+ * 4. These grow in proportion to their weights, until each has its full size.
+ * 5. The store gets the rest, up to half of the total. The system's file cache can use what remains.
+ *
+ * Only the store grows with a large machine. Longer queues would serve no more requests, and
+ * several budgets lie in V8's heap, which has a limit of its own and pauses the node to collect it.
+ *
+ * Rejected: one pool from which all parts take. Subscriptions that last for days could then starve
+ * requests, and a refusal would depend on what other clients do.
+ *
+ * Pure.
+ */
+
+const MIB = 1024 * 1024
+
+/** The options that concern memory. Those that are optional are undefined unless given. */
+export interface MemoryOptions {
+  readonly totalMemoryBytes?: number | undefined
+  readonly nodesOnMachine: number
+  readonly valueBytesMax: number
+  readonly memtableBytes: number
+  readonly memoryBytesMax?: number | undefined
+  readonly operationBytesMax?: number | undefined
+  readonly answerBytesMax?: number | undefined
+  readonly outputBytesMax?: number | undefined
+  readonly sqlBytesMax?: number | undefined
+}
+
+interface Budget {
+  readonly least: number
+  readonly full: number
+  readonly weight: number
+  /** How many times the node may hold this size. Default 1. */
+  readonly copies?: number
+  /** The option that sets it. */
+  readonly option?: keyof MemoryOptions
+}
+
+/** The store's full size, unless the total is large. Several other full sizes derive from it. */
+export const STORE_BYTES: number = 256 * MIB
+/** A store that has grown with the total keeps this memtable, so that replays get no longer. */
+export const MEMTABLE_BYTES: number = STORE_BYTES / 8
+
+/** docs/reference/limits.md says what happens when each of them is full. */
+function budgetsFor(options: MemoryOptions, storeBytes: number) {
+  const { memoryBytesMax = STORE_BYTES, operationBytesMax = 256 * MIB, memtableBytes } = options
+  /** The largest value with its key. */
+  const cell = options.valueBytesMax + MIB / 4
+  const requests = Math.max(operationBytesMax, 64 * MIB)
+  const answers = options.answerBytesMax ?? Math.max(memoryBytesMax / 2, 32 * MIB)
+  const kept = Math.max(Math.floor(memoryBytesMax / 2), 64 * MIB)
+  const budget = (least: number, full: number, weight: number, more: Partial<Budget> = {}) =>
+    ({ least, full: Math.max(least, full), weight, ...more }) as Budget
+  return {
+    store: budget(Math.max(32 * MIB, 8 * memtableBytes), storeBytes, 58, {
+      option: 'memoryBytesMax',
+    }),
+    /** Requests in flight, and as many that wait. */
+    operations: budget(Math.max(6 * MIB, cell), operationBytesMax, 6, {
+      copies: 2,
+      option: 'operationBytesMax',
+    }),
+    /** Large requests that are arriving. */
+    input: budget(4 * MIB, requests, 3),
+    /** Calls of the SDK. One client may take half, and a call counts encoded and decoded. */
+    calls: budget(Math.max(18 * MIB, 4 * cell), requests, 2),
+    httpBodies: budget(2 * MIB, 64 * MIB, 1),
+    /** Some answers are counted after they were made, and may fill the budget a second time. */
+    answers: budget(6 * MIB, answers, 6, { copies: 2, option: 'answerBytesMax' }),
+    /** The output of one connection. The two other replicas of a key may both fall behind. */
+    output: budget(Math.max(10 * MIB, Math.ceil(1.25 * cell)), 64 * MIB, 2, {
+      copies: 2,
+      option: 'outputBytesMax',
+    }),
+    hints: budget(2 * MIB, 32 * MIB, 1),
+    /** Transactions, subscriptions and blocked commands. One client may take half. */
+    redisState: budget(Math.max(8 * MIB, 2 * cell), kept, 4),
+    /** Published messages that subscribers have not read. */
+    messages: budget(Math.max(4 * MIB, cell + MIB), Math.max(answers, 32 * MIB), 1),
+    /** Lua's memory, and a quarter as much for the cached scripts. */
+    scripts: budget(8 * MIB, 64 * MIB, 3, { copies: 1.25 }),
+    watchers: budget(2 * MIB, kept, 2),
+    watchBacklogs: budget(2 * MIB, 128 * MIB, 1),
+    /** Recorded changes, and six times as much for the names of their filters. */
+    watchJournal: budget(MIB, 16 * MIB, 1, { copies: 7 }),
+    watchExpiries: budget(MIB, 32 * MIB, 0.5),
+    /** The present values of watches over HTTP. */
+    watchValues: budget(2 * MIB, 256 * MIB, 3),
+    uploads: budget(5 * MIB, 160 * MIB, 2),
+    downloads: budget(8 * MIB, 512 * MIB, 3),
+    sqlTables: budget(8 * MIB, 512 * MIB, 46, { option: 'sqlBytesMax' }),
+    sqlRequests: budget(MIB, 64 * MIB, 0.5),
+    sqlResults: budget(2 * MIB, 256 * MIB, 1),
+  }
+}
+
+export type BudgetName = keyof ReturnType<typeof budgetsFor>
+type Sizes = Record<BudgetName, number>
+
+export interface MemoryPlan {
+  readonly totalBytes: number
+  readonly source: 'option' | MemoryLimit['source']
+  /** The limit of each budget. */
+  readonly limits: Readonly<Sizes>
+  /** What each budget counts in the total, and the part of the `program`. */
+  readonly shares: Readonly<Sizes & { program: number }>
+  /** The budgets that only a higher total would raise. */
+  readonly reduced: readonly BudgetName[]
+  /** Set if the shares exceed the memory: says by how much, and what to change. */
+  readonly problem: string | undefined
+}
+
+/** An idle process, and its three threads at work. */
+const PROGRAM_BYTES = 160 * MIB
+/** Garbage, and freed memory that the allocator keeps, grow with the budgets. */
+const GARBAGE_SHARE = 1 / 8
+const GARBAGE_BYTES_MAX = 512 * MIB
+/** The rest of a machine is left to its system. */
+const MACHINE_SHARE_MAX = 3 / 4
+/** A node takes this much of a large machine. The file cache serves reads nearly as well. */
+const MACHINE_SHARE = 1 / 4
+/** The store's full size as a share of a large total, and the most that it gets. */
+const STORE_SHARE = 1 / 4
+const STORE_SHARE_MAX = 1 / 2
+/** The highest `memoryBytesMax`. */
+const STORE_BYTES_MAX = 65_536 * MIB
+
+export function planMemory(options: MemoryOptions, limit: MemoryLimit): MemoryPlan {
+  const source = options.totalMemoryBytes === undefined ? limit.source : 'option'
+  // The memory of a program that embeds a node is not the node's to take.
+  const storeGrows = source === 'option' || limit.isDedicated
+  const totalBytes = options.totalMemoryBytes ?? defaultTotal(options, limit)
+  const storeBytes = (share: number) =>
+    Math.min(STORE_BYTES_MAX, Math.max(STORE_BYTES, storeGrows ? wholeMib(totalBytes * share) : 0))
+  const budgets = entriesOf(options, storeBytes(STORE_SHARE))
+  const program = programBytes(totalBytes)
+  const sizes = sizesOf(budgets, ({ least }) => least)
+  const leastBytes = countedBytes(budgets, sizes)
+  const spareBytes = grow(budgets, sizes, totalBytes - program - leastBytes)
+  if (options.memoryBytesMax === undefined) {
+    sizes.store += Math.max(0, Math.min(spareBytes, storeBytes(STORE_SHARE_MAX) - sizes.store))
+  }
+  const limits = sizesOf(budgets, ({ name, least, full }) =>
+    sizes[name] === full ? full : Math.max(least, wholeMib(sizes[name])),
+  )
+  const shares = sizesOf(budgets, ({ name, copies = 1 }) => limits[name] * copies)
+  const mayTake = source === 'machine' ? limit.bytes / options.nodesOnMachine : totalBytes
+  const neededBytes = totalFor(leastBytes)
+  const fits = neededBytes <= totalBytes
+  invariant(!fits || program + countedBytes(budgets, limits) <= totalBytes, 'shares fit the total')
+  return {
+    totalBytes,
+    source,
+    limits,
+    shares: { program, ...shares },
+    reduced: budgets.filter(({ name, full }) => limits[name] < full).map(({ name }) => name),
+    problem:
+      neededBytes > mayTake ? shortage(options, budgets, source, mayTake, neededBytes) : undefined,
+  }
+}
+
+type Entry = Budget & { readonly name: BudgetName }
+
+/** Lists the budgets. One that its option sets has that size as its least and its full one. */
+function entriesOf(options: MemoryOptions, storeBytes: number): Entry[] {
+  return Object.entries(budgetsFor(options, storeBytes)).map(([name, budget]) => {
+    const given = budget.option && options[budget.option]
+    const fixed = given === undefined ? {} : { least: given, full: given }
+    return { ...budget, ...fixed, name: name as BudgetName }
+  })
+}
+
+function defaultTotal(options: MemoryOptions, { bytes, source, isDedicated }: MemoryLimit): number {
+  const ownBytes = bytes / options.nodesOnMachine
+  const budgets = entriesOf(options, STORE_BYTES)
+  const fullBytes = sum(budgets, ({ full, copies = 1 }) => full * copies)
+  if (source === 'container') {
+    return wholeMib(isDedicated ? ownBytes : Math.min(ownBytes, totalFor(fullBytes)))
+  }
+  // A store that grows takes its share before the other budgets are full.
+  const storeGrows = isDedicated && options.memoryBytesMax === undefined
+  const enough = totalFor(fullBytes, storeGrows ? STORE_SHARE : 0)
+  const wanted = Math.max(enough, storeGrows ? ownBytes * MACHINE_SHARE : 0)
+  // Options that take most of the machine must not leave the other budgets at their least sizes.
+  const givenBytes = sum(
+    budgets.filter(isGivenIn(options)),
+    ({ full, copies = 1 }) => full * copies,
+  )
+  const allowed = Math.max(ownBytes * MACHINE_SHARE_MAX, givenBytes + ownBytes / 2)
+  return wholeMib(Math.min(wanted, allowed))
+}
+
+/** Raises `sizes` towards the full ones, in proportion to the weights. Returns the bytes left. */
+function grow(budgets: readonly Entry[], sizes: Sizes, spareBytes: number): number {
+  const missing = ({ name, full, copies = 1 }: Entry) => (full - sizes[name]) * copies
+  // A budget that is full before it has had its part leaves the rest to those after it.
+  const order = [...budgets].sort((a, b) => missing(a) / a.weight - missing(b) / b.weight)
+  let left = Math.max(0, spareBytes)
+  let weights = sum(order, ({ weight }) => weight)
+  for (const budget of order) {
+    const { name, full, weight, copies = 1 } = budget
+    const part = Math.min(missing(budget), Math.floor((left * weight) / weights))
+    sizes[name] = part === missing(budget) ? full : sizes[name] + Math.floor(part / copies)
+    left -= part
+    weights -= weight
+  }
+  return left
+}
+
+function programBytes(totalBytes: number): number {
+  return PROGRAM_BYTES + Math.min(Math.floor(totalBytes * GARBAGE_SHARE), GARBAGE_BYTES_MAX)
+}
+
+/**
+ * The lowest total, in whole MiB, that holds the program and budgets of this size.
+ * @param storeShare The store takes this share of the total in place of `STORE_BYTES`.
+ */
+function totalFor(budgetBytes: number, storeShare = 0): number {
+  const bytes = PROGRAM_BYTES + budgetBytes - (storeShare > 0 ? STORE_BYTES : 0)
+  const totalBytes = Math.min(
+    bytes / (1 - storeShare - GARBAGE_SHARE),
+    (bytes + GARBAGE_BYTES_MAX) / (1 - storeShare),
+  )
+  return Math.ceil(totalBytes / MIB) * MIB
+}
+
+function shortage(
+  options: MemoryOptions,
+  budgets: readonly Entry[],
+  source: MemoryPlan['source'],
+  bytes: number,
+  neededBytes: number,
+): string {
+  const { nodesOnMachine, valueBytesMax, memtableBytes } = options
+  const causes = [
+    ...budgets.filter(isGivenIn(options)).map(({ option, full, copies = 1 }) => {
+      return `${option} ${inMib(full)}${copies === 2 ? ' (which counts twice)' : ''}`
+    }),
+    ...(valueBytesMax > 4 * MIB ? [`valueBytesMax ${inMib(valueBytesMax)}`] : []),
+    ...(memtableBytes > 4 * MIB ? [`memtableBytes ${inMib(memtableBytes)}`] : []),
+  ]
+  const each = nodesOnMachine > 1 ? ` for each of ${nodesOnMachine} nodes` : ''
+  const has =
+    source === 'option'
+      ? `totalMemoryBytes is ${inMib(bytes)}`
+      : `the ${source} has ${inMib(bytes)}${each}`
+  const needs = `a node needs at least ${inMib(neededBytes)}`
+  return causes.length === 0
+    ? `${has}, but ${needs}`
+    : `${has}, but with ${causes.join(' and ')} ${needs}: give it more memory, or leave out ` +
+        `or lower ${causes.length === 1 ? 'that option' : 'those options'}`
+}
+
+function isGivenIn(options: MemoryOptions): (budget: Budget) => boolean {
+  return ({ option }) => option !== undefined && options[option] !== undefined
+}
+
+function sizesOf(budgets: readonly Entry[], sizeOf: (budget: Entry) => number): Sizes {
+  return Object.fromEntries(budgets.map((budget) => [budget.name, sizeOf(budget)])) as Sizes
+}
+
+function countedBytes(budgets: readonly Entry[], sizes: Sizes): number {
+  return sum(budgets, ({ name, copies = 1 }) => sizes[name] * copies)
+}
+
+function sum(budgets: readonly Entry[], bytesOf: (budget: Entry) => number): number {
+  return budgets.reduce((bytes, budget) => bytes + bytesOf(budget), 0)
+}
+
+function wholeMib(bytes: number): number {
+  return Math.floor(bytes / MIB) * MIB
+}
+
+function inMib(bytes: number): string {
+  return bytes < MIB ? `${Math.floor(bytes)} bytes` : `${Math.floor(bytes / MIB)} MiB`
+}
+
+/** The option that a refusal should advise to raise: `usual`, unless the total limits the budget. */
+export function optionToRaise(plan: MemoryPlan, budget: BudgetName, usual: string): string {
+  return plan.reduced.includes(budget) ? 'totalMemoryBytes' : usual
+}
