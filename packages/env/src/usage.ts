@@ -1,3 +1,5 @@
+import type { DiskPace } from './disk-pace'
+
 /** How much memory a process may use. */
 export interface MemoryLimit {
   readonly bytes: number
@@ -30,4 +32,6 @@ export interface Usage {
    * falls.
    */
   diskReads(): number
+  /** Whether its reads have to wait for a slow disk. */
+  readonly diskPace?: Pick<DiskPace, 'isSlow' | 'noteSlowRead'>
 }

@@ -94,6 +94,12 @@ export interface CellStore {
     token: number,
   ): boolean
 
+  /**
+   * Whether more reads wait for the disk than it can serve soon. `read` still queues further ones;
+   * a caller that serves clients should use `readNow` meanwhile, and refuse what that cannot answer.
+   */
+  readonly isBehindWithReads?: boolean
+
   /** Whether a cell with this hash was passed to `write` and is neither visible nor refused yet. */
   isPending(hash: number): boolean
 

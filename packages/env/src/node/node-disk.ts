@@ -25,6 +25,7 @@ import { noteFileRead } from './compile-when-busy'
 import { FreeSpace } from './free-space'
 import { acquireLockFile } from './lock-file'
 import { makePrivateDirectory, PRIVATE_FILE } from './private-files'
+import { readInPool } from './thread-pool'
 
 // Plain descriptors instead of FileHandle: they take less work for each call, and the garbage
 // collector does not close them.
@@ -62,14 +63,21 @@ export class NodeDisk implements Disk {
   private readonly freeSpace = new FreeSpace()
   private hasWarned = false
 
-  constructor(private readonly logger: Logger = silentLogger) {}
+  /**
+   * @param readsInPool False for threads that run jobs. They read on their own time, and leave
+   *   libuv's pool to requests.
+   */
+  constructor(
+    private readonly logger: Logger = silentLogger,
+    private readonly readsInPool = true,
+  ) {}
 
   async open(path: string, mode: 'read' | 'append' | 'create'): Promise<DiskFile> {
     const descriptor = await fs.open(path, openFlags[mode], PRIVATE_FILE)
     try {
       const stats = await fs.fstat(descriptor)
       await makePrivate(descriptor, stats)
-      return new NodeDiskFile(descriptor, path, stats.size)
+      return new NodeDiskFile(descriptor, path, stats.size, this.readsInPool)
     } catch (error) {
       await fs.close(descriptor)
       throw error
@@ -78,7 +86,7 @@ export class NodeDisk implements Disk {
 
   openSync(path: string): DiskFile {
     const descriptor = openSync(path, openFlags.read)
-    return new NodeDiskFile(descriptor, path, fstatSync(descriptor).size)
+    return new NodeDiskFile(descriptor, path, fstatSync(descriptor).size, this.readsInPool)
   }
 
   async readFile(path: string): Promise<Buffer> {
@@ -167,6 +175,7 @@ class NodeDiskFile implements DiskFile {
     private readonly path: string,
     /** The offset of the next append. No other process writes to the file. */
     private position: number,
+    private readonly readsInPool: boolean,
   ) {}
 
   size(): Promise<number> {
@@ -211,26 +220,32 @@ class NodeDiskFile implements DiskFile {
   }
 
   read(target: Buffer, position: number): Promise<number> {
-    return this.perform('read', async () => {
-      let filled = 0
-      while (filled < target.length) {
-        const { bytesRead } = await fs.read(
-          this.descriptor,
-          target,
-          filled,
-          target.length - filled,
-          position + filled,
-        )
-        if (bytesRead === 0) break
-        filled += bytesRead
-      }
-      noteFileRead(filled)
-      return filled
-    })
+    return this.perform('read', () =>
+      this.readsInPool
+        ? readInPool(target.length, () => this.fill(target, position))
+        : // The wait lets the thread receive its messages.
+          new Promise(setImmediate).then(() => this.fillSync(target, position)),
+    )
+  }
+
+  private async fill(target: Buffer, position: number): Promise<number> {
+    let filled = 0
+    while (filled < target.length) {
+      const rest = target.length - filled
+      const { bytesRead } = await fs.read(this.descriptor, target, filled, rest, position + filled)
+      if (bytesRead === 0) break
+      filled += bytesRead
+    }
+    noteFileRead(filled)
+    return filled
   }
 
   readSync(target: Buffer, position: number): number {
     if (this.closed !== undefined) throw systemError('EBADF', 'read', this.path)
+    return this.fillSync(target, position)
+  }
+
+  private fillSync(target: Buffer, position: number): number {
     let filled = 0
     while (filled < target.length) {
       const rest = target.length - filled

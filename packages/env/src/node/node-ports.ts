@@ -8,6 +8,7 @@ import { NodeRandom } from './node-random'
 import { NodeTimers } from './node-timers'
 import { NodeUsage } from './node-usage'
 import { TcpNetwork } from './tcp-network'
+import { hashInPool } from './thread-pool'
 import { ThreadWorkers } from './thread-workers'
 
 /**
@@ -29,11 +30,14 @@ export function nodePorts(options: { logger?: Logger } = {}): Ports {
     workers: new ThreadWorkers(workerPorts),
     logger,
     scrypt: (password, salt, bytes, cost) =>
-      new Promise((resolve, reject) => {
-        scrypt(password, salt, bytes, cost, (error, hash) =>
-          error ? reject(error) : resolve(hash),
-        )
-      }),
+      hashInPool(
+        () =>
+          new Promise((resolve, reject) => {
+            scrypt(password, salt, bytes, cost, (error, hash) =>
+              error ? reject(error) : resolve(hash),
+            )
+          }),
+      ),
     usage: new NodeUsage(),
   }
 }

@@ -1,13 +1,16 @@
 import { performance } from 'node:perf_hooks'
+import type { DiskPace } from '../disk-pace'
 import type { MemoryLimit, Usage } from '../usage'
 import { findMemoryLimit } from './control-groups'
 import { thisProcess } from './dedicated-process'
+import { diskPace } from './thread-pool'
 
 /** Architectures with 32-bit addresses, as Node.js names them. All others have 64 bits. */
 const NARROW: readonly string[] = ['arm', 'ia32', 'mips', 'mipsel']
 
 export class NodeUsage implements Usage {
   readonly archBits = NARROW.includes(process.arch) ? 32 : 64
+  readonly diskPace: DiskPace = diskPace
 
   processorMs(): { user: number; system: number } {
     const { user, system } = process.cpuUsage()

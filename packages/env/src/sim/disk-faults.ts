@@ -26,6 +26,8 @@ export class DiskFaults {
   quotaBytes = Number.POSITIVE_INFINITY
   /** Multiplies all latencies, except those of synchronous calls, which have none. */
   slowFactor = 1
+  /** Each read of a thread takes this much longer. */
+  readDelayMs = 0
   private readonly planned: { call: number; fault: DiskFault; permanent: boolean }[] = []
 
   constructor(private readonly random: KeyedRandom) {}
@@ -47,6 +49,7 @@ export class DiskFaults {
     this.shortWriteProbability = 0
     this.quotaBytes = Number.POSITIVE_INFINITY
     this.slowFactor = 1
+    this.readDelayMs = 0
     this.planned.length = 0
   }
 

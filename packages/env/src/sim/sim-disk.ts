@@ -1,5 +1,6 @@
 import type { Disk, DiskFile, DiskLock } from '../disk'
 import { systemError } from '../system-error'
+import { ThreadShare } from '../thread-share'
 import type { DiskFault } from './disk-faults'
 import type { Incarnation } from './incarnation'
 import { hashBytes, hashText, type KeyedRandom } from './keyed-random'
@@ -15,6 +16,8 @@ const latencyMeanMs = { read: 0.02, write: 0.02, sync: 0.5, other: 0.05 } as con
 /** The probability that a call stalls. */
 const stallProbability = 0.001
 const stallMaxMs = 50
+/** A node's threads, which limit how many reads run at a time. */
+const THREADS = 64
 
 interface Operation<T> {
   /** The name of the system call. Those that end in 'sync' are slow, and may fail as syncs do. */
@@ -38,6 +41,7 @@ type Abandon = (random: KeyedRandom) => void
 export class SimDisk implements Disk {
   private readonly underway = new Set<Abandon>()
   private readonly locks = new Set<string>()
+  private readonly threads = new ThreadShare(() => THREADS)
 
   constructor(
     private readonly scheduler: Scheduler,
@@ -156,6 +160,11 @@ export class SimDisk implements Disk {
    * end nothing happens, and the promise never settles.
    */
   perform<T>(operation: Operation<T>): Promise<T> {
+    const turn = operation.kind === 'read' ? this.threads.enter(1) : undefined
+    return turn === undefined ? this.begin(operation) : turn.then(() => this.begin(operation))
+  }
+
+  private begin<T>(operation: Operation<T>): Promise<T> {
     if (!this.incarnation.alive) return new Promise(() => {})
     const { kind, subject, detail = 0 } = operation
     const fault = this.nextFault(kind)
@@ -164,6 +173,8 @@ export class SimDisk implements Disk {
       this.underway.add(abandon)
       const finish = () => {
         this.underway.delete(abandon)
+        // The times only matter for a small pool.
+        if (kind === 'read') this.threads.leave(1, 0, 0)
         try {
           if (fault === undefined) return resolve(operation.apply())
           operation.fail?.()
@@ -221,7 +232,9 @@ export class SimDisk implements Disk {
         ? latencyMeanMs[kind]
         : latencyMeanMs.other
     const stall = random.chance(stallProbability) ? random.between(0, stallMaxMs) : 0
-    return (-Math.log(1 - random.unit()) * mean + stall) * files.faults.slowFactor + 0.001
+    const { slowFactor, readDelayMs } = files.faults
+    const delay = kind === 'read' ? readDelayMs : 0
+    return (-Math.log(1 - random.unit()) * mean + stall) * slowFactor + 0.001 + delay
   }
 }
 

@@ -256,6 +256,10 @@ export class StoreEngine implements CellStore {
     return true
   }
 
+  get isBehindWithReads(): boolean {
+    return this.reader.isBehind
+  }
+
   prefetch(hashes: Float64Array, count: number): void {
     this.parts.memtables.at(-1)!.memtable.prefetch(hashes, 0, Math.min(count, PREFETCH_MAX))
   }

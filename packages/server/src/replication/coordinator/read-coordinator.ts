@@ -1,5 +1,5 @@
 import {
-  type CassioError,
+  CassioError,
   CellFlag,
   type ConsistencyCode,
   ConsistencyLevel,
@@ -23,6 +23,7 @@ import {
 import type { ReadSink } from '@cassiopeia/storage'
 import { usesShortcut } from '../../base/common/shortcuts'
 import { Outcome, Verb } from '../../base/telemetry/request-times'
+import { readOrShed } from '../replica/read-or-shed'
 import { sendRead } from '../replica/replica-channel'
 import { type Coordination, replicaCause, shortfall } from './coordination'
 import { BACKGROUND, type ReadOperation, type Requester, ticketOf } from './operation'
@@ -189,6 +190,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
       this.perform(read, core.onVote(replica, buffer, rest))
     } else if (isRefusal(outcome)) {
       if (outcome === ReplicaOutcome.staleMap) core.isOutdated = true
+      if (outcome === ReplicaOutcome.overloaded) core.isOverloaded = true
       this.perform(read, core.onLost(replica))
     }
   }
@@ -214,9 +216,11 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     this.perform(read, step)
   }
 
-  onReadFailed(ticket: number): void {
+  onReadFailed(ticket: number, error: CassioError): void {
     const read = findRead(this.shared, ticket)
-    if (read !== undefined) this.perform(read, read.core.onLost(0))
+    if (read === undefined) return
+    if (error.code === 'CASSIO_OVERLOADED') read.core.isOverloaded = true
+    this.perform(read, read.core.onLost(0))
   }
 
   onLost(read: ReadOperation, member: number): void {
@@ -257,7 +261,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     read.core.asked(0)
     const ticket = ticketOf(read.slot, read.sequence)
     const { store } = this.shared
-    store.read(read.key, 0, read.keyBytes, read.partition, read.hash, this, ticket)
+    readOrShed(store, read.key, 0, read.keyBytes, read.partition, read.hash, this, ticket)
   }
 
   /** Asks one more of the other replicas. @returns false if no live one is left. */
@@ -397,6 +401,12 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
       return
     }
     const isLate = code === 'CASSIO_TIMEOUT'
+    if (core.isOverloaded && !isLate) {
+      this.shared.counters.overloads += 1
+      const message = 'the replicas of the key get more reads than they can serve'
+      this.fail(read, new CassioError('CASSIO_OVERLOADED', message, { applied: 'none' }))
+      return
+    }
     const causes = members.flatMap((member, replica) => {
       const mayAnswer = view.isLive(member) && core.mayAnswer(replica, isLate)
       const hasFailed = !core.hasAnswered(replica) && !mayAnswer

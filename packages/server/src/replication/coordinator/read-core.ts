@@ -79,6 +79,8 @@ export class ReadCore {
   disagreed = false
   /** A replica has refused because its cluster map lists other replicas for the partition. */
   isOutdated = false
+  /** A replica has refused because it has too much to do. */
+  isOverloaded = false
   private phase: number = Phase.vote
   /** The replicas that have not answered a request of the current phase yet. */
   pending = 0
@@ -107,6 +109,7 @@ export class ReadCore {
     this.winner = -1
     this.disagreed = false
     this.isOutdated = false
+    this.isOverloaded = false
     this.enter(Phase.vote)
   }
 

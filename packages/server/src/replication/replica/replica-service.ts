@@ -30,6 +30,7 @@ import type { Link } from '../../base/transport/link'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { type LocalReplica, readRefusal, writeRefusal, writtenOutcome } from './local-replica'
+import { readOrShed } from './read-or-shed'
 
 /**
  * Serves WRITE and READ requests of other nodes from this node's store. This is the hot path of
@@ -106,7 +107,7 @@ export class ReplicaService implements WriteSink, ReadSink {
       return
     }
     const token = this.remember(link, buffer, from, buffer[from + ReplicaRequest.mode]!)
-    this.store.read(buffer, keyAt, to, partition, hash, this, token)
+    readOrShed(this.store, buffer, keyAt, to, partition, hash, this, token)
   }
 
   onWritten(token: number, newest: Buffer | undefined, newestAt: number): void {

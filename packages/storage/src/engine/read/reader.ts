@@ -12,10 +12,20 @@ const POOL_MAX = 1_024
 /** Larger values are read by a thread. This much takes about 50 µs from the system's cache. */
 const IN_PLACE_BYTES_MAX = 256 * 1024
 
+/**
+ * The disk is behind if more lookups than this wait, and the oldest has waited for `BEHIND_MS`. A
+ * disk that takes 50 ms serves about this many in a second.
+ */
+const BEHIND_LOOKUPS = 1_024
+const BEHIND_MS = 500
+/** It is also behind with this many, however short their wait has been. */
+const WAITING_MAX = 16_384
+
 /** A lookup that waits until a file was read. */
 class WaitingLookup {
   sink: ReadSink | undefined
   token = 0
+  sinceMs = 0
 
   lookup = new Lookup()
 
@@ -42,8 +52,8 @@ class WaitingLookup {
  * later.
  */
 export class Reader {
-  /** Lookups that wait for the disk. */
-  waiting = 0
+  /** Lookups that wait for the disk, the oldest first. */
+  private readonly waiting = new Set<WaitingLookup>()
   private lookup = new Lookup()
   private readonly pool: WaitingLookup[] = []
   private whenIdle: (() => void)[] = []
@@ -162,9 +172,17 @@ export class Reader {
     return newest
   }
 
+  /** See `CellStore.isBehindWithReads`. */
+  get isBehind(): boolean {
+    const { waiting } = this
+    if (waiting.size <= BEHIND_LOOKUPS) return false
+    const [oldest] = waiting
+    return waiting.size >= WAITING_MAX || this.clock.monotonicMs() - oldest!.sinceMs >= BEHIND_MS
+  }
+
   /** Resolves when no lookup waits for the disk. */
   idle(): Promise<void> {
-    if (this.waiting === 0) return Promise.resolve()
+    if (this.waiting.size === 0) return Promise.resolve()
     return new Promise((resolve) => this.whenIdle.push(resolve))
   }
 
@@ -249,12 +267,13 @@ export class Reader {
 
   /** Turns the lookup into a waiting one. The next read uses another object. */
   private detach(lookup: Lookup): WaitingLookup {
-    this.waiting += 1
     lookup.detach()
     lookup.version.retain()
     const waiting = this.pool.pop() ?? new WaitingLookup(this.resume, this.failed)
     this.lookup = waiting.lookup
     waiting.lookup = lookup
+    waiting.sinceMs = this.clock.monotonicMs()
+    this.waiting.add(waiting)
     return waiting
   }
 
@@ -287,8 +306,8 @@ export class Reader {
     waiting.lookup.clear()
     waiting.sink = undefined
     if (this.pool.length < POOL_MAX) this.pool.push(waiting)
-    this.waiting -= 1
-    if (this.waiting > 0) return
+    this.waiting.delete(waiting)
+    if (this.waiting.size > 0) return
     const whenIdle = this.whenIdle
     this.whenIdle = []
     for (const resolve of whenIdle) resolve()

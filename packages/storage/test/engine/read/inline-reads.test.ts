@@ -1,3 +1,4 @@
+import type { Usage } from '@cassiopeia/env'
 import { InlineReads } from '../../../src/engine/read/inline-reads'
 
 class TestClock {
@@ -12,7 +13,7 @@ class TestClock {
   }
 }
 
-function paced(usage?: { diskReads: () => number }): {
+function paced(usage?: Pick<Usage, 'diskReads' | 'diskPace'>): {
   read: (ms: number) => void
   pace: InlineReads
   clock: TestClock
@@ -67,5 +68,30 @@ test('reads that were slow without disk I/O stay on the event loop: the CPU was 
   expect(pace.isQuick).toBe(true)
   diskReads += 1
   read(6)
+  expect(pace.isQuick).toBe(false)
+})
+
+test('a slow disk is not tried again, however much time passes, until threads find it quick', () => {
+  let diskReads = 0
+  const diskPace = {
+    isSlow: false,
+    noteSlowRead: (): void => {
+      diskPace.isSlow = true
+    },
+  }
+  const { read, pace, clock } = paced({ diskReads: () => diskReads, diskPace })
+  diskReads += 1
+  read(50)
+  clock.nowMs += 3_600_000
+  expect(pace.isQuick).toBe(false)
+  diskPace.isSlow = false
+  expect(pace.isQuick).toBe(true)
+})
+
+test('a slow disk whose reads the system does not count is noticed at the third read', () => {
+  const { read, pace } = paced({ diskReads: () => 0 })
+  for (const ms of [50, 50, 0.004, 50, 50]) read(ms)
+  expect(pace.isQuick).toBe(true)
+  read(50)
   expect(pace.isQuick).toBe(false)
 })

@@ -1,0 +1,85 @@
+/** Reads may take this share of the pool. The rest stays free for the commit log. */
+const READ_SHARE = 3 / 4
+/** A read counts as one more for each time this size, which bounds the memory of those running. */
+const BYTES_PER_READ = 512 * 1024
+/** A read that ends within this time, including its wait in the pool, delays no write for long. */
+const QUICK_MS = 10
+/** After a read that was not quick, the limit stays at its share for this long. */
+const CAUTION_MS = 1_000
+/** Quick reads may be this many, however small the pool is. */
+const QUICK_READS_MAX = 48
+
+interface Waiter {
+  readonly cost: number
+  readonly begin: () => void
+  next: Waiter | undefined
+}
+
+/**
+ * Keeps reads from taking all threads of libuv's pool. The pool has one queue, so the commit log's
+ * sync would wait behind every read that came before it. Reads above the limit wait here instead,
+ * in the order of their arrival; the callers bound that queue.
+ *
+ * A waiting read begins only in the turn of the event loop after another has ended. With a pool of
+ * four, that would slow down reads from a quick disk. So each quick read raises the limit by one,
+ * and a slow one resets it. Pure.
+ */
+export class ThreadShare {
+  private running = 0
+  private extra = 0
+  private cautiousUntilMs = Number.NEGATIVE_INFINITY
+  private share: number | undefined
+  private first: Waiter | undefined
+  private last: Waiter | undefined
+
+  /** @param poolSize Called once, when a second read arrives while one runs. */
+  constructor(private readonly poolSize: () => number) {}
+
+  static costOf(bytes: number): number {
+    return 1 + Math.floor(bytes / BYTES_PER_READ)
+  }
+
+  /**
+   * Takes a part of the share. Call `leave` with the same cost afterwards.
+   * @param isUrgent Whether it goes before the reads that wait.
+   * @returns undefined if the work may begin now; otherwise a promise that resolves when it may.
+   */
+  enter(cost: number, isUrgent = false): Promise<void> | undefined {
+    if (this.first === undefined && this.fits(cost)) {
+      this.running += cost
+      return undefined
+    }
+    return new Promise((begin) => {
+      const waiter: Waiter = { cost, begin, next: isUrgent ? this.first : undefined }
+      if (isUrgent || this.last === undefined) this.first = waiter
+      else this.last.next = waiter
+      if (waiter.next === undefined) this.last = waiter
+    })
+  }
+
+  /** @param startedMs When the work began, after its wait. */
+  leave(cost: number, startedMs: number, nowMs: number): void {
+    this.running -= cost
+    if (nowMs - startedMs > QUICK_MS) {
+      this.extra = 0
+      this.cautiousUntilMs = nowMs + CAUTION_MS
+    } else if (this.first !== undefined && nowMs >= this.cautiousUntilMs) {
+      if (this.limit < QUICK_READS_MAX) this.extra += 1
+    }
+    for (let waiter = this.first; waiter && this.fits(waiter.cost); waiter = this.first) {
+      this.first = waiter.next
+      if (this.first === undefined) this.last = undefined
+      this.running += waiter.cost
+      waiter.begin()
+    }
+  }
+
+  private fits(cost: number): boolean {
+    return this.running === 0 || this.running + cost <= this.limit
+  }
+
+  private get limit(): number {
+    this.share ??= Math.max(1, Math.floor(this.poolSize() * READ_SHARE))
+    return this.share + this.extra
+  }
+}

@@ -1,0 +1,29 @@
+import { CassioError } from '@cassiopeia/protocol'
+import type { CellStore, ReadSink } from '@cassiopeia/storage'
+
+/** The one error of all shed reads: an overloaded node has no time for stack traces. */
+const BEHIND = new CassioError(
+  'CASSIO_OVERLOADED',
+  'more reads wait for the disk than it can serve',
+)
+
+/**
+ * Reads a key for a client's request, like `CellStore.read`. While the disk is behind, a read that
+ * needs it fails with CASSIO_OVERLOADED. Without that, its queue would grow without a bound: a
+ * request that times out makes space for the next one, but its read stays in the queue.
+ */
+export function readOrShed(
+  store: CellStore,
+  key: Buffer,
+  from: number,
+  to: number,
+  partition: number,
+  hash: number,
+  sink: ReadSink,
+  token: number,
+): void {
+  if (store.isBehindWithReads !== true) store.read(key, from, to, partition, hash, sink, token)
+  else if (!store.readNow(key, from, to, partition, hash, sink, token)) {
+    sink.onReadFailed(token, BEHIND)
+  }
+}
