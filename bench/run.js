@@ -28,6 +28,7 @@ const BENCHMARKS = {
   scan: { about: 'scans through the SDK' },
   scripts: { about: "processor time of Lua for BullMQ's scripts" },
   sdk: { about: 'sets and gets through the SDK' },
+  'short-ranges': { about: 'a few neighbouring keys in the storage engine, beside a get' },
   shortcuts: { about: 'what each shortcut gains' },
   sql: { about: 'views, queries and subscriptions, beside a local SQLite file' },
   'sql-import': { about: 'importing an SQLite file, checked against sqlite3' },

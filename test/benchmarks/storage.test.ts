@@ -155,6 +155,14 @@ test(
   STORAGE_TIMEOUT_MS,
 )
 
+test('benchmarks: short ranges, small: has a figure for each read and state', () => {
+  const { results } = JSON.parse(run('bench/short-ranges.js', '--small', '--json')) as {
+    results: { micros: Record<string, number> }[]
+  }
+  const figures = results.flatMap(({ micros }) => Object.values(micros))
+  expect(figures.filter((micros) => micros > 0).length).toBe(20)
+})
+
 test('benchmarks: storage: --help lists every flag, and a wrong one is refused', () => {
   expect(run('bench/storage.js', '--help')).toContain('--only')
   expect(() =>

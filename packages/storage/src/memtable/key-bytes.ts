@@ -36,6 +36,24 @@ export function compareBytes(
   return aTo - aFrom - (bTo - bFrom)
 }
 
+/**
+ * The length of the prefix that two ranges of bytes share.
+ * @param known They are known to share this many bytes.
+ * @param length The length of the shorter one.
+ */
+export function sharedBytes(
+  a: Buffer,
+  aFrom: number,
+  b: Buffer,
+  bFrom: number,
+  known: number,
+  length: number,
+): number {
+  let i = known
+  while (i < length && a[aFrom + i] === b[bFrom + i]) i += 1
+  return i
+}
+
 /** The longest prefix that all keys from `lower` to below `upper` share. */
 export function commonPrefix(lower: Buffer, upper: Buffer | undefined): Buffer {
   let length = 0

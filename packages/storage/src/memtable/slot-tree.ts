@@ -1,6 +1,6 @@
 import { CELL_HEADER_BYTES, cellKeyLength } from '@cassiopeia/protocol'
 import type { ChunkPool } from './chunk-pool'
-import { compareBytes, headOf } from './key-bytes'
+import { compareBytes, headOf, sharedBytes } from './key-bytes'
 import type { Memtable } from './memtable'
 
 /** No entry: a search or a walk has passed the first or the last one. */
@@ -77,6 +77,11 @@ export class SlotTree {
   private key = NO_KEY
   private from = 0
   private to = 0
+  /**
+   * The key is known to share this many bytes with all entries of the last node that was searched,
+   * and so with the lowest key of each of its children.
+   */
+  private known = 0
 
   constructor(
     private readonly memtable: Memtable,
@@ -89,12 +94,12 @@ export class SlotTree {
   /** Adds a slot that the tree does not have. */
   insert(slot: number): void {
     const at = this.memtable.offsetOf(slot)
-    this.key = this.memtable.cellOf(slot)
-    this.from = at + CELL_HEADER_BYTES
-    this.to = this.from + cellKeyLength(this.key, at)
+    const cell = this.memtable.cellOf(slot)
+    const from = at + CELL_HEADER_BYTES
+    this.begin(cell, from, from + cellKeyLength(cell, at))
     this.size += 1
     const { root } = this
-    const sibling = this.insertBelow(root, this.height, 0, slot)
+    const sibling = this.insertBelow(root, this.height, slot)
     if (sibling === NO_NODE) return
     this.height += 1
     this.root = this.newNode(this.height)
@@ -141,42 +146,38 @@ export class SlotTree {
     return this.word(this.word(node + CHILDREN) + index)
   }
 
-  /** @returns the entry at which the key would be inserted. It may be the end of its leaf. */
-  private search(key: Buffer, from: number, to: number): number {
+  private begin(key: Buffer, from: number, to: number): void {
     this.key = key
     this.from = from
     this.to = to
-    let node = this.root
-    let known = 0
-    for (let level = this.height; level > 0; level -= 1) {
-      const rank = this.rank(node, known)
-      known = this.knownBelow(node, rank, known)
-      node = this.childOf(node, rank > 0 ? rank - 1 : 0)
-    }
-    return node + this.rank(node, known)
+    this.known = 0
   }
 
-  /** A key between two entries shares the node's prefix, and so do all keys of that child. */
-  private knownBelow(node: number, rank: number, known: number): number {
-    return rank > 0 && rank < this.word(node + COUNT) ? this.word(node + SHARED) : known
+  /** @returns the entry at which the key would be inserted. It may be the end of its leaf. */
+  private search(key: Buffer, from: number, to: number): number {
+    this.begin(key, from, to)
+    let node = this.root
+    for (let level = this.height; level > 0; level -= 1) {
+      node = this.childOf(node, Math.max(0, this.rank(node) - 1))
+    }
+    return node + this.rank(node)
   }
 
   /**
    * The number of a node's entries below the key. It searches as if the key had the node's prefix,
    * and checks that afterwards with the entry that it has found, which the caller will read anyway.
-   *
-   * @param known The key is known to share this many bytes with all keys of the node.
    */
-  private rank(node: number, known: number): number {
-    const { key, from, to, memtable } = this
+  private rank(node: number): number {
+    const { key, from, to, memtable, known } = this
     const page = this.pages[node >>> PAGE_BITS]!
     const at = node & PAGE_MASK
     const count = page[at + COUNT]!
     if (count === 0) return 0
     const shared = page[at + SHARED]!
     const head = headOf(key, from + shared, to)
+    const end = Math.min(shared, to - from)
     let low = 0
-    let high = to - from < shared ? 0 : count
+    let high = end < shared ? 0 : count
     while (low < high) {
       const middle = (low + high) >>> 1
       const other = page[at + HEADS + middle]!
@@ -185,16 +186,14 @@ export class SlotTree {
       if (isBelow) low = middle + 1
       else high = middle
     }
-    if (known >= shared) return low
+    this.known = end
+    if (known >= end) return low
     const slot = page[at + SLOTS + Math.min(low, count - 1)]!
     const cell = memtable.cellOf(slot)
     const keyAt = memtable.offsetOf(slot) + CELL_HEADER_BYTES
-    const end = Math.min(shared, to - from)
-    for (let i = known; i < end; i += 1) {
-      const difference = key[from + i]! - cell[keyAt + i]!
-      if (difference !== 0) return difference < 0 ? 0 : count
-    }
-    return low
+    this.known = sharedBytes(key, from, cell, keyAt, known, end)
+    if (this.known === end) return low
+    return key[from + this.known]! < cell[keyAt + this.known]! ? 0 : count
   }
 
   /** Whether the slot's key is below the key, if their first `shared` bytes are equal. */
@@ -206,16 +205,15 @@ export class SlotTree {
   }
 
   /** @returns the new right sibling of the node if that was split; otherwise NO_NODE. */
-  private insertBelow(node: number, level: number, known: number, slot: number): number {
-    const rank = this.rank(node, known)
+  private insertBelow(node: number, level: number, slot: number): number {
+    const rank = this.rank(node)
     if (level === 0) return this.add(node, level, rank, slot, NO_NODE)
     if (rank === 0) {
       this.setWord(node + SLOTS, slot)
       this.updateHeads(node, 0)
     }
     const index = Math.max(0, rank - 1)
-    const knownBelow = this.knownBelow(node, rank, known)
-    const sibling = this.insertBelow(this.childOf(node, index), level - 1, knownBelow, slot)
+    const sibling = this.insertBelow(this.childOf(node, index), level - 1, slot)
     if (sibling === NO_NODE) return NO_NODE
     return this.add(node, level, index + 1, this.slotAt(sibling), sibling)
   }
@@ -299,10 +297,8 @@ export class SlotTree {
     const b = memtable.cellOf(bSlot)
     const aAt = memtable.offsetOf(aSlot)
     const bAt = memtable.offsetOf(bSlot)
-    const end = CELL_HEADER_BYTES + Math.min(cellKeyLength(a, aAt), cellKeyLength(b, bAt))
-    let i = CELL_HEADER_BYTES
-    while (i < end && a[aAt + i] === b[bAt + i]) i += 1
-    return i - CELL_HEADER_BYTES
+    const length = Math.min(cellKeyLength(a, aAt), cellKeyLength(b, bAt))
+    return sharedBytes(a, aAt + CELL_HEADER_BYTES, b, bAt + CELL_HEADER_BYTES, 0, length)
   }
 
   private newNode(level: number): number {

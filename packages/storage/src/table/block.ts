@@ -1,5 +1,5 @@
 import { CELL_HEADER_BYTES, cellKeyLength, readUint32 } from '@cassiopeia/protocol'
-import { compareBytes, sameBytes } from '../memtable/key-bytes'
+import { sameBytes, sharedBytes } from '../memtable/key-bytes'
 
 /**
  * Reads the payload of a data block, which lies at `bytes[base..base + length)`. Pure.
@@ -185,13 +185,9 @@ export class BlockReader {
     while (section < this.sections && this.sectionPartition(section) < partition) section += 1
     let cell = this.sectionCell(section)
     if (section < this.sections && this.sectionPartition(section) === partition) {
-      let end = this.sectionCell(section + 1)
-      while (cell < end) {
-        const middle = (cell + end) >>> 1
-        if (this.compareTo(middle, key) >= orderMin) end = middle
-        else cell = middle + 1
-      }
-      if (cell === this.sectionCell(section + 1)) section += 1
+      const end = this.sectionCell(section + 1)
+      cell = this.search(cell, end, key, orderMin)
+      if (cell === end) section += 1
     }
     if (cell >= this.cells) return false
     this.cell = cell
@@ -205,13 +201,29 @@ export class BlockReader {
   }
 
   /**
-   * @returns a negative number, 0 or a positive number when the cell's key is below, equal to or
-   *   above `key`.
+   * The first of the cells `[low..high)` for which `seek` would stop; `high` when there is none.
+   * All cells between two that share a prefix with the key share it too, so it is compared once.
    */
-  private compareTo(cell: number, key: Buffer): number {
-    const from = this.cellAt(cell) + CELL_HEADER_BYTES
-    const to = from + cellKeyLength(this.bytes, from - CELL_HEADER_BYTES)
-    return compareBytes(this.bytes, from, to, key, 0, key.length)
+  private search(low: number, high: number, key: Buffer, orderMin: number): number {
+    const { bytes } = this
+    let lowShared = 0
+    let highShared = 0
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      const from = this.cellAt(middle) + CELL_HEADER_BYTES
+      const length = cellKeyLength(bytes, from - CELL_HEADER_BYTES)
+      const common = Math.min(length, key.length)
+      const shared = sharedBytes(bytes, from, key, 0, Math.min(lowShared, highShared), common)
+      const order = shared < common ? bytes[from + shared]! - key[shared]! : length - key.length
+      if (order >= orderMin) {
+        high = middle
+        highShared = shared
+      } else {
+        low = middle + 1
+        lowShared = shared
+      }
+    }
+    return low
   }
 
   private enterSection(section: number): void {

@@ -1,4 +1,3 @@
-import { compareCellKeys } from '../../memtable/key-bytes'
 import type { Memtable } from '../../memtable/memtable'
 import { NO_ENTRY, type SlotTree } from '../../memtable/slot-tree'
 import type { RangeBounds, RangeCursor } from './range-cursor'
@@ -38,14 +37,13 @@ export class MemtableRangeCursor implements RangeCursor {
   /** Lists the wanted cells of a partition that has only a few, sorting them by insertion. */
   openUnsorted(memtable: Memtable): void {
     const { bounds, buffers, offsets } = this
-    const sign = bounds.reverse ? -1 : 1
     let link = memtable.firstLink(bounds.partition)
     for (; link !== 0; link = memtable.linkAfter(link - 1)) {
       const cell = memtable.cellOf(link - 1)
       const at = memtable.offsetOf(link - 1)
       if (!bounds.has(cell, at)) continue
       let i = buffers.length
-      for (; i > 0 && sign * compareCellKeys(buffers[i - 1]!, offsets[i - 1]!, cell, at) > 0; i--) {
+      for (; i > 0 && bounds.compare(buffers[i - 1]!, offsets[i - 1]!, cell, at) > 0; i -= 1) {
         buffers[i] = buffers[i - 1]!
         offsets[i] = offsets[i - 1]!
       }

@@ -1,5 +1,5 @@
 import { CELL_HEADER_BYTES, cellKeyLength, KEY_BYTES_MAX } from '@cassiopeia/protocol'
-import { compareBytes } from '../../memtable/key-bytes'
+import { compareBytes, sharedBytes } from '../../memtable/key-bytes'
 
 /** The bounds of a whole partition: no key is this short, and none is this long. */
 const BELOW_ALL: Buffer = Buffer.alloc(0)
@@ -11,6 +11,8 @@ export class RangeBounds {
   lower: Buffer = BELOW_ALL
   upper: Buffer = ABOVE_ALL
   reverse = false
+  /** The length of the prefix that all keys of the range share; -1 until it is needed. */
+  private shared = -1
 
   set(
     partition: number,
@@ -22,12 +24,31 @@ export class RangeBounds {
     this.lower = lower ?? BELOW_ALL
     this.upper = upper ?? ABOVE_ALL
     this.reverse = reverse
+    this.shared = -1
   }
 
   /** Copies the keys, which belong to the caller. */
   detach(): void {
     this.lower = Buffer.from(this.lower)
     if (this.upper !== ABOVE_ALL) this.upper = Buffer.from(this.upper)
+  }
+
+  /**
+   * Compares the keys of two cells in the range.
+   * @returns a negative number, 0 or a positive number when a cursor reaches `a` before, together
+   *   with or after `b`.
+   */
+  compare(a: Buffer, aAt: number, b: Buffer, bAt: number): number {
+    const { lower, upper } = this
+    if (this.shared < 0) {
+      this.shared = sharedBytes(lower, 0, upper, 0, 0, Math.min(lower.length, upper.length))
+    }
+    const aFrom = aAt + CELL_HEADER_BYTES
+    const bFrom = bAt + CELL_HEADER_BYTES
+    const aTo = aFrom + cellKeyLength(a, aAt)
+    const bTo = bFrom + cellKeyLength(b, bAt)
+    const order = compareBytes(a, aFrom + this.shared, aTo, b, bFrom + this.shared, bTo)
+    return this.reverse ? -order : order
   }
 
   has(cell: Buffer, at: number): boolean {

@@ -1,6 +1,5 @@
 import type { Clock } from '@cassiopeia/env'
 import { cellSize, invariant, isExpired, isTombstone } from '@cassiopeia/protocol'
-import { compareCellKeys } from '../../memtable/key-bytes'
 import type { BlockCache } from '../../table/block-cache'
 import { corruption } from '../../table/damage'
 import { Find } from '../../table/table'
@@ -190,14 +189,13 @@ export class RangeMerge {
 
   /** Moves the cursors with the next key to the front. @returns the one with the newest cell. */
   private choose(): RangeCursor {
-    const { cursors, count } = this
-    const sign = this.bounds.reverse ? -1 : 1
+    const { bounds, cursors, count } = this
     let newest = cursors[0]!
     let tied = 1
     for (let i = 1; i < count; i += 1) {
       const cursor = cursors[i]!
       const { buffer, at } = cursor
-      const order = sign * compareCellKeys(buffer, at, newest.buffer, newest.at)
+      const order = bounds.compare(buffer, at, newest.buffer, newest.at)
       if (order > 0) continue
       if (order < 0) tied = 0
       if (order < 0 || reconcileStored(buffer, at, newest.buffer, newest.at) > 0) newest = cursor
