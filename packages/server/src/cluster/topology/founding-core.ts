@@ -1,4 +1,4 @@
-import { isFeatureLevel } from '@cassiopeia/protocol'
+import { featureLevelOf, isFeatureLevel, sha256Hex } from '@cassiopeia/protocol'
 
 /** A founding member, as it describes itself. */
 export interface Founder {
@@ -36,22 +36,52 @@ function isFounder(text: unknown): text is string {
   }
 }
 
+/** Whether two descriptions differ only in that the second has a lower feature level. */
+function isLowered(before: string, after: string): boolean {
+  const [was, is] = [decodeFounder(before), decodeFounder(after)]
+  const featureLevel = featureLevelOf(is)
+  return featureLevel < featureLevelOf(was) && encodeFounder({ ...was, featureLevel }) === after
+}
+
+/** The body of FOUNDING from a founder that has no map yet. */
+export interface FoundingMessage {
+  /** The sender's own description, or its complete view. */
+  readonly view: FoundingView
+  /** Stands for the sender's complete view. */
+  readonly digest?: string
+}
+
 /**
  * Decides when the founding members may form their cluster: once it is known that every founding
  * member has the same, complete view of the members. Then all of them compute the same map.
  *
- * A complete view never changes, because another member may already have formed the cluster from
- * it. So a founding member whose disk is wiped after that counts as a stranger.
+ * 1. A founder sends its own description to all, once it reaches all.
+ * 2. When it has all descriptions, it sends the digest of that view to all.
+ * 3. When all digests equal its own, the founders have agreed.
+ *
+ * The members of a complete view never change, because another member may already have formed the
+ * cluster from it. So a founding member whose disk is wiped after that counts as a stranger.
  *
  * The feature level is a part of each description, so the founders agree on it like on the rest,
- * and the first map has it. Rejected: founding at level 0 and raising the level afterwards, because
- * every new cluster would wait for an election first.
+ * and the first map has it. A founder may restart with another level, so all describe themselves
+ * with the lowest level that they have seen, and levels may fall in a complete view. That cannot
+ * give two maps: a founder that has formed the cluster reports no other view, and it has not
+ * reported a lower one before, because its level never rises.
+ *
+ * Rejected: founding at level 0 and raising the level afterwards, because every new cluster would
+ * wait for an election first. Also rejected: sending the view whenever it changes, which takes N³
+ * messages.
  *
  * Pure.
  */
 export class FoundingCore {
   private readonly founders = new Map<string, string>()
-  private readonly views = new Map<string, FoundingView>()
+  /** By address: the digest of each founder's view, while that is complete. */
+  private readonly digests = new Map<string, string | undefined>()
+  private own: Founder | undefined
+  private lowestLevel = Number.POSITIVE_INFINITY
+  /** Changes whenever `message` does. */
+  version = 0
 
   /**
    * @param addresses All founding members, including this node.
@@ -68,53 +98,82 @@ export class FoundingCore {
   /**
    * Sets this node's own description. It has none while it does not reach all founders, because the
    * level depends on them.
-   * @returns whether the view has changed, and should be sent to the others.
    */
-  describe(own: Founder | undefined): boolean {
-    return this.set(this.ownAddress, own && encodeFounder(own))
+  describe(own: Founder | undefined): void {
+    if (own === undefined && this.isComplete) return
+    this.own = own
+    if (own !== undefined) this.lowestLevel = Math.min(this.lowestLevel, featureLevelOf(own))
+    const text = own && encodeFounder({ ...own, featureLevel: this.lowestLevel })
+    if (this.set(this.ownAddress, text)) this.version += 1
   }
 
   /**
-   * Processes another member's view. It describes the member itself, and shows what the member
-   * knows of the others.
-   * @returns whether this node's own view has changed, and should be sent to the others.
+   * Processes another member's message, whose fields are not checked yet.
+   * @returns whether this node's own view has changed.
    */
-  onView(from: string, view: unknown): boolean {
+  onView(from: string, view: unknown, digest?: unknown): boolean {
     if (typeof view !== 'object' || view === null) return false
     if (from === this.ownAddress || !this.addresses.includes(from)) return false
     const theirs = view as Partial<FoundingView>
-    this.views.set(from, theirs as FoundingView)
-    const itself = theirs[from]
-    return this.set(from, isFounder(itself) ? itself : undefined)
+    this.digests.set(from, typeof digest === 'string' ? digest : this.digestOf(theirs))
+    const itself = isFounder(theirs[from]) ? theirs[from] : undefined
+    if (!this.set(from, itself)) return false
+    if (itself !== undefined) {
+      this.lowestLevel = Math.min(this.lowestLevel, featureLevelOf(decodeFounder(itself)))
+      this.describe(this.own)
+    }
+    return true
   }
 
   private set(address: string, text: string | undefined): boolean {
-    if (this.missing().length === 0 || this.founders.get(address) === text) return false
+    const before = this.founders.get(address)
+    if (before === text) return false
+    if (this.isComplete && (text === undefined || !isLowered(before!, text))) return false
     if (text === undefined) this.founders.delete(address)
     else this.founders.set(address, text)
+    if (this.isComplete) {
+      this.digests.set(this.ownAddress, this.digestOf(this.view()))
+      this.version += 1
+    }
     return true
+  }
+
+  private get isComplete(): boolean {
+    return this.founders.size === this.addresses.length
+  }
+
+  /** @returns undefined unless the view is complete. */
+  private digestOf(view: Partial<FoundingView>): string | undefined {
+    if (!this.addresses.every((address) => typeof view[address] === 'string')) return undefined
+    return sha256Hex(JSON.stringify(this.addresses.map((address) => view[address])))
   }
 
   view(): FoundingView {
     return Object.fromEntries(this.founders)
   }
 
-  /** Founding members that have not sent their view yet. */
+  /** @param readsDigest Whether the receiver does. Earlier releases need the whole view. */
+  message(readsDigest: boolean): FoundingMessage {
+    const digest = this.digests.get(this.ownAddress)
+    if (digest !== undefined && !readsDigest) return { view: this.view() }
+    const own = this.founders.get(this.ownAddress)
+    const view = own === undefined ? {} : { [this.ownAddress]: own }
+    return digest === undefined ? { view } : { view, digest }
+  }
+
+  /** Founding members that have not described themselves yet. */
   missing(): string[] {
     return this.addresses.filter((address) => !this.founders.has(address))
   }
 
-  /** Founding members whose view is not known to be the same as this node's. */
+  /** Founding members whose view is not known to be the same as this node's complete one. */
   undecided(): string[] {
-    return this.addresses.filter((address) => {
-      if (address === this.ownAddress) return false
-      const theirs = this.views.get(address)
-      return this.addresses.some((each) => theirs?.[each] !== this.founders.get(each))
-    })
+    const own = this.digests.get(this.ownAddress)
+    return this.addresses.filter((address) => this.digests.get(address) !== own)
   }
 
-  /** Whether the cluster may form now, from `view()`. */
+  /** Whether the cluster may form now, from `view()`. The caller must then change it no more. */
   agreed(): boolean {
-    return this.missing().length === 0 && this.undecided().length === 0
+    return this.isComplete && this.undecided().length === 0
   }
 }

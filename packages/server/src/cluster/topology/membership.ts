@@ -4,12 +4,10 @@ import {
   CassioError,
   type ClusterMap,
   decodeClusterMap,
-  encodeClusterMap,
   featureLevelOf,
   type Hello,
   invariant,
   isLoopbackHost,
-  MessageType,
   PROTOCOL_VERSION,
   parseAddress,
   unpack,
@@ -23,9 +21,8 @@ import { checkMember, removedError } from './admission'
 import { ClusterView } from './cluster-view'
 import { type KnownNode, refuseOldCopy } from './disk-mark'
 import { FeatureGate, levelRefusal } from './feature-gate'
-import { foundCluster } from './found-cluster'
-import { FoundingCore } from './founding-core'
-import { FoundingGuard } from './founding-guard'
+import { Founding, type FoundingOwner, sendMap } from './founding'
+import type { FoundingMessage } from './founding-core'
 import { MapExchange, type MapExchangeOwner } from './map-exchange'
 import { checkReadsAccess, MAP_FORMAT } from './map-format'
 import { MapStore, type MapStoreOwner } from './map-store'
@@ -59,18 +56,15 @@ export interface MembershipOwner {
 }
 
 /**
- * Holds the links to all other members, and obtains the first cluster map. Founding members listen
- * for a cluster that exists already (`FoundingGuard`), and exchange their views until all have the
- * same one (`FoundingCore`). Then each computes the map and stores it. A founding member that was
- * away meanwhile gets the map from the others.
+ * Holds the links to all other members, checks who is at their ends, and keeps the cluster map. The
+ * first map comes from `Founding` or from a join, later ones from `MapExchange`.
  */
-export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwner {
+export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwner, FoundingOwner {
   view: ClusterView | undefined
   readonly features: FeatureGate
   private readonly byAddress = new Map<string, PeerLink>()
   private readonly mapStore: MapStore
-  private readonly founding: FoundingCore
-  private readonly guard: FoundingGuard
+  private readonly founding: Founding
   private readonly foundingText: string
   /** The last logged reason why each peer is away. The node never stops dialling a peer. */
   private readonly complaints = new Map<PeerLink, string>()
@@ -78,8 +72,6 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   private readonly waiting = new Set<(map: ClusterMap) => void>()
   /** Decides on later maps and sends them to the members. */
   readonly changes: MapExchange
-  /** The attempt to found the cluster that followed the guard's wait. */
-  private founded: Promise<void> | undefined
   private lonelyBeats = 0
   private isDialling = false
   private closed = false
@@ -91,20 +83,15 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     private readonly store: Pick<CellStore, 'featureLevel' | 'raiseFeatureLevel'>,
     private readonly ports: TransportPorts & Pick<Ports, 'disk' | 'tuning'>,
   ) {
-    const { members, advertise } = settings
+    const { members } = settings
     this.features = new FeatureGate(this, settings.featureLevelMax)
     this.foundingText =
       `${members.join(',')} with ${settings.replicationFactor} replicas and ` +
       `${settings.partitionBits} partition bits`
-    this.founding = new FoundingCore(members, advertise)
-    this.guard = new FoundingGuard(settings, ports.timers, () => {
-      this.sendFoundingToAll()
-      this.founded = this.foundIfAgreed()
-    })
+    this.founding = new Founding(settings, identity.nodeId, this, ports)
     this.mapStore = new MapStore(clusterMapPath(settings.dataDirectory), ports.disk, this)
     this.changes = new MapExchange(identity.nodeId, settings, this, ports)
     for (const member of members) this.addLink(member)
-    this.describeFounder()
   }
 
   get peers(): readonly PeerLink[] {
@@ -125,25 +112,19 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
 
   /** Founding members that the cluster still waits for; empty once it has formed. */
   missing(): string[] {
-    if (this.view !== undefined) return []
-    // The others do not describe themselves either while they cannot reach one of the founders.
-    const others = this.settings.members.filter((address) => address !== this.own.address)
-    const unreached = others.filter((address) => this.peerAt(address)?.open !== true)
-    if (unreached.length > 0) return unreached
-    const missing = this.founding.missing()
-    return missing.length > 0 ? missing : this.founding.undecided()
+    return this.view === undefined ? this.founding.missing() : []
   }
 
   /** Whether the cluster cannot form until a founding member comes, or an operator acts. */
   get isBlocked(): boolean {
-    if (this.guard.caller !== undefined) return this.settings.join.length === 0
+    if (this.founding.guard.caller !== undefined) return this.settings.join.length === 0
     return this.peers.some(({ open, lastError }) => !open && lastError !== undefined)
   }
 
   /** The error for all requests until the cluster has formed. */
   notFormed(): CassioError {
     const { join, members } = this.settings
-    const { caller, mayFound } = this.guard
+    const { caller, mayFound } = this.founding.guard
     if (caller !== undefined && join.length === 0 && !members.includes(caller)) {
       return new CassioError('CASSIO_UNAVAILABLE', calledText(caller))
     }
@@ -203,12 +184,14 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     // This must come after `authority.open`, or it would overwrite what this voter has committed
     // since.
     if (this.view !== undefined) this.changes.authority.found(this.view.map)
-    if (this.view === undefined && this.settings.members.length > 0) this.guard.start()
+    if (this.view === undefined && this.settings.members.length > 0) this.founding.guard.start()
     for (const peer of this.peers) peer.start()
-    // A node that founds a cluster alone serves as soon as it has started, unless it is called.
-    const { members, join } = this.settings
-    if (members.length === 1 && join.length === 0) await this.guard.untilDecided()
-    await (this.founded ?? this.foundIfAgreed())
+    if (this.view === undefined) await this.founding.start()
+  }
+
+  async keep(map: ClusterMap): Promise<boolean> {
+    await this.mapStore.keep(map)
+    return this.view !== undefined
   }
 
   /**
@@ -225,12 +208,12 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
 
   /** This node has found a cluster to join. */
   forbidFounding(): void {
-    this.guard.forbid()
+    this.founding.guard.forbid()
   }
 
   close(): void {
     this.closed = true
-    this.guard.close()
+    this.founding.close()
     this.mapStore.close()
     this.changes.authority.close()
     for (const peer of this.peers) peer.close()
@@ -282,10 +265,10 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     if (members.length === 0) return
     // If the caller is a founding member, its answer to this node's own call gives a more exact
     // reason.
-    if (this.guard.caller === undefined && join.length === 0 && !members.includes(address)) {
+    if (this.founding.guard.caller === undefined && join.length === 0 && !members.includes(address)) {
       this.ports.logger.warn('no cluster is founded', { reason: calledText(address) })
     }
-    this.guard.onCalled(address)
+    this.founding.guard.onCalled(address)
     this.owner.onCalled(address)
   }
 
@@ -303,23 +286,10 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     }
     this.complaints.delete(peer)
     this.ports.logger.info('peer connected', { peer: peer.name, node: welcome.nodeId })
-    if (this.describeFounder()) this.sendFoundingToAll()
-    else if (this.view === undefined || welcome.epoch === 0) this.sendFounding(peer)
+    if (this.view === undefined) this.founding.onLinkChanged(peer)
+    else if (welcome.epoch === 0) sendMap(this.view.map, [peer])
     else this.changes.inform(peer, welcome.epoch)
     this.owner.onPeerFound(peer, welcome)
-  }
-
-  /**
-   * Describes this node to the other founders while it reaches all of them, with the lowest feature
-   * level that they announce. @returns whether the description has changed.
-   */
-  private describeFounder(): boolean {
-    const { members, rack, datacenter, weight, featureLevelMax } = this.settings
-    if (this.view !== undefined || members.length === 0) return false
-    const others = members.flatMap((address) => this.peerAt(address) ?? [])
-    if (!others.every(({ open }) => open)) return this.founding.describe(undefined)
-    const featureLevel = Math.min(featureLevelMax, ...others.map(announcedLevel))
-    return this.founding.describe({ id: this.own.id, rack, datacenter, weight, featureLevel })
   }
 
   /**
@@ -338,7 +308,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
 
   onPeerLost(peer: PeerLink): void {
     this.complain(peer, 'peer lost', peer.lastError)
-    if (this.describeFounder()) this.sendFoundingToAll()
+    this.founding.onLinkChanged(peer)
     this.owner.onPeerLost(peer)
   }
 
@@ -356,26 +326,21 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
    */
   onFounding(from: string, body: Buffer): void {
     if (this.closed) return
-    const message = unpack(body) as { view?: unknown; map?: unknown } | null
+    const message = unpack(body) as (Partial<FoundingMessage> & { map?: unknown }) | null
     if (message?.map instanceof Uint8Array) {
       this.offer(decodeClusterMap(Buffer.from(message.map)))
     } else if (this.view !== undefined) {
       // The peer has no map yet, or it would not have sent this.
-      this.sendFoundingTo(from)
+      sendMap(this.view.map, [this.peerAt(from)])
     } else {
-      const hasChanged = this.founding.onView(from, message?.view)
-      if (hasChanged) this.sendFoundingToAll()
-      void this.foundIfAgreed()
+      this.founding.onMessage(from, message)
     }
   }
 
-  /**
-   * Called with each heartbeat. Until there is a map, it resends this node's founding view to every
-   * peer.
-   */
+  /** Called with each heartbeat. */
   tick(): void {
     this.changes.authority.tick()
-    if (this.view === undefined) this.sendFoundingToAll()
+    if (this.view === undefined) this.founding.tick()
     else this.lookForSeeds()
     // A call to a closed port of this machine costs little. So a founder that starts there without
     // its data learns of the cluster soon, and new clusters need not wait long.
@@ -396,34 +361,6 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       if (this.byAddress.has(address) || address === this.settings.advertise) continue
       this.addLink(address)
       this.peerAt(address)?.start()
-    }
-  }
-
-  private sendFoundingToAll(): void {
-    for (const peer of this.peers) this.sendFounding(peer)
-  }
-
-  private sendFoundingTo(address: string): void {
-    const peer = this.peerAt(address)
-    if (peer !== undefined) this.sendFounding(peer)
-  }
-
-  private sendFounding(peer: PeerLink): void {
-    const { view } = this
-    if (!peer.open || (view === undefined && !this.guard.mayFound)) return
-    const message =
-      view === undefined ? { view: this.founding.view() } : { map: encodeClusterMap(view.map) }
-    peer.link!.sendPacked(MessageType.FOUNDING, message)
-  }
-
-  private async foundIfAgreed(): Promise<void> {
-    const { members } = this.settings
-    if (this.mapStore.epoch > 0 || members.length === 0 || this.closed) return
-    if (!this.guard.mayFound || !this.founding.agreed()) return
-    try {
-      await this.mapStore.keep(foundCluster(this.founding.view(), this.settings))
-    } catch (error) {
-      this.owner.onFatal(error as CassioError)
     }
   }
 
@@ -456,7 +393,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     const level = featureLevelOf(map)
     invariant(level <= this.store.featureLevel, 'the manifest has a level before the map')
     const hasRisen = !isFirst && level > this.features.level
-    this.guard.close()
+    this.founding.close()
     const known = new Set(this.byAddress.values())
     // Another member may now be at the address that the map has for this node. `addLink` skips only
     // this node's real address.
@@ -468,7 +405,6 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     const { clusterId, epoch, members } = map
     if (isFirst) {
       this.ports.logger.info('cluster formed', { clusterId, epoch, members: members.length })
-      this.sendFoundingToAll()
     }
     if (hasRisen) this.ports.logger.info('feature level raised', { featureLevel: level, epoch })
     if (this.isDialling) this.changes.authority.found(map)

@@ -1,0 +1,174 @@
+import type { Ports } from '@cassiopeia/env'
+import {
+  announcedLevel,
+  type CassioError,
+  type ClusterMap,
+  encodeClusterMap,
+  FeatureLevel,
+  MessageType,
+  pack,
+} from '@cassiopeia/protocol'
+import type { NodeSettings } from '../../base/common/options'
+import { Rotation } from '../../base/common/rotation'
+import type { PeerLink } from '../../base/transport/peer-link'
+import { foundCluster } from './found-cluster'
+import { FoundingCore, type FoundingMessage } from './founding-core'
+import { FoundingGuard } from './founding-guard'
+
+/** With each heartbeat, a founder repeats its message to this many others. */
+const REPEATS_PER_BEAT = 8
+/**
+ * With more founders than this, they compute the map one after the other, because that takes up to
+ * seconds. Usually the first one has sent it to all before it is the turn of the second.
+ */
+const SIMULTANEOUS_FOUNDERS_MAX = 9
+const BEATS_PER_TURN = 5
+const TURNS_MAX = 10
+
+export interface FoundingOwner {
+  /** The newest map, which may not be durable yet. */
+  readonly latest: ClusterMap | undefined
+  readonly peers: readonly PeerLink[]
+  peerAt(address: string): PeerLink | undefined
+  /** Makes the first map durable, and uses it. @returns false if that has failed. */
+  keep(map: ClusterMap): Promise<boolean>
+  onFatal(error: CassioError): void
+}
+
+/**
+ * Forms a new cluster. Founding members listen for a cluster that exists already (`FoundingGuard`),
+ * and exchange their views until all have the same one (`FoundingCore`). Then they compute the map.
+ * A founder that was away meanwhile gets the map from the others.
+ */
+export class Founding {
+  readonly guard: FoundingGuard
+  private readonly core: FoundingCore
+  private readonly repeats: Rotation<PeerLink>
+  /** The version of the core's message that all peers were sent. */
+  private sentVersion = 0
+  /** Once the founders have agreed: the heartbeats until this one computes the map. */
+  private beatsToTurn: number
+  /** The attempt to found the cluster that followed the guard's wait. */
+  private founded: Promise<void> | undefined
+  private closed = false
+
+  constructor(
+    private readonly settings: NodeSettings,
+    private readonly nodeId: string,
+    private readonly owner: FoundingOwner,
+    ports: Pick<Ports, 'random' | 'timers'>,
+  ) {
+    const { members, advertise } = settings
+    this.core = new FoundingCore(members, advertise)
+    this.repeats = new Rotation(ports.random)
+    const turn = members.length > SIMULTANEOUS_FOUNDERS_MAX ? members.indexOf(advertise) : 0
+    this.beatsToTurn = Math.min(turn, TURNS_MAX) * BEATS_PER_TURN
+    this.guard = new FoundingGuard(settings, ports.timers, () => {
+      this.send(owner.peers)
+      this.founded = this.foundIfAgreed()
+    })
+  }
+
+  /** Call it once the links dial. A node that founds a cluster alone has done so afterwards. */
+  async start(): Promise<void> {
+    const { members, join } = this.settings
+    this.describe()
+    if (members.length === 1 && join.length === 0) await this.guard.untilDecided()
+    await (this.founded ?? this.foundIfAgreed())
+  }
+
+  /** Call it when this node has a map, or stops. */
+  close(): void {
+    this.closed = true
+    this.guard.close()
+  }
+
+  /** The founders that this node waits for. */
+  missing(): string[] {
+    // The others do not describe themselves either while they cannot reach one of the founders.
+    const unreached = this.others.filter((address) => this.owner.peerAt(address)?.open !== true)
+    if (unreached.length > 0) return unreached
+    const missing = this.core.missing()
+    return missing.length > 0 ? missing : this.core.undecided()
+  }
+
+  /** Call it when a link has opened or closed. */
+  onLinkChanged(peer: PeerLink): void {
+    if (this.isOver) return
+    this.describe()
+    if (!this.announce()) this.send([peer])
+  }
+
+  /** Handles the message of another founder. */
+  onMessage(from: string, message: Partial<FoundingMessage> | null): void {
+    if (this.isOver) return
+    this.core.onView(from, message?.view, message?.digest)
+    this.announce()
+    void this.foundIfAgreed()
+  }
+
+  /** Call it with each heartbeat. A peer that has a map answers a repeated message with it. */
+  tick(): void {
+    if (this.isOver) return
+    this.send(this.repeats.next(this.owner.peers, REPEATS_PER_BEAT))
+    if (this.beatsToTurn === 0 || !this.core.agreed()) return
+    this.beatsToTurn -= 1
+    void this.foundIfAgreed()
+  }
+
+  private get isOver(): boolean {
+    return this.closed || this.owner.latest !== undefined
+  }
+
+  private get others(): string[] {
+    return this.settings.members.filter((address) => address !== this.settings.advertise)
+  }
+
+  /** Describes this node while it reaches all founders, with the lowest level that they announce. */
+  private describe(): void {
+    const { members, rack, datacenter, weight, featureLevelMax } = this.settings
+    if (members.length === 0) return
+    const others = members.flatMap((address) => this.owner.peerAt(address) ?? [])
+    if (!others.every(({ open }) => open)) {
+      this.core.describe(undefined)
+      return
+    }
+    const featureLevel = Math.min(featureLevelMax, ...others.map(announcedLevel))
+    this.core.describe({ id: this.nodeId, rack, datacenter, weight, featureLevel })
+  }
+
+  /** Sends the message to all if it has changed. @returns whether it has. */
+  private announce(): boolean {
+    if (this.sentVersion === this.core.version) return false
+    this.sentVersion = this.core.version
+    this.send(this.owner.peers)
+    return true
+  }
+
+  private send(peers: readonly PeerLink[]): void {
+    if (!this.guard.mayFound) return
+    for (const peer of peers) {
+      if (!peer.open) continue
+      const readsDigest = announcedLevel(peer) >= FeatureLevel.seatGossip
+      peer.link!.sendPacked(MessageType.FOUNDING, this.core.message(readsDigest))
+    }
+  }
+
+  private async foundIfAgreed(): Promise<void> {
+    const { owner, settings, core } = this
+    if (this.isOver || settings.members.length === 0 || this.beatsToTurn > 0) return
+    if (!this.guard.mayFound || !core.agreed()) return
+    try {
+      const map = foundCluster(core.view(), settings)
+      if (await owner.keep(map)) sendMap(map, owner.peers)
+    } catch (error) {
+      owner.onFatal(error as CassioError)
+    }
+  }
+}
+
+/** Sends a map to founders that may have none yet. */
+export function sendMap(map: ClusterMap, peers: readonly (PeerLink | undefined)[]): void {
+  const message = pack({ map: encodeClusterMap(map) })
+  for (const peer of peers) if (peer?.open === true) peer.link!.send(MessageType.FOUNDING, message)
+}
