@@ -34,6 +34,7 @@ import type { TlsStatus } from './tls-status'
  * | members     | `MembersParams`     | `MembersAnswer`                                       |
  * | join        | `JoinParams`        | `Buffer`: the cluster map with the new node           |
  * | feature-level | `{ level }`       | the level in the node's manifest; node to node        |
+ * | states      | none                | gossip states, with loads; node to node               |
  * | move-*      | see `members.ts`; node to node | |
  * | repair-*    | see `repair-calls.ts`; node to node | |
  * | access, …   | see `access/access-calls.ts` | |
@@ -58,6 +59,7 @@ export type ControlMethod =
   | 'members'
   | 'join'
   | 'feature-level'
+  | 'states'
   | 'move-report'
   | 'move-damage'
   | 'move-fences'

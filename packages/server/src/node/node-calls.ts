@@ -17,6 +17,7 @@ import type { PeerCalls } from '../base/transport/peer-calls'
 import { type AccessCalls, audited } from '../cluster/access/access-calls'
 import { checkCall } from '../cluster/access/check-call'
 import type { Login } from '../cluster/access/login'
+import type { GossipService } from '../cluster/gossip/gossip-service'
 import { LEVEL_PEERS } from '../cluster/members/feature-level-raiser'
 import { isLeaderMethod, type LeaderMethod } from '../cluster/members/leader-calls'
 import type { MembersService } from '../cluster/members/members-service'
@@ -48,6 +49,7 @@ import type { SqlService } from '../services/sql/sql-service'
 
 export interface NodeCallsParts {
   readonly membership: Membership
+  readonly gossip: Pick<GossipService, 'states'>
   readonly store: CellStore
   /** The most bytes of cells in a page for another node. */
   readonly pageBytes: number
@@ -92,7 +94,7 @@ export class NodeCalls {
     checkNames(login, params, this.parts.stamper)
     const { membership, node, accessCalls } = this.parts
     const { reports, settings, keyService } = node
-    if (method === 'status') return reports.status()
+    if (method === 'status') return reports.statusOfAll()
     if (method === 'traffic') return reports.trafficOfAll()
     if (method === 'hot-keys') return readableKeys(await reports.hotKeysOfAll(), login)
     const { view } = membership
@@ -235,6 +237,7 @@ export class NodeCalls {
     if (method === 'serial') return this.serial(params, deadlineMs, false)
     if (method === 'transaction') return this.transaction(params, deadlineMs, false)
     if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches, method, params)
+    if (method === 'states') return this.parts.gossip.states()
     if (method === 'traffic') return node.reports.traffic()
     if (method === 'hot-keys') return node.reports.hotKeys()
     if (method === 'publish') return this.publish(params)

@@ -7,6 +7,7 @@ import { AccessCalls, type EditDecision } from '../cluster/access/access-calls'
 import { AccessControl } from '../cluster/access/access-control'
 import type { GossipCore } from '../cluster/gossip/gossip-core'
 import { GossipService, gossipCoreFor } from '../cluster/gossip/gossip-service'
+import { MemberLoads } from '../cluster/gossip/member-loads'
 import { unreadiness } from '../cluster/health/readiness'
 import { MembersService } from '../cluster/members/members-service'
 import { PeerCertificates } from '../cluster/members/peer-certificates'
@@ -160,8 +161,16 @@ function connectCluster(
     tuning,
   })
   const gossip = gossipCoreFor(identity, settings)
+  const loads = new MemberLoads({
+    core: gossip,
+    calls,
+    time,
+    view: () => membership.view,
+    areGossiped: () => all().gossipService.spreadsLoads,
+  })
   const reports = new NodeReports({
     ...parts,
+    loads,
     coordinator,
     membership,
     gossip,
@@ -193,7 +202,7 @@ function connectCluster(
     calls,
     store,
     damage,
-    gossip,
+    loads,
     disk,
     timers,
     time,
@@ -287,6 +296,7 @@ function connectProtocols(
     members,
     accessCalls,
     membership,
+    gossip: below.gossipService,
     store,
     repair,
     serial,

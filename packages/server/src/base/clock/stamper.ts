@@ -194,10 +194,13 @@ export class Stamper {
     return { wallMs, stampTimeMs: this.timeAt(wallMs), monotonicMs }
   }
 
-  /** @param peers The addresses of all other members. */
-  setPeers(peers: ReadonlySet<string>): void {
+  /**
+   * @param peers The addresses of the members whose reports count.
+   * @param regular How many of them report regularly.
+   */
+  setPeers(peers: ReadonlySet<string>, regular = peers.size): void {
     const { clockWatch } = this.options
-    clockWatch.expect(peers.size)
+    clockWatch.expect(regular)
     clockWatch.keepOnly((peer) => peers.has(peer))
   }
 

@@ -13,6 +13,7 @@ import {
   wrongOptions,
 } from '@cassiopeia/protocol'
 import type { Compression, SyncMode } from '@cassiopeia/storage'
+import { MEMBERS_MAX } from './members-max'
 import { MEMTABLE_BYTES, type MemoryPlan, planMemory, STORE_BYTES } from './memory-plan'
 import { SHORTCUTS } from './shortcuts'
 import { tlsViolations } from './tls-options'
@@ -821,6 +822,9 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
   }
   if (new Set(members).size < members.length && !members.includes(undefined)) {
     violations.push('members names an address twice')
+  }
+  if (members.length > MEMBERS_MAX) {
+    violations.push(`members names ${members.length} nodes, and ${MEMBERS_MAX} is the limit`)
   }
   const mustFound = members.length > 0 && parsed.join === undefined
   if (mustFound && advertise !== undefined && !members.includes(advertise)) {

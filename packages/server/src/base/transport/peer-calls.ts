@@ -1,5 +1,6 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 import {
+  Call,
   CassioError,
   type ControlMethod,
   decodeFault,
@@ -44,13 +45,17 @@ export class PeerCalls {
     timeoutMs: number,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      if (peer?.open !== true) {
-        const message = `${peer?.name ?? 'the node'}: not connected`
-        reject(peer?.lastError ?? new CassioError('CASSIO_CONNECTION', message))
-        return
-      }
+      if (peer?.isUsable !== true) throw notConnected(peer)
       this.lastId = (this.lastId + 1) >>> 0
       const id = this.lastId
+      const deadlineMs = this.time.nowMs + timeoutMs
+      const body = encodeCall(id, 0, method, params)
+      const isTaken = peer.whenOpen(body.length, () => {
+        peer.use(deadlineMs)
+        body.writeDoubleBE(peer.deadlineFor(deadlineMs), Call.deadline)
+        peer.link!.send(MessageType.CALL, body)
+      })
+      if (!isTaken) throw notConnected(peer)
       const timer = this.timers.after(timeoutMs, () => {
         this.pending.delete(id)
         reject(
@@ -61,8 +66,6 @@ export class PeerCalls {
         )
       })
       this.pending.set(id, { peer, timer, resolve, reject })
-      const deadline = peer.deadlineFor(this.time.nowMs + timeoutMs)
-      peer.link!.send(MessageType.CALL, encodeCall(id, deadline, method, params))
     })
   }
 
@@ -101,4 +104,9 @@ export class PeerCalls {
     call.timer.cancel()
     this.pending.delete(id)
   }
+}
+
+function notConnected(peer: PeerLink | undefined): CassioError {
+  const message = `${peer?.name ?? 'the node'}: not connected`
+  return peer?.lastError ?? new CassioError('CASSIO_CONNECTION', message)
 }

@@ -26,7 +26,9 @@ import {
   type Welcome,
 } from '@cassiopeia/protocol'
 import { Backoff } from './backoff'
+import { HeldMessages } from './held-messages'
 import { Link, type LinkLimits, type LinkOwner } from './link'
+import { PingPace } from './ping-pace'
 import type { TransportPorts } from './transport-ports'
 
 export interface PeerLinkOwner {
@@ -36,7 +38,7 @@ export interface PeerLinkOwner {
    */
   onPeerOpen(peer: PeerLink, welcome: Welcome): void
   onPeerMessage(peer: PeerLink, type: number, buffer: Buffer, from: number, to: number): void
-  /** An open connection was lost. */
+  /** An open connection was lost, or the messages that a resting link has held. */
   onPeerLost(peer: PeerLink): void
   /** An attempt has failed before `onPeerOpen`. `lastError` says why. */
   onPeerUnreached(peer: PeerLink): void
@@ -54,13 +56,25 @@ export interface PeerLinkOptions {
 }
 
 /**
- * The connection that this node dials to one peer, for as long as the node lives. It carries this
- * node's requests and the answers to them. A lost connection is dialled again with back-off.
+ * The connection that this node dials to one peer. It carries this node's requests and the answers
+ * to them. A lost connection is dialled again with back-off.
+ *
+ *   down ── handshake ──> open ── rest() ──> resting
+ *    ^────── lost ────────┘ ^── handshake ────┤ dials when it is needed
+ *    └─────────────────── that has failed ────┘
+ *
+ * A resting link has no connection, but takes messages like an open one. It holds them until the
+ * handshake is done, because only then their deadlines can be converted to the peer's clock.
  */
 export class PeerLink implements LinkOwner {
   link: Link | undefined
   /** The handshake is done: messages may be sent. */
   open = false
+  /** The connection was closed because it was idle. True until the next attempt has ended. */
+  isResting = false
+  /** The latest deadline of a request, or the latest other use, by the monotonic clock. */
+  neededUntilMs = 0
+  readonly pace: PingPace
   /**
    * The peer has announced that it will stop. It finishes the requests that it has, and new ones go
    * to other nodes.
@@ -119,6 +133,7 @@ export class PeerLink implements LinkOwner {
   /** Once the peer has used TLS, a later claim that it has no TLS is treated as an attack. */
   private hasHadTls = false
   private readonly backoff: Backoff
+  private readonly held: HeldMessages
 
   constructor(
     readonly address: Address,
@@ -128,6 +143,13 @@ export class PeerLink implements LinkOwner {
     private readonly ports: TransportPorts,
   ) {
     this.backoff = new Backoff(options.backoffMinMs, options.backoffMaxMs, ports.random)
+    this.held = new HeldMessages(options.limits.outputBytesMax)
+    this.pace = new PingPace(options.pingIntervalMs)
+  }
+
+  /** Whether the link takes messages. */
+  get isUsable(): boolean {
+    return this.open || this.isResting
   }
 
   get name(): string {
@@ -154,13 +176,67 @@ export class PeerLink implements LinkOwner {
     this.dial()
   }
 
+  /** Counts as a use of the link now, and dials immediately if there is no connection. */
+  wake(): void {
+    this.neededUntilMs = Math.max(this.neededUntilMs, this.ports.time.nowMs)
+    this.hurry()
+  }
+
+  /** Closes the connection until the link is needed again. The owner is not notified. */
+  rest(): void {
+    const isIdle = this.open && this.ports.time.nowMs > this.neededUntilMs
+    invariant(isIdle, 'only an open link without requests rests')
+    this.disconnect()
+    this.link = undefined
+    this.isResting = true
+  }
+
   close(): void {
     this.stopped = true
+    this.isResting = false
+    this.disconnect()
+  }
+
+  private disconnect(): void {
     this.timer?.cancel()
     if (this.open) this.link?.end()
     else this.connection?.destroy()
     this.connection = undefined
     this.open = false
+  }
+
+  /** Whether a message of this size would be taken now. */
+  hasBudgetFor(bytes: number): boolean {
+    return this.open ? this.link!.hasBudgetFor(bytes) : this.isResting && this.held.fits(bytes)
+  }
+
+  /** Call it before a request is written to the open link. @param deadlineMs By the local clock. */
+  use(deadlineMs: number): void {
+    if (deadlineMs > this.neededUntilMs) this.neededUntilMs = deadlineMs
+    if (!this.pace.onUse()) return
+    this.timer?.cancel()
+    this.ping(this.link!, this.ports.time.nowMs)
+  }
+
+  /**
+   * Runs `send` now, or when a resting link has opened. If it cannot open, `onPeerLost` is called
+   * instead.
+   * @param bytes The size of the message.
+   * @returns false if the link is down, or holds too much already.
+   */
+  whenOpen(bytes: number, send: () => void): boolean {
+    if (this.open) send()
+    else if (this.isResting && this.held.add(bytes, send)) this.wake()
+    else return false
+    return true
+  }
+
+  /** Sends a message that needs no answer, unless the link is down. */
+  send(type: number, body: Uint8Array): void {
+    this.whenOpen(body.length, () => {
+      this.use(this.ports.time.nowMs)
+      this.link!.send(type, body)
+    })
   }
 
   /** The usual time to an answer, in milliseconds. 0 before the first one. */
@@ -318,7 +394,10 @@ export class PeerLink implements LinkOwner {
       this.ports.tls?.checkPeer(channel, { ...welcome, address: this.name })
     }
     if (channel !== undefined) this.hasHadTls = true
+    // Held messages were meant for the node that had this address before.
+    if (this.isResting && welcome.nodeId !== this.nodeId) this.reportLoss()
     this.timer?.cancel()
+    this.pace.reset()
     this.answers = new LatencyEstimate()
     this.clock.reset()
     this.clock.observe(welcome.monotonicMs, this.ports.time.nowMs)
@@ -339,6 +418,8 @@ export class PeerLink implements LinkOwner {
     this.takesDifferences = welcome.takesDifferences === true
     invariant(!this.open, 'a connection has one handshake')
     this.open = true
+    this.isResting = false
+    this.neededUntilMs = this.ports.time.nowMs
     this.isLeaving = false
     this.lastError = undefined
     this.owner.onPeerOpen(this, welcome)
@@ -348,33 +429,32 @@ export class PeerLink implements LinkOwner {
     this.backoff.reset()
     // The WELCOME may have travelled slowly, so the peer's clock is read again immediately.
     this.ping(link, this.ports.time.nowMs)
-    this.schedulePing(link)
+    for (const send of this.held.take()) send()
   }
 
-  private schedulePing(link: Link): void {
-    this.timer = this.ports.timers.after(this.options.pingIntervalMs, () => {
-      if (link.closed) return
-      const refusal = link.connection.channel === undefined ? this.plainRefusal() : undefined
-      if (refusal !== undefined) {
-        link.end()
-        this.onLinkClosed(refusal)
-        return
-      }
-      const now = this.ports.time.refresh()
-      if (now - link.lastReceivedMs > this.options.silenceMaxMs) {
-        link.destroy()
-        this.onLinkClosed(new Error(`silent for ${formatDuration(this.options.silenceMaxMs)}`))
-        return
-      }
-      this.ping(link, now)
-      this.schedulePing(link)
-    })
+  private onPingDue(link: Link): void {
+    if (link.closed) return
+    const refusal = link.connection.channel === undefined ? this.plainRefusal() : undefined
+    if (refusal !== undefined) {
+      link.end()
+      this.onLinkClosed(refusal)
+      return
+    }
+    const now = this.ports.time.refresh()
+    if (this.pace.silenceMs(link.lastReceivedMs, now) > this.options.silenceMaxMs) {
+      link.destroy()
+      this.onLinkClosed(new Error(`silent for ${formatDuration(this.options.silenceMaxMs)}`))
+      return
+    }
+    this.ping(link, now)
   }
 
+  /** Sends a ping, and schedules the next one. */
   private ping(link: Link, nowMs: number): void {
     const at = link.begin(MessageType.PING, 8)
     link.writer.buffer.writeDoubleBE(nowMs, at)
     this.answers.onAsked(pingName(nowMs), nowMs)
+    this.timer = this.ports.timers.after(this.pace.onPing(nowMs), () => this.onPingDue(link))
   }
 
   private onPong(buffer: Buffer, from: number, to: number): void {
@@ -385,6 +465,13 @@ export class PeerLink implements LinkOwner {
     this.clock.observe(remoteMs, now)
     this.clockAheadMaxMs = remoteMs - sentMs
     this.answers.onAnswer(pingName(sentMs), now)
+    this.pace.onPong(sentMs, now)
+  }
+
+  private reportLoss(): void {
+    this.isResting = false
+    this.held.take()
+    this.owner.onPeerLost(this)
   }
 
   private down(): void {
@@ -392,7 +479,7 @@ export class PeerLink implements LinkOwner {
     this.open = false
     this.connection = undefined
     this.timer?.cancel()
-    if (wasOpen) this.owner.onPeerLost(this)
+    if (wasOpen || this.isResting) this.reportLoss()
     if (this.stopped) return
     if (!wasOpen) this.owner.onPeerUnreached(this)
     this.timer = this.ports.timers.after(this.backoff.next(), () => this.dial())

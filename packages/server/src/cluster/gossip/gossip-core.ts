@@ -1,4 +1,5 @@
 import type { NodeLoad } from '@cassiopeia/protocol'
+import { MEMBERS_MAX } from '../../base/common/members-max'
 import {
   type Digest,
   digestOf,
@@ -10,9 +11,9 @@ import {
 import { PhiAccrual } from './phi-accrual'
 
 /**
- * Nodes exchange heartbeats in three messages: `syn` lists what the sender knows. The receiver
- * answers with `ack`, which has the states that the sender lacks, and asks for those that the
- * receiver lacks. `ack2` delivers these.
+ * Below `FeatureLevel.seatGossip`, nodes exchange heartbeats in three messages: `syn` lists what the
+ * sender knows. The receiver answers with `ack`, which has the states that the sender lacks, and
+ * asks for those that the receiver lacks. `ack2` delivers these.
  *
  * In a small cluster, each node sends its own state to all others instead, and everything that it
  * knows with every fifth heartbeat. This is an `ack2` without a preceding `syn`, and needs no
@@ -41,9 +42,6 @@ export interface GossipOptions {
   readonly readOnly?: boolean
 }
 
-/** The most nodes that are remembered. Further ones are ignored. */
-const ENDPOINTS_MAX = 1_000
-
 /**
  * Every fifth heartbeat also contains the states of other nodes, for nodes that cannot reach each
  * other.
@@ -53,6 +51,8 @@ const BEATS_TO_FULL = 5
 interface Endpoint {
   state: EndpointState
   detector: PhiAccrual
+  /** When the state arrived. */
+  arrivedMs: number
 }
 
 /**
@@ -68,7 +68,7 @@ export class GossipCore {
    * their states.
    */
   private readonly removed = new Set<string>()
-  /** Members that have not sent a heartbeat yet. */
+  /** Members whose state has not arrived yet. */
   private readonly awaited = new Map<string, PhiAccrual>()
   private own: EndpointState
 
@@ -83,11 +83,17 @@ export class GossipCore {
     this.own = { id: nodeId, generation, version: 1, load, ...readOnly }
   }
 
+  /** Gives this node's state a new version, and returns it. */
+  renew(load: NodeLoad): EndpointState {
+    this.own = { ...this.own, version: this.own.version + 1, load }
+    return this.own
+  }
+
   /**
    * Makes one heartbeat. @returns the message for a few random peers; with `toAll`, for every peer.
    */
   beat(load: NodeLoad, toAll = false): GossipMessage {
-    this.own = { ...this.own, version: this.own.version + 1, load }
+    this.renew(load)
     if (!toAll) return { type: 'syn', digests: this.states().map(digestOf) }
     const isFull = this.own.version % BEATS_TO_FULL === 0
     return { type: 'ack2', states: isFull ? this.states() : [this.own] }
@@ -97,17 +103,37 @@ export class GossipCore {
   onMessage(message: unknown, nowMs: number): GossipMessage | undefined {
     const gossip = message as Partial<Record<string, unknown>> | null
     if (gossip?.type === 'syn') return this.onSyn(parseDigests(gossip.digests))
-    this.apply(parseStates(gossip?.states), nowMs)
+    for (const state of parseStates(gossip?.states)) {
+      if (this.learn(state, nowMs) === 'newer') this.detectorOf(state.id)!.heartbeat(nowMs)
+    }
     if (gossip?.type !== 'ack' || !Array.isArray(gossip.wanted)) return undefined
     return { type: 'ack2', states: this.statesOf(gossip.wanted) }
+  }
+
+  /** Takes a node's state, if it is newer. It counts as a heartbeat only after the node's start. */
+  learn(state: EndpointState, nowMs: number): 'started' | 'newer' | 'ignored' {
+    const { id } = state
+    if (id === this.own.id || this.removed.has(id)) return 'ignored'
+    const known = this.endpoints.get(id)
+    if (known === undefined ? this.endpoints.size >= MEMBERS_MAX : !isNewer(state, known.state)) {
+      return 'ignored'
+    }
+    const hasStarted = known === undefined || state.generation > known.state.generation
+    const detector = hasStarted ? this.newDetector(nowMs) : known.detector
+    this.endpoints.set(id, { state, detector, arrivedMs: nowMs })
+    this.awaited.delete(id)
+    return hasStarted ? 'started' : 'newer'
+  }
+
+  /** The failure detector of another node; undefined if that is neither known nor expected. */
+  detectorOf(nodeId: string): PhiAccrual | undefined {
+    return this.endpoints.get(nodeId)?.detector ?? this.awaited.get(nodeId)
   }
 
   /** Expects heartbeats of a member from now on, so that its silence becomes suspicious. */
   expect(nodeId: string, nowMs: number): void {
     if (nodeId === this.own.id || this.endpoints.has(nodeId) || this.awaited.has(nodeId)) return
-    const detector = this.newDetector()
-    detector.heartbeat(nowMs)
-    this.awaited.set(nodeId, detector)
+    this.awaited.set(nodeId, this.newDetector(nowMs))
   }
 
   /** Forgets a node that was removed from the cluster. It never comes back. */
@@ -119,8 +145,7 @@ export class GossipCore {
 
   /** phi of a node; 0 for this node, and for one that is neither known nor expected. */
   phi(nodeId: string, nowMs: number): number {
-    const detector = this.endpoints.get(nodeId)?.detector ?? this.awaited.get(nodeId)
-    return detector?.phi(nowMs) ?? 0
+    return this.detectorOf(nodeId)?.phi(nowMs) ?? 0
   }
 
   /** The failure detector's verdict: whether a node counts as dead because of its silence. */
@@ -131,6 +156,11 @@ export class GossipCore {
   /** The latest state of a node; undefined if none has arrived. */
   stateOf(nodeId: string): EndpointState | undefined {
     return nodeId === this.own.id ? this.own : this.endpoints.get(nodeId)?.state
+  }
+
+  /** When the latest state of another node arrived; -Infinity if none has. */
+  arrivedMs(nodeId: string): number {
+    return this.endpoints.get(nodeId)?.arrivedMs ?? Number.NEGATIVE_INFINITY
   }
 
   private onSyn(digests: readonly Digest[]): GossipMessage {
@@ -159,22 +189,10 @@ export class GossipCore {
     return [this.own, ...Array.from(this.endpoints.values(), (endpoint) => endpoint.state)]
   }
 
-  private apply(states: readonly EndpointState[], nowMs: number): void {
-    for (const state of states) {
-      if (state.id === this.own.id || this.removed.has(state.id)) continue
-      const known = this.endpoints.get(state.id)
-      if (known !== undefined && !isNewer(state, known.state)) continue
-      if (known === undefined && this.endpoints.size >= ENDPOINTS_MAX) continue
-      const restarted = known === undefined || state.generation > known.state.generation
-      const detector = restarted ? this.newDetector() : known.detector
-      detector.heartbeat(nowMs)
-      this.endpoints.set(state.id, { state, detector })
-      this.awaited.delete(state.id)
-    }
-  }
-
-  private newDetector(): PhiAccrual {
+  private newDetector(nowMs: number): PhiAccrual {
     const { phiWindow, gapMaxMs, gapMinMs } = this.options
-    return new PhiAccrual(phiWindow, gapMaxMs, gapMinMs)
+    const detector = new PhiAccrual(phiWindow, gapMaxMs, gapMinMs)
+    detector.heartbeat(nowMs)
+    return detector
   }
 }

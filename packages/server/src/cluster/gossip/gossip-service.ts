@@ -1,27 +1,47 @@
 import { type Logger, type Ports, type Random, type Timer, tuningOf } from '@cassiopeia/env'
-import { MessageType, type NodeLoad, pack, unpack } from '@cassiopeia/protocol'
+import {
+  FeatureLevel,
+  featureLevelOf,
+  MessageType,
+  type NodeLoad,
+  pack,
+  unpack,
+} from '@cassiopeia/protocol'
 import { parseClocks, type ReadBetween } from '../../base/clock/clock-watch'
 import type { Stamper } from '../../base/clock/stamper'
 import type { NodeSettings } from '../../base/common/options'
+import { Rotation } from '../../base/common/rotation'
 import type { SharedTimer } from '../../base/common/shared-timer'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerLink } from '../../base/transport/peer-link'
 import type { ClusterView } from '../topology/cluster-view'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
+import type { EndpointState } from './endpoint-state'
 import { GossipCore } from './gossip-core'
 import { MutualUse } from './mutual-use'
+import { RestingLinks } from './resting-links'
+import { SeatCounters } from './seat-counters'
+import {
+  parseSeatHeartbeat,
+  type SeatHeartbeat,
+  takeSeatHeartbeat,
+  usesSeat,
+} from './seat-heartbeat'
 
-/**
- * With at most this many peers, every heartbeat goes to all of them directly, which takes one
- * message for each.
- */
+/** With at most this many peers, every heartbeat goes to all of them. */
 const REPORTED_PEERS_MAX = 8
-/**
- * With more peers, every heartbeat goes to this many random ones, which takes three messages for
- * each.
- */
+/** With more peers, every heartbeat goes to this many of them. */
 const FANOUT = 3
+/** Every fifth heartbeat with seat counters also has the sender's state. */
+const BEATS_TO_STATE = 5
+/** The most states of members that are down which a node passes on. */
+const RELAYED_STATES_MAX = 8
+/**
+ * After a stall of this many intervals the next heartbeat goes to all peers, which may be about to
+ * suspect this node.
+ */
+const STALL_INTERVALS = 5
 
 /** Gaps between heartbeats above this many intervals are outages, and do not count. */
 const GAP_MAX_INTERVALS = 2
@@ -54,6 +74,8 @@ export interface GossipSender {
   readonly generation: number
   /** When this node accepted the peer, by its monotonic clock. No message is older. */
   readonly sinceMs: number
+  /** It has sent other messages since its last gossip. */
+  hasAsked?: boolean
 }
 
 export interface GossipServicePorts {
@@ -82,8 +104,15 @@ export interface GossipServiceParts {
 }
 
 /**
- * Sends heartbeats, spreads the messages of `GossipCore`, and writes the failure detector's
- * verdicts to the cluster view. A silent peer is declared dead in three steps:
+ * Sends heartbeats, and writes the failure detector's verdicts to the cluster view. Its parts:
+ *
+ * - `GossipCore` has the state and the failure detector of each node, and the exchange of digests
+ *   that is used below `FeatureLevel.seatGossip`;
+ * - `SeatCounters` replaces that exchange by one message with a counter for each seat;
+ * - `RestingLinks` closes the links that are not needed;
+ * - `MutualUse` decides when a node that has started is ready.
+ *
+ * A silent peer is declared dead in three steps:
  *
  * 1. `PhiAccrual` measures how unusual its silence is.
  * 2. `GossipCore.suspects` decides: the peer is suspected once phi reaches `phiThreshold`.
@@ -101,6 +130,15 @@ export class GossipService {
   private latestLoad: NodeLoad | undefined
   private loadedMs = 0
   private readonly reportedPeersMax: number
+  private readonly counters = new SeatCounters()
+  private readonly links: RestingLinks
+  private readonly targets: Rotation<PeerLink>
+  /** Heartbeats with a state take turns of their own, so that each peer gets one regularly. */
+  private readonly stateTargets: Rotation<PeerLink>
+  private usesSeats = false
+  /** The number of heartbeats with seat counters, and when the last one was sent. */
+  private beats = 0
+  private beatMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly parts: GossipServiceParts) {
     this.reportedPeersMax = tuningOf(parts.ports).threshold(
@@ -108,6 +146,9 @@ export class GossipService {
       REPORTED_PEERS_MAX,
       1,
     )
+    this.links = new RestingLinks(parts.ports)
+    this.targets = new Rotation(parts.ports.random)
+    this.stateTargets = new Rotation(parts.ports.random)
   }
 
   start(): void {
@@ -127,34 +168,75 @@ export class GossipService {
   }
 
   /** Listens only to the members of this cluster map from now on. */
-  setView({ map, ownIndex }: ClusterView): void {
-    const ownId = map.seats[ownIndex]
-    const others = map.members.filter(({ id }) => id !== ownId)
-    this.parts.clocks.setPeers(new Set(others.map(({ address }) => address)))
+  setView(view: ClusterView): void {
+    const { map, ownIndex } = view
+    this.counters.setSeats(map.seats, ownIndex)
+    this.usesSeats ||= featureLevelOf(map) >= FeatureLevel.seatGossip
+    this.links.setView(view)
+    this.setClockPeers(view)
     for (const { id } of map.removed) this.parts.core.forget(id)
     this.mutualUse.begin(this.parts.ports.time.nowMs)
   }
 
-  /** Handles a GOSSIP message. The answer is sent over this node's own link to the sender. */
+  /** Members whose links rest send no clocks, and their last reports would count for ever. */
+  private setClockPeers(view: ClusterView): void {
+    const isHeard = (seat: number) => seat !== view.ownIndex && !view.peers[seat]?.isResting
+    const addresses = view.everyone.filter(isHeard).map((seat) => view.addressOf(seat))
+    this.parts.clocks.setPeers(new Set(addresses), this.links.partners?.size)
+  }
+
+  /** Whether heartbeats bring every member's load each second. */
+  get spreadsLoads(): boolean {
+    return !this.usesSeats || this.parts.membership.peers.length <= this.reportedPeersMax
+  }
+
+  /**
+   * This node's state, and those of members that are down. These cannot be asked, but operators need
+   * their loads, and `refuseOldCopy` their marks.
+   */
+  states(): EndpointState[] {
+    const { core, membership } = this.parts
+    const down = this.unusedSeats().slice(0, RELAYED_STATES_MAX)
+    const theirs = down.flatMap((seat) => core.stateOf(membership.view!.map.seats[seat]!) ?? [])
+    return [core.renew(this.recentLoad()), ...theirs]
+  }
+
+  /** Handles a GOSSIP message. An answer is sent over this node's own link to the sender. */
   onMessage(sender: GossipSender, body: Buffer): void {
     const { address, nodeId } = sender
+    const { core, membership, clocks, serial, ports } = this.parts
     const message = unpack(body)
     const fields = (message ?? {}) as Partial<Record<string, unknown>>
     const { epoch, areAllSerial, uses, leaving, monotonicMs } = fields
-    if (typeof epoch === 'number') this.parts.membership.changes.onEpoch(address, epoch)
-    if (areAllSerial === true) this.parts.serial.onAllUpgraded()
-    const reading = parseClocks(message)
-    const before = this.parts.core.stateOf(nodeId)?.generation
-    const answer = this.parts.core.onMessage(message, this.parts.ports.time.nowMs)
-    if (reading !== undefined)
-      this.parts.clocks.onPeerClocks(address, reading, this.sentAt(sender, monotonicMs))
+    const peer = membership.peerAt(address)
+    if (sender.hasAsked && peer?.isUsable === true) peer.wake()
+    sender.hasAsked = false
+    if (typeof epoch === 'number') membership.changes.onEpoch(address, epoch)
+    if (areAllSerial === true) serial.onAllUpgraded()
+    const before = core.stateOf(nodeId)?.generation
+    const heartbeat = parseSeatHeartbeat(message)
+    if (heartbeat !== undefined) this.onSeatHeartbeat(nodeId, heartbeat)
+    const answer = heartbeat === undefined ? core.onMessage(message, ports.time.nowMs) : undefined
     // Heartbeats of all releases contain clocks; answers to them do not.
-    if (reading !== undefined) this.mutualUse.onReport(nodeId, uses)
-    if (this.parts.core.stateOf(nodeId)?.generation !== before) this.clearSuspicion(nodeId)
-    const peer = this.parts.membership.peerAt(address)
-    if (peer?.open !== true) return
-    if (leaving === true) peer.isLeaving = true
-    if (answer !== undefined) peer.link!.sendPacked(MessageType.GOSSIP, answer)
+    const reading = parseClocks(message)
+    if (reading !== undefined) {
+      if (!peer?.isResting) clocks.onPeerClocks(address, reading, this.sentAt(sender, monotonicMs))
+      const listed = Array.isArray(uses) ? uses : undefined
+      this.mutualUse.onReport(nodeId, heartbeat === undefined ? listed : usesSeat(heartbeat))
+    }
+    if (core.stateOf(nodeId)?.generation !== before) this.clearSuspicion(nodeId)
+    if (peer?.isUsable === true && leaving === true) peer.isLeaving = true
+    if (peer?.open === true && answer !== undefined)
+      peer.link!.sendPacked(MessageType.GOSSIP, answer)
+  }
+
+  private onSeatHeartbeat(nodeId: string, heartbeat: Required<SeatHeartbeat>): void {
+    const { core, membership, ports } = this.parts
+    // The sender's map has the level, so all members read such heartbeats. This node must send them
+    // too, even if it cannot store that map, because the others pass on nothing else.
+    this.usesSeats ||= (membership.view?.seatOf(nodeId) ?? -1) >= 0
+    takeSeatHeartbeat({ core, counters: this.counters }, nodeId, heartbeat, ports.time.nowMs)
+    this.links.onUnused(heartbeat.unused)
   }
 
   /**
@@ -180,7 +262,10 @@ export class GossipService {
    * live, and which members it uses.
    */
   greet(peer: PeerLink): void {
-    peer.link!.send(MessageType.GOSSIP, this.heartbeat(true))
+    const rumours = this.usesSeats
+      ? this.seatHeartbeat(this.states())
+      : { type: 'ack2', states: this.states(), uses: this.usedSeats() }
+    peer.link!.send(MessageType.GOSSIP, this.packed(rumours))
   }
 
   /**
@@ -206,29 +291,60 @@ export class GossipService {
   }
 
   private beat(): void {
-    const { peers } = this.parts.membership
-    const toAll = peers.length <= this.reportedPeersMax
-    const message = this.heartbeat(toAll)
+    const { membership, intervalMs, ports } = this.parts
+    const { peers, view } = membership
+    const { nowMs } = ports.time
+    const isSmall = peers.length <= this.reportedPeersMax
+    const isOverdue = this.usesSeats && nowMs > this.beatMs + STALL_INTERVALS * intervalMs
+    const rumours = this.usesSeats ? this.seatBeat(nowMs) : this.digestBeat(isSmall)
+    const message = this.packed(rumours)
     const open = peers.filter((peer) => peer.open)
-    for (const { link } of toAll ? open : this.choose(open)) link!.send(MessageType.GOSSIP, message)
-    this.parts.membership.tick()
+    const rotation = 'states' in rumours ? this.stateTargets : this.targets
+    const targets = isSmall || isOverdue ? open : rotation.next(open, FANOUT)
+    for (const { link } of targets) link!.send(MessageType.GOSSIP, message)
+    membership.tick()
     this.updateVerdicts()
+    if (this.links.tick(nowMs)) this.setClockPeers(view!)
   }
 
-  /** @param isWhole The message needs no answer: see `GossipCore`. */
-  private heartbeat(isWhole: boolean): Buffer {
-    const { epoch, view } = this.parts.membership
-    const rumours = this.parts.core.beat(this.recentLoad(), isWhole)
-    const uses = view?.everyone.filter((seat) => view.isLive(seat)) ?? []
-    const leaving = this.isLeaving ? { leaving: true } : {}
-    const serialSupport = this.parts.serial.areAllUpgraded ? { areAllSerial: true } : {}
+  private seatBeat(nowMs: number): SeatHeartbeat {
+    this.beatMs = nowMs
+    this.beats += 1
+    this.counters.beat()
+    const own = this.parts.core.renew(this.recentLoad())
+    return this.seatHeartbeat(this.beats % BEATS_TO_STATE === 0 ? [own] : undefined)
+  }
+
+  private seatHeartbeat(states: readonly EndpointState[] | undefined): SeatHeartbeat {
+    const unused = this.unusedSeats()
+    const counters = this.counters.encoded
+    return { counters, ...(unused.length > 0 && { unused }), ...(states && { states }) }
+  }
+
+  private unusedSeats(): number[] {
+    const { view } = this.parts.membership
+    return view?.everyone.filter((seat) => !view.isLive(seat)) ?? []
+  }
+
+  /** A heartbeat below `FeatureLevel.seatGossip`. */
+  private digestBeat(toAll: boolean): object {
+    return { ...this.parts.core.beat(this.recentLoad(), toAll), uses: this.usedSeats() }
+  }
+
+  private usedSeats(): number[] {
+    const { view } = this.parts.membership
+    return view?.everyone.filter((seat) => view.isLive(seat)) ?? []
+  }
+
+  /** Adds the fields that the heartbeats of all levels have. */
+  private packed(rumours: object): Buffer {
+    const { clocks, membership, serial } = this.parts
     return pack({
       ...rumours,
-      ...this.parts.clocks.timedReading,
-      epoch,
-      uses,
-      ...leaving,
-      ...serialSupport,
+      ...clocks.timedReading,
+      epoch: membership.epoch,
+      ...(this.isLeaving && { leaving: true }),
+      ...(serial.areAllUpgraded && { areAllSerial: true }),
     })
   }
 
@@ -266,11 +382,5 @@ export class GossipService {
       hanging.add(peer)
       this.parts.ports.logger.warn('peer does not answer: it gets no requests', { peer: peer.name })
     }
-  }
-
-  private choose(peers: PeerLink[]): PeerLink[] {
-    const { random } = this.parts.ports
-    while (peers.length > FANOUT) peers.splice(Math.floor(random.unit() * peers.length), 1)
-    return peers
   }
 }

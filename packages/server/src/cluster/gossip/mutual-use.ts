@@ -6,8 +6,10 @@ import type { ClusterView } from '../topology/cluster-view'
  */
 const PATIENCE_MS = 60_000
 
+type UsesSeat = (seat: number) => boolean
+
 /**
- * Whether the other members send requests to this node. Every heartbeat lists the members that its
+ * Whether the other members send requests to this node. Every heartbeat says which members its
  * sender uses. Pure.
  *
  * A node that has started reaches the others before all of them reach it. If an operator stops
@@ -17,8 +19,8 @@ const PATIENCE_MS = 60_000
  * although both can serve requests through the third.
  */
 export class MutualUse {
-  /** By node id: the seats that the node uses; undefined if its release does not send them. */
-  private readonly reported = new Map<string, readonly unknown[] | undefined>()
+  /** By node id: whether the node uses a seat; undefined if its release does not say. */
+  private readonly reported = new Map<string, UsesSeat | undefined>()
   private wasComplete = false
   private untilMs = Number.POSITIVE_INFINITY
 
@@ -29,9 +31,9 @@ export class MutualUse {
     this.untilMs = Math.min(this.untilMs, nowMs + PATIENCE_MS)
   }
 
-  /** Handles a node's heartbeat. @param uses From the message; undefined from earlier releases. */
-  onReport(nodeId: string, uses: unknown): void {
-    this.reported.set(nodeId, Array.isArray(uses) ? uses : undefined)
+  /** Handles a node's heartbeat. @param uses Its seats; undefined from earlier releases. */
+  onReport(nodeId: string, uses: readonly unknown[] | UsesSeat | undefined): void {
+    this.reported.set(nodeId, typeof uses === 'object' ? (seat) => uses.includes(seat) : uses)
   }
 
   /**
@@ -51,10 +53,10 @@ export class MutualUse {
     const { ownIndex, everyone } = view
     const live = new Set(everyone.filter((seat) => view.isLive(seat)))
     const uses = (seat: number) => this.reported.get(view.map.seats[seat]!)
-    const isLiveToOthers = (seat: number) => [...live].some((each) => uses(each)?.includes(seat))
+    const isLiveToOthers = (seat: number) => [...live].some((each) => uses(each)?.(seat))
     const isDone = (seat: number) => {
       if (!live.has(seat)) return !isLiveToOthers(seat)
-      return this.reported.has(view.map.seats[seat]!) && uses(seat)?.includes(ownIndex) !== false
+      return this.reported.has(view.map.seats[seat]!) && uses(seat)?.(ownIndex) !== false
     }
     return everyone.filter((seat) => seat !== ownIndex && !isDone(seat)).length
   }

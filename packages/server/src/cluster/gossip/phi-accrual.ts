@@ -1,3 +1,8 @@
+/** A relayed heartbeat that is late by more intervals was sent late, not delayed on its way. */
+const DELAY_MAX_INTERVALS = 5
+/** A peer's heartbeats may slow down by this factor from one to the next. */
+const SLOWING = 1.1
+
 /**
  * Measures how suspicious a peer's silence is, from the gaps between its heartbeats:
  *
@@ -32,9 +37,12 @@ export class PhiAccrual {
     this.gaps = new Float64Array(windowSize)
   }
 
-  /** @param nowMs Monotonic milliseconds, never less than in an earlier call. */
-  heartbeat(nowMs: number): void {
-    const gap = nowMs - this.lastMs
+  /**
+   * @param nowMs Monotonic milliseconds, never less than in an earlier call.
+   * @param beats How many heartbeats the peer has made since the last one that was noted.
+   */
+  heartbeat(nowMs: number, beats = 1): void {
+    const gap = (nowMs - this.lastMs) / beats
     this.lastMs = nowMs
     if (!(gap <= this.gapMaxMs)) return
     if (this.count === this.gaps.length) this.sum -= this.gaps[this.next]!
@@ -44,13 +52,30 @@ export class PhiAccrual {
     this.next = (this.next + 1) % this.gaps.length
   }
 
+  /**
+   * Notes a heartbeat that other nodes have passed on, which takes a random time of up to some
+   * intervals. It counts from when it was due, if that was earlier. Otherwise each node would notice
+   * a dead peer at another time, and the later the larger the cluster is.
+   *
+   * @see Chen et al., "On the Quality of Service of Failure Detectors", IEEE Transactions on
+   * Computers 51(5), 2002, which also estimates arrivals from the numbers of heartbeats.
+   */
+  relayed(nowMs: number, beats: number): void {
+    const dueMs = this.lastMs + beats * this.meanMs * SLOWING
+    const isDelayed = dueMs < nowMs && nowMs - dueMs <= DELAY_MAX_INTERVALS * this.gapMinMs
+    this.heartbeat(isDelayed ? dueMs : nowMs, beats)
+  }
+
   /** @returns phi, 0 or more; 0 until a heartbeat has arrived. */
   phi(nowMs: number): number {
     if (!this.hasHeartbeat) return 0
+    return Math.max(0, nowMs - this.lastMs) / (this.meanMs * Math.LN10)
+  }
+
+  private get meanMs(): number {
     // A single heartbeat has no gap yet, but long silence after it must still become suspicious.
     const usual = this.count === 0 ? this.gapMaxMs / 2 : this.sum / this.count
-    const mean = Math.max(this.gapMinMs, usual)
-    return Math.max(0, nowMs - this.lastMs) / (mean * Math.LN10)
+    return Math.max(this.gapMinMs, usual)
   }
 
   /** Whether any heartbeat has arrived. */

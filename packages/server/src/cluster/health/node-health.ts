@@ -75,7 +75,7 @@ export class NodeHealth {
       return {
         address: view.addressOf(seat),
         isAlive: view.isLive(seat),
-        isConnected: isSelf || peer?.open === true,
+        isConnected: isSelf || peer?.isUsable === true,
         version: isSelf ? VERSION : peer?.version,
       }
     })
@@ -95,7 +95,9 @@ export class NodeHealth {
   problems(nowMs: number): readonly Problem[] {
     const { membership, gossip } = this.parts
     const { view } = membership
-    const seats = view?.everyone.filter((seat) => seat !== view.ownIndex && view.isLive(seat)) ?? []
+    // The last report of a member whose link rests may be days old.
+    const isHeard = (seat: number) => view!.isLive(seat) && view!.peers[seat]?.open === true
+    const seats = view?.everyone.filter(isHeard) ?? []
     const others = seats.flatMap((seat) => {
       const sent = readProblems(gossip.stateOf(view!.map.seats[seat]!)?.load.problems)
       return sent.map((problem) => ({ ...problem, node: view!.addressOf(seat) }))

@@ -8,6 +8,7 @@ import {
   nodeTag,
   parseAddress,
 } from '@cassiopeia/protocol'
+import { MEMBERS_MAX } from '../../base/common/members-max'
 import { removedError } from '../topology/admission'
 import { levelRefusal } from '../topology/feature-gate'
 import { ACCESS_FORMAT } from '../topology/map-format'
@@ -44,6 +45,12 @@ export function joinedMap(
     throw new CassioError(
       'CASSIO_UNAVAILABLE',
       `${address} is the address of node ${twin.id}, which answers: give this one another`,
+    )
+  }
+  if (known === undefined && map.members.length >= MEMBERS_MAX) {
+    throw refuse(
+      `the cluster has ${map.members.length} members, and ${MEMBERS_MAX} is the limit: ` +
+        'remove one first, or use larger machines',
     )
   }
   const tag = nodeTag(id).toString('hex')

@@ -10,7 +10,6 @@ import {
   type MembersAnswer,
   type MembersParams,
   type MoveReport,
-  type NodeLoad,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
@@ -20,7 +19,7 @@ import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { EditDecision } from '../access/access-calls'
 import type { HashedPassword } from '../access/edit-access'
 import { editOnce } from '../access/edit-once'
-import type { GossipCore } from '../gossip/gossip-core'
+import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
 import { CHANGING_FORMAT, checkAllReadAccess, MAP_FORMAT } from '../topology/map-format'
 import type { Membership } from '../topology/membership'
@@ -32,7 +31,7 @@ import { LevelRaiser } from './feature-level-raiser'
 import { isFulfilled } from './fulfilled'
 import { joinedMap } from './join'
 import { BAD_REPORT, LEADER, type Leader, type LeaderMethod } from './leader-calls'
-import { MoveWatch } from './move-watch'
+import { isMoving, MoveWatch } from './move-watch'
 import type { RebalancerFacts } from './node-liveness'
 import { cancelChange, planChange } from './plan'
 import type { PlanFacts } from './plan-input'
@@ -55,7 +54,7 @@ export interface MembersServiceParts {
   readonly calls: PeerCalls
   readonly store: CellStore
   readonly damage: DamageWatch
-  readonly gossip: Pick<GossipCore, 'stateOf'>
+  readonly loads: MemberLoads
   readonly disk: Disk
   readonly timers: Timers
   readonly time: LoopTime
@@ -101,7 +100,7 @@ export class MembersService {
   constructor(private readonly parts: MembersServiceParts) {
     const rowsMovingMax = tuningOf(parts).threshold('moves.rows-moving', ROWS_MOVING_MAX, 200)
     this.rebalancer = new Rebalancer({ rowsMovingMax })
-    this.watch = new MoveWatch(() => parts.membership.view, this.load)
+    this.watch = new MoveWatch(() => parts.membership.view, parts.loads)
     this.level = new LevelRaiser(parts)
     this.recovery = new VoterRecovery({ ...parts, level: this.level })
   }
@@ -119,9 +118,6 @@ export class MembersService {
       featureLevelMax: this.parts.settings.featureLevelMax,
     }
   }
-
-  /** The load that a member last reported. */
-  private readonly load = (id: string): NodeLoad | undefined => this.parts.gossip.stateOf(id)?.load
 
   /** @param from The id of the node that asks; empty for a client. */
   async answer(
@@ -198,6 +194,7 @@ export class MembersService {
     if (!membership.changes.authority.isLeader) return
     this.tendVoters(view)
     this.level.tick()
+    if (isMoving(view.map)) void this.parts.loads.refresh()
     void this.rebalance()
   }
 
@@ -215,7 +212,7 @@ export class MembersService {
     const call = { ...(given as object), hops: passed.hops + 1, by: passed.from }
     for (const id of candidates) {
       const peer = membership.peerOf(id)
-      if (id === identity.nodeId || peer?.open !== true) continue
+      if (id === identity.nodeId || peer?.isUsable !== true) continue
       try {
         return await LEADER.remote(calls, peer)[method](call as never)
       } catch (error) {
@@ -293,9 +290,10 @@ export class MembersService {
 
   private async members(params: MembersParams): Promise<MembersAnswer> {
     const { watch } = this
-    const { membership } = this.parts
+    const { membership, loads } = this.parts
     const { authority } = membership.changes
     const { action, wish: requested = {}, epoch, isRepeat = false } = params
+    if (action === 'plan' || action === 'change') await loads.refresh()
     const map = authority.map!
     if (action === 'progress') return { epoch: map.epoch, move: watch.progressOf(map) }
     if (action === 'plan') {
@@ -401,11 +399,11 @@ export class MembersService {
   }
 
   private logMove(map: ClusterMap): void {
-    const isMoving = map.rows.size > 0
-    if (isMoving === this.isMoving) return
-    this.isMoving = isMoving
+    const hasRows = map.rows.size > 0
+    if (hasRows === this.isMoving) return
+    this.isMoving = hasRows
     const { epoch } = map
-    this.parts.logger.info(isMoving ? 'data moves' : 'data is where it is to be', { epoch })
+    this.parts.logger.info(hasRows ? 'data moves' : 'data is where it is to be', { epoch })
   }
 
   private tendVoters(view: ClusterView): void {
@@ -459,9 +457,9 @@ export class MembersService {
   }
 
   private planFacts(): PlanFacts {
-    const { membership, settings } = this.parts
+    const { membership, settings, loads } = this.parts
     const isLive = (seat: number) => membership.view!.isLive(seat)
-    return { isLive, load: this.load, bytesPerSecondMax: settings.moveBytesPerSecondMax }
+    return { isLive, load: loads.of, bytesPerSecondMax: settings.moveBytesPerSecondMax }
   }
 }
 

@@ -1,4 +1,5 @@
-import type { ClusterMap, MoveProgress, NodeLoad } from '@cassiopeia/protocol'
+import type { ClusterMap, MoveProgress } from '@cassiopeia/protocol'
+import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
 import { isSameChange, type PlanProgress, PlanProgressCount } from './plan-progress'
 
@@ -8,7 +9,8 @@ const WINDOW_MS = 15_000
 interface Sample {
   readonly atMs: number
   readonly done: number
-  readonly movedBytes: number
+  /** Undefined if the members' loads were not current. */
+  readonly movedBytes: number | undefined
 }
 
 /**
@@ -22,7 +24,7 @@ export class MoveWatch {
 
   constructor(
     private readonly view: () => ClusterView | undefined,
-    private readonly load: (id: string) => NodeLoad | undefined,
+    private readonly loads: Pick<MemberLoads, 'of' | 'areCurrent'>,
   ) {}
 
   /** Call this regularly. It costs nothing while nothing moves. */
@@ -38,8 +40,10 @@ export class MoveWatch {
     if (last !== undefined && nowMs < last.atMs + 1_000) return
     this.count(map)
     const { done } = this.of(map)
-    const bytes = map.members.map(({ id }) => this.load(id)?.movedBytes ?? 0)
-    const movedBytes = bytes.reduce((sum, each) => sum + each, 0)
+    const bytes = map.members.map(({ id }) => this.loads.of(id)?.movedBytes ?? 0)
+    const movedBytes = this.loads.areCurrent
+      ? bytes.reduce((sum, each) => sum + each, 0)
+      : undefined
     this.samples.push({ atMs: nowMs, done, movedBytes })
     while (this.samples[0]!.atMs < nowMs - WINDOW_MS) this.samples.shift()
   }
@@ -53,17 +57,12 @@ export class MoveWatch {
   progressOf(map: ClusterMap): MoveProgress | null {
     if (!isMoving(map)) return null
     const { total, done, waiting } = this.of(map)
-    const first = this.samples[0]
-    const last = this.samples.at(-1)
-    const seconds = first === undefined ? 0 : (last!.atMs - first.atMs) / 1000
-    const perSecond = (from: number, to: number) =>
-      seconds > 0 ? Math.max(0, to - from) / seconds : 0
-    const doneRate = perSecond(first?.done ?? 0, last?.done ?? 0)
+    const doneRate = this.perSecond('done')
     const view = this.view()!
     return {
       total,
       done,
-      bytesPerSecond: Math.round(perSecond(first?.movedBytes ?? 0, last?.movedBytes ?? 0)),
+      bytesPerSecond: Math.round(this.perSecond('movedBytes')),
       secondsLeft: doneRate > 0 ? Math.ceil((total - done) / doneRate) : -1,
       waiting: [...waiting]
         .filter(([seat]) => !view.isLive(seat))
@@ -73,6 +72,13 @@ export class MoveWatch {
           reason: 'it does not answer',
         })),
     }
+  }
+
+  private perSecond(figure: 'done' | 'movedBytes'): number {
+    const samples = this.samples.filter((sample) => sample[figure] !== undefined)
+    if (samples.length < 2) return 0
+    const [first, last] = [samples[0]!, samples.at(-1)!]
+    return Math.max(0, last[figure]! - first[figure]!) / ((last.atMs - first.atMs) / 1000)
   }
 
   /**
@@ -91,6 +97,7 @@ export class MoveWatch {
   }
 }
 
-function isMoving(map: ClusterMap): boolean {
+/** Whether a change of members is under way. */
+export function isMoving(map: ClusterMap): boolean {
   return map.rows.size > 0 || map.before !== undefined
 }

@@ -42,7 +42,8 @@ export class PeerCertificates implements CheckingPeers {
   }
 
   async refusersOf(chainText: string): Promise<readonly string[]> {
-    const { links, parts } = this
+    const { parts } = this
+    const links = parts.membership.peers.filter(({ isUsable }) => isUsable)
     // Nodes of earlier releases answer with an error, because they do not know the call.
     const ask = (peer: PeerLink) =>
       parts.calls.call(peer, 'knows-ca', { chainText }, ANSWER_MS).catch(() => true)
@@ -67,7 +68,7 @@ export class PeerCertificates implements CheckingPeers {
       const problem = tls.trust.problemOf(channelOf(peer).certificate!)
       if (problem !== undefined) peer.refuse(peerCertificateError(peer.name, problem))
     }
-    if (this.renewing?.open === false && this.renewing.lastError === undefined) return
+    if (this.renewing?.isUsable === false && this.renewing.lastError === undefined) return
     this.renewing = this.links.find(
       (peer) => peer.shownChain !== tls.context.chainText || this.outdated.has(channelOf(peer)),
     )

@@ -126,7 +126,7 @@ export class ClusterView {
     this.peers.forEach((peer, member) => {
       if (peer !== undefined) peer.member = member
     })
-    for (const peer of links.values()) if (peer.open) this.bind(peer)
+    for (const peer of links.values()) if (peer.isUsable) this.bind(peer)
     this.isAlone = map.seats.length === 1
     this.suspected = previous?.suspected ?? []
     while (this.suspected.length < map.seats.length) this.suspected.push(false)
@@ -246,7 +246,8 @@ export class ClusterView {
     return this.placed(partition).includes(seat)
   }
 
-  private placed(partition: number): number[] {
+  /** The seats to which the placement table gives a partition. */
+  placed(partition: number): number[] {
     const { table, tableSeats } = this
     const holders: number[] = []
     for (let slot = 0; slot < table.replicationFactor; slot += 1) {
@@ -257,13 +258,13 @@ export class ClusterView {
   }
 
   /**
-   * Whether a message to the member is likely to be answered: it is connected, not suspected, and
-   * not about to stop.
+   * Whether a message to the member is likely to be answered: its link is open or resting, and it
+   * is neither suspected nor about to stop.
    */
   isLive(member: number): boolean {
     if (member === this.ownIndex) return true
     const peer = this.peers[member]
-    return peer?.open === true && !peer.isLeaving && !this.suspected[member]!
+    return peer?.isUsable === true && !peer.isLeaving && !this.suspected[member]!
   }
 
   /** Which of these members are live, as bits in the order of `members`. */
@@ -319,7 +320,7 @@ function hasSameMembers(a: ClusterMap, b: ClusterMap): boolean {
 export function downCause(view: ClusterView, member: number): NodeCause {
   const peer = view.peers[member]
   const node = view.addressOf(member)
-  if (peer?.open !== true) {
+  if (peer?.isUsable !== true) {
     const message = peer?.lastError?.message ?? 'not connected'
     return { node, code: 'CASSIO_CONNECTION', message }
   }

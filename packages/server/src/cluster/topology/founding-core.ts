@@ -98,13 +98,16 @@ export class FoundingCore {
   /**
    * Sets this node's own description. It has none while it does not reach all founders, because the
    * level depends on them.
+   * @returns whether the description has changed.
    */
-  describe(own: Founder | undefined): void {
-    if (own === undefined && this.isComplete) return
+  describe(own: Founder | undefined): boolean {
+    if (own === undefined && this.isComplete) return false
     this.own = own
     if (own !== undefined) this.lowestLevel = Math.min(this.lowestLevel, featureLevelOf(own))
     const text = own && encodeFounder({ ...own, featureLevel: this.lowestLevel })
-    if (this.set(this.ownAddress, text)) this.version += 1
+    const hasChanged = this.set(this.ownAddress, text)
+    if (hasChanged) this.version += 1
+    return hasChanged
   }
 
   /**

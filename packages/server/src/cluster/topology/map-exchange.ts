@@ -67,7 +67,7 @@ export class MapExchange implements AuthorityOwner {
     if (last !== undefined && last.epoch >= epoch && nowMs < last.atMs + RESEND_MS) return
     this.lastSent.set(peer, { epoch, atMs: nowMs })
     for (const message of this.history.since(epoch, map)) {
-      peer.link!.send(MessageType.MAP_CHANGE, message)
+      peer.send(MessageType.MAP_CHANGE, message)
     }
   }
 
@@ -98,14 +98,14 @@ export class MapExchange implements AuthorityOwner {
   private spread(epoch: number, map: ClusterMap): void {
     for (const message of this.history.since(epoch, map)) {
       for (const peer of this.owner.peers) {
-        if (canFollow(peer)) peer.link!.send(MessageType.MAP_CHANGE, message)
+        if (canFollow(peer)) peer.send(MessageType.MAP_CHANGE, message)
       }
     }
   }
 
   onRaftMessage(to: string, message: Buffer): void {
     const peer = this.owner.peerOf(to)
-    if (peer !== undefined && canFollow(peer)) peer.link!.send(MessageType.RAFT, message)
+    if (peer !== undefined && canFollow(peer)) peer.send(MessageType.RAFT, message)
   }
 
   onOutdated(): void {
@@ -119,5 +119,5 @@ export class MapExchange implements AuthorityOwner {
 }
 
 function canFollow(peer: PeerLink): boolean {
-  return peer.open && peer.mapFormat >= CHANGING_FORMAT
+  return peer.isUsable && peer.mapFormat >= CHANGING_FORMAT
 }

@@ -247,7 +247,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     // answers, and no node would learn where it is.
     const hasMoved = this.peerAt(address!) === undefined && (this.view?.seatOf(nodeId!) ?? -1) >= 0
     if (hasMoved) this.addLink(address!)
-    this.peerAt(address!)?.hurry()
+    this.peerAt(address!)?.wake()
   }
 
   /**
@@ -265,7 +265,11 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     if (members.length === 0) return
     // If the caller is a founding member, its answer to this node's own call gives a more exact
     // reason.
-    if (this.founding.guard.caller === undefined && join.length === 0 && !members.includes(address)) {
+    if (
+      this.founding.guard.caller === undefined &&
+      join.length === 0 &&
+      !members.includes(address)
+    ) {
       this.ports.logger.warn('no cluster is founded', { reason: calledText(address) })
     }
     this.founding.guard.onCalled(address)
@@ -446,7 +450,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
 
   /** Whether a member answers at an address that the map does not have yet. */
   private isMoved(peer: PeerLink): boolean {
-    return peer.open && peer.member >= 0
+    return peer.isUsable && peer.member >= 0
   }
 
   private complain(peer: PeerLink, event: string, error: CassioError | undefined): void {

@@ -32,6 +32,7 @@ export class PeerSession implements LinkOwner, GossipSender {
   readonly nodeId: string
   readonly generation: number
   readonly sinceMs: number
+  hasAsked = false
 
   constructor(
     private readonly link: Link,
@@ -45,6 +46,7 @@ export class PeerSession implements LinkOwner, GossipSender {
   }
 
   onMessage(type: number, buffer: Buffer, from: number, to: number): void {
+    if (type !== MessageType.GOSSIP) this.hasAsked = true
     if (type === MessageType.WRITE) {
       this.parts.replica.onWriteRequest(this.link, buffer, from, to)
     } else if (type === MessageType.READ) {

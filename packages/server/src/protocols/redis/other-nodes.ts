@@ -36,7 +36,7 @@ export class OtherNodes {
    * @returns the results of those that answered in time.
    */
   async askAll(method: ControlMethod, params: unknown): Promise<readonly unknown[]> {
-    const peers = this.view()?.peers.filter((peer) => peer?.open && peer.isSerial) ?? []
+    const peers = this.view()?.peers.filter((peer) => peer?.isUsable && peer.isSerial) ?? []
     const ask = (peer: PeerLink | undefined) => this.calls.call(peer!, method, params, ASK_ALL_MS)
     const ended = await Promise.allSettled(peers.map(ask))
     return ended.flatMap((end) => (end.status === 'fulfilled' ? [end.value] : []))
@@ -58,7 +58,7 @@ export class OtherNodes {
     // Nodes of an earlier release lack some commands, functions for scripts, and clients'
     // transactions.
     if (node?.knowsGroups !== true) return undefined
-    if (!node.open || !node.link!.hasBudgetFor(bytes)) return undefined
+    if (!node.hasBudgetFor(bytes)) return undefined
     const leftMs = deadlineMs - this.nowMs()
     if (leftMs < 1) return undefined
     return this.calls.call(node, method, params, leftMs).catch(async (error: CassioError) => {

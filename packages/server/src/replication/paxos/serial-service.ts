@@ -402,7 +402,7 @@ export class SerialService {
     const { holders } = view.rowOf(this.partitionOf(key))
     const serves = (seat: number) => view.isLive(seat) && this.hasRightClock(view.peers[seat])
     const leader = view.peers[holders.find(serves) ?? view.ownIndex]
-    return leader?.open === true && leader.isSerial === true ? leader : undefined
+    return leader?.isUsable === true && leader.isSerial === true ? leader : undefined
   }
 
   /**

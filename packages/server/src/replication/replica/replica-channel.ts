@@ -51,7 +51,11 @@ export function sendCell(
   cellAt: number,
 ): boolean {
   const size = cellSize(cell, cellAt)
-  if (!canSend(peer, size)) return false
+  if (!peer.hasBudgetFor(size)) return false
+  if (!peer.open) {
+    const copy = Buffer.from(cell.subarray(cellAt, cellAt + size))
+    return holdCell(peer, mode, { slot, sequence, row: { version }, deadlineMs }, copy)
+  }
   const at = begin(peer, MessageType.WRITE, slot, sequence, version, deadlineMs, size)
   const { buffer } = peer.link!.writer
   buffer[at + ReplicaRequest.mode] = mode
@@ -72,7 +76,8 @@ export function sendRepair(
 /** Asks a peer for its vote or its cell. @returns false if the request cannot be sent. */
 export function sendRead(peer: PeerLink, operation: ReadCall, mode: number): boolean {
   const { key, keyBytes, slot, sequence, row, deadlineMs } = operation
-  if (!canSend(peer, keyBytes)) return false
+  if (!peer.hasBudgetFor(keyBytes)) return false
+  if (!peer.open) return holdRead(peer, operation, mode)
   const at = begin(peer, MessageType.READ, slot, sequence, row.version, deadlineMs, keyBytes)
   const { buffer } = peer.link!.writer
   buffer[at + ReplicaRequest.mode] = mode
@@ -86,9 +91,20 @@ export function sendWriteOperation(peer: PeerLink, write: WriteCall): boolean {
   return sendCell(peer, WriteMode.write, slot, sequence, row.version, lastMs, cell, cellAt)
 }
 
-/** Nothing more is sent to a peer whose output buffer is full. */
-function canSend(peer: PeerLink, bytes: number): boolean {
-  return peer.open && peer.link!.hasBudgetFor(bytes)
+// A resting link holds copies, because operations and their buffers are used again. These functions
+// are apart from the callers, whose variables a closure would move to the heap for every request.
+
+function holdCell(peer: PeerLink, mode: WriteMode, call: ReplicaCall, cell: Buffer): boolean {
+  const { slot, sequence, row, deadlineMs } = call
+  const send = () => sendCell(peer, mode, slot, sequence, row.version, deadlineMs, cell, 0)
+  return peer.whenOpen(cell.length, send)
+}
+
+function holdRead(peer: PeerLink, operation: ReadCall, mode: number): boolean {
+  const { keyBytes, slot, sequence, row, deadlineMs } = operation
+  const key = Buffer.from(operation.key.subarray(0, keyBytes))
+  const copy = { key, keyBytes, slot, sequence, row, deadlineMs }
+  return peer.whenOpen(keyBytes, () => sendRead(peer, copy, mode))
 }
 
 function begin(
@@ -100,6 +116,7 @@ function begin(
   deadlineMs: number,
   restBytes: number,
 ): number {
+  peer.use(deadlineMs)
   const at = peer.link!.begin(type, ReplicaRequest.rest + restBytes)
   const { buffer } = peer.link!.writer
   writeUint32(buffer, at + ReplicaRequest.slot, slot)

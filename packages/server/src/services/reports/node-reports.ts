@@ -23,6 +23,7 @@ import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { PlainCount } from '../../base/transport/plain-callers'
 import type { QuotaUsage } from '../../cluster/access/user-quotas'
 import type { GossipCore } from '../../cluster/gossip/gossip-core'
+import type { MemberLoads } from '../../cluster/gossip/member-loads'
 import { NodeHealth } from '../../cluster/health/node-health'
 import { PartitionWatch } from '../../cluster/health/partition-states'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
@@ -48,6 +49,7 @@ export interface ReportParts {
   readonly ports: Ports
   readonly membership: Membership
   readonly gossip: GossipCore
+  readonly loads: Pick<MemberLoads, 'refresh'>
   readonly coordinator: Coordinator
   readonly repair: RepairService
   readonly mover: Mover
@@ -128,6 +130,13 @@ export class NodeReports {
     this.health.noteJoin(address, reason, this.parts.time.nowMs)
   }
 
+  /** The status with the current loads and problems of all live members. */
+  async statusOfAll(): Promise<NodeStatus> {
+    await this.parts.loads.refresh()
+    return this.status()
+  }
+
+  /** The status, without asking other nodes. Members whose links rest have no load in it. */
   status(): NodeStatus {
     const { time, clients, move } = this.parts
     const { load, uptimeMs } = this

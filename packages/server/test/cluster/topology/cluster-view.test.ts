@@ -9,6 +9,7 @@ function linksTo(map: ReturnType<typeof makeMap>, answering: Readonly<Record<num
     Object.entries(answering).map(([seat, place]) => {
       const link = {
         open: true,
+        isUsable: true,
         member: -1,
         nodeId: map.seats[Number(seat)],
         name: addressOf(place),

@@ -13,7 +13,10 @@ test.each([
   const map = makeMap('abc')
   const links = Object.entries(known).map(([seat, isSerial]) => {
     const { address, id } = map.members.find((member) => member.id === map.seats[Number(seat)])!
-    return [address, { open: true, name: address, nodeId: id, isSerial } as PeerLink] as const
+    return [
+      address,
+      { open: true, isUsable: true, name: address, nodeId: id, isSerial } as PeerLink,
+    ] as const
   })
   const { ports } = new Simulation({ seed: 1 }).process('a')
   const log = { areAllUpgraded: false }

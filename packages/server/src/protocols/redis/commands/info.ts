@@ -24,9 +24,8 @@ export const INFO_COMMANDS: readonly CommandSpec[] = [
     summary: 'Returns information about this node, in sections.',
     run: async (session, names) => {
       const { node } = session.gateway
-      // The node asks in its own name, because every user gets a part of the status.
-      const status = (await node.call('status', null, 0, node.access.own)) as NodeStatus
-      const all = sections(session, status)
+      // Client libraries send INFO for each connection, so it asks no other node.
+      const all = sections(session, node.reports.status())
       const shown = session.login.permissions.has('metrics') ? all : withoutMetrics(all)
       return new Verbatim(infoText(shown, names))
     },
@@ -154,5 +153,9 @@ function processorFields(usage: Usage): Fields {
 /** Estimates the number of keys from what the members last reported. DBSIZE counts them exactly. */
 function estimateKeys({ members, replicationFactor }: NodeStatus): number {
   const copies = members.reduce((sum, { load }) => sum + (load?.keys ?? 0), 0)
-  return Math.round(copies / Math.min(replicationFactor, Math.max(1, members.length)))
+  const partitionsOf = (some: typeof members) =>
+    some.reduce((sum, each) => sum + each.partitions, 0)
+  const known = partitionsOf(members.filter(({ load }) => load !== null))
+  const scale = known === 0 ? 1 : partitionsOf(members) / known
+  return Math.round((copies * scale) / Math.min(replicationFactor, Math.max(1, members.length)))
 }

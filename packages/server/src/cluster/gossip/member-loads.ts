@@ -1,0 +1,67 @@
+import type { NodeLoad } from '@cassiopeia/protocol'
+import type { LoopTime } from '../../base/transport/loop-time'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { ClusterView } from '../topology/cluster-view'
+import { parseStates } from './endpoint-state'
+import type { GossipCore } from './gossip-core'
+
+/** A member that has not answered within this time is shown with its earlier load. */
+const ANSWER_MS = 1_000
+/** A load of this age counts as current, so that many callers cause few calls. */
+const CURRENT_MS = 2_000
+
+export interface MemberLoadsParts {
+  readonly core: GossipCore
+  readonly calls: Pick<PeerCalls, 'call'>
+  readonly time: LoopTime
+  readonly view: () => ClusterView | undefined
+  /** Whether heartbeats bring every member's load each second. */
+  readonly areGossiped: () => boolean
+}
+
+/**
+ * The loads and problems of the members. In a large cluster heartbeats bring them seldom, and only
+ * from partners, so they are fetched when they are needed.
+ */
+export class MemberLoads {
+  private asking: Promise<void> | undefined
+
+  constructor(private readonly parts: MemberLoadsParts) {}
+
+  /** The load that a member last reported. */
+  readonly of = (nodeId: string): NodeLoad | undefined => this.parts.core.stateOf(nodeId)?.load
+
+  /**
+   * Asks the live members whose loads are not current, and resolves when they have answered. Never
+   * rejects.
+   */
+  refresh(): Promise<void> {
+    const seats = this.asking === undefined ? this.olderThan(CURRENT_MS) : []
+    if (seats.length === 0) return this.asking ?? Promise.resolve()
+    this.asking = Promise.allSettled(seats.map((seat) => this.ask(seat))).then(() => {
+      this.asking = undefined
+    })
+    return this.asking
+  }
+
+  /** Whether the loads of all live members are about as current as `refresh` keeps them. */
+  get areCurrent(): boolean {
+    return this.olderThan(CURRENT_MS + ANSWER_MS).length === 0
+  }
+
+  private olderThan(ageMs: number): number[] {
+    const { core, time, areGossiped } = this.parts
+    const view = this.parts.view()
+    if (view === undefined || areGossiped()) return []
+    const isOld = (seat: number) => time.nowMs - core.arrivedMs(view.map.seats[seat]!) > ageMs
+    return view.everyone.filter(
+      (seat) => seat !== view.ownIndex && view.isLive(seat) && isOld(seat),
+    )
+  }
+
+  private async ask(seat: number): Promise<void> {
+    const { core, calls, time, view } = this.parts
+    const answer = await calls.call(view()!.peers[seat], 'states', null, ANSWER_MS)
+    for (const state of parseStates(answer)) core.learn(state, time.nowMs)
+  }
+}

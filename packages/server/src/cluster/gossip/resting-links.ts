@@ -1,0 +1,81 @@
+import { type Ports, tuningOf } from '@cassiopeia/env'
+import { FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
+import type { ClusterView } from '../topology/cluster-view'
+import { partnersOf } from './partners'
+
+/** A link rests after this time without use. A handshake this rarely costs nothing. */
+const IDLE_MS = 600_000
+/** With at most this many peers, all links stay open, and ping at the usual pace. */
+const MESH_PEERS_MAX = 8
+/**
+ * The most links that one heartbeat wakes to check their members. A node that has just started, or
+ * was stalled, doubts nearly all members, and must not cause a storm of handshakes.
+ */
+const CHECKS_MAX = 4
+
+/**
+ * Decides which links rest, from `FeatureLevel.seatGossip` on. A link rests if it has been idle for
+ * long, and goes to a live member that is no partner (`partnersOf`).
+ *
+ * - A node that starts dials all members, and they dial back. So only a link that has been open
+ *   rests, and what WELCOME has said stays true: a restart opens it again.
+ * - A member that is in doubt is dialled until it answers, like a partner. `FoundingGuard` relies on
+ *   these calls.
+ * - The two links between two nodes rest together, because each counts the use of the other. So a
+ *   node gets heartbeats from the members that it uses, with their clocks and their leaving.
+ */
+export class RestingLinks {
+  /** Undefined while no link may rest. */
+  partners: ReadonlySet<number> | undefined
+  private view: ClusterView | undefined
+  private readonly idleMs: number
+  private readonly meshPeersMax: number
+
+  constructor(ports: Pick<Ports, 'tuning'>) {
+    const tuning = tuningOf(ports)
+    this.idleMs = tuning.threshold('links.idle-ms', IDLE_MS, 1_000)
+    this.meshPeersMax = tuning.threshold('links.mesh-peers', MESH_PEERS_MAX, 0)
+  }
+
+  setView(view: ClusterView): void {
+    const before = this.view
+    this.view = view
+    const hasLevel = featureLevelOf(view.map) >= FeatureLevel.seatGossip
+    // Maps change several times a second while data moves, and the partners stay the same.
+    const isSame =
+      before?.membersEpoch === view.membersEpoch && before.map.placement.equals(view.map.placement)
+    if (!hasLevel || view.everyone.length - 1 <= this.meshPeersMax) this.partners = undefined
+    else if (!isSame || this.partners === undefined) this.partners = partnersOf(view)
+  }
+
+  /** Call it with each heartbeat. @returns whether a link has begun to rest. */
+  tick(nowMs: number): boolean {
+    const { view, partners } = this
+    if (view === undefined) return false
+    let hasRested = false
+    let checks = 0
+    for (const seat of view.everyone) {
+      const peer = view.peers[seat]
+      if (peer === undefined) continue
+      peer.pace.maySlowDown = partners !== undefined
+      if (partners?.has(seat) !== false) {
+        if (peer.isResting) peer.wake()
+      } else if (!view.isLive(seat)) {
+        if (peer.isResting && checks++ < CHECKS_MAX) peer.wake()
+      } else if (peer.open && nowMs > peer.neededUntilMs + this.idleMs) {
+        peer.rest()
+        hasRested = true
+      }
+    }
+    return hasRested
+  }
+
+  /**
+   * Checks the members that a peer does not use. A process that ends closes its connections, which
+   * its partners notice seconds before its heartbeats are missed.
+   */
+  onUnused(seats: readonly number[]): void {
+    const resting = seats.map((seat) => this.view?.peers[seat]).filter((peer) => peer?.isResting)
+    if (resting.length <= CHECKS_MAX) for (const peer of resting) peer!.wake()
+  }
+}

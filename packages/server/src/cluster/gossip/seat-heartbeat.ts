@@ -1,0 +1,43 @@
+import { type EndpointState, parseStates } from './endpoint-state'
+import type { GossipCore } from './gossip-core'
+import { type SeatCounters, seatsIn } from './seat-counters'
+
+/** A heartbeat from `FeatureLevel.seatGossip` on. It has no answer. */
+export interface SeatHeartbeat {
+  /** See `SeatCounters`. */
+  readonly counters: Uint8Array
+  /** The seats of the members that the sender does not count as live. Absent if there are none. */
+  readonly unused?: readonly number[]
+  /** The sender's state, perhaps followed by those of members that are down. Usually absent. */
+  readonly states?: readonly EndpointState[]
+}
+
+/** @returns undefined for gossip of another kind. Malformed parts are left out. */
+export function parseSeatHeartbeat(message: unknown): Required<SeatHeartbeat> | undefined {
+  const { counters, unused, states } = (message ?? {}) as Readonly<Record<string, unknown>>
+  if (!(counters instanceof Uint8Array)) return undefined
+  const seats = Array.isArray(unused) ? unused.filter(Number.isInteger) : []
+  return { counters, unused: seats, states: parseStates(states) }
+}
+
+/** Whether the sender of a heartbeat sends requests to the member with this seat. */
+export function usesSeat({ counters, unused }: Required<SeatHeartbeat>): (seat: number) => boolean {
+  const seats = seatsIn(counters)
+  return (seat) => seat < seats && !unused.includes(seat)
+}
+
+/** Passes a heartbeat on to the counters and the failure detectors. */
+export function takeSeatHeartbeat(
+  { core, counters }: { readonly core: GossipCore; readonly counters: SeatCounters },
+  senderId: string,
+  heartbeat: Required<SeatHeartbeat>,
+  nowMs: number,
+): void {
+  for (const state of heartbeat.states) core.learn(state, nowMs)
+  let senderBeats = 0
+  counters.merge(heartbeat.counters, (id, beats) => {
+    if (id === senderId) senderBeats = beats
+    else core.detectorOf(id)?.relayed(nowMs, beats)
+  })
+  core.detectorOf(senderId)?.heartbeat(nowMs, senderBeats)
+}
