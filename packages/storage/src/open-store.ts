@@ -6,8 +6,8 @@ import { DiskSpaceMonitor, mergeHeadroomOf } from './engine/budgets/disk-space'
 import { cacheBytes } from './engine/budgets/memory-budget'
 import type { StorePorts } from './engine/engine-parts'
 import { StoreEngine } from './engine/store-engine'
+import { FileCache } from './engine/versions/file-cache'
 import { TableSet } from './engine/versions/table-set'
-import { keepsSegment } from './engine/versions/value-files'
 import { Replayer } from './engine/write/replayer'
 import { KeyValueStore } from './key-value/key-value-store'
 import { Manifest } from './manifest/manifest'
@@ -15,6 +15,7 @@ import { ChunkPool } from './memtable/chunk-pool'
 import { parseStoreOptions, type StoreOptions, type StoreSettings } from './options'
 import type { CellStore } from './store'
 import { BlockCache } from './table/block-cache'
+import { segmentFile } from './values/value-file-id'
 
 /**
  * Opens the key-value store in `options.directory`, and creates the directory when it is missing.
@@ -82,7 +83,7 @@ async function openLocked(
   const tables = await TableSet.open({
     directory: tableDirectory,
     logDirectory,
-    disk,
+    disk: new FileCache(disk, settings.openFilesMax),
     logger,
     manifest,
     cache,
@@ -93,9 +94,8 @@ async function openLocked(
   try {
     const pool = new ChunkPool(settings.memtableBytes)
     const replayer = new Replayer(settings, pool)
-    const { logFirst, valueFiles } = manifest.state
-    const isKept = (segment: number) => keepsSegment(valueFiles, segment)
-    const replay = new LogReplay(logDirectory, logFirst, ports, replayer, isKept)
+    const isKept = (segment: number) => tables.values.isUsed(segmentFile(segment))
+    const replay = new LogReplay(logDirectory, manifest.state.logFirst, ports, replayer, isKept)
     const { sealed, report } = await replay.run()
     replayer.finish()
     const { memtables } = replayer

@@ -97,6 +97,11 @@ export interface StoreOptions {
    */
   readonly diskReserveBytes?: number | undefined
   /**
+   * Tables and value files that stay open. Others are opened for each read, which costs some
+   * microseconds. 1 to 1,048,576; default 256.
+   */
+  readonly openFilesMax?: number | undefined
+  /**
    * The store rises to this feature level when it opens, and is refused if it has a higher one.
    * Versions without that level can never open it again. 0 to 1. By default a store keeps its
    * level, which is 0 for a new one.
@@ -229,6 +234,7 @@ export const STORE_OPTIONS: OptionTable<StoreOptions> = Object.freeze({
     1_024 * GIB,
     'Only removals are accepted while the disk has fewer free bytes.',
   ),
+  openFilesMax: integer(256, 1, MIB, 'Tables and value files that stay open between reads.'),
   featureLevelMax: integer(
     0,
     0,

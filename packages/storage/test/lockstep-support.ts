@@ -53,6 +53,7 @@ export function randomOptions(random: KeyedRandom, stamps: Stamps): TestOptions 
     compressBottomRun: true,
     compactionBytesPerSecondMax: random.chance(0.2) ? 4 * 1_024 * 1_024 : 0,
     proof: stamps === 'ties' ? NEVER_PROVEN : PROVEN_ALONE,
+    openFilesMax: random.chance(0.5) ? 1 + random.below(3) : undefined,
     rewriteLivePercentMax: random.chance(0.5) ? 0 : 80,
     // Differs at each opening. It can be below or above the size of most values.
     valueFileBytesMin: random.chance(0.2) ? 0 : Math.floor(4_096 ** random.unit()),

@@ -30,6 +30,7 @@ describe('store options', () => {
       compression: 'none',
       compactionBytesPerSecondMax: 0,
       diskReserveBytes: 64 * MIB,
+      openFilesMax: 256,
       proof: PROVEN_ALONE,
     })
     const alone = parseStoreOptions({ directory: '/data' })

@@ -1,11 +1,10 @@
-import type { Disk, DiskFile, DiskLock } from '@cassiopeia/env'
+import type { DiskFile } from '@cassiopeia/env'
+import { ForwardingDisk } from '../forwarding-disk'
 
 /** A disk that counts the bytes that are read from its files and appended to them. */
-export class MeteredDisk implements Disk {
+export class MeteredDisk extends ForwardingDisk {
   bytesRead = 0
   bytesWritten = 0
-
-  constructor(private readonly disk: Disk) {}
 
   async open(path: string, mode: 'read' | 'append' | 'create'): Promise<DiskFile> {
     return new MeteredFile(this, await this.disk.open(path, mode))
@@ -15,42 +14,10 @@ export class MeteredDisk implements Disk {
     return new MeteredFile(this, this.disk.openSync(path))
   }
 
-  async readFile(path: string): Promise<Buffer> {
+  override async readFile(path: string): Promise<Buffer> {
     const bytes = await this.disk.readFile(path)
     this.bytesRead += bytes.length
     return bytes
-  }
-
-  list(directory: string): Promise<string[]> {
-    return this.disk.list(directory)
-  }
-
-  makeDirectory(path: string): Promise<void> {
-    return this.disk.makeDirectory(path)
-  }
-
-  rename(from: string, to: string): Promise<void> {
-    return this.disk.rename(from, to)
-  }
-
-  link(from: string, to: string): Promise<void> {
-    return this.disk.link(from, to)
-  }
-
-  unlink(path: string): Promise<void> {
-    return this.disk.unlink(path)
-  }
-
-  syncDirectory(directory: string): Promise<void> {
-    return this.disk.syncDirectory(directory)
-  }
-
-  freeBytes(path: string): Promise<number> {
-    return this.disk.freeBytes(path)
-  }
-
-  lock(path: string): Promise<DiskLock> {
-    return this.disk.lock(path)
   }
 }
 

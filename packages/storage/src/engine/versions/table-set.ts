@@ -1,4 +1,11 @@
-import { type Disk, isDiskFull, type Logger, messageOf, systemCode } from '@cassiopeia/env'
+import {
+  type Disk,
+  forEachLimited,
+  isDiskFull,
+  type Logger,
+  messageOf,
+  systemCode,
+} from '@cassiopeia/env'
 import { featureLevelOf } from '@cassiopeia/protocol'
 import { bottomOf, plainBytesOf, type SizedRun, weightOf } from '../../compaction/sizes'
 import { tableName, tableNumberOf, valueFileNumberOf } from '../../file-names'
@@ -32,6 +39,9 @@ export interface TableSetParts {
   /** Called when damage was found that affects partitions. */
   readonly onDamage: () => void
 }
+
+/** Tables that are opened at a time. Each needs a read, and a store may have thousands. */
+const OPENING_MAX = 16
 
 interface Opened {
   readonly table: Table
@@ -92,11 +102,11 @@ export class TableSet {
   static async open(parts: TableSetParts): Promise<TableSet> {
     const set = new TableSet(parts)
     const { tables } = parts.manifest.state
-    try {
-      for (const { info } of tables) await set.openTable(info)
-    } catch (error) {
+    const open = ({ info }: ManifestTable) => set.openTable(info)
+    const errors = await forEachLimited(tables.values(), OPENING_MAX, open)
+    if (errors.length > 0) {
       await set.close()
-      throw error
+      throw errors[0]
     }
     set.swap(set.versionOf(parts.manifest.state))
     return set
@@ -134,11 +144,12 @@ export class TableSet {
 
   /** Reports tables as damaged when a value file to which they refer is missing. */
   private noteMissing(paths: ReadonlySet<string>): void {
+    const files = this.state.valueFiles.map(({ file }) => file)
+    const missing = new Set(files.filter((file) => !paths.has(this.values.pathOf(file))))
     for (const { info } of this.state.tables) {
       for (const { file } of info.values ?? []) {
-        const path = this.values.pathOf(file)
-        if (paths.has(path)) continue
-        const what = `the value file to which it refers is missing: ${path}`
+        if (!missing.has(file)) continue
+        const what = `the value file to which it refers is missing: ${this.values.pathOf(file)}`
         this.noteDamage({ table: info.number, at: 0, bytes: info.bytes, what })
       }
     }

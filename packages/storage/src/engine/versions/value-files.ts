@@ -4,12 +4,7 @@ import type { ValueFileInfo } from '../../manifest/format'
 import type { BlockCache, CacheOwner } from '../../table/block-cache'
 import { Find, type LoadWaiter } from '../../table/table'
 import { type CellLocation, locationFault } from '../../values/reference'
-import {
-  segmentOf,
-  type ValueDirectories,
-  type ValueFileId,
-  valueFilePath,
-} from '../../values/value-file-id'
+import { type ValueDirectories, type ValueFileId, valueFilePath } from '../../values/value-file-id'
 import { MISSING, OpenFiles } from '../../values/value-source'
 
 /** The value files to which versions of the store refer. */
@@ -81,11 +76,6 @@ export class ValueFiles {
   private fileOf(id: ValueFileId): ValueFile {
     return this.known.get(id) ?? new ValueFile(id, this.opened, this.cache, this.lendable)
   }
-}
-
-/** Whether tables refer to values in this segment of the log, so that it must stay. */
-export function keepsSegment(files: readonly ValueFileInfo[], segment: number): boolean {
-  return files.some(({ file }) => segmentOf(file) === segment)
 }
 
 /** The most rounds that a value stays in the cache without a hit. It gains one with each hit. */
