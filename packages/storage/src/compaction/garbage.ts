@@ -106,7 +106,10 @@ function byLiveShare({ files, tables }: Pick<GarbageInput, 'files' | 'tables'>) 
     .sort((a, b) => a.live / a.bytes - b.live / b.bytes)
 }
 
-function bytesUsed(tables: GarbageInput['tables']): Map<ValueFileId, number> {
+/** The bytes that these tables need of each value file. */
+export function bytesUsed(
+  tables: readonly { readonly info: Pick<TableInfo, 'values'> }[],
+): Map<ValueFileId, number> {
   const used = new Map<ValueFileId, number>()
   for (const { info } of tables) {
     for (const { file, bytes } of info.values ?? []) used.set(file, (used.get(file) ?? 0) + bytes)

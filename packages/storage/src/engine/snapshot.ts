@@ -16,8 +16,9 @@ export interface SnapshotParts {
 /**
  * Links the files of a store into `directory`.
  *
- * 1. Between two batches, seal the log, so that none of its files is written again.
- * 2. Link all files that the manifest names, and sync the directories.
+ * 1. Between two batches, seal the log, so that none of its files is written again, and link them.
+ * 2. Link all files that the manifest names, and sync the directories. There may be thousands, so
+ *    writes go on meanwhile.
  * 3. Write the manifest last. After a crash before that, the directory does not open as a store, or
  *    is still empty.
  */
@@ -33,30 +34,36 @@ export async function takeSnapshot(
   }
   await disk.makeDirectory(`${directory}/commit-log`)
   await disk.makeDirectory(`${directory}/tables`)
+  let written: Promise<void> | undefined
   // This waits for pending writes first, so that the snapshot has them.
   await committer.between(async () => {
     await log.seal()
-    // Neither batches nor edits of the manifest may run while the files are linked.
-    await tables.between(async (state) => {
-      for (const path of log.sealedPaths(state.logFirst)) {
-        await linkInto(disk, path, `${directory}/commit-log`)
-      }
-      for (const { file } of state.valueFiles) {
-        const isSegment = segmentOf(file) !== undefined
-        await linkInto(
-          disk,
-          tables.values.pathOf(file),
-          `${directory}/${isSegment ? 'commit-log' : 'tables'}`,
-        )
-      }
-      for (const { info } of state.tables) {
-        await linkInto(disk, tables.pathOf(info.number), `${directory}/tables`)
-      }
-      await syncDirectory(disk, `${directory}/commit-log`)
-      await syncDirectory(disk, `${directory}/tables`)
-      await writeRecord(disk, `${directory}/MANIFEST`, encodeManifest(state))
+    await new Promise<void>((resumeWrites, reject) => {
+      // No edit of the manifest may run while the files are linked.
+      written = tables.between(async (state) => {
+        for (const path of log.sealedPaths(state.logFirst)) {
+          await linkInto(disk, path, `${directory}/commit-log`)
+        }
+        resumeWrites()
+        await linkNamedFiles(disk, tables, directory)
+        await writeRecord(disk, `${directory}/MANIFEST`, encodeManifest(state))
+      })
+      written.catch(reject)
     })
   })
+  await written
+}
+
+async function linkNamedFiles(disk: Disk, tables: TableSet, directory: string): Promise<void> {
+  for (const { file } of tables.state.valueFiles) {
+    const folder = segmentOf(file) === undefined ? 'tables' : 'commit-log'
+    await linkInto(disk, tables.values.pathOf(file), `${directory}/${folder}`)
+  }
+  for (const { info } of tables.state.tables) {
+    await linkInto(disk, tables.pathOf(info.number), `${directory}/tables`)
+  }
+  await syncDirectory(disk, `${directory}/commit-log`)
+  await syncDirectory(disk, `${directory}/tables`)
 }
 
 /** Errors of file systems without hard links, such as FAT, exFAT and some network shares. */

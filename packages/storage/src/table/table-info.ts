@@ -43,9 +43,18 @@ export interface TableInfo {
 }
 
 /** Bytes on the disk, including the values to which the table refers. */
-export function storedBytes({ bytes, values = [] }: Pick<TableInfo, 'bytes' | 'values'>): number {
-  return values.reduce((sum, use) => sum + use.bytes, bytes)
+export function storedBytes({ bytes, values }: Pick<TableInfo, 'bytes' | 'values'>): number {
+  if (values === undefined) return bytes
+  let sum = valueSums.get(values)
+  if (sum === undefined) {
+    sum = values.reduce((total, use) => total + use.bytes, 0)
+    valueSums.set(values, sum)
+  }
+  return bytes + sum
 }
+
+/** A table may refer to thousands of value files, and its size is needed for each decision. */
+const valueSums = new WeakMap<readonly ValueUse[], number>()
 
 /** About the size that the file would have without compression. Never less than `bytes`. */
 export function plainBytes(info: Pick<TableInfo, 'bytes' | 'cellBytes' | 'values'>): number {

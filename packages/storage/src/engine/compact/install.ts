@@ -37,14 +37,15 @@ export function installFlush(
 
 /**
  * The state after a merge has written `infos`. They replace the cells of its inputs up to `upTo`,
- * or the whole inputs if `upTo` is undefined. Pure except for `newRun`.
+ * or the whole inputs if `upTo` is undefined. Pure except for `deleteRun`, which returns the run
+ * for the merge's delete tables.
  */
 export function installMerge(
   state: ManifestState,
   { infos, valueFiles }: JobOutcome,
   upTo: Position | undefined,
   target: MergeTarget,
-  newRun: NewRun,
+  deleteRun: () => number,
 ): ManifestState {
   const tables: ManifestTable[] = []
   for (const entry of state.tables) {
@@ -62,7 +63,7 @@ export function installMerge(
     const isData = info.kind === TableKind.data
     tables.push({
       info,
-      run: isData ? target.run : newRun(),
+      run: isData ? target.run : deleteRun(),
       after: undefined,
       // The values that a tombstone covers are gone if the merge has read all data.
       applied: !isData && target.full,
@@ -92,10 +93,16 @@ export function mayJoin(state: ManifestState, run: number, inputs: readonly numb
   const others = state.tables.filter(
     (entry) => entry.run === run && !isInput.has(entry.info.number),
   )
-  return others.every((other) => {
-    const isBelow = merged.every((entry) => comparePositions(other.info.last, startOf(entry)) < 0)
-    return isBelow || merged.every(({ info }) => comparePositions(info.last, startOf(other)) < 0)
-  })
+  const first = merged.map(startOf).sort(comparePositions)[0]
+  const last = merged
+    .map(({ info }) => info.last)
+    .sort(comparePositions)
+    .at(-1)
+  if (first === undefined || last === undefined) return true
+  return others.every(
+    (other) =>
+      comparePositions(other.info.last, first) < 0 || comparePositions(last, startOf(other)) < 0,
+  )
 }
 
 /** The position before which no cell of the table counts. */

@@ -58,6 +58,7 @@ export class Merger {
   private readonly covers: ReadonlySet<number>
   private readonly written = new UninstalledOutputs()
   private installed: Promise<void> = Promise.resolve()
+  private deleteRun: number | undefined
 
   constructor(
     private readonly parts: MergerParts,
@@ -77,7 +78,7 @@ export class Merger {
       workShare: this.workShare(refs),
       nowMs: passedMs(parts),
       purging: gate?.begin(inputs),
-      values: mover.planFor(plainSizeOf(refs), moved),
+      values: mover.planFor(refs, moved),
       bytesPerSecondMax: settings.compactionBytesPerSecondMax,
     }
     const joins = outputRun !== 'new' && mayJoin(tables.state, outputRun, inputs)
@@ -117,7 +118,7 @@ export class Merger {
     this.installed = this.installed.then(async () => {
       if (message.purged > 0) await this.admit(message)
       await tables.edit(
-        (state) => installMerge(state, outcome, upTo, target, tables.takeRun),
+        (state) => installMerge(state, outcome, upTo, target, this.takeDeleteRun),
         onProgress,
       )
       this.written.remove(outcome)
@@ -125,6 +126,15 @@ export class Merger {
     })
     this.installed.catch(() => worker.cancel())
     return this.installed
+  }
+
+  /**
+   * The delete tables of a merge do not overlap, so they form one run. There is one for each data
+   * table, and that many runs would slow down reads and writes until the merge has ended.
+   */
+  private readonly takeDeleteRun = (): number => {
+    this.deleteRun ??= this.parts.tables.takeRun()
+    return this.deleteRun
   }
 
   /** @throws PurgeRefused, also if `beforePurge` fails: merges must go on without it. */

@@ -32,7 +32,10 @@ export class PurgeGate {
       ({ info }) => info.kind === TableKind.data && !isInput.has(info.number),
     )
     return {
-      data: tables.refs(others),
+      // The lists of value files can be long, and the job would get a copy of them.
+      data: tables
+        .refs(others)
+        .map((ref) => ({ ...ref, info: { ...ref.info, values: undefined } })),
       proofs: settings.proof.proofs(),
       memtableMinStamp: memoryMinStamp(),
     }

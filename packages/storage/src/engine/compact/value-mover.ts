@@ -1,10 +1,12 @@
 import { pickFitting, pickValueFiles } from '../../compaction/garbage'
-import type { MovedValues } from '../../jobs/job'
+import { gatheredFileBytes, pickScattered } from '../../compaction/scattered'
+import type { MovedValues, TableRef } from '../../jobs/job'
 import type { StoreSettings } from '../../options'
 import { storedBytes } from '../../table/table-info'
 import type { ValueFileId } from '../../values/value-file-id'
 import type { DiskSpaceMonitor } from '../budgets/disk-space'
 import type { TableSet } from '../versions/table-set'
+import { plainSizeOf } from './job-tables'
 
 /** Value files may have this many memtables' worth of garbage before they are compacted. */
 const GARBAGE_MEMTABLES = 8
@@ -62,27 +64,34 @@ export class ValueMover {
   }
 
   /**
-   * How a merge of `mergedBytes` bytes of tables treats large values.
-   * @param from The files that it should empty.
+   * How a merge of these tables treats large values.
+   * @param moved The files that it should empty. In a large store it may gather others instead.
    */
-  planFor(mergedBytes: number, from: readonly ValueFileId[]): MovedValues {
-    const { settings, tables } = this.parts
-    const isLarge = mergedBytes >= settings.memtableBytes * VALUES_MEMTABLES
+  planFor(inputs: readonly TableRef[], moved: readonly ValueFileId[]): MovedValues {
+    const { settings, tables, space } = this.parts
+    const { state } = tables
+    const segmentBytes = Math.min(settings.memtableBytes, settings.segmentBytes)
+    const gatheredBytes = gatheredFileBytes(state, segmentBytes)
+    const mayGather = moved.length === 0 && !space.full && settings.valueFileBytesMin > 0
+    const from =
+      mayGather && gatheredBytes > 0
+        ? pickScattered(state, inputs, gatheredBytes, space.headroomBytes)
+        : moved
+    const isLarge = plainSizeOf(inputs) >= settings.memtableBytes * VALUES_MEMTABLES
     const stored = tables.state.tables.reduce((sum, { info }) => sum + storedBytes(info), 0)
     const fileBytes = Math.max(settings.memtableBytes, Math.ceil(stored / FILES_WANTED))
     return {
       directories: tables.values.directories,
       // Not in small merges, whose few values would get a file of their own.
       bytesMin: isLarge || from.length > 0 ? settings.valueFileBytesMin : 0,
-      fileBytes: Math.min(FILE_BYTES_MAX, fileBytes),
+      fileBytes: Math.max(Math.min(FILE_BYTES_MAX, fileBytes), gatheredBytes),
       from,
     }
   }
 
   /** Call it after a merge that should have emptied these files. */
   emptied(files: readonly ValueFileId[]): void {
-    const left = this.parts.tables.state.valueFiles.filter(({ file }) => files.includes(file))
-    for (const { file } of left) this.stuck.add(file)
+    for (const file of this.stillNeeded(files)) this.stuck.add(file)
   }
 
   /**
@@ -90,10 +99,9 @@ export class ValueMover {
    *   move these values back into tables.
    */
   checkMovedToTables(files: readonly ValueFileId[]): void {
-    const { settings, tables } = this.parts
-    if (settings.valueFileBytesMin > 0) return
-    const left = tables.state.valueFiles.filter(({ file }) => files.includes(file))
-    if (left.every(({ file }) => this.stuck.has(file))) return
+    if (this.parts.settings.valueFileBytesMin > 0) return
+    const left = this.stillNeeded(files)
+    if (left.every((file) => this.stuck.has(file))) return
     const message = `there is no space to move the values of ${left.length} files to tables`
     throw Object.assign(new Error(message), { code: 'ENOSPC' })
   }
@@ -101,5 +109,10 @@ export class ValueMover {
   /** Call it after a drop: damage that kept values in place may no longer matter. */
   dropped(): void {
     this.stuck.clear()
+  }
+
+  private stillNeeded(files: readonly ValueFileId[]): ValueFileId[] {
+    const { valueFiles } = this.parts.tables.version
+    return files.filter((file) => valueFiles.has(file))
   }
 }
