@@ -35,6 +35,7 @@ const BENCHMARKS = {
   'sql-inserts': { about: 'what UNIQUE and AUTOINCREMENT add to an INSERT' },
   start: { about: 'start time and memory, installed by npm and as one file', needs: 'binary' },
   storage: { about: 'the storage engine beside LevelDB and LMDB', printsHelp: true },
+  'store-files': { about: 'start, flushes and open files of a store with thousands of files' },
   streams: { about: 'the cost of XADD on streams of several sizes' },
   tls: { about: 'requests and connections with and without TLS' },
   transfer: { about: 'export and import' },

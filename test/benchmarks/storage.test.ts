@@ -163,6 +163,13 @@ test('benchmarks: short ranges, small: has a figure for each read and state', ()
   expect(figures.filter((micros) => micros > 0).length).toBe(20)
 })
 
+test('benchmarks: store files, small: the store has the files that it should have', () => {
+  const { results } = JSON.parse(run('bench/store-files.js', '--small', '--json')) as {
+    results: { figures: Record<string, number> }[]
+  }
+  expect(results[0]!.figures).toMatchObject({ tables: 8, 'value files': 20, 'open files': 11 })
+})
+
 test('benchmarks: storage: --help lists every flag, and a wrong one is refused', () => {
   expect(run('bench/storage.js', '--help')).toContain('--only')
   expect(() =>
