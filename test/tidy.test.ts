@@ -159,6 +159,7 @@ const PURE = [
   'packages/server/src/cluster/topology/feature-level-core.ts',
   'packages/server/src/base/transport/protocol-of.ts',
   'packages/server/src/replication/watch/change-votes.ts',
+  'packages/server/src/replication/watch/feed-scope.ts',
   'packages/server/src/replication/watch/filter.ts',
   'packages/server/src/replication/watch/freshness.ts',
   'packages/server/src/replication/watch/cursor.ts',

@@ -42,6 +42,7 @@ import type { TlsStatus } from './tls-status'
  * | sql-*       | see `sql-wire.ts` | |
  * | watch       | `WatchParams`       | `WatchAnswer`                                         |
  * | changes     | `ChangesParams`     | `ChangesAnswer`; node to node                         |
+ * | poll        | `PollParams`        | `PollAnswer`; node to node                            |
  */
 export type ControlMethod =
   | 'map'
@@ -78,6 +79,7 @@ export type ControlMethod =
   | 'watch'
   | 'watch-hurry'
   | 'changes'
+  | 'poll'
   | RepairMethod
   | AccessMethod
   | LeaseMethod

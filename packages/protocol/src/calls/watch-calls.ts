@@ -92,6 +92,44 @@ export interface ChangesParams {
   /** Where to continue: the `next` of an earlier answer. Absent: start with changes from now on. */
   readonly from?: ChangesCursor
   readonly waitMs: number
+  /**
+   * The name for the journal, if this call begins it: 16 hexadecimal digits. A caller proposes a
+   * name to each node only once, so no node has two journals with the same name.
+   */
+  readonly name?: string
+}
+
+/**
+ * The call 'poll', node to node, from feature level 2 on: many calls 'changes' in one. The node
+ * keeps each question until it is answered, returned or withdrawn. It answers as soon as one has
+ * changes, after `waitMs`, or when the next poll comes.
+ */
+export interface PollParams {
+  /** The caller's id. */
+  readonly follower: string
+  /** Chosen by the caller. A new session ends the one before, with all its questions. */
+  readonly session: string
+  /** Counts the polls of the session from 0. A poll is refused if one before it is missing. */
+  readonly number: number
+  /** Only the new ones. */
+  readonly questions: readonly PollQuestion[]
+  /** The ids of questions that no longer matter. */
+  readonly withdrawn: readonly number[]
+  readonly waitMs: number
+}
+
+export interface PollQuestion extends Omit<ChangesParams, 'waitMs'> {
+  /** Unique within the session. */
+  readonly id: number
+}
+
+/** The questions that it does not name had no changes when it was made. */
+export interface PollAnswer extends Pick<ChangesAnswer, 'epoch'> {
+  readonly answers: readonly (ChangesAnswer & { readonly id: number })[]
+  /** The ids of questions that must be sent again, usually because this answer is full. */
+  readonly returned: readonly number[]
+  readonly waitedMs: number
+  readonly wallMs: number
 }
 
 /** A position in the list of latest changes that a node keeps. */

@@ -236,8 +236,8 @@ export class NodeCalls {
     const { store, repair, members, serial, node, redis } = this.parts
     if (method === 'serial') return this.serial(params, deadlineMs, false)
     if (method === 'transaction') return this.transaction(params, deadlineMs, false)
-    if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches, method, params)
     if (method === 'states') return this.parts.gossip.states()
+    if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches.journals, method, params)
     if (method === 'traffic') return node.reports.traffic()
     if (method === 'hot-keys') return node.reports.hotKeys()
     if (method === 'publish') return this.publish(params)

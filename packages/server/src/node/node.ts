@@ -283,7 +283,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     }
     this.access.setMap(view.map)
     if (this.parts.tls?.follow(view.map) === true) this.services.acceptor.endPlain()
-    this.watches.followAll()
+    this.watches.setView(view)
     this.parts.hints.wake()
     this.lifecycle.onMap(view.map)
   }

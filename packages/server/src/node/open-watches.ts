@@ -20,6 +20,7 @@ export function openWatches(
   journal.expiries = new ExpiryWatch({ store, timers, clock, view }, memory.limits.watchExpiries)
   return new Watches(journal, calls, memory, {
     timers,
+    random: ports.random,
     tuning: ports.tuning,
     view,
     nowMs: () => time.refresh(),

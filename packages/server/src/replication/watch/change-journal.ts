@@ -28,8 +28,9 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import { isHiddenCell } from '../coordinator/page-merge'
 import { isTransactionRecord } from '../transactions/transaction-record'
 import type { ExpiryWatch } from './expiry-watch'
-import { EXPIRED, filterName, type KeyFilter, parsePeerFilter, prefixesOf } from './filter'
+import { EXPIRED, filterName, type KeyFilter, keyOfFilterName, parsePeerFilter, prefixesOf } from './filter'
 import { type RecordedChange, Recorder } from './recorder'
+import { isChangesCursor } from './watch-calls'
 
 /** The usual limit for all recorders together. */
 const BYTES_MAX = 16 * 1024 * 1024
@@ -42,7 +43,8 @@ const CELL_BYTES_MAX = 64 * 1024
  * node that follows them asks all the time.
  */
 const LIFE_MS = 60_000
-const WAIT_MS_MAX = 10_000
+/** A request is held for at most this long. */
+export const WAIT_MS_MAX = 10_000
 const RECORDERS_MAX = 10_000
 /** The names of filters may take this many times that limit. Each is kept about three times. */
 const NAMES_FACTOR = 2
@@ -118,18 +120,53 @@ export class ChangeJournal {
    * @throws CassioError CASSIO_INVALID, CASSIO_CLOSED.
    */
   async answer(params: unknown): Promise<ChangesAnswer> {
-    // Feeds still ask for a while after the node has begun to stop. A timer would outlive the node.
-    if (this.isClosed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
-    const { filter: given, from, waitMs } = (params ?? {}) as Partial<ChangesParams>
-    const recorder = this.recorderFor(parsePeerFilter(given))
-    if (from === undefined) return nothingSince(recorder)
-    const isValid = typeof from?.journal === 'string' && Number.isSafeInteger(from.number)
-    const cursor = isValid ? from : { journal: '', number: 0 }
-    const known = recorder.after(cursor)
-    if (known !== undefined || !(Number(waitMs) > 0)) return known ?? nothingSince(recorder)
+    this.checkOpen()
+    const { filter: given, from, waitMs, name } = (params ?? {}) as Partial<ChangesParams>
+    const recorder = this.recorderFor(parsePeerFilter(given), name)
+    if (from === undefined) return recorder.answer(from)
+    const cursor = isChangesCursor(from) ? from : { journal: '', number: 0 }
+    if (!recorder.endsAt(cursor) || !(Number(waitMs) > 0)) return recorder.answer(cursor)
     await this.untilChange(recorder, Math.min(Number(waitMs), WAIT_MS_MAX))
     recorder.askedMs = this.time.nowMs
-    return recorder.after(cursor) ?? nothingSince(recorder)
+    return recorder.answer(cursor)
+  }
+
+  /**
+   * Feeds still ask for a while after the node has begun to stop. A timer would outlive the node.
+   * @throws CassioError CASSIO_CLOSED.
+   */
+  checkOpen(): void {
+    if (this.isClosed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
+  }
+
+  /**
+   * Returns the recorder of a filter, and begins one if there is none.
+   * @param proposed See `ChangesParams.name`. It is ignored unless it is valid.
+   */
+  recorderFor(filter: KeyFilter | ExpiryFilter, proposed?: unknown): Recorder {
+    const name = filterName(filter)
+    let recorder = this.recorders.get(name)
+    if (recorder === undefined) {
+      const namesBytesMax = NAMES_FACTOR * this.bytesMax
+      while (this.recorders.size >= RECORDERS_MAX || this.namesBytes > namesBytesMax) {
+        this.forgetLeastUsed()
+      }
+      const isValid = typeof proposed === 'string' && /^[0-9a-f]{16}$/.test(proposed)
+      const journal = isValid ? proposed : newJournalName(this.random)
+      recorder = new Recorder(journal, this.time.nowMs, prefixesOf(filter))
+      this.list(name, recorder)
+      this.onRecorders()
+    }
+    recorder.askedMs = this.time.nowMs
+    return recorder
+  }
+
+  /** Ends the journals of single keys. Their followers learn that changes may be missing. */
+  forgetKeys(isMeant: (key: Buffer) => boolean): void {
+    for (const [name, recorder] of this.recorders) {
+      const key = keyOfFilterName(name)
+      if (key !== undefined && isMeant(key)) this.forget(name, recorder)
+    }
   }
 
   close(): void {
@@ -187,23 +224,6 @@ export class ChangeJournal {
       if (recorders !== undefined) found.push(...recorders)
     }
     return found
-  }
-
-  private recorderFor(filter: KeyFilter | ExpiryFilter): Recorder {
-    const name = filterName(filter)
-    let recorder = this.recorders.get(name)
-    if (recorder === undefined) {
-      const namesBytesMax = NAMES_FACTOR * this.bytesMax
-      while (this.recorders.size >= RECORDERS_MAX || this.namesBytes > namesBytesMax) {
-        this.forgetLeastUsed()
-      }
-      const journal = this.random.bytes(8).toString('hex')
-      recorder = new Recorder(journal, this.time.nowMs, prefixesOf(filter))
-      this.list(name, recorder)
-      this.onRecorders()
-    }
-    recorder.askedMs = this.time.nowMs
-    return recorder
   }
 
   private list(name: string, recorder: Recorder): void {
@@ -281,8 +301,8 @@ function cellOfExpired(key: Buffer): Buffer {
   return cell
 }
 
-function nothingSince(recorder: Recorder): ChangesAnswer {
-  return { next: recorder.end, cells: Buffer.alloc(0), marks: Buffer.alloc(0) }
+export function newJournalName(random: Random): string {
+  return random.bytes(8).toString('hex')
 }
 
 /** @returns a copy of the cell as users see it. Undefined if it contains nothing new. */

@@ -8,22 +8,43 @@ export interface WatchCursor {
   /** Changes with older stamps are not reported. */
   readonly sinceMs: number
   readonly nodes: ReadonlyMap<string, ChangesCursor>
+  /**
+   * From feature level 2 on: `nodes` has all members, or all replicas that the key's feed needs.
+   * Those that have not answered yet have `UNANSWERED`.
+   */
+  readonly scope?: 'all' | 'key' | undefined
+  /** Only in a decoded cursor: the members that it does not list are at the start of this journal. */
+  readonly unlisted?: string
 }
+
+/** Stands for the position in the journal of a member that has not answered yet. */
+export const UNANSWERED: ChangesCursor = Object.freeze({ journal: '00000000', number: 0 })
 
 /**
  * Cursors as text. Clients keep this text and return it, and need not understand it. Browsers send
  * it in a header, so it must be short even in a large cluster.
  *
- *   long    base64url of MessagePack [1, sinceMs, [[node id, journal, number], …]]: 81 characters
- *   for each node. Release 0.1 reads no other. short   base64url of u8 2, f64 sinceMs, and for each
- *   node the first 5 bytes of its id, the first 4 of its journal, and the number, 7 bits a byte,
- *   the lowest first: 15 or 16
+ * The text is base64url of:
+ *
+ *   long    MessagePack [1, sinceMs, [[node id, journal, number], …]]: 81 characters for each node.
+ *           Release 0.1 reads no other.
+ *   short   u8 2, f64 sinceMs, and for each node the first 5 bytes of its id, the first 4 of its
+ *           journal, and the number, 7 bits a byte, the lowest first: 14 to 16 characters.
+ *   key     the same with u8 3, for the scope 'key'.
+ *   sparse  the same with u8 4, for the scope 'all', and with 4 bytes of a journal's name before the
+ *           nodes. Nodes that are at the start of a journal with that name are left out.
+ *
+ * The feed that first asks for a filter gives its journals on all members the same name. So a sparse
+ * cursor lists only journals that have shown a change, or have begun at another time. Nothing is
+ * lost by that: after a restart a node's journal has another name, and the feed notices the loss.
  *
  * A short cursor has only the beginning of each node id, which `withWholeIds` completes, and of
  * each journal's name, by which the journal recognises itself.
  */
 const LONG = 1
 const SHORT = 2
+const KEY = 3
+const SPARSE = 4
 const ID_BYTES = 5
 const JOURNAL_BYTES = 4
 /**
@@ -34,19 +55,21 @@ const LONG_CHARACTERS_MAX = 6_000
 
 /** @param areShortKnown Whether all nodes of the cluster can read short cursors. */
 export function encodeCursor(cursor: WatchCursor, areShortKnown: boolean): string {
-  if (areShortKnown) return encodeShort(cursor)
+  if (areShortKnown || cursor.scope !== undefined) return encodeShort(cursor)
   const entries = [...cursor.nodes].map(([id, { journal, number }]) => [id, journal, number])
   const text = pack([LONG, cursor.sinceMs, entries]).toString('base64url')
   // A longer one would not fit into a header.
   return text.length > LONG_CHARACTERS_MAX ? encodeShort(cursor) : text
 }
 
-function encodeShort({ sinceMs, nodes }: WatchCursor): string {
+function encodeShort({ sinceMs, nodes, scope }: WatchCursor): string {
   const head = Buffer.alloc(9)
-  head[0] = SHORT
+  head[0] = scope === undefined ? SHORT : scope === 'key' ? KEY : SPARSE
   head.writeDoubleBE(sinceMs, 1)
-  const parts: Buffer[] = [head]
+  const unlisted = scope === 'all' ? commonestUnchanged(nodes.values()) : undefined
+  const parts: Buffer[] = unlisted === undefined ? [head] : [head, Buffer.from(unlisted, 'hex')]
   for (const [id, { journal, number }] of nodes) {
+    if (number === 0 && unlisted !== undefined && journal.startsWith(unlisted)) continue
     parts.push(Buffer.from(id.replaceAll('-', ''), 'hex').subarray(0, ID_BYTES))
     parts.push(Buffer.from(journal, 'hex').subarray(0, JOURNAL_BYTES))
     parts.push(sevenBitBytes(number))
@@ -54,11 +77,24 @@ function encodeShort({ sinceMs, nodes }: WatchCursor): string {
   return Buffer.concat(parts).toString('base64url')
 }
 
+/** The beginning of the name that most journals without a change have. */
+function commonestUnchanged(cursors: Iterable<ChangesCursor>): string {
+  const counts = new Map<string, number>()
+  let commonest = UNANSWERED.journal
+  for (const { journal, number } of cursors) {
+    if (number > 0) continue
+    const name = journal.slice(0, 2 * JOURNAL_BYTES)
+    counts.set(name, (counts.get(name) ?? 0) + 1)
+    if (counts.get(name)! > (counts.get(commonest) ?? 0)) commonest = name
+  }
+  return commonest
+}
+
 /** @throws CassioError CASSIO_INVALID. */
 export function decodeCursor(text: string): WatchCursor {
   try {
     const bytes = Buffer.from(text, 'base64url')
-    return bytes[0] === SHORT ? decodeShort(bytes) : decodeLong(bytes)
+    return [SHORT, KEY, SPARSE].includes(bytes[0]!) ? decodeShort(bytes) : decodeLong(bytes)
   } catch {
     throw new CassioError('CASSIO_INVALID', 'the given place does not come from a watch')
   }
@@ -83,7 +119,8 @@ function decodeLong(bytes: Buffer): WatchCursor {
 function decodeShort(bytes: Buffer): WatchCursor {
   const sinceMs = bytes.readDoubleBE(1)
   const nodes = new Map<string, ChangesCursor>()
-  for (let at = 9; at < bytes.length; ) {
+  const nodesAt = bytes[0] === SPARSE ? 9 + JOURNAL_BYTES : 9
+  for (let at = nodesAt; at < bytes.length; ) {
     const journalAt = at + ID_BYTES
     const numberAt = journalAt + JOURNAL_BYTES
     const id = bytes.toString('hex', at, journalAt)
@@ -99,8 +136,10 @@ function decodeShort(bytes: Buffer): WatchCursor {
     if (!Number.isSafeInteger(number)) throw new RangeError('not a cursor')
     nodes.set(id, { journal, number })
   }
-  if (!Number.isFinite(sinceMs)) throw new RangeError('not a cursor')
-  return { sinceMs, nodes }
+  if (!Number.isFinite(sinceMs) || bytes.length < nodesAt) throw new RangeError('not a cursor')
+  if (bytes[0] === SHORT) return { sinceMs, nodes }
+  if (bytes[0] === KEY) return { sinceMs, nodes, scope: 'key' }
+  return { sinceMs, nodes, scope: 'all', unlisted: bytes.toString('hex', 9, nodesAt) }
 }
 
 function sevenBitBytes(number: number): Buffer {
@@ -111,9 +150,10 @@ function sevenBitBytes(number: number): Buffer {
 }
 
 /**
- * Completes the node ids in a short cursor. Nodes that have left the cluster are dropped. A
- * shortened id that matches two members is dropped, too. Changes may be missing then, and watchers
- * get a gap.
+ * Completes the node ids in a short cursor, and adds the members that a sparse one leaves out. Nodes
+ * that have left the cluster are dropped, except from the cursor of a key, whose feed must know that
+ * it cannot drain them. A shortened id that matches two members counts as such a node. Changes may
+ * be missing then, and watchers get a gap.
  */
 export function withWholeIds(cursor: WatchCursor, ids: readonly string[]): WatchCursor {
   const known = new Set(ids)
@@ -122,11 +162,17 @@ export function withWholeIds(cursor: WatchCursor, ids: readonly string[]): Watch
     const start = id.replaceAll('-', '').slice(0, 2 * ID_BYTES)
     begun.set(start, begun.has(start) ? undefined : id)
   }
-  const nodes = [...cursor.nodes].flatMap(([id, journal]) => {
+  const { unlisted, ...rest } = cursor
+  const nodes = new Map<string, ChangesCursor>()
+  if (unlisted !== undefined) {
+    for (const id of ids) nodes.set(id, UNANSWERED)
+    for (const id of begun.values()) if (id) nodes.set(id, { journal: unlisted, number: 0 })
+  }
+  for (const [id, position] of cursor.nodes) {
     const whole = known.has(id) ? id : begun.get(id)
-    return whole === undefined ? [] : [[whole, journal] as const]
-  })
-  return { ...cursor, nodes: new Map(nodes) }
+    if (whole !== undefined || cursor.scope === 'key') nodes.set(whole ?? id, position)
+  }
+  return { ...rest, nodes }
 }
 
 /**

@@ -1,11 +1,9 @@
-import { partitionOf } from '@cassiopeia/placement'
 import {
   CELL_STAMP_AT,
   ChangeMark,
   type ChangesAnswer,
   ConsistencyLevel,
   cellKey,
-  keyHash,
   ROUND_BYTES,
   replicaBits,
   STAMP_BYTES,
@@ -13,6 +11,7 @@ import {
   unpackCells,
 } from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
+import { rowOfKey } from './feed-scope'
 import type { ReplicaChange, Replicas } from './key-versions'
 
 /** Decodes a member's answer to the call 'changes'. Each change comes with its key's replicas. */
@@ -38,11 +37,11 @@ export function* decodeChanges(
       parent = stampText(rounds!, roundAt + STAMP_BYTES)
       roundAt += ROUND_BYTES
     }
-    const key = cellKey(cell, 0)
-    const row = view.rowOf(partitionOf(keyHash(key, 0, key.length), view.table.partitionBits))
+    const row = rowOfKey(view, cellKey(cell, 0))
     const isHolder = row.holders.includes(seat)
     // A node that is only joining the replicas counts in rounds, but may lack earlier changes.
-    if (!isHolder && isAtomic === false) continue
+    // Other nodes may have been holders when they took the write, or be holders by a newer map.
+    if (isAtomic === false && isMapKnown && row.move?.joiner === seat) continue
     if (!isMapKnown) ballot = undefined
     const isValueless = (mark & ChangeMark.valueless) !== 0
     const change = { cell, isValueless, replica, stamp, isAtomic, isLate, isHolder, ballot, parent }

@@ -1,31 +1,29 @@
 import { sleep, type Timer, type Tuning, tuningOf } from '@cassiopeia/env'
-import { partitionOf } from '@cassiopeia/placement'
 import {
   CassioError,
   CELL_STAMP_AT,
   type ChangesAnswer,
   type ChangesCursor,
   type ChangesParams,
-  ConsistencyLevel,
   cellKey,
   invariant,
   isExpired,
   isTombstone,
-  keyHash,
   NO_STAMP,
-  replicaBits,
   type StampText,
   stampText,
 } from '@cassiopeia/protocol'
-import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { ChangeVotes, type KeyQuestion, type UncertainChange } from './change-votes'
-import { isSameJournal, type WatchCursor } from './cursor'
+import { isSameJournal, UNANSWERED, type WatchCursor } from './cursor'
 import { decodeChanges } from './decode-changes'
+import { FeedScope } from './feed-scope'
 import type { KeyFilter } from './filter'
 import { Freshness, JournalLosses } from './freshness'
 import type { Change, Question } from './key-versions'
 import { ANSWER_BYTES_MAX } from './recorder'
 import { isSameVersion, Reporter, type ReporterPorts } from './reporter'
+import type { FeedAnswer } from './shared-poll'
 import type { Watcher } from './watcher'
 
 /** The parts of the node that a feed uses. */
@@ -39,7 +37,9 @@ export interface FeedPorts extends ReporterPorts {
   /** Gives a key's newest cell to all of its replicas. Resolves to false if that has failed. */
   repair(key: Buffer): Promise<boolean>
   /** Asks a member, or this node itself, for the changes that it has taken. */
-  ask(seat: number, params: ChangesParams): Promise<ChangesAnswer>
+  ask(seat: number, params: ChangesParams): Promise<FeedAnswer>
+  /** Without it, members name their journals themselves. */
+  newJournalName?(): string
 }
 
 /** A member whose changes this feed follows. */
@@ -52,7 +52,6 @@ interface Followed {
   coveredMs: number
   /** When it last reported a loss. */
   lostMs: number
-  isFollowing: boolean
   /** Whether its latest request has been answered. Undefined until the first one has ended. */
   isAnswering: boolean | undefined
   /** Whether the member holds a long poll, and whether a `probe` of it is in flight too. */
@@ -87,11 +86,12 @@ const BATCH_BYTES = 256 * 1024
 /** The number of recently changed keys that a feed remembers. Old changes of others are read. */
 const KEYS_MAX = 16_384
 const NEVER = Number.NEGATIVE_INFINITY
+const LOST = 'nodes have restarted, or no longer know all their changes'
 
 /**
- * Follows the changes of some keys in the whole cluster. Every member is asked for the writes that
- * it has taken, and each change is reported once to all watchers. The changes of a key are reported
- * in the order of their stamps.
+ * Follows the changes of some keys in the whole cluster. The members that may hold them
+ * (`FeedScope`) are asked for the writes that they have taken, and each change is reported once to
+ * all watchers. The changes of a key are reported in the order of their stamps.
  */
 export class Feed {
   /**
@@ -99,7 +99,8 @@ export class Feed {
    * @throws CassioError CASSIO_UNAVAILABLE.
    */
   readonly started: Promise<void>
-  readonly freshness = new Freshness((isKnown) => this.coversWrites(isKnown))
+  readonly freshness = new Freshness((isKnown) => this.scope.coversWrites(isKnown))
+  private readonly scope: FeedScope
   private readonly votes: ChangeVotes
   private readonly reporter: Reporter
   private readonly lookUpsMax: number
@@ -107,7 +108,13 @@ export class Feed {
   private readonly losses = new JournalLosses()
   private readonly members = new Map<string, Followed>()
   private readonly sinceMs: number
+  /** The cursor from which it continues, until it has begun to follow the members. */
+  private from: WatchCursor | undefined
   private readonly isResumed: boolean
+  /** The name that it proposes for new journals. */
+  private journalName: string | undefined
+  /** The result of `cursors`, until a member or its cursor changes. */
+  private reached: WatchCursor | undefined
   private settleStart!: { resolve(): void; reject(error: Error): void }
   private timer: Timer | undefined
   private isStarted = false
@@ -133,6 +140,8 @@ export class Feed {
     private readonly ports: FeedPorts,
     private readonly onFailed: (feed: Feed) => void,
   ) {
+    this.scope = new FeedScope(filter, from)
+    this.from = from
     this.isResumed = from !== undefined
     this.sinceMs = from?.sinceMs ?? ports.stampTimeMs()
     const tuning = tuningOf(ports)
@@ -148,7 +157,6 @@ export class Feed {
       keysMax: tuning.threshold('watch.keys', KEYS_MAX, 8),
     })
     this.seenMs = ports.nowMs()
-    for (const [id, cursor] of from?.nodes ?? []) this.members.set(id, this.newMember(cursor))
     this.next = from ?? this.cursors()
     const batchBytes = tuning.threshold('watch.batch-bytes', BATCH_BYTES, 1)
     this.reporter = new Reporter(this.next, batchBytes, ports)
@@ -157,7 +165,8 @@ export class Feed {
     })
     // A caller that does not wait for the start need not handle its failure.
     this.started.catch(() => {})
-    this.followAll()
+    const view = ports.view()
+    if (view !== undefined) this.setView(view)
     this.tick()
   }
 
@@ -193,16 +202,14 @@ export class Feed {
     return this.isStarted && !this.votes.isWaiting && this.doubts === 0 && this.reporter.isIdle
   }
 
-  /** Call it when the members may have changed. */
-  followAll(): void {
-    const view = this.ports.view()
-    if (view === undefined || this.isClosed) return
-    for (const seat of view.everyone) {
-      const { id } = view.memberAt(seat)!
-      const member = this.members.get(id) ?? this.newMember(undefined)
-      this.members.set(id, member)
-      if (!member.isFollowing) void this.follow(id, member)
-    }
+  setView(view: ClusterView): void {
+    if (this.isClosed) return
+    const nowMs = this.ports.nowMs()
+    const hasMoved = this.scope.setView(view, nowMs)
+    if (hasMoved) this.wantedMs = nowMs
+    this.followScope()
+    // Answers that were ahead of the map have proven nothing.
+    if (this.freshness.seenMs < this.wantedMs) this.hurry(this.wantedMs)
   }
 
   /** Asks the members for their changes now, instead of waiting until their polls end. */
@@ -221,13 +228,27 @@ export class Feed {
     this.reporter.close(why)
   }
 
+  /** Begins and ends following members, as the scope says. */
+  private followScope(): void {
+    const { ids } = this.scope
+    for (const id of this.members.keys()) {
+      if (ids.has(id)) continue
+      this.members.delete(id)
+      this.freshness.onLeft(id)
+    }
+    const added = [...ids].filter((id) => !this.members.has(id))
+    for (const id of added) this.members.set(id, this.newMember(this.from?.nodes.get(id)))
+    this.from = undefined
+    this.reached = undefined
+    for (const id of added) void this.follow(id, this.members.get(id)!)
+  }
+
   private newMember(cursor: ChangesCursor | undefined): Followed {
     return {
-      cursor,
+      cursor: cursor?.journal === UNANSWERED.journal ? undefined : cursor,
       answeredMs: this.ports.nowMs(),
       coveredMs: NEVER,
       lostMs: NEVER,
-      isFollowing: false,
       isAnswering: undefined,
       isHolding: false,
       isProbed: false,
@@ -235,26 +256,23 @@ export class Feed {
   }
 
   private async follow(id: string, member: Followed): Promise<void> {
-    invariant(!member.isFollowing, 'a feed follows each member once')
-    member.isFollowing = true
-    while (!this.isClosed) {
+    while (this.follows(id, member)) {
       const seat = this.ports.view()!.seatOf(id)
-      // The member has left the cluster, and others hold its partitions now.
+      // A former holder of the key has left the cluster.
       if (seat < 0) {
-        this.members.delete(id)
-        this.freshness.onLeft(id)
+        this.onSilence(id, member)
         return
       }
       try {
-        const askedMs = this.ports.nowMs()
-        const { cursor: from } = member
-        const params = { filter: this.filter, waitMs: this.waitMsOf(member), ...(from && { from }) }
+        const sentMs = this.ports.nowMs()
+        const params = this.questionFor(member)
         member.isHolding = params.waitMs > 0
         const answer = await this.ports.ask(seat, params)
         member.isHolding = false
-        if (this.isClosed) return
-        const { cells, waitedMs, wallMs } = answer
-        const isPartial = cells.length >= ANSWER_BYTES_MAX
+        if (!this.follows(id, member)) return
+        const { cells, askedMs = sentMs, waitedMs, wallMs } = answer
+        const isAhead = this.scope.isAhead(answer.epoch)
+        const isPartial = isAhead || cells.length >= ANSWER_BYTES_MAX
         this.freshness.onAnswer(id, { askedMs, isPartial, waitedMs, wallMs }, this.ports.nowMs())
         const doubts = this.onAnswer(id, member, answer)
         // This must follow `onAnswer`: a replica that is covered and lacks a version counts against
@@ -265,17 +283,37 @@ export class Feed {
         // here.
         await this.lookUp(doubts)
         await this.reporter.done
+        // The newer map is on its way. Until then, answers prove nothing.
+        if (isAhead && params.waitMs === 0) await sleep(this.ports.timers, HURRY_MS)
       } catch (error) {
         // This node is stopping, and closes the feed next. A retry's timer would outlive it.
         const isOwn = seat === this.ports.view()!.ownIndex
-        if (this.isClosed || (isOwn && (error as CassioError).code === 'CASSIO_CLOSED')) return
-        member.isAnswering = false
-        member.isHolding = false
-        this.freshness.onSilence(id)
+        const isStopping = isOwn && (error as CassioError).code === 'CASSIO_CLOSED'
+        if (isStopping || !this.follows(id, member)) return
+        this.onSilence(id, member)
         if (!this.isStarted) this.advance()
         await sleep(this.ports.timers, RETRY_MS)
       }
     }
+  }
+
+  private follows(id: string, member: Followed): boolean {
+    return !this.isClosed && this.members.get(id) === member
+  }
+
+  private onSilence(id: string, member: Followed): void {
+    member.isAnswering = false
+    member.isHolding = false
+    this.freshness.onSilence(id)
+  }
+
+  private questionFor(member: Followed): ChangesParams {
+    const { cursor: from, isAnswering } = member
+    const params = { filter: this.filter, waitMs: this.waitMsOf(member), ...(from && { from }) }
+    // A name is proposed only to members that the first cursor accounts for: see `cursor.ts`.
+    if (isAnswering !== undefined || this.isStarted || this.scope.kind !== 'all') return params
+    this.journalName ??= this.ports.newJournalName?.()
+    return { ...params, ...(this.journalName && { name: this.journalName }) }
   }
 
   /**
@@ -295,17 +333,18 @@ export class Feed {
     invariant(!member.isProbed, 'a member has one probe at a time')
     member.isProbed = true
     while (member.isHolding && member.coveredMs < this.wantedMs) {
-      const [askedMs, from] = [this.ports.nowMs(), member.cursor]
+      const [sentMs, from] = [this.ports.nowMs(), member.cursor]
       invariant(from !== undefined, 'a member that holds a poll has answered before')
       const seat = this.ports.view()!.seatOf(id)
       const params = { filter: this.filter, from, waitMs: 0 }
       const answer =
         seat < 0 ? undefined : await this.ports.ask(seat, params).catch(() => undefined)
-      if (this.isClosed || answer === undefined || !this.members.has(id)) break
-      const { cells, next, isCutOff, wallMs } = answer
+      if (answer === undefined || !this.follows(id, member)) break
+      if (this.scope.isAhead(answer.epoch)) break
+      const { cells, next, isCutOff, askedMs = sentMs, wallMs } = answer
       const { journal, number } = member.cursor!
       const isWhole = !isCutOff && cells.length < ANSWER_BYTES_MAX
-      if (isWhole && next.journal === journal && next.number <= number) {
+      if (isWhole && (next.journal === journal || isSameJournal(next.journal, journal)) && next.number <= number) {
         member.coveredMs = Math.max(member.coveredMs, askedMs)
         this.freshness.onAnswer(id, { askedMs, isPartial: false, wallMs }, this.ports.nowMs())
         this.advance()
@@ -326,13 +365,19 @@ export class Feed {
     const isBehind = member.cursor === undefined && this.isStarted
     if (answer.isCutOff || isNew || isBehind) {
       member.lostMs = nowMs
-      this.onLoss(id, isNew ? 0 : member.answeredMs, nowMs)
+      if (!this.scope.isUncounted(id, answer.epoch)) this.onLoss(id, member, nowMs)
+    }
+    const { journal, number } = answer.next
+    if (journal !== member.cursor?.journal || number !== member.cursor.number) {
+      this.reached = undefined
     }
     member.cursor = answer.next
     member.answeredMs = nowMs
     member.isAnswering = true
     const ready: Change[] = []
-    for (const [change, replicas] of decodeChanges(this.ports.view()!, id, answer)) {
+    const isNewcomer = this.scope.isNewcomer(id)
+    for (const [shown, replicas] of decodeChanges(this.ports.view()!, id, answer)) {
+      const change = isNewcomer ? { ...shown, isHolder: false } : shown
       for (const each of this.votes.add(change, replicas, nowMs)) ready.push(each)
     }
     this.report(ready)
@@ -346,6 +391,7 @@ export class Feed {
     const { freshness, wantedMs } = this
     freshness.advanceByAll(this.members.keys())
     if (freshness.seenMs < wantedMs) freshness.advanceByQuorums(this.ports.nowMs(), wantedMs)
+    this.drain()
     this.settle()
     // A member that first answers after the start counts as one that has lost changes. So the start
     // waits for slow members, until the next `tick`.
@@ -355,8 +401,7 @@ export class Feed {
   }
 
   private start(): void {
-    if (this.isStarted || !this.coversWrites((id) => this.members.get(id)?.isAnswering === true))
-      return
+    if (this.isStarted || !this.isSeeing) return
     this.isStarted = true
     this.next = this.cursors()
     if (!this.isResumed) this.reporter.cursor = this.next
@@ -365,42 +410,45 @@ export class Feed {
   }
 
   /**
-   * Handles a member's loss of its changes since `fromMs`. Reports a gap unless the other members
-   * together know all of these changes.
+   * Handles a member's loss of its changes since its last answer. Reports a gap unless the other
+   * members together know all of these changes.
    */
-  private onLoss(id: string, fromMs: number, nowMs: number): void {
+  private onLoss(id: string, { cursor, answeredMs }: Followed, nowMs: number): void {
+    let fromMs = cursor === undefined && this.isResumed ? 0 : answeredMs
+    if (this.scope.kind === 'key') {
+      // A new replica may have taken writes before this node knew of it.
+      if (cursor === undefined) fromMs = this.freshness.seenMs
+      // The sooner the others make up for this loss, the less it overlaps with that of the next move.
+      this.hurry(this.ports.nowMs())
+    }
     const lost = this.losses.add(id, fromMs, nowMs)
     this.freshness.onLoss(id, nowMs)
-    if (!this.coversWrites((each) => !lost.has(each))) this.reportLoss()
+    if (!this.scope.coversWrites((each) => !lost.has(each))) this.reportLoss(LOST)
   }
 
-  private reportLoss(): void {
+  private reportLoss(reason: string): void {
     this.freshness.onGap()
-    this.reporter.reportGap('nodes have restarted, or no longer know all their changes')
+    this.reporter.reportGap(reason)
   }
 
-  /** Whether every acknowledged write is known to at least one of these members. */
-  private coversWrites(isKnown: (id: string) => boolean): boolean {
-    const view = this.ports.view()
-    if (view === undefined) return false
-    if (view.everyone.every((seat) => isKnown(view.memberAt(seat)!.id))) return true
-    const isSeen = (row: Row) => {
-      const known = replicaBits(row.targets, (seat) => isKnown(view.memberAt(seat)?.id ?? ''))
-      return quorumOf(row, ConsistencyLevel.QUORUM).present.isWitnessed(known)
-    }
-    const { filter } = this
-    if ('key' in filter) {
-      const hash = keyHash(filter.key, 0, filter.key.length)
-      return isSeen(view.rowOf(partitionOf(hash, view.table.partitionBits)))
-    }
-    return view.allRows.every(isSeen)
+  /** Whether enough members answer for the feed to see all writes from now on. */
+  private get isSeeing(): boolean {
+    return this.scope.coversNewWrites((id) => this.members.get(id)?.isAnswering === true)
+  }
+
+  /** Lets go of a key's former holders once they have shown all their changes. */
+  private drain(): void {
+    const outcome = this.scope.drain(this.freshness.seenMs, this.ports.nowMs())
+    if (outcome === 'gap') this.reportLoss('the key has moved, and its former replicas are silent')
+    if (outcome !== undefined) this.followScope()
   }
 
   private tick(): void {
     const nowMs = this.ports.nowMs()
-    if (this.coversWrites((id) => this.members.get(id)?.isAnswering === true)) this.seenMs = nowMs
+    if (this.isSeeing) this.seenMs = nowMs
     this.freshness.advanceByQuorums(nowMs, this.wantedMs)
-    if (this.freshness.isStuck(nowMs)) this.reportLoss()
+    if (this.freshness.isStuck(nowMs)) this.reportLoss(LOST)
+    this.drain()
     this.complete(nowMs)
     this.askVerdicts()
     this.start()
@@ -424,7 +472,7 @@ export class Feed {
     const times = [...this.members.values()].map(({ coveredMs }) => coveredMs).sort((a, b) => b - a)
     // The map may name a node that this feed does not follow yet, or any more.
     const coveredBy = (id: string) => this.members.get(id)?.coveredMs ?? NEVER
-    const coveredMs = times.find((ms) => this.coversWrites((id) => coveredBy(id) >= ms))
+    const coveredMs = times.find((ms) => this.scope.coversWrites((id) => coveredBy(id) >= ms))
     this.report(this.votes.complete(coveredMs ?? NEVER, nowMs))
   }
 
@@ -464,10 +512,15 @@ export class Feed {
   }
 
   private cursors(): WatchCursor {
-    const nodes = [...this.members].flatMap(([id, { cursor }]) =>
-      cursor === undefined ? [] : [[id, cursor] as const],
-    )
-    return { sinceMs: this.sinceMs, nodes: new Map(nodes) }
+    if (this.reached !== undefined) return this.reached
+    const { kind: scope } = this.scope
+    const nodes = new Map<string, ChangesCursor>()
+    for (const [id, { cursor }] of this.members) {
+      const isListed = scope === undefined ? cursor !== undefined : this.scope.isNeeded(id)
+      if (isListed) nodes.set(id, cursor ?? UNANSWERED)
+    }
+    this.reached = { sinceMs: this.sinceMs, nodes, scope }
+    return this.reached
   }
 
   /**

@@ -51,6 +51,11 @@ export function filterName(filter: KeyFilter | ExpiryFilter): string {
     : `prefix ${filter.prefix.toString('latin1')}`
 }
 
+/** The key of a filter with this name. Undefined unless it is a filter for one key. */
+export function keyOfFilterName(name: string): Buffer | undefined {
+  return name.startsWith('key ') ? Buffer.from(name.slice('key '.length), 'latin1') : undefined
+}
+
 /** @throws CassioError CASSIO_INVALID, CASSIO_KEY_TOO_LARGE. */
 export function parseFilter(given: unknown): WatchFilter {
   const { key, prefix } = (given ?? {}) as { readonly key?: unknown; readonly prefix?: unknown }

@@ -12,6 +12,7 @@ import { isSameJournal } from './cursor'
  * release the node runs.
  */
 export const ANSWER_BYTES_MAX = 1024 * 1024
+const NO_BYTES = Buffer.alloc(0)
 
 export interface RecordedChange {
   /** A copy of the written cell. */
@@ -26,6 +27,8 @@ export interface RecordedChange {
 export class Recorder {
   /** When a node last asked for them, by the monotonic clock. */
   askedMs: number
+  /** Nothing more is recorded. */
+  isClosed = false
   private changes: RecordedChange[] = []
   /** Entries before this index have been dropped. */
   private head = 0
@@ -34,7 +37,7 @@ export class Recorder {
   private waiting: (() => void)[] = []
 
   /**
-   * @param name The journal's name, which is unique even after a restart.
+   * @param name The journal's name, which is unique on this node, even after a restart.
    * @param prefixes The prefixes of its filter, if any.
    */
   constructor(
@@ -71,13 +74,20 @@ export class Recorder {
     return bytes
   }
 
-  /** @returns the changes after a cursor. Undefined if there are none. */
-  after(from: ChangesCursor): ChangesAnswer | undefined {
+  /** Whether a cursor belongs to this journal, and no change follows it. */
+  endsAt({ journal, number }: ChangesCursor): boolean {
+    return number === this.firstNumber + this.changes.length && isSameJournal(journal, this.name)
+  }
+
+  /** Returns the changes after a cursor. Without a cursor it returns only the journal's end. */
+  answer(from: ChangesCursor | undefined): ChangesAnswer {
+    if (from === undefined || this.endsAt(from)) {
+      return { next: this.end, cells: NO_BYTES, marks: NO_BYTES }
+    }
     const isOwn = isSameJournal(from.journal, this.name)
     const oldest = this.firstNumber + this.head
     const { end } = this
     const isCutOff = !isOwn || from.number < oldest || from.number > end.number
-    if (!isCutOff && from.number === end.number) return undefined
     // If some changes are lost, the others are returned nevertheless.
     let at = (isCutOff ? oldest : from.number) - this.firstNumber
     invariant(at >= this.head && at <= this.changes.length, 'an answer has only recorded changes')
@@ -110,6 +120,7 @@ export class Recorder {
 
   /** Wakes all callers that wait, because nothing more will be recorded. */
   close(): void {
+    this.isClosed = true
     for (const wake of this.waiting) wake()
     this.waiting = []
   }

@@ -1,7 +1,11 @@
 import {
   ChangeMark,
   type ChangesAnswer,
+  type ChangesCursor,
   type ChangesParams,
+  type PollAnswer,
+  type PollParams,
+  type PollQuestion,
   ROUND_BYTES,
 } from '@cassiopeia/protocol'
 import { fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
@@ -9,25 +13,63 @@ import { fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
 /** A member whose changes a feed follows. */
 export interface WatchPeer {
   changes(call: ChangesParams): Promise<ChangesAnswer>
+  poll(call: PollParams): Promise<PollAnswer>
 }
 
 /** A call times out this long after the end of the wait that it has asked for. */
 const GRACE_MS = 2_000
 
-/** The calls by which feeds follow the journals of all members. */
+/** The calls by which feeds follow the journals of members. */
 export const WATCH_PEERS = new PeerInterface<WatchPeer>({
   changes: {
     method: 'changes',
     timeoutMs: ({ waitMs }) => waitMs + GRACE_MS,
+    isAnswer: areChanges,
+  },
+  poll: {
+    method: 'poll',
+    timeoutMs: ({ waitMs }) => waitMs + GRACE_MS,
+    isCall: ({ follower, session, number, questions, withdrawn, waitMs }) =>
+      typeof follower === 'string' &&
+      typeof session === 'string' &&
+      isWhole(number) &&
+      isWhole(waitMs) &&
+      isListOf(questions, isQuestion) &&
+      isListOf(withdrawn, isWhole),
     isAnswer: (answer) => {
-      const { next, cells, marks, rounds } = fieldsOf<ChangesAnswer>(answer)
-      if (!(cells instanceof Uint8Array && marks instanceof Uint8Array)) return false
-      return next !== undefined && (rounds === undefined || areRounds(rounds, marks))
+      const { answers, returned } = fieldsOf<PollAnswer>(answer)
+      return isListOf(answers, areChanges) && isListOf(returned, isWhole)
     },
   },
 })
 
+/** Whether a value is a position in a journal, perhaps in one that does not exist. */
+export function isChangesCursor(value: unknown): value is ChangesCursor {
+  const { journal, number } = fieldsOf<ChangesCursor>(value)
+  return typeof journal === 'string' && Number.isSafeInteger(number)
+}
+
+/** The filter is checked when it is used. */
+function isQuestion(value: unknown): boolean {
+  const { id, from } = fieldsOf<PollQuestion>(value)
+  return isWhole(id) && (from === undefined || isChangesCursor(from))
+}
+
+function areChanges(answer: unknown): boolean {
+  const { next, cells, marks, rounds } = fieldsOf<ChangesAnswer>(answer)
+  if (!(cells instanceof Uint8Array && marks instanceof Uint8Array)) return false
+  return next !== undefined && (rounds === undefined || areRounds(rounds, marks))
+}
+
 function areRounds(rounds: unknown, marks: Uint8Array): boolean {
   const count = marks.filter((mark) => (mark & ChangeMark.atomic) !== 0).length
   return rounds instanceof Uint8Array && rounds.length === count * ROUND_BYTES
+}
+
+function isWhole(value: unknown): boolean {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+function isListOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
+  return Array.isArray(value) && value.every(isItem)
 }

@@ -2,8 +2,6 @@ import { Sleeper, type Timer, tuningOf } from '@cassiopeia/env'
 import {
   CassioError,
   ChangeMark,
-  type ChangesAnswer,
-  type ChangesParams,
   type HurryParams,
   invariant,
   type WatchAnswer,
@@ -12,16 +10,17 @@ import {
 import { type MemoryPlan, optionToRaise } from '../../base/common/memory-plan'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Login } from '../../cluster/access/login'
-import type { ChangeJournal } from './change-journal'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { type ChangeJournal, newJournalName } from './change-journal'
 import { decodeCursor, encodeCursor, type WatchCursor, withWholeIds } from './cursor'
 import { ExpiryFeed } from './expiry-feed'
 import { Feed, type FeedPorts } from './feed'
 import { filterName, type KeyFilter, parseFilter, readableFilter } from './filter'
+import { MemberJournals, type MemberJournalsPorts } from './member-journals'
 import { WatchBudget } from './watch-budget'
-import { WATCH_PEERS, type WatchPeer } from './watch-calls'
 import { Backlogs, type WatchBatch, Watcher } from './watcher'
 
-/** The limit for feeds of all kinds. Each one asks all members. */
+/** The limit for feeds of all kinds. Each one may ask all members. */
 const FEEDS_MAX = 4_096
 const WAIT_MS_MAX = 30_000
 /** At this interval, feeds with the same filter are checked for whether they can be merged. */
@@ -49,7 +48,9 @@ interface Session {
 }
 
 /** All watches through this node, by the native protocol and by HTTP. */
-export class Watches implements WatchPeer {
+export class Watches {
+  readonly journals: MemberJournals
+  private readonly feedPorts: FeedPorts
   /** The feeds that new watchers join, by the names of their filters. */
   private readonly shared = new Map<string, Feed>()
   private readonly feeds = new Set<Feed>()
@@ -64,11 +65,17 @@ export class Watches implements WatchPeer {
   private isClosed = false
 
   constructor(
-    private readonly journal: ChangeJournal,
-    private readonly calls: PeerCalls,
+    journal: ChangeJournal,
+    calls: PeerCalls,
     memory: MemoryPlan,
-    private readonly ports: Omit<FeedPorts, 'ask'> & { wallMs(): number },
+    private readonly ports: Omit<FeedPorts, 'ask'> & MemberJournalsPorts,
   ) {
+    this.journals = new MemberJournals(journal, calls, ports)
+    this.feedPorts = {
+      ...ports,
+      ask: (seat, params) => this.journals.ask(seat, params),
+      newJournalName: () => newJournalName(ports.random),
+    }
     const option = optionToRaise(memory, 'watchers', 'memoryBytesMax')
     this.budget = new WatchBudget(memory.limits.watchers, option)
     this.backlogs = new Backlogs(memory.limits.watchBacklogs)
@@ -82,17 +89,9 @@ export class Watches implements WatchPeer {
     return size
   }
 
-  /** Serves call 'changes', also for this node's feeds. @throws as `ChangeJournal.answer`. */
-  async changes(params: unknown): Promise<ChangesAnswer> {
-    const askedMs = this.ports.nowMs()
-    const answer = await this.journal.answer(params)
-    const waitedMs = Math.floor(this.ports.nowMs() - askedMs)
-    return { ...answer, waitedMs, wallMs: this.ports.wallMs(), epoch: this.ports.view()?.map.epoch }
-  }
-
-  /** Call it when the cluster map has changed. */
-  followAll(): void {
-    for (const feed of this.feeds) feed.followAll()
+  setView(view: ClusterView): void {
+    this.journals.setView(view)
+    for (const feed of this.feeds) feed.setView(view)
   }
 
   /**
@@ -142,11 +141,7 @@ export class Watches implements WatchPeer {
   /** @param report Called with each key of the cluster that expires from now on. */
   followExpiries(report: (key: Buffer) => void): ExpiryFeed {
     this.checkOpen()
-    const ports = {
-      ...this.ports,
-      ask: (...question: Parameters<FeedPorts['ask']>) => this.ask(...question),
-    }
-    const feed = new ExpiryFeed(ports, report, () => this.expiryFeeds.delete(feed))
+    const feed = new ExpiryFeed(this.feedPorts, report, () => this.expiryFeeds.delete(feed))
     this.expiryFeeds.add(feed)
     return feed
   }
@@ -213,7 +208,7 @@ export class Watches implements WatchPeer {
     this.timer?.cancel()
     this.gathering?.cancel()
     for (const feed of this.expiryFeeds) feed.close()
-    this.journal.close()
+    this.journals.close()
     for (const { rest } of this.sessions.values()) rest.wake()
     // Clients that wait first get their cursor, so that they can continue on another node without a
     // gap.
@@ -284,10 +279,9 @@ export class Watches implements WatchPeer {
       const message = `${FEEDS_MAX} different watches go through this node already`
       throw new CassioError('CASSIO_OVERLOADED', message)
     }
-    const ports: FeedPorts = { ...this.ports, ask: (...question) => this.ask(...question) }
     const ids = this.ports.view()?.map.members.map(({ id }) => id) ?? []
     const whole = from && withWholeIds(from, ids)
-    const feed = new Feed(filter, whole, ports, (failed) => this.forget(failed))
+    const feed = new Feed(filter, whole, this.feedPorts, (failed) => this.forget(failed))
     this.feeds.add(feed)
     return feed
   }
@@ -363,12 +357,6 @@ export class Watches implements WatchPeer {
         changes.map(({ isOverwritten }) => (isOverwritten ? ChangeMark.valueless : 0)),
       ),
     }
-  }
-
-  private ask(seat: number, params: ChangesParams): Promise<ChangesAnswer> {
-    const view = this.ports.view()!
-    const peer = seat === view.ownIndex ? this : WATCH_PEERS.remote(this.calls, view.peers[seat])
-    return peer.changes(params)
   }
 }
 

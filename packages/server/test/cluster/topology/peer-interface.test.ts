@@ -20,7 +20,7 @@ const INTERFACES = [
   ['repair', REPAIR, REPAIR_METHODS],
   ['serial', SERIAL_PEERS, ['prepare', 'accept', 'acceptChange', 'look']],
   ['leader', LEADER, ['members', 'join', 'access', 'move-report', 'move-damage']],
-  ['watch', WATCH_PEERS, ['changes']],
+  ['watch', WATCH_PEERS, ['changes', 'poll']],
 ] as const
 
 type Methods = Record<string, (call: unknown) => Promise<unknown>>

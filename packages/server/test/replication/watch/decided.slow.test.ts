@@ -45,12 +45,18 @@ async function follow(
 
 /** Makes a node show its journal as earlier versions do. */
 function makeEarlier(cluster: SimulatedCluster, node: number): void {
-  const { watches } = cluster.node(node)
-  const changes = watches.changes.bind(watches)
-  jest.spyOn(watches, 'changes').mockImplementation(async (params) => {
+  const { journals } = cluster.node(node).watches
+  const changes = journals.changes.bind(journals)
+  jest.spyOn(journals, 'changes').mockImplementation(async (params) => {
     const { rounds: _, epoch: __, marks, ...rest } = await changes(params)
     return { ...rest, marks: Buffer.from(marks.map((mark) => mark & ~ChangeMark.atomic)) }
   })
+}
+
+function hideJournal(cluster: SimulatedCluster, node: number): void {
+  const { journals } = cluster.node(node).watches
+  jest.spyOn(journals, 'changes').mockRejectedValue(new Error('unreachable'))
+  jest.spyOn(journals, 'poll').mockRejectedValue(new Error('unreachable'))
 }
 
 /** The first replica that is asked takes a round's cell. The others refuse it after `delay`. */
@@ -83,7 +89,8 @@ test.each([
   ['one runs an earlier version', [1]],
   ['two run an earlier version', [1, 2]],
 ])('watch: SET NX competes through three nodes, %s: only winners are shown', async (_, earlier) => {
-  await withCluster({ seed: 1 }, async (cluster) => {
+  const options = earlier.length > 0 ? { node: { featureLevelMax: 0 } } : {}
+  await withCluster({ seed: 1, ...options }, async (cluster) => {
     for (const node of earlier) makeEarlier(cluster, node)
     const { simulation } = cluster
     const mirror = (await connectClient(cluster)).mirror('seat:')
@@ -119,7 +126,7 @@ test('watch: the coordinator of a busy key cannot be reached: each change is rep
       client.where(key).replicas[0]!.address === cluster.contactPoints[0]
     const key = Array.from({ length: 100 }, (_, i) => `count:${i}`).find(isLed)!
     // Node 2 is the spare replica, and gets only some versions. So node 1 alone shows the others.
-    jest.spyOn(cluster.node(0).watches, 'changes').mockRejectedValue(new Error('unreachable'))
+    hideJournal(cluster, 0)
     await cluster.advance(3_000)
     await cluster.run(async () => {
       for (let i = 0; i < 200; i += 1) await redis.ask('INCR', key)
@@ -134,7 +141,7 @@ test('watch: only one replica of a decided version can be reached: it is reporte
     const events = await follow(cluster, 0)
     const redis = await RespClient.dial(cluster, 1)
     // Node 0 misses the write, and the journal of node 2 cannot be reached.
-    jest.spyOn(cluster.node(2).watches, 'changes').mockRejectedValue(new Error('unreachable'))
+    hideJournal(cluster, 2)
     await cluster.advance(3_000)
     cluster.partition([[0], [1, 2]])
     expect(await cluster.run(redis.ask('SET', 'seat', 'ann', 'NX'))).toBe('OK')

@@ -3,6 +3,7 @@ import type { CassioError } from '@cassiopeia/protocol'
 import { NodeConnection } from '../../../../client/src/connection/node-connection'
 import type { SimulatedCluster } from '../../../src'
 import { ChangeJournal } from '../../../src/replication/watch/change-journal'
+import { PollServer } from '../../../src/replication/watch/poll-server'
 import { Watches } from '../../../src/replication/watch/watches'
 import { grant, passwordOf, SECRET, withAccess } from '../../cluster/access/support'
 import { connectClient, failure, withCluster } from '../../node/support'
@@ -176,6 +177,7 @@ describe('mirror', () => {
       await cluster.advance(10_500)
       expect(watch.staleMs).toBeLessThan(3_500)
       jest.spyOn(ChangeJournal.prototype, 'answer').mockReturnValue(new Promise(() => {}))
+      jest.spyOn(PollServer.prototype, 'answer').mockReturnValue(new Promise(() => {}))
       await cluster.advance(10_000)
       expect(watch.staleMs).toBeGreaterThan(7_500)
       await watch.return()

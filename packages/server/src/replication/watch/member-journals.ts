@@ -1,0 +1,100 @@
+import { type Random, type Timers, type Tuning, tuningOf } from '@cassiopeia/env'
+import {
+  type ChangesAnswer,
+  type ChangesParams,
+  FeatureLevel,
+  featureLevelOf,
+  type PollAnswer,
+  type PollParams,
+} from '@cassiopeia/protocol'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import type { ChangeJournal } from './change-journal'
+import { hasJoined } from './feed-scope'
+import { POLL_BYTES_MAX, PollServer } from './poll-server'
+import { type FeedAnswer, SharedPoll } from './shared-poll'
+import { WATCH_PEERS, type WatchPeer } from './watch-calls'
+
+export interface MemberJournalsPorts {
+  readonly timers: Timers
+  readonly random: Random
+  readonly tuning?: Tuning | undefined
+  view(): ClusterView | undefined
+  nowMs(): number
+  wallMs(): number
+}
+
+/**
+ * Connects this node's feeds with the journals of all members, and serves this node's journal to
+ * theirs. From feature level 2 on, all feeds share one poll for each member. Below it, each has its
+ * own. Both use the same cursors, so a feed does not notice when the level rises.
+ */
+export class MemberJournals implements WatchPeer {
+  private readonly server: PollServer
+  /** By the member's seat. */
+  private readonly polls = new Map<number, SharedPoll>()
+  private view: ClusterView | undefined
+
+  constructor(
+    private readonly journal: ChangeJournal,
+    private readonly calls: PeerCalls,
+    private readonly ports: MemberJournalsPorts,
+  ) {
+    const bytesMax = tuningOf(ports).threshold('watch.poll-bytes', POLL_BYTES_MAX, 1)
+    const epoch = () => ports.view()?.map.epoch
+    this.server = new PollServer(journal, bytesMax, { ...ports, epoch })
+  }
+
+  /** Asks a member, or this node itself, for the changes that it has taken. */
+  ask(seat: number, params: ChangesParams): Promise<FeedAnswer> {
+    const view = this.ports.view()!
+    if (seat === view.ownIndex) return this.changes(params)
+    if (sharesPolls(view)) return (this.polls.get(seat) ?? this.beginPolls(seat)).ask(params)
+    return WATCH_PEERS.remote(this.calls, view.peers[seat]).changes(params)
+  }
+
+  /** Serves call 'changes', also for this node's feeds. @throws as `ChangeJournal.answer`. */
+  async changes(params: unknown): Promise<ChangesAnswer> {
+    const askedMs = this.ports.nowMs()
+    const answer = await this.journal.answer(params)
+    const waitedMs = Math.floor(this.ports.nowMs() - askedMs)
+    return { ...answer, waitedMs, wallMs: this.ports.wallMs(), epoch: this.ports.view()?.map.epoch }
+  }
+
+  /** Serves call 'poll'. @throws as `PollServer.answer`. */
+  poll(params: PollParams): Promise<PollAnswer> {
+    return this.server.answer(params)
+  }
+
+  setView(view: ClusterView): void {
+    const before = this.view
+    this.view = view
+    if (before === undefined || !sharesPolls(view)) return
+    this.journal.forgetKeys((key) => hasJoined(key, before, view))
+  }
+
+  /** Idempotent. */
+  close(): void {
+    this.journal.close()
+    this.server.close()
+  }
+
+  private beginPolls(seat: number): SharedPoll {
+    const { timers, random, view, nowMs } = this.ports
+    const follower = view()!.map.seats[view()!.ownIndex]!
+    const session = random.bytes(8).toString('hex')
+    const poll = new SharedPoll({
+      timers,
+      nowMs,
+      send: (params) =>
+        WATCH_PEERS.remote(this.calls, view()!.peers[seat]).poll({ follower, session, ...params }),
+      onEnded: () => this.polls.delete(seat),
+    })
+    this.polls.set(seat, poll)
+    return poll
+  }
+}
+
+function sharesPolls({ map }: ClusterView): boolean {
+  return featureLevelOf(map) >= FeatureLevel.sharedPolls
+}

@@ -1,0 +1,181 @@
+import type { Timer, Timers } from '@cassiopeia/env'
+import {
+  CassioError,
+  type ChangesCursor,
+  type PollAnswer,
+  type PollParams,
+  type PollQuestion,
+} from '@cassiopeia/protocol'
+import { type ChangeJournal, WAIT_MS_MAX } from './change-journal'
+import { parsePeerFilter } from './filter'
+import type { Recorder } from './recorder'
+
+export interface PollServerPorts {
+  readonly timers: Timers
+  nowMs(): number
+  wallMs(): number
+  /** The epoch of this node's cluster map. */
+  epoch(): number | undefined
+}
+
+interface Standing {
+  readonly recorder: Recorder
+  readonly from: ChangesCursor | undefined
+  /** Stops waiting for the recorder's next change. */
+  readonly cancel: (() => void) | undefined
+}
+
+/** The polls of one follower. */
+interface Session {
+  readonly name: string
+  /** The number that its next poll must have. */
+  number: number
+  askedMs: number
+  readonly questions: Map<number, Standing>
+  /** The questions that can be answered, in the order in which that became so. */
+  readonly ready: Set<number>
+  /** Answers the poll that is held. Undefined if there is none. */
+  release: (() => void) | undefined
+}
+
+/** A session ends if its follower has not polled for this long, which is more than any wait. */
+const SESSION_MS = 15_000
+/** A node has at most 4,096 feeds, and each has at most two questions for a member. */
+const QUESTIONS_MAX = 16_384
+/** An answer ends with the question whose changes reach this size. The others are returned. */
+export const POLL_BYTES_MAX = 2 * 1024 * 1024
+
+/**
+ * Serves the call 'poll': keeps each follower's standing questions, and answers those whose
+ * journals have changes. `shared-poll.ts` describes the protocol. The work for a poll depends on
+ * the questions that it brings or answers, not on those that stand.
+ */
+export class PollServer {
+  /** By the follower's id. A node has one session at a time. */
+  private readonly sessions = new Map<string, Session>()
+  private timer: Timer | undefined
+
+  constructor(
+    private readonly journal: ChangeJournal,
+    private readonly bytesMax: number,
+    private readonly ports: PollServerPorts,
+  ) {}
+
+  /** @throws CassioError, after which the follower begins a new session. */
+  async answer(params: PollParams): Promise<PollAnswer> {
+    this.journal.checkOpen()
+    const session = this.sessionFor(params)
+    session.release?.()
+    const askedMs = this.ports.nowMs()
+    session.askedMs = askedMs
+    for (const id of params.withdrawn) this.remove(session, id)
+    for (const question of params.questions) this.add(session, question)
+    // It is not raised after an error, so that later polls of this session are refused, too.
+    session.number += 1
+    if (session.ready.size > 0 || params.waitMs <= 0) return this.collect(session, askedMs)
+    return new Promise((resolve) => {
+      const release = (): void => {
+        timer.cancel()
+        session.release = undefined
+        resolve(this.collect(session, askedMs))
+      }
+      const timer = this.ports.timers.after(Math.min(params.waitMs, WAIT_MS_MAX), release)
+      session.release = release
+    })
+  }
+
+  /** Idempotent. */
+  close(): void {
+    this.timer?.cancel()
+    for (const follower of this.sessions.keys()) this.end(follower)
+  }
+
+  private sessionFor({ follower, session: name, number }: PollParams): Session {
+    const known = this.sessions.get(follower)
+    if (known?.name === name && known.number === number) return known
+    if (number > 0) throw new CassioError('CASSIO_UNAVAILABLE', 'an earlier poll is unknown here')
+    this.end(follower)
+    const session: Session = {
+      name,
+      number,
+      askedMs: 0,
+      questions: new Map(),
+      ready: new Set(),
+      release: undefined,
+    }
+    this.sessions.set(follower, session)
+    this.arm()
+    return session
+  }
+
+  private add(session: Session, { id, filter, from, name }: PollQuestion): void {
+    if (session.questions.size >= QUESTIONS_MAX) {
+      throw new CassioError('CASSIO_OVERLOADED', `a node may follow ${QUESTIONS_MAX} journals here`)
+    }
+    this.remove(session, id)
+    const recorder = this.journal.recorderFor(parsePeerFilter(filter), name)
+    const isWaiting = from !== undefined && recorder.endsAt(from)
+    const cancel = isWaiting ? recorder.onNextChange(() => this.onChange(session, id)) : undefined
+    session.questions.set(id, { recorder, from, cancel })
+    if (!isWaiting) session.ready.add(id)
+  }
+
+  private remove({ questions, ready }: Session, id: number): void {
+    const standing = questions.get(id)
+    if (standing === undefined) return
+    standing.cancel?.()
+    standing.recorder.askedMs = this.ports.nowMs()
+    questions.delete(id)
+    ready.delete(id)
+  }
+
+  /** All changes of this turn are returned together. */
+  private onChange(session: Session, id: number): void {
+    if (session.ready.add(id).size > 1 || session.release === undefined) return
+    this.ports.timers.soon(() => {
+      if (session.ready.size > 0) session.release?.()
+    })
+  }
+
+  /** Names every question that is ready, because the answer says that the others have nothing. */
+  private collect(session: Session, askedMs: number): PollAnswer {
+    const answers: PollAnswer['answers'][number][] = []
+    const returned: number[] = []
+    let bytes = 0
+    for (const id of session.ready) {
+      const { recorder, from } = session.questions.get(id)!
+      this.remove(session, id)
+      // A recorder that is closed misses changes. When it is asked for again, a new one reports that.
+      if (recorder.isClosed || bytes >= this.bytesMax) returned.push(id)
+      else {
+        const changes = recorder.answer(from)
+        bytes += changes.cells.length
+        answers.push({ id, ...changes })
+      }
+    }
+    const { ports } = this
+    const waitedMs = Math.floor(ports.nowMs() - askedMs)
+    return { answers, returned, waitedMs, wallMs: ports.wallMs(), epoch: ports.epoch() }
+  }
+
+  private end(follower: string): void {
+    const session = this.sessions.get(follower)
+    if (session === undefined) return
+    session.release?.()
+    for (const id of session.questions.keys()) this.remove(session, id)
+    this.sessions.delete(follower)
+  }
+
+  /** Ends silent sessions, and keeps the journals of the others alive. */
+  private arm(): void {
+    this.timer ??= this.ports.timers.after(SESSION_MS / 3, () => {
+      this.timer = undefined
+      const nowMs = this.ports.nowMs()
+      for (const [follower, { askedMs, questions }] of this.sessions) {
+        if (askedMs < nowMs - SESSION_MS) this.end(follower)
+        else for (const { recorder } of questions.values()) recorder.askedMs = nowMs
+      }
+      if (this.sessions.size > 0) this.arm()
+    })
+  }
+}

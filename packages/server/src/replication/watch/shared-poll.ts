@@ -1,0 +1,246 @@
+import type { Timers } from '@cassiopeia/env'
+import {
+  type ChangesAnswer,
+  type ChangesParams,
+  heldAtLeastMs,
+  invariant,
+  type PollAnswer,
+  type PollParams,
+  type PollQuestion,
+} from '@cassiopeia/protocol'
+import { filterName } from './filter'
+
+/**
+ * One long poll that carries the questions of all feeds of this node to one member.
+ *
+ * A *question* is a filter and a cursor in its journal. It is sent once, and *stands* at the member
+ * (`PollServer`) until the journal has changes after the cursor. So an idle poll carries nothing.
+ *
+ *   unsent ──poll──▶ standing ──changes──▶ answered
+ *     ▲                 │ └─────no feed asks any more──▶ withdrawn
+ *     └────returned─────┘
+ *
+ * 1. Each answer proves that the questions which it does not name had no changes when it was made.
+ *    A feed whose wait is over gets that as an empty answer, and asks again without a message.
+ * 2. A new question, or a shorter wait, needs a new poll. That ends the one which the member holds.
+ * 3. Answers are handled in the order of their polls, because (1) depends on all earlier ones.
+ * 4. Any failure ends the session and fails all questions. The feeds have their cursors, and ask
+ *    again in a new session. So neither side has to repair its state.
+ *
+ * A feed that is busy does not ask, and the poll goes on without it.
+ */
+
+/** A member's answer to one feed. */
+export interface FeedAnswer extends ChangesAnswer {
+  /** Replaces the time at which the feed has asked. The answer may have been made before that. */
+  readonly askedMs?: number
+}
+
+export interface SharedPollPorts {
+  readonly timers: Pick<Timers, 'soon'>
+  nowMs(): number
+  send(poll: Omit<PollParams, 'follower' | 'session'>): Promise<PollAnswer>
+  /** The session has ended. Later questions need a new `SharedPoll`. */
+  onEnded(): void
+}
+
+interface Question {
+  readonly key: string
+  sent: PollQuestion
+  /** The number of the poll that has brought it to the member. Infinity while it is unsent. */
+  pollNumber: number
+  readonly askers: Set<Asker>
+}
+
+/** A feed that waits for the answer to a question. */
+interface Asker {
+  readonly question: Question
+  readonly askedMs: number
+  readonly waitMs: number
+  resolve(answer: FeedAnswer): void
+  reject(error: unknown): void
+}
+
+/** The member holds only the latest poll. The answers to the others are on their way. */
+const POLLS_IN_FLIGHT_MAX = 4
+/** A poll ends with the question that reaches this size. The others follow in the next one. */
+const QUESTIONS_BYTES_MAX = 1024 * 1024
+/** A question takes about this much besides its filter. */
+const QUESTION_BYTES = 64
+/**
+ * Feeds with the same wait get their empty answers together, once the first has waited for this
+ * share of it. So they ask again together, however they began.
+ */
+const EARLY_SHARE = 0.75
+const UNSENT = Number.POSITIVE_INFINITY
+const NO_BYTES = Buffer.alloc(0)
+
+/** One session of polls. See the top of this file. */
+export class SharedPoll {
+  private readonly byKey = new Map<string, Question>()
+  private readonly byId = new Map<number, Question>()
+  private readonly unsent = new Set<Question>()
+  /** Standing questions without an asker. The next poll withdraws them. */
+  private readonly unasked = new Set<Question>()
+  /** By `waitMs`, which has few values. Each set is in the order of the times of asking. */
+  private readonly askers = new Map<number, Set<Asker>>()
+  private nextId = 0
+  private nextNumber = 0
+  private inFlight = 0
+  /** Resolves when the answers to all polls so far have been handled. */
+  private handled: Promise<void> = Promise.resolve()
+  /** The member answers the latest poll at about this time. */
+  private heldUntilMs = 0
+  /** Whether an asker cannot wait until then. */
+  private isUrgent = false
+  private isScheduled = false
+  private isEnded = false
+
+  constructor(private readonly ports: SharedPollPorts) {}
+
+  /** Like the call 'changes'. It may answer before the end of `waitMs` that there are none. */
+  ask(params: ChangesParams): Promise<FeedAnswer> {
+    invariant(!this.isEnded, 'a session that has ended gets no questions')
+    return new Promise((resolve, reject) => {
+      const { waitMs } = params
+      const question = this.questionFor(params)
+      const asker = { question, askedMs: this.ports.nowMs(), waitMs, resolve, reject }
+      question.askers.add(asker)
+      this.unasked.delete(question)
+      this.askers.set(waitMs, (this.askers.get(waitMs) ?? new Set()).add(asker))
+      this.isUrgent ||= waitMs === 0 || asker.askedMs + waitMs < this.heldUntilMs
+      this.schedule()
+    })
+  }
+
+  private questionFor({ waitMs: _, ...params }: ChangesParams): Question {
+    const key = `${params.from?.journal} ${params.from?.number} ${filterName(params.filter)}`
+    const known = this.byKey.get(key)
+    if (known !== undefined) return known
+    const sent = { id: this.nextId, ...params }
+    this.nextId += 1
+    const question = { key, sent, pollNumber: UNSENT, askers: new Set<Asker>() }
+    this.byKey.set(key, question)
+    this.byId.set(sent.id, question)
+    this.unsent.add(question)
+    return question
+  }
+
+  /** All feeds that ask in this turn share the next poll. */
+  private schedule(): void {
+    if (this.isScheduled) return
+    this.isScheduled = true
+    this.ports.timers.soon(() => {
+      this.isScheduled = false
+      if (this.isEnded || this.inFlight >= POLLS_IN_FLIGHT_MAX) return
+      if (this.inFlight === 0 && this.askers.size === 0) this.end(undefined)
+      else if (this.inFlight === 0 || this.isUrgent || this.unsent.size > 0) this.poll()
+    })
+  }
+
+  private poll(): void {
+    const number = this.nextNumber
+    const questions = this.takeUnsent(number)
+    const withdrawn = [...this.unasked].map(({ sent }) => sent.id)
+    for (const question of this.unasked) this.forget(question)
+    const sentMs = this.ports.nowMs()
+    const waitMs = this.unsent.size > 0 ? 0 : Math.max(0, Math.ceil(this.dueMs() - sentMs))
+    this.nextNumber += 1
+    this.inFlight += 1
+    this.heldUntilMs = sentMs + waitMs
+    this.isUrgent = false
+    const answer = this.ports.send({ number, questions, withdrawn, waitMs })
+    this.handled = Promise.all([answer, this.handled]).then(
+      ([given]) => this.onAnswer(number, sentMs, given),
+      (error) => this.end(error),
+    )
+  }
+
+  private takeUnsent(pollNumber: number): PollQuestion[] {
+    const questions: PollQuestion[] = []
+    let bytes = 0
+    for (const question of this.unsent) {
+      if (bytes >= QUESTIONS_BYTES_MAX) break
+      bytes += question.key.length + QUESTION_BYTES
+      question.pollNumber = pollNumber
+      this.unsent.delete(question)
+      questions.push(question.sent)
+    }
+    return questions
+  }
+
+  /** The time at which the first asker's wait is over. */
+  private dueMs(): number {
+    invariant(this.askers.size > 0, 'a poll is sent only while a feed asks')
+    let dueMs = Number.POSITIVE_INFINITY
+    for (const [waitMs, [first]] of this.askers) dueMs = Math.min(dueMs, first!.askedMs + waitMs)
+    return dueMs
+  }
+
+  private onAnswer(pollNumber: number, sentMs: number, answer: PollAnswer): void {
+    if (this.isEnded) return
+    this.inFlight -= 1
+    const { wallMs, epoch } = answer
+    const madeMs = Math.min(this.ports.nowMs(), sentMs + heldAtLeastMs(answer.waitedMs))
+    const give = (asker: Asker, changes: ChangesAnswer): void => {
+      const askedMs = Math.min(asker.askedMs, madeMs)
+      this.remove(asker)
+      asker.resolve({ ...changes, askedMs, waitedMs: madeMs - askedMs, wallMs, epoch })
+    }
+    for (const changes of answer.answers) {
+      const question = this.byId.get(changes.id)
+      if (question === undefined) continue
+      for (const asker of question.askers) give(asker, changes)
+      this.forget(question)
+    }
+    for (const id of answer.returned) this.onReturned(id)
+    for (const [waitMs, askers] of this.askers) {
+      const [first] = askers
+      if (madeMs < first!.askedMs + waitMs * EARLY_SHARE) continue
+      for (const asker of askers) {
+        if (asker.askedMs > madeMs) break
+        const { pollNumber: sentIn, sent } = asker.question
+        if (sentIn > pollNumber || sent.from === undefined) continue
+        give(asker, { next: sent.from, cells: NO_BYTES, marks: NO_BYTES })
+      }
+    }
+    if (this.inFlight === 0 || this.isUrgent || this.unsent.size > 0) this.schedule()
+  }
+
+  private onReturned(id: number): void {
+    const question = this.byId.get(id)
+    if (question === undefined) return
+    if (question.askers.size === 0) {
+      this.forget(question)
+      return
+    }
+    // A name is proposed only once: see `ChangesParams.name`.
+    const { name: _, ...unnamed } = question.sent
+    question.sent = unnamed
+    question.pollNumber = UNSENT
+    this.unsent.add(question)
+  }
+
+  private remove(asker: Asker): void {
+    const { question, waitMs } = asker
+    const alike = this.askers.get(waitMs)!
+    alike.delete(asker)
+    if (alike.size === 0) this.askers.delete(waitMs)
+    question.askers.delete(asker)
+    if (question.askers.size === 0) this.unasked.add(question)
+  }
+
+  private forget(question: Question): void {
+    invariant(question.askers.size === 0, 'a question is kept while a feed waits for it')
+    this.byKey.delete(question.key)
+    this.byId.delete(question.sent.id)
+    this.unasked.delete(question)
+  }
+
+  private end(error: unknown): void {
+    if (this.isEnded) return
+    this.isEnded = true
+    this.ports.onEnded()
+    for (const askers of this.askers.values()) for (const asker of askers) asker.reject(error)
+  }
+}
