@@ -65,6 +65,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   subscribers: 'peer',
   resp: 'peer',
   changes: 'peer',
+  poll: 'peer',
   'serial-prepare': 'peer',
   'serial-accept': 'peer',
   'serial-accept-change': 'peer',
