@@ -20,18 +20,33 @@ interface Written {
 
 export interface WatchWorld {
   readonly writes: readonly Written[]
-  /** What each watcher was told, and when. */
+  /** The events of each watcher, and when they came. */
   readonly told: readonly (readonly (readonly [ms: number, event: WatchEvent])[])[]
-  /** Whether more than one node was away at any time. */
+  /** The key of each watcher. Undefined for one that watches them all. */
+  readonly keys: readonly (string | undefined)[]
+  /** For each watcher: whether it may get gaps. It must not while one node at a time is away. */
+  readonly mayHaveGaps: readonly boolean[]
+}
+
+/** A world in which the members change. Each key has a watcher of its own, too. */
+export interface Moves {
+  readonly replicationFactor: 1 | 3
+  /** Whether nodes fail and links are slow during the changes, instead of between them. */
   readonly isHard: boolean
 }
 
 /** Writers and watchers of a few keys, while nodes crash, are cut off and stand still. */
-export async function runWatchWorld(seed: number): Promise<WatchWorld> {
+export async function runWatchWorld(seed: number, moves?: Moves): Promise<WatchWorld> {
   const random = new KeyedRandom(seed, 'watch world')
-  const nodes = 3 + random.below(3)
-  const isHard = random.chance(0.3)
-  const cluster = await startCluster({ nodes, simulated: true, seed: `watch ${seed}` })
+  const nodes = 3 + random.below(3) + (moves?.replicationFactor === 3 ? 1 : 0)
+  const isHard = moves?.isHard ?? random.chance(0.3)
+  const node = moves ? { replicationFactor: moves.replicationFactor, partitionBits: 10 } : {}
+  const cluster = await startCluster({ nodes, node, simulated: true, seed: `watch ${seed}` })
+  const keys = [
+    ...Array.from({ length: WATCHERS }, () => undefined),
+    ...Array.from({ length: moves ? KEYS : 0 }, (_, i) => `k${i}`),
+  ]
+  const isResumed = (watcher: number) => moves !== undefined && watcher % 2 === 1
   const { simulation } = cluster
   const writes: Written[] = []
   const told: [number, WatchEvent][][] = []
@@ -62,15 +77,12 @@ export async function runWatchWorld(seed: number): Promise<WatchWorld> {
 
   try {
     await cluster.run(async () => {
-      for (let i = 0; i < WATCHERS; i += 1) {
+      for (const [i, key] of keys.entries()) {
         const client = await connect(`watcher-${i}`)
         const events: [number, WatchEvent][] = []
         told.push(events)
-        const watch = client.watch({ prefix: 'k', timeoutMs: 120_000 })
-        await watch.started
-        void (async () => {
-          for await (const event of watch) events.push([simulation.nowMs, event])
-        })().catch(() => {})
+        const resumes = isResumed(i) ? new KeyedRandom(seed, 'resumes', `${i}`) : undefined
+        await follow(client, key, (event) => events.push([simulation.nowMs, event]), resumes)
       }
       const writers = Array.from({ length: WRITERS }, async (_, i) => {
         const draws = new KeyedRandom(seed, 'writer', String(i))
@@ -82,9 +94,11 @@ export async function runWatchWorld(seed: number): Promise<WatchWorld> {
         }
       })
       const untilMs = simulation.nowMs + LIFE_MS
-      while (simulation.nowMs < untilMs) {
-        await pause('nemesis', 500 + random.below(3_000))
-        await harm(cluster, nodes, isHard ? 2 : 1, random, (ms) => pause('nemesis', ms))
+      const rest = (ms: number) => pause('nemesis', ms)
+      if (moves !== undefined) await changeMembers(cluster, moves, random, rest)
+      while (moves === undefined && simulation.nowMs < untilMs) {
+        await rest(500 + random.below(3_000))
+        await harm(cluster, isHard ? 2 : 1, random, rest)
       }
       isOver = true
       await Promise.all(writers)
@@ -93,20 +107,113 @@ export async function runWatchWorld(seed: number): Promise<WatchWorld> {
   } finally {
     await cluster.close()
   }
-  return { writes, told, isHard }
+  // A new node may hold data before a watch of a prefix has reached it. A cursor from before a move
+  // does not cover the key's only replica after it.
+  const isExposed = (key: string | undefined, i: number) =>
+    moves !== undefined && (key === undefined || (moves.replicationFactor === 1 && isResumed(i)))
+  return { writes, told, keys, mayHaveGaps: keys.map((key, i) => isHard || isExposed(key, i)) }
+}
+
+/**
+ * Watches a key, or all, in the background. Resolves when the watch has begun.
+ * @param resumes Decides when the watch is ended, and continued from its cursor through any node.
+ */
+async function follow(
+  client: CassioClient,
+  key: string | undefined,
+  onEvent: (event: WatchEvent) => void,
+  resumes?: KeyedRandom,
+): Promise<void> {
+  const options = { ...(key === undefined ? { prefix: 'k' } : { key }), timeoutMs: 120_000 }
+  let watch = client.watch(options)
+  await watch.started
+  /** The latest stamp of each key, now and when the watch was last continued. */
+  const latest = new Map<string, string>()
+  let repeated = new Map<string, string>()
+  void (async () => {
+    for (let next = await watch.next(); !next.done; next = await watch.next()) {
+      const event = next.value
+      if (event.type !== 'gap') {
+        // A watch that continues may repeat the latest changes.
+        if (sortableStamp(event.stamp) <= (repeated.get(event.key) ?? '')) continue
+        latest.set(event.key, sortableStamp(event.stamp))
+      }
+      onEvent(event)
+      if (!resumes?.chance(key === undefined ? 0.02 : 0.2)) continue
+      await watch.return()
+      repeated = new Map(latest)
+      watch = client.watch({ ...options, from: event.cursor })
+    }
+  })().catch(() => {})
+}
+
+/** Adds, drains and replaces nodes, each once, in any order. */
+async function changeMembers(
+  cluster: SimulatedCluster,
+  { replicationFactor, isHard }: Moves,
+  random: KeyedRandom,
+  pause: (ms: number) => Promise<void>,
+): Promise<void> {
+  const anyNode = () => runningNodes(cluster)[random.below(runningNodes(cluster).length)]!
+  const changes: (() => Promise<unknown>)[] = [() => cluster.add(), () => cluster.drain(anyNode())]
+  // A key's only replica takes its last changes with it.
+  if (replicationFactor > 1) changes.push(() => cluster.replace(anyNode()))
+  while (changes.length > 0) {
+    const [change] = changes.splice(random.below(changes.length), 1)
+    await pause(1_000)
+    if (isHard) await beside(change!, () => cutOffFromOne(cluster, random, pause))
+    else await change!()
+    if (replicationFactor === 1 || !random.chance(0.5)) continue
+    await pause(3_000)
+    await harm(cluster, 1, random, pause)
+    await pause(3_000)
+  }
+}
+
+/** Repeats a fault until the work is done. */
+async function beside(work: () => Promise<unknown>, fault: () => Promise<void>): Promise<void> {
+  let isDone = false
+  const done = work().finally(() => {
+    isDone = true
+  })
+  await Promise.all([
+    done,
+    (async () => {
+      while (!isDone) await fault()
+    })(),
+  ])
+}
+
+/** One node gets nothing from another for a while, so its map and its journals lag. */
+async function cutOffFromOne(
+  cluster: SimulatedCluster,
+  random: KeyedRandom,
+  pause: (ms: number) => Promise<void>,
+): Promise<void> {
+  const running = runningNodes(cluster)
+  const [from, to] = [0, 1].map(() =>
+    cluster.machine(running.splice(random.below(running.length), 1)[0]!),
+  )
+  cluster.simulation.cut(from!, to!, 'one-way')
+  await pause(200 + random.below(1_500))
+  cluster.heal()
+}
+
+function runningNodes(cluster: SimulatedCluster): number[] {
+  return [...cluster.contactPoints.keys()].filter((index) => cluster.isRunning(index))
 }
 
 /** Something happens to as many nodes, and ends. */
 async function harm(
   cluster: SimulatedCluster,
-  nodes: number,
   count: number,
   random: KeyedRandom,
   pause: (ms: number) => Promise<void>,
 ): Promise<void> {
-  const first = random.below(nodes)
-  const victims = Array.from({ length: count }, (_, i) => (first + i) % nodes)
-  const others = Array.from({ length: nodes }, (_, i) => i).filter((i) => !victims.includes(i))
+  const running = runningNodes(cluster)
+  const first = random.below(running.length)
+  const victims = Array.from({ length: count }, (_, i) => running[(first + i) % running.length]!)
+  const others = running.filter((i) => !victims.includes(i))
   const kind = random.below(3)
   if (kind === 0) for (const victim of victims) cluster.kill(victim)
   else if (kind === 1) cluster.partition([victims, others])
@@ -118,14 +225,14 @@ async function harm(
 }
 
 /** What a watcher must not do. @returns what is wrong, in words; nothing when all is well. */
-export function faultsOf({ writes, told, isHard }: WatchWorld): string[] {
+export function faultsOf({ writes, told, keys, mayHaveGaps }: WatchWorld): string[] {
   const faults: string[] = []
   const byValue = new Map(writes.map((write) => [write.value, write]))
   for (const [watcher, events] of told.entries()) {
     const last = new Map<string, string>()
     const seen = new Set<string>()
     const gaps = events.filter(([, event]) => event.type === 'gap').map(([ms]) => ms)
-    if (gaps.length > 0 && !isHard) {
+    if (gaps.length > 0 && !mayHaveGaps[watcher]) {
       const [, gap] = events.find(([, event]) => event.type === 'gap')!
       faults.push(
         `watcher ${watcher}: a gap, though one node at a time was away: ${JSON.stringify(gap)}`,
@@ -138,6 +245,7 @@ export function faultsOf({ writes, told, isHard }: WatchWorld): string[] {
       if (sortable <= (last.get(key) ?? '')) {
         faults.push(`watcher ${watcher}: ${key} went from ${last.get(key)} to ${sortable}`)
       }
+      if (key !== (keys[watcher] ?? key)) faults.push(`watcher ${watcher}: ${key} is not its key`)
       last.set(key, sortable)
       seen.add(`${key} ${stamp}`)
       if (event.type === 'set' && byValue.get(event.value as string)?.key !== key) {
@@ -147,6 +255,7 @@ export function faultsOf({ writes, told, isHard }: WatchWorld): string[] {
     for (const write of writes) {
       const { key, stamp, beginMs, endMs } = write
       if (endMs === undefined || seen.has(`${key} ${stamp}`)) continue
+      if (key !== (keys[watcher] ?? key)) continue
       if (gaps.some((ms) => ms >= beginMs)) continue
       // Only a write that was under way at the same time may have taken its place.
       const isOverlapped = writes.some(

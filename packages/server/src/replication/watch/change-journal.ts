@@ -28,7 +28,14 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import { isHiddenCell } from '../coordinator/page-merge'
 import { isTransactionRecord } from '../transactions/transaction-record'
 import type { ExpiryWatch } from './expiry-watch'
-import { EXPIRED, filterName, type KeyFilter, keyOfFilterName, parsePeerFilter, prefixesOf } from './filter'
+import {
+  EXPIRED,
+  filterName,
+  type KeyFilter,
+  keyOfFilterName,
+  parsePeerFilter,
+  prefixesOf,
+} from './filter'
 import { type RecordedChange, Recorder } from './recorder'
 import { isChangesCursor } from './watch-calls'
 

@@ -17,15 +17,15 @@ import type { KeyFilter } from './filter'
  * A feed of a prefix follows all members. So does a feed of one key below feature level 2. From
  * there on it follows the nodes that take the key's writes, and keeps up with moves by these rules:
  *
- * 1. *A newcomer's journal begins with the feed's first request.* While the partition is still
- *    being copied, no write has counted on the newcomer, so nothing is lost. Later that is a loss
- *    like a restart, which the other replicas must make up for, or the watchers get a gap.
+ * 1. *A newcomer's journal begins with the feed's first request.* Until its move ends, the holders
+ *    acknowledge every write, so nothing is lost. Later that is a loss like a restart, which the
+ *    other replicas must make up for, or the watchers get a gap.
  * 2. *Former holders count until they are drained.* A write that only they have acknowledged was
  *    taken before the feed's map changed. So the feed needs witnesses among them, too, until it has
  *    seen all writes up to that time. Meanwhile its cursor lists them, and a newcomer does not show
  *    that no earlier version is missing.
- * 3. *An answer from a member with a newer map proves nothing*, because the key may have replicas
- *    that the feed does not know. Otherwise it does: no move ends without a majority of the holders.
+ * 3. *An answer from a member with a newer map waits for that map*, because the key may have
+ *    replicas that the feed does not know. No move ends before a majority of the holders has its map.
  * 4. *A node that joins a key's replicas begins a new journal of the key* (`hasJoined`). One from an
  *    earlier time as a replica would lack the writes in between, without a sign.
  */
@@ -52,6 +52,8 @@ export class FeedScope {
   ids: ReadonlySet<string> = new Set()
   private view: ClusterView | undefined
   private former: FormerHolders[] = []
+  /** The latest newcomer, and the last epoch at which its move is known to have been under way. */
+  private joiner: { readonly seat: number; readonly epoch: number } | undefined
   /** The members in the cursor of a key from which the feed continues, until it has a view. */
   private resumed: readonly string[] | undefined
 
@@ -73,6 +75,8 @@ export class FeedScope {
     }
     const former = this.kind === 'key' ? this.formerHolders(before) : undefined
     if (former !== undefined) this.former.push({ ...former, untilMs: nowMs, isDrained: false })
+    const seat = this.kind === 'key' ? (this.row.move?.joiner ?? -1) : -1
+    if (seat >= 0) this.joiner = { seat, epoch: view.map.epoch }
     this.resumed = undefined
     this.listIds()
     return former !== undefined
@@ -116,11 +120,10 @@ export class FeedScope {
     return this.kind === 'key' && epoch !== undefined && epoch > this.view!.map.epoch
   }
 
-  /** Rule 1: whether no acknowledged write can have counted on this member. */
-  isUncounted(id: string, epoch: number | undefined): boolean {
-    if (this.kind !== 'key' || this.isAhead(epoch) || this.isUndrained(id)) return false
-    const { move } = this.row
-    return move?.stage === 'copying' && move.joiner === this.view!.seatOf(id)
+  /** Rule 1: whether a member was still joining when its map had this epoch. */
+  wasJoining(id: string, epoch = Number.POSITIVE_INFINITY): boolean {
+    const { joiner, view } = this
+    return joiner?.seat === view!.seatOf(id) && epoch <= joiner.epoch && !this.isUndrained(id)
   }
 
   /** Whether every acknowledged write is known to at least one of these members. */

@@ -1,4 +1,4 @@
-import { sleep, type Timer, type Tuning, tuningOf } from '@cassiopeia/env'
+import { Sleeper, sleep, type Timer, type Tuning, tuningOf } from '@cassiopeia/env'
 import {
   CassioError,
   CELL_STAMP_AT,
@@ -67,6 +67,8 @@ const WAIT_MS = 2_000
 const HURRY_MS = 50
 const RETRY_MS = 200
 const TICK_MS = 250
+/** An answer waits this long for its sender's cluster map. Then the member counts as silent. */
+const MAP_WAIT_MS = 2_000
 /** If a feed cannot see all changes for this long, it ends. Another node may see them. */
 const BLIND_MS_MAX = 10_000
 /** If a feed cannot begin in this time, its watchers get an error. */
@@ -107,6 +109,7 @@ export class Feed {
   private readonly undecidedMs: number
   private readonly losses = new JournalLosses()
   private readonly members = new Map<string, Followed>()
+  private readonly awaitingMap = new Set<Sleeper>()
   private readonly sinceMs: number
   /** The cursor from which it continues, until it has begun to follow the members. */
   private from: WatchCursor | undefined
@@ -208,7 +211,8 @@ export class Feed {
     const hasMoved = this.scope.setView(view, nowMs)
     if (hasMoved) this.wantedMs = nowMs
     this.followScope()
-    // Answers that were ahead of the map have proven nothing.
+    for (const rest of this.awaitingMap) rest.wake()
+    // A probe whose answer was ahead of the map has proven nothing.
     if (this.freshness.seenMs < this.wantedMs) this.hurry(this.wantedMs)
   }
 
@@ -224,6 +228,7 @@ export class Feed {
     if (this.isClosed) return
     this.isClosed = true
     this.timer?.cancel()
+    for (const rest of this.awaitingMap) rest.wake()
     this.settleStart.reject(why)
     this.reporter.close(why)
   }
@@ -269,10 +274,10 @@ export class Feed {
         member.isHolding = params.waitMs > 0
         const answer = await this.ports.ask(seat, params)
         member.isHolding = false
+        if (this.scope.isAhead(answer.epoch)) await this.untilMapOf(answer)
         if (!this.follows(id, member)) return
         const { cells, askedMs = sentMs, waitedMs, wallMs } = answer
-        const isAhead = this.scope.isAhead(answer.epoch)
-        const isPartial = isAhead || cells.length >= ANSWER_BYTES_MAX
+        const isPartial = cells.length >= ANSWER_BYTES_MAX
         this.freshness.onAnswer(id, { askedMs, isPartial, waitedMs, wallMs }, this.ports.nowMs())
         const doubts = this.onAnswer(id, member, answer)
         // This must follow `onAnswer`: a replica that is covered and lacks a version counts against
@@ -283,8 +288,6 @@ export class Feed {
         // here.
         await this.lookUp(doubts)
         await this.reporter.done
-        // The newer map is on its way. Until then, answers prove nothing.
-        if (isAhead && params.waitMs === 0) await sleep(this.ports.timers, HURRY_MS)
       } catch (error) {
         // This node is stopping, and closes the feed next. A retry's timer would outlive it.
         const isOwn = seat === this.ports.view()!.ownIndex
@@ -294,6 +297,19 @@ export class Feed {
         if (!this.isStarted) this.advance()
         await sleep(this.ports.timers, RETRY_MS)
       }
+    }
+  }
+
+  /** Rule 3 of `FeedScope`. @throws CassioError CASSIO_STALE_MAP if the map takes too long. */
+  private async untilMapOf({ epoch }: ChangesAnswer): Promise<void> {
+    const untilMs = this.ports.nowMs() + MAP_WAIT_MS
+    const rest = new Sleeper(this.ports.timers)
+    while (this.scope.isAhead(epoch) && !this.isClosed) {
+      const leftMs = untilMs - this.ports.nowMs()
+      if (leftMs <= 0) throw new CassioError('CASSIO_STALE_MAP', `a member is at epoch ${epoch}`)
+      this.awaitingMap.add(rest)
+      await rest.sleep(leftMs)
+      this.awaitingMap.delete(rest)
     }
   }
 
@@ -344,7 +360,11 @@ export class Feed {
       const { cells, next, isCutOff, askedMs = sentMs, wallMs } = answer
       const { journal, number } = member.cursor!
       const isWhole = !isCutOff && cells.length < ANSWER_BYTES_MAX
-      if (isWhole && (next.journal === journal || isSameJournal(next.journal, journal)) && next.number <= number) {
+      if (
+        isWhole &&
+        (next.journal === journal || isSameJournal(next.journal, journal)) &&
+        next.number <= number
+      ) {
         member.coveredMs = Math.max(member.coveredMs, askedMs)
         this.freshness.onAnswer(id, { askedMs, isPartial: false, wallMs }, this.ports.nowMs())
         this.advance()
@@ -365,7 +385,7 @@ export class Feed {
     const isBehind = member.cursor === undefined && this.isStarted
     if (answer.isCutOff || isNew || isBehind) {
       member.lostMs = nowMs
-      if (!this.scope.isUncounted(id, answer.epoch)) this.onLoss(id, member, nowMs)
+      if (!this.scope.wasJoining(id, answer.epoch)) this.onLoss(id, member, nowMs)
     }
     const { journal, number } = answer.next
     if (journal !== member.cursor?.journal || number !== member.cursor.number) {
