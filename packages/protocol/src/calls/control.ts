@@ -68,6 +68,7 @@ export type ControlMethod =
   | 'transaction'
   | 'publish'
   | 'subscribers'
+  | 'subscribed'
   | 'knows-ca'
   | 'resp'
   | 'serial-prepare'

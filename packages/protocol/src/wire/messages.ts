@@ -261,6 +261,8 @@ export interface Welcome {
   readonly version: string
   /** The commit from which the node was built, if it knows that. Only for display. */
   readonly commit?: string
+  /** Peers only: the node promises to send the call 'subscribed' when it gets a subscriber. */
+  readonly hasNoSubscribers?: boolean
   /**
    * The highest feature level that the node supports; undefined means 0. Level 1 implies all the
    * fields below. They get no additions: a new ability gets a level.

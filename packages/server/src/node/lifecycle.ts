@@ -61,6 +61,7 @@ export class Lifecycle {
       await membership.start(stored)
     } catch (error) {
       membership.close()
+      this.services.redis.remoteSubscribers.close()
       await acceptor.close()
       gate.open()
       transport.repeatedLines.close()
@@ -131,6 +132,7 @@ export class Lifecycle {
     // A request may have loaded SQL meanwhile.
     const sqlClosed = services.sql.service?.close()
     services.gossipService.close()
+    services.redis.remoteSubscribers.close()
     this.regularWork?.cancel()
     services.coordinator.close()
     transactions.close()

@@ -210,10 +210,10 @@ export class NodeCalls {
   }
 
   /** Delivers a message that a client of another node has published. */
-  private publish(params: unknown): number {
+  private publish(from: string, params: unknown): unknown {
     const { channel, message } = (params ?? {}) as Readonly<Record<string, unknown>>
     if (Buffer.isBuffer(channel) && Buffer.isBuffer(message)) {
-      return this.parts.redis.channels.publish(channel, message)
+      return this.parts.redis.remoteSubscribers.onPublished(from, channel, message)
     }
     throw new CassioError('CASSIO_INVALID', 'there is nothing to publish')
   }
@@ -240,7 +240,8 @@ export class NodeCalls {
     if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches.journals, method, params)
     if (method === 'traffic') return node.reports.traffic()
     if (method === 'hot-keys') return node.reports.hotKeys()
-    if (method === 'publish') return this.publish(params)
+    if (method === 'publish') return this.publish(from, params)
+    if (method === 'subscribed') return redis.remoteSubscribers.onSubscribed(params)
     if (method === 'subscribers') return this.subscribers(params)
     if (method === 'knows-ca') return node.transport.tls?.knowsCa(params) ?? true
     if (method === 'sweep-keys') return this.parts.leases.sweep(params)

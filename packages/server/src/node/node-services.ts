@@ -275,8 +275,14 @@ function connectProtocols(
   const { membership, members, repair, access, context, leases } = below
   const nowMs = () => time.refresh()
   const sql = () => below.sql.load()
-  const others = new OtherNodes(calls, serial, () => membership.view, nowMs, ports)
-  const redis = new RespGateway(context, others, findCommand, ports)
+  const others = new OtherNodes(calls, serial, nowMs, ports)
+  const redis = new RespGateway(context, others, findCommand, {
+    tuning: ports.tuning,
+    calls,
+    regular: below.regular,
+    view: () => membership.view,
+    nowMs,
+  })
   const gate = new StartGate(ports.timers, nowMs, () => hasStarted(parts, below))
   const http = new HttpGateway(owner, context, ports.clock, sql, gate)
   const accessCalls = new AccessCalls({

@@ -219,6 +219,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       version: VERSION,
       ...(COMMIT === undefined ? {} : { commit: COMMIT }),
       featureLevelMax: settings.featureLevelMax,
+      ...this.services.redis.remoteSubscribers.welcome(hello),
       ...ABILITIES,
       ...(serial.areAllUpgraded ? { areAllSerial: true } : {}),
     }
@@ -284,6 +285,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.access.setMap(view.map)
     if (this.parts.tls?.follow(view.map) === true) this.services.acceptor.endPlain()
     this.watches.setView(view)
+    this.services.redis.remoteSubscribers.onView()
     this.parts.hints.wake()
     this.lifecycle.onMap(view.map)
   }
@@ -309,6 +311,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
 
   onPeerLost(peer: PeerLink): void {
     this.parts.calls.onPeerLost(peer)
+    this.services.redis.remoteSubscribers.onPeerLost(peer)
     if (peer.member < 0) return
     this.coordinator.onPeerLost(peer.member)
     if (peer.nodeId !== undefined) this.parts.hints.onPeerLost(peer.nodeId)
@@ -320,6 +323,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     if (reading !== undefined) this.parts.stamper.onPeerClocks(peer.name, reading, read)
     if (welcome.areAllSerial === true) this.parts.serial.onAllUpgraded()
     this.services.gossipService.greet(peer)
+    this.services.redis.remoteSubscribers.onPeerFound(peer, welcome)
     this.parts.hints.wake()
   }
 

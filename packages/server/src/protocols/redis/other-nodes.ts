@@ -1,14 +1,10 @@
 import { type Ports, sleep } from '@cassiopeia/env'
-import { CassioError, type ControlMethod, errorToWire } from '@cassiopeia/protocol'
+import { CassioError, errorToWire } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { PeerCalls } from '../../base/transport/peer-calls'
-import type { PeerLink } from '../../base/transport/peer-link'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import { NotForwarded } from '../../replication/transactions/forwarding'
 
-/** PUBLISH waits this long for the other nodes. Subscribers of slower nodes are not counted. */
-const ASK_ALL_MS = 1_000
 /** Errors of the call or of the other node itself. They say nothing about the change. */
 const IN_DOUBT: ReadonlySet<string> = new Set([
   ...['CASSIO_CONNECTION', 'CASSIO_CLOSED', 'CASSIO_TIMEOUT'],
@@ -17,29 +13,17 @@ const IN_DOUBT: ReadonlySet<string> = new Set([
 /** Nodes of earlier releases report this as not applied, although the change is done by then. */
 const ANSWER_REFUSED = 'too many answers are waiting to be read'
 
-/** Calls to other nodes on behalf of Redis clients. */
+/** Passes changes of Redis clients on to other nodes. */
 export class OtherNodes {
   private readonly passesOn: boolean
 
   constructor(
     private readonly calls: PeerCalls,
     private readonly serial: SerialService,
-    private readonly view: () => ClusterView | undefined,
     private readonly nowMs: () => number,
     private readonly ports: Pick<Ports, 'timers' | 'tuning'>,
   ) {
     this.passesOn = usesShortcut(ports, 'transactions.pass-on')
-  }
-
-  /**
-   * Calls a method on all other nodes.
-   * @returns the results of those that answered in time.
-   */
-  async askAll(method: ControlMethod, params: unknown): Promise<readonly unknown[]> {
-    const peers = this.view()?.peers.filter((peer) => peer?.isUsable && peer.isSerial) ?? []
-    const ask = (peer: PeerLink | undefined) => this.calls.call(peer!, method, params, ASK_ALL_MS)
-    const ended = await Promise.allSettled(peers.map(ask))
-    return ended.flatMap((end) => (end.status === 'fulfilled' ? [end.value] : []))
   }
 
   /**

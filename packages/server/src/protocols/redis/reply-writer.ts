@@ -40,6 +40,8 @@ const SMALL_BYTES = 64 * 1024
  * without catching up.
  */
 const BEHIND_BYTES_MAX = 16 * 1024 * 1024
+/** The limit for messages that wait until their subscription is confirmed. */
+const HELD_BYTES_MAX = 1024 * 1024
 
 /** The connection whose answers a `ReplyWriter` sends. */
 export interface ReplyWriterOwner {
@@ -68,6 +70,8 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
   private isSubscriber = false
   /** How much was written since the client had last read everything. */
   private behindBytes = 0
+  /** See `holdMessages`. */
+  private held: { readonly messages: Message[]; bytes: number } | undefined
 
   constructor(
     private readonly owner: ReplyWriterOwner,
@@ -173,10 +177,24 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     }
   }
 
+  /**
+   * Keeps messages back until the present request is answered, which confirms the client's first
+   * subscription. Beyond a limit the oldest are dropped, as if it had begun after them.
+   */
+  holdMessages(): void {
+    this.held ??= { messages: [], bytes: 0 }
+  }
+
   /** Sends a published message. A client that is too far behind is disconnected instead. */
   deliver(message: Message): void {
-    const { owner, out, gateway } = this
+    const { owner, out, gateway, held } = this
     if (owner.closed) return
+    if (held !== undefined) {
+      held.messages.push(message)
+      held.bytes += message.bytes.length
+      while (held.bytes > HELD_BYTES_MAX) held.bytes -= held.messages.shift()!.bytes.length
+      return
+    }
     if (out.pendingBytes >= EARLY_BYTES) this.writeToSocket()
     if (this.outputBytes > gateway.node.settings.outputBytesMax) {
       owner.onStalled()
@@ -277,7 +295,13 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
   private pass(): void {
     const { order, out } = this
     while (order.pass()) out.write(order.takeParked())
+    if (this.held !== undefined) this.releaseMessages(this.held.messages)
     if (!this.owner.isServing) this.owner.requestFlush()
+  }
+
+  private releaseMessages(messages: readonly Message[]): void {
+    this.held = undefined
+    for (const message of messages) this.deliver(message)
   }
 
   private writeOk(): void {

@@ -30,8 +30,10 @@ import type { ReplyError } from './protocol/reply'
 import { ReplyPages } from './protocol/reply-buffer'
 import { ErrorCounts } from './protocol/reply-errors'
 import type { RequestLimits, RequestReader } from './protocol/request-reader'
+import type { AnnouncementPorts } from './pubsub/announcer'
 import { Channels } from './pubsub/channels'
 import { KeyspaceEvents } from './pubsub/keyspace-events'
+import { RemoteSubscribers } from './pubsub/remote-subscribers'
 import { UnreadMessages } from './pubsub/unread-messages'
 import { RespSession } from './resp-session'
 import { Settings } from './settings'
@@ -106,6 +108,7 @@ export class RespGateway {
   readonly scripts: ScriptCache
   readonly keyspaceEvents: KeyspaceEvents
   readonly channels: Channels
+  readonly remoteSubscribers: RemoteSubscribers
   readonly unreadMessages: UnreadMessages
   readonly scriptRunner: ScriptRunner
   readonly repeatedLines: RepeatedLines
@@ -128,7 +131,7 @@ export class RespGateway {
     readonly node: NodeContext,
     readonly others: OtherNodes,
     readonly findCommand: FindCommand,
-    ports: Pick<Ports, 'tuning'>,
+    ports: Pick<Ports, 'tuning'> & AnnouncementPorts,
   ) {
     const tuning = tuningOf(ports)
     const gatheredMax = tuning.threshold('redis.gathered-keys', GATHERED_MAX, 2)
@@ -159,6 +162,8 @@ export class RespGateway {
     )
     const { messages, scripts } = node.settings.memory.limits
     this.unreadMessages = new UnreadMessages(messages)
+    const { featureLevelMax } = node.settings
+    this.remoteSubscribers = new RemoteSubscribers(this.channels, featureLevelMax, ports)
     this.keyspaceEvents = new KeyspaceEvents(
       (channel, message) => this.channels.publish(channel, message),
       () => node.watches,
@@ -204,9 +209,9 @@ export class RespGateway {
 
   /** Sends a message to a channel's subscribers on all nodes. @returns their number. */
   async publish(channel: Buffer, message: Buffer): Promise<number> {
-    const remoteCounts = this.others.askAll('publish', { channel, message })
+    const remoteCount = this.remoteSubscribers.publish(channel, message)
     const localCount = this.channels.publish(channel, message)
-    return (await remoteCounts).reduce<number>((sum, count) => sum + Number(count), localCount)
+    return localCount + (await remoteCount)
   }
 
   limitsFor(isAuthorized: boolean): RequestLimits {

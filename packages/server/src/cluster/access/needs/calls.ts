@@ -63,6 +63,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'move-fences': 'peer',
   publish: 'peer',
   subscribers: 'peer',
+  subscribed: 'peer',
   resp: 'peer',
   changes: 'peer',
   poll: 'peer',

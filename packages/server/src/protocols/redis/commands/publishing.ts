@@ -19,12 +19,12 @@ const FLAGS = ['pubsub', 'noscript', 'loading', 'stale'] as const
 
 /** Returns the subscriptions of this node's clients, and those of all other nodes that answer. */
 async function subscribersOf(
-  { others: otherNodes, channels }: RespGateway,
+  { remoteSubscribers, channels }: RespGateway,
   names: readonly Buffer[],
   isListing = false,
 ): Promise<readonly Subscribers[]> {
-  const others = await otherNodes.askAll('subscribers', { names, isListing })
-  return [channels.subscribersOf(names, isListing), ...(others as readonly Subscribers[])]
+  const others = await remoteSubscribers.subscribersOf(names, isListing)
+  return [channels.subscribersOf(names, isListing), ...others]
 }
 
 function sumOf(counts: readonly number[]): number {
@@ -114,14 +114,18 @@ function subscribing(
     arguments: [many(what)],
     summary,
     run: (session, names) => {
-      const { channels } = session.gateway
+      const { channels, keyspaceEvents, remoteSubscribers } = session.gateway
       // EXEC goes on after its client has left, whose subscriptions would then never end.
       if (session.closed) return null
+      const isFirst = session.subscriptions === 0
       const counts = channels.subscribe(session, kind, names)
       const replies = new MultipleReplies(names.map((each, i) => new Push([name, each, counts[i]])))
-      // The subscription is confirmed when no change can be missed any more.
-      if (!names.some((each) => channels.isAboutKeys(each.toString('latin1')))) return replies
-      return session.gateway.keyspaceEvents.begin().then(() => replies)
+      // The subscription is confirmed when no message and no change can be missed any more.
+      const announced = isFirst ? remoteSubscribers.announce() : undefined
+      const isAboutKeys = names.some((each) => channels.isAboutKeys(each.toString('latin1')))
+      if (announced === undefined && !isAboutKeys) return replies
+      if (isFirst) session.writer.holdMessages()
+      return Promise.all([announced, isAboutKeys && keyspaceEvents.begin()]).then(() => replies)
     },
   }
 }

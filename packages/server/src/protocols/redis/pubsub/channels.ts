@@ -88,6 +88,11 @@ export class Channels {
     private readonly areEventsAskedFor: () => boolean,
   ) {}
 
+  /** Whether no client has subscribed to anything. */
+  get isEmpty(): boolean {
+    return this.byName.size === 0 && this.patterns.size === 0
+  }
+
   /** Whether a subscription to this channel or pattern is about changes of keys. */
   isAboutKeys(name: string): boolean {
     return isAboutKeys(name, this.areEventsAskedFor())

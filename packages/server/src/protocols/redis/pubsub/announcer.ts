@@ -1,0 +1,238 @@
+import type { Timer } from '@cassiopeia/env'
+import { CassioError, FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
+import type { SharedTimer } from '../../../base/common/shared-timer'
+import type { PeerCalls } from '../../../base/transport/peer-calls'
+import type { PeerLink } from '../../../base/transport/peer-link'
+import type { ClusterView } from '../../../cluster/topology/cluster-view'
+
+/**
+ * From feature level 2 on, PUBLISH leaves out the nodes that have no subscribers.
+ *
+ * A node without subscribers *promises* to announce its first one: in WELCOME, and in its answer to
+ * a published message. The other node leaves it out while it holds that promise (`QuietNodes`).
+ * Without a promise it sends every message, so forgetting one is always safe.
+ *
+ * The rule: **when SUBSCRIBE is answered, no node holds a promise of this one.** `Announcer` calls
+ * every member that may hold one, which after a start is all of them. SUBSCRIBE waits for each until:
+ *
+ * 1. It has answered, directly or through a third node. That covers a broken link between the two.
+ * 2. Its port is closed. Promises are kept in memory only.
+ * 3. It has been suspected for `SUSPECTED_MS`. If it is cut off, it suspects this node by then, and
+ *    has dropped the promise. If it was paused, it drops all promises before it publishes again.
+ * 4. `WAIT_MS_MAX` has passed, which only happens if failures are detected slowly.
+ *
+ * The calls go on until they are answered. Nothing is sent when the last subscriber leaves: the next
+ * message finds that out.
+ *
+ * Rejected: promises that expire. Renewing them takes messages to all nodes, however idle they are.
+ */
+
+/** The parts of the node that announcements use. */
+export interface AnnouncementPorts {
+  readonly calls: Pick<PeerCalls, 'call'>
+  readonly regular: Pick<SharedTimer, 'add'>
+  view(): ClusterView | undefined
+  /** The current time. The clock is read at each call. */
+  nowMs(): number
+}
+
+/** The call 'subscribed'. */
+export interface SubscribedParams {
+  /** The id of the node that has a subscriber. */
+  readonly node: string
+  /** Set if the call must be passed on: the id of the member that is to get it. */
+  readonly to?: string
+}
+
+/** An announcement that a member has not answered yet. */
+interface Announcement {
+  readonly sinceMs: number
+  /** Whether SUBSCRIBE still waits for it. */
+  isAwaited: boolean
+  isCalling: boolean
+  isRelaying: boolean
+  /** Since when the member has been suspected. */
+  suspectedMs: number | undefined
+}
+
+/** Announcements and promises are checked at this interval, or up to as much later. */
+export const TICK_MS = 200
+/** A call about subscribers times out after this long. Those of slower nodes are not counted. */
+export const CALL_MS = 1_000
+/** An announcement also goes through a third node if it has had no answer for this long. */
+const RELAY_MS = 200
+/** Two nodes that are cut off from each other begin to suspect each other within this time. */
+const SUSPECTED_MS = 1_000
+const WAIT_MS_MAX = 5_000
+
+/** Tells the other members of this node's first subscriber. See the top of this file. */
+export class Announcer {
+  /** The members that have answered an announcement, and have had no promise since. */
+  private readonly informed = new Set<string>()
+  private readonly pending = new Map<string, Announcement>()
+  /** Settles when no announcement is awaited any more. */
+  private wait: { readonly done: Promise<void>; resolve(): void } | undefined
+  /** Failed attempts to connect that say nothing any more, because the member has called since. */
+  private readonly outdated = new WeakSet<CassioError>()
+  private timer: Timer | undefined
+  private relays = 0
+  private isClosed = false
+
+  constructor(
+    private readonly hasSubscribers: () => boolean,
+    private readonly ports: AnnouncementPorts,
+  ) {}
+
+  /**
+   * Promises a node to announce the first subscriber, if there is none yet.
+   * @returns whether it has promised.
+   */
+  promise(nodeId: string): boolean {
+    if (this.hasSubscribers()) return false
+    const view = this.ports.view()
+    // A node without a map is being founded or joins. It announces once it has one.
+    if (view !== undefined && !(hasAnnouncements(view) && view.seatOf(nodeId) >= 0)) return false
+    const error = view?.peers[view.seatOf(nodeId)]?.lastError
+    if (error !== undefined) this.outdated.add(error)
+    this.informed.delete(nodeId)
+    // The answer to an earlier announcement says nothing about this promise.
+    if (this.pending.delete(nodeId)) this.settle()
+    return true
+  }
+
+  /**
+   * Call it when a client has subscribed, and when the map has changed.
+   * @returns undefined if no member needs to be waited for. The promise never rejects.
+   */
+  announce(): Promise<void> | undefined {
+    const view = this.ports.view()
+    if (!hasAnnouncements(view) || !this.hasSubscribers() || this.isClosed) return undefined
+    const sinceMs = this.ports.nowMs()
+    for (const seat of view.everyone) {
+      const id = view.map.seats[seat]!
+      if (seat === view.ownIndex || this.informed.has(id) || this.pending.has(id)) continue
+      const isAwaited = !this.isPortClosed(view.peers[seat])
+      const announcement = { sinceMs, isAwaited, isCalling: false, isRelaying: false }
+      this.pending.set(id, { ...announcement, suspectedMs: undefined })
+      this.call(view, id)
+    }
+    if (this.pending.size === 0) return undefined
+    const work = { intervalMs: () => TICK_MS, toleranceMs: TICK_MS, run: () => this.tick() }
+    this.timer ??= this.ports.regular.add(work)
+    if (this.wait === undefined && this.isAwaiting) {
+      let resolve!: () => void
+      const done = new Promise<void>((settle) => {
+        resolve = settle
+      })
+      this.wait = { done, resolve }
+    }
+    return this.wait?.done
+  }
+
+  /** Repeats an announcement now, because the member has been reached. */
+  onConnected(nodeId: string): void {
+    if (this.pending.get(nodeId)?.isCalling === false) this.call(this.ports.view()!, nodeId)
+  }
+
+  /** Passes on another node's announcement. @throws CassioError if the member has not answered. */
+  async relay({ node, to }: Required<SubscribedParams>): Promise<void> {
+    const view = this.ports.view()
+    await this.ports.calls.call(view?.peers[view.seatOf(to)], 'subscribed', { node }, CALL_MS)
+  }
+
+  /** Idempotent. */
+  close(): void {
+    this.isClosed = true
+    this.pending.clear()
+    this.settle()
+  }
+
+  private get isAwaiting(): boolean {
+    for (const { isAwaited } of this.pending.values()) if (isAwaited) return true
+    return false
+  }
+
+  private isPortClosed(peer: PeerLink | undefined): boolean {
+    const error = peer?.lastError
+    if (error === undefined || this.outdated.has(error)) return false
+    return (error.cause as NodeJS.ErrnoException | undefined)?.code === 'ECONNREFUSED'
+  }
+
+  /** @param through The seat of the member that is to pass the call on. */
+  private call(view: ClusterView, id: string, through?: number): void {
+    const announcement = this.pending.get(id)!
+    const flag = through === undefined ? 'isCalling' : 'isRelaying'
+    const node = view.map.seats[view.ownIndex]!
+    const params: SubscribedParams = through === undefined ? { node } : { node, to: id }
+    announcement[flag] = true
+    this.ports.calls
+      .call(view.peers[through ?? view.seatOf(id)], 'subscribed', params, CALL_MS)
+      .then(
+        () => {
+          if (this.pending.get(id) !== announcement) return
+          this.pending.delete(id)
+          this.informed.add(id)
+          this.settle()
+        },
+        () => {
+          announcement[flag] = false
+        },
+      )
+  }
+
+  private tick(): void {
+    const view = this.ports.view()!
+    const nowMs = this.ports.nowMs()
+    if (!this.hasSubscribers()) this.pending.clear()
+    for (const [id, announcement] of this.pending) {
+      const seat = view.seatOf(id)
+      if (seat < 0) {
+        this.pending.delete(id)
+        continue
+      }
+      const isSuspected = view.suspected[seat] === true
+      announcement.suspectedMs = isSuspected ? (announcement.suspectedMs ?? nowMs) : undefined
+      const waitedMs = nowMs - announcement.sinceMs
+      announcement.isAwaited &&=
+        !this.isPortClosed(view.peers[seat]) &&
+        nowMs - (announcement.suspectedMs ?? nowMs) < SUSPECTED_MS &&
+        waitedMs < WAIT_MS_MAX
+      if (!announcement.isCalling) this.call(view, id)
+      if (isSuspected || announcement.isRelaying || waitedMs < RELAY_MS) continue
+      const through = this.nextRelay(view)
+      if (through !== undefined) this.call(view, id, through)
+    }
+    this.settle()
+  }
+
+  /** Returns the members that this node has reached, one after the other. */
+  private nextRelay(view: ClusterView): number | undefined {
+    const isReached = (seat: number) =>
+      this.informed.has(view.map.seats[seat]!) && view.isLive(seat)
+    const seats = view.everyone.filter(isReached)
+    this.relays += 1
+    return seats[this.relays % seats.length]
+  }
+
+  private settle(): void {
+    if (this.pending.size === 0) {
+      this.timer?.cancel()
+      this.timer = undefined
+    }
+    if (this.wait === undefined || this.isAwaiting) return
+    this.wait.resolve()
+    this.wait = undefined
+  }
+}
+
+export function hasAnnouncements(view: ClusterView | undefined): view is ClusterView {
+  return featureLevelOf(view?.map) >= FeatureLevel.announcedSubscribers
+}
+
+/** @throws CassioError CASSIO_INVALID. */
+export function parseSubscribed(params: unknown): SubscribedParams {
+  const { node, to } = (params ?? {}) as Partial<SubscribedParams>
+  if (typeof node === 'string' && to === undefined) return { node }
+  if (typeof node === 'string' && typeof to === 'string') return { node, to }
+  throw new CassioError('CASSIO_INVALID', 'the announcement names no node')
+}

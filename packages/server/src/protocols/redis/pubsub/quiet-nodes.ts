@@ -1,0 +1,84 @@
+import type { Timer } from '@cassiopeia/env'
+import { type AnnouncementPorts, hasAnnouncements, TICK_MS } from './announcer'
+
+/**
+ * If no tick has run for this long, this node may have been paused, and others may have given up
+ * waiting for it. It is longer than two ticks, and shorter than they wait (`SUSPECTED_MS`).
+ */
+const PAUSE_MS = 800
+
+/**
+ * The members that have promised to announce their first subscriber, and need no messages until
+ * then. A promise is dropped whenever its announcement could have been missed: see `announcer.ts`.
+ */
+export class QuietNodes {
+  private readonly quiet = new Set<string>()
+  /** When each member's promise was last dropped, and when those of all were. */
+  private readonly droppedMs = new Map<string, number>()
+  private allDroppedMs = Number.NEGATIVE_INFINITY
+  private tickedMs = 0
+  private timer: Timer | undefined
+  private isClosed = false
+
+  constructor(private readonly ports: Omit<AnnouncementPorts, 'calls'>) {}
+
+  /** Returns the ids of the members that may be left out now. */
+  current(): ReadonlySet<string> {
+    if (this.quiet.size > 0) this.checkPause()
+    return this.quiet
+  }
+
+  /**
+   * Takes a promise, unless an announcement may have overtaken it on the other connection.
+   * @param askedMs When the call or the handshake that has brought it began.
+   */
+  onPromise(nodeId: string, askedMs: number): void {
+    const view = this.ports.view()
+    if (this.isClosed || (view !== undefined && !hasAnnouncements(view))) return
+    if (this.timer === undefined) {
+      this.tickedMs = askedMs
+      const run = () => this.tick()
+      this.timer = this.ports.regular.add({ intervalMs: () => TICK_MS, toleranceMs: TICK_MS, run })
+    }
+    const droppedMs = this.droppedMs.get(nodeId) ?? Number.NEGATIVE_INFINITY
+    if (askedMs > Math.max(droppedMs, this.allDroppedMs)) this.quiet.add(nodeId)
+  }
+
+  /** Call it when a member has announced a subscriber, or its connection was lost. */
+  drop(nodeId: string): void {
+    this.quiet.delete(nodeId)
+    this.droppedMs.set(nodeId, this.ports.nowMs())
+  }
+
+  /** Call it when the map has changed. Founders promise before they know the cluster's level. */
+  onView(): void {
+    const view = this.ports.view()
+    if (!hasAnnouncements(view)) this.dropAll()
+    else for (const { id } of view.map.removed) this.droppedMs.delete(id)
+  }
+
+  /** Idempotent. */
+  close(): void {
+    this.isClosed = true
+    this.timer?.cancel()
+    this.quiet.clear()
+  }
+
+  private tick(): void {
+    this.checkPause()
+    this.tickedMs = this.ports.nowMs()
+    const view = this.ports.view()
+    for (const seat of view?.everyone ?? []) {
+      if (view!.suspected[seat]) this.drop(view!.map.seats[seat]!)
+    }
+  }
+
+  private checkPause(): void {
+    if (this.ports.nowMs() - this.tickedMs > PAUSE_MS) this.dropAll()
+  }
+
+  private dropAll(): void {
+    this.quiet.clear()
+    this.allDroppedMs = this.ports.nowMs()
+  }
+}

@@ -1,0 +1,119 @@
+import {
+  announcedLevel,
+  type ControlMethod,
+  FeatureLevel,
+  type Hello,
+  type Welcome,
+} from '@cassiopeia/protocol'
+import type { PeerLink } from '../../../base/transport/peer-link'
+import {
+  type AnnouncementPorts,
+  Announcer,
+  CALL_MS,
+  hasAnnouncements,
+  parseSubscribed,
+} from './announcer'
+import type { Channels, Subscribers } from './channels'
+import { QuietNodes } from './quiet-nodes'
+
+/** The answer to the call 'publish' that is a promise. All other answers count subscribers. */
+const NO_SUBSCRIBERS = 'none'
+
+/**
+ * Publishing between nodes: reaches the subscribers of other nodes, and lets those nodes reach this
+ * one's. `announcer.ts` explains how nodes without subscribers are left out.
+ */
+export class RemoteSubscribers {
+  private readonly announcer: Announcer
+  private readonly quiet: QuietNodes
+
+  /** @param ownLevelMax The feature level that this node announces. */
+  constructor(
+    private readonly channels: Pick<Channels, 'publish' | 'isEmpty'>,
+    private readonly ownLevelMax: number,
+    private readonly ports: AnnouncementPorts,
+  ) {
+    this.announcer = new Announcer(() => !channels.isEmpty, ports)
+    this.quiet = new QuietNodes(ports)
+  }
+
+  /** @returns how many clients of the nodes that answer in time have received the message. */
+  async publish(channel: Buffer, message: Buffer): Promise<number> {
+    const counts = await this.ask('publish', { channel, message })
+    return counts.reduce<number>((sum, count) => sum + Number(count), 0)
+  }
+
+  /** Returns the subscriptions of the other nodes that have some, and answer in time. */
+  subscribersOf(names: readonly Buffer[], isListing: boolean): Promise<readonly Subscribers[]> {
+    return this.ask('subscribers', { names, isListing }) as Promise<readonly Subscribers[]>
+  }
+
+  /** See `Announcer.announce`. */
+  announce(): Promise<void> | undefined {
+    return this.announcer.announce()
+  }
+
+  /** Serves the call 'publish'. */
+  onPublished(from: string, channel: Buffer, message: Buffer): number | typeof NO_SUBSCRIBERS {
+    const isPromised = hasAnnouncements(this.ports.view()) && this.announcer.promise(from)
+    return isPromised ? NO_SUBSCRIBERS : this.channels.publish(channel, message)
+  }
+
+  /** Serves the call 'subscribed'. @throws CassioError. */
+  async onSubscribed(params: unknown): Promise<null> {
+    const { node, to } = parseSubscribed(params)
+    this.quiet.drop(node)
+    if (to !== undefined) await this.announcer.relay({ node, to })
+    return null
+  }
+
+  /** Returns the promise for a caller's WELCOME, if it gets one. */
+  welcome(hello: Hello): Pick<Welcome, 'hasNoSubscribers'> {
+    const level = Math.min(this.ownLevelMax, announcedLevel(hello))
+    if (hello.role !== 'peer' || level < FeatureLevel.announcedSubscribers) return {}
+    return this.announcer.promise(hello.nodeId!) ? { hasNoSubscribers: true } : {}
+  }
+
+  onPeerFound(peer: PeerLink, { nodeId, hasNoSubscribers }: Welcome): void {
+    if (hasNoSubscribers === true) this.quiet.onPromise(nodeId, peer.dialledMs)
+    else this.quiet.drop(nodeId)
+    this.announcer.onConnected(nodeId)
+  }
+
+  onPeerLost({ nodeId }: PeerLink): void {
+    if (nodeId !== undefined) this.quiet.drop(nodeId)
+  }
+
+  onView(): void {
+    this.quiet.onView()
+    void this.announcer.announce()
+  }
+
+  /** Idempotent. */
+  close(): void {
+    this.announcer.close()
+    this.quiet.close()
+  }
+
+  /**
+   * Calls the nodes that may have subscribers. The calls to one node keep their order.
+   * @returns the results that come in time, without the promises.
+   */
+  private async ask(method: ControlMethod, params: unknown): Promise<readonly unknown[]> {
+    const quiet = this.quiet.current()
+    const isAsked = (peer: PeerLink | undefined): peer is PeerLink =>
+      peer?.isUsable === true && peer.isSerial === true && !quiet.has(peer.nodeId!)
+    const peers = this.ports.view()?.peers.filter(isAsked) ?? []
+    if (peers.length === 0) return []
+    const askedMs = this.ports.nowMs()
+    const ask = async (peer: PeerLink): Promise<unknown[]> => {
+      const { nodeId } = peer
+      const result = await this.ports.calls.call(peer, method, params, CALL_MS)
+      if (result !== NO_SUBSCRIBERS) return [result]
+      this.quiet.onPromise(nodeId!, askedMs)
+      return []
+    }
+    const ended = await Promise.allSettled(peers.map(ask))
+    return ended.flatMap((end) => (end.status === 'fulfilled' ? end.value : []))
+  }
+}
