@@ -6,11 +6,13 @@ const MESSAGES = ['one', 'two', 'three']
 /** SUBSCRIBE must be answered in this time, whatever has happened to other nodes. */
 const SUBSCRIBE_MS_MAX = 6_000
 
-/** The nodes of one round, by index. */
+/** One round. Its nodes are given by index. */
 interface Round {
   readonly cluster: SimulatedCluster
   readonly subscriber: number
   publisher: number
+  /** A client of the publisher. */
+  client: RespClient
 }
 
 /**
@@ -53,6 +55,20 @@ const FAULTS: Readonly<Record<string, Fault>> = {
       round.cluster.heal()
     }
   },
+  'the announcement overtakes a promise': async (round) => {
+    const { cluster } = round
+    const [subscriber, publisher] = machines(round)
+    // After a pause the publisher asks again. That answer is slower than the announcement.
+    cluster.pause(round.publisher)
+    await cluster.simulation.sleep(1_000)
+    cluster.resume(round.publisher)
+    await cluster.simulation.sleep(500)
+    cluster.simulation.setLink({ latencyMinMs: 100, latencyMaxMs: 100 }, subscriber, publisher)
+    void round.client.ask('PUBLISH', 'news', 'too early')
+    await cluster.simulation.sleep(10)
+    cluster.simulation.setLink({ latencyMinMs: 1, latencyMaxMs: 1 }, subscriber, publisher)
+    return () => cluster.simulation.sleep(200)
+  },
   'their connections are reset': async (round) => {
     round.cluster.simulation.resetConnections(...machines(round))
     await untilLinked(round)
@@ -94,7 +110,8 @@ export async function runPublishWorld(seed: number, only = /./): Promise<string[
     for (const [name, fault] of Object.entries(FAULTS).filter(([each]) => only.test(each))) {
       const subscriber = random.below(nodes)
       const publisher = (subscriber + 1 + random.below(nodes - 1)) % nodes
-      const problems = await runRound({ cluster, subscriber, publisher }, fault)
+      const client = await RespClient.dial(cluster, publisher)
+      const problems = await runRound({ cluster, subscriber, publisher, client }, fault)
       found.push(...problems.map((problem) => `${name}: ${problem}`))
     }
   } finally {
@@ -109,7 +126,7 @@ async function runRound(round: Round, fault: Fault): Promise<string[]> {
   const problems: string[] = []
   await cluster.advance(1_000)
   // The answer is a promise that the node has no subscribers.
-  let publisher = await RespClient.dial(cluster, round.publisher)
+  let publisher = round.client
   await cluster.run(publisher.ask('PUBLISH', 'news', 'too early'))
   const slowLink = machines(round)
   simulation.setLink({ latencyMinMs: 20, latencyMaxMs: 40 }, ...slowLink)
@@ -136,6 +153,6 @@ async function runRound(round: Round, fault: Fault): Promise<string[]> {
   if (`${received}` !== `${expected}`) problems.push(`the subscriber got [${received}]`)
 
   simulation.setLink({ latencyMinMs: 0.1, latencyMaxMs: 1 }, ...slowLink)
-  for (const client of [subscriber, publisher]) client.destroy()
+  for (const client of [subscriber, publisher, round.client]) client.destroy()
   return problems
 }

@@ -161,13 +161,26 @@ async function changeMembers(
   while (changes.length > 0) {
     const [change] = changes.splice(random.below(changes.length), 1)
     await pause(1_000)
-    if (isHard) await beside(change!, () => cutOffFromOne(cluster, random, pause))
+    if (isHard)
+      await beside(
+        () => change!().catch(() => untilMoved(cluster, pause)),
+        () => cutOffFromOne(cluster, random, pause),
+      )
     else await change!()
     if (replicationFactor === 1 || !random.chance(0.5)) continue
     await pause(3_000)
     await harm(cluster, 1, random, pause)
     await pause(3_000)
   }
+}
+
+/** A call about members may have been lost with the node that has left. The change goes on. */
+async function untilMoved(
+  cluster: SimulatedCluster,
+  pause: (ms: number) => Promise<void>,
+): Promise<void> {
+  while ((await cluster.members.ask('progress').catch(() => undefined))?.move !== null)
+    await pause(500)
 }
 
 /** Repeats a fault until the work is done. */

@@ -1,6 +1,8 @@
 import { ChangeVotes } from '../../packages/server/src/replication/watch/change-votes'
+import { FeedScope } from '../../packages/server/src/replication/watch/feed-scope'
 import { Watches } from '../../packages/server/src/replication/watch/watches'
 import { replayCommand, seeds } from '../seed'
+import { replace } from './planted/planted-bug'
 import { faultsOf, runWatchWorld } from './watch-world'
 
 describe('watches: nodes crash, are cut off and pause', () => {
@@ -12,6 +14,39 @@ describe('watches: nodes crash, are cut off and pause', () => {
       expect([replay, faultsOf(world).slice(0, 5)]).toEqual([replay, []])
     }
   }, 7_200_000)
+
+  test.each([
+    { replicationFactor: 3, isHard: false },
+    { replicationFactor: 1, isHard: true },
+  ] as const)(
+    'watches: members change, %j: watches of keys miss nothing',
+    async (moves) => {
+      for (const seed of seeds(1)) {
+        const world = await runWatchWorld(seed, moves)
+        expect(world.told.every((events) => events.length > 5)).toBe(true)
+        const replay = replayCommand(seed)
+        expect([replay, faultsOf(world).slice(0, 5)]).toEqual([replay, []])
+      }
+    },
+    7_200_000,
+  )
+
+  test('watches: planted bug: a watch of one key stays with its first replicas: found', async () => {
+    const takeOut = replace(
+      FeedScope,
+      'setView',
+      (setView) =>
+        function (this: FeedScope, view, nowMs) {
+          return this.ids.size === 0 && setView.call(this, view, nowMs)
+        },
+    )
+    try {
+      const world = await runWatchWorld(2, { replicationFactor: 1, isHard: false })
+      expect(faultsOf(world)).not.toEqual([])
+    } finally {
+      takeOut()
+    }
+  })
 
   test.each<[string, () => { mockRestore(): void }]>([
     [

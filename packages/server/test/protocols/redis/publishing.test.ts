@@ -39,6 +39,24 @@ describe('resp: publish and subscribe', () => {
     })
   })
 
+  test('resp: a message comes while SUBSCRIBE waits for other nodes: it follows the confirmation', async () => {
+    await withCluster({ nodes: 3, seed: 3 }, async (cluster) => {
+      const subscriber = await RespClient.dial(cluster, 0)
+      const publisher = await RespClient.dial(cluster, 0)
+      cluster.powerCut(2)
+      cluster.partition([[0, 1], [2]])
+      const confirmed = subscriber.ask('SUBSCRIBE', 'news')
+      await cluster.advance(10)
+      expect(await cluster.run(publisher.ask('PUBLISH', 'news', 'early'))).toBe(1)
+      expect(await cluster.run(confirmed)).toEqual(['subscribe', 'news', 1])
+      expect(await cluster.run(subscriber.next())).toEqual(['message', 'news', 'early'])
+      // The silent node has been given up, so later subscribers do not wait for it.
+      const askedMs = cluster.simulation.nowMs
+      await cluster.run(publisher.ask('SUBSCRIBE', 'news'))
+      expect(cluster.simulation.nowMs - askedMs).toBeLessThan(10)
+    })
+  })
+
   test('resp: keyspace notifications: changes of all kinds, made through any node', async () => {
     await withCluster({ nodes: 3, seed: 2 }, async (cluster) => {
       const subscriber = await RespClient.dial(cluster, 0)

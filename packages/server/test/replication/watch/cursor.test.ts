@@ -3,6 +3,7 @@ import { chooseSeed } from '../../../../../test/seed'
 import {
   decodeCursor,
   encodeCursor,
+  UNANSWERED,
   type WatchCursor,
   withWholeIds,
 } from '../../../src/replication/watch/cursor'
@@ -49,6 +50,36 @@ describe('watch: cursors', () => {
     }
   })
 
+  test(`sparse: lists only journals that differ, and loses nothing: CASSIO_TEST_SEED=${SEED}`, () => {
+    const random = new KeyedRandom(SEED, 'sparse')
+    const unchanged = { journal: '0011223344556677', number: 0 }
+    const shortened = ({ nodes }: WatchCursor) =>
+      [...nodes].map(([id, { journal, number }]) => [id, journal.slice(0, 8), number])
+    for (let i = 0; i < 300; i += 1) {
+      const { sinceMs, nodes: drawn } = drawCursor(random, random.below(60))
+      const share = random.unit()
+      const nodes = new Map(drawn)
+      for (const [id, { journal, number }] of drawn) {
+        const others = [UNANSWERED, { journal, number: 0 }, { ...unchanged, number }]
+        nodes.set(id, random.chance(share) ? unchanged : others[random.below(3)]!)
+      }
+      const cursor = { sinceMs, nodes, scope: 'all' } as const
+      const text = encodeCursor(cursor, true)
+      const listed = [...nodes.values()].filter((each) => each !== unchanged).length
+      expect(text.length).toBeLessThanOrEqual(18 + 23 * listed)
+      expect(shortened(withWholeIds(decodeCursor(text), [...nodes.keys()]))).toEqual(
+        shortened(cursor),
+      )
+    }
+  })
+
+  test('of a key: keeps a replica that has left the cluster', () => {
+    const cursor = { ...drawCursor(new KeyedRandom(1, 'key'), 3), scope: 'key' } as const
+    const [left, ...ids] = cursor.nodes.keys()
+    const { scope, nodes } = withWholeIds(decodeCursor(encodeCursor(cursor, true)), ids)
+    expect([scope, ...nodes.keys()]).toEqual(['key', left!.replace('-', '').slice(0, 10), ...ids])
+  })
+
   test('two node ids with the same prefix: are not confused', () => {
     const journal = { journal: '0011223344556677', number: 1 }
     const ids = ['00112233-4455-a', '00112233-4455-b', '99112233-4455-c']
@@ -56,7 +87,10 @@ describe('watch: cursors', () => {
     expect([...withWholeIds(cursor, ids).nodes]).toEqual([])
   })
 
-  test.each(['', 'nowhere', 'AgAA', `${'Ag'}${'A'.repeat(20)}`])('%j: refused', (text) => {
-    expect(() => decodeCursor(text)).toThrow('does not come from a watch')
-  })
+  test.each(['', 'nowhere', 'AgAA', 'BEJ5QfKXwlAAQw', `${'Ag'}${'A'.repeat(20)}`])(
+    '%j: refused',
+    (text) => {
+      expect(() => decodeCursor(text)).toThrow('does not come from a watch')
+    },
+  )
 })

@@ -1,0 +1,187 @@
+import type { CassioClient } from '@cassiopeia/client'
+import { cellValue, type PollAnswer } from '@cassiopeia/protocol'
+import { replace } from '../../../../../test/sim/planted/planted-bug'
+import type { SimulatedCluster } from '../../../src'
+import { ChangeJournal } from '../../../src/replication/watch/change-journal'
+import { decodeCursor } from '../../../src/replication/watch/cursor'
+import { FeedScope } from '../../../src/replication/watch/feed-scope'
+import type { Watcher } from '../../../src/replication/watch/watcher'
+import { connectClient, withCluster } from '../../node/support'
+
+afterEach(() => jest.restoreAllMocks())
+
+/** A watch of one key through one node, which is not one of the key's replicas. */
+class Scene {
+  readonly events: string[] = []
+  cursor = ''
+  private watcher: Watcher | undefined
+
+  constructor(
+    readonly cluster: SimulatedCluster,
+    readonly client: CassioClient,
+    readonly key: string,
+  ) {}
+
+  get replicas(): number[] {
+    const { replicas } = this.client.where(this.key)
+    return replicas.map(({ address }) => this.cluster.contactPoints.indexOf(address))
+  }
+
+  async watch(node: number, from?: string): Promise<void> {
+    const { watches } = this.cluster.node(node)
+    const cursor = from === undefined ? undefined : decodeCursor(from)
+    const watcher = await this.cluster.run(watches.open({ key: Buffer.from(this.key) }, cursor))
+    const take = () => {
+      if (watcher.isClosed) return
+      const { events, cursor } = watcher.take()
+      this.cursor = watches.textOf(cursor)
+      for (const event of events) {
+        this.events.push(event.type === 'gap' ? 'gap' : `${cellValue(event.cell, 0)}`)
+      }
+      watcher.whenReady(take)
+    }
+    this.watcher = watcher
+    take()
+  }
+
+  stop(): void {
+    this.watcher!.close()
+  }
+
+  async set(value: string): Promise<void> {
+    await this.cluster.run(this.client.set(this.key, value))
+  }
+
+  /** Moves the key's only replica. By default it goes to the node that neither has nor watches it. */
+  async move(to = 3 - this.replicas[0]!): Promise<void> {
+    const weights = this.cluster.contactPoints.map((node, i) => ({
+      node,
+      weight: i === to ? 64 : 1,
+    }))
+    await this.cluster.run(this.cluster.members.change({ weights }))
+    await this.cluster.run(this.client.get(this.key))
+    expect(this.replicas).toEqual([to])
+  }
+
+  /** Keeps a node's answers to polls back. @returns a function that lets them go. */
+  delayPolls(node: number): () => void {
+    const { journals } = this.cluster.node(node).watches
+    const poll = journals.poll.bind(journals)
+    let release!: () => void
+    const released = new Promise<void>((resolve) => {
+      release = resolve
+    })
+    const delayed = async (answer: Promise<PollAnswer>) =>
+      (await Promise.all([answer, released]))[0]
+    jest.spyOn(journals, 'poll').mockImplementation((params) => delayed(poll(params)))
+    return release
+  }
+}
+
+/** @returns the events of the scene's watch, once all is quiet. */
+async function play(
+  replicationFactor: number,
+  body: (scene: Scene) => Promise<void>,
+): Promise<string[]> {
+  const options = { nodes: replicationFactor + 2, node: { replicationFactor, partitionBits: 10 } }
+  let events: string[] = []
+  await withCluster({ ...options, seed: 'feed scope' }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const scenes = Array.from({ length: 100 }, (_, i) => new Scene(cluster, client, `key ${i}`))
+    const scene = scenes.find(({ replicas }) => !replicas.includes(0))!
+    await scene.watch(0)
+    await body(scene)
+    await cluster.advance(17_000)
+    events = scene.events
+  })
+  return events
+}
+
+/** The scenes, what the watch must report in each, and a bug that changes that. */
+const SCENES: readonly (readonly [string, () => Promise<string[]>, string[], () => () => void])[] =
+  [
+    [
+      'the only replica shows a change after the key has moved: reported before later ones',
+      () =>
+        play(1, async (scene) => {
+          const release = scene.delayPolls(scene.replicas[0]!)
+          await scene.set('before')
+          await scene.move()
+          await scene.set('after')
+          await scene.cluster.advance(300)
+          release()
+        }),
+      ['before', 'after'],
+      () => replace(FeedScope, 'formerHolders', () => () => undefined),
+    ],
+    [
+      'the only replica leaves the cluster with a change that it has not shown: a gap',
+      () =>
+        play(1, async (scene) => {
+          scene.delayPolls(scene.replicas[0]!)
+          await scene.set('before')
+          await scene.cluster.run(scene.cluster.drain(scene.replicas[0]!))
+          await scene.set('after')
+        }),
+      ['gap', 'after'],
+      () => replace(FeedScope, 'drain', () => () => undefined),
+    ],
+    [
+      'the key moves away and back while a cursor is kept: a gap',
+      () =>
+        play(1, async (scene) => {
+          const [first] = scene.replicas
+          scene.stop()
+          await scene.move()
+          await scene.set('elsewhere')
+          await scene.move(first)
+          await scene.watch(0, scene.cursor)
+          await scene.set('back')
+        }),
+      ['gap', 'back'],
+      () => replace(ChangeJournal, 'forgetKeys', () => () => {}),
+    ],
+  ]
+
+describe('watch of one key', () => {
+  test('watch of one key: a replica is replaced while a cursor is kept: no gap on another node', async () => {
+    const events = await play(3, async (scene) => {
+      scene.stop()
+      await scene.set('before')
+      const heir = await scene.cluster.run(scene.cluster.replace(scene.replicas[0]!))
+      await scene.set('after')
+      await scene.watch(heir, scene.cursor)
+    })
+    expect(events).toEqual(['before', 'after'])
+  })
+
+  test('watch of a prefix: a journal that its cursor leaves out is lost: a gap', async () => {
+    const events = await play(1, async (scene) => {
+      const { cluster, client, key } = scene
+      const { watches } = cluster.node(0)
+      const filter = { prefix: Buffer.from(key) }
+      const first = await cluster.run(watches.open(filter))
+      const cursor = watches.textOf(first.take().cursor)
+      expect(cursor).toHaveLength(18)
+      await cluster.run(client.set(key, 'lost'))
+      await cluster.run(cluster.restart(scene.replicas[0]!))
+      const second = await cluster.run(watches.open(filter, decodeCursor(cursor)))
+      await cluster.advance(1_000)
+      expect(second.take().events).toMatchObject([{ type: 'gap' }])
+    })
+    expect(events).toEqual(['lost', 'gap'])
+  })
+
+  test.each(SCENES)('watch of one key: %s', async (_, run, expected) => {
+    expect(await run()).toEqual(expected)
+  })
+
+  test.each(SCENES)('watch of one key: planted bug: %s: found', async (_, run, expected, plant) => {
+    const takeOut = plant()
+    try {
+      expect(await run()).not.toEqual(expected)
+    } finally {
+      takeOut()
+    }
+  })
+})
