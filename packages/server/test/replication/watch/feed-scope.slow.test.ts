@@ -4,7 +4,7 @@ import { replace } from '../../../../../test/sim/planted/planted-bug'
 import type { SimulatedCluster } from '../../../src'
 import { ChangeJournal } from '../../../src/replication/watch/change-journal'
 import { decodeCursor } from '../../../src/replication/watch/cursor'
-import { FeedScope } from '../../../src/replication/watch/feed-scope'
+import { FeedScope, rowOfKey } from '../../../src/replication/watch/feed-scope'
 import type { Watcher } from '../../../src/replication/watch/watcher'
 import { connectClient, withCluster } from '../../node/support'
 
@@ -23,8 +23,9 @@ class Scene {
   ) {}
 
   get replicas(): number[] {
-    const { replicas } = this.client.where(this.key)
-    return replicas.map(({ address }) => this.cluster.contactPoints.indexOf(address))
+    const { view } = this.cluster.node(0).context
+    const { holders } = rowOfKey(view, Buffer.from(this.key))
+    return holders.map((seat) => this.cluster.contactPoints.indexOf(view.addressOf(seat)))
   }
 
   async watch(node: number, from?: string): Promise<void> {
@@ -59,7 +60,6 @@ class Scene {
       weight: i === to ? 64 : 1,
     }))
     await this.cluster.run(this.cluster.members.change({ weights }))
-    await this.cluster.run(this.client.get(this.key))
     expect(this.replicas).toEqual([to])
   }
 
