@@ -1,5 +1,5 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { type SimulatedCluster, startCluster } from '../../packages/server/src'
 import { RespClient } from '../../packages/server/test/protocols/redis/resp-client'
 
 const MESSAGES = ['one', 'two', 'three']
