@@ -44,6 +44,10 @@ export class OutputBudget {
   private readonly holders = new Set<OutputShare>()
   private readonly waiting = new Set<OutputShare>()
   private timer: Timer | undefined
+  /** Whether memory was returned since the last check. */
+  private hasFreed = false
+  /** The connection that may send one answer beyond the limit. */
+  private exempt: OutputShare | undefined
 
   constructor(
     readonly bytesMax: number,
@@ -66,7 +70,9 @@ export class OutputBudget {
     invariant(more > 0, 'a lease is extended only if it is too small')
     const othersHold = this.bytes > share.lease - FREE_BYTES
     const max = isSendable ? this.bytesMax : this.bytesMax / 2
-    if (this.bytes + more > max && (othersHold || !isSendable)) return false
+    const isExempt = isSendable && (!othersHold || share === this.exempt)
+    if (this.bytes + more > max && !isExempt) return false
+    if (isSendable && share === this.exempt) this.exempt = undefined
     // This may be more than the answer needs, because many small ones may follow before the next
     // flush.
     const roundBytes = Math.ceil(neededBytes / STEP_BYTES) * STEP_BYTES
@@ -88,7 +94,9 @@ export class OutputBudget {
     invariant(this.bytes >= 0, 'connections return the bytes that they leased')
     if (next === FREE_BYTES) this.holders.delete(share)
     invariant((this.bytes === 0) === (this.holders.size === 0), 'leased bytes have holders')
-    if (more < 0 && this.waiting.size > 0) this.wake()
+    if (more > 0 || this.waiting.size === 0) return
+    this.hasFreed = true
+    this.wake()
   }
 
   /** Calls `holder.goOn` when there may be memory for this many bytes more. */
@@ -137,6 +145,22 @@ export class OutputBudget {
       if (share.countStalledChecks() >= STALLED_CHECKS_MAX) share.holder.onStalled()
       else share.holder.trim()
     }
+    if (!this.hasFreed) this.endDeadlock()
+    this.hasFreed = false
+  }
+
+  /**
+   * If no client has anything to read, the memory is held by answers that wait for earlier ones,
+   * which in turn wait for memory. One of those may then exceed the limit.
+   */
+  private endDeadlock(): void {
+    const holders = [...this.holders]
+    if (holders.some(({ holder }) => holder.connection.bufferedBytes > 0)) return
+    const share = holders.find((each) => this.waiting.has(each))
+    if (share === undefined) return
+    this.exempt = share
+    this.waiting.delete(share)
+    share.holder.goOn()
   }
 }
 
@@ -188,7 +212,9 @@ export class OutputShare {
    * is memory for it.
    */
   admitsEarly(neededBytes: number): boolean {
-    if (neededBytes <= this.lease || this.isClosed) return true
+    if (neededBytes <= FREE_BYTES || this.isClosed) return true
+    // The lease may have been taken for an earlier answer, whose value is still being read.
+    if (neededBytes <= this.lease) return this.budget.bytes <= this.budget.bytesMax / 2
     return neededBytes <= this.budget.ownBytesMax(this) && this.admitsPart(neededBytes)
   }
 

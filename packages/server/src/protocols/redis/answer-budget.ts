@@ -67,7 +67,6 @@ export class AnswerBudget implements OutputHolder {
     const { order, share } = this
     const { outputBytes } = this.owner
     const needed = outputBytes + order.bytes + this.gatheredBytes + bytes
-    if (needed <= share.lease) return true
     return number === order.head ? share.admits(needed, outputBytes) : share.admitsEarly(needed)
   }
 

@@ -87,6 +87,30 @@ describe('output budget', () => {
     expect(holding.length).toBeGreaterThan(9)
   })
 
+  test('output budget: a lease for the first answer: later ones take it only below half', () => {
+    const { budget } = world(4 * MIB)
+    const shares = Array.from({ length: 4 }, () => new Reader(budget).share)
+    for (const share of shares.slice(0, 2)) expect(share.admits(MIB, 0)).toBe(true)
+    expect(shares[0]!.admitsEarly(MIB)).toBe(true)
+    for (const share of shares.slice(2)) expect(share.admits(MIB, 0)).toBe(true)
+    expect(shares.map((share) => share.admitsEarly(MIB))).toEqual([false, false, false, false])
+  })
+
+  test('output budget: full of answers that wait for earlier ones: one of those goes on', () => {
+    const { budget, timers } = world(4 * MIB)
+    const readers = [new Reader(budget), new Reader(budget)]
+    for (const reader of readers) {
+      reader.trim = () => reader.share.trim(2 * MIB)
+      reader.trim()
+    }
+    const admitted = () => readers.map(({ share }) => share.admits(3 * MIB, 0))
+    expect(admitted()).toEqual([false, false])
+    timers.fire()
+    expect(readers.map(({ woken }) => woken)).toEqual([1, 0])
+    expect(admitted()).toEqual([true, false])
+    expect(readers[0]!.share.admits(4 * MIB, 0)).toBe(false)
+  })
+
   test('output budget: small answers: need no budget', () => {
     const { budget, timers } = world(MIB)
     const [large, small] = [new Reader(budget), new Reader(budget)]
