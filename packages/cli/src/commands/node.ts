@@ -1,5 +1,11 @@
 import { type Stats, statSync } from 'node:fs'
-import { collectWhenIdle, type LogFields, type Logger, nodePorts } from '@cassiopeia/env'
+import {
+  collectWhenIdle,
+  keepHeapTight,
+  type LogFields,
+  type Logger,
+  nodePorts,
+} from '@cassiopeia/env'
 import { CassioError, errorToWire } from '@cassiopeia/protocol'
 import { NODE_OPTION_TABLE, type NodeOptions, startNode } from '@cassiopeia/server'
 import { readVersion } from '../installation'
@@ -20,6 +26,8 @@ export interface NodeFlags extends LogFlags, Readonly<Record<string, string | un
 
 /** How often the log says that a start or a stop is still in progress. */
 const PROGRESS_LOG_EVERY_MS = 5_000
+/** With a lower total, the memory has no space for the garbage that V8 would allow. */
+const TIGHT_BYTES = 2 ** 30
 
 /**
  * Runs one node until a signal stops it. The log goes to standard error or to a file. Standard
@@ -76,6 +84,7 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
   void announce(io, log, { type: 'listening', nodeId: node.nodeId, address: node.address })
   process.on('SIGHUP', () => void node.reloadTls())
   collectWhenIdle()
+  if (node.context.settings.totalMemoryBytes < TIGHT_BYTES) keepHeapTight()
   // Rejected if the node is closed before the cluster has formed.
   node.formed.then(
     ({ clusterId, epoch }) => void announce(io, log, { type: 'formed', clusterId, epoch }),

@@ -5,6 +5,15 @@ const GROWING_PERCENT = 300
 /** With more old objects than this, V8 decides alone. So the heap gains at most 96 MiB by this. */
 const SMALL_BYTES_MAX = 32 * 1024 * 1024
 const CHECK_EVERY_MS = 1_000
+/** In a process with little memory, the heap and its buffers grow by only this much. */
+const TIGHT_PERCENT = 30
+
+const heap = { isTight: false }
+
+/** Makes a busy process collect its garbage early, which costs processor time. */
+export function keepHeapTight(): void {
+  heap.isTight = true
+}
 
 /**
  * Avoids collections of the whole heap that only short-lived buffers cause. V8 counts the bytes of
@@ -18,8 +27,13 @@ export function letSmallHeapGrow(): void {
     const old = getHeapSpaceStatistics().filter(({ space_name }) => OLD_SPACES.has(space_name))
     const bytes = old.reduce((sum, { space_used_size }) => sum + space_used_size, 0)
     // With 0, V8 chooses.
-    const wanted = bytes <= SMALL_BYTES_MAX ? GROWING_PERCENT : 0
+    const usual = bytes <= SMALL_BYTES_MAX ? GROWING_PERCENT : 0
+    const wanted = heap.isTight ? TIGHT_PERCENT : usual
     if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${wanted}`)
+    if (wanted === TIGHT_PERCENT && percent !== wanted) {
+      // A busy machine would delay the thread that frees buffers.
+      setFlagsFromString('--no-concurrent-array-buffer-sweeping')
+    }
     percent = wanted
   }
   adjust()

@@ -1,5 +1,5 @@
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
-import { letSmallHeapGrow } from '../../src/node/let-small-heap-grow'
+import { keepHeapTight, letSmallHeapGrow } from '../../src/node/let-small-heap-grow'
 
 jest.mock('node:v8')
 afterEach(() => jest.useRealTimers())
@@ -19,4 +19,7 @@ test('V8 heap: it grows and shrinks: only a small heap gets the larger growth fa
   expect(jest.mocked(setFlagsFromString).mock.calls.flat()).toEqual(
     [300, 0, 300].map((percent) => `--heap-growing-percent=${percent}`),
   )
+  keepHeapTight()
+  jest.advanceTimersByTime(1_000)
+  expect(setFlagsFromString).toHaveBeenCalledWith('--heap-growing-percent=30')
 })

@@ -19,6 +19,7 @@ import type { OutputBudget } from '../../base/transport/output-budget'
 import { WaitQueue } from '../../replication/coordinator/wait-queue'
 import type { KeyService } from '../../services/keys/key-service'
 import type { NodeContext } from '../../services/keys/node-context'
+import { RequestBudget } from '../../services/keys/request-budget'
 import type { Command } from './command'
 import { FORWARDED_BYTES_MAX } from './forwarding'
 import { PARALLEL_KEYS_MAX } from './key-batch'
@@ -111,6 +112,8 @@ export class RespGateway {
   readonly remoteSubscribers: RemoteSubscribers
   readonly unreadMessages: UnreadMessages
   readonly scriptRunner: ScriptRunner
+  /** The arguments of large transactions that are running. Each is copied several times. */
+  readonly largeTransactions: RequestBudget
   readonly repeatedLines: RepeatedLines
   /** Whether GET and SET without options take the path of `KeyRequests`. */
   readonly usesPlainRequests: boolean
@@ -171,6 +174,8 @@ export class RespGateway {
       repeatedLines,
       () => this.settings.events,
     )
+    const { operations } = node.settings.memory.limits
+    this.largeTransactions = new RequestBudget(operations / 4, timers, () => time.refresh())
     this.scripts = new ScriptCache(scripts / 4)
     this.scriptRunner = new ScriptRunner(() => time.refresh(), { memoryBytesMax: scripts })
     this.keyService = node.keyService

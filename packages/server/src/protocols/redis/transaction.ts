@@ -25,6 +25,8 @@ type Watched = ReadonlyMap<string, string>
 
 /** The commands of one transaction have at most this many bytes. */
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024
+/** A transaction with more bytes of arguments waits until the node has memory to run it. */
+const LARGE_BYTES = 64 * 1024
 /** A queued command takes this much memory, and so does each argument besides its bytes. */
 const PART_BYTES = 112
 /**
@@ -108,7 +110,10 @@ export class Transaction {
     invariant(!this.isAborted, 'a transaction with a refused command is not run')
     this.checkAgain(session, watched)
     const areAllAtomic = this.queue.every(canBeAtomic)
-    if (areAllAtomic && gateway.keyService.isAtomic) return this.runAtomically(session, watched)
+    if (areAllAtomic && gateway.keyService.isAtomic) {
+      const isLarge = this.bytes > LARGE_BYTES
+      return isLarge ? this.runInTurn(session, watched) : this.runAtomically(session, watched)
+    }
     if (gateway.node.settings.respAtomicOnly && this.queue.length > 1) {
       const name = this.queue.find((each) => !canBeAtomic(each))?.command.spec.name.toUpperCase()
       const why =
@@ -132,6 +137,19 @@ export class Transaction {
       for (const queued of this.queue) checkIfChanged(login, queued)
     } catch (error) {
       throw aborted(`: ${replyErrorOf(error as Error).message}`)
+    }
+  }
+
+  private async runInTurn(session: RespSession, watched: Watched): Promise<Reply> {
+    const { largeTransactions } = session.gateway
+    // EXEC has just released the commands. They count again for as long as they wait.
+    this.account.take(this.bytes, 'split the transaction')
+    await largeTransactions.enter(this.bytes)
+    this.account.give(this.bytes)
+    try {
+      return await this.runAtomically(session, watched)
+    } finally {
+      largeTransactions.give(this.bytes)
     }
   }
 

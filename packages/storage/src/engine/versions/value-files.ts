@@ -1,4 +1,4 @@
-import type { Disk, DiskFile } from '@cassiopeia/env'
+import { ConcurrencyLimit, type Disk, type DiskFile } from '@cassiopeia/env'
 import { removeIfThere } from '../../file-operations'
 import type { ValueFileInfo } from '../../manifest/format'
 import type { BlockCache, CacheOwner } from '../../table/block-cache'
@@ -13,6 +13,7 @@ export class ValueFiles {
   /** Memory of cached values that is never overwritten. */
   readonly lendable = new WeakSet<ArrayBufferLike>()
   private readonly opened: OpenFiles
+  private readonly largeReads = new ConcurrencyLimit(LARGE_READS_MAX)
 
   constructor(
     private readonly disk: Disk,
@@ -74,7 +75,10 @@ export class ValueFiles {
   }
 
   private fileOf(id: ValueFileId): ValueFile {
-    return this.known.get(id) ?? new ValueFile(id, this.opened, this.cache, this.lendable)
+    return (
+      this.known.get(id) ??
+      new ValueFile(id, this.opened, this.cache, this.lendable, this.largeReads)
+    )
   }
 }
 
@@ -82,6 +86,9 @@ export class ValueFiles {
 const CHANCES = 2
 /** Smaller values are not lent. Copying them is quick, and the cache may move them. */
 const LENT_BYTES_MIN = 64 * 1024
+/** Only a few reads of values of this size have their memory at a time. The others wait. */
+const LARGE_BYTES = 256 * 1024
+const LARGE_READS_MAX = 8
 
 /**
  * A value file, for point reads through the store's cache. Like a table, it returns what is cached
@@ -102,6 +109,7 @@ export class ValueFile implements CacheOwner {
     private readonly files: OpenFiles,
     readonly cache: BlockCache,
     private readonly lendable: WeakSet<ArrayBufferLike>,
+    private readonly largeReads: ConcurrencyLimit,
   ) {}
 
   /**
@@ -153,7 +161,9 @@ export class ValueFile implements CacheOwner {
       return
     }
     this.loads.set(location.at, [waiter])
-    this.read(location).then(
+    const read = () => this.read(location)
+    const reading = location.bytes < LARGE_BYTES ? read() : this.largeReads.run(read)
+    reading.then(
       () => this.endLoad(location, undefined),
       (error: Error) => this.endLoad(location, error),
     )

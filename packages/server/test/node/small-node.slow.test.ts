@@ -1,0 +1,65 @@
+import { RespClient } from '../protocols/redis/resp-client'
+import { connectClient, withCluster } from './support'
+
+const MIB = 2 ** 20
+const SMALLEST = { totalMemoryBytes: 368 * MIB }
+
+test.each([
+  [368, 1],
+  [512, 16],
+])('small node: %i MiB, and values of %i MiB: the largest one works', async (total, value) => {
+  const node = { totalMemoryBytes: total * MIB, valueBytesMax: value * MIB }
+  await withCluster({ nodes: 2, seed: 1, node }, async (cluster) => {
+    // A transaction counts its keys, too.
+    const largest = Buffer.alloc(value * MIB - 1_024, 'a')
+    const client = await connectClient(cluster, { timeoutMs: 20_000 })
+    const redis = await RespClient.dial(cluster)
+    await cluster.run(client.set('plain', largest))
+    await cluster.run(client.transaction((keys) => void keys.set('atomic', largest)))
+    const multi = [['MULTI'], ['SET', 'queued', largest], ['EXEC']]
+    const answers = await cluster.run(Promise.all(multi.map((words) => redis.ask(...words))))
+    expect(answers).toEqual(['OK', 'QUEUED', ['OK']])
+    for (const key of ['plain', 'atomic', 'queued']) {
+      expect(await cluster.run(redis.ask('GET', key))).toHaveLength(largest.length)
+    }
+    await cluster.run(client.disconnect())
+  })
+})
+
+test('small node: a transaction or script beyond its share: refused, and the node serves', async () => {
+  await withCluster({ nodes: 1, seed: 2, node: SMALLEST }, async (cluster) => {
+    const redis = await RespClient.dial(cluster)
+    const sets = Array.from({ length: 5 }, (_, i) => ['SET', `key ${i}`, Buffer.alloc(MIB)])
+    const words = [['MULTI'], ...sets, ['EXEC'], ['EVAL', "return #string.rep('x', 2e7)", 0]]
+    const answers = await cluster.run(Promise.all(words.map((each) => redis.ask(...each))))
+    const texts = answers.map(String)
+    expect(texts[4]).toContain("split the transaction, or raise the node's totalMemoryBytes")
+    expect(texts.slice(-2)).toEqual([
+      expect.stringContaining('EXECABORT'),
+      expect.stringContaining('memory'),
+    ])
+    expect(await cluster.run(redis.ask('SET', 'a', 'b'))).toBe('OK')
+    const metrics = cluster.node(0).reports.metrics()
+    expect(metrics).toContain(`cassiopeia_memory_total_bytes{source="option"} ${368 * MIB}`)
+    expect(metrics).toContain(`cassiopeia_memory_share_bytes{budget="store"} ${32 * MIB}`)
+  })
+})
+
+test('small node: pipelines of large cold values: all are answered', async () => {
+  await withCluster(
+    { nodes: 1, seed: 3, node: { ...SMALLEST, memoryBytesMax: 4 * MIB } },
+    async (cluster) => {
+      const writer = await RespClient.dial(cluster)
+      for (let i = 0; i < 24; i += 1)
+        await cluster.run(writer.ask('SET', i, Buffer.alloc(MIB, 'a')))
+      const gets: Promise<unknown>[] = []
+      for (let i = 0; i < 12; i += 1) {
+        const reader = await RespClient.dial(cluster, 0, `reader ${i}`)
+        for (let j = 0; j < 4; j += 1) {
+          gets.push(reader.ask('GET', (5 * i + j) % 24).then((answer) => String(answer).length))
+        }
+      }
+      expect(await cluster.run(Promise.all(gets))).toEqual(Array(48).fill(MIB))
+    },
+  )
+})
