@@ -30,6 +30,8 @@ const BENCHMARKS = {
   sdk: { about: 'sets and gets through the SDK' },
   'short-ranges': { about: 'a few neighbouring keys in the storage engine, beside a get' },
   shortcuts: { about: 'what each shortcut gains' },
+  'slow-disk': { about: 'cold reads and writes on a disk that takes 50 ms for each read' },
+  'small-node': { about: 'a node with 512 MiB under loads that fill its budgets' },
   sql: { about: 'views, queries and subscriptions, beside a local SQLite file' },
   'sql-import': { about: 'importing an SQLite file, checked against sqlite3' },
   'sql-inserts': { about: 'what UNIQUE and AUTOINCREMENT add to an INSERT' },

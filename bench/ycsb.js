@@ -29,7 +29,7 @@ const { describeMachine } = require('./common/machine')
 const { number, table, whole } = require('./common/markdown')
 const { freePorts } = require('./common/processes')
 const { writeResults } = require('./common/write-results')
-const { MemoryLimits } = require('./ycsb/memory-limit')
+const { MemoryLimits } = require('./common/memory-limit')
 const { RECORD_BYTES } = require('./ycsb/records')
 const { SYSTEMS } = require('./ycsb/systems')
 
