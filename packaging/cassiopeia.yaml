@@ -21,4 +21,5 @@ secret-file: /etc/cassiopeia/secret
 # Records logins, refusals, and changes of users and members.
 # audit-log: /var/lib/cassiopeia/audit.jsonl
 
-# memory-bytes-max: 1GiB
+# Memory for the whole node. By default it follows the machine, or MemoryMax of the service.
+# total-memory-bytes: 4GiB

@@ -80,8 +80,7 @@ spec:
               value: cassiopeia:9000
             - name: CASSIO_SECRET
               valueFrom: { secretKeyRef: { name: cassiopeia, key: secret } }
-            - name: CASSIO_MEMORY_BYTES_MAX
-              value: 512MiB
+          # The node sizes all its budgets by the limit for memory.
           resources:
             requests: { cpu: "1", memory: 1Gi }
             limits: { memory: 1Gi }
