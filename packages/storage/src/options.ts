@@ -5,6 +5,7 @@ import {
   parseOptionTable,
 } from '@cassiopeia/protocol'
 import { PROVEN_ALONE, type TombstoneProof } from './delete-log/tombstone-proof'
+import { areBeginningRules, type BeginningRule, TEXT_KEYS } from './table/beginnings'
 import type { Compression } from './table/table-info'
 
 /**
@@ -113,6 +114,12 @@ export interface StoreOptions {
    * Maps a key's hash to its partition, 0 to `partitions` − 1. Default: partition 0 for all keys.
    */
   readonly partitionOf?: ((hash: number) => number) | undefined
+  /**
+   * Chooses the beginnings of keys by which scans for a prefix skip partitions, from feature level
+   * 2 on. Each table stores its rules, so they may change at any time. Default: all keys are text;
+   * with a single partition, no rules.
+   */
+  readonly beginnings?: readonly BeginningRule[] | undefined
   /** The rule by which tombstones are purged. Default: the rule of a store without replicas. */
   readonly proof?: TombstoneProof | undefined
   /** Called once when the store can no longer write; reads still work. Default: nothing. */
@@ -247,6 +254,11 @@ export const STORE_OPTIONS: OptionTable<StoreOptions> = Object.freeze({
     optional: true,
     doc: "Maps a key's hash to its partition; by default all keys are in partition 0.",
   },
+  beginnings: {
+    type: 'object',
+    optional: true,
+    doc: 'Chooses the beginnings of keys by which scans for a prefix skip partitions.',
+  },
   proof: {
     type: 'object',
     optional: true,
@@ -283,6 +295,7 @@ export function parseStoreOptions(options: StoreOptions): StoreSettings {
       Math.max(PENDING_BYTES_MIN, Math.floor(settings.memoryBytesMax * PENDING_SHARE)),
     ),
     partitionOf: settings.partitionOf ?? (() => 0),
+    beginnings: settings.beginnings ?? (settings.partitions > 1 ? TEXT_KEYS : []),
     proof: settings.proof ?? PROVEN_ALONE,
     onFatal: settings.onFatal ?? (() => {}),
     onDamage: settings.onDamage ?? (() => {}),
@@ -304,6 +317,11 @@ function violationsOf(settings: StoreSettings): string[] {
   }
   if (partitions > 1 && partitionOf === undefined) {
     violations.push(`partitionOf is required with ${partitions} partitions`)
+  }
+  if (settings.beginnings !== undefined && !areBeginningRules(settings.beginnings)) {
+    violations.push(
+      'beginnings must be a list of { prefix, lengths, text }, with rising lengths up to 255',
+    )
   }
   return violations
 }

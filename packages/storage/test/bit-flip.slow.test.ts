@@ -66,11 +66,15 @@ describe('bit flips', () => {
     await expectAnswers(world, world.disk, () => false)
   })
 
-  test(
-    'bit flips: a table: the damaged block is quarantined, all else is answered, verify finds it',
-    async () => {
-      const world = await damageWorld('close')
-      for (const { path, parts, entry } of await tablesOf(world.disk)) {
+  test.each([0, 2])(
+    'bit flips: a table: the damaged part is quarantined, all else is answered, verify finds it (level %d)',
+    async (level) => {
+      const world = await damageWorld('close', level)
+      const tables = await tablesOf(world.disk)
+      expect(tables.map(({ entry }) => entry.info.format ?? 1)).toEqual(
+        level ? [1, 2, 2] : [1, 1, 1],
+      )
+      for (const { path, parts, entry } of level ? tables.slice(1) : tables) {
         const tried = await eachBit(entry.info.bytes, 17, async (bit) => {
           const disk = world.disk.copy()
           disk.flipBit(path, bit)

@@ -6,9 +6,11 @@ import { NEVER_PROVEN, type StoreOptions } from '../src'
 import { tableName } from '../src/file-names'
 import { decodeManifest, type ManifestTable } from '../src/manifest/format'
 import { readRecord } from '../src/record-file'
+import { HEADER_BYTES } from '../src/table/format'
 import type { Position } from '../src/table/position'
 import { comparePositions } from '../src/table/position'
-import { openTableFile, readIndex } from '../src/table/table-file'
+import { openTableFile } from '../src/table/table-file'
+import { TableSections } from '../src/table/table-sections'
 import { readAllPages, UNLIMITED } from './engine/range/range-support'
 import { MemoryDisk, memoryPorts } from './memory-disk'
 import { Model, makeCell, openClient, partitionOf, type TestClient } from './support'
@@ -35,8 +37,12 @@ export interface DamageWorld {
  * log of several segments. The sizes are such that no compaction starts.
  *
  * @param end With 'crash' the log lacks the mark that a clean close writes.
+ * @param featureLevelMax With 2, the first table has format 1, and the others have format 2.
  */
-export async function damageWorld(end: 'close' | 'crash'): Promise<DamageWorld> {
+export async function damageWorld(
+  end: 'close' | 'crash',
+  featureLevelMax = 0,
+): Promise<DamageWorld> {
   const disk = new MemoryDisk()
   const model = new Model()
   let ms = 1_000
@@ -51,7 +57,7 @@ export async function damageWorld(end: 'close' | 'crash'): Promise<DamageWorld> 
   for (let i = 10; i < 40; i += 1) await write(plain, `key-${i}`, `plain ${i} `.repeat(4 + (i % 3)))
   await plain.store.flush()
   await plain.store.close()
-  const packed = await openDamaged(disk, { compression: 'deflate' })
+  const packed = await openDamaged(disk, { compression: 'deflate', featureLevelMax })
   for (let i = 36; i < 46; i += 1) await write(packed, `key-${i}`, `packed ${i} `.repeat(9))
   for (let i = 10; i < 14; i += 1) await write(packed, `key-${i}`, undefined)
   await packed.store.flush()
@@ -222,24 +228,33 @@ async function partsOf(
   { info }: ManifestTable,
 ): Promise<TablePart[]> {
   const { file, layout } = await openTableFile(disk, path, info)
-  const index = await readIndex(file!, layout!)
-  if (typeof index === 'string') throw new Error(index)
+  const sections = await TableSections.open(file!, layout!)
+  if (typeof sections === 'string') throw new Error(sections)
   const none = () => false
   const all = (key: string) => {
     const position = positionOf(key)
     return comparePositions(info.first, position) <= 0 && comparePositions(position, info.last) <= 0
   }
-  const parts: TablePart[] = [{ from: 0, to: index.offset(0), hides: none }]
-  for (let block = 0; block < index.blocks; block += 1) {
-    const from = index.offset(block)
-    const hides = (key: string) => {
-      const { partition, key: bytes } = positionOf(key)
-      return index.find(partition, bytes, 0, bytes.length) === block
-    }
-    parts.push({ from, to: from + index.frameBytes(block), hides })
-  }
   const { filterAt, filterBytes, indexAt } = layout!
-  parts.push({ from: filterAt, to: filterAt + filterBytes, hides: none })
+  const parts: TablePart[] = [{ from: 0, to: HEADER_BYTES, hides: none }]
+  for (let section = 0; section < sections.count; section += 1) {
+    const index = await sections.read(section)
+    if (typeof index === 'string') throw new Error(index)
+    const inSection = (key: string) => all(key) && sections.find(positionOf(key)) === section
+    for (let block = index.firstBlock; block < index.endBlock; block += 1) {
+      const from = index.offset(block)
+      const hides = (key: string) => {
+        const { partition, key: bytes } = positionOf(key)
+        return inSection(key) && index.find(partition, bytes, 0, bytes.length) === block
+      }
+      parts.push({ from, to: from + index.frameBytes(block), hides })
+    }
+    if (sections.top === undefined) continue
+    const { at, bytes } = sections.indexFrame(section)
+    parts.push({ from: at, to: at + bytes, hides: inSection })
+    parts.push({ from: at + bytes, to: sections.top.sections.offset(section + 1), hides: none })
+  }
+  if (filterBytes > 0) parts.push({ from: filterAt, to: filterAt + filterBytes, hides: none })
   parts.push({ from: indexAt, to: info.bytes, hides: all })
   return parts
 }

@@ -10,6 +10,7 @@ import {
   isExpired,
   isTombstone,
   keyHash,
+  FEATURE_LEVEL_MAX,
 } from '@cassiopeia/protocol'
 import { NEVER_PROVEN, PROVEN_ALONE, type ShortRange } from '../src'
 import { cellsIn, readAllPages } from './engine/range/range-support'
@@ -51,6 +52,8 @@ export function randomOptions(random: KeyedRandom, stamps: Stamps): TestOptions 
     filterBitsPerKey: random.below(11),
     compression: (['none', 'deflate'] as const)[random.below(2)],
     compressBottomRun: true,
+    // A store keeps its level. So it has tables of format 1, then of both formats, then of format 2.
+    featureLevelMax: random.chance(0.4) ? FEATURE_LEVEL_MAX : undefined,
     compactionBytesPerSecondMax: random.chance(0.2) ? 4 * 1_024 * 1_024 : 0,
     proof: stamps === 'ties' ? NEVER_PROVEN : PROVEN_ALONE,
     openFilesMax: random.chance(0.5) ? 1 + random.below(3) : undefined,

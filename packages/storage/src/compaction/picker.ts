@@ -4,7 +4,8 @@ import { bottomOf, diskBytesOf, isSeries, plainBytesOf, type SizedInfo, weightOf
 import { groupDisjoint, pickTier } from './tiers'
 
 /** The properties of a table that the picker uses. */
-export type PickedInfo = SizedInfo & Pick<TableInfo, 'number' | 'cells' | 'first' | 'last'>
+export type PickedInfo = SizedInfo &
+  Pick<TableInfo, 'number' | 'cells' | 'first' | 'last' | 'format'>
 
 export interface PickedTable {
   readonly info: PickedInfo
@@ -59,6 +60,8 @@ export interface PickerInput {
    * into it early. Default false.
    */
   readonly isQuiet?: boolean
+  /** Whether new tables get format 2. Then large ones of format 1 are rewritten. Default false. */
+  readonly writesFormat2?: boolean
   /** Value files to compact: see `garbage`. Default none. */
   readonly moved?: readonly ValueFileId[]
   readonly options: PickerOptions
@@ -137,6 +140,8 @@ const DELETES_MIN = 1_000
 const SMALL_DATA_BYTES = 1024 * 1024
 /** Tables are rewritten when at least this share of them was dropped. */
 const DROPPED_SHARE = 0.25
+/** Smaller tables of format 1 may stay: their filter and index are no larger than a block. */
+const OUTDATED_BYTES_MIN = 256 * 1024
 
 /**
  * Picks the next compaction; undefined when nothing needs one. Pure.
@@ -157,6 +162,7 @@ const DROPPED_SHARE = 0.25
  * 5. Half the cells of a table have expired.
  * 6. Many partitions of a table were dropped.
  * 7. Delete tables may have tombstones to purge, or there are many of them.
+ * 8. Large tables still have format 1, whose filter and index can only be loaded as a whole.
  * 8. The store is quiet, and compressing the upper runs frees much space.
  *
  * While another merge runs, only tiers are picked.
@@ -177,7 +183,8 @@ export function pickCompaction(input: PickerInput): Compaction | undefined {
     pickExpired(input, bottom, upper) ??
     pickDropped(input, undamaged) ??
     pickPurge(input, undamaged.length === 0) ??
-    pickQuiet(input, bottom, upper)
+    pickQuiet(input, bottom, upper) ??
+    pickOutdated(input, undamaged)
   )
 }
 
@@ -357,6 +364,24 @@ function pickDeleteTier(
     pickTier(more, tierRuns, partsMax, bytesOfPart) ??
     pickTier(fewer, tierRuns, Number.POSITIVE_INFINITY, bytesOfPart)
   )
+}
+
+/** Takes one run at a time, and only its outdated tables, so that a restart loses little work. */
+function pickOutdated(input: PickerInput, undamaged: readonly DataRun[]): Compaction | undefined {
+  if (input.writesFormat2 !== true || input.needsSpace === true) return undefined
+  const isOutdated = ({ info }: PickedTable) => info.format === undefined
+  const isLarge = (table: PickedTable) =>
+    isOutdated(table) && table.info.bytes >= OUTDATED_BYTES_MIN
+  const found = undamaged.find(({ tables }) => tables.some(isLarge))
+  if (found !== undefined) {
+    const tables = found.tables.filter(isOutdated)
+    const full = undamaged.length === 1 && tables.length === found.tables.length
+    const reason = `${tables.length} of ${found.tables.length} tables have format 1`
+    return { type: 'merge', inputs: numbersOf([{ tables }]), outputRun: found.run, full, reason }
+  }
+  const due = input.deletes.filter((table) => isLarge(table) && !table.damaged && !table.tried)
+  const alike = due.filter(({ applied }) => applied === due[0]!.applied)
+  return due.length === 0 ? undefined : purge(alike, `${alike.length} delete tables have format 1`)
 }
 
 function purge(tables: readonly DeleteTable[], reason: string): Compaction {

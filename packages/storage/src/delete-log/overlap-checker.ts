@@ -8,22 +8,20 @@ import {
 } from '@cassiopeia/protocol'
 import { tableName } from '../file-names'
 import type { TableRef } from '../jobs/job'
-import type { KeyFilter } from '../table/bloom-filter'
 import { PartitionSet } from '../table/partition-set'
-import { comparePositions, type Position } from '../table/position'
-import { readFilter } from '../table/table-file'
+import { comparePositions, copyKey, type Position } from '../table/position'
+import { TableFilter } from '../table/table-filter'
 
 interface LoadedTable extends Omit<TableRef, 'hidden'> {
   readonly hidden: PartitionSet | undefined
-  /** Undefined when the table has no filter or a damaged one: then it may hold any key. */
-  readonly filter: KeyFilter | undefined
+  readonly filter: TableFilter
 }
 
 /**
  * Decides whether a data table may still hold a cell that a tombstone covers: one with the same key
  * and the same or an older stamp. The tombstones must come in the order of their keys. A table's
  * filter is loaded when the tombstones reach its first key, and dropped after its last key. So
- * there are only as many filters in memory as there are runs.
+ * there are only as many filters in memory as there are runs, and in format 2 one section of each.
  */
 export class OverlapChecker {
   /**
@@ -32,6 +30,8 @@ export class OverlapChecker {
   private readonly coming: readonly TableRef[]
   private next = 0
   private loaded: LoadedTable[] = []
+  /** The lowest position from which on another filter or section is needed. */
+  private until: Position | undefined
 
   /**
    * @param maxStamp The largest stamp of the tombstones. Tables with only newer cells are left out.
@@ -45,12 +45,12 @@ export class OverlapChecker {
     this.coming = data
       .filter(({ info }) => compareStamps(info.minStamp, 0, maxStamp, 0) <= 0)
       .sort((a, b) => comparePositions(a.info.first, b.info.first))
+    this.until = this.coming[0]?.info.first
   }
 
   /** Whether `reach` must be called for this cell before `mayCover`. */
   mustReach(cell: Buffer, at: number, partition: number): boolean {
-    const coming = this.coming[this.next]
-    return coming !== undefined && compareToPosition(cell, at, partition, coming.info.first) >= 0
+    return hasReached(cell, at, partition, this.until)
   }
 
   /**
@@ -58,14 +58,27 @@ export class OverlapChecker {
    * @throws the disk's own errors.
    */
   async reach(cell: Buffer, at: number, partition: number): Promise<void> {
-    while (this.mustReach(cell, at, partition)) {
+    const keyAt = at + CELL_HEADER_BYTES
+    const position = { partition, key: copyKey(cell, keyAt, keyAt + cellKeyLength(cell, at)) }
+    this.dropPassed(cell, at, partition)
+    for (const { filter } of this.loaded) {
+      if (hasReached(cell, at, partition, filter.until)) await filter.reach(position)
+    }
+    while (hasReached(cell, at, partition, this.coming[this.next]?.info.first)) {
       const ref = this.coming[this.next]!
       this.next += 1
       if (compareToPosition(cell, at, partition, ref.info.last) > 0) continue
       const path = `${this.directory}/${tableName(ref.info.number)}`
-      const filter = await readFilter(this.disk, path, ref.info)
+      const filter = new TableFilter(this.disk, path, ref.info)
+      await filter.reach(position)
       this.loaded.push({ ...ref, hidden: PartitionSet.of(ref.hidden), filter })
     }
+    this.until = [
+      this.coming[this.next]?.info.first,
+      ...this.loaded.map(({ filter }) => filter.until),
+    ]
+      .filter((each) => each !== undefined)
+      .sort(comparePositions)[0]
   }
 
   /** @param tombstone Lies at `at`. Its key must not be below that of the previous call. */
@@ -80,7 +93,7 @@ export class OverlapChecker {
       else if (after !== undefined && compareToPosition(tombstone, at, partition, after) <= 0)
         continue
       else if (hidden?.has(partition)) continue
-      else if (filter === undefined || filter.has(hash)) {
+      else if (filter.has(hash)) {
         covers = true
         break
       }
@@ -94,6 +107,10 @@ export class OverlapChecker {
       ({ info }) => compareToPosition(cell, at, partition, info.last) <= 0,
     )
   }
+}
+
+function hasReached(cell: Buffer, at: number, partition: number, position?: Position): boolean {
+  return position !== undefined && compareToPosition(cell, at, partition, position) >= 0
 }
 
 /** Negative, 0 or positive when the cell comes before, at or after the position. */

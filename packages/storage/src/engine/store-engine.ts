@@ -371,7 +371,10 @@ export class StoreEngine implements CellStore {
         throw new RangeError(`a feature level is 0 to ${FEATURE_LEVEL_MAX}, not ${level}`)
       }
       if (this.failure !== undefined) throw this.failure
+      const before = this.featureLevel
       await this.parts.tables.raiseFeatureLevel(level)
+      // Tables of an earlier format may be worth rewriting now, also those that were tried.
+      if (level > before) this.compactor.proofsMoved()
     })
   }
 

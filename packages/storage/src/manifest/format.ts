@@ -18,7 +18,8 @@ import { Drops } from './drops'
  *  24  u32  number of tables
  *  28  the tables
  *
- * A table: u48 number, u8 kind, u8 flags (1 applied, 2 has `after`), u48 run, u48 bytes, u32
+ * A table: u48 number, u8 kind, u8 flags (1 applied, 2 has `after`, 4 format 2),
+ * u48 run, u48 bytes, u32
  * blocks, u48 cells, u48 cell bytes, 16 B smallest stamp, 16 B largest, u48 half expired, u32
  * footer CRC, position of the first cell, of the last, and `after` if it has one. A position: u32
  * partition, u16 key length, key.
@@ -37,7 +38,7 @@ const DROP_ROW_BYTES = 4 + 4 + 6
 const FIXED_BYTES = 28
 const TABLE_FIXED_BYTES = 6 + 1 + 1 + 6 + 6 + 4 + 6 + 6 + 2 * STAMP_BYTES + 6 + 4
 const POSITION_FIXED_BYTES = 6
-const Flag = Object.freeze({ applied: 1, after: 2 })
+const Flag = Object.freeze({ applied: 1, after: 2, format2: 4 })
 
 /** A live table and its role in the store. */
 export interface ManifestTable {
@@ -200,7 +201,10 @@ function writeTable(bytes: Buffer, start: number, { info, run, after, applied }:
   let at = start
   at = bytes.writeUIntBE(info.number, at, 6)
   at = bytes.writeUInt8(info.kind, at)
-  const flags = (applied ? Flag.applied : 0) | (after === undefined ? 0 : Flag.after)
+  const flags =
+    (applied ? Flag.applied : 0) |
+    (after === undefined ? 0 : Flag.after) |
+    (info.format === 2 ? Flag.format2 : 0)
   at = bytes.writeUInt8(flags, at)
   at = bytes.writeUIntBE(run, at, 6)
   at = bytes.writeUIntBE(info.bytes, at, 6)
@@ -232,6 +236,7 @@ function readTable(reader: Reader): ManifestTable {
   const info: TableInfo = {
     number,
     kind,
+    ...((flags & Flag.format2) !== 0 && { format: 2 }),
     bytes: reader.uint(6),
     blocks: reader.uint(4),
     cells: reader.uint(6),

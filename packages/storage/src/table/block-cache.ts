@@ -1,20 +1,28 @@
 import { invariant } from '@cassiopeia/protocol'
+import { FILTER_PIECE_BYTES } from './filter-pieces'
 
-/** The piece number of a table's index with its filter or locator. Blocks are numbered from 0. */
+/**
+ * The piece number of a table's top index, or in format 1 of its index with its filter or locator.
+ * Blocks are numbered from 0.
+ */
 export const META_PIECE = -1
+
+/** The statistic for which an entry counts. */
+export const Purpose = Object.freeze({ block: 0, filter: 1, index: 2 })
+export type Purpose = (typeof Purpose)[keyof typeof Purpose]
 
 /** A table with pieces in the cache. */
 export interface CacheOwner {
   /** Called when a piece was evicted: its memory may not be read any more. */
   onEvicted(piece: number): void
-  /** Whether its filter and index must stay, because a running lookup will need them. */
+  /** Whether its `META_PIECE` must stay, for example because a running lookup will need it. */
   readonly pinned: boolean
 }
 
 /** Entries are allocated in groups: the frames of one slab, or separate pieces of memory. */
 const GROUP_ENTRIES = 16
 const GROUP_SHIFT = 4
-const GroupUse = Object.freeze({ none: 0, slab: 1, single: 2 })
+const GroupUse = Object.freeze({ none: 0, slab: 1, single: 2, smallSlab: 3 })
 /**
  * A frame has 1 / TRAILER_DIVISOR of a block's size as extra space for the block's trailer. That is
  * enough for cells of 40 bytes or more.
@@ -25,6 +33,8 @@ const FRAME_STEP = 64
 const SLABS_MIN = 16
 /** An entry without hits survives at most this many rounds of the clock's hand. */
 const CHANCES_MAX = 3
+/** Top indexes are never evicted while they take at most this share of the first budget. */
+const TOP_INDEX_SHARE = 1 / 4
 const NO_MEMORY = Buffer.alloc(0)
 
 /**
@@ -32,19 +42,23 @@ const NO_MEMORY = Buffer.alloc(0)
  * indexes. Evicts entries that were not used recently, by the CLOCK algorithm.
  *
  * Blocks of the usual size are copied to frames of slabs, which are reused, so that reads produce
- * no garbage. A larger block keeps its own memory. A hit needs no search: each table remembers the
- * entries of its blocks, and `onEvicted` tells it when one is reused.
+ * no garbage. So are the pieces of format 2; those of filters get slabs with smaller frames. A larger
+ * block keeps its own memory. Each table remembers the entries of its pieces, and `onEvicted` tells
+ * it when one is reused.
  *
- * The cache exceeds its budget only by what running lookups need.
+ * The cache exceeds its budget only by what running lookups need, and by top indexes while
+ * memtables have taken most of it.
  */
 export class BlockCache {
   /**
-   * Allocated bytes by purpose: slabs and large blocks; filters and locators; indexes and the fixed
-   * overhead of open tables.
+   * Allocated bytes by purpose: blocks and free frames; filters, locators and outlines; indexes
+   * and prefix filters.
    */
   blockBytes = 0
   filterBytes = 0
   indexBytes = 0
+  /** The part of `indexBytes` that top indexes take. Their tables keep this number. */
+  topIndexBytes = 0
   /** Lookups that found their block in the cache, and blocks that were read from files. */
   hits = 0
   reads = 0
@@ -62,12 +76,16 @@ export class BlockCache {
   bases = new Uint32Array(0)
   lengths = new Uint32Array(0)
   chances = new Uint8Array(0)
+  /** Indexed by entry: the number of running loads that need it. It is not evicted meanwhile. */
+  pins = new Uint32Array(0)
   /** Memory for reading frames; not part of the budget. */
   readonly scratch: ScratchPool
   private readonly frameBytes: number
   private readonly framesPerSlab: number
+  private readonly topIndexBytesMax: number
   private owners: (CacheOwner | undefined)[] = []
   private pieces = new Int32Array(0)
+  private purposes = new Uint8Array(0)
   /** Sizes of separate pieces: bytes of a block or an index, and of a filter or locator. */
   private sizes = new Uint32Array(0)
   private filterSizes = new Uint32Array(0)
@@ -76,7 +94,7 @@ export class BlockCache {
   /** The free entries of each group, one bit for each. */
   private free = new Uint16Array(0)
   /** Groups that may have free entries, by their use. */
-  private readonly withFree: number[][] = [[], [], []]
+  private readonly withFree: number[][] = [[], [], [], []]
   private hand = 0
 
   /**
@@ -91,11 +109,17 @@ export class BlockCache {
     this.frameBytes = Math.ceil(bytes / FRAME_STEP) * FRAME_STEP
     const frames = Math.floor(bytesMax / SLABS_MIN / this.frameBytes)
     this.framesPerSlab = Math.min(GROUP_ENTRIES, Math.max(1, frames))
+    this.topIndexBytesMax = bytesMax * TOP_INDEX_SHARE
     this.scratch = new ScratchPool(this.frameBytes)
   }
 
   get bytes(): number {
     return this.blockBytes + this.filterBytes + this.indexBytes
+  }
+
+  /** Whether top indexes stay in memory. Otherwise they are evicted like other entries. */
+  get keepsTopIndexes(): boolean {
+    return this.topIndexBytes <= this.topIndexBytesMax
   }
 
   /** Sets another budget, and evicts entries until the cache is within it. */
@@ -123,7 +147,8 @@ export class BlockCache {
   ): number {
     let entry: number
     if (length <= this.frameBytes) {
-      entry = this.takeFrame()
+      const isSmall = piece < META_PIECE && length <= FILTER_PIECE_BYTES
+      entry = this.takeFrame(isSmall ? GroupUse.smallSlab : GroupUse.slab)
       bytes.copy(this.buffers[entry]!, this.bases[entry]!, base, base + length)
     } else {
       const size = owned ? bytes.length : length
@@ -136,6 +161,20 @@ export class BlockCache {
     }
     this.lengths[entry] = length
     this.occupy(entry, owner, piece, chances)
+    return entry
+  }
+
+  /** Adds a copy of a piece of format 2, whose number is below `META_PIECE`. Like `addBlock`. */
+  addPiece(
+    owner: CacheOwner,
+    piece: number,
+    chances: number,
+    payload: Buffer,
+    purpose: Purpose,
+  ): number {
+    const entry = this.addBlock(owner, piece, chances, payload, 0, payload.length, false)
+    this.purposes[entry] = purpose
+    this.recount(entry, 1)
     return entry
   }
 
@@ -155,8 +194,7 @@ export class BlockCache {
   }
 
   /**
-   * Counts memory that cannot be evicted, such as a table's list of its cached blocks. A negative
-   * number gives it back.
+   * Counts memory that cannot be evicted, such as a prefix filter. A negative number gives it back.
    */
   addOverhead(bytes: number): void {
     this.indexBytes += bytes
@@ -167,6 +205,8 @@ export class BlockCache {
   remove(entry: number): void {
     const group = entry >>> GROUP_SHIFT
     const use = this.uses[group]!
+    this.recount(entry, -1)
+    this.purposes[entry] = Purpose.block
     if (use === GroupUse.single) {
       if (this.pieces[entry] === META_PIECE) {
         this.indexBytes -= this.sizes[entry]!
@@ -180,8 +220,23 @@ export class BlockCache {
     this.free[group] = this.free[group]! | (1 << (entry % GROUP_ENTRIES))
   }
 
-  private get slabBytes(): number {
-    return this.framesPerSlab * this.frameBytes
+  private frameBytesOf(use: number): number {
+    return use === GroupUse.slab ? this.frameBytes : FILTER_PIECE_BYTES
+  }
+
+  private slabBytesOf(use: number): number {
+    return this.framesPerSlab * this.frameBytesOf(use)
+  }
+
+  /** Moves the memory of an entry from `blockBytes` to the statistic of its purpose, or back. */
+  private recount(entry: number, sign: 1 | -1): void {
+    const purpose = this.purposes[entry]!
+    if (purpose === Purpose.block) return
+    const use = this.uses[entry >>> GROUP_SHIFT]!
+    const bytes = sign * (use === GroupUse.single ? this.sizes[entry]! : this.frameBytesOf(use))
+    this.blockBytes -= bytes
+    if (purpose === Purpose.filter) this.filterBytes += bytes
+    else this.indexBytes += bytes
   }
 
   private occupy(entry: number, owner: CacheOwner, piece: number, chances: number): void {
@@ -198,19 +253,26 @@ export class BlockCache {
     owner.onEvicted(piece)
   }
 
-  private takeFrame(): number {
-    const found = this.takeFree(GroupUse.slab)
+  /** Takes a frame of one size. Slabs of the other size are released when they become empty. */
+  private takeFrame(use: number): number {
+    const found = this.takeFree(use)
     if (found !== undefined) return found
+    const slabBytes = this.slabBytesOf(use)
+    const allFree = (1 << this.framesPerSlab) - 1
     let steps = this.groups * GROUP_ENTRIES * (CHANCES_MAX + 2)
-    for (; steps > 0 && this.bytes + this.slabBytes > this.bytesMax; steps -= 1) {
+    for (; steps > 0 && this.bytes + slabBytes > this.bytesMax; steps -= 1) {
       const entry = this.hand
+      const group = entry >>> GROUP_SHIFT
       this.hand = (entry + 1) % (this.groups * GROUP_ENTRIES)
-      if (!this.isCold(entry)) continue
-      this.evict(entry)
-      if (this.uses[entry >>> GROUP_SHIFT] === GroupUse.slab) return this.takeFree(GroupUse.slab)!
+      if (this.isCold(entry)) {
+        this.evict(entry)
+        if (this.uses[group] === use) return this.takeFree(use)!
+      }
+      const isSlab = this.uses[group] !== GroupUse.single && this.uses[group] !== GroupUse.none
+      if (isSlab && this.free[group] === allFree) this.sweepSlab(group)
     }
-    this.addSlab()
-    return this.takeFree(GroupUse.slab)!
+    this.addSlab(use)
+    return this.takeFree(use)!
   }
 
   private takeSingle(): number {
@@ -238,12 +300,12 @@ export class BlockCache {
     return undefined
   }
 
-  private addSlab(): void {
-    const slab = Buffer.allocUnsafeSlow(this.slabBytes)
-    const first = this.beginGroup(GroupUse.slab, this.framesPerSlab) * GROUP_ENTRIES
+  private addSlab(use: number): void {
+    const slab = Buffer.allocUnsafeSlow(this.slabBytesOf(use))
+    const first = this.beginGroup(use, this.framesPerSlab) * GROUP_ENTRIES
     for (let i = 0; i < this.framesPerSlab; i += 1) {
       this.buffers[first + i] = slab
-      this.bases[first + i] = i * this.frameBytes
+      this.bases[first + i] = i * this.frameBytesOf(use)
     }
     this.blockBytes += slab.length
   }
@@ -268,8 +330,8 @@ export class BlockCache {
     for (; steps > 0 && this.bytes + bytes > this.bytesMax; steps -= 1) {
       const group = this.hand >>> GROUP_SHIFT
       this.hand = ((group + 1) % this.groups) * GROUP_ENTRIES
-      if (this.uses[group] === GroupUse.slab) this.sweepSlab(group)
-      else if (this.uses[group] === GroupUse.single) this.sweepSingles(group)
+      if (this.uses[group] === GroupUse.single) this.sweepSingles(group)
+      else if (this.uses[group] !== GroupUse.none) this.sweepSlab(group)
     }
   }
 
@@ -284,7 +346,7 @@ export class BlockCache {
       if (this.owners[entry] !== undefined) this.evict(entry)
       this.buffers[entry] = NO_MEMORY
     }
-    this.blockBytes -= this.slabBytes
+    this.blockBytes -= this.slabBytesOf(this.uses[group]!)
     this.endGroup(group)
   }
 
@@ -310,7 +372,7 @@ export class BlockCache {
       this.chances[entry] = chances - 1
       return false
     }
-    return this.pieces[entry] !== META_PIECE || !owner.pinned
+    return this.pieces[entry] === META_PIECE ? !owner.pinned : this.pins[entry] === 0
   }
 
   private grow(): void {
@@ -321,6 +383,8 @@ export class BlockCache {
     this.bases = grown(this.bases, new Uint32Array(entries))
     this.lengths = grown(this.lengths, new Uint32Array(entries))
     this.chances = grown(this.chances, new Uint8Array(entries))
+    this.pins = grown(this.pins, new Uint32Array(entries))
+    this.purposes = grown(this.purposes, new Uint8Array(entries))
     this.pieces = grown(this.pieces, new Int32Array(entries))
     this.sizes = grown(this.sizes, new Uint32Array(entries))
     this.filterSizes = grown(this.filterSizes, new Uint32Array(entries))

@@ -1,9 +1,10 @@
 import type { Disk } from '@cassiopeia/env'
 import type { PartitionSet } from './partition-set'
 import type { Position } from './position'
-import { openTableFile, readIndex } from './table-file'
-import type { TableIndex } from './table-index'
+import { openTableFile } from './table-file'
+import type { BlockIndex } from './table-index'
 import type { TableInfo } from './table-info'
+import { type FilePiece, TableSections } from './table-sections'
 
 const NO_KEY = Buffer.alloc(0)
 
@@ -13,16 +14,11 @@ export interface PartitionRange {
   readonly to: number
 }
 
-/** A part of a table's file. */
-export interface FilePiece {
-  readonly at: number
-  readonly bytes: number
-}
-
 /**
  * Finds the partitions that may have cells in damaged pieces of a table. For a block these are the
- * partitions between its separator and the next one; for an index or a footer, all partitions of
- * the table. Undefined for a filter, whose damage hides no cell.
+ * partitions between its separator and the next one; for a piece of the index, those of its
+ * section; for a whole index, a top index or a footer, all partitions of the table. Undefined for a
+ * filter or an outline, whose damage hides no cell.
  *
  * @throws the disk's own errors.
  */
@@ -36,12 +32,13 @@ export async function damagedPartitions(
   const { file, layout } = await openTableFile(disk, path, info)
   if (file === undefined) return pieces.map(() => all)
   try {
-    const index = await readIndex(file, layout)
-    return pieces.map((piece) =>
-      typeof index === 'string' || piece.at + piece.bytes > layout.indexAt
-        ? all
-        : rangeOf(index, piece, info),
-    )
+    const sections = await TableSections.open(file, layout)
+    const ranges: (PartitionRange | undefined)[] = []
+    for (const piece of pieces) {
+      const isLost = typeof sections === 'string' || piece.at + piece.bytes > layout.indexAt
+      ranges.push(isLost ? all : await rangeInSections(sections, piece, all.to))
+    }
+    return ranges
   } finally {
     await file.close()
   }
@@ -63,19 +60,50 @@ export function visiblePartitions(
   return counting
 }
 
+/** @param last The table's last partition. */
+async function rangeInSections(
+  sections: TableSections,
+  piece: FilePiece,
+  last: number,
+): Promise<PartitionRange | undefined> {
+  const { top } = sections
+  if (top === undefined) return rangeOf((await sections.read(0)) as BlockIndex, piece, last)
+  let range: PartitionRange | undefined
+  for (let section = 0; section < sections.count; section += 1) {
+    const { at, bytes } = sections.indexFrame(section)
+    if (piece.at >= at + bytes || piece.at + piece.bytes <= top.sections.offset(section)) continue
+    const whole = partitionsOf(top.sections, section, section + 1, last)
+    const index = piece.at + piece.bytes > at ? undefined : await sections.read(section)
+    const { from, to } = typeof index === 'object' ? rangeOf(index, piece, whole.to)! : whole
+    range = { from: range?.from ?? from, to }
+  }
+  return range
+}
+
+/** @param last The last partition that the blocks of the index may hold. */
 function rangeOf(
-  index: TableIndex,
+  index: BlockIndex,
   { at, bytes }: FilePiece,
-  info: TableInfo,
+  last: number,
 ): PartitionRange | undefined {
-  const { blocks } = index
-  let first = 0
-  while (first < blocks && index.offset(first + 1) <= at) first += 1
-  if (first === blocks || at + bytes <= index.offset(first)) return undefined
+  const { endBlock } = index
+  let first = index.firstBlock
+  while (first < endBlock && index.offset(first + 1) <= at) first += 1
+  if (first === endBlock || at + bytes <= index.offset(first)) return undefined
   let next = first + 1
-  while (next < blocks && index.offset(next) < at + bytes) next += 1
+  while (next < endBlock && index.offset(next) < at + bytes) next += 1
+  return partitionsOf(index, first, next, last)
+}
+
+/** The partitions of the blocks from `first` to below `next`. */
+function partitionsOf(
+  index: BlockIndex,
+  first: number,
+  next: number,
+  last: number,
+): PartitionRange {
   const from = index.partitionOf(first)
-  if (next === blocks) return { from, to: info.last.partition }
+  if (next === index.endBlock) return { from, to: last }
   // If the next block begins with a new partition, this block has no cell of it.
   const above = index.partitionOf(next)
   return { from, to: index.find(above, NO_KEY, 0, 0) < next ? above : above - 1 }

@@ -1,9 +1,10 @@
 import { crc32, STAMP_BYTES } from '@cassiopeia/protocol'
+import { LOCATOR_PROBES } from './filter-pieces'
 import type { TableInfo, TableKind } from './table-info'
 
 /**
- * The bytes of a table: a header, data blocks one after the other, the filter or locator block, the
- * index block, a footer. Pure.
+ * The bytes of a table: a header, frames, and a footer. In format 1 the frames are the data blocks,
+ * the filter or locator, and the index. In format 2 they are sections and the top index. Pure.
  * @see docs/internals/formats/table.md
  *
  * Header (24 bytes, big-endian):
@@ -20,7 +21,7 @@ import type { TableInfo, TableKind } from './table-info'
  *   4  u32  offset of this frame in the file
  *   8  u32  bytes of payload before compression
  *  12  u8   codec: 0 uncompressed, 1 raw DEFLATE
- *  13  u8   kind of block: 1 data, 2 filter, 3 index, 4 locator
+ *  13  u8   kind of block: 1 data, 2 filter, 3 index, 4 locator, 5 outline, 6 top index
  *  14  u16  number of cells in a data block, else 0
  *
  * Footer (96 bytes): see `encodeFooter`.
@@ -28,14 +29,22 @@ import type { TableInfo, TableKind } from './table-info'
 export const HEADER_BYTES = 24
 export const FRAME_HEADER_BYTES = 16
 export const FOOTER_BYTES = 96
-export const TABLE_FORMAT_VERSION = 1
 /** Offsets are u32. */
 export const TABLE_BYTES_MAX = 0xffff_ffff
 
-export const BlockKind = Object.freeze({ data: 1, filter: 2, index: 3, locator: 4 })
+export const BlockKind = Object.freeze({
+  data: 1,
+  filter: 2,
+  index: 3,
+  locator: 4,
+  outline: 5,
+  topIndex: 6,
+})
 export type BlockKind = (typeof BlockKind)[keyof typeof BlockKind]
 export const Codec = Object.freeze({ none: 0, deflate: 1 })
 export type Codec = (typeof Codec)[keyof typeof Codec]
+
+export type TableVersion = 1 | 2
 
 const HEADER_MAGIC = 0x4354424c
 const FOOTER_MAGIC = 0x43544246
@@ -48,10 +57,10 @@ export interface TableHeader {
   readonly createdMs: number
 }
 
-export function encodeHeader(header: TableHeader): Buffer {
+export function encodeHeader(header: TableHeader, version: TableVersion): Buffer {
   const bytes = Buffer.alloc(HEADER_BYTES)
   bytes.writeUInt32BE(HEADER_MAGIC, 0)
-  bytes.writeUInt16BE(TABLE_FORMAT_VERSION, 4)
+  bytes.writeUInt16BE(version, 4)
   bytes[6] = header.kind
   bytes.writeUIntBE(header.number, 8, 6)
   bytes.writeUIntBE(header.createdMs, 14, 6)
@@ -135,7 +144,14 @@ export function frameCells(frame: Buffer, at: number): number {
   return frame.readUInt16BE(at + 14)
 }
 
+/** The kind of the pieces of a filter or locator with this number of probes. */
+export function pieceKind(probes: number): BlockKind {
+  return probes === LOCATOR_PROBES ? BlockKind.locator : BlockKind.filter
+}
+
 function nameOfBlock(kind: BlockKind): string {
+  if (kind === BlockKind.outline) return 'outline'
+  if (kind === BlockKind.topIndex) return 'top index'
   if (kind === BlockKind.filter) return 'filter'
   if (kind === BlockKind.locator) return 'locator'
   return kind === BlockKind.index ? 'index' : 'block'
@@ -146,20 +162,22 @@ function nameOfBlock(kind: BlockKind): string {
  * contains.
  */
 export interface TableLayout {
+  readonly version: TableVersion
   /**
    * Seeds the CRC of every block. It is the CRC of the header, which therefore need not be read.
    */
   readonly seed: number
-  /** Offset of the filter or locator. */
+  /** Offset of the filter or locator. In format 2 it equals `indexAt`. */
   readonly filterAt: number
-  /** Size of its frame; 0 when the table has neither. */
+  /** Size of its frame; 0 when the table has neither, and in format 2. */
   readonly filterBytes: number
+  /** The index; in format 2 the top index. */
   readonly indexAt: number
   readonly indexBytes: number
 }
 
 /** The part of a `TableInfo` that the footer contains. */
-export type FooterInfo = Omit<TableInfo, 'first' | 'last' | 'footerCrc' | 'values'>
+export type FooterInfo = Omit<TableInfo, 'first' | 'last' | 'footerCrc' | 'values' | 'format'>
 
 /**
  *   0  4 B  magic 'CTBF'             40  u32  cells
@@ -178,7 +196,7 @@ export type FooterInfo = Omit<TableInfo, 'first' | 'last' | 'footerCrc' | 'value
 export function encodeFooter(info: FooterInfo, layout: TableLayout): Buffer {
   const bytes = Buffer.alloc(FOOTER_BYTES)
   bytes.writeUInt32BE(FOOTER_MAGIC, 0)
-  bytes.writeUInt16BE(TABLE_FORMAT_VERSION, 4)
+  bytes.writeUInt16BE(layout.version, 4)
   bytes[6] = info.kind
   bytes.writeUIntBE(info.number, 8, 6)
   bytes.writeUInt32BE(layout.seed, 16)
@@ -215,15 +233,14 @@ export function decodeFooter(bytes: Buffer, info: TableInfo): FooterReading {
   const crc = footerCrc(bytes)
   if (bytes.readUInt32BE(FOOTER_CRC_AT) !== crc) return { fault: 'the footer fails its checksum' }
   const version = bytes.readUInt16BE(4)
-  if (version !== TABLE_FORMAT_VERSION) {
-    return {
-      fault: `format version ${version} is unknown, this program reads ${TABLE_FORMAT_VERSION}`,
-    }
+  if (version !== 1 && version !== 2) {
+    return { fault: `format version ${version} is unknown, this program reads 1 and 2` }
   }
   const same = bytes.readUIntBE(8, 6) === info.number && bytes.readUInt32BE(88) === info.bytes
   if (crc !== info.footerCrc || !same) return { fault: 'it is a different table' }
   return {
     layout: {
+      version,
       seed: bytes.readUInt32BE(16),
       filterAt: bytes.readUInt32BE(20),
       filterBytes: bytes.readUInt32BE(24),

@@ -57,7 +57,7 @@ export class KeyLocator {
    */
   find(hash: number): number {
     const { mask, slots } = this
-    const mixed = mix(hash)
+    const mixed = mixHash(hash)
     const tag = tagOf(mixed)
     for (let at = mixed >>> this.shift; ; at = (at + 1) & mask) {
       const slot = slots[at]!
@@ -92,7 +92,7 @@ export function encodeLocator(hashes: Float64Array, blockCells: Float64Array): B
   let next = 0
   for (let block = 0; block < blockCells.length; block += 1) {
     for (let cell = 0; cell < blockCells[block]!; cell += 1) {
-      const mixed = mix(hashes[next]!)
+      const mixed = mixHash(hashes[next]!)
       let at = mixed >>> shift
       while (slots[at] !== 0) at = (at + 1) & mask
       slots[at] = (tagOf(mixed) << TAG_SHIFT) | ((block + 1) << BLOCK_SHIFT) | cell
@@ -103,7 +103,7 @@ export function encodeLocator(hashes: Float64Array, blockCells: Float64Array): B
 }
 
 /** At most three quarters of the slots are used, and more than three eighths. */
-function slotsFor(keys: number): number {
+export function slotsFor(keys: number): number {
   let slots = SLOTS_MIN
   while (slots * 3 < keys * 4) slots *= 2
   return slots
@@ -118,12 +118,14 @@ function homeShift(slots: number): number {
  * Mixes a hash to 32 bits, of which the highest give the home slot and the lowest the tag. It must
  * mix well, because the keys of a table may share the bits of their hashes that chose the
  * partition.
- *
- * @see Wellons, "Prospecting for hash functions", 2018: the last lines are its `lowbias32`.
  */
-function mix(hash: number): number {
-  let mixed = hash ^ Math.imul(hash / 0x1_0000_0000, 0xc2b2ae3d)
-  mixed = Math.imul(mixed ^ (mixed >>> 16), 0x7feb352d)
+export function mixHash(hash: number): number {
+  return scramble(hash ^ Math.imul(hash / 0x1_0000_0000, 0xc2b2ae3d))
+}
+
+/** @see Wellons, "Prospecting for hash functions", 2018: this is its `lowbias32`. */
+export function scramble(word: number): number {
+  let mixed = Math.imul(word ^ (word >>> 16), 0x7feb352d)
   mixed = Math.imul(mixed ^ (mixed >>> 15), 0x846ca68b)
   return mixed ^ (mixed >>> 16)
 }

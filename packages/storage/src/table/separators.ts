@@ -76,6 +76,10 @@ export class Separators {
     return low
   }
 
+  keyOf(separator: number): Buffer {
+    return this.keys.subarray(this.keyAt(separator), this.keyEnds[separator]!)
+  }
+
   /** The last range whose partition is not above `partition`; -1 when all are above. */
   private rangeOf(partition: number): number {
     const { rangePartitions } = this

@@ -7,8 +7,9 @@ import type { TableLayout } from './format'
 import { PartitionSet } from './partition-set'
 import { comparePositions, type Position } from './position'
 import { ReadAhead } from './read-ahead'
-import { OpenedBlock, openTableFile, readIndex } from './table-file'
-import type { TableIndex } from './table-index'
+import { OpenedBlock, openTableFile } from './table-file'
+import type { BlockIndex } from './table-index'
+import { TableSections } from './table-sections'
 
 const NO_CHUNK = Buffer.alloc(0)
 /** Sorts before all keys. */
@@ -18,7 +19,7 @@ const NO_KEY = Buffer.alloc(0)
 interface Source {
   readonly file: DiskFile
   readonly layout: TableLayout
-  readonly index: TableIndex
+  readonly sections: TableSections
 }
 
 /**
@@ -34,6 +35,9 @@ export class TableCursor implements CellCursor {
   private readonly opened = new OpenedBlock()
   private source: Source | undefined
   private closed = false
+  /** The index of the current section; undefined until the first one is read. */
+  private index: BlockIndex | undefined
+  private section = -1
   /** The current block, and the blocks in `chunk`: from `chunkFrom` to below `chunkTo`. */
   private block = 0
   private chunk: Buffer = NO_CHUNK
@@ -43,7 +47,7 @@ export class TableCursor implements CellCursor {
 
   /**
    * @param ref The cursor skips its cells up to and including `after`, and those of partitions in
-   *   `hidden`.
+   *   `hidden`. In format 2 it does not read blocks without a stamp above `aboveMs`.
    * @param readAhead Must not be used by others until the cursor is closed.
    */
   constructor(
@@ -78,7 +82,7 @@ export class TableCursor implements CellCursor {
 
   async load(): Promise<void> {
     // Otherwise the cursor has reached a hidden partition, which `leaveHidden` skips.
-    if (!this.isHidden) await this.loadNext()
+    if (!this.isHidden) await this.loadFrom(this.block + 1)
     await this.leaveHidden()
   }
 
@@ -115,12 +119,16 @@ export class TableCursor implements CellCursor {
   }
 
   private async seekCell(after: Position | undefined): Promise<void> {
-    const { index } = await this.open()
+    const { sections } = await this.open()
     const from = this.pastHidden(later(after, this.ref.after))
-    this.ended = from !== undefined && comparePositions(from, index.last) >= 0
+    this.ended = from !== undefined && comparePositions(from, this.ref.info.last) >= 0
     if (this.ended) return
-    const { partition, key } = from ?? index.first
-    const block = from === undefined ? 0 : Math.max(0, index.find(partition, key, 0, key.length))
+    const { partition, key } = from ?? { partition: 0, key: NO_KEY }
+    const section = sections.find({ partition, key })
+    if (this.isOldSection(section)) return this.loadSectionsFrom(section + 1)
+    const index = await this.readSection(section)
+    const block = Math.max(0, index.find(partition, key, 0, key.length))
+    if (this.isOld(block)) return this.loadFrom(block + 1)
     if (block < this.chunkFrom || block >= this.chunkTo) {
       // Not before the first read, which may continue that of another cursor.
       if (this.chunkTo > 0) this.readAhead.restart()
@@ -130,37 +138,73 @@ export class TableCursor implements CellCursor {
     // According to the separators, the first cell above is in this block or is the first one of the
     // next block.
     if (from !== undefined && !this.reader.seekAbove(partition, key) && !this.enterNext()) {
-      await this.loadNext()
+      await this.loadFrom(block + 1)
     }
   }
 
-  private async loadNext(): Promise<void> {
-    const next = this.block + 1
-    const partition = this.source!.index.partitionOf(next)
-    if (this.hidden?.has(partition)) {
-      await this.seekCell({ partition, key: NO_KEY })
-      return
-    }
-    await this.readChunk(next)
-    this.enter(next)
+  /** Moves to the first wanted block from `first` on, which may be the end of the section. */
+  private async loadFrom(first: number): Promise<void> {
+    const index = this.index!
+    let block = first
+    while (block < index.endBlock && this.isOld(block)) block += 1
+    if (block === index.endBlock) return this.loadSectionsFrom(this.section + 1)
+    const partition = index.partitionOf(block)
+    if (this.hidden?.has(partition)) return this.seekCell({ partition, key: NO_KEY })
+    await this.readChunk(block)
+    this.enter(block)
+  }
+
+  private async loadSectionsFrom(first: number): Promise<void> {
+    const { sections } = this.source!
+    let section = first
+    while (section < sections.count && this.isOldSection(section)) section += 1
+    this.ended = section === sections.count
+    if (this.ended) return
+    const partition = sections.top!.sections.partitionOf(section)
+    if (this.hidden?.has(partition)) return this.seekCell({ partition, key: NO_KEY })
+    await this.loadFrom((await this.readSection(section)).firstBlock)
+  }
+
+  private async readSection(section: number): Promise<BlockIndex> {
+    if (section === this.section) return this.index!
+    const { sections } = this.source!
+    const index = await sections.read(section)
+    const { at, bytes } = sections.indexFrame(section)
+    if (typeof index === 'string') throw this.damaged(at, bytes, index)
+    this.index = index
+    this.section = section
+    this.chunkFrom = this.chunkTo
+    return index
+  }
+
+  /** Whether all stamps in a block of the current section are too low to be wanted. */
+  private isOld(block: number): boolean {
+    const { aboveMs } = this.ref
+    return aboveMs !== undefined && (this.index!.timesOf?.(block).newestMs ?? Infinity) <= aboveMs
+  }
+
+  private isOldSection(section: number): boolean {
+    const { aboveMs } = this.ref
+    const { top } = this.source!.sections
+    return aboveMs !== undefined && top !== undefined && top.timesOf(section).newestMs <= aboveMs
   }
 
   /** @returns false when the next block must be read first, or is hidden. */
   private enterNext(): boolean {
-    const { index } = this.source!
     const next = this.block + 1
-    if (next === index.blocks) {
+    if (next === this.ref.info.blocks) {
       this.ended = true
       return true
     }
-    if (next >= this.chunkTo || this.hidden?.has(index.partitionOf(next))) return false
+    if (next >= this.chunkTo || this.hidden?.has(this.index!.partitionOf(next))) return false
     this.enter(next)
     return true
   }
 
   /** Moves to the first cell of a block in the chunk. */
   private enter(block: number): void {
-    const { index, layout } = this.source!
+    const { layout } = this.source!
+    const index = this.index!
     const offset = index.offset(block)
     const from = offset - index.offset(this.chunkFrom)
     const to = from + index.frameBytes(block)
@@ -171,11 +215,12 @@ export class TableCursor implements CellCursor {
   }
 
   private async readChunk(from: number): Promise<void> {
-    const { file, index } = this.source!
+    const { file } = this.source!
+    const index = this.index!
     const at = index.offset(from)
     const wanted = this.readAhead.wantedBytes
     let to = from + 1
-    while (to < index.blocks && index.offset(to + 1) - at <= wanted) to += 1
+    while (to < index.endBlock && index.offset(to + 1) - at <= wanted && !this.isOld(to)) to += 1
     const bytes = index.offset(to) - at
     this.chunkTo = this.chunkFrom
     this.chunk = this.readAhead.take(bytes)
@@ -192,9 +237,11 @@ export class TableCursor implements CellCursor {
     const { file, layout, damage } = await openTableFile(this.disk, this.path, info)
     if (damage !== undefined) throw corruption(this.path, damage)
     try {
-      const index = await readIndex(file, layout)
-      if (typeof index === 'string') throw this.damaged(layout.indexAt, layout.indexBytes, index)
-      this.source = { file, layout, index }
+      const sections = await TableSections.open(file, layout)
+      if (typeof sections === 'string') {
+        throw this.damaged(layout.indexAt, layout.indexBytes, sections)
+      }
+      this.source = { file, layout, sections }
       return this.source
     } catch (error) {
       await file.close()

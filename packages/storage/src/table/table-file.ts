@@ -16,9 +16,11 @@ import {
   framePayloadBytes,
   type TableLayout,
 } from './format'
+import { isIndexPiece } from './index-piece'
 import { KeyLocator } from './locator'
 import { TableIndex } from './table-index'
 import type { TableInfo } from './table-info'
+import { TopIndex } from './top-index'
 
 /** An open table file, or the reason why it is not the expected table. */
 export type TableOpening =
@@ -62,7 +64,7 @@ export async function openTableFile(
 }
 
 /**
- * Reads the index.
+ * Reads the index of format 1.
  * @returns the index, or what is wrong with it.
  * @throws the disk's own errors.
  */
@@ -79,6 +81,33 @@ export function openIndex(frame: Buffer, layout: TableLayout): TableIndex | stri
   return TableIndex.decode(frame.subarray(FRAME_HEADER_BYTES)) ?? 'the index is malformed'
 }
 
+/** Verifies the frame of a top index. @returns the index, or what is wrong with it. */
+export function openTopIndex(frame: Buffer, layout: TableLayout): TopIndex | string {
+  const fault = frameFault(frame, layout.seed, layout.indexAt, BlockKind.topIndex)
+  if (fault !== undefined) return fault
+  return TopIndex.decode(frame.subarray(FRAME_HEADER_BYTES)) ?? 'the top index is malformed'
+}
+
+/** @returns what is wrong with a piece of format 2 that should lie at `at`, if anything is. */
+export function pieceFault(
+  frame: Buffer,
+  seed: number,
+  at: number,
+  kind: BlockKind,
+): string | undefined {
+  const fault = frameFault(frame, seed, at, kind)
+  if (fault !== undefined || kind !== BlockKind.index) return fault
+  const isValid = isIndexPiece(frame, FRAME_HEADER_BYTES, frame.length - FRAME_HEADER_BYTES)
+  return isValid ? undefined : 'the index is malformed'
+}
+
+/** If the file was cut short, the rest of the result is zero and fails its checksum. */
+export async function readFrame(file: DiskFile, at: number, bytes: number): Promise<Buffer> {
+  const frame = Buffer.alloc(bytes)
+  await file.read(frame, at)
+  return frame
+}
+
 /** Verifies the frame of a filter or locator. @returns that, or what is wrong with it. */
 export function openFilter(frame: Buffer, layout: TableLayout): KeyFilter | KeyLocator | string {
   const { seed, filterAt } = layout
@@ -93,7 +122,7 @@ export function openFilter(frame: Buffer, layout: TableLayout): KeyFilter | KeyL
 }
 
 /**
- * Reads only a data table's filter, to look up many keys in it.
+ * Reads only the filter of a data table of format 1, to look up many keys in it.
  * @returns undefined when the table has no filter or a damaged one: then it may hold any key.
  * @throws the disk's own errors.
  */

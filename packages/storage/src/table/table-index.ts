@@ -1,6 +1,23 @@
+import type { CellTimes } from './index-piece'
 import type { Position } from './position'
 import { Separators } from './separators'
 import { wordsOf } from './words'
+
+/** The entries of consecutive blocks: the index of format 1, or a piece of format 2. */
+export interface BlockIndex {
+  /** It has the blocks from `firstBlock` to below `endBlock`. */
+  readonly firstBlock: number
+  readonly endBlock: number
+  /** Offset of the block's frame; for `endBlock`, the end of the last frame. */
+  offset(block: number): number
+  frameBytes(block: number): number
+  /** The partition of the block's first cell. */
+  partitionOf(block: number): number
+  /** The last block whose separator is not above the position; at most `firstBlock` if none is. */
+  find(partition: number, key: Buffer, from: number, to: number): number
+  /** Only in format 2. */
+  timesOf?(block: number): CellTimes
+}
 
 /**
  * A table's sparse index. It has the offset of each data block, and a separator: the shortest
@@ -22,7 +39,9 @@ import { wordsOf } from './words'
 const INDEX_HEADER_BYTES = 8
 const POSITION_HEADER_BYTES = 6
 
-export class TableIndex {
+export class TableIndex implements BlockIndex {
+  readonly firstBlock = 0
+
   private constructor(
     /** The offset of each block, and then the end of the last one. */
     private readonly offsets: Uint32Array,
@@ -58,6 +77,10 @@ export class TableIndex {
     return this.offsets.length - 1
   }
 
+  get endBlock(): number {
+    return this.blocks
+  }
+
   /** Memory in bytes, without the payload. */
   get extraBytes(): number {
     return this.separators.bytes
@@ -76,6 +99,10 @@ export class TableIndex {
   /** The partition of the block's first cell. */
   partitionOf(block: number): number {
     return this.partitions[block]!
+  }
+
+  separatorOf(block: number): Position {
+    return { partition: this.partitions[block]!, key: this.separators.keyOf(block) }
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { ValueFileId } from '../values/value-file-id'
+import type { BeginningRule } from './beginnings'
 import type { Position } from './position'
 
 /** The contents of a table: cells with values, or the tombstones of the delete log. */
@@ -20,6 +21,8 @@ export interface TableInfo {
   /** The number in its file's name. A store never uses a number twice. */
   readonly number: number
   readonly kind: TableKind
+  /** Absent for format 1. */
+  readonly format?: 2 | undefined
   /** Size of the file. */
   readonly bytes: number
   readonly blocks: number
@@ -74,6 +77,12 @@ export interface TableSettings {
   readonly compression: BlockCompression
   /** A merge starts another table above this size. */
   readonly tableBytes: number
+  /** Absent for format 1, which ignores the next two fields. */
+  readonly format?: 2 | undefined
+  /** The rules for outlines. Default: none, and no outlines. */
+  readonly beginnings?: readonly BeginningRule[] | undefined
+  /** The size of the pieces of index and outlines. Default `blockBytes`. */
+  readonly pieceBytes?: number | undefined
 }
 
 export type Compression = 'none' | 'deflate'

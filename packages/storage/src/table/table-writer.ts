@@ -34,10 +34,12 @@ import {
   type TableHeader,
   type TableLayout,
 } from './format'
+import { TimesSeen } from './index-piece'
 import { encodeLocator } from './locator'
 import type { NumberList } from './number-list'
 import { OutputBuffer } from './output-buffer'
 import { copyKey, type Position } from './position'
+import { type FrameOutput, SectionWriter } from './section-writer'
 import type { TableIndexBuilder } from './table-index'
 import { type TableInfo, TableKind, type TableSettings } from './table-info'
 import { WriterMemory, type WriterTools } from './writer-memory'
@@ -59,14 +61,21 @@ export interface NewTable extends TableHeader {
 
 /**
  * Writes one table, cell by cell in order. `BlockBuilder` encodes the blocks, and `OutputBuffer`
- * collects them for the disk. At the end follow the index, from `TableIndexBuilder`, and a
- * `KeyFilter`, or for the delete log a locator.
+ * collects them for the disk. In format 2, `SectionWriter` writes the pieces between them. In
+ * format 1 a `KeyFilter` follows at the end, or for the delete log a locator, and then the index.
  *
  * Errors are the disk's own. After one only `abandon` may be called. A failed sync rejects with an
  * error of code 'ESYNC', whose cause is the disk's error: then it is unknown what the disk holds.
  */
-export class TableWriter {
+export class TableWriter implements FrameOutput {
   cells = 0
+  /** Offset at which the next frame will begin. */
+  offset: number
+  private blocks = 0
+  /** Undefined in format 1. */
+  private readonly sections: SectionWriter | undefined
+  /** The times of the current block's cells. */
+  private readonly times = new TimesSeen()
   private readonly builder: BlockBuilder
   private readonly compressor: BlockCompressor
   private readonly index: TableIndexBuilder
@@ -76,8 +85,6 @@ export class TableWriter {
   private readonly expiries: NumberList
   private readonly settings: TableSettings
   private readonly seed: number
-  /** Offset at which the current block will begin. */
-  private offset: number
   /** This many bytes of the file have been synced. */
   private syncedBytes = 0
   private cellBytes = 0
@@ -106,7 +113,9 @@ export class TableWriter {
     this.blockCells = tools.blockCells
     this.expiries = tools.expiries
     this.output = new OutputBuffer(memory.chunks)
-    const header = encodeHeader(table)
+    const { format = 1 } = table.settings
+    if (format === 2) this.sections = new SectionWriter(this, table.kind, table.settings, tools)
+    const header = encodeHeader(table, format)
     this.seed = headerSeed(header)
     this.output.push(header)
     this.offset = header.length
@@ -127,7 +136,7 @@ export class TableWriter {
     return new TableWriter(table, path, file, memory, tools)
   }
 
-  /** Bytes of the file so far, without the filter or locator and the index. */
+  /** Bytes of the file so far, without the filters and indexes that are still to come. */
   get bytes(): number {
     return this.offset + this.builder.cellBytes
   }
@@ -144,7 +153,7 @@ export class TableWriter {
    * @param hash `keyHash` of its key.
    */
   add(partition: number, hash: number, cell: Buffer, at: number, size: number): void {
-    const { builder } = this
+    const { builder, sections } = this
     const keyAt = at + CELL_HEADER_BYTES
     const keyEnd = keyAt + cellKeyLength(cell, at)
     if (this.cells === 0) this.begin(partition, cell, keyAt, keyEnd)
@@ -153,11 +162,16 @@ export class TableWriter {
     let separatorEnd = keyAt
     if (partition !== this.lastPartition) {
       if (partition < this.lastPartition) this.refuseOrder()
+      if (sections !== undefined) this.noteBounds(sections, cell, keyAt, keyEnd)
     } else if (this.cells > 0) {
       separatorEnd += this.sharedBytes(cell, keyAt, keyEnd) + 1
     }
     if (!builder.fits(size)) this.cut()
-    if (builder.cells === 0) this.index.add(this.offset, partition, cell, keyAt, separatorEnd)
+    if (builder.cells === 0) {
+      if (sections === undefined) this.index.add(this.offset, partition, cell, keyAt, separatorEnd)
+      else sections.beginBlock(partition, cell, keyAt, separatorEnd)
+    }
+    sections?.addKey(partition, cell, keyAt, keyEnd, Math.max(0, separatorEnd - keyAt - 1))
     builder.add(partition, hash, cell, at, size)
     this.note(hash, cell, at)
     this.lastPartition = partition
@@ -185,23 +199,13 @@ export class TableWriter {
     const { first, output } = this
     invariant(first !== undefined, 'a table holds at least one cell')
     this.cut()
-    const dataEnd = this.offset
-    const filterBytes = this.pushFilter()
-    const indexAt = this.offset
     const last = this.last()
-    this.pushBlock(BlockKind.index, [this.index.encode(dataEnd, first, last)])
-    const layout: TableLayout = {
-      seed: this.seed,
-      filterAt: dataEnd,
-      filterBytes,
-      indexAt,
-      indexBytes: this.offset - indexAt,
-    }
+    const layout = this.pushIndex(first, last)
     const facts = {
       number: this.table.number,
       kind: this.table.kind,
       bytes: this.offset + FOOTER_BYTES,
-      blocks: this.index.blocks,
+      blocks: this.blocks,
       cells: this.cells,
       cellBytes: this.cellBytes,
       minStamp: this.minStamp,
@@ -221,7 +225,8 @@ export class TableWriter {
     const values = [...this.uses]
       .sort(([a], [b]) => a - b)
       .map(([file, bytes]) => ({ file, bytes }))
-    const info = { ...facts, first, last, footerCrc: footerCrc(footer) }
+    const format = layout.version === 2 && { format: layout.version }
+    const info = { ...facts, ...format, first, last, footerCrc: footerCrc(footer) }
     return values.length === 0 ? info : { ...info, values }
   }
 
@@ -237,6 +242,16 @@ export class TableWriter {
 
   private begin(partition: number, cell: Buffer, keyAt: number, keyEnd: number): void {
     this.first = { partition, key: copyKey(cell, keyAt, keyEnd) }
+    this.lastPartition = partition
+    this.sections?.addBound(cell, keyAt, keyEnd)
+  }
+
+  /** Notes the last key of a partition and the first key of the next one. */
+  private noteBounds(sections: SectionWriter, cell: Buffer, keyAt: number, keyEnd: number): void {
+    const { payload, lastAt } = this.builder
+    const lastKeyAt = lastAt + CELL_HEADER_BYTES
+    sections.addBound(payload, lastKeyAt, lastKeyAt + cellKeyLength(payload, lastAt))
+    sections.addBound(cell, keyAt, keyEnd)
   }
 
   /** How many bytes the key shares with the previous one, which must be lower. */
@@ -273,7 +288,9 @@ export class TableWriter {
       cell.copy(this.maxStamp, 0, stampAt, stampAt + STAMP_BYTES)
       this.maxMs = ms
     }
-    if ((cellFlags(cell, at) & CellFlag.expires) !== 0) this.expiries.push(cellExpiryMs(cell, at))
+    const expiryMs = cellExpiryMs(cell, at)
+    this.times.add(ms, expiryMs, expiryMs)
+    if ((cellFlags(cell, at) & CellFlag.expires) !== 0) this.expiries.push(expiryMs)
     if (this.settings.filterBitsPerKey > 0) this.hashes.push(hash)
   }
 
@@ -288,23 +305,41 @@ export class TableWriter {
   private cut(): void {
     const { builder } = this
     const payload = builder.payload.subarray(0, builder.finish())
-    this.pushBlock(BlockKind.data, [payload], builder.cells)
+    this.pushFrame(BlockKind.data, [payload], builder.cells)
     this.blockCells.push(builder.cells)
+    this.blocks += 1
+    this.sections?.endBlock(this.times)
+    this.times.clear()
     builder.clear()
   }
 
+  /** Writes all that follows the last block, except the footer. */
+  private pushIndex(first: Position, last: Position): TableLayout {
+    const { sections, seed } = this
+    if (sections !== undefined) {
+      const indexAt = sections.finish(first, last)
+      const indexBytes = this.offset - indexAt
+      return { version: 2, seed, filterAt: indexAt, filterBytes: 0, indexAt, indexBytes }
+    }
+    const filterAt = this.offset
+    const filterBytes = this.pushFilter()
+    const indexAt = this.offset
+    const indexBytes = this.pushFrame(BlockKind.index, [this.index.encode(filterAt, first, last)])
+    return { version: 1, seed, filterAt, filterBytes, indexAt, indexBytes }
+  }
+
   /**
-   * Writes the filter or locator.
+   * Writes the filter or locator of format 1.
    * @returns the size of its frame; 0 when the settings want none.
    */
   private pushFilter(): number {
     const { filterBitsPerKey } = this.settings
     if (filterBitsPerKey === 0) return 0
     const locator = this.locator()
-    if (locator !== undefined) return this.pushBlock(BlockKind.locator, [locator])
+    if (locator !== undefined) return this.pushFrame(BlockKind.locator, [locator])
     const filter = KeyFilter.sized(this.cells, filterBitsPerKey)
     for (const hash of this.hashes.view()) filter.add(hash)
-    return this.pushBlock(BlockKind.filter, filter.encode())
+    return this.pushFrame(BlockKind.filter, filter.encode())
   }
 
   private locator(): Buffer | undefined {
@@ -312,8 +347,8 @@ export class TableWriter {
     return encodeLocator(this.hashes.view(), this.blockCells.view())
   }
 
-  /** @returns the size of the frame. */
-  private pushBlock(kind: BlockKind, payload: readonly Buffer[], cells = 0): number {
+  /** Only for `SectionWriter` and this class. @returns the size of the frame. */
+  pushFrame(kind: BlockKind, payload: readonly Buffer[], cells = 0): number {
     const payloadBytes = payload.reduce((sum, part) => sum + part.length, 0)
     const compressed = kind === BlockKind.data ? this.compressor.compress(payload[0]!) : undefined
     const codec = compressed === undefined ? Codec.none : Codec.deflate

@@ -2,17 +2,23 @@ import type { Disk, DiskFile } from '@cassiopeia/env'
 import { invariant } from '@cassiopeia/protocol'
 import type { TableDamage } from '../jobs/job'
 import { blockTag, findCell, findInBlock } from './block'
-import { type BlockCache, type CacheOwner, META_PIECE } from './block-cache'
+import { type BlockCache, META_PIECE } from './block-cache'
 import type { KeyFilter } from './bloom-filter'
 import { corruption, QuarantinedPieces } from './damage'
-import type { TableLayout } from './format'
-import { KeyLocator, locatedBlock, locatedCell, NO_LOCATION } from './locator'
+import { bloomHas, LOCATOR_PROBES, locate, scaled } from './filter-pieces'
+import { BlockKind, pieceKind, type TableLayout } from './format'
+import { IndexPiece } from './index-piece'
+import { KeyLocator, locatedBlock, locatedCell, mixHash, NO_LOCATION } from './locator'
 import { comparePositions, type Position } from './position'
 import type { PrefixFilter } from './prefix-filter'
 import { TableCursor } from './table-cursor'
-import { OpenedBlock, openFilter, openIndex, openTableFile } from './table-file'
-import type { TableIndex } from './table-index'
+import { type OpenedBlock, openFilter, openIndex, openTableFile, openTopIndex } from './table-file'
+import type { BlockIndex, TableIndex } from './table-index'
 import { type TableInfo, TableKind } from './table-info'
+import { type LoadWaiter, NO_ENTRY, type PieceSource, pieceAt, TablePieces } from './table-pieces'
+import { Hashed, type TopIndex } from './top-index'
+
+export type { LoadWaiter } from './table-pieces'
 
 /** Results of `find` without a cell. */
 export const Find = Object.freeze({
@@ -20,45 +26,30 @@ export const Find = Object.freeze({
   absent: -1,
   /** Something must be loaded first, by `loadSync` or `load`. Then call `find` again. */
   load: -2,
-  /** The block that may hold the key is damaged. */
+  /** The block that may hold the key is damaged, or the index that names it. */
   damaged: -3,
 })
-
-export interface LoadWaiter {
-  /**
-   * Called when the piece that `find` needed is loaded, or is known to be damaged. Call `find`
-   * again immediately, before the piece can be evicted. With an error, which is the disk's own,
-   * nothing was loaded. Must not throw.
-   */
-  onLoaded(error: Error | undefined): void
-}
-
-interface FileRange {
-  readonly at: number
-  readonly bytes: number
-}
 
 /**
  * The most rounds that pieces stay in the cache without a hit; those of the delete log stay one
  * more. A block gains a round with each hit, so blocks that were read once are evicted before
  * frequently read ones.
  */
-const BLOCK_CHANCES = 2
-const META_CHANCES = 2
-const NO_ENTRY = -1
-const OVERHEAD_BYTES_PER_BLOCK = 4
+const CHANCES = 2
 
 /**
- * A table that is open for point reads, through the store's cache. It always keeps its file open
- * and one number for each block in memory. Filter or locator, index and blocks are loaded when a
- * lookup needs them.
+ * A table that is open for point reads, through the store's cache. It keeps its file open, and
+ * loads everything else when a lookup needs it:
  *
- * Damage has limited effects: a damaged block hides its own cells, a damaged filter or locator
- * hides none, a damaged index or footer hides the whole table. Each damaged piece is reported once
- * and not read again.
+ *   format 1:  filter or locator with the index, as a whole → block
+ *   format 2:  top index → piece of the filter or locator → piece of the index → block
+ *
+ * Damage has limited effects. A block hides its own cells, and a piece of the index those of its
+ * section. A filter, locator or outline hides none. The index of format 1, the top index or the
+ * footer hide the whole table. Each damaged piece is reported once and not read again.
  */
-export class Table implements CacheOwner {
-  /** Built once range scans have often searched this table. */
+export class Table implements PieceSource {
+  /** Only in format 1: built once range scans have often searched this table. */
   prefixFilter: PrefixFilter | undefined
   /**
    * The buffer with the cell that `find` has found: valid until the next call into any table or the
@@ -68,21 +59,18 @@ export class Table implements CacheOwner {
   private file: DiskFile | undefined
   private layout: TableLayout | undefined
   private opening: Promise<void> | undefined
-  /** At most one of the two is defined. */
+  /** The parts of format 1. At most one of filter and locator is defined. */
   private filter: KeyFilter | undefined
   private locator: KeyLocator | undefined
   private index: TableIndex | undefined
+  /** The part of format 2 that stays in memory, and its size. */
+  private top: TopIndex | undefined
+  private topBytes = 0
+  /** The cache entry for the parts of format 1, or for the top index. */
   private metaEntry = NO_ENTRY
-  /** The cache entry of each block. */
-  private readonly entries: Int32Array
-  private readonly opened = new OpenedBlock()
-  private readonly firstChances: number
-  private readonly blockChances: number
-  private readonly metaChances: number
-  /** The piece that the last `find` lacked. */
-  private wanted = META_PIECE
-  private readonly loads = new Map<number, LoadWaiter[]>()
-  private loading = 0
+  private readonly pieces: TablePieces
+  private readonly piece = new IndexPiece()
+  private readonly chances: number
   private users = 1
   /** The damage that makes the whole table unreadable. */
   private lost: TableDamage | undefined
@@ -99,11 +87,9 @@ export class Table implements CacheOwner {
     private readonly cache: BlockCache,
     private readonly onDamage: (damage: TableDamage) => void,
   ) {
-    this.firstChances = info.kind === TableKind.tombstones ? 1 : 0
-    this.blockChances = BLOCK_CHANCES + this.firstChances
-    this.metaChances = META_CHANCES + this.firstChances
-    this.entries = new Int32Array(info.blocks).fill(NO_ENTRY)
-    cache.addOverhead(info.blocks * OVERHEAD_BYTES_PER_BLOCK)
+    const firstChances = info.kind === TableKind.tombstones ? 1 : 0
+    this.chances = CHANCES + firstChances
+    this.pieces = new TablePieces(this, cache, firstChances)
   }
 
   /**
@@ -122,44 +108,28 @@ export class Table implements CacheOwner {
    * @returns its offset in `block`, 0 or more, or one of `Find`.
    */
   find(partition: number, hash: number, key: Buffer, from: number, to: number): number {
-    const { cache, filter, index, locator } = this
-    if (index === undefined) return this.findWithoutIndex(partition, key, from, to)
-    cache.chances[this.metaEntry] = this.metaChances
-    if (locator !== undefined) {
-      const location = locator.find(hash)
-      if (location === NO_LOCATION) return this.noteAbsent()
-      const at = this.findLocated(location, key, from, to)
-      if (at >= 0) return at
-    } else if (filter !== undefined && !filter.has(hash)) return this.noteAbsent()
-    const block = index.find(partition, key, from, to)
-    if (block < 0) return this.noteAbsent()
-    const entry = this.entries[block]!
-    if (entry === NO_ENTRY) return this.missBlock(block)
-    this.noteHit(entry)
-    const bytes = cache.buffers[entry]!
-    const base = cache.bases[entry]!
-    const at = findInBlock(bytes, base, cache.lengths[entry]!, blockTag(hash), key, from, to)
-    this.block = bytes
-    if (at < 0 && (filter ?? locator) !== undefined) cache.falsePositives += 1
-    return at
+    let found: number
+    if (this.metaEntry === NO_ENTRY) found = this.wantMeta()
+    else {
+      this.cache.chances[this.metaEntry] = this.chances
+      found =
+        this.top === undefined
+          ? this.findInWhole(partition, hash, key, from, to)
+          : this.findInPieces(this.top, partition, hash, key, from, to)
+    }
+    if (found !== Find.damaged) return found
+    const { first, last } = this.info
+    const position = { partition, key: key.subarray(from, to) }
+    const isWithin = comparePositions(first, position) <= 0 && comparePositions(position, last) <= 0
+    return isWithin ? Find.damaged : Find.absent
   }
 
   /**
-   * Loads the piece that the last `find` lacked, and blocks the event loop meanwhile.
+   * Loads the piece that the last call lacked, and blocks the event loop meanwhile.
    * @throws the disk's own errors.
    */
   loadSync(): void {
-    const piece = this.wanted
-    const file = this.fileToRead()
-    const { at, bytes } = this.rangeOf(piece)
-    const frame = this.bufferFor(piece, bytes)
-    this.loading += 1
-    try {
-      this.take(piece, at, frame, file.readSync(frame, at))
-    } finally {
-      this.giveBack(piece, frame)
-      this.loading -= 1
-    }
+    this.pieces.loadSync()
   }
 
   /**
@@ -167,25 +137,7 @@ export class Table implements CacheOwner {
    * open meanwhile.
    */
   load(waiter: LoadWaiter): void {
-    const piece = this.wanted
-    const waiting = this.loads.get(piece)
-    if (waiting !== undefined) {
-      waiting.push(waiter)
-      return
-    }
-    const file = this.fileToRead()
-    const { at, bytes } = this.rangeOf(piece)
-    const frame = this.bufferFor(piece, bytes)
-    this.loads.set(piece, [waiter])
-    this.retain()
-    this.loading += 1
-    file.read(frame, at).then(
-      (filled) => {
-        this.take(piece, at, frame, filled)
-        this.endLoad(piece, frame, undefined)
-      },
-      (error: Error) => this.endLoad(piece, frame, error),
-    )
+    this.pieces.load(waiter)
   }
 
   /**
@@ -200,20 +152,40 @@ export class Table implements CacheOwner {
     else if (at + bytes > layout.filterAt) this.filterLost = true
     if (this.lost !== undefined) this.dropMeta()
     else if (this.filterLost) this.forgetFilter()
-    this.dropBlocks()
+    this.pieces.clear()
     this.onDamage(damage)
   }
 
   /**
-   * The index, for scans.
+   * The index of format 1 or the top index, for scans. It stays valid when it is evicted.
    * @returns undefined when `loadSync` or `load` must load it first.
    * @throws CassioError CASSIO_CORRUPT when the whole table is damaged.
    */
-  cachedIndex(): TableIndex | undefined {
-    if (this.index !== undefined) return this.index
-    if (this.lost !== undefined) throw corruption(this.path, this.lost)
-    this.wanted = META_PIECE
-    return undefined
+  cachedIndex(): TableIndex | TopIndex | undefined {
+    if (this.metaEntry !== NO_ENTRY) this.cache.chances[this.metaEntry] = this.chances
+    else if (this.wantMeta() === Find.damaged) throw corruption(this.path, this.lost!)
+    return this.top ?? this.index
+  }
+
+  /**
+   * The payload of a section's piece of the index. Valid until the next call into any table or the
+   * cache. Otherwise like `cachedIndex`.
+   */
+  cachedIndexPiece(top: TopIndex, section: number): Buffer | undefined {
+    const entry = this.scannedIndexEntry(top, section)
+    if (entry < 0) return undefined
+    const { buffers, bases, lengths } = this.cache
+    return buffers[entry]!.subarray(bases[entry]!, bases[entry]! + lengths[entry]!)
+  }
+
+  /**
+   * Asks the outline of a section, which must have one, for an `outlineHash`.
+   * @returns 0 when it may have the hash or is damaged; `Find.absent`; or `Find.load`.
+   */
+  findInOutline(top: TopIndex, section: number, mixed: number): number {
+    const entry = this.hashedEntry(top, section, Hashed.outline, mixed)
+    if (entry < 0) return entry === Find.load ? Find.load : 0
+    return this.hasInBloom(entry, top.probes(section, Hashed.outline), mixed) ? 0 : Find.absent
   }
 
   /**
@@ -222,22 +194,33 @@ export class Table implements CacheOwner {
    * @throws CassioError CASSIO_CORRUPT when the index is damaged.
    */
   findBlock(partition: number, key: Buffer, from: number, to: number): number {
-    const index = this.cachedIndex()
-    return index === undefined ? -1 : Math.max(0, index.find(partition, key, from, to))
+    if (this.cachedIndex() === undefined) return -1
+    const { top } = this
+    if (top === undefined) return Math.max(0, this.index!.find(partition, key, from, to))
+    const section = Math.max(0, top.sections.find(partition, key, from, to))
+    const entry = this.scannedIndexEntry(top, section)
+    return entry < 0 ? -1 : this.pieceIn(entry, top, section).find(partition, key, from, to)
   }
 
   /**
    * The cache entry of a block, for scans. Valid until the next call into any table or the cache.
+   *
+   * @param index One with the block's entry, if the caller has it.
    * @returns -1 when something must be loaded first, by `loadSync` or `load`; then call again.
    * @throws CassioError CASSIO_CORRUPT when the block is damaged.
    */
-  cachedBlock(block: number): number {
-    const entry = this.entries[block]!
-    // Loading a block needs the index, which may have been evicted during the scan.
-    if (entry !== NO_ENTRY || this.cachedIndex() === undefined) return entry
-    const damage = this.damageOf(block)
-    if (damage !== undefined) throw corruption(this.path, damage)
-    this.wanted = block
+  cachedBlock(block: number, index?: BlockIndex): number {
+    const entry = this.pieces.entryOf(block)
+    if (entry !== NO_ENTRY) {
+      // Scans bring their index. They must not make their blocks look popular.
+      if (index === undefined) this.addChance(entry)
+      return entry
+    }
+    if (this.lost !== undefined) throw corruption(this.path, this.lost)
+    const known = index ?? this.indexOf(block)
+    if (known !== undefined && this.wantBlock(known, block, NO_ENTRY, NO_ENTRY) === Find.damaged) {
+      throw this.damageIn(known.offset(block), known.frameBytes(block))
+    }
     return NO_ENTRY
   }
 
@@ -245,10 +228,8 @@ export class Table implements CacheOwner {
    * Copies a block into the cache, after it was read without the cache. The block must have been
    * verified.
    */
-  keepBlock(block: number, { bytes, base, length }: OpenedBlock): void {
-    if (this.entries[block] !== NO_ENTRY) return
-    const { cache, firstChances } = this
-    this.entries[block] = cache.addBlock(this, block, firstChances, bytes, base, length, false)
+  keepBlock(block: number, opened: OpenedBlock): void {
+    this.pieces.keepBlock(block, opened, false)
   }
 
   keepPrefixFilter(prefixFilter: PrefixFilter): void {
@@ -258,7 +239,8 @@ export class Table implements CacheOwner {
 
   /** The file and checksum seed, with which blocks can be read without the cache. */
   get source(): { readonly file: DiskFile; readonly seed: number } {
-    return { file: this.fileToRead(), seed: this.layout!.seed }
+    invariant(this.file !== undefined, `table ${this.info.number} is open when it is read`)
+    return { file: this.file, seed: this.layout!.seed }
   }
 
   /** Opens a cursor over the cells above `after`. It has its own file handle. */
@@ -279,10 +261,8 @@ export class Table implements CacheOwner {
     invariant(this.users >= 0, `table ${this.info.number} is released once by each of its users`)
     if (this.users > 0) return
     this.dropMeta()
-    this.dropBlocks()
-    this.cache.addOverhead(
-      -this.info.blocks * OVERHEAD_BYTES_PER_BLOCK - (this.prefixFilter?.bytes ?? 0),
-    )
+    this.pieces.clear()
+    this.cache.addOverhead(-(this.prefixFilter?.bytes ?? 0))
     this.prefixFilter = undefined
     const { file } = this
     this.file = undefined
@@ -290,15 +270,52 @@ export class Table implements CacheOwner {
     file?.close().catch(() => {})
   }
 
-  /** Only used by the cache. */
-  get pinned(): boolean {
-    return this.loading > 0
+  /** This and the next four members are only used by `TablePieces`. */
+  get keepsMeta(): boolean {
+    return this.top !== undefined && this.cache.keepsTopIndexes
   }
 
-  /** Only used by the cache. */
-  onEvicted(piece: number): void {
-    if (piece === META_PIECE) this.forgetMeta()
-    else this.entries[piece] = NO_ENTRY
+  takeMeta(frames: Buffer, filled: number): void {
+    if (this.metaEntry !== NO_ENTRY || this.lost !== undefined) return
+    const layout = this.layout!
+    const { filterAt, filterBytes, indexAt, indexBytes } = layout
+    const open = layout.version === 1 ? openIndex : openTopIndex
+    const index =
+      filled < frames.length ? 'the file ends early' : open(frames.subarray(filterBytes), layout)
+    if (typeof index === 'string') {
+      this.quarantineRange(indexAt, indexBytes, index)
+      return
+    }
+    if (filterBytes > 0 && !this.filterLost) {
+      const filter = openFilter(frames.subarray(0, filterBytes), layout)
+      if (typeof filter === 'string') this.quarantineRange(filterAt, filterBytes, filter)
+      else if (filter instanceof KeyLocator) this.locator = filter
+      else this.filter = filter
+    }
+    const memory = indexBytes + index.extraBytes
+    if ('sections' in index) {
+      this.top = index
+      this.topBytes = memory
+      this.cache.topIndexBytes += memory
+    } else this.index = index
+    this.metaEntry = this.cache.addMeta(this.pieces, this.chances, filterBytes, memory)
+  }
+
+  forgetMeta(): void {
+    this.metaEntry = NO_ENTRY
+    this.forgetFilter()
+    this.index = undefined
+    this.top = undefined
+    this.cache.topIndexBytes -= this.topBytes
+    this.topBytes = 0
+  }
+
+  isQuarantined(at: number, bytes: number): boolean {
+    return this.quarantined.within(at, bytes) !== undefined
+  }
+
+  quarantineRange(at: number, bytes: number, what: string): void {
+    this.quarantine({ table: this.info.number, at, bytes, what })
   }
 
   private async openFile(): Promise<void> {
@@ -316,6 +333,79 @@ export class Table implements CacheOwner {
     }
   }
 
+  private findInWhole(
+    partition: number,
+    hash: number,
+    key: Buffer,
+    from: number,
+    to: number,
+  ): number {
+    const { filter, locator } = this
+    if (locator !== undefined) {
+      const location = locator.find(hash)
+      if (location === NO_LOCATION) return this.noteAbsent()
+      const at = this.findLocated(0, location, key, from, to)
+      if (at >= 0) return at
+    } else if (filter !== undefined && !filter.has(hash)) return this.noteAbsent()
+    const block = this.index!.find(partition, key, from, to)
+    if (block < 0) return this.noteAbsent()
+    const entry = this.pieces.entryOf(block)
+    if (entry === NO_ENTRY) return this.missBlock(this.index!, block, NO_ENTRY, NO_ENTRY)
+    return this.findInEntry(entry, (filter ?? locator) !== undefined, hash, key, from, to)
+  }
+
+  private findInPieces(
+    top: TopIndex,
+    partition: number,
+    hash: number,
+    key: Buffer,
+    from: number,
+    to: number,
+  ): number {
+    const section = top.sections.find(partition, key, from, to)
+    if (section < 0) return this.noteAbsent()
+    const mixed = mixHash(hash)
+    const found = this.hashedEntry(top, section, Hashed.filter, mixed)
+    if (found === Find.load) return Find.load
+    const filter = found < 0 ? NO_ENTRY : found
+    const probes = top.probes(section, Hashed.filter)
+    if (filter !== NO_ENTRY && probes === LOCATOR_PROBES) {
+      const { buffers, bases, lengths } = this.cache
+      const location = locate(buffers[filter]!, bases[filter]!, lengths[filter]!, mixed)
+      if (location === NO_LOCATION) return this.noteAbsent()
+      const at = this.findLocated(top.firstBlock(section), location, key, from, to)
+      if (at >= 0) return at
+    } else if (filter !== NO_ENTRY && !this.hasInBloom(filter, probes, mixed)) {
+      return this.noteAbsent()
+    }
+    const index = this.indexEntry(top, section, filter)
+    if (index < 0) return index
+    const piece = this.pieceIn(index, top, section)
+    const block = piece.find(partition, key, from, to)
+    const entry = this.pieces.entryOf(block)
+    if (entry === NO_ENTRY) return this.missBlock(piece, block, filter, index)
+    return this.findInEntry(entry, filter !== NO_ENTRY, hash, key, from, to)
+  }
+
+  /** Searches a cached block. @param isFiltered Whether a filter or locator has let the key pass. */
+  private findInEntry(
+    entry: number,
+    isFiltered: boolean,
+    hash: number,
+    key: Buffer,
+    from: number,
+    to: number,
+  ): number {
+    const { cache } = this
+    this.noteHit(entry)
+    const bytes = cache.buffers[entry]!
+    const base = cache.bases[entry]!
+    const at = findInBlock(bytes, base, cache.lengths[entry]!, blockTag(hash), key, from, to)
+    this.block = bytes
+    if (at < 0 && isFiltered) cache.falsePositives += 1
+    return at
+  }
+
   /**
    * Reads the cell that the locator names, if its block is loaded.
    * @returns its offset if it has the key.
@@ -324,9 +414,15 @@ export class Table implements CacheOwner {
    * If `find` loaded the locator's block first and then another one, each could evict the other in
    * a small cache, for ever.
    */
-  private findLocated(location: number, key: Buffer, from: number, to: number): number {
+  private findLocated(
+    firstBlock: number,
+    location: number,
+    key: Buffer,
+    from: number,
+    to: number,
+  ): number {
     const { cache } = this
-    const entry = this.entries[locatedBlock(location)]!
+    const entry = this.pieces.entryOf(firstBlock + locatedBlock(location))
     if (entry === NO_ENTRY) return Find.absent
     const bytes = cache.buffers[entry]!
     const base = cache.bases[entry]!
@@ -338,122 +434,106 @@ export class Table implements CacheOwner {
     return at
   }
 
+  /** The cache entry of the piece that a hash chooses, or one of `Find`: absent without pieces. */
+  private hashedEntry(top: TopIndex, section: number, part: Hashed, mixed: number): number {
+    const pieces = top.pieces(section, part)
+    if (pieces === 0) return Find.absent
+    const at = top.pieceAt(section, part, scaled(mixed, pieces))
+    const entry = this.touch(at)
+    if (entry !== NO_ENTRY) return entry
+    const kind = part === Hashed.outline ? BlockKind.outline : pieceKind(top.probes(section, part))
+    return this.wantPiece(kind, at, top.pieceBytes(section, part), NO_ENTRY)
+  }
+
+  /** The cache entry of a section's piece of the index, `Find.load` or `Find.damaged`. */
+  private indexEntry(top: TopIndex, section: number, filterEntry: number): number {
+    const at = top.indexAt(section)
+    const entry = this.touch(at)
+    if (entry !== NO_ENTRY) return entry
+    return this.wantPiece(BlockKind.index, at, top.indexBytes(section), filterEntry)
+  }
+
+  /** Like `indexEntry`, but throws for damage. */
+  private scannedIndexEntry(top: TopIndex, section: number): number {
+    const entry = this.indexEntry(top, section, NO_ENTRY)
+    if (entry === Find.damaged) throw this.damageIn(top.indexAt(section), top.indexBytes(section))
+    return entry
+  }
+
+  /** The index with a block's entry; undefined when something must be loaded first. */
+  private indexOf(block: number): BlockIndex | undefined {
+    this.cachedIndex()
+    const { top } = this
+    if (top === undefined) return this.index
+    const section = top.sectionOf(block)
+    const entry = this.scannedIndexEntry(top, section)
+    return entry < 0 ? undefined : this.pieceIn(entry, top, section)
+  }
+
+  private pieceIn(entry: number, top: TopIndex, section: number): IndexPiece {
+    const { buffers, bases } = this.cache
+    return this.piece.open(buffers[entry]!, bases[entry]!, top.firstBlock(section))
+  }
+
+  private hasInBloom(entry: number, probes: number, mixed: number): boolean {
+    const { buffers, bases, lengths } = this.cache
+    return bloomHas(buffers[entry]!, bases[entry]!, lengths[entry]!, probes, mixed)
+  }
+
+  /** The cache entry of the piece at an offset, which gets all its chances again; or `NO_ENTRY`. */
+  private touch(at: number): number {
+    const entry = this.pieces.entryOf(pieceAt(at))
+    if (entry !== NO_ENTRY) this.cache.chances[entry] = this.chances
+    return entry
+  }
+
   private noteAbsent(): number {
     this.cache.lookups += 1
     return Find.absent
   }
 
   private noteHit(entry: number): void {
-    const { cache } = this
-    const chances = cache.chances[entry]!
-    if (chances < this.blockChances) cache.chances[entry] = chances + 1
-    cache.hits += 1
-    cache.lookups += 1
+    this.addChance(entry)
+    this.cache.hits += 1
+    this.cache.lookups += 1
   }
 
-  private findWithoutIndex(partition: number, key: Buffer, from: number, to: number): number {
-    if (this.lost === undefined) {
-      this.wanted = META_PIECE
-      return Find.load
-    }
-    const { first, last } = this.info
-    const position = { partition, key: key.subarray(from, to) }
-    const isWithin = comparePositions(first, position) <= 0 && comparePositions(position, last) <= 0
-    return isWithin ? Find.damaged : Find.absent
+  private addChance(entry: number): void {
+    const { chances } = this.cache
+    if (chances[entry]! < this.chances) chances[entry]! += 1
   }
 
-  private missBlock(block: number): number {
-    if (this.damageOf(block) !== undefined) return Find.damaged
-    this.wanted = block
+  private missBlock(index: BlockIndex, block: number, filter: number, piece: number): number {
+    const found = this.wantBlock(index, block, filter, piece)
     // The lookup will be repeated, and its second attempt should not count as a hit.
-    this.cache.hits -= 1
+    if (found === Find.load) this.cache.hits -= 1
+    return found
+  }
+
+  /** This and the next two methods prepare a load. @returns `Find.load` or `Find.damaged`. */
+  private wantMeta(): number {
+    if (this.lost !== undefined) return Find.damaged
+    const { filterAt, filterBytes, indexBytes } = this.layout!
+    this.pieces.want(META_PIECE, BlockKind.index, filterAt, filterBytes + indexBytes)
     return Find.load
   }
 
-  private damageOf(block: number): TableDamage | undefined {
-    const { at, bytes } = this.rangeOf(block)
-    return this.quarantined.within(at, bytes)
+  private wantPiece(kind: BlockKind, at: number, bytes: number, filterEntry: number): number {
+    if (this.isQuarantined(at, bytes)) return Find.damaged
+    this.pieces.want(pieceAt(at), kind, at, bytes, filterEntry)
+    return Find.load
   }
 
-  private fileToRead(): DiskFile {
-    invariant(this.file !== undefined, `table ${this.info.number} is open when it is read`)
-    return this.file
+  private wantBlock(index: BlockIndex, block: number, filter: number, piece: number): number {
+    const at = index.offset(block)
+    const bytes = index.frameBytes(block)
+    if (this.isQuarantined(at, bytes)) return Find.damaged
+    this.pieces.want(block, BlockKind.data, at, bytes, filter, piece)
+    return Find.load
   }
 
-  private rangeOf(piece: number): FileRange {
-    if (piece !== META_PIECE) {
-      return { at: this.index!.offset(piece), bytes: this.index!.frameBytes(piece) }
-    }
-    const { filterAt, filterBytes, indexBytes } = this.layout!
-    return { at: filterAt, bytes: filterBytes + indexBytes }
-  }
-
-  private bufferFor(piece: number, bytes: number): Buffer {
-    // The filter and the index stay in the memory into which they are read.
-    return piece === META_PIECE ? Buffer.allocUnsafeSlow(bytes) : this.cache.scratch.take(bytes)
-  }
-
-  /** Keeps what was read, unless a synchronous load has done so meanwhile. */
-  private take(piece: number, at: number, frame: Buffer, filled: number): void {
-    if (piece === META_PIECE) {
-      if (this.index === undefined && this.lost === undefined) this.takeMeta(frame, filled)
-    } else if (this.entries[piece] === NO_ENTRY && !this.quarantined.within(at, frame.length)) {
-      this.takeBlock(piece, at, frame, filled)
-    }
-  }
-
-  private takeBlock(block: number, at: number, frame: Buffer, filled: number): void {
-    const { cache, opened } = this
-    cache.reads += 1
-    const { length } = frame
-    const fault =
-      filled < length ? 'the file ends early' : opened.open(frame, 0, length, this.layout!.seed, at)
-    if (fault !== undefined) {
-      this.quarantineRange(at, length, fault)
-      return
-    }
-    const { bytes, base } = opened
-    const owned = bytes !== frame || !cache.scratch.isPooled(frame)
-    const entry = cache.addBlock(this, block, this.firstChances, bytes, base, opened.length, owned)
-    this.entries[block] = entry
-  }
-
-  private takeMeta(frame: Buffer, filled: number): void {
-    const layout = this.layout!
-    const { filterAt, filterBytes, indexAt, indexBytes } = layout
-    const index =
-      filled < frame.length ? 'the file ends early' : openIndex(frame.subarray(filterBytes), layout)
-    if (typeof index === 'string') {
-      this.quarantineRange(indexAt, indexBytes, index)
-      return
-    }
-    if (filterBytes > 0 && !this.filterLost) {
-      const filter = openFilter(frame.subarray(0, filterBytes), layout)
-      if (typeof filter === 'string') this.quarantineRange(filterAt, filterBytes, filter)
-      else if (filter instanceof KeyLocator) this.locator = filter
-      else this.filter = filter
-    }
-    this.index = index
-    const memory = indexBytes + index.extraBytes
-    this.metaEntry = this.cache.addMeta(this, this.metaChances, filterBytes, memory)
-  }
-
-  private quarantineRange(at: number, bytes: number, what: string): void {
-    this.quarantine({ table: this.info.number, at, bytes, what })
-  }
-
-  private endLoad(piece: number, frame: Buffer, error: Error | undefined): void {
-    const waiters = this.loads.get(piece)!
-    this.loads.delete(piece)
-    this.giveBack(piece, frame)
-    for (const waiter of waiters) waiter.onLoaded(error)
-    this.loading -= 1
-    this.release()
-  }
-
-  /** Returns a block's buffer. Filter or locator and index stay in theirs. */
-  private giveBack(piece: number, frame: Buffer): void {
-    if (piece !== META_PIECE) this.cache.scratch.give(frame)
+  private damageIn(at: number, bytes: number): Error {
+    return corruption(this.path, this.quarantined.within(at, bytes)!)
   }
 
   private dropMeta(): void {
@@ -461,22 +541,8 @@ export class Table implements CacheOwner {
     this.forgetMeta()
   }
 
-  private forgetMeta(): void {
-    this.metaEntry = NO_ENTRY
-    this.forgetFilter()
-    this.index = undefined
-  }
-
   private forgetFilter(): void {
     this.filter = undefined
     this.locator = undefined
-  }
-
-  private dropBlocks(): void {
-    const { entries } = this
-    for (let block = 0; block < entries.length; block += 1) {
-      if (entries[block] !== NO_ENTRY) this.cache.remove(entries[block]!)
-    }
-    entries.fill(NO_ENTRY)
   }
 }

@@ -5,10 +5,19 @@ import { compareBytes } from '../memtable/key-bytes'
 import { type CellLocation, isReference, locationOf, storedCellFault } from '../values/reference'
 import type { ValueSource } from '../values/value-source'
 import { BlockReader } from './block'
-import { FOOTER_BYTES, HEADER_BYTES, headerFault, type TableLayout } from './format'
-import { OpenedBlock, openFilter, openTableFile, readIndex } from './table-file'
-import type { TableIndex } from './table-index'
+import {
+  BlockKind,
+  FOOTER_BYTES,
+  HEADER_BYTES,
+  headerFault,
+  pieceKind,
+  type TableLayout,
+} from './format'
+import { OpenedBlock, openFilter, openTableFile, pieceFault, readFrame } from './table-file'
+import type { BlockIndex } from './table-index'
 import type { TableInfo } from './table-info'
+import { TableSections } from './table-sections'
+import { Hashed, type TopIndex } from './top-index'
 
 const CHUNK_BYTES = 256 * 1024
 
@@ -47,6 +56,7 @@ class Verifier {
   private readonly opened = new OpenedBlock()
   private readonly reader = new BlockReader()
   private cells = 0
+  private areBlocksIntact = true
   private lastPartition = 0
   private lastKey: Buffer = Buffer.alloc(0)
 
@@ -62,33 +72,61 @@ class Verifier {
     const { layout } = this
     const header = await this.read(0, HEADER_BYTES)
     this.note(0, HEADER_BYTES, headerFault(header, layout.seed))
-    const index = await readIndex(this.file, layout)
+    const sections = await TableSections.open(this.file, layout)
     await this.onBytes(layout.indexBytes)
-    if (typeof index === 'string') this.note(layout.indexAt, layout.indexBytes, index)
-    else await this.checkBlocks(index)
+    if (typeof sections === 'string') this.note(layout.indexAt, layout.indexBytes, sections)
+    else await this.checkSections(sections)
     if (layout.filterBytes > 0) {
       const filter = openFilter(await this.read(layout.filterAt, layout.filterBytes), layout)
       if (typeof filter === 'string') this.note(layout.filterAt, layout.filterBytes, filter)
     }
   }
 
-  private async checkBlocks(index: TableIndex): Promise<void> {
-    for (let from = 0; from < index.blocks; ) {
+  private async checkSections(sections: TableSections): Promise<void> {
+    const { top } = sections
+    for (let section = 0; section < sections.count; section += 1) {
+      const index = await sections.read(section)
+      const { at, bytes } = sections.indexFrame(section)
+      if (typeof index === 'string') {
+        this.note(at, bytes, index)
+        this.areBlocksIntact = false
+      } else await this.checkBlocks(index)
+      if (top === undefined) continue
+      await this.onBytes(bytes)
+      await this.checkPieces(top, section, Hashed.filter)
+      await this.checkPieces(top, section, Hashed.outline)
+    }
+    if (this.areBlocksIntact && this.cells !== this.info.cells) {
+      this.note(0, this.info.bytes, `it holds ${this.cells} cells instead of ${this.info.cells}`)
+    }
+  }
+
+  private async checkPieces(top: TopIndex, section: number, part: Hashed): Promise<void> {
+    const kind = part === Hashed.outline ? BlockKind.outline : pieceKind(top.probes(section, part))
+    const at = top.pieceAt(section, part, 0)
+    const size = top.pieceBytes(section, part)
+    const chunk = await this.read(at, size * top.pieces(section, part))
+    for (let from = 0; from < chunk.length; from += size) {
+      const frame = chunk.subarray(from, from + size)
+      this.note(at + from, size, pieceFault(frame, this.layout.seed, at + from, kind))
+    }
+  }
+
+  private async checkBlocks(index: BlockIndex): Promise<void> {
+    for (let from = index.firstBlock; from < index.endBlock; ) {
       const at = index.offset(from)
       let to = from + 1
-      while (to < index.blocks && index.offset(to + 1) - at <= CHUNK_BYTES) to += 1
+      while (to < index.endBlock && index.offset(to + 1) - at <= CHUNK_BYTES) to += 1
       const chunk = await this.read(at, index.offset(to) - at)
       for (let block = from; block < to; block += 1) {
         const offset = index.offset(block)
         const bytes = index.frameBytes(block)
         const begin = offset - at
-        this.note(offset, bytes, this.blockFault(chunk, begin, begin + bytes, offset))
+        const fault = this.blockFault(chunk, begin, begin + bytes, offset)
+        this.note(offset, bytes, fault)
+        if (fault !== undefined) this.areBlocksIntact = false
       }
       from = to
-    }
-    const areBlocksIntact = this.damages.every(({ partition }) => partition !== undefined)
-    if (areBlocksIntact && this.cells !== this.info.cells) {
-      this.note(0, this.info.bytes, `it holds ${this.cells} cells instead of ${this.info.cells}`)
     }
   }
 
@@ -134,9 +172,7 @@ class Verifier {
   }
 
   private async read(at: number, bytes: number): Promise<Buffer> {
-    // If the file was cut short, the rest of the buffer stays zero and fails its checksum.
-    const buffer = Buffer.alloc(bytes)
-    await this.file.read(buffer, at)
+    const buffer = await readFrame(this.file, at, bytes)
     await this.onBytes(bytes)
     return buffer
   }

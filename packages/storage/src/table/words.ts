@@ -14,7 +14,10 @@ export function bytesOfWords(words: Uint32Array<ArrayBuffer>): Buffer {
 }
 
 /** Copies as much of `from` as fits to `to`, and returns `to`. */
-export function resized<Words extends Uint32Array | Float64Array>(from: Words, to: Words): Words {
+export function resized<Words extends Uint8Array | Int32Array | Uint32Array | Float64Array>(
+  from: Words,
+  to: Words,
+): Words {
   to.set(from.length <= to.length ? from : from.subarray(0, to.length))
   return to
 }

@@ -6,6 +6,8 @@ import { expectSame, Model, makeCell, PARTITIONS, partitionOf, type TestClient }
 
 const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partition)
 
+const ALL_KEYS = Array.from({ length: 160 }, (_, i) => keyOf(i))
+
 function keyOf(i: number): string {
   return `${i}-key-${i}`
 }
@@ -19,10 +21,12 @@ function partitionOfCell(cell: Buffer): number {
  * Creates two tables of values and one of tombstones. Each has several blocks and cells of all
  * partitions.
  */
-async function makeWorld(): Promise<{ disk: MemoryDisk; model: Model; tables: TableParts[] }> {
+async function makeWorld(
+  featureLevelMax = 0,
+): Promise<{ disk: MemoryDisk; model: Model; tables: TableParts[] }> {
   const disk = new MemoryDisk()
   const model = new Model()
-  const client = await openDamaged(disk)
+  const client = await openDamaged(disk, { featureLevelMax })
   let ms = 1_000
   const write = async (i: number, value: string | undefined) => {
     ms += 1
@@ -109,25 +113,32 @@ async function expectRepaired(
 }
 
 describe('damaged partitions', () => {
-  test('damaged partitions: damage anywhere in a table: is reported, and gone after a drop', async () => {
-    const world = await makeWorld()
-    const counts: number[] = []
-    for (const { path, parts } of world.tables) {
-      expect(parts.length).toBeGreaterThan(5)
-      // The header, the filter, the index, and some of the blocks.
-      const some = parts.filter((_, i) => i % 4 === 0 || i >= parts.length - 2)
-      for (const { from, to, hides } of some) {
-        const disk = world.disk.copy()
-        disk.flipBit(path, 8 * Math.floor((from + to) / 2))
-        const hidesCell = (cell: Buffer) => hides(cellKey(cell, 0).toString())
-        counts.push(await expectRepaired(disk, world.model, hidesCell))
+  test.each([0, 2])(
+    'damaged partitions: damage anywhere in a table: is reported, and gone after a drop (level %d)',
+    async (level) => {
+      const world = await makeWorld(level)
+      const counts: number[] = []
+      for (const { path, parts } of world.tables) {
+        expect(parts.length).toBeGreaterThan(5)
+        // The header, the filter, the index, and some of the blocks. In format 2 each piece of the
+        // index stands before a part that hides nothing.
+        const isHarmless = (i: number) => !ALL_KEYS.some((key) => parts[i]?.hides(key) ?? true)
+        const some = parts.filter(
+          (_, i) => i % 4 === 0 || i >= parts.length - 2 || (level > 0 && isHarmless(i + 1)),
+        )
+        for (const { from, to, hides } of some) {
+          const disk = world.disk.copy()
+          disk.flipBit(path, 8 * Math.floor((from + to) / 2))
+          const hidesCell = (cell: Buffer) => hides(cellKey(cell, 0).toString())
+          counts.push(await expectRepaired(disk, world.model, hidesCell))
+        }
       }
-    }
-    // Damage to a header or a filter hides no keys. Damage to the index hides all keys.
-    expect(Math.min(...counts)).toBe(0)
-    expect(Math.max(...counts)).toBe(PARTITIONS)
-    expect(counts.filter((count) => count > 0 && count < 5).length).toBeGreaterThan(5)
-  })
+      // Damage to a header or a filter hides no keys. Damage to the index hides all keys.
+      expect(Math.min(...counts)).toBe(0)
+      expect(Math.max(...counts)).toBe(PARTITIONS)
+      expect(counts.filter((count) => count > 0 && count < 5).length).toBeGreaterThan(5)
+    },
+  )
 
   test('damaged partitions: a table is missing: its whole range is damaged, and a merge removes its entry', async () => {
     const world = await makeWorld()

@@ -11,6 +11,7 @@ import {
   pathOf,
   positionOf,
   randomEntries,
+  randomFormat,
   sorted,
   writeTable,
 } from './table-support'
@@ -33,6 +34,7 @@ describe('table cursor', () => {
         blockBytes: [512, 4096, 32_768][random.below(3)]!,
         compression: random.chance(0.5) ? ('none' as const) : ('deflate' as const),
         filterBitsPerKey: random.below(3) * 5,
+        ...randomFormat(random),
       }
       await sim.run(async () => {
         const info = await writeTable(disk, 7, entries, settings)

@@ -3,7 +3,12 @@ import { testSeeds } from '../../../../test/seed'
 import { decodeFooter, FOOTER_BYTES } from '../../src/table/format'
 import { TableCursor } from '../../src/table/table-cursor'
 import { openTableFile, readFilter, readIndex } from '../../src/table/table-file'
-import { type Compression, type TableInfo, TableKind } from '../../src/table/table-info'
+import {
+  type Compression,
+  type TableInfo,
+  TableKind,
+  type TableSettings,
+} from '../../src/table/table-info'
 import { verifyTable } from '../../src/table/verify'
 import { eachBit } from '../each-bit'
 import { makeCell, simulate } from '../support'
@@ -13,14 +18,19 @@ import {
   type Entry,
   entry,
   findSync,
+  IN_PIECES,
   isCell,
   openTable,
   pathOf,
   randomEntries,
+  randomFormat,
   readOnlyDisk,
   sorted,
   writeTable,
 } from './table-support'
+
+/** Two blocks in each section. */
+const SMALL_SECTIONS = { ...IN_PIECES, pieceBytes: 48 }
 
 interface Written {
   readonly info: TableInfo
@@ -32,11 +42,16 @@ async function written(
   number: number,
   entries: Entry[],
   compression: Compression = 'none',
+  format: Partial<TableSettings> = {},
 ): Promise<Written> {
   const { sim, node } = simulate(1)
   const { disk } = node.ports
   return sim.run(async () => {
-    const info = await writeTable(disk, number, entries, { blockBytes: 512, compression })
+    const info = await writeTable(disk, number, entries, {
+      blockBytes: 512,
+      compression,
+      ...format,
+    })
     return { info, bytes: await disk.readFile(pathOf(number)), entries }
   })
 }
@@ -97,18 +112,21 @@ async function blockRange({ info, bytes }: Written, block: number): Promise<[num
 
 describe('table damage', () => {
   test.each([
-    ['data', 'none'],
-    ['data', 'deflate'],
-    ['tombstones', 'none'],
-    ['tombstones', 'deflate'],
+    ['data', 'none', 1],
+    ['data', 'deflate', 1],
+    ['tombstones', 'none', 1],
+    ['tombstones', 'deflate', 1],
+    ['data', 'deflate', 2],
+    ['tombstones', 'deflate', 2],
   ] as const)(
-    'table damage: one bit flipped: a right answer or damage, and verify finds it (%s, %s)',
-    async (kind, compression) => {
+    'table damage: one bit flipped: a right answer or damage, and verify finds it (%s, %s, format %d)',
+    async (kind, compression, format) => {
       const entries = kind === 'data' ? smallEntries() : smallTombstones()
-      const table = await written(5, entries, compression)
+      const table = await written(5, entries, compression, format === 2 ? SMALL_SECTIONS : {})
       expect(table.info.blocks).toBeGreaterThan(1)
       const bytes = Buffer.from(table.bytes)
-      await eachBit(bytes.length, 5, async (bit) => {
+      // In format 2 every bit is tried. Compression keeps the blocks, which are as before, short.
+      await eachBit(bytes.length, format === 2 ? 1 : 5, async (bit) => {
         bytes[bit >>> 3]! ^= 1 << (bit & 7)
         const { wrong, unknown, damages, error, verified } = await readAll(table, bytes)
         bytes[bit >>> 3]! ^= 1 << (bit & 7)
@@ -236,7 +254,7 @@ describe('table damage', () => {
   testSeeds('table damage: a sound table: verify reads each byte once', 10, async (seed) => {
     const random = new KeyedRandom(seed, 'cells')
     const shape = { cells: 200, partitions: 20, keyBytesMax: 200, valueBytesMax: 20_000 }
-    const table = await written(1, randomEntries(random, shape))
+    const table = await written(1, randomEntries(random, shape), 'none', randomFormat(random))
     const disk = readOnlyDisk(new Map([['x', table.bytes]]))
     let read = 0
     const damages = await verifyTable(disk, 'x', table.info, (bytes) => {

@@ -10,6 +10,7 @@ import {
 import { tableName } from '../../src/file-names'
 import type { TableDamage } from '../../src/jobs/job'
 import type { CellCursor } from '../../src/merge/cell-cursor'
+import { TEXT_KEYS } from '../../src/table/beginnings'
 import { BlockCache } from '../../src/table/block-cache'
 import type { Position } from '../../src/table/position'
 import { Find, Table } from '../../src/table/table'
@@ -26,6 +27,18 @@ export const SETTINGS: TableSettings = {
   filterBitsPerKey: 10,
   compression: 'none',
   tableBytes: 64 * 1024 * 1024,
+}
+
+/** Format 2 with sections of a few blocks. */
+export const IN_PIECES: Partial<TableSettings> = {
+  format: 2,
+  beginnings: TEXT_KEYS,
+  pieceBytes: 96,
+}
+
+/** Either format, with small pieces or usual ones. */
+export function randomFormat(random: KeyedRandom): Partial<TableSettings> {
+  return [{}, IN_PIECES, { ...IN_PIECES, pieceBytes: undefined }][random.below(3)]!
 }
 
 /** A cell with its position and hash. */

@@ -13,6 +13,7 @@ import {
   openTable,
   pathOf,
   randomEntries,
+  randomFormat,
   sorted,
   writeTable,
 } from './table-support'
@@ -66,6 +67,7 @@ describe('table', () => {
           blockBytes: [512, 4096, 32_768][random.below(3)]!,
           compression: random.chance(0.5) ? 'none' : 'deflate',
           filterBitsPerKey: random.below(3) * 5,
+          ...randomFormat(random),
         })
         const cache = new BlockCache([0, 20_000, 200_000, 10_000_000][random.below(4)]!, 512)
         const { table, damages } = await openTable(disk, info, cache)
@@ -158,7 +160,10 @@ describe('table', () => {
     for (const make of [tombstones, (count: number) => numbered(count, 0)]) {
       const entries = make(400).map(alike)
       await sim.run(async () => {
-        const info = await writeTable(disk, 1, entries, { blockBytes: 512 })
+        const info = await writeTable(disk, 1, entries, {
+          blockBytes: 512,
+          ...randomFormat(random),
+        })
         // If the cache has space for only one block, a lookup that needs two must still end.
         for (const bytesMax of [0, 1_000_000]) {
           const { table } = await openTable(disk, info, new BlockCache(bytesMax, 512))

@@ -5,6 +5,7 @@ import type { OutputSettings } from '../../jobs/job-output'
 import type { ManifestTable } from '../../manifest/format'
 import type { StoreSettings } from '../../options'
 import { type BlockCompression, plainBytes } from '../../table/table-info'
+import { tableFormatOf } from '../table-format'
 import type { TableSet } from '../versions/table-set'
 
 /** Table numbers reserved for one job. */
@@ -35,13 +36,12 @@ export function outputSettings(
   refs: readonly TableRef[],
   compression: BlockCompression,
 ): OutputSettings {
-  const { blockBytes, filterBitsPerKey } = settings
   const share = Math.ceil(sizeOf(refs) / TABLES_PER_MERGE)
   const tableBytes =
     settings.tableBytes || Math.min(TABLE_BYTES_MAX, Math.max(TABLE_BYTES_MIN, share))
   return {
     directory,
-    settings: { blockBytes, filterBitsPerKey, compression, tableBytes },
+    settings: { ...tableFormatOf(settings, tables.state), compression, tableBytes },
     firstNumber: tables.takeNumbers(NUMBERS_PER_JOB),
     createdMs: clock.wallMs(),
   }

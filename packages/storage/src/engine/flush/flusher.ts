@@ -18,6 +18,7 @@ import { installFlush, type JobOutcome } from '../compact/install'
 import type { MemtableWithLog } from '../memtable-with-log'
 import type { CellCache } from '../read/cell-cache'
 import { warmCache } from '../read/warm-cache'
+import { tableFormatOf } from '../table-format'
 import type { TableSet } from '../versions/table-set'
 import type { Throttle } from '../write/throttle'
 import type { MemtableRewriter } from './memtable-rewriter'
@@ -261,8 +262,7 @@ export class Flusher {
       hurry: this.hurry,
       directory,
       settings: {
-        blockBytes: settings.blockBytes,
-        filterBitsPerKey: settings.filterBitsPerKey,
+        ...tableFormatOf(settings, tables.state),
         compression: settings.compression,
         // A memtable's cells always fit into one table.
         tableBytes: Number.MAX_SAFE_INTEGER,

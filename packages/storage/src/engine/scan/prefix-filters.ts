@@ -16,8 +16,8 @@ const STEP_CELLS = 2_000
 const PAUSE_MS = 3
 
 /**
- * Excludes tables that have no keys in a range. Otherwise a scan searches each of thousands of
- * partitions, even when it finds nothing.
+ * Excludes tables of format 1 that have no keys in a range. Otherwise a scan searches each of
+ * thousands of partitions, even when it finds nothing. Format 2 has outlines instead.
  */
 export class PrefixFilters {
   private readonly scans = new WeakMap<Table, number>()
@@ -39,7 +39,7 @@ export class PrefixFilters {
     const prefix = commonPrefix(lower, upper)
     const tables = run.tables.filter(({ table }) => {
       if (table.prefixFilter !== undefined) return table.prefixFilter.mayHave(lower, upper, prefix)
-      this.count(table)
+      if (table.info.format === undefined) this.count(table)
       return true
     })
     if (tables.length === run.tables.length) return run

@@ -5,11 +5,11 @@ import type { BlockCache } from '../../table/block-cache'
 import { corruption } from '../../table/damage'
 import type { Position } from '../../table/position'
 import { ReadAhead } from '../../table/read-ahead'
-import type { Table } from '../../table/table'
 import { OpenedBlock } from '../../table/table-file'
-import type { TableIndex } from '../../table/table-index'
+import type { BlockIndex } from '../../table/table-index'
 import type { InlineReads } from '../read/inline-reads'
 import type { LiveTable, SortedRun } from '../versions/version'
+import { Outlined, ScanIndex } from './scan-index'
 import type { ScanSpan } from './scan-span'
 import type { TimeSlice } from './time-slice'
 
@@ -32,7 +32,8 @@ const READ_WORK = 10
  * To find the next cell, it repeats these steps until a cell is in the span or something must be
  * loaded:
  *
- * 1. Choose the table, and skip partitions that are hidden there.
+ * 1. Choose the table, and skip partitions that are hidden there, or that have no keys of the span
+ *    according to its outlines.
  * 2. Find the block with the goal, by the table's index.
  * 3. Open the block, from the read-ahead memory, the cache or the file.
  * 4. Seek the goal in the block.
@@ -52,7 +53,9 @@ export class RunCursor implements SkippingCursor {
    * Set if the table's first cells were already merged elsewhere: the first position after them.
    */
   private floor: Position | undefined
-  private index: TableIndex | undefined
+  private readonly indexes: ScanIndex
+  /** Set when the search has stopped because blocks must be read ahead: the index for them. */
+  private aheadBy: BlockIndex | undefined
   /** The current block; -1 until the index was searched. */
   private block = -1
   /** The block in `reader`; -1 when that has none of this table. */
@@ -83,7 +86,9 @@ export class RunCursor implements SkippingCursor {
     private readonly cache: BlockCache,
     private readonly inlineReads: InlineReads,
     private readonly slice: TimeSlice,
-  ) {}
+  ) {
+    this.indexes = new ScanIndex(span)
+  }
 
   get buffer(): Buffer {
     return this.reader.bytes
@@ -117,23 +122,9 @@ export class RunCursor implements SkippingCursor {
 
   async load(): Promise<void> {
     while (!this.arrive()) {
-      const { table } = this.live!
       if (this.slice.isOver) await this.slice.next()
-      else if (this.index === undefined) {
-        await loadInto(table, () => {
-          this.index = table.cachedIndex()
-          return this.index !== undefined
-        })
-      } else if (this.walks || this.hops) await this.readChunk(this.index)
-      else {
-        await loadInto(table, () => {
-          const entry = table.cachedBlock(this.block)
-          if (entry < 0) return false
-          this.openFromCache(entry)
-          this.copyBlock()
-          return true
-        })
-      }
+      else if (this.aheadBy !== undefined) await this.readChunk(this.aheadBy)
+      else if (await this.loadPieces()) return
     }
   }
 
@@ -162,29 +153,84 @@ export class RunCursor implements SkippingCursor {
 
   /** Moves to the first wanted cell. @returns false when something must be loaded first. */
   private arrive(): boolean {
+    this.aheadBy = undefined
     this.ended = !this.find()
     if (!this.ended) this.copyBlock()
     else if (this.isBorrowed) this.openedBlock = -1
     return !this.ended || this.live === undefined
   }
 
+  /**
+   * Lets tables load what the search lacks. The search goes on as soon as a piece is loaded, because
+   * other reads may evict it.
+   * @returns whether the cursor has arrived.
+   */
+  private loadPieces(): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      const onLoaded = (error: Error | undefined): void => {
+        try {
+          if (error !== undefined) reject(error)
+          else if (this.arrive()) resolve(true)
+          else if (this.slice.isOver || this.aheadBy !== undefined) resolve(false)
+          else this.live!.table.load({ onLoaded })
+        } catch (damage) {
+          reject(damage)
+        }
+      }
+      this.live!.table.load({ onLoaded })
+    })
+  }
+
   /** @returns whether the current cell is wanted. */
   private find(): boolean {
-    const { slice } = this
+    const { slice, indexes } = this
     while (this.live !== undefined && !slice.isOver) {
       slice.spend(1)
-      if (this.block < 0 && this.isGoalHidden()) continue
-      const index = this.indexNow()
-      if (index === undefined) return false
-      if (this.block < 0) this.block = this.blockOfGoal(index)
-      if (this.block >= index.blocks) this.enter(this.tableNumber + 1)
-      else if (!this.seeks && this.skipIfHidden(index.partitionOf(this.block))) continue
-      else if (!this.openBlock(index)) return false
-      // All later cells are above the goal.
-      else if (this.seeks && !this.reader.seekFrom(this.goal, this.goalKey)) this.enterNextBlock()
-      else if (this.isWanted()) return true
+      const { block, live } = this
+      if (block < 0) {
+        if (!this.findGoal() && !this.loadInPlace()) return false
+      } else if (block >= live.entry.info.blocks) this.enter(this.tableNumber + 1)
+      else if (this.seeks || !live.hidden || !this.skipIfHidden(indexes.partitionOf(block))) {
+        const index = indexes.of(block)
+        if (index === undefined) {
+          if (!this.loadInPlace()) return false
+        } else if (!this.openBlock(index)) return false
+        // All later cells are above the goal.
+        else if (this.seeks && !this.reader.seekFrom(this.goal, this.goalKey)) this.enterNextBlock()
+        else if (this.isWanted()) return true
+      }
     }
     return false
+  }
+
+  /**
+   * Finds the block with the goal, or a later goal if this one's partition has nothing to offer.
+   * @returns false when something must be loaded first.
+   */
+  private findGoal(): boolean {
+    const { floor, indexes } = this
+    if (floor !== undefined && !isBelow(floor, this.goal, this.goalKey)) {
+      this.goal = floor.partition
+      this.goalKey = floor.key
+    }
+    const partition = Math.max(this.goal, this.live!.entry.info.first.partition)
+    if (this.skipIfHidden(partition)) return true
+    const key = partition === this.goal ? this.goalKey : this.span.lower
+    const outlined = indexes.outlined(partition, key)
+    if (outlined === Outlined.absent) this.skipPartition(partition)
+    else if (outlined === Outlined.absentInTable) this.enter(this.tableNumber + 1)
+    else if (outlined === Outlined.load) return false
+    else this.block = indexes.find(this.goal, this.goalKey)
+    return outlined !== Outlined.maybe || this.block >= 0
+  }
+
+  /** Loads what the table lacks on the event loop. @returns false when that is not quick now. */
+  private loadInPlace(): boolean {
+    if (!this.inlineReads.isQuick) return false
+    const { table } = this.live!
+    this.inlineReads.time(() => table.loadSync())
+    this.slice.spend(READ_WORK)
+    return true
   }
 
   /**
@@ -208,22 +254,19 @@ export class RunCursor implements SkippingCursor {
     return false
   }
 
-  /** Whether the goal is in a partition that is hidden in this table. */
-  private isGoalHidden(): boolean {
-    const { first } = this.live!.entry.info
-    return this.skipIfHidden(Math.max(this.goal, first.partition, this.floor?.partition ?? 0))
-  }
-
   /**
    * Skips a partition whose cells in this table do not count; the next table may have some that do.
    * Does not read the skipped cells, which may be damaged.
    */
   private skipIfHidden(partition: number): boolean {
-    const { hidden, entry } = this.live!
-    if (!hidden?.has(partition)) return false
-    if (partition === entry.info.last.partition) this.enter(this.tableNumber + 1)
-    else this.seekIn(this.span.next(partition + 1))
+    if (!this.live!.hidden?.has(partition)) return false
+    this.skipPartition(partition)
     return true
+  }
+
+  private skipPartition(partition: number): void {
+    if (partition >= this.live!.entry.info.last.partition) this.enter(this.tableNumber + 1)
+    else this.seekIn(this.span.next(partition + 1))
   }
 
   /** @param partition Negative when there is none left. */
@@ -239,6 +282,7 @@ export class RunCursor implements SkippingCursor {
     this.entered = -1
     if (this.live === undefined) return
     this.live.table.retain()
+    this.indexes.enter(this.live.table)
     const { after } = this.live.entry
     this.floor = after && { partition: after.partition, key: keyAfter(after.key) }
     this.seeks = true
@@ -253,32 +297,13 @@ export class RunCursor implements SkippingCursor {
   private leave(): void {
     const { live } = this
     this.live = undefined
-    this.index = undefined
+    this.indexes.enter(undefined)
     this.openedBlock = -1
     this.soughtBlock = -1
     this.chunkFrom = 0
     this.chunkTo = 0
     this.readAhead.restart()
     live?.table.release()
-  }
-
-  private blockOfGoal(index: TableIndex): number {
-    const { floor } = this
-    if (floor !== undefined && !isBelow(floor, this.goal, this.goalKey)) {
-      this.goal = floor.partition
-      this.goalKey = floor.key
-    }
-    return Math.max(0, index.find(this.goal, this.goalKey, 0, this.goalKey.length))
-  }
-
-  private indexNow(): TableIndex | undefined {
-    const { table } = this.live!
-    this.index ??= table.cachedIndex()
-    if (this.index === undefined && this.inlineReads.isQuick) {
-      this.inlineReads.time(() => table.loadSync())
-      this.index = table.cachedIndex()
-    }
-    return this.index
   }
 
   /** Whether the missing block is only a few blocks after the one that was sought before. */
@@ -291,21 +316,24 @@ export class RunCursor implements SkippingCursor {
    * Opens the block in `reader`, at its first cell.
    * @returns false when it must be loaded first.
    */
-  private openBlock(index: TableIndex): boolean {
+  private openBlock(index: BlockIndex): boolean {
     const { block } = this
     if (block === this.openedBlock) return true
-    if (block >= this.chunkFrom && block < this.chunkTo) {
+    if (block >= this.chunkFrom && block < this.chunkTo && this.chunkFrom >= index.firstBlock) {
       this.openFromChunk(index)
       return true
     }
     const { table } = this.live!
     const follows = this.walks && block === this.openedBlock + 1 && this.openedBlock >= 0
-    let entry = table.cachedBlock(block)
+    let entry = table.cachedBlock(block, index)
     if (entry < 0) {
       this.slice.spend(READ_WORK)
       const isAhead = follows || this.hops
       if (!isAhead) this.readAhead.restart()
-      if (!this.inlineReads.isQuick) return false
+      if (!this.inlineReads.isQuick) {
+        if (this.walks || this.hops) this.aheadBy = index
+        return false
+      }
       if (isAhead) {
         this.inlineReads.time(() => this.readChunkNow(index))
         this.openFromChunk(index)
@@ -313,7 +341,7 @@ export class RunCursor implements SkippingCursor {
       }
       while (entry < 0) {
         this.inlineReads.time(() => table.loadSync())
-        entry = table.cachedBlock(block)
+        entry = table.cachedBlock(block, index)
       }
     }
     this.openFromCache(entry)
@@ -340,7 +368,7 @@ export class RunCursor implements SkippingCursor {
     this.isBorrowed = false
   }
 
-  private openFromChunk(index: TableIndex): void {
+  private openFromChunk(index: BlockIndex): void {
     const { block, opened } = this
     const offset = index.offset(block)
     const from = offset - index.offset(this.chunkFrom)
@@ -356,14 +384,14 @@ export class RunCursor implements SkippingCursor {
     this.live!.table.keepBlock(block, opened)
   }
 
-  private readChunkNow(index: TableIndex): void {
+  private readChunkNow(index: BlockIndex): void {
     const { file } = this.live!.table.source
     const at = index.offset(this.block)
     const to = this.beginChunk(index)
     this.endChunk(at, to, file.readSync(this.chunk, at))
   }
 
-  private async readChunk(index: TableIndex): Promise<void> {
+  private async readChunk(index: BlockIndex): Promise<void> {
     const { file } = this.live!.table.source
     const at = index.offset(this.block)
     const to = this.beginChunk(index)
@@ -371,11 +399,11 @@ export class RunCursor implements SkippingCursor {
   }
 
   /** Takes memory for the blocks from `block` on. @returns the first block after them. */
-  private beginChunk(index: TableIndex): number {
+  private beginChunk(index: BlockIndex): number {
     const { block, readAhead } = this
     const at = index.offset(block)
     let to = block + 1
-    while (to < index.blocks && index.offset(to + 1) - at <= readAhead.wantedBytes) to += 1
+    while (to < index.endBlock && index.offset(to + 1) - at <= readAhead.wantedBytes) to += 1
     // The reader's block may lie in this memory.
     this.openedBlock = -1
     this.chunkTo = this.chunkFrom
@@ -404,23 +432,4 @@ function isBelow(position: Position, partition: number, key: Buffer): boolean {
 /** The smallest key above `key`. */
 export function keyAfter(key: Buffer): Buffer {
   return Buffer.concat([key, Buffer.alloc(1)])
-}
-
-/**
- * Lets the table load what `take` lacks, and calls `take` again as soon as it is loaded, because
- * other reads may evict it.
- * @param take Returns whether it had everything.
- */
-function loadInto(table: Table, take: () => boolean): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const attempt = (): void => {
-      try {
-        if (take()) resolve()
-        else table.load({ onLoaded: (error) => (error === undefined ? attempt() : reject(error)) })
-      } catch (damage) {
-        reject(damage)
-      }
-    }
-    attempt()
-  })
 }

@@ -1,0 +1,149 @@
+import { commonPrefix } from '../../memtable/key-bytes'
+import { Beginnings } from '../../table/beginnings'
+import { IndexPiece } from '../../table/index-piece'
+import { outlineHash } from '../../table/outline'
+import { Find, type Table } from '../../table/table'
+import type { BlockIndex, TableIndex } from '../../table/table-index'
+import { TopIndex } from '../../table/top-index'
+import type { ScanSpan } from './scan-span'
+
+/** What is known about the span's keys in a partition, without reading a block. */
+export const Outlined = Object.freeze({
+  maybe: 0,
+  /** The partition has none in this table. */
+  absent: 1,
+  /** No partition has any in this table. */
+  absentInTable: 2,
+  /** The table must load something first. */
+  load: 3,
+})
+export type Outlined = (typeof Outlined)[keyof typeof Outlined]
+
+/** An outline is asked for this many of the prefix's beginnings, the longest first. */
+const BEGINNINGS_ASKED = 3
+/** With more partitions for each block, reading all blocks is quicker than asking for each one. */
+const PARTITIONS_PER_BLOCK_MAX = 128
+const NO_MEMORY: Buffer = Buffer.alloc(0)
+const NO_BEGINNINGS: Int32Array = new Int32Array(0)
+
+/**
+ * A scan's view of the index and the outlines of one table at a time. It keeps the index of format
+ * 1, or the top index and a copy of one piece, so that other reads cannot evict them.
+ *
+ * When a method says that something must be loaded, `loadSync` or `load` of the table does that.
+ * Methods throw CASSIO_CORRUPT for a damaged index.
+ */
+export class ScanIndex {
+  private table: Table | undefined
+  private meta: TableIndex | TopIndex | undefined
+  private readonly piece = new IndexPiece()
+  private memory = NO_MEMORY
+  /** The section of `piece`; -1 when it has none of this table. */
+  private section = -1
+  /** The beginnings of the span's prefix by the table's rules; undefined until they are needed. */
+  private beginnings: Int32Array | undefined
+  private isOutside = false
+  /** The partition that was asked for last, and how many beginnings its outline has confirmed. */
+  private asked = -1
+  private confirmed = 0
+
+  constructor(private readonly span: ScanSpan) {}
+
+  enter(table: Table | undefined): void {
+    this.table = table
+    this.meta = undefined
+    this.section = -1
+    this.beginnings = undefined
+    this.asked = -1
+  }
+
+  /** The only block that may hold a position, at least 0; -1 when something must be loaded. */
+  find(partition: number, key: Buffer): number {
+    const meta = this.metaNow()
+    const index =
+      meta instanceof TopIndex
+        ? this.pieceOf(meta, Math.max(0, meta.sections.find(partition, key, 0, key.length)))
+        : meta
+    return index === undefined ? -1 : Math.max(0, index.find(partition, key, 0, key.length))
+  }
+
+  /** The index with a block's entry; undefined when something must be loaded. */
+  of(block: number): BlockIndex | undefined {
+    const meta = this.metaNow()
+    if (!(meta instanceof TopIndex)) return meta
+    const { piece } = this
+    if (this.section >= 0 && block >= piece.firstBlock && block < piece.endBlock) return piece
+    return this.pieceOf(meta, meta.sectionOf(block))
+  }
+
+  /**
+   * The partition of the first cell in the block after the last one that was used. Loads nothing,
+   * because the next piece may be damaged, and belong to dropped partitions.
+   */
+  partitionOf(block: number): number {
+    const meta = this.meta!
+    if (!(meta instanceof TopIndex)) return meta.partitionOf(block)
+    const section = meta.sectionOf(block)
+    const isFirst = meta.firstBlock(section) === block
+    return isFirst ? meta.sections.partitionOf(section) : this.piece.partitionOf(block)
+  }
+
+  /** Whether the span has keys at or above `key` in a partition, which is not below the table's. */
+  outlined(partition: number, key: Buffer): Outlined {
+    const { span } = this
+    if (!span.isBounded || this.table!.info.format === undefined) return Outlined.maybe
+    const top = this.metaNow() as TopIndex | undefined
+    if (top === undefined) return Outlined.load
+    this.beginnings ??= this.prepare(top)
+    if (this.isOutside) return Outlined.absentInTable
+    if (this.beginnings.length === 0) return Outlined.maybe
+    const { sections } = top
+    const section = sections.find(partition, key, 0, key.length)
+    const next = section + 1
+    // If the next section begins within the range, the range very likely has keys.
+    if (next < sections.endBlock && sections.partitionOf(next) === partition) {
+      const upper = span.upper!
+      if (sections.find(partition, upper, 0, upper.length) !== section) return Outlined.maybe
+    }
+    return this.ask(top, section, partition, this.beginnings)
+  }
+
+  private ask(top: TopIndex, section: number, partition: number, all: Int32Array): Outlined {
+    // Continue after a load: in a small cache the pieces could evict each other for ever.
+    if (partition !== this.asked) this.confirmed = 0
+    this.asked = partition
+    const depth = Math.min(all.length, top.outlineDepth(section))
+    for (; this.confirmed < Math.min(depth, BEGINNINGS_ASKED); this.confirmed += 1) {
+      const hash = outlineHash(all[depth - 1 - this.confirmed]!, partition)
+      const found = this.table!.findInOutline(top, section, hash)
+      if (found < 0) return found === Find.load ? Outlined.load : Outlined.absent
+    }
+    return Outlined.maybe
+  }
+
+  private prepare({ lowestKey, highestKey, rules }: TopIndex): Int32Array {
+    const { lower, upper } = this.span
+    const { first, last, blocks } = this.table!.info
+    this.isOutside =
+      highestKey.compare(lower) < 0 || (upper !== undefined && lowestKey.compare(upper) >= 0)
+    const isSparse = last.partition - first.partition > blocks * PARTITIONS_PER_BLOCK_MAX
+    if (this.isOutside || isSparse) return NO_BEGINNINGS
+    return new Beginnings(rules).ofPrefix(commonPrefix(lower, upper))
+  }
+
+  private metaNow(): TableIndex | TopIndex | undefined {
+    this.meta ??= this.table!.cachedIndex()
+    return this.meta
+  }
+
+  private pieceOf(top: TopIndex, section: number): IndexPiece | undefined {
+    if (section === this.section) return this.piece
+    const payload = this.table!.cachedIndexPiece(top, section)
+    if (payload === undefined) return undefined
+    if (this.memory.length < payload.length)
+      this.memory = Buffer.allocUnsafeSlow(payload.length * 2)
+    this.memory.set(payload)
+    this.section = section
+    return this.piece.open(this.memory, 0, top.firstBlock(section))
+  }
+}

@@ -1,0 +1,18 @@
+import { FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
+import type { ManifestState } from '../manifest/format'
+import type { StoreSettings } from '../options'
+import type { TableSettings } from '../table/table-info'
+
+/** Whether new tables get format 2. @param state Must be durable, as the current one is. */
+export function writesFormat2(state: ManifestState): boolean {
+  return featureLevelOf(state) >= FeatureLevel.tableFormat2
+}
+
+/** The settings that all jobs that begin now share for their tables. */
+export function tableFormatOf(
+  { blockBytes, filterBitsPerKey, beginnings }: StoreSettings,
+  state: ManifestState,
+): Omit<TableSettings, 'compression' | 'tableBytes'> {
+  const common = { blockBytes, filterBitsPerKey }
+  return writesFormat2(state) ? { ...common, format: 2, beginnings } : common
+}

@@ -1,0 +1,161 @@
+/**
+ * Chooses the *beginnings* of keys, which outlines hold. Pure.
+ *
+ * An outline may say "absent" only because of this rule: **every beginning of a prefix is also a
+ * beginning of each key with that prefix, and has the same number there.** It holds because:
+ *
+ * - whether a beginning ends after a byte depends only on the bytes up to there;
+ * - a prefix has no beginnings if longer keys could follow another rule than the prefix itself;
+ * - each table stores the rules with which it was written, and is searched with those.
+ *
+ * The rules are data and not a function, because threads write the tables, and tables store them.
+ */
+export interface BeginningRule {
+  /** The rule is for keys that begin with these bytes, at most 255. The longest match counts. */
+  readonly prefix: Uint8Array
+  /** Beginnings of these lengths, in rising order, 1 to 255. */
+  readonly lengths: readonly number[]
+  /**
+   * Whether text follows the last of `lengths`. In its first 64 bytes, a beginning ends after 1, 2,
+   * 4 and 8 bytes, and after each ASCII character that is not a letter.
+   */
+  readonly text: boolean
+}
+
+/** All keys are text, like `cart:42:apples`. */
+export const TEXT_KEYS: readonly BeginningRule[] = Object.freeze([
+  { prefix: new Uint8Array(0), lengths: [], text: true },
+])
+
+/** A key has at most this many beginnings. */
+export const BEGINNINGS_MAX = 64
+/** Counts and lengths are stored in one byte. */
+const BYTE_MAX = 255
+const TEXT_BYTES = 64
+const TEXT_LENGTHS: readonly number[] = [1, 2, 4, 8]
+/** A beginning ends after a byte if the `End` for its offset is above `IS_LETTER` of the byte. */
+const End = Object.freeze({ never: 0, unlessLetter: 1, always: 2 })
+const IS_LETTER = Uint8Array.from({ length: 256 }, (_, byte) =>
+  byte >= 128 || /[a-z]/i.test(String.fromCharCode(byte)) ? 1 : 0,
+)
+const FNV_BASIS = 0x811c9dc5 | 0
+const FNV_PRIME = 0x01000193
+const NO_ENDS = new Uint8Array(0)
+
+/** Whether a value is a list of rules within their limits. */
+export function areBeginningRules(value: unknown): value is readonly BeginningRule[] {
+  const isRule = ({ prefix, lengths, text }: Partial<BeginningRule>) =>
+    ArrayBuffer.isView(prefix) &&
+    prefix.length <= BYTE_MAX &&
+    typeof text === 'boolean' &&
+    Array.isArray(lengths) &&
+    lengths.every((n, i) => Number.isInteger(n) && n > (lengths[i - 1] ?? 0) && n <= BYTE_MAX)
+  return (
+    Array.isArray(value) && value.length <= BYTE_MAX && value.every((each) => isRule(each ?? {}))
+  )
+}
+
+/** Each rule: u8 size of the prefix, the prefix, u8 number of lengths, the lengths, u8 text. */
+export function encodeRules(rules: readonly BeginningRule[]): Buffer {
+  return Buffer.from(
+    rules.flatMap(({ prefix, lengths, text }) => [
+      ...[prefix.length, ...prefix],
+      ...[lengths.length, ...lengths],
+      Number(text),
+    ]),
+  )
+}
+
+/** @returns undefined when the bytes are not rules that this version knows. */
+export function decodeRules(bytes: Buffer): readonly BeginningRule[] | undefined {
+  const rules: BeginningRule[] = []
+  for (let at = 0; at < bytes.length; ) {
+    const lengthsAt = at + 1 + bytes[at]!
+    const textAt = lengthsAt + 1 + (bytes[lengthsAt] ?? 0)
+    if (textAt >= bytes.length || bytes[textAt]! > 1) return undefined
+    const lengths = [...bytes.subarray(lengthsAt + 1, textAt)]
+    rules.push({ prefix: bytes.subarray(at + 1, lengthsAt), lengths, text: bytes[textAt] === 1 })
+    at = textAt + 1
+  }
+  return areBeginningRules(rules) ? rules : undefined
+}
+
+/** Hashes the beginnings of keys. Does not repeat the work for bytes that the last key shares. */
+export class Beginnings {
+  /** The 32-bit FNV-1a hashes of the last key's beginnings, shortest first. */
+  readonly hashes: Int32Array = new Int32Array(BEGINNINGS_MAX)
+  /** The last key's number of beginnings, and how many of them the key before it also had. */
+  count = 0
+  known = 0
+  /** Longest prefix first. `ends` has an `End` for each offset in a key. */
+  private readonly rules: readonly { prefix: Uint8Array; ends: Uint8Array }[]
+  private readonly prefixBytesMax: number
+  private ends: Uint8Array = NO_ENDS
+  /** The bytes of the last key that were read, and the hash and the count after each of them. */
+  private walked = 0
+  private readonly hashAt = new Int32Array(BYTE_MAX + TEXT_BYTES + 1).fill(FNV_BASIS, 0, 1)
+  private readonly countAt = new Uint8Array(BYTE_MAX + TEXT_BYTES + 1)
+
+  constructor(rules: readonly BeginningRule[]) {
+    this.rules = rules
+      .map((rule) => ({ prefix: rule.prefix, ends: endsOf(rule) }))
+      .sort((a, b) => b.prefix.length - a.prefix.length)
+    this.prefixBytesMax = this.rules[0]?.prefix.length ?? 0
+  }
+
+  /** The hashes of the beginnings that all keys with a prefix have. */
+  ofPrefix(prefix: Buffer): Int32Array {
+    const isUndecided = this.rules.some(
+      (rule) => rule.prefix.length > prefix.length && startsWith(rule.prefix, 0, prefix),
+    )
+    if (isUndecided) return new Int32Array(0)
+    this.ofKey(prefix, 0, prefix.length, 0, BEGINNINGS_MAX)
+    return this.hashes.slice(0, this.count)
+  }
+
+  /**
+   * Finds the first `countMax` beginnings of `key[from..to)`.
+   * @param shared It begins with this many bytes of the last key. Must be 0 if `countMax` changes.
+   */
+  ofKey(key: Buffer, from: number, to: number, shared: number, countMax: number): void {
+    const { hashes, hashAt, countAt } = this
+    const ends = shared > this.prefixBytesMax ? this.ends : this.endsFor(key, from, to)
+    let at = ends === this.ends ? Math.min(shared, this.walked) : 0
+    let hash = hashAt[at]!
+    let count = countAt[at]!
+    this.ends = ends
+    this.known = count
+    for (const end = Math.min(to - from, ends.length); at < end && count < countMax; at += 1) {
+      const byte = key[from + at]!
+      hash = Math.imul(hash ^ byte, FNV_PRIME)
+      if (ends[at]! > IS_LETTER[byte]!) {
+        hashes[count] = hash
+        count += 1
+      }
+      hashAt[at + 1] = hash
+      countAt[at + 1] = count
+    }
+    this.walked = at
+    this.count = count
+  }
+
+  private endsFor(key: Buffer, from: number, to: number): Uint8Array {
+    for (const { prefix, ends } of this.rules) {
+      if (prefix.length <= to - from && startsWith(key, from, prefix)) return ends
+    }
+    return NO_ENDS
+  }
+}
+
+function endsOf({ lengths, text }: BeginningRule): Uint8Array {
+  const textAt = lengths.at(-1) ?? 0
+  const ends = new Uint8Array(textAt + (text ? TEXT_BYTES : 0)).fill(End.unlessLetter, textAt)
+  for (const length of lengths) ends[length - 1] = End.always
+  if (text) for (const length of TEXT_LENGTHS) ends[textAt + length - 1] = End.always
+  return ends
+}
+
+function startsWith(bytes: Uint8Array, from: number, prefix: Uint8Array): boolean {
+  for (let i = 0; i < prefix.length; i += 1) if (bytes[from + i] !== prefix[i]) return false
+  return true
+}

@@ -1,0 +1,262 @@
+import { readUint32 } from '@cassiopeia/protocol'
+import { NumberList } from './number-list'
+import type { BlockIndex } from './table-index'
+
+/**
+ * A piece of the index of format 2: the entries of one section's blocks. Pure. The payload:
+ *
+ *   0  u16  blocks
+ *   2  u16  bytes of the prefix that all keys of separators share, except empty ones
+ *   4  u8   1 if expiries follow, else 0
+ *   5  u32  for each block: its offset in the file; then the end of the last block
+ *      u32  for each block: the partition of its separator
+ *      u32  for each block: the end of its separator's rest, among all those rests
+ *      u48  for each block: the milliseconds of its highest stamp
+ *      u48, u48  for each block, if there are any: its earliest and latest expiry
+ *      the prefix
+ *      the rest of each key: empty for an empty key, and only then
+ *
+ * @see docs/internals/formats/table.md
+ */
+const HEADER_BYTES = 5
+const WORD_BYTES = 4
+const TIME_BYTES = 6
+const ENTRY_BYTES = 3 * WORD_BYTES + TIME_BYTES
+const EXPIRIES_BYTES = 2 * TIME_BYTES
+const NO_BYTES: Buffer = Buffer.alloc(0)
+
+/** Times of some cells, in milliseconds since the Unix epoch. */
+export interface CellTimes {
+  /** The time of the highest stamp. */
+  readonly newestMs: number
+  /** The lowest and the highest expiry field that is not 0, whatever the flags; else 0. */
+  readonly earliestExpiryMs: number
+  readonly latestExpiryMs: number
+}
+
+/** Collects the `CellTimes` of cells or blocks. */
+export class TimesSeen implements CellTimes {
+  newestMs = 0
+  earliestExpiryMs = 0
+  latestExpiryMs = 0
+
+  add(newestMs: number, earliestExpiryMs: number, latestExpiryMs: number): void {
+    if (newestMs > this.newestMs) this.newestMs = newestMs
+    if (latestExpiryMs === 0) return
+    if (this.latestExpiryMs === 0 || earliestExpiryMs < this.earliestExpiryMs) {
+      this.earliestExpiryMs = earliestExpiryMs
+    }
+    if (latestExpiryMs > this.latestExpiryMs) this.latestExpiryMs = latestExpiryMs
+  }
+
+  clear(): void {
+    this.newestMs = 0
+    this.earliestExpiryMs = 0
+    this.latestExpiryMs = 0
+  }
+}
+
+/** Whether a payload has exactly the size that its counts give. */
+export function isIndexPiece(bytes: Buffer, base: number, length: number): boolean {
+  if (length < HEADER_BYTES) return false
+  const blocks = bytes.readUInt16BE(base)
+  const keysAt = fixedBytes(blocks, bytes[base + 4] !== 0) + bytes.readUInt16BE(base + 2)
+  if (blocks === 0 || keysAt > length) return false
+  return keysAt + readUint32(bytes, base + HEADER_BYTES + 3 * WORD_BYTES * blocks) === length
+}
+
+function fixedBytes(blocks: number, hasExpiries: boolean): number {
+  return HEADER_BYTES + WORD_BYTES + blocks * (ENTRY_BYTES + (hasExpiries ? EXPIRIES_BYTES : 0))
+}
+
+/** Reads a piece where it lies, without a copy. The same object is reused for many pieces. */
+export class IndexPiece implements BlockIndex {
+  firstBlock = 0
+  private blocks = 0
+  private bytes = NO_BYTES
+  private base = 0
+
+  get endBlock(): number {
+    return this.firstBlock + this.blocks
+  }
+
+  /** Opens a valid payload. @param firstBlock From the top index. */
+  open(bytes: Buffer, base: number, firstBlock: number): this {
+    this.bytes = bytes
+    this.base = base
+    this.firstBlock = firstBlock
+    this.blocks = (bytes[base]! << 8) | bytes[base + 1]!
+    return this
+  }
+
+  offset(block: number): number {
+    return this.word(block - this.firstBlock)
+  }
+
+  frameBytes(block: number): number {
+    return this.offset(block + 1) - this.offset(block)
+  }
+
+  partitionOf(block: number): number {
+    return this.word(this.blocks + 1 + block - this.firstBlock)
+  }
+
+  timesOf(block: number): CellTimes {
+    const { bytes, base, blocks } = this
+    const entry = block - this.firstBlock
+    const expiriesAt = base + fixedBytes(blocks, false)
+    const expiry = (at: number) => (bytes[base + 4] === 0 ? 0 : bytes.readUIntBE(at, TIME_BYTES))
+    return {
+      newestMs: bytes.readUIntBE(expiriesAt - (blocks - entry) * TIME_BYTES, TIME_BYTES),
+      earliestExpiryMs: expiry(expiriesAt + entry * EXPIRIES_BYTES),
+      latestExpiryMs: expiry(expiriesAt + entry * EXPIRIES_BYTES + TIME_BYTES),
+    }
+  }
+
+  /** The last block whose separator is not above the position; the first if there is none. */
+  find(partition: number, key: Buffer, from: number, to: number): number {
+    const { bytes, base, blocks } = this
+    const shared = (bytes[base + 2]! << 8) | bytes[base + 3]!
+    const prefixAt = base + fixedBytes(blocks, bytes[base + 4] !== 0)
+    const restsAt = prefixAt + shared
+    const prefixOrder = compareRange(bytes, prefixAt, restsAt, key, from, to)
+    let low = 0
+    let high = blocks
+    while (high - low > 1) {
+      const middle = (low + high) >>> 1
+      let order = this.word(blocks + 1 + middle) - partition
+      if (order === 0) {
+        const at = restsAt + this.word(2 * blocks + middle)
+        const end = restsAt + this.word(2 * blocks + middle + 1)
+        if (at < end) order = prefixOrder || compareRange(bytes, at, end, key, from + shared, to)
+      }
+      if (order > 0) high = middle
+      else low = middle
+    }
+    return this.firstBlock + low
+  }
+
+  private word(number: number): number {
+    return readUint32(this.bytes, this.base + HEADER_BYTES + number * WORD_BYTES)
+  }
+}
+
+/** Compares `bytes[at..end)` with a key: 0 if the key begins with it, positive if it is above. */
+function compareRange(
+  bytes: Buffer,
+  at: number,
+  end: number,
+  key: Buffer,
+  from: number,
+  to: number,
+): number {
+  for (let i = 0; at + i < end; i += 1) {
+    if (from + i >= to) return 1
+    const difference = bytes[at + i]! - key[from + i]!
+    if (difference !== 0) return difference
+  }
+  return 0
+}
+
+/** Builds the pieces of an index, one after the other. */
+export class IndexPieceBuilder {
+  /** The times of all blocks of the piece. */
+  readonly times: TimesSeen = new TimesSeen()
+  private readonly offsets = new NumberList()
+  private readonly partitions = new NumberList()
+  private readonly keyEnds = new NumberList()
+  /** Three numbers for each block. */
+  private readonly blockTimes = new NumberList()
+  /** All keys, of which `filled` are not empty. These share their first `shared` bytes. */
+  private keys = Buffer.allocUnsafeSlow(1024)
+  private keyBytes = 0
+  private filled = 0
+  private shared = 0
+
+  get blocks(): number {
+    return this.offsets.length
+  }
+
+  /** The size of the payload with one more block, whose separator has the key `key[from..to)`. */
+  bytesWith(key: Buffer, from: number, to: number): number {
+    const filled = this.filled + (to > from ? 1 : 0)
+    const saved = (filled - 1) * this.sharedWith(key, from, to)
+    const fixed = fixedBytes(this.blocks + 1, this.times.latestExpiryMs > 0)
+    return fixed + this.keyBytes + to - from - saved
+  }
+
+  /** Adds the next block. Copies the key of its separator, `key[from..to)`. */
+  add(offset: number, partition: number, key: Buffer, from: number, to: number): void {
+    this.shared = this.sharedWith(key, from, to)
+    if (to > from) this.filled += 1
+    while (this.keyBytes + to - from > this.keys.length) {
+      this.keys = Buffer.concat([this.keys], this.keys.length * 2)
+    }
+    this.keyBytes += copyBytes(key, from, to, this.keys, this.keyBytes)
+    this.offsets.push(offset)
+    this.partitions.push(partition)
+    this.keyEnds.push(this.keyBytes)
+  }
+
+  /** Completes the entry of the last block. */
+  endBlock({ newestMs, earliestExpiryMs, latestExpiryMs }: CellTimes): void {
+    this.blockTimes.push(newestMs)
+    this.blockTimes.push(earliestExpiryMs)
+    this.blockTimes.push(latestExpiryMs)
+    this.times.add(newestMs, earliestExpiryMs, latestExpiryMs)
+  }
+
+  /** @param end The end of the last block. @returns the payload. */
+  encode(end: number): Buffer {
+    const { blocks, shared, keys } = this
+    const hasExpiries = this.times.latestExpiryMs > 0
+    const prefixAt = fixedBytes(blocks, hasExpiries)
+    const bytes = Buffer.allocUnsafe(prefixAt + this.keyBytes - (this.filled - 1) * shared)
+    let at = bytes.writeUInt16BE(shared, bytes.writeUInt16BE(blocks, 0))
+    at = bytes.writeUInt8(Number(hasExpiries), at)
+    for (const offset of this.offsets.view()) at = bytes.writeUInt32BE(offset, at)
+    at = bytes.writeUInt32BE(end, at)
+    for (const partition of this.partitions.view()) at = bytes.writeUInt32BE(partition, at)
+    const restsAt = prefixAt + copyBytes(keys, 0, shared, bytes, prefixAt)
+    let keyAt = 0
+    let restBytes = 0
+    for (const keyEnd of this.keyEnds.view()) {
+      if (keyEnd > keyAt) {
+        restBytes += copyBytes(keys, keyAt + shared, keyEnd, bytes, restsAt + restBytes)
+      }
+      at = bytes.writeUInt32BE(restBytes, at)
+      keyAt = keyEnd
+    }
+    const times = this.blockTimes.view()
+    for (let i = 0; i < times.length; i += 3) at = bytes.writeUIntBE(times[i]!, at, TIME_BYTES)
+    for (let i = 0; hasExpiries && i < times.length; i += 3) {
+      at = bytes.writeUIntBE(times[i + 1]!, at, TIME_BYTES)
+      at = bytes.writeUIntBE(times[i + 2]!, at, TIME_BYTES)
+    }
+    return bytes
+  }
+
+  clear(): void {
+    for (const list of [this.offsets, this.partitions, this.keyEnds, this.blockTimes]) list.clear()
+    this.times.clear()
+    this.keyBytes = 0
+    this.filled = 0
+    this.shared = 0
+  }
+
+  /** `shared` after a key was added. It leaves at least one byte of each key for its rest. */
+  private sharedWith(key: Buffer, from: number, to: number): number {
+    if (to === from) return this.shared
+    if (this.filled === 0) return to - from - 1
+    const length = Math.min(this.shared, to - from - 1)
+    let shared = 0
+    while (shared < length && this.keys[shared] === key[from + shared]) shared += 1
+    return shared
+  }
+}
+
+/** Quicker than `Buffer.copy` for the few bytes of a separator. @returns their number. */
+function copyBytes(source: Buffer, from: number, to: number, target: Buffer, at: number): number {
+  for (let i = 0; from + i < to; i += 1) target[at + i] = source[from + i]!
+  return to - from
+}

@@ -1,0 +1,211 @@
+import type { DiskFile } from '@cassiopeia/env'
+import { type BlockCache, type CacheOwner, META_PIECE, Purpose } from './block-cache'
+import { BlockKind, FRAME_HEADER_BYTES } from './format'
+import { OpenedBlock, pieceFault } from './table-file'
+
+export const NO_ENTRY = -1
+
+export interface LoadWaiter {
+  /**
+   * Called when the piece that `find` needed is loaded, or is known to be damaged. Call `find`
+   * again immediately, before the piece can be evicted. With an error, which is the disk's own,
+   * nothing was loaded. Must not throw.
+   */
+  onLoaded(error: Error | undefined): void
+}
+
+/** The table to which the pieces belong. */
+export interface PieceSource {
+  readonly source: { readonly file: DiskFile; readonly seed: number }
+  /** Whether its `META_PIECE` stays in memory even when no load needs it. */
+  readonly keepsMeta: boolean
+  /** Takes the frames of `META_PIECE`, of which `filled` bytes were read. */
+  takeMeta(frames: Buffer, filled: number): void
+  forgetMeta(): void
+  isQuarantined(at: number, bytes: number): boolean
+  quarantineRange(at: number, bytes: number, what: string): void
+  retain(): void
+  release(): void
+}
+
+/** A frame to load. */
+interface Wanted {
+  readonly piece: number
+  readonly kind: BlockKind
+  readonly at: number
+  readonly bytes: number
+  /** Cache entries that the search has passed, and will need again; or `NO_ENTRY`. */
+  readonly filterEntry: number
+  readonly indexEntry: number
+}
+
+/** The number of a piece of format 2 in the cache. Blocks have their own numbers, from 0 on. */
+export function pieceAt(offset: number): number {
+  // Each frame is longer than 16 bytes, so no two get the same number.
+  return META_PIECE - 1 - (offset >>> 4)
+}
+
+/**
+ * The blocks and other pieces of one table that are in the cache, and the loads of missing ones.
+ *
+ * A search begins again after each load. It always ends, however small the cache is, because a load
+ * pins all pieces that the search has passed until the search has been repeated.
+ */
+export class TablePieces implements CacheOwner {
+  /** The cache entry of each piece. It takes memory only for pieces that are cached. */
+  private readonly entries = new Map<number, number>()
+  private readonly loads = new Map<number, LoadWaiter[]>()
+  private loading = 0
+  private wanted: Wanted | undefined
+  private readonly opened = new OpenedBlock()
+
+  /** @param firstChances The rounds for which a block stays in the cache if it gets no hit. */
+  constructor(
+    private readonly table: PieceSource,
+    private readonly cache: BlockCache,
+    private readonly firstChances: number,
+  ) {}
+
+  entryOf(piece: number): number {
+    return this.entries.get(piece) ?? NO_ENTRY
+  }
+
+  /** Chooses the frame that the next load reads. */
+  want(
+    piece: number,
+    kind: BlockKind,
+    at: number,
+    bytes: number,
+    filterEntry: number = NO_ENTRY,
+    indexEntry: number = NO_ENTRY,
+  ): void {
+    this.wanted = { piece, kind, at, bytes, filterEntry, indexEntry }
+  }
+
+  /** See `Table.loadSync`. */
+  loadSync(): void {
+    const wanted = this.wanted!
+    const { file } = this.table.source
+    const frame = this.bufferFor(wanted)
+    this.pin(wanted, 1)
+    try {
+      this.take(wanted, frame, file.readSync(frame, wanted.at))
+    } finally {
+      this.giveBack(wanted, frame)
+      this.pin(wanted, -1)
+    }
+  }
+
+  /** See `Table.load`. */
+  load(waiter: LoadWaiter): void {
+    const wanted = this.wanted!
+    const { file } = this.table.source
+    const pinning: LoadWaiter = {
+      onLoaded: (error) => {
+        waiter.onLoaded(error)
+        this.pin(wanted, -1)
+      },
+    }
+    this.pin(wanted, 1)
+    const waiting = this.loads.get(wanted.piece)
+    if (waiting !== undefined) {
+      waiting.push(pinning)
+      return
+    }
+    const frame = this.bufferFor(wanted)
+    this.loads.set(wanted.piece, [pinning])
+    this.table.retain()
+    file.read(frame, wanted.at).then(
+      (filled) => {
+        this.take(wanted, frame, filled)
+        this.endLoad(wanted, frame, undefined)
+      },
+      (error: Error) => this.endLoad(wanted, frame, error),
+    )
+  }
+
+  /** Adds a verified block. @param owned As in `BlockCache.addBlock`. */
+  keepBlock(block: number, { bytes, base, length }: OpenedBlock, owned: boolean): void {
+    if (this.entries.has(block)) return
+    const { cache, firstChances } = this
+    this.entries.set(block, cache.addBlock(this, block, firstChances, bytes, base, length, owned))
+  }
+
+  /** Removes all pieces from the cache, except `META_PIECE`. */
+  clear(): void {
+    for (const entry of this.entries.values()) this.cache.remove(entry)
+    this.entries.clear()
+  }
+
+  /** Only used by the cache. */
+  get pinned(): boolean {
+    return this.loading > 0 || this.table.keepsMeta
+  }
+
+  /** Only used by the cache. */
+  onEvicted(piece: number): void {
+    if (piece === META_PIECE) this.table.forgetMeta()
+    else this.entries.delete(piece)
+  }
+
+  private pin({ filterEntry, indexEntry }: Wanted, change: 1 | -1): void {
+    const { pins } = this.cache
+    this.loading += change
+    if (filterEntry !== NO_ENTRY) pins[filterEntry]! += change
+    if (indexEntry !== NO_ENTRY) pins[indexEntry]! += change
+  }
+
+  /** `META_PIECE` stays in the memory into which it is read. */
+  private bufferFor({ piece, bytes }: Wanted): Buffer {
+    return piece === META_PIECE ? Buffer.allocUnsafeSlow(bytes) : this.cache.scratch.take(bytes)
+  }
+
+  private giveBack({ piece }: Wanted, frame: Buffer): void {
+    if (piece !== META_PIECE) this.cache.scratch.give(frame)
+  }
+
+  /** Keeps what was read, unless a synchronous load has done so meanwhile. */
+  private take(wanted: Wanted, frame: Buffer, filled: number): void {
+    const { table } = this
+    const { piece, kind, at, bytes } = wanted
+    if (piece === META_PIECE) table.takeMeta(frame, filled)
+    if (piece === META_PIECE || this.entries.has(piece) || table.isQuarantined(at, bytes)) return
+    let fault: string | undefined = 'the file ends early'
+    if (kind === BlockKind.data) this.cache.reads += 1
+    if (filled === bytes) {
+      fault =
+        kind === BlockKind.data ? this.takeBlock(wanted, frame) : this.takePiece(wanted, frame)
+    }
+    if (fault !== undefined) table.quarantineRange(at, bytes, fault)
+  }
+
+  /** @returns what is wrong with the frame; undefined when nothing is. */
+  private takeBlock({ piece, at }: Wanted, frame: Buffer): string | undefined {
+    const { opened, cache } = this
+    const fault = opened.open(frame, 0, frame.length, this.table.source.seed, at)
+    if (fault !== undefined) return fault
+    this.keepBlock(piece, opened, opened.bytes !== frame || !cache.scratch.isPooled(frame))
+    return undefined
+  }
+
+  private takePiece({ piece, kind, at }: Wanted, frame: Buffer): string | undefined {
+    const fault = pieceFault(frame, this.table.source.seed, at, kind)
+    if (fault !== undefined) return fault
+    const purpose = kind === BlockKind.index ? Purpose.index : Purpose.filter
+    const payload = frame.subarray(FRAME_HEADER_BYTES)
+    // It serves the keys of many blocks, so it begins with one more round than a block.
+    this.entries.set(
+      piece,
+      this.cache.addPiece(this, piece, this.firstChances + 1, payload, purpose),
+    )
+    return undefined
+  }
+
+  private endLoad(wanted: Wanted, frame: Buffer, error: Error | undefined): void {
+    const waiters = this.loads.get(wanted.piece)!
+    this.loads.delete(wanted.piece)
+    this.giveBack(wanted, frame)
+    for (const waiter of waiters) waiter.onLoaded(error)
+    this.table.release()
+  }
+}
