@@ -29,6 +29,23 @@ export {
   type PartitionDigest,
 } from './digest/digest'
 export { countsIn, DigestBuilder, digestLeafOf, isDeadIn, rootOf } from './digest/digest-builder'
+export {
+  type DigestPage,
+  type DigestPageRequest,
+  type DigestPart,
+  type DigestScope,
+  PAGE_LEAF_BYTES,
+} from './digest/digest-page'
+export {
+  compareVersions,
+  entryKey,
+  entryOf,
+  entryStampMs,
+  hasSameStamp,
+  isListed,
+  splitEntries,
+} from './digest/entries'
+export { hasLeaf } from './digest/page-builder'
 export type { StorePorts } from './engine/engine-parts'
 export type { RangePage, RangeSink, ShortRange } from './engine/range/short-range'
 export type { ScanRange } from './engine/scan/scan-span'

@@ -1,5 +1,6 @@
 import type { CassioError } from '@cassiopeia/protocol'
 import type { DigestRequest, PartitionDigest } from './digest/digest'
+import type { DigestPage, DigestPageRequest } from './digest/digest-page'
 import type { RangeSink, ShortRange } from './engine/range/short-range'
 import type { ScanRange } from './engine/scan/scan-span'
 import type { TableDamage, VerifyResult } from './jobs/job'
@@ -224,6 +225,12 @@ export interface CellStore {
    *   CASSIO_STORAGE, CASSIO_DISK_FULL, CASSIO_CLOSED.
    */
   digest(request: DigestRequest): Promise<PartitionDigest[]>
+
+  /**
+   * Like `digest`, but ends after about a second of work, and flushes nothing. Partitions with
+   * known damage count as `damaged`, even if the page would not read the damaged block.
+   */
+  digestPage(request: DigestPageRequest): Promise<DigestPage>
 
   /**
    * Resolves when all cells that were passed to `write` before the call and not refused are visible

@@ -1,8 +1,13 @@
 import type { Timer, Timers, WorkerHandle } from '@cassiopeia/env'
+import { stampMs } from '@cassiopeia/protocol'
 import type { DigestRequest, PartitionDigest } from '../digest/digest'
-import type { DigestJob, DigestResult } from '../jobs/job'
+import { type DigestPage, type DigestPageRequest, lowestFloorMsOf } from '../digest/digest-page'
+import { NO_PART } from '../digest/page-builder'
+import type { DigestJob, DigestPageJob, DigestPageResult, DigestResult } from '../jobs/job'
 import type { StoreSettings } from '../options'
+import { gatherMemory, type ScanMemory } from './digest-memory'
 import type { TableSet } from './versions/table-set'
+import type { LiveTable } from './versions/version'
 
 /** After this time without work the thread is ended, which frees 10 MB and more. */
 const IDLE_MS = 60_000
@@ -15,9 +20,14 @@ export interface DigesterParts {
   readonly startWorker: () => WorkerHandle
   /** Ensures that all cells of these partitions that were written before the call are in tables. */
   readonly flushPartitions: (partitions: readonly number[]) => Promise<unknown>
+  /** See `CellStore`. */
+  readonly settled: () => Promise<void>
+  readonly scanMemory: ScanMemory
 }
 
-/** Computes digests for `CellStore.digest`, one call after the other, on a thread of its own. */
+type JobInputs = Pick<DigestJob, 'directory' | 'tables' | 'bytesPerSecondMax'>
+
+/** Computes digests and their pages, one call after the other, on a thread of its own. */
 export class Digester {
   private running: Promise<void> = Promise.resolve()
   /** Calls that have not ended. */
@@ -35,15 +45,12 @@ export class Digester {
    * @throws the job's errors; RangeError; code 'ECANCELED' when closed.
    */
   digest(request: DigestRequest): Promise<PartitionDigest[]> {
-    const digested = this.running.then(() => this.perform(request))
-    this.calls += 1
-    this.idle?.cancel()
-    const done = () => {
-      this.calls -= 1
-      if (this.calls === 0) this.scheduleRelease()
-    }
-    this.running = digested.then(done, done)
-    return digested
+    return this.enqueue(() => this.digestWhole(request))
+  }
+
+  /** Like `digest`, for `CellStore.digestPage`. */
+  page(request: DigestPageRequest): Promise<DigestPage> {
+    return this.enqueue(() => this.digestPage(request))
   }
 
   /** Starts no more jobs, and cancels the running one. */
@@ -60,34 +67,90 @@ export class Digester {
     await this.ending
   }
 
-  private async perform(request: DigestRequest): Promise<PartitionDigest[]> {
-    const { settings, directory, tables, flushPartitions, startWorker } = this.parts
+  private enqueue<Result>(work: () => Promise<Result>): Promise<Result> {
+    const result = this.running.then(work)
+    this.calls += 1
+    this.idle?.cancel()
+    const done = () => {
+      this.calls -= 1
+      if (this.calls === 0) this.scheduleRelease()
+    }
+    this.running = result.then(done, done)
+    return result
+  }
+
+  private async digestWhole(request: DigestRequest): Promise<PartitionDigest[]> {
     const { partitions, cutoffMs, judgedMs, provenMs } = request
-    checkRequest(request, settings.partitions)
-    await flushPartitions(partitions)
+    checkRequest(request, this.parts.settings.partitions)
+    await this.parts.flushPartitions(partitions)
+    const limits = { partitions, cutoffMs, judgedMs, provenMs }
+    const { digests } = await this.run<DigestResult>(-1, (inputs) => ({
+      type: 'digest',
+      ...limits,
+      ...inputs,
+    }))
+    return digests
+  }
+
+  /**
+   * Memory is read before the tables are chosen. Cells only move from memory to tables, so a flush
+   * in between shows a cell twice, and hides none.
+   */
+  private async digestPage(asked: DigestPageRequest): Promise<DigestPage> {
+    const { settings, tables, settled, scanMemory } = this.parts
+    checkRequest(asked, settings.partitions)
+    if (asked.partitions.length === 0) throw new RangeError('a page needs a partition')
+    await settled()
+    const { request, memory, lastKey } = await gatherMemory(asked, scanMemory)
+    const floorMs = lowestFloorMsOf(request)
+    let page: DigestPage = { parts: request.partitions.map(() => NO_PART), damaged: [], cells: 0 }
+    if (memory.partitions.length > 0 || this.tablesAbove(floorMs).length > 0) {
+      const result = await this.run<DigestPageResult>(floorMs, (inputs) => ({
+        type: 'digest-page',
+        ...request,
+        ...inputs,
+        memory,
+        lastKey,
+      }))
+      page = result.page
+    }
+    const damaged = new Set([...page.damaged, ...(await tables.damage.partitions())])
+    const covered = request.partitions.slice(0, page.parts.length)
+    return { ...page, damaged: covered.filter((partition) => damaged.has(partition)) }
+  }
+
+  /** Runs a job on the tables that have a stamp above `floorMs`. */
+  private async run<Result extends DigestResult | DigestPageResult>(
+    floorMs: number,
+    jobOf: (inputs: JobInputs) => DigestJob | DigestPageJob,
+  ): Promise<Result> {
+    const { settings, directory, tables, startWorker } = this.parts
     if (this.closed) throw Object.assign(new Error('closed'), { code: 'ECANCELED' })
     const { version } = tables
     version.retain()
     try {
-      const job: DigestJob = {
-        type: 'digest',
-        directory,
-        tables: version.tables.map(({ entry: { info, after }, hidden }) => {
-          return { info, after, hidden: hidden?.partitions }
-        }),
-        partitions,
-        cutoffMs,
-        judgedMs,
-        provenMs,
-        bytesPerSecondMax: settings.compactionBytesPerSecondMax,
-      }
+      const refs = this.tablesAbove(floorMs).map(({ entry: { info, after }, hidden }) => {
+        return {
+          info,
+          after,
+          hidden: hidden?.partitions,
+          aboveMs: floorMs < 0 ? undefined : floorMs,
+        }
+      })
+      const bytesPerSecondMax = settings.compactionBytesPerSecondMax
       this.worker ??= startWorker()
-      const { digests, damages } = (await this.worker.run(job)) as DigestResult
-      for (const damage of damages) tables.quarantine(damage)
-      return digests
+      const job = jobOf({ directory, tables: refs, bytesPerSecondMax })
+      const result = (await this.worker.run(job)) as Result
+      for (const damage of result.damages) tables.quarantine(damage)
+      return result
     } finally {
       version.release()
     }
+  }
+
+  private tablesAbove(ms: number): LiveTable[] {
+    const { tables } = this.parts.tables.version
+    return tables.filter(({ entry }) => stampMs(entry.info.maxStamp, 0) > ms)
   }
 
   private scheduleRelease(): void {

@@ -10,6 +10,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { LogWriter } from '../commit-log/writer'
 import type { DigestRequest, PartitionDigest } from '../digest/digest'
+import type { DigestPage, DigestPageRequest } from '../digest/digest-page'
 import type { VerifyResult } from '../jobs/job'
 import { PREFETCH_MAX } from '../memtable/memtable'
 import type { CellStore, ReadSink, StoreStats, WriteSink } from '../store'
@@ -171,6 +172,8 @@ export class StoreEngine implements CellStore {
       tables,
       startWorker: () => workers.start(storageEntry),
       flushPartitions: this.flushPartitions,
+      settled: this.settled,
+      scanMemory: (...args) => this.scanner.scanMemory(...args),
     })
     this.dropper = new PartitionDropper({
       partitions: settings.partitions,
@@ -341,6 +344,10 @@ export class StoreEngine implements CellStore {
 
   digest(request: DigestRequest): Promise<PartitionDigest[]> {
     return this.perform('no digests can be computed', () => this.digester.digest(request))
+  }
+
+  digestPage(request: DigestPageRequest): Promise<DigestPage> {
+    return this.perform('no digests can be computed', () => this.digester.page(request))
   }
 
   async sync(): Promise<void> {

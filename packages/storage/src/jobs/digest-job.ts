@@ -1,233 +1,27 @@
-import { type Disk, messageOf, systemCode, type WorkerContext } from '@cassiopeia/env'
-import { CELL_HEADER_BYTES, cellKeyLength, cellSize, keyHash } from '@cassiopeia/protocol'
+import type { WorkerContext } from '@cassiopeia/env'
 import type { PartitionDigest } from '../digest/digest'
 import { DigestBuilder } from '../digest/digest-builder'
-import { tableName } from '../file-names'
-import type { CellCursor } from '../merge/cell-cursor'
-import { MergeIterator } from '../merge/merge-iterator'
-import type { TableCorruption } from '../table/damage'
-import { damagedPartitions, type PartitionRange } from '../table/damaged-partitions'
-import { PartitionSet } from '../table/partition-set'
-import type { Position } from '../table/position'
-import type { DigestJob, DigestResult, TableDamage, TableRef } from './job'
-import { JobPacer } from './job-pacer'
-import { MeteredDisk } from './metered-disk'
-import { openCursors } from './open-cursors'
-
-/**
- * If the next partition is at most this many bytes ahead, the walk reaches it cell by cell.
- * Otherwise it seeks.
- */
-const PASS_BYTES_MAX = 16 * 1024
-/** No key is empty, so (partition, NO_KEY) is below the partition's first cell. */
-const NO_KEY = Buffer.alloc(0)
+import { cellKeyHash } from '../memtable/key-bytes'
+import type { DigestJob, DigestResult } from './job'
+import { PartitionWalk } from './partition-walk'
 
 /** Computes the digests of partitions. @throws the disk's own errors; code 'ECANCELED'. */
 export async function runDigestJob(job: DigestJob, context: WorkerContext): Promise<DigestResult> {
-  const disk = new MeteredDisk(context.disk)
-  const tables = job.tables.filter((ref) => hasAny(ref, job.partitions))
-  const cursors = openCursors(disk, job.directory, tables, 'doubling').map(
-    (cursor) => new StopAtDamageCursor(cursor),
-  )
-  const merge = new MergeIterator(cursors)
+  const walk = new PartitionWalk(job, context)
+  const builder = new DigestBuilder(job.cutoffMs, job.judgedMs)
+  const add = (cell: Buffer, at: number): boolean => {
+    builder.add(cell, at, cellKeyHash(cell, at))
+    return true
+  }
   try {
-    const pacer = new JobPacer(context, disk, job.bytesPerSecondMax)
-    const reach = new DamagedRanges(disk, job.directory, tables)
-    return await new DigestWalk(job, cursors, merge, reach, pacer).run()
-  } finally {
-    // These files were only read, so a failure to close them does not matter.
-    await merge.close().catch(() => {})
-  }
-}
-
-/**
- * Walks once over the partitions, in rising order. A partition without cells costs nothing, because
- * the merge is already at the next cell after it.
- */
-class DigestWalk {
-  private hasBegun = false
-  private readonly builder: DigestBuilder
-
-  constructor(
-    private readonly job: DigestJob,
-    private readonly cursors: readonly StopAtDamageCursor[],
-    private readonly merge: MergeIterator,
-    private readonly reach: DamagedRanges,
-    private readonly pacer: JobPacer,
-  ) {
-    this.builder = new DigestBuilder(job.cutoffMs, job.judgedMs)
-  }
-
-  async run(): Promise<DigestResult> {
-    const { partitions, provenMs } = this.job
-    const { builder, reach, pacer } = this
     const digests: PartitionDigest[] = []
-    for (let i = 0; i < partitions.length; i += 1) {
-      const partition = partitions[i]!
-      builder.begin(provenMs[i]!)
-      if (!reach.hides(partition)) {
-        await this.goTo(partition)
-        await this.sumUp(partition)
-        for (const { damage } of this.cursors) if (damage !== undefined) await reach.note(damage)
-      }
-      digests.push(builder.take(partition, reach.hides(partition)))
+    for (const [i, partition] of job.partitions.entries()) {
+      builder.begin(job.provenMs[i]!)
+      await walk.visit(partition, undefined, add)
+      digests.push(builder.take(partition, walk.isDamaged(partition)))
     }
-    await pacer.pause()
-    return { digests, damages: reach.damages }
-  }
-
-  /**
-   * Moves to the partition's first cell, or to the next cell after it if the partition has none.
-   */
-  private async goTo(partition: number): Promise<void> {
-    const { merge } = this
-    let passedBytes = 0
-    while (this.hasBegun && this.isWhole()) {
-      if (merge.ended || merge.partition >= partition) return
-      passedBytes += cellSize(merge.buffer, merge.at)
-      if (passedBytes > PASS_BYTES_MAX) break
-      await this.advance()
-    }
-    this.hasBegun = true
-    await merge.seek({ partition, key: NO_KEY })
-    await this.pacer.pause()
-  }
-
-  private async sumUp(partition: number): Promise<void> {
-    const { merge, builder } = this
-    while (!merge.ended && merge.partition === partition) {
-      const { buffer, at } = merge
-      const keyAt = at + CELL_HEADER_BYTES
-      builder.add(buffer, at, keyHash(buffer, keyAt, keyAt + cellKeyLength(buffer, at)))
-      const passed = this.advance()
-      if (passed !== undefined) await passed
-    }
-  }
-
-  /** @returns a promise only when the caller must wait before it reads the next cell. */
-  private advance(): Promise<void> | undefined {
-    const isReady = this.merge.advance()
-    if (!isReady) return this.load()
-    return this.pacer.tick() ? this.pacer.pause() : undefined
-  }
-
-  private async load(): Promise<void> {
-    await this.merge.load()
-    await this.pacer.pause()
-  }
-
-  /** Whether no input has ended at damage. If one has, the merge lacks that input's later cells. */
-  private isWhole(): boolean {
-    return this.cursors.every(({ damage }) => damage === undefined)
-  }
-}
-
-/** Whether a table may have cells of one of the partitions, which are in rising order. */
-function hasAny({ info, after }: TableRef, partitions: readonly number[]): boolean {
-  const first = Math.max(info.first.partition, after?.partition ?? 0)
-  let low = 0
-  let high = partitions.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (partitions[middle]! < first) low = middle + 1
-    else high = middle
-  }
-  return low < partitions.length && partitions[low]! <= info.last.partition
-}
-
-/**
- * A cursor that ends at damage instead of throwing, so that a merge can go on with its other
- * inputs. It keeps the error until the next `seek`.
- */
-export class StopAtDamageCursor implements CellCursor {
-  /** The damage at which the cursor ended. */
-  damage: TableCorruption | undefined
-
-  constructor(private readonly cursor: CellCursor) {}
-
-  get ended(): boolean {
-    return this.damage !== undefined || this.cursor.ended
-  }
-
-  get buffer(): Buffer {
-    return this.cursor.buffer
-  }
-
-  get at(): number {
-    return this.cursor.at
-  }
-
-  get partition(): number {
-    return this.cursor.partition
-  }
-
-  async seek(after: Position | undefined): Promise<void> {
-    this.damage = undefined
-    try {
-      await this.cursor.seek(after)
-    } catch (error) {
-      this.stopAt(error)
-    }
-  }
-
-  advance(): boolean {
-    try {
-      return this.cursor.advance()
-    } catch (error) {
-      this.stopAt(error)
-      return true
-    }
-  }
-
-  async load(): Promise<void> {
-    try {
-      await this.cursor.load()
-    } catch (error) {
-      this.stopAt(error)
-    }
-  }
-
-  close(): Promise<void> {
-    return this.cursor.close()
-  }
-
-  private stopAt(error: unknown): void {
-    const { table } = error as Partial<TableCorruption>
-    if (systemCode(error) !== 'CASSIO_CORRUPT' || table === undefined) throw error
-    this.damage = error as TableCorruption
-  }
-}
-
-interface Reach extends PartitionRange {
-  /** Partitions whose cells do not count in this table anyway. */
-  readonly hidden: PartitionSet | undefined
-}
-
-/** Finds the partitions that may have cells in damaged blocks that cursors have met. */
-export class DamagedRanges {
-  readonly damages: TableDamage[] = []
-  private readonly reaches: Reach[] = []
-
-  constructor(
-    private readonly disk: Disk,
-    private readonly directory: string,
-    private readonly tables: readonly TableRef[],
-  ) {}
-
-  hides(partition: number): boolean {
-    return this.reaches.some(
-      ({ from, to, hidden }) => from <= partition && partition <= to && !hidden?.has(partition),
-    )
-  }
-
-  /** Adds damage, unless it is known. @throws the disk's own errors. */
-  async note(error: TableCorruption): Promise<void> {
-    const { table, at, bytes } = error
-    if (this.damages.some((known) => known.table === table && known.at === at)) return
-    this.damages.push({ table, at, bytes, what: messageOf(error) })
-    const { info, hidden } = this.tables.find((ref) => ref.info.number === table)!
-    const path = `${this.directory}/${tableName(table)}`
-    const [range] = await damagedPartitions(this.disk, path, info, [{ at, bytes }])
-    if (range !== undefined) this.reaches.push({ ...range, hidden: PartitionSet.of(hidden) })
+    return { digests, damages: await walk.finish() }
+  } finally {
+    await walk.close()
   }
 }

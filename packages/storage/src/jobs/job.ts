@@ -1,7 +1,9 @@
 import type { SegmentSize } from '../commit-log/writer'
 import type { DigestRequest, PartitionDigest } from '../digest/digest'
+import type { DigestPage, DigestPageRequest } from '../digest/digest-page'
 import type { LogLocationsImage } from '../engine/write/log-locations'
 import type { ValueFileInfo } from '../manifest/format'
+import type { PackedCells } from '../merge/packed-cells'
 import type { Position } from '../table/position'
 import type { TableInfo, TableSettings } from '../table/table-info'
 import type { ValueDirectories, ValueFileId } from '../values/value-file-id'
@@ -12,7 +14,7 @@ import type { ValueDirectories, ValueFileId } from '../values/value-file-id'
  * or is cancelled removes the tables that it has not reported, as far as it can; recovery removes
  * what a crash leaves.
  */
-export type StoreJob = FlushJob | MergeJob | PurgeJob | VerifyJob | DigestJob
+export type StoreJob = FlushJob | MergeJob | PurgeJob | VerifyJob | DigestJob | DigestPageJob
 
 interface WritingJob {
   /** Directory of the tables. */
@@ -165,6 +167,17 @@ export interface Purged {
   readonly purgeTimes?: Float64Array | undefined
 }
 
+/** Computes one page of a digest from `tables` and `memory`. Resolves to `DigestPageResult`. */
+export interface DigestPageJob extends DigestPageRequest {
+  readonly type: 'digest-page'
+  readonly directory: string
+  readonly tables: readonly TableRef[]
+  readonly memory: PackedCells
+  /** Present if `memory` has the cells of the last partition only up to this key, inclusive. */
+  readonly lastKey?: Uint8Array | undefined
+  readonly bytesPerSecondMax: number
+}
+
 export interface MergeProgress extends Purged {
   readonly tables: readonly TableInfo[]
   /** Value files to which these tables refer and that are new or have grown. */
@@ -197,6 +210,11 @@ export interface VerifyResult {
 export interface DigestResult {
   /** A digest for each partition, in the order of the request. */
   readonly digests: PartitionDigest[]
+  readonly damages: readonly TableDamage[]
+}
+
+export interface DigestPageResult {
+  readonly page: DigestPage
   readonly damages: readonly TableDamage[]
 }
 

@@ -8,6 +8,7 @@ import type { WorkerContext, WorkerMain } from '@cassiopeia/env'
 import { runPurgeJob } from '../delete-log/purge-job'
 import { revivePosition, reviveTableInfo } from '../table/table-info'
 import { runDigestJob } from './digest-job'
+import { runDigestPageJob } from './digest-page-job'
 import { runFlushJob } from './flush-job'
 import type { StoreJob, TableRef } from './job'
 import { runMergeJob } from './merge-job'
@@ -32,6 +33,8 @@ export const runStoreJob: WorkerMain = (job: unknown, context: WorkerContext): P
       return runVerifyJob({ ...given, tables: reviveRefs(given.tables) }, context)
     case 'digest':
       return runDigestJob({ ...given, tables: reviveRefs(given.tables) }, context)
+    case 'digest-page':
+      return runDigestPageJob({ ...given, tables: reviveRefs(given.tables) }, context)
   }
 }
 

@@ -255,6 +255,10 @@ export class FakeCellStore implements CellStore {
     return []
   }
 
+  digestPage(): never {
+    throw new Error('only replicas compare digests')
+  }
+
   async drop(partitions: readonly number[]): Promise<void> {
     this.calls.push('drop')
     for (const [key, { partition }] of this.stored) {

@@ -72,16 +72,26 @@ export class Scanner {
     return this.scanSpan(ScanSpan.of(range), range, visit)
   }
 
+  /**
+   * Like `scanRange`, for the memtables alone. Those without a stamp above `aboveMs` are left out.
+   */
+  scanMemory(range: ScanRange, aboveMs: number, visit: OnCell): Promise<void> {
+    return this.scanSpan(ScanSpan.of(range), range, visit, false, aboveMs)
+  }
+
   private async scanSpan(
     span: ScanSpan,
     { afterKey, withoutValues, except }: Pick<ScanRange, 'afterKey' | 'withoutValues' | 'except'>,
     visit: OnCell,
     keeps = false,
+    memoryAboveMs?: number,
   ): Promise<void> {
     this.check()
     if (span.isEmpty) return
     const { tables } = this.parts
-    const memtables = [...this.parts.memtables]
+    const memtables = this.parts.memtables.filter(
+      ({ memtable }) => memoryAboveMs === undefined || memtable.maxStampMs > memoryAboveMs,
+    )
     for (const mem of memtables) mem.retain()
     const { version } = tables
     version.retain()
@@ -89,7 +99,7 @@ export class Scanner {
     let merged: SkippingMerge | undefined
     try {
       const inMemory = await this.memoryCursors(span, memtables, slice)
-      const inTables = this.runCursors(span, slice)
+      const inTables = memoryAboveMs === undefined ? this.runCursors(span, slice) : []
       merged = new SkippingMerge([...inMemory, ...inTables])
       const values = new ScanValues(version, tables.values, this.inlineReads, slice, keeps)
       const cells = new ScannedCells(merged, inTables, inMemory.length, values, withoutValues)

@@ -1,0 +1,108 @@
+import { CELL_STAMP_AT, stampMs } from '@cassiopeia/protocol'
+import { cellKeyHash } from '../memtable/key-bytes'
+import { DIGEST_BYTES, DIGEST_LEAVES } from './digest'
+import { DigestBuilder, digestLeafOf } from './digest-builder'
+import {
+  type DigestPage,
+  type DigestPageRequest,
+  type DigestPart,
+  floorMsOf,
+  PAGE_LEAF_BYTES,
+} from './digest-page'
+import { entryOf, isListed } from './entries'
+
+const NO_BYTES = new Uint8Array(0)
+export const NO_PART: DigestPart = Object.freeze({ leaves: NO_BYTES, entries: NO_BYTES })
+
+/**
+ * Builds a page from the newest cells of the request's partitions, which it is given in order. Pure.
+ *
+ *   stamp:  ─────────── floor ─────────── cutoff ───────────▶
+ *             ignored          hashed            listed
+ */
+export class PageBuilder {
+  private readonly hashes: DigestBuilder
+  private readonly parts: DigestPart[] = []
+  private readonly damaged: number[] = []
+  private entries: Buffer[] = []
+  private cells = 0
+  private bytes = 0
+  private floorMs = -1
+  private provenMs = 0
+  private listedLeaves: Uint8Array | undefined
+
+  constructor(private readonly request: DigestPageRequest) {
+    this.hashes = new DigestBuilder(request.cutoffMs, request.judgedMs)
+  }
+
+  get isFull(): boolean {
+    return this.cells >= this.request.cellsMax || this.bytes >= this.request.bytesMax
+  }
+
+  /** Begins the next partition of the request. */
+  begin(): void {
+    const { request, parts } = this
+    this.floorMs = floorMsOf(request, parts.length)
+    this.provenMs = request.provenMs[parts.length]!
+    this.listedLeaves = request.listedLeaves?.[parts.length]
+    this.hashes.begin(this.provenMs)
+  }
+
+  /** @param cell The newest of its key, at `cell[at]`. */
+  add(cell: Buffer, at: number): void {
+    const { cutoffMs, judgedMs = cutoffMs } = this.request
+    this.cells += 1
+    const ms = stampMs(cell, at + CELL_STAMP_AT)
+    if (ms <= this.floorMs) return
+    if (this.listedLeaves !== undefined) {
+      const isWanted = hasLeaf(this.listedLeaves, digestLeafOf(cellKeyHash(cell, at)))
+      if (isWanted && isListed(cell, at, cutoffMs, this.provenMs, judgedMs)) this.list(cell, at)
+    } else if (ms > cutoffMs) this.list(cell, at)
+    else this.hashes.add(cell, at, cellKeyHash(cell, at))
+  }
+
+  /** Ends the partition, or the part of it that the page covers. */
+  end(isDamaged: boolean): void {
+    const partition = this.request.partitions[this.parts.length]!
+    const leaves = withoutZeros(this.hashes.take(partition, isDamaged).leaves)
+    // A small Buffer is a view of a pool, and a thread's answer would copy all of that.
+    const entries = new Uint8Array(Buffer.concat(this.entries))
+    this.entries = []
+    this.bytes += leaves.length
+    this.parts.push({ leaves, entries })
+    if (isDamaged) this.damaged.push(partition)
+  }
+
+  /** @param until The last key that the page covers, if the last partition may have more. */
+  take(until: Uint8Array | undefined): DigestPage {
+    const { parts, damaged, cells } = this
+    return { parts, damaged, cells, ...(until !== undefined && { until }) }
+  }
+
+  private list(cell: Buffer, at: number): void {
+    const { cutoffMs, judgedMs = cutoffMs } = this.request
+    const entry = entryOf(cell, at, judgedMs)
+    this.entries.push(entry)
+    this.bytes += entry.length
+  }
+}
+
+/** @param bits One for each leaf. */
+export function hasLeaf(bits: Uint8Array, leaf: number): boolean {
+  return (bits[leaf >>> 3]! & (1 << (leaf & 7))) !== 0
+}
+
+/** Encodes the leaves of a digest as those of a `DigestPart`. */
+function withoutZeros(leaves: Uint8Array | undefined): Uint8Array {
+  if (leaves === undefined) return NO_BYTES
+  const words = new Uint32Array(leaves.buffer, leaves.byteOffset, DIGEST_LEAVES * 2)
+  const encoded = new Uint8Array(DIGEST_LEAVES * PAGE_LEAF_BYTES)
+  let at = 0
+  for (let leaf = 0; leaf < DIGEST_LEAVES; leaf += 1) {
+    if (words[2 * leaf] === 0 && words[2 * leaf + 1] === 0) continue
+    encoded[at] = leaf
+    encoded.set(leaves.subarray(leaf * DIGEST_BYTES, (leaf + 1) * DIGEST_BYTES), at + 1)
+    at += PAGE_LEAF_BYTES
+  }
+  return encoded.slice(0, at)
+}

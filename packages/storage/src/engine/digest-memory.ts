@@ -1,0 +1,64 @@
+import { CELL_STAMP_AT, cellKey, cellSize, stampMs } from '@cassiopeia/protocol'
+import { type DigestPageRequest, lowestFloorMsOf } from '../digest/digest-page'
+import type { PackedCells } from '../merge/packed-cells'
+import { Visit } from '../store'
+import { isSeparable, REFERENCE_BYTES, valueBytesOf, writeReference } from '../values/reference'
+import type { ScanRange } from './scan/scan-span'
+
+/** A page ends where its copy of memory reaches this size: some 30,000 cells. */
+const MEMORY_BYTES_MAX = 2 * 1024 * 1024
+const FIRST_BYTES = 4 * 1024
+/** A digest never follows a reference. */
+const NOWHERE = Object.freeze({ file: 0, at: 0, bytes: 0, crc: 0 })
+
+/** See `Scanner.scanMemory`. */
+export type ScanMemory = (
+  range: ScanRange,
+  aboveMs: number,
+  visit: (cell: Buffer, at: number, partition: number) => Visit,
+) => Promise<void>
+
+export interface GatheredMemory {
+  /** The request, without the partitions that `memory` does not reach. */
+  readonly request: DigestPageRequest
+  readonly memory: PackedCells
+  /** See `DigestPageJob`. */
+  readonly lastKey: Uint8Array | undefined
+}
+
+/**
+ * Copies the cells of the memtables that a page covers, for its thread. A digest needs a value only
+ * if the client gave the stamp, so other values are replaced by references, as in a table.
+ */
+export async function gatherMemory(
+  asked: DigestPageRequest,
+  scanMemory: ScanMemory,
+): Promise<GatheredMemory> {
+  const floorMs = lowestFloorMsOf(asked)
+  const partitions: number[] = []
+  let bytes = Buffer.alloc(FIRST_BYTES)
+  let used = 0
+  let lastKey: Uint8Array | undefined
+  const afterKey = asked.afterKey && Buffer.from(asked.afterKey)
+  await scanMemory({ partitions: asked.partitions, afterKey }, floorMs, (cell, at, partition) => {
+    if (stampMs(cell, at + CELL_STAMP_AT) <= floorMs) return Visit.next
+    const isReplaced = isSeparable(cell, at, REFERENCE_BYTES)
+    const size = isReplaced ? referenceSize(cell, at) : cellSize(cell, at)
+    if (used + size > bytes.length) bytes = Buffer.concat([bytes], 2 * bytes.length + size)
+    if (isReplaced) writeReference(bytes.subarray(used), cell, at, NOWHERE)
+    else cell.copy(bytes, used, at, at + size)
+    used += size
+    partitions.push(partition)
+    if (used < MEMORY_BYTES_MAX && partitions.length < asked.cellsMax) return Visit.next
+    lastKey = new Uint8Array(cellKey(cell, at))
+    return Visit.stop
+  })
+  const memory = { bytes: bytes.subarray(0, used), partitions: Uint32Array.from(partitions) }
+  if (lastKey === undefined) return { request: asked, memory, lastKey }
+  const reached = asked.partitions.slice(0, asked.partitions.indexOf(partitions.at(-1)!) + 1)
+  return { request: { ...asked, partitions: reached }, memory, lastKey }
+}
+
+function referenceSize(cell: Buffer, at: number): number {
+  return cellSize(cell, at) - valueBytesOf(cell, at) + REFERENCE_BYTES
+}
