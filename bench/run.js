@@ -25,6 +25,7 @@ const BENCHMARKS = {
   placement: { about: 'balance and movement of partitions', file: 'placement-balance' },
   queues: { about: 'BullMQ and Celery beside Redis, and transactions on one hot key' },
   render: { about: 'the delay of rendered files, and how far a bad value spreads' },
+  'repair-cost': { about: 'what a repair reads after few writes, and under steady overwrites' },
   scan: { about: 'scans through the SDK' },
   scripts: { about: "processor time of Lua for BullMQ's scripts" },
   sdk: { about: 'sets and gets through the SDK' },

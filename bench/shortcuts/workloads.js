@@ -222,8 +222,8 @@ const WORKLOADS = {
   'redis.lent-values': pipelined('GET', 8 * KIB * KIB, 1),
   'redis.plain-requests': pipelined('GET', 100, 16),
   'repair.cached-roots': bySdk(
-    'a repair of equal replicas',
-    { nodes: 3, callers: 1, fill: stored(undefined, 3 * KIB) },
+    'a repair of equal replicas, at feature level 1',
+    { nodes: 3, callers: 1, flags: ['--feature-level-max', '1'], fill: stored(undefined, 3 * KIB) },
     (client) => client.repair(),
   ),
   'moves.copy': moving,

@@ -59,6 +59,7 @@ export class Ending {
     const convergesAlone = CONVERGES_ALONE && plan.node.antiEntropy
     if (convergesAlone) await this.converge()
     history.finalNodes.push(...(await cluster.run(this.replicas.finalNodes(convergesAlone))))
+    if (convergesAlone) await this.compareInFull()
     if (plan.quietMs > 0) await cluster.advance(plan.quietMs)
     await cluster.run(this.readFinally(), 600_000)
     const finish = clients.map((client, index) => {
@@ -72,6 +73,7 @@ export class Ending {
     const { operator } = world
     if (operator !== undefined) await cluster.run(operator.checkCells())
     world.lives.finish()
+    this.checkProofs()
     await cluster.close()
   }
 
@@ -96,6 +98,26 @@ export class Ending {
       await world.cluster.advance(LOOK_EVERY_MS)
     }
     this.history.finalVotes.push(...this.look('alone'))
+  }
+
+  /** Compares the partitions of the keys, with the cells that partial comparisons have proven. */
+  private async compareInFull(): Promise<void> {
+    const { client } = this.clients[0]!
+    const partitions = this.plan.keys.map((key) => client.where(key).partition)
+    if (partitions.length === 0) return
+    const repairing = client.repair({ full: true, partitions, timeoutMs: FINAL_TIMEOUT_MS })
+    await this.world.cluster.run(repairing, 600_000)
+  }
+
+  /**
+   * A full comparison finds nothing that is proven. Only a clock that was far ahead excuses it: a
+   * replica may have purged a value that has not expired.
+   */
+  private checkProofs(): void {
+    const { plan, world } = this
+    const { cellsRestored = 0 } = world.lives.gauges.counters
+    if (cellsRestored === 0 || plan.kinds.includes('jump')) return
+    world.incident('proof', `full comparisons found ${cellsRestored} proven cells missing`)
   }
 
   /** All keys of which no replica was damaged. */

@@ -29,6 +29,8 @@ const COUNTED: Readonly<Record<string, string>> = Object.freeze({
   repairSessions: 'replicas compared what they hold',
   partitionsVerified: 'all replicas of a partition were found equal',
   partitionsDiffered: 'replicas of a partition were found different',
+  partitionsVerifiedPartially: 'a partition was proven by its new cells alone',
+  keysOvertaken: 'a key was copied as only some replicas had a cell above the cutoff',
   cellsRepaired: 'a cell was copied to another replica by anti-entropy',
   partitionsProven: 'a partition was proven further, so that its tombstones may go',
   hintsKept: 'a write was kept for a replica that missed it',

@@ -126,6 +126,11 @@ export interface RepairOptions extends CallOptions {
   /** Repair only these partitions. Default: all. */
   readonly partitions?: readonly number[] | undefined
   /**
+   * Read all data again, also that on which the replicas have agreed before. Only this finds data
+   * that a replica has lost unnoticed. Default false.
+   */
+  readonly full?: boolean | undefined
+  /**
    * Called with the progress so far, after each report of a node. If it throws, the repair stops.
    */
   readonly onProgress?: ((report: RepairReport) => void) | undefined
@@ -151,7 +156,7 @@ const WATCH_NAMES = [
   ...CALL_NAMES,
   ...['key', 'prefix', 'from', 'keyEncoding', 'valueEncoding', 'onProblem'],
 ] as const
-const REPAIR_NAMES = [...CALL_NAMES, 'partitions', 'onProgress'] as const
+const REPAIR_NAMES = [...CALL_NAMES, 'partitions', 'full', 'onProgress'] as const
 
 /** The names of the options that each kind of call takes. */
 export const OptionNames = Object.freeze({

@@ -616,7 +616,8 @@ export class CassioClient {
   /**
    * Compares the replicas of each partition now, and makes them equal where they differ. Nodes also
    * do this by themselves, over time. Every member repairs the partitions that it leads, after
-   * finishing an earlier run if it has one. `where(key).partition` is a key's partition.
+   * finishing an earlier run if it has one. `where(key).partition` is a key's partition. Data on
+   * which the replicas have agreed before is read again only with `full`.
    *
    * A member that cannot be reached, or is lost on the way, is reported among the summary's
    * failures. While it is down the next live replica leads its partitions, but partitions of which

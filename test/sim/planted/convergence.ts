@@ -6,13 +6,20 @@ import {
   AntiEntropy,
   type AntiEntropyParts,
 } from '../../../packages/server/src/replication/repair/anti-entropy'
+import { CellCopier } from '../../../packages/server/src/replication/repair/cell-copier'
+import { DigestReader } from '../../../packages/server/src/replication/repair/digest-reader'
 import { LocalRepairPeer } from '../../../packages/server/src/replication/repair/local-repair-peer'
-import { RepairSession } from '../../../packages/server/src/replication/repair/repair-session'
+import { PagedComparison } from '../../../packages/server/src/replication/repair/paged-comparison'
+import { RepairState } from '../../../packages/server/src/replication/repair/repair-state'
+import { WholeComparison } from '../../../packages/server/src/replication/repair/whole-comparison'
 import {
   CutoffVerdict,
   RepairCutoffs,
 } from '../../../packages/server/src/replication/replica/repair-cutoffs'
 import { DigestBuilder } from '../../../packages/storage/src/digest/digest-builder'
+import { Digester } from '../../../packages/storage/src/engine/digester'
+import { Scanner, type ScannerParts } from '../../../packages/storage/src/engine/scan/scanner'
+import type { LiveTable } from '../../../packages/storage/src/engine/versions/version'
 import { all, LOST, type PlantedBug, replace } from './planted-bug'
 
 /** What deleted data that comes back, or data that gets lost, is called. */
@@ -56,7 +63,7 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
               return true
             },
         ),
-        replace(RepairSession, 'copyOne', () => () => Promise.resolve()),
+        replace(CellCopier, 'transfer', () => () => Promise.resolve()),
       ),
   },
   {
@@ -79,7 +86,11 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
     needs: [],
     seedsMax: 60,
     rules: BACK,
-    plant: () => replace(RepairSession, 'compare', () => () => Promise.resolve(new Map())),
+    plant: () =>
+      all(
+        replace(PagedComparison, 'compare', () => () => Promise.resolve([])),
+        replace(WholeComparison, 'compare', () => () => Promise.resolve([])),
+      ),
   },
   {
     name: 'digests leave out tombstones',
@@ -94,6 +105,67 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
           function (this: DigestBuilder, ...args: [Buffer, number, number]) {
             const [cell, at] = args
             if ((cell[at + 6]! & 1) === 0) add.apply(this, args)
+          },
+      ),
+  },
+  {
+    name: 'a partial comparison finds no differences',
+    needs: [],
+    seedsMax: 200,
+    rules: ['proof'],
+    plant: () =>
+      replace(
+        DigestReader,
+        'differingLeaves',
+        (differingLeaves) =>
+          function (this: { scope: string }, work: unknown) {
+            return this.scope === 'partial' ? undefined : differingLeaves.call(this, work)
+          },
+      ),
+  },
+  {
+    name: 'a digest skips a table by its lowest stamp',
+    rig: 'tests',
+    suites: ['packages/storage/test/digest/digest-page'],
+    plant: () =>
+      replace(
+        Digester,
+        'tablesAbove',
+        (tablesAbove) =>
+          function (this: Digester, ms: number) {
+            const tables: LiveTable[] = tablesAbove.call(this, ms)
+            return tables.filter(({ entry }) => stampMs(entry.info.minStamp, 0) > ms)
+          },
+      ),
+  },
+  {
+    name: 'a digest lacks the memtable that is being flushed',
+    rig: 'tests',
+    suites: ['packages/storage/test/digest/digest-page'],
+    plant: () =>
+      replace(
+        Scanner,
+        'scanMemory',
+        (scanMemory) =>
+          function (this: { parts: ScannerParts }, ...args: unknown[]) {
+            const parts = { ...this.parts, memtables: this.parts.memtables.slice(-1) }
+            return scanMemory.apply(Object.create(this, { parts: { value: parts } }), args)
+          },
+      ),
+  },
+  {
+    name: 'a joiner takes over the proof before it copies',
+    rig: 'tests',
+    suites: ['packages/server/test/replication/repair/partial-repair'],
+    tests: 'a disk was replaced',
+    plant: () =>
+      replace(
+        RepairState,
+        'join',
+        (join) =>
+          function (this: RepairState, partition: number, repairCutoffMs: number) {
+            join.call(this, partition, repairCutoffMs)
+            this.cutoffs.prove(partition, repairCutoffMs)
           },
       ),
   },

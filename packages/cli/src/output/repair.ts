@@ -9,6 +9,7 @@ export function renderRepairProgress(report: RepairReport): string {
   const { done, total, waiting } = report
   const bar = renderBar(total === 0 ? 1 : done / total)
   const parts = [bar, `${done} of ${count(total, 'partition')}`]
+  if (report.examined) parts.push(`${count(report.examined, 'cell')} read`)
   if (report.differed > 0) parts.push(`${report.differed} differed`)
   if (report.cells > 0) parts.push(`${count(report.cells, 'cell')} copied`)
   if (report.failures.length > 0) parts.push('not all verified')

@@ -169,8 +169,11 @@ function renderKeptHints({ bytes, oldestMs, peers }: HintStatus): string {
 }
 
 function renderRepairStatus(repair: RepairStatus): string {
+  const { comparisons: { partial, full } = { partial: 0, full: 0 }, fullDue = 0 } = repair
   const parts = [
     `leads the repair of ${repair.leads} partitions`,
+    partial + full > 0 && `${partial} partial and ${full} full comparisons done`,
+    fullDue > 0 && `${fullDue} due for a full comparison`,
     repair.neverVerified > 0 && `${repair.neverVerified} never verified`,
     repair.marked > 0 && `${repair.marked} marked as lacking something`,
     repair.blocked > 0 && `${repair.blocked} blocked by a replica`,

@@ -18,14 +18,17 @@ export const repair: Verb = {
       isData: true,
       summary: 'only the partitions of these keys',
     },
+    { name: 'full', summary: 'also read the data on which the replicas have agreed before' },
   ],
-  examples: ['repair', 'repair --partition 7 8 9', 'repair --key ryan "user 7"'],
+  examples: ['repair', 'repair --partition 7 8 9', 'repair --key ryan "user 7"', 'repair --full'],
   notes:
     'The first live replica of each partition compares all of them, and copies the newest versions to ' +
     'replicas that lack them. Nodes also do this automatically, by default every ' +
     'ten minutes, and reads repair the keys that ' +
     'they read. Use this verb only if you cannot wait: before a node is stopped for long, ' +
     'after one was down for longer than hints are kept, or to purge deleted keys soon. ' +
+    'It reads only what was written since the last comparison. --full reads everything, as nodes do ' +
+    'once a week, and brings back data that a replica has lost unnoticed. ' +
     'Writes of the last seconds are left out. Ctrl-C stops the repair on all nodes. --timeout-ms limits ' +
     'each request to a node, not the whole repair. Exits with 1 if a partition could not ' +
     'be verified, for example because a replica is down.',
@@ -38,6 +41,7 @@ export const repair: Verb = {
     const summary = await client.repair({
       ...request,
       ...(partitions.length === 0 ? {} : { partitions }),
+      ...(input.flag('full') && { full: true }),
       onProgress: (report) => showProgress(renderRepairProgress(report)),
     })
     await print(renderRepair(summary, style), toJson(summary))

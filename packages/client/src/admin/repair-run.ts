@@ -55,6 +55,7 @@ export interface RepairRunOptions {
   readonly partitions: readonly number[] | undefined
   /** How many partitions that is. */
   readonly wanted: number
+  readonly full: boolean
   /** The time limit of each question to a node. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
@@ -152,8 +153,12 @@ export class RepairRun {
    * whichever client began it.
    */
   private async start(node: NodeRun): Promise<RepairProgress> {
-    const { partitions, wanted } = this.options
-    const params: RepairParams = { action: 'start', ...(partitions && { partitions }) }
+    const { partitions, wanted, full } = this.options
+    const params: RepairParams = {
+      action: 'start',
+      ...(partitions && { partitions }),
+      ...(full && { full }),
+    }
     for (;;) {
       let earlier = await this.ask(node, { action: 'progress' })
       while (earlier.running) {
@@ -166,7 +171,8 @@ export class RepairRun {
       node.isOurs = true
       const begun = await this.ask(node, params)
       // Another client's run may have started first.
-      if (begun.done === 0 && begun.total <= wanted) return begun
+      const isEnough = !full || begun.full !== false
+      if (begun.done === 0 && begun.total <= wanted && isEnough) return begun
       node.isOurs = false
       await this.pause(POLL_MS_MAX)
     }
@@ -255,13 +261,15 @@ export async function repairCluster(
   const timeoutMs = timeoutOf(options, defaultMs)
   const signal = signalOf(options)
   const onProgress = progressOf(options)
+  const { full = false } = options
+  if (typeof full !== 'boolean') throw new TypeError('full must be true or false')
   session.dispatcher()
   await session.connecting
   const { members, partitionBits } = session.view().map
   const partitions = partitionsOf(options, 2 ** partitionBits)
   const wanted = partitions?.length ?? 2 ** partitionBits
   const addresses = members.map(({ address }) => address)
-  const runOptions = { addresses, partitions, wanted, timeoutMs, signal, onProgress }
+  const runOptions = { addresses, partitions, wanted, full, timeoutMs, signal, onProgress }
   const run = new RepairRun(runOptions, {
     timers: session.ports.timers,
     aborts: session.aborts,

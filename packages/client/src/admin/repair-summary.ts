@@ -39,6 +39,11 @@ export interface RepairSummary {
 export interface RepairReport extends RepairSummary {
   /** How many partitions are verified or given up. */
   readonly done: number
+  /**
+   * How many versions of keys the replicas have examined, added up; absent while there are none. It
+   * also rises while a large partition is compared.
+   */
+  readonly examined?: number
   /** Addresses of the nodes that are still finishing an earlier run. */
   readonly waiting: readonly string[]
 }
@@ -76,6 +81,7 @@ const UNREACHABLE_CODES: ReadonlySet<ErrorCode> = new Set([
 export function reportOf(shares: readonly RepairShare[], wanted: number): RepairReport {
   const sum = (count: (share: RepairShare) => number) =>
     shares.reduce((total, share) => total + count(share), 0)
+  const examined = sum(({ progress }) => progress.examined ?? 0)
   return {
     total: Math.max(
       wanted,
@@ -86,6 +92,7 @@ export function reportOf(shares: readonly RepairShare[], wanted: number): Repair
     differed: sum(({ progress }) => progress.differed),
     cells: sum(({ progress }) => progress.cells),
     bytes: sum(({ progress }) => progress.bytes),
+    ...(examined > 0 && { examined }),
     failures: merge(
       shares.flatMap(({ progress, failures }) => [...progress.failures, ...failures]),
     ),
@@ -95,7 +102,7 @@ export function reportOf(shares: readonly RepairShare[], wanted: number): Repair
 
 /** The result when all shares are over. */
 export function summaryOf(shares: readonly RepairShare[], wanted: number): RepairSummary {
-  const { done: _, waiting: __, failures, ...counts } = reportOf(shares, wanted)
+  const { done: _, waiting: __, examined: ___, failures, ...counts } = reportOf(shares, wanted)
   const led = shares.reduce((sum, { progress }) => sum + progress.total, 0)
   if (led >= wanted) return { ...counts, failures }
   const absent = shares.filter((share) => share.failures.length > 0)
@@ -138,7 +145,7 @@ export function parseProgress(result: unknown): RepairProgress {
   const { running, total, done, verified, differed, cells, bytes, failures } = progress
   const isValid =
     typeof running === 'boolean' &&
-    [total, done, verified, differed, cells, bytes].every(isCount) &&
+    [total, done, verified, differed, cells, bytes, progress.examined ?? 0].every(isCount) &&
     Array.isArray(failures) &&
     failures.every(
       (each) =>

@@ -254,6 +254,16 @@ export interface RepairStatus {
   readonly blocked: number
   /** Whether a repair session is running. */
   readonly active: boolean
+  /**
+   * How often this node has verified a partition since its start: by comparing only the cells above
+   * the proof, and by comparing all. Undefined from nodes of earlier versions.
+   */
+  readonly comparisons?: { readonly partial: number; readonly full: number }
+  /**
+   * How many partitions wait for a full comparison, as far as this node knows. Undefined from nodes
+   * of earlier versions.
+   */
+  readonly fullDue?: number
 }
 
 export interface RepairParams {
@@ -261,6 +271,8 @@ export interface RepairParams {
   readonly action: 'start' | 'progress' | 'stop'
   /** With 'start': repair only these partitions. Default: all whose repair the node leads. */
   readonly partitions?: readonly number[]
+  /** With 'start': compare the proven cells too. Nodes of earlier versions always do. */
+  readonly full?: boolean
 }
 
 /** The progress of a node's run of `repair`. */
@@ -277,6 +289,10 @@ export interface RepairProgress {
   readonly differed: number
   readonly cells: number
   readonly bytes: number
+  /** Whether the run was started with `full`. Undefined from nodes of earlier versions. */
+  readonly full?: boolean
+  /** How many versions of keys the replicas have examined, added up; 0 or absent if unknown. */
+  readonly examined?: number
   /** Why partitions could not be verified. */
   readonly failures: readonly {
     readonly partitions: number

@@ -16,9 +16,12 @@
  * | repair-promises | `RepairPromises`     | `RepairPromised`     |
  * | repair-promise  | `RepairPromise`      | null                 |
  * | repair-sums     | `RepairSums`         | `RepairSummed`       |
+ * | repair-page     | `RepairPage`         | `RepairPaged`        |
+ * | repair-restore  | `RepairRestore`      | `RepairApplied`      |
  *
  * Only nodes whose WELCOME has `movesPromises` know the two calls about promises, and only those
- * with `sumsUp` know the last one.
+ * with `sumsUp` know `repair-sums`. A node knows the last two if it supports
+ * `FeatureLevel.partialRepair`.
  */
 export type RepairMethod =
   | 'repair-begin'
@@ -33,6 +36,8 @@ export type RepairMethod =
   | 'repair-promises'
   | 'repair-promise'
   | 'repair-sums'
+  | 'repair-page'
+  | 'repair-restore'
 
 interface RepairCall {
   /**
@@ -59,6 +64,11 @@ export interface RepairBegun {
   readonly generation: number
   /** The time up to which each partition is proven, as far as this node knows. */
   readonly provenMs: readonly number[]
+  /**
+   * The partitions in which this node may lack cells below the proof. Absent from nodes that do not
+   * know `repair-page`.
+   */
+  readonly fullDue?: readonly number[]
 }
 
 /** Which cells a comparison includes, and which of them count as dead. */
@@ -87,6 +97,33 @@ export interface RepairDigested {
   readonly roots: Buffer
   /** The partitions that cannot be compared because they have a damaged block. */
   readonly damaged: readonly number[]
+}
+
+/** Asks for the next page of the partitions' digests. */
+export interface RepairPage extends RepairDigests {
+  /**
+   * 'full': all cells but the dead ones up to the proof. 'partial': the cells above the proof.
+   * 'later': the cells above the cutoff.
+   */
+  readonly scope: 'full' | 'partial' | 'later'
+  /** In the first partition, only keys above this one. */
+  readonly afterKey?: Buffer
+  /** For each partition, one bit for each leaf: list the keys of these leaves, and hash nothing. */
+  readonly listedLeaves?: readonly Buffer[]
+}
+
+export interface RepairPaged {
+  /**
+   * One for each of the first partitions, and at least one. `leaves` has 9 bytes for each leaf that
+   * is not zero: u8 number, two u32 sums. `entries` are as in `RepairListed`, for the keys with a
+   * cell above the cutoff, or for those of the listed leaves.
+   */
+  readonly parts: readonly { readonly leaves: Buffer; readonly entries: Buffer }[]
+  /** Present if the last part covers its partition only up to this key, inclusive. */
+  readonly until?: Buffer
+  readonly damaged: readonly number[]
+  /** How many keys were examined. */
+  readonly cells: number
 }
 
 /** Asks for the leaves of one partition's tree, as `repair-digests` computed it. */
@@ -133,6 +170,12 @@ export interface RepairApply extends RepairCall {
   readonly cells: readonly Buffer[]
 }
 
+/** Like `RepairApply`, for proven cells that a full comparison has found missing. */
+export interface RepairRestore extends RepairApply {
+  /** The proof that the comparison knows. A node with a later one refuses. */
+  readonly provenMs: number
+}
+
 export interface RepairApplied {
   /** How many cells are now the newest version of their key. The others were no longer needed. */
   readonly applied: number
@@ -157,6 +200,8 @@ export interface RepairPrepared {
 export interface RepairCommit extends RepairCall {
   readonly partitions: readonly number[]
   readonly cutoffMs: number
+  /** Those of the partitions that were compared only above their proof. Default: none. */
+  readonly partial?: readonly number[]
 }
 
 /** Tells the leader of these partitions that one of their replicas misses something. */

@@ -42,6 +42,12 @@ export class Counters {
   repairSessions = 0
   partitionsVerified = 0
   partitionsDiffered = 0
+  /** The verified partitions of which only the cells above the proof were compared. */
+  partitionsVerifiedPartially = 0
+  /** Keys that were copied because only some replicas had a cell above a comparison's cutoff. */
+  keysOvertaken = 0
+  /** Proven cells that this node lacked, until a full comparison brought them back. */
+  cellsRestored = 0
   /** Cells and bytes that these comparisons have copied between replicas. */
   cellsRepaired = 0
   bytesRepaired = 0

@@ -165,6 +165,11 @@ export interface NodeOptions {
   readonly antiEntropy?: boolean | undefined
   /** Milliseconds until a partition is compared again. 100 to 2,592,000,000; default 600,000. */
   readonly repairIntervalMs?: number | undefined
+  /**
+   * Milliseconds between two comparisons of a partition that also read the data on which the
+   * replicas have agreed before. 100 to 31,536,000,000; default 604,800,000, which is a week.
+   */
+  readonly repairFullIntervalMs?: number | undefined
   /** Newer data is left out of the comparison, in milliseconds. 10 to 3,600,000; default 10,000. */
   readonly repairLagMs?: number | undefined
   /** The largest share of the time that comparisons may take, in percent. 1 to 100; default 10. */
@@ -470,6 +475,12 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     100,
     2_592_000_000,
     'A partition is compared again after this many milliseconds.',
+  ),
+  repairFullIntervalMs: integer(
+    604_800_000,
+    100,
+    31_536_000_000,
+    'All data of a partition is compared once in this many milliseconds. Other comparisons read only what is new.',
   ),
   repairLagMs: integer(
     10_000,

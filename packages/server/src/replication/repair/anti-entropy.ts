@@ -8,6 +8,8 @@ import {
 } from '@cassiopeia/env'
 import {
   CassioError,
+  FeatureLevel,
+  featureLevelOf,
   invariant,
   type RepairParams,
   type RepairProgress,
@@ -20,11 +22,13 @@ import type { Counters } from '../../base/common/counters'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { Leadership, type LedPartition } from '../../cluster/topology/leadership'
 import { DirtyPartitions } from './dirty-partitions'
+import { ClockSetBack, isFullTurn } from './full-comparisons'
 import { ManualRepair } from './manual-repair'
 import type { Participant } from './repair-calls'
 import type { RepairLimits } from './repair-limits'
-import { type Blocker, type PartitionOutcome, RepairSession } from './repair-session'
+import { RepairSession } from './repair-session'
 import type { RepairState } from './repair-state'
+import type { Blocker, PartitionOutcome, SessionWatch } from './session-plan'
 
 /**
  * Sessions get smaller when they take longer than `SESSION_MS_MAX`, and grow again when they take
@@ -32,6 +36,11 @@ import type { RepairState } from './repair-state'
  */
 const SESSION_MS_MAX = 8_000
 const SESSION_MS_MIN = 2_000
+/**
+ * The full comparisons of one session read about this much, unless a single partition is larger. So
+ * proofs and progress do not wait for hours in a large store.
+ */
+const FULL_SESSION_BYTES = 256 * 1024 * 1024
 /** Blocked partitions are tried again after this time, or after the interval if that is shorter. */
 const RETRY_MS = 5_000
 /** The node looks for due partitions at least this often. */
@@ -72,6 +81,7 @@ const JITTER = 0.2
 export interface AntiEntropyOptions {
   readonly antiEntropy: boolean
   readonly repairIntervalMs: number
+  readonly repairFullIntervalMs: number
   readonly repairLagMs: number
   readonly repairShare: number
 }
@@ -94,6 +104,8 @@ export interface AntiEntropyParts {
   readonly operations: () => number
   /** The number of cells that this node's store has read and written so far. */
   readonly served: () => number
+  /** The size of all cells in this node's store. */
+  readonly storedBytes: () => number
   readonly buggify: Ports['buggify']
 }
 
@@ -116,6 +128,7 @@ const NO_BLOCKERS: readonly Blocker[] = Object.freeze([])
  *
  * Sessions take only a share of the time (`repairShare`), and wait while the node is busy. This
  * class schedules them: `repair-session.ts` compares, by the hash trees of `storage/src/digest`.
+ * Most comparisons read only what is not proven; `full-comparisons.ts` says which read everything.
  */
 export class AntiEntropy {
   private leadership: Leadership | undefined
@@ -128,11 +141,13 @@ export class AntiEntropy {
   private batchSize: number
   private closed = false
   private readonly pause: Sleeper
+  private readonly setBack: ClockSetBack
   private looping: Promise<void> | undefined
 
   constructor(private readonly parts: AntiEntropyParts) {
     this.pause = new Sleeper(parts.timers)
     this.batchSize = parts.limits.sessionPartitions
+    this.setBack = new ClockSetBack(parts.state.verifiedMs.reduce((a, b) => Math.max(a, b), 0))
   }
 
   /** Uses this cluster map from now on. The first call starts the work. */
@@ -159,8 +174,8 @@ export class AntiEntropy {
 
   /** Serves the call `repair`. @throws CassioError CASSIO_INVALID. */
   command(params: unknown): RepairProgress {
-    const { action, partitions } = (params ?? {}) as Partial<RepairParams>
-    if (action === 'start') this.begin(partitions)
+    const { action, partitions, full } = (params ?? {}) as Partial<RepairParams>
+    if (action === 'start') this.begin(partitions, full)
     else if (action === 'stop') this.manual.stop()
     else if (action !== 'progress') {
       throw new CassioError(
@@ -172,8 +187,10 @@ export class AntiEntropy {
   }
 
   status(): RepairStatus {
-    const { state, options } = this.parts
+    const { state, options, counters } = this.parts
     const led = this.led()
+    const { cutoffMs } = this.limits()
+    const partial = counters.partitionsVerifiedPartially
     return {
       enabled: options.antiEntropy,
       leads: led.length,
@@ -182,6 +199,8 @@ export class AntiEntropy {
       marked: led.filter(({ partition }) => state.isDirty(partition)).length,
       blocked: led.filter(({ partition }) => this.blockersOf(partition).length > 0).length,
       active: this.active,
+      comparisons: { partial, full: counters.partitionsVerified - partial },
+      fullDue: led.filter(({ partition }) => this.isFullDue(partition, cutoffMs)).length,
     }
   }
 
@@ -213,13 +232,26 @@ export class AntiEntropy {
     return { verifiedMs: this.unverifiedMs(partition), blockers: this.blockersOf(partition) }
   }
 
-  private begin(partitions: unknown): void {
+  /** Makes the next comparisons full if the wall clock has been set back. */
+  checkClock(): void {
+    const { clock, state, logger } = this.parts
+    const backMs = this.setBack.observe(clock.wallMs())
+    if (backMs === 0) return
+    logger.info('the clock was set back; all data will be compared', { backMs: Math.round(backMs) })
+    state.doubtProofs()
+  }
+
+  private begin(partitions: unknown, full: unknown = false): void {
+    if (typeof full !== 'boolean') throw new CassioError('CASSIO_INVALID', 'full is true or false')
     if (this.manual.running) return
     const led = this.led().map(({ partition }) => partition)
-    if (partitions === undefined) this.manual = new ManualRepair(led)
+    if (partitions === undefined) this.manual = new ManualRepair(led, full)
     else if (Array.isArray(partitions) && partitions.every((each) => Number.isInteger(each))) {
       const wanted = new Set<unknown>(partitions)
-      this.manual = new ManualRepair(led.filter((partition) => wanted.has(partition)))
+      this.manual = new ManualRepair(
+        led.filter((partition) => wanted.has(partition)),
+        full,
+      )
     } else throw new CassioError('CASSIO_INVALID', 'partitions are a list of whole numbers')
     this.pause.wake()
   }
@@ -253,6 +285,7 @@ export class AntiEntropy {
     // Waits first, so that hints can deliver the missing writes.
     await this.sleep(Math.min(options.repairLagMs, options.repairIntervalMs))
     while (!this.closed) {
+      this.checkClock()
       await this.reportDirty()
       const due = this.next()
       if (due.length === 0) {
@@ -275,9 +308,14 @@ export class AntiEntropy {
       if (tookMs > SESSION_MS_MAX) this.batchSize = Math.max(1, this.batchSize >>> 1)
       else if (tookMs < SESSION_MS_MIN)
         this.batchSize = Math.min(limits.sessionPartitions, this.batchSize * 2)
-      const restMs = Math.min(REST_MS_MAX, tookMs * (100 / options.repairShare - 1))
-      if (!this.manual.running) await this.sleep(restMs)
+      await this.restAfter(tookMs)
     }
+  }
+
+  /** Keeps repair within its share of the time, unless a user waits for it. */
+  private async restAfter(workedMs: number): Promise<void> {
+    const restMs = Math.min(REST_MS_MAX, workedMs * (100 / this.parts.options.repairShare - 1))
+    if (!this.manual.running) await this.sleep(restMs)
   }
 
   private reportDirty(): Promise<void> {
@@ -302,7 +340,34 @@ export class AntiEntropy {
     due = [...due].sort((a, b) => this.verifiedMsOf(a.partition) - this.verifiedMsOf(b.partition))
     const complete = due[0]?.absent.length === 0
     const alike = due.filter(({ absent }) => (absent.length === 0) === complete)
-    return alike.slice(0, this.batchSize).sort((a, b) => a.partition - b.partition)
+    return this.fewFull(alike.slice(0, this.batchSize)).sort((a, b) => a.partition - b.partition)
+  }
+
+  /** Leaves out the full comparisons that exceed `FULL_SESSION_BYTES`. */
+  private fewFull(batch: LedPartition[]): LedPartition[] {
+    if (batch.length === 0) return batch
+    const held = Math.max(1, this.led().length) * (1 + batch[0]!.others.length)
+    let left = Math.max(1, (FULL_SESSION_BYTES * held) / this.parts.storedBytes())
+    const { cutoffMs } = this.limits()
+    const areFull = this.manual.running && this.manual.isFull
+    return batch.filter(({ partition }) => {
+      if (!areFull && !this.isFullDue(partition, cutoffMs)) return true
+      left -= 1
+      return left >= 0
+    })
+  }
+
+  /** Whether the partition's next comparison is full, by what this node alone knows. */
+  private isFullDue(partition: number, cutoffMs: number): boolean {
+    const { state } = this.parts
+    const provenMs = state.cutoffs.provenOf(partition)
+    return state.isFullDue(partition) || this.isFullTurn(partition, provenMs, cutoffMs)
+  }
+
+  private isFullTurn(partition: number, provenMs: number, cutoffMs: number): boolean {
+    const { state, options } = this.parts
+    const share = partition / state.cutoffs.partitions
+    return isFullTurn(share, provenMs, cutoffMs, options.repairFullIntervalMs)
   }
 
   /**
@@ -368,29 +433,64 @@ export class AntiEntropy {
       participants.set(member, known)
       return known
     }
+    const limits = this.limits()
+    const manual = this.manual.running ? this.manual : undefined
+    const isFullDue = (partition: number, provenMs: number): boolean =>
+      manual?.isFull === true ||
+      (complete && this.isFullTurn(partition, provenMs, limits.cutoffMs)) ||
+      parts.buggify?.('repair.full') === true
+    // The level may rise during the session, which ends as it began. Replicas serve both kinds.
+    const isPaged =
+      featureLevelOf(view.map) >= FeatureLevel.partialRepair &&
+      parts.buggify?.('repair.whole-digests') !== true
     const plan = {
       epoch: view.map.epoch,
       partitions: batch.map(({ partition }) => partition),
       others: batch.map(({ others }) => others.map(participant)),
       complete,
-      ...this.limits(),
+      ...limits,
+      paged: isPaged ? { isFullDue } : undefined,
     }
     this.active = true
     parts.counters.repairSessions += 1
-    const watch = {
-      onDiffered: this.onDiffered,
-      onCopied: this.onCopied,
-      losesCommit: () => parts.buggify?.('repair.lose-commit') === true,
-    }
+    const isStopped = () => this.closed || manual?.running === false
+    const watch = this.watchOf(isStopped)
     try {
       const outcomes = await new RepairSession(parts.own, plan, watch, parts.limits).run()
-      for (const [i, outcome] of outcomes.entries()) this.note(batch[i]!, outcome)
+      const wasStopped = isStopped()
+      for (const [i, outcome] of outcomes.entries()) {
+        if (!wasStopped || outcome.state !== 'blocked') this.note(batch[i]!, outcome)
+      }
     } finally {
       this.active = false
     }
     await parts.state.save().catch((error: Error) => {
       parts.logger.warn('the state of repair is not kept', { error: error.message })
     })
+  }
+
+  private watchOf(isStopped: () => boolean): SessionWatch {
+    const { clock, counters, buggify } = this.parts
+    const startedMs = clock.monotonicMs()
+    let resumedMs = startedMs
+    return {
+      onDiffered: this.onDiffered,
+      onCopied: this.onCopied,
+      onOvertaken: (keys) => {
+        counters.keysOvertaken += keys
+      },
+      onCompared: (keys) => {
+        if (this.manual.running) this.manual.examined += keys
+      },
+      mayContinue: async () => {
+        // A rest after the session would come too late for a large partition.
+        const nowMs = clock.monotonicMs()
+        if (nowMs - startedMs > SESSION_MS_MAX) await this.restAfter(nowMs - resumedMs)
+        resumedMs = clock.monotonicMs()
+        return !isStopped()
+      },
+      losesCommit: () => buggify?.('repair.lose-commit') === true,
+    }
   }
 
   /** See `DigestRequest`. */
@@ -423,7 +523,10 @@ export class AntiEntropy {
       blockers: blockers.length === 0 ? NO_BLOCKERS : blockers,
     })
     if (outcome.state === 'verified') counters.partitionsVerified += 1
+    if (outcome.state === 'verified' && outcome.isPartial) counters.partitionsVerifiedPartially += 1
     if (outcome.state === 'compared') state.markClean(partition)
+    // The session may have begun before the user asked for a full comparison.
+    if (outcome.isPartial && this.manual.isFull) return
     this.manual.done(partition, outcome.state === 'verified', blockers)
   }
 

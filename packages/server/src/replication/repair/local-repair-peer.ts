@@ -12,6 +12,7 @@ import {
   cellSize,
   compareStamps,
   invariant,
+  isExpired,
   isLocked,
   isTombstone,
   type KeyPromise,
@@ -29,11 +30,14 @@ import {
   type RepairList,
   type RepairListed,
   type RepairMark,
+  type RepairPage,
+  type RepairPaged,
   type RepairPrepare,
   type RepairPrepared,
   type RepairPromise,
   type RepairPromised,
   type RepairPromises,
+  type RepairRestore,
   type RepairSummed,
   type RepairSums,
   ReplicaOutcome,
@@ -44,6 +48,9 @@ import {
   DIGEST_BYTES,
   DIGEST_LEAVES,
   digestLeafOf,
+  entryOf,
+  hasLeaf,
+  isListed,
   type ReadSink,
   Visit,
   type WriteSink,
@@ -52,7 +59,6 @@ import type { Stamper } from '../../base/clock/stamper'
 import type { Counters } from '../../base/common/counters'
 import type { LocalReplica } from '../replica/local-replica'
 import { isLater, type OpenPromise } from '../replica/promises'
-import { counts, entryOf } from './entries'
 import { promisesAbout } from './moved-promises'
 import type { PartitionDigests } from './partition-digests'
 import { presentRoots } from './present-roots'
@@ -61,7 +67,7 @@ import { DEFAULT_LIMITS, type RepairLimits } from './repair-limits'
 import type { RepairState } from './repair-state'
 
 export interface LocalRepairParts {
-  readonly store: Pick<CellStore, 'read' | 'scanRange' | 'sync'>
+  readonly store: Pick<CellStore, 'read' | 'scanRange' | 'sync' | 'digestPage'>
   readonly local: LocalReplica
   readonly state: RepairState
   readonly digests: PartitionDigests
@@ -84,7 +90,7 @@ export class LocalRepairPeer implements RepairPeer {
   }
 
   async begin({ partitions, cutoffMs }: RepairBegin): Promise<RepairBegun> {
-    const { local, generation, stamper } = this.parts
+    const { local, generation, stamper, state } = this.parts
     const { cutoffs } = local
     if (!stamper.mayClose(cutoffMs)) {
       const message = "the comparison reaches too far ahead, or this node's clock may be wrong"
@@ -92,12 +98,17 @@ export class LocalRepairPeer implements RepairPeer {
     }
     for (const partition of partitions) {
       cutoffs.raise(partition, cutoffMs)
+      state.onBegun(partition)
       invariant(
         cutoffs.provenOf(partition) <= cutoffs.cutoffOf(partition),
         'the proven limit is never above the repair cutoff',
       )
     }
-    return { generation, provenMs: partitions.map((partition) => cutoffs.provenOf(partition)) }
+    return {
+      generation,
+      provenMs: partitions.map((partition) => cutoffs.provenOf(partition)),
+      fullDue: partitions.filter((partition) => state.isFullDue(partition)),
+    }
   }
 
   async digests(call: RepairDigests): Promise<RepairDigested> {
@@ -106,10 +117,40 @@ export class LocalRepairPeer implements RepairPeer {
     return this.parts.digests.roots(partitions, cutoffMs, provenMs, judgedMs)
   }
 
+  async page(call: RepairPage): Promise<RepairPaged> {
+    const { store, state, local } = this.parts
+    const { partitions, cutoffMs, judgedMs, provenMs, scope, afterKey, listedLeaves } = call
+    for (const partition of partitions) {
+      // A node without a proof is about to learn one that it has not taken part in.
+      if (scope === 'full' || local.cutoffs.provenOf(partition) === 0) state.markFullDue(partition)
+    }
+    this.learn(partitions, provenMs)
+    const { parts, until, damaged, cells } = await store.digestPage({
+      partitions,
+      cutoffMs,
+      judgedMs,
+      provenMs,
+      scope,
+      afterKey,
+      listedLeaves,
+      cellsMax: this.limits.pageCells,
+      bytesMax: this.limits.messageBytes,
+    })
+    return {
+      parts: parts.map((part) => ({
+        leaves: bufferOf(part.leaves),
+        entries: bufferOf(part.entries),
+      })),
+      ...(until !== undefined && { until: bufferOf(until) }),
+      damaged,
+      cells,
+    }
+  }
+
   async leaves({ partition, cutoffMs, judgedMs, provenMs }: RepairLeaves): Promise<Buffer> {
     const leaves = await this.parts.digests.leaves(partition, cutoffMs, provenMs, judgedMs)
     if (leaves === undefined) return Buffer.alloc(DIGEST_LEAVES * DIGEST_BYTES)
-    return Buffer.from(leaves.buffer, leaves.byteOffset, leaves.byteLength)
+    return bufferOf(leaves)
   }
 
   async list(call: RepairList): Promise<RepairListed> {
@@ -126,8 +167,8 @@ export class LocalRepairPeer implements RepairPeer {
       examined += 1
       const keyAt = at + CELL_HEADER_BYTES
       const hash = keyHash(cell, keyAt, keyAt + cellKeyLength(cell, at))
-      const isAsked = isWanted(leaves, digestLeafOf(hash))
-      if (isAsked && counts(cell, at, cutoffMs, provenMs, judgedMs)) {
+      const isAsked = hasLeaf(leaves, digestLeafOf(hash))
+      if (isAsked && isListed(cell, at, cutoffMs, provenMs, judgedMs)) {
         const entry = entryOf(cell, at, judgedMs)
         entries.push(entry)
         bytes += entry.length
@@ -167,6 +208,27 @@ export class LocalRepairPeer implements RepairPeer {
   }
 
   /**
+   * Stores cells although they are proven. Under the comparison's proof, a cell that is still the
+   * newest at another replica was not deleted. Under a later proof it may have been, and this node
+   * may have purged the tombstone.
+   */
+  async restore({ partition, provenMs, cells }: RepairRestore): Promise<RepairApplied> {
+    const { local, counters, wallMs } = this.parts
+    if (local.cutoffs.provenOf(partition) > provenMs) {
+      throw new CassioError('CASSIO_OVERLOADED', 'another comparison has proven more meanwhile')
+    }
+    const restore = async (cell: Buffer): Promise<boolean> => {
+      const hash = this.admit(partition, cell)
+      // In a long comparison a value may expire, and be purged.
+      if (!isTombstone(cell, 0) && isExpired(cell, 0, wallMs())) return false
+      const outcome = await outcomeOf((sink) => local.restore(cell, partition, hash, sink))
+      if (outcome === ReplicaOutcome.applied && !isEnded(cell)) counters.cellsRestored += 1
+      return outcome === ReplicaOutcome.applied
+    }
+    return { applied: (await Promise.all(cells.map(restore))).filter((each) => each).length }
+  }
+
+  /**
    * Like `apply`, for many well-formed cells back to back. It does not return how many were needed.
    */
   async applyAll(partition: number, cells: Buffer): Promise<void> {
@@ -188,11 +250,12 @@ export class LocalRepairPeer implements RepairPeer {
     return { prepared: true }
   }
 
-  async commit({ partitions, cutoffMs }: RepairCommit): Promise<void> {
+  async commit({ partitions, cutoffMs, partial }: RepairCommit): Promise<void> {
     const { state, counters, wallMs } = this.parts
+    const partials = new Set(partial)
     let moved = false
     for (const partition of partitions) {
-      if (!state.verify(partition, cutoffMs, wallMs())) continue
+      if (!state.verify(partition, cutoffMs, wallMs(), !partials.has(partition))) continue
       moved = true
       counters.partitionsProven += 1
     }
@@ -297,9 +360,12 @@ export class LocalRepairPeer implements RepairPeer {
     })
   }
 
-  /** @returns whether the cell is now the newest of its key. */
-  private async write(partition: number, cell: Buffer): Promise<boolean> {
-    const { local, stamper, counters, partitionBits } = this.parts
+  /**
+   * Checks another replica's cell, and observes its stamp.
+   * @returns the hash of its key. @throws CassioError CASSIO_INVALID, CASSIO_STAMP_AHEAD.
+   */
+  private admit(partition: number, cell: Buffer): number {
+    const { stamper, partitionBits } = this.parts
     const fault = cellFault(cell, 0, cell.length)
     const hash = fault === undefined ? hashOf(cell) : 0
     if (fault !== undefined || partitionOf(hash, partitionBits) !== partition) {
@@ -311,12 +377,19 @@ export class LocalRepairPeer implements RepairPeer {
       throw new CassioError('CASSIO_STAMP_AHEAD', message)
     }
     stamper.observe(cell, CELL_STAMP_AT)
+    return hash
+  }
+
+  /** @returns whether the cell is now the newest of its key. */
+  private async write(partition: number, cell: Buffer): Promise<boolean> {
+    const { local, counters } = this.parts
+    const hash = this.admit(partition, cell)
     const outcome = await outcomeOf((sink) =>
       local.write(WriteMode.repair, cell, 0, partition, hash, sink, 0),
     )
     if (outcome !== ReplicaOutcome.proven) return outcome === ReplicaOutcome.applied
     if (await this.lives(partition, cell)) {
-      const ended = await outcomeOf((sink) => local.end(cell, partition, hash, sink))
+      const ended = await outcomeOf((sink) => local.restore(cell, partition, hash, sink))
       return ended === ReplicaOutcome.applied
     }
     // The sender holds a cell that all replicas had agreed does not exist.
@@ -329,8 +402,7 @@ export class LocalRepairPeer implements RepairPeer {
    * here.
    */
   private async lives(partition: number, tombstone: Buffer): Promise<boolean> {
-    const isExpired = (cellFlags(tombstone, 0) & CellFlag.expires) !== 0
-    if (!isExpired || !isTombstone(tombstone, 0)) return false
+    if (!isEnded(tombstone)) return false
     const cell = await this.read(partition, cellKey(tombstone, 0))
     if (cell === undefined || isTombstone(cell, 0)) return false
     return compareStamps(cell, CELL_STAMP_AT, tombstone, CELL_STAMP_AT) === 0
@@ -359,8 +431,13 @@ function hashOf(cell: Buffer): number {
   return keyHash(cell, CELL_HEADER_BYTES, CELL_HEADER_BYTES + cellKeyLength(cell, 0))
 }
 
-function isWanted(leaves: Buffer, leaf: number): boolean {
-  return (leaves[leaf >>> 3]! & (1 << (leaf & 7))) !== 0
+function bufferOf(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+}
+
+/** Whether the cell is the tombstone of a value that has expired. */
+function isEnded(cell: Buffer): boolean {
+  return isTombstone(cell, 0) && (cellFlags(cell, 0) & CellFlag.expires) !== 0
 }
 
 /**

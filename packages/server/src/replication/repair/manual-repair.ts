@@ -1,17 +1,22 @@
 import { invariant, type RepairProgress } from '@cassiopeia/protocol'
-import type { Blocker } from './repair-session'
+import type { Blocker } from './session-plan'
 
 /** A repair that a user has started: its partitions, and its progress. */
 export class ManualRepair {
   differed = 0
   cells = 0
   bytes = 0
+  examined = 0
   private readonly total: number
   private readonly pending: Set<number>
   private verified = 0
   private readonly failures = new Map<string, { node: string; reason: string; count: number }>()
 
-  constructor(partitions: readonly number[]) {
+  /** @param isFull Whether the cells up to the proof must be compared too. */
+  constructor(
+    partitions: readonly number[],
+    readonly isFull = false,
+  ) {
     this.total = partitions.length
     this.pending = new Set(partitions)
   }
@@ -48,7 +53,7 @@ export class ManualRepair {
   }
 
   progress(): RepairProgress {
-    const { total, pending, verified, differed, cells, bytes } = this
+    const { total, pending, verified, differed, cells, bytes, examined } = this
     invariant(verified + pending.size <= total, 'each partition of a repair is counted once')
     return {
       running: this.running,
@@ -58,6 +63,8 @@ export class ManualRepair {
       differed,
       cells,
       bytes,
+      full: this.isFull,
+      examined,
       failures: [...this.failures.values()].map(({ node, reason, count }) => ({
         partitions: count,
         node,

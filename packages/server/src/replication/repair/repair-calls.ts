@@ -14,17 +14,20 @@ import {
   type RepairList,
   type RepairListed,
   type RepairMark,
+  type RepairPage,
+  type RepairPaged,
   type RepairPrepare,
   type RepairPrepared,
   type RepairPromise,
   type RepairPromised,
   type RepairPromises,
+  type RepairRestore,
   type RepairSummed,
   type RepairSums,
   STAMP_BYTES,
   STAMP_MS_MAX,
 } from '@cassiopeia/protocol'
-import { DIGEST_BYTES, DIGEST_LEAVES } from '@cassiopeia/storage'
+import { DIGEST_BYTES, DIGEST_LEAVES, PAGE_LEAF_BYTES } from '@cassiopeia/storage'
 import type { PeerLink } from '../../base/transport/peer-link'
 import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
 
@@ -47,8 +50,12 @@ export const REPAIR = new PeerInterface<RepairPeer>(
       timeoutMs: QUICK_MS,
       isCall: (call) => hasLimits(call) && isRising(call),
       isAnswer: (answer, { partitions }) => {
-        const { generation, provenMs } = fieldsOf<RepairBegun>(answer)
-        return Number.isSafeInteger(generation) && isNumbers(provenMs, partitions.length)
+        const { generation, provenMs, fullDue = [] } = fieldsOf<RepairBegun>(answer)
+        return (
+          Number.isSafeInteger(generation) &&
+          isNumbers(provenMs, partitions.length) &&
+          isNumbers(fullDue)
+        )
       },
     },
     digests: {
@@ -59,6 +66,12 @@ export const REPAIR = new PeerInterface<RepairPeer>(
         const { roots, damaged } = fieldsOf<RepairDigested>(answer)
         return isBytes(roots, partitions.length * DIGEST_BYTES) && isNumbers(damaged)
       },
+    },
+    page: {
+      method: 'repair-page',
+      timeoutMs: DIGEST_MS,
+      isCall: isPageCall,
+      isAnswer: isPage,
     },
     leaves: {
       method: 'repair-leaves',
@@ -95,6 +108,12 @@ export const REPAIR = new PeerInterface<RepairPeer>(
       isCall: (call) => hasLimits(call) && isListOf(call.cells, isFilled),
       isAnswer: (answer) => Number.isSafeInteger(fieldsOf<RepairApplied>(answer).applied),
     },
+    restore: {
+      method: 'repair-restore',
+      timeoutMs: QUICK_MS,
+      isCall: (call) => isMs(call.provenMs) && isListOf(call.cells, isFilled),
+      isAnswer: (answer) => Number.isSafeInteger(fieldsOf<RepairApplied>(answer).applied),
+    },
     prepare: {
       method: 'repair-prepare',
       timeoutMs: QUICK_MS,
@@ -104,7 +123,7 @@ export const REPAIR = new PeerInterface<RepairPeer>(
     commit: {
       method: 'repair-commit',
       timeoutMs: QUICK_MS,
-      isCall: (call) => hasLimits(call) && isRising(call),
+      isCall: (call) => hasLimits(call) && isRising(call) && isNumbers(call.partial ?? []),
     },
     mark: {
       method: 'repair-mark',
@@ -143,6 +162,33 @@ export const REPAIR = new PeerInterface<RepairPeer>(
   },
   'the repair request is malformed',
 )
+
+function isPageCall(call: Fields): boolean {
+  const { scope, cutoffMs, partitions, listedLeaves } = call
+  if (!(hasLimits(call) && isMs(cutoffMs) && isRising(call) && hasProofs(call))) return false
+  if (!hasCursor(call) || !['full', 'partial', 'later'].includes(scope as string)) return false
+  const isMask = (each: unknown): each is Buffer => isBytes(each, DIGEST_LEAVES / 8)
+  return (
+    listedLeaves === undefined ||
+    (isListOf(listedLeaves, isMask) && listedLeaves.length === (partitions as unknown[]).length)
+  )
+}
+
+/** A page must also go forward. Otherwise the caller would ask for it again and again. */
+function isPage(answer: unknown, { partitions, afterKey }: RepairPage): boolean {
+  const { parts, until, damaged, cells } = fieldsOf<RepairPaged>(answer)
+  if (!isListOf(parts, isPart) || parts.length === 0 || parts.length > partitions.length)
+    return false
+  if (!isNumbers(damaged) || !Number.isSafeInteger(cells) || cells! < 0) return false
+  if (until === undefined) return true
+  if (!isFilled(until)) return false
+  return parts.length > 1 || afterKey === undefined || Buffer.compare(until, afterKey) > 0
+}
+
+function isPart(value: unknown): value is RepairPaged['parts'][number] {
+  const { leaves, entries } = fieldsOf<RepairPaged['parts'][number]>(value)
+  return isBytes(leaves) && leaves.length % PAGE_LEAF_BYTES === 0 && isBytes(entries)
+}
 
 function isRising({ partitions }: Fields): boolean {
   return (
@@ -205,10 +251,12 @@ function isListOf<Item>(
 export interface RepairPeer {
   begin(call: RepairBegin): Promise<RepairBegun>
   digests(call: RepairDigests): Promise<RepairDigested>
+  page(call: RepairPage): Promise<RepairPaged>
   leaves(call: RepairLeaves): Promise<Buffer>
   list(call: RepairList): Promise<RepairListed>
   fetch(call: RepairFetch): Promise<RepairCells>
   apply(call: RepairApply): Promise<RepairApplied>
+  restore(call: RepairRestore): Promise<RepairApplied>
   prepare(call: RepairPrepare): Promise<RepairPrepared>
   commit(call: RepairCommit): Promise<void>
   mark(call: RepairMark): Promise<void>

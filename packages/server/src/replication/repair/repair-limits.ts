@@ -10,6 +10,8 @@ export interface RepairLimits {
   readonly messageKeys: number
   /** Cells that are examined for one answer, so that a call stays short. */
   readonly examinedCells: number
+  /** Keys that a thread examines for one page of a digest: some tenths of a second. */
+  readonly pageCells: number
   /**
    * Moving partitions that are summed up together. With fewer, the replicas read them at nearly the
    * same time, and fewer writes arrive in between.
@@ -26,6 +28,7 @@ export function repairLimits(ports: Pick<Ports, 'tuning'>): RepairLimits {
     messageBytes: tuning.threshold('repair.message-bytes', 256 * 1024, 1),
     messageKeys: tuning.threshold('repair.message-keys', 1_024, 1),
     examinedCells: tuning.threshold('repair.examined-cells', 20_000, 1),
+    pageCells: tuning.threshold('repair.page-cells', 250_000, 1),
     summedPartitions: tuning.threshold('repair.summed-partitions', 8, 3),
     cachedLeaves: tuning.threshold('repair.cached-leaves', 512, 1),
   }

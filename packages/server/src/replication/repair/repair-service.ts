@@ -1,4 +1,4 @@
-import type { Ports } from '@cassiopeia/env'
+import { type Ports, sleep } from '@cassiopeia/env'
 import type { RepairProgress, RepairStatus, VerifiedState } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
@@ -22,6 +22,9 @@ import type { RepairState } from './repair-state'
  * is shorter.
  */
 const NOTIFY_MS_MAX = 60_000
+
+/** For simulations: a digest comes this late, so that clients overwrite keys that others hashed. */
+const LATE_DIGEST_MS = 300
 
 export interface RepairServiceParts {
   readonly settings: NodeSettings
@@ -52,6 +55,7 @@ export class RepairService {
     const { settings, identity, store, local, state, stamper, counters, ports } = parts
     const { clock } = ports
     this.state = state
+    state.settled = () => store.settled()
     const limits = repairLimits(ports)
     this.limits = limits
     const keepsRoots = usesShortcut(ports, 'repair.cached-roots')
@@ -94,6 +98,7 @@ export class RepairService {
         const { reads, writes } = parts.store.stats()
         return reads + writes
       },
+      storedBytes: () => store.stats().cellBytes,
       buggify: ports.buggify,
     })
   }
@@ -129,7 +134,12 @@ export class RepairService {
       partition >= 0 &&
       partition < table.partitionCount &&
       view.rowOf(partition).holders.includes(ownIndex)
-    return REPAIR.serve(this.own, holds, method, params)
+    if (method === 'repair-begin') this.antiEntropy.checkClock()
+    const serve = () => REPAIR.serve(this.own, holds, method, params)
+    const { buggify, timers } = this.parts.ports
+    const isLate =
+      method === 'repair-page' && buggify?.('repair.overwrite-between-digests') === true
+    return isLate ? sleep(timers, LATE_DIGEST_MS).then(serve) : serve()
   }
 
   /** Serves a client's `repair`. */

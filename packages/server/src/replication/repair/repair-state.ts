@@ -5,6 +5,7 @@ import type { RepairCutoffs } from '../replica/repair-cutoffs'
 
 const DIRTY = 1
 const JOINED = 2
+const FULL_DUE = 4
 
 /**
  * A node's record of the agreement of replicas on each partition, stored in one record file
@@ -16,13 +17,18 @@ const JOINED = 2
  *      u48  when all replicas were last found equal, by the wall clock of the leader
  *      u8   bits: 1, dirty: data is known to be missing on some replica
  *                 2, joined: this node has emptied its replica, and accepts writes since
+ *                 4, full: its next comparison must be full. Releases up to 0.3.0 ignore this bit
  */
 export class RepairState {
   /** By partition; 0: never. */
   readonly verifiedMs: Float64Array
   /** Rises whenever a partition is marked as dirty. */
   timesDirtied = 0
+  /** `CellStore.settled`, once there is a store. */
+  settled: () => Promise<void> = async () => {}
   private readonly flags: Uint8Array
+  /** The partitions that were doubted after their last comparison began. */
+  private readonly doubted = new Set<number>()
   private readonly rows: RepairRows
   /** The result of `proofs`, as of the last record that was written. */
   private kept: Uint8Array
@@ -55,7 +61,8 @@ export class RepairState {
   /**
    * Returns the stamps up to which the store may purge tombstones, 16 bytes for each partition.
    * Only durable proofs count. Otherwise the store might purge a tombstone, and a crash would lose
-   * the proof that allowed it.
+   * the proof that allowed it. A proof also waits until the cells that were accepted before it are
+   * visible: one of them may be a write-back of a deleted value, which its tombstone must still meet.
    */
   proofs(): Uint8Array {
     return Buffer.from(this.kept)
@@ -74,6 +81,29 @@ export class RepairState {
   /** Records that the replicas have been compared. */
   markClean(partition: number): void {
     this.flags[partition]! &= ~DIRTY
+  }
+
+  /** Whether this node may lack cells that are proven, so that only a full comparison will do. */
+  isFullDue(partition: number): boolean {
+    return (this.flags[partition]! & FULL_DUE) !== 0 || this.cutoffs.provenOf(partition) === 0
+  }
+
+  /** Makes all comparisons of the partition full, until one of them has succeeded. */
+  markFullDue(partition: number): void {
+    this.flags[partition]! |= FULL_DUE
+  }
+
+  /** Like `markFullDue`, for all proofs. Comparisons that have already begun do not count. */
+  doubtProofs(): void {
+    for (let partition = 0; partition < this.cutoffs.partitions; partition += 1) {
+      if (this.cutoffs.provenOf(partition) === 0) continue
+      this.markFullDue(partition)
+      this.doubted.add(partition)
+    }
+  }
+
+  onBegun(partition: number): void {
+    this.doubted.delete(partition)
   }
 
   /**
@@ -104,8 +134,9 @@ export class RepairState {
   /**
    * Records that all replicas were found equal up to `cutoffMs`. @returns whether the proof is new.
    */
-  verify(partition: number, cutoffMs: number, wallMs: number): boolean {
+  verify(partition: number, cutoffMs: number, wallMs: number, isFull = true): boolean {
     this.verifiedMs[partition] = wallMs
+    if (isFull && !this.doubted.has(partition)) this.flags[partition]! &= ~FULL_DUE
     this.markClean(partition)
     return this.cutoffs.prove(partition, cutoffMs)
   }
@@ -138,7 +169,13 @@ export class RepairState {
   private async write(): Promise<void> {
     const proofs = this.cutoffs.proofs()
     await writeRecord(this.disk, this.path, this.encode())
-    this.kept = proofs
+    await this.settled().then(
+      () => {
+        this.kept = proofs
+      },
+      // A store that has failed purges nothing.
+      () => {},
+    )
   }
 
   private encode(): Buffer {

@@ -95,17 +95,17 @@ export class LocalReplica {
   }
 
   /**
-   * Like `write`, for a proven tombstone that must still delete a value here: see
-   * `RepairSession.hasEnded`. A tombstone brings nothing back, so its age does not matter.
+   * Like `write`, for a proven cell that this replica lacks. The caller ensures that the cell
+   * brings back nothing that was deleted: see `LocalRepairPeer.restore`.
    */
-  end(
-    tombstone: Buffer,
+  restore(
+    cell: Buffer,
     partition: number,
     hash: number,
     sink: WriteSink,
   ): ReplicaOutcome | undefined {
     if (this.closed.has(partition)) return ReplicaOutcome.overloaded
-    return this.take(WriteMode.repair, tombstone, 0, partition, hash, sink, 0)
+    return this.take(WriteMode.repair, cell, 0, partition, hash, sink, 0)
   }
 
   private take(

@@ -115,6 +115,21 @@ export const CLUSTER_METRICS: readonly Metric[] = [
       }),
   ),
   counter(
+    'cassiopeia_repair_comparisons',
+    'Partitions that this node has verified, by what was read: partial (only new data) or full.',
+    ({ status: { repair } }) => by('kind', repair.comparisons ?? { partial: 0, full: 0 }),
+  ),
+  gauge(
+    'cassiopeia_repair_full_due_partitions',
+    'Partitions led by this node that wait for a full comparison.',
+    ({ status }) => status.repair.fullDue,
+  ),
+  counter(
+    'cassiopeia_repair_restored_cells',
+    'Cells that this node had lost unnoticed, until a full comparison brought them back. Check its disk.',
+    ({ status }) => status.counters.cellsRestored,
+  ),
+  counter(
     'cassiopeia_repair_bytes',
     'Bytes of cells that repair has copied between replicas.',
     ({ status }) => status.counters.bytesRepaired,

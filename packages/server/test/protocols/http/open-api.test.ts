@@ -39,6 +39,8 @@ const QUESTIONS: readonly (readonly [string, string, number, string?, object?])[
   ['get', '/v1/where/{key}', 200],
   ['get', '/v1/placement', 200],
   ['get', '/v1/repair', 200],
+  ['post', '/v1/repair', 202, '', { 'Cassio-Full': 'true' }],
+  ['delete', '/v1/repair', 200],
   ['get', '/v1/explain/{key}', 200],
   ['get', '/v1/traffic', 200],
   ['get', '/v1/hot-keys', 200],

@@ -1,13 +1,30 @@
-import { WriteMode } from '@cassiopeia/protocol'
-import { LocalRepairPeer } from '../../../src/replication/repair/local-repair-peer'
-import { RepairSession } from '../../../src/replication/repair/repair-session'
+import { cellWithoutValue, type RepairBegin, WriteMode } from '@cassiopeia/protocol'
+import type { DigestPageRequest } from '@cassiopeia/storage'
+import { DigestBuilder } from '../../../../storage/src/digest/digest-builder'
+import { PageBuilder } from '../../../../storage/src/digest/page-builder'
+import {
+  type LocalRepairParts,
+  LocalRepairPeer,
+} from '../../../src/replication/repair/local-repair-peer'
+import { PairedCopy } from '../../../src/replication/repair/paired-copy'
+import type { Participant } from '../../../src/replication/repair/repair-calls'
 import { RepairState } from '../../../src/replication/repair/repair-state'
+import { Roster, type Work } from '../../../src/replication/repair/roster'
+import { WholeComparison } from '../../../src/replication/repair/whole-comparison'
 import { CutoffVerdict, RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
-import { AgreementWorld } from './agreement-world'
+import { AgreementWorld, type Kind } from './agreement-world'
 import { ModelStore } from './model-store'
 
 /** Seeds within which each of these must be found. */
 const SEEDS_MAX = 150
+
+/** Bugs in these methods show only in sessions of one kind. */
+const KINDS: Readonly<Record<string, readonly Kind[]>> = {
+  copyAll: ['whole'],
+  copyLater: ['whole'],
+  list: ['partial'],
+  take: ['partial'],
+}
 
 type Methods = Record<string, (...args: never[]) => unknown>
 
@@ -27,13 +44,56 @@ function ignoring(ignored: WriteMode) {
 const MUTANTS: readonly (readonly [string, object, string, (original: never) => unknown])[] = [
   [
     'what was copied is proven without comparing it again',
-    RepairSession.prototype,
+    PairedCopy.prototype,
     'copyAll',
-    (copyAll: (differing: Map<unknown, unknown>) => Promise<unknown[]>) =>
-      async function (this: Methods, differing: Map<unknown, unknown>) {
-        const works = await copyAll.call(this, differing)
-        await this.agree!(works as never)
-        return []
+    (copyAll: PairedCopy['copyAll']) =>
+      async function (this: PairedCopy, differing: Map<Work, Participant[]>) {
+        await copyAll.call(this, differing)
+        for (const work of differing.keys()) work.isCopied = false
+      },
+  ],
+  [
+    'keys with a cell above the cutoff are left out, and not listed',
+    PageBuilder.prototype,
+    'list',
+    (list: (cell: Buffer, at: number) => void) =>
+      function (this: { request: DigestPageRequest }, cell: Buffer, at: number) {
+        if (this.request.scope !== 'partial' || this.request.listedLeaves) list.call(this, cell, at)
+      },
+  ],
+  [
+    'whole digests prove a partition without the keys above the cutoff',
+    WholeComparison.prototype,
+    'copyLater',
+    () => () => Promise.resolve(),
+  ],
+  [
+    'a digest begins at the last repair cutoff instead of the proof',
+    LocalRepairPeer.prototype,
+    'begin',
+    (begin: LocalRepairPeer['begin']) =>
+      async function (this: LocalRepairPeer, call: RepairBegin) {
+        const { cutoffs } = (this as unknown as { parts: LocalRepairParts }).parts.local
+        const provenMs = call.partitions.map((partition) => cutoffs.cutoffOf(partition))
+        return { ...(await begin.call(this, call)), provenMs }
+      },
+  ],
+  [
+    'a digest lacks the value of a cell with a stamp from the client',
+    DigestBuilder.prototype,
+    'digestOf',
+    (digestOf: (...args: unknown[]) => void) =>
+      function (this: DigestBuilder, cell: Buffer, at: number, ...rest: unknown[]) {
+        digestOf.call(this, cellWithoutValue(cell, at), 0, ...rest)
+      },
+  ],
+  [
+    'a page that ends within a partition is taken for its last',
+    PageBuilder.prototype,
+    'take',
+    (take: PageBuilder['take']) =>
+      function (this: PageBuilder) {
+        return take.call(this, undefined)
       },
   ],
   [
@@ -49,7 +109,7 @@ const MUTANTS: readonly (readonly [string, object, string, (original: never) => 
     'verdictOn',
     ignoring(WriteMode.repair),
   ],
-  ['repair cutoffs are not kept', RepairState.prototype, 'save', () => () => Promise.resolve()],
+  ['repair cutoffs are not kept', RepairState.prototype, 'encode', () => () => Buffer.alloc(4)],
   [
     'a replica that was started anew is taken for prepared',
     LocalRepairPeer.prototype,
@@ -64,7 +124,7 @@ const MUTANTS: readonly (readonly [string, object, string, (original: never) => 
   ],
   [
     'a replica that does not answer is passed over',
-    RepairSession.prototype,
+    Roster.prototype,
     'block',
     () => () => undefined,
   ],
@@ -76,7 +136,7 @@ test.each(MUTANTS)('%s: found', async (_name, on, method, make) => {
   methods[method] = make(original as never) as (...args: never[]) => unknown
   try {
     for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
-      const world = new AgreementWorld(seed)
+      const world = new AgreementWorld(seed, KINDS[method])
       try {
         await world.run()
       } catch {

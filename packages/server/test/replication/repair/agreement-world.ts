@@ -6,6 +6,10 @@ import {
   compareStamps,
   isTombstone,
   keyHash,
+  type RepairPrepare,
+  ReplicaOutcome,
+  STAMP_BYTES,
+  stampMs,
   WriteMode,
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../../../src/base/clock/stamper'
@@ -13,6 +17,7 @@ import { Counters } from '../../../src/base/common/counters'
 import { LocalRepairPeer } from '../../../src/replication/repair/local-repair-peer'
 import { PartitionDigests } from '../../../src/replication/repair/partition-digests'
 import type { Participant, RepairPeer } from '../../../src/replication/repair/repair-calls'
+import { DEFAULT_LIMITS, type RepairLimits } from '../../../src/replication/repair/repair-limits'
 import { RepairSession } from '../../../src/replication/repair/repair-session'
 import { RepairState } from '../../../src/replication/repair/repair-state'
 import { LocalReplica } from '../../../src/replication/replica/local-replica'
@@ -48,12 +53,14 @@ class Replica {
   death!: Promise<never>
   private die!: (error: CassioError) => void
   private store: ModelStore | undefined
+  private state: RepairState | undefined
   private readonly cells = new Map<string, Buffer>()
 
   constructor(
     readonly name: string,
     private readonly process: SimProcess,
     private readonly random: KeyedRandom,
+    private readonly limits: RepairLimits,
   ) {}
 
   async start(): Promise<void> {
@@ -71,6 +78,8 @@ class Replica {
       random.below(random.chance(0.1) ? 150 : 10),
     )
     this.store = store
+    this.state = state
+    state.settled = () => store.settled()
     this.local = new LocalReplica(store, cutoffs, counters, undefined)
     this.peer = new LocalRepairPeer({
       store: store,
@@ -85,6 +94,7 @@ class Replica {
       } as unknown as Stamper,
       counters,
       partitionBits: BITS,
+      limits: this.limits,
       generation: this.generation,
       wallMs: () => ports.clock.wallMs(),
       monotonicMs: () => ports.clock.monotonicMs(),
@@ -92,6 +102,7 @@ class Replica {
   }
 
   async crash(): Promise<void> {
+    if (this.peer === undefined) return
     this.die(new CassioError('CASSIO_CONNECTION', 'died'))
     this.peer = undefined
     this.store!.close()
@@ -104,23 +115,32 @@ class Replica {
   }
 
   forget(): void {
-    this.store!.forget(this.local.cutoffs.provenOf(PARTITION))
+    this.store!.forget(stampMs(Buffer.from(this.state!.proofs()), PARTITION * STAMP_BYTES))
   }
 
-  /** Resolves to whether the cell, or a newer one, is here; never when the replica dies before. */
+  /**
+   * Resolves to whether the cell counts as stored: it is here, a newer one is, or it is proven. Never
+   * resolves when the replica dies before.
+   */
   write(mode: WriteMode, cell: Buffer): Promise<boolean> {
     return new Promise((resolve) => {
       const sink = { onWritten: () => resolve(true), onWriteFailed: () => resolve(false) }
       const outcome = this.local.write(mode, cell, 0, PARTITION, hashOf(cell), sink, 0)
-      if (outcome !== undefined) resolve(false)
+      if (outcome !== undefined) resolve(outcome === ReplicaOutcome.proven)
     })
   }
 }
 
+/** 'whole': as below `FeatureLevel.partialRepair`. */
+export type Kind = 'whole' | 'partial' | 'full'
+
+/** The kinds of sessions in a run. In the last, the level seems to rise and fall at any moment. */
+const MIXES: readonly (readonly Kind[])[] = [['partial'], ['whole'], ['partial', 'full', 'whole']]
+
 /**
- * Three replicas of one partition, writes that come late, hints that come later, read repairs, purges,
- * crashes, and sessions that compare them, two leaders at a time. Harsher than the real thing: no
- * message has a deadline.
+ * Three replicas of one partition, writes that come late, hints that come later, reads that
+ * write back, purges, crashes, and sessions that compare them, two leaders at a time. Keys are
+ * overwritten between two replicas' digests. Harsher than the real thing: no message has a deadline.
  */
 export class AgreementWorld {
   readonly violations: string[] = []
@@ -129,19 +149,25 @@ export class AgreementWorld {
   private readonly simulation: Simulation
   private readonly random: KeyedRandom
   private readonly replicas: Replica[]
-  /** The newest acknowledged version of each key. */
+  /** The newest version of each key that was acknowledged, or returned by a read. */
   private readonly acknowledged = new Map<string, Buffer>()
   /** The newest tombstone of each key that anybody was asked to write. */
   private readonly deletions = new Map<string, Buffer>()
   private over = false
   private stamps = 0
+  private readonly limits: RepairLimits
 
-  constructor(readonly seed: number) {
+  constructor(
+    readonly seed: number,
+    private readonly kinds: readonly Kind[] = MIXES[seed % MIXES.length]!,
+  ) {
     this.simulation = new Simulation({ seed, epochMs: EPOCH_MS })
     this.random = new KeyedRandom(seed, 'agreement')
+    const small = { pageCells: 3 + this.random.below(6), messageBytes: 50 + this.random.below(200) }
+    this.limits = this.random.chance(0.5) ? DEFAULT_LIMITS : { ...DEFAULT_LIMITS, ...small }
     this.replicas = Array.from({ length: REPLICAS }, (_, i) => {
       const random = new KeyedRandom(seed, 'replica', String(i))
-      return new Replica(`r${i}`, this.simulation.process(`r${i}`), random)
+      return new Replica(`r${i}`, this.simulation.process(`r${i}`), random, this.limits)
     })
   }
 
@@ -152,6 +178,7 @@ export class AgreementWorld {
         this.loop(70, () => void this.put()),
         this.loop(70, () => void this.put()),
         this.loop(20, () => void this.readRepair()),
+        this.loop(300, () => void this.overwriteWhileRead()),
         this.loop(15, () => this.forget()),
         this.loop(15, () => this.check()),
         this.loop(700, () => this.pick().crash()),
@@ -169,7 +196,8 @@ export class AgreementWorld {
 
   private async settle(): Promise<void> {
     for (let attempt = 0; attempt < 10; attempt += 1) {
-      await this.compare(this.replicas[0]!, true)
+      await this.compare(this.replicas[0]!, true, this.kinds[0])
+      await this.sleep(50)
       for (const replica of this.replicas) replica.forget()
     }
     this.check()
@@ -177,19 +205,68 @@ export class AgreementWorld {
       const versions = this.replicas.map((replica) => replica.newest(key)?.toString('hex') ?? '-')
       if (new Set(versions).size > 1) this.violations.push(`${key} differs: ${versions.join(' ')}`)
     }
+    await this.compare(this.replicas[0]!, true, 'full')
+    for (const { name, counters } of this.replicas) {
+      if (counters.cellsRestored > 0) this.violations.push(`a full comparison has mended ${name}`)
+    }
+  }
+
+  /** A new version. Clients give some of the stamps, and give the same one again and again. */
+  private version(key: string, dead: boolean, clients = false): Buffer {
+    this.stamps += 1
+    const nowMs = this.wallMs
+    const stamp = clients
+      ? { ms: nowMs - (nowMs % 50) }
+      : { ms: nowMs - this.random.below(30), counter: this.stamps }
+    const cell = makeCell(key, { ...stamp, dead, clients, value: `${this.stamps}` })
+    const deletion = this.deletions.get(key)
+    if (dead && (deletion === undefined || isNewer(cell, deletion))) this.deletions.set(key, cell)
+    return cell
   }
 
   private async put(): Promise<void> {
     const { random } = this
     const key = KEYS[random.below(KEYS.length)]!
+    const isDead = random.chance(0.6)
+    if (isDead || random.chance(0.7)) this.send(key, this.version(key, isDead))
+    else for (let i = 0; i < 2; i += 1) this.send(key, this.version(key, false, true))
+  }
+
+  /** A value reaches one replica. A read finds it there, and it is overwritten just there. */
+  private async overwriteWhileRead(): Promise<void> {
+    const key = KEYS[this.random.below(KEYS.length)]!
+    const replica = this.pick()
+    await replica.write(WriteMode.write, this.version(key, false))
+    void this.readRepair(key, replica)
+    // Its writer's clock is ahead, so it stays above the cutoffs for a while.
+    await replica.write(WriteMode.write, this.valueAt(key, this.wallMs + 300))
+  }
+
+  /** The replica restarts between its digest and `prepare`, and takes a hint that was fenced out. */
+  private async restartBeforePrepare(replica: Replica, cutoffMs: number): Promise<void> {
+    await replica.crash()
+    const key = KEYS[this.random.below(KEYS.length)]!
+    void replica.write(WriteMode.hint, this.valueAt(key, cutoffMs))
+  }
+
+  private valueAt(key: string, ms: number): Buffer {
     this.stamps += 1
-    const ms = EPOCH_MS + Math.floor(this.simulation.nowMs) - random.below(30)
-    const version = { ms, counter: this.stamps, dead: random.chance(0.6), value: `${this.stamps}` }
-    const cell = makeCell(key, version)
-    const deletion = this.deletions.get(key)
-    if (version.dead && (deletion === undefined || isNewer(cell, deletion))) {
-      this.deletions.set(key, cell)
-    }
+    return makeCell(key, { ms, counter: this.stamps, value: `${this.stamps}` })
+  }
+
+  private get wallMs(): number {
+    return EPOCH_MS + Math.floor(this.simulation.nowMs)
+  }
+
+  /** A write reaches this replica just before its digest, and perhaps after those of the others. */
+  private overwriteAt(replica: Replica): void {
+    const key = KEYS[this.random.below(KEYS.length)]!
+    const cell = this.version(key, this.random.chance(0.6))
+    void replica.write(WriteMode.write, cell)
+    this.send(key, cell)
+  }
+
+  private send(key: string, cell: Buffer): void {
     let held = 0
     for (const replica of this.replicas) {
       void this.deliver(replica, cell).then((isHeld) => {
@@ -218,13 +295,17 @@ export class AgreementWorld {
     if (known === undefined || isNewer(cell, known)) this.acknowledged.set(key, cell)
   }
 
-  private async readRepair(): Promise<void> {
-    const { random } = this
-    const key = KEYS[random.below(KEYS.length)]!
-    const from = this.pick().newest(key)
-    if (from === undefined) return
-    await this.sleep(random.below(600))
-    await this.pick().write(WriteMode.repair, from)
+  /** A read returns a cell once a second replica has it too. */
+  private async readRepair(
+    key = KEYS[this.random.below(KEYS.length)]!,
+    source = this.pick(),
+  ): Promise<void> {
+    const cell = source.newest(key)
+    if (cell === undefined) return
+    await this.sleep(this.random.below(600))
+    const target = this.pick()
+    const isHeld = await target.write(WriteMode.repair, cell)
+    if (isHeld && target !== source) this.acknowledge(key, cell)
   }
 
   private forget(): void {
@@ -234,7 +315,11 @@ export class AgreementWorld {
     this.forgotten += before - count()
   }
 
-  private async compare(leader: Replica, steady = false): Promise<void> {
+  private async compare(
+    leader: Replica,
+    steady = false,
+    kind = this.kinds[this.random.below(this.kinds.length)],
+  ): Promise<void> {
     const { generation } = leader
     const others = this.replicas.filter((replica) => replica !== leader)
     const isAlive = () => leader.generation === generation
@@ -243,11 +328,12 @@ export class AgreementWorld {
       partitions: [PARTITION],
       others: [others.map((other) => this.participant(other, isAlive, steady))],
       complete: true,
-      cutoffMs: EPOCH_MS + Math.floor(this.simulation.nowMs) - LAG_MS,
+      cutoffMs: this.wallMs - LAG_MS,
+      paged: kind === 'whole' ? undefined : { isFullDue: () => kind === 'full' },
     }
     const own = this.participant(leader, isAlive, true)
     const watch = { onDiffered: () => {}, onCopied: () => {} }
-    const [outcome] = await new RepairSession(own, plan, watch).run()
+    const [outcome] = await new RepairSession(own, plan, watch, this.limits).run()
     if (outcome!.state === 'verified') this.verified += 1
   }
 
@@ -262,8 +348,13 @@ export class AgreementWorld {
     const call = async (name: keyof RepairPeer, params: never) => {
       await this.sleep(this.random.below(steady ? 3 : 8))
       lose(0.01)
+      if (name === 'prepare' && !steady && !this.over && this.random.chance(0.03)) {
+        await this.restartBeforePrepare(replica, (params as RepairPrepare).cutoffMs)
+      }
       const { death, peer: answering } = replica
       if (answering === undefined) throw new CassioError('CASSIO_CONNECTION', 'down')
+      const isDigest = name === 'page' || name === 'digests'
+      if (isDigest && !this.over && this.random.chance(0.05)) this.overwriteAt(replica)
       const method = answering[name] as (params: never) => Promise<unknown>
       const answer = await Promise.race([method.call(answering, params), death])
       await Promise.race([this.sleep(this.random.below(steady ? 3 : 8)), death])
@@ -273,6 +364,8 @@ export class AgreementWorld {
     const methods = [
       'begin',
       'digests',
+      'page',
+      'restore',
       'leaves',
       'list',
       'fetch',

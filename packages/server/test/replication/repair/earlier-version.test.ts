@@ -34,7 +34,13 @@ test('repair: stamps are ahead, and a replica of an earlier version judges expir
     const peer = new LocalRepairPeer({
       store,
       local: new LocalReplica(store, cutoffs, new Counters(), undefined),
-      state: { save: async () => {}, verify: () => false } as never,
+      state: {
+        save: async () => {},
+        verify: () => false,
+        onBegun: () => {},
+        isFullDue: () => false,
+        markFullDue: () => {},
+      } as never,
       digests: new PartitionDigests(store, cutoffs),
       notifier: { moved: () => {} },
       stamper: { isTooFarAhead: () => false, mayClose: () => true, observe: () => {} } as never,

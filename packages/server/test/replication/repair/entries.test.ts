@@ -1,12 +1,6 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import { EXPIRY_MARGIN_MS } from '@cassiopeia/storage'
-import {
-  compareEntries,
-  counts,
-  entryKey,
-  entryOf,
-  splitEntries,
-} from '../../../src/replication/repair/entries'
+import { EXPIRY_MARGIN_MS, entryKey, entryOf, isListed, splitEntries } from '@cassiopeia/storage'
+import { compareEntries } from '../../../src/replication/repair/entries'
 import { makeCell, type Version } from './cells'
 
 const CUTOFF_MS = 10_000
@@ -56,14 +50,14 @@ test('two values under one client stamp: are reconciled', () => {
 
 test('dead cells up to the proven stamp: are ignored', () => {
   const dead = makeCell('a', { ms: 500, dead: true })
-  expect(counts(dead, 0, CUTOFF_MS, 499)).toBe(true)
-  expect(counts(dead, 0, CUTOFF_MS, 500)).toBe(false)
-  expect(counts(makeCell('a', { ms: 500 }), 0, CUTOFF_MS, 500)).toBe(true)
+  expect(isListed(dead, 0, CUTOFF_MS, 499)).toBe(true)
+  expect(isListed(dead, 0, CUTOFF_MS, 500)).toBe(false)
+  expect(isListed(makeCell('a', { ms: 500 }), 0, CUTOFF_MS, 500)).toBe(true)
   const expiring = makeCell('a', { ms: 500, expiryMs: LATE_MS })
-  expect(counts(expiring, 0, CUTOFF_MS - 1, 500)).toBe(true)
-  expect(counts(expiring, 0, CUTOFF_MS, 500)).toBe(false)
+  expect(isListed(expiring, 0, CUTOFF_MS - 1, 500)).toBe(true)
+  expect(isListed(expiring, 0, CUTOFF_MS, 500)).toBe(false)
   // It may cover what another replica holds.
-  expect(counts(makeCell('a', { ms: 501, dead: true }), 0, 500, 500)).toBe(true)
+  expect(isListed(makeCell('a', { ms: 501, dead: true }), 0, 500, 500)).toBe(true)
 })
 
 test('entries are packed back to back, and a partial one is refused', () => {

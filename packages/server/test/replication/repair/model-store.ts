@@ -13,11 +13,14 @@ import {
 } from '@cassiopeia/protocol'
 import {
   type CellStore,
+  type DigestPage,
+  type DigestPageRequest,
   type DigestRequest,
   type PartitionDigest,
   Visit,
 } from '@cassiopeia/storage'
 import { DigestBuilder } from '../../../../storage/src/digest/digest-builder'
+import { PageBuilder } from '../../../../storage/src/digest/page-builder'
 
 /** Of the partitions that its keys are in. */
 export const MODEL_BITS = 10
@@ -27,7 +30,7 @@ type Write = Parameters<CellStore['write']>
 /** What repair and transactions need of a store. */
 type Modelled = Pick<
   CellStore,
-  'write' | 'read' | 'scanRange' | 'sync' | 'isPending' | 'settled' | 'digest'
+  'write' | 'read' | 'scanRange' | 'sync' | 'isPending' | 'settled' | 'digest' | 'digestPage'
 >
 
 /** What a store promises, of one partition and as slow as may be. What is visible is durable. */
@@ -100,6 +103,26 @@ export class ModelStore implements Modelled {
       for (const cell of this.cells.values()) builder.add(cell, 0, hashOf(cell))
       return builder.take(partition, false)
     })
+  }
+
+  async digestPage(request: DigestPageRequest): Promise<DigestPage> {
+    await this.settled()
+    await this.sleep(this.delayMs())
+    const builder = new PageBuilder(request)
+    const { partitions, afterKey = Buffer.alloc(0) } = request
+    const keys = [...this.cells.keys()].map((key) => Buffer.from(key)).sort(Buffer.compare)
+    for (const partition of partitions) {
+      builder.begin()
+      const until = keys.find((key) => {
+        if (partitionOf(keyHash(key, 0, key.length), MODEL_BITS) !== partition) return false
+        if (partition === partitions[0] && key.compare(afterKey) <= 0) return false
+        builder.add(this.cells.get(key.toString())!, 0)
+        return builder.isFull
+      })
+      builder.end(false)
+      if (until !== undefined) return builder.take(until)
+    }
+    return builder.take(undefined)
   }
 
   /** Lets go of the tombstones that are proven. */

@@ -44,3 +44,19 @@ test('repair state: after any changes: a restart finds what was saved last', asy
     }
   })
 })
+
+test('repair state: a cell is on its way into the store: a new proof allows no purge before it is there', async () => {
+  const simulation = new Simulation({ seed: 1 })
+  await simulation.run(async () => {
+    const { disk } = simulation.process('node').ports
+    const state = await RepairState.open(disk, '/repair', new RepairCutoffs(4))
+    state.settled = () => simulation.sleep(5_000)
+    const before = state.proofs()
+    state.verify(1, 7, 1)
+    const saved = state.save()
+    await simulation.sleep(4_000)
+    expect(state.proofs()).toEqual(before)
+    await saved
+    expect(state.proofs()).not.toEqual(before)
+  })
+})

@@ -86,4 +86,6 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'repair-promises': 'peer',
   'repair-promise': 'peer',
   'repair-sums': 'peer',
+  'repair-page': 'peer',
+  'repair-restore': 'peer',
 }

@@ -43,6 +43,8 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'GET /v1/status': 'metrics',
   'GET /v1/members': 'metrics',
   'GET /v1/repair': 'metrics',
+  'POST /v1/repair': 'members',
+  'DELETE /v1/repair': 'members',
   'GET /v1/traffic': 'metrics',
   // It shows only keys that the caller may read.
   'GET /v1/hot-keys': 'metrics',

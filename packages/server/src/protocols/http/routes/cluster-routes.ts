@@ -1,6 +1,13 @@
 import { keyVector, nodeVectors, partitionOf, partitionVector } from '@cassiopeia/placement'
-import { type Explanation, keyHash, type NodeStatus } from '@cassiopeia/protocol'
+import {
+  type Explanation,
+  keyHash,
+  type NodeStatus,
+  type RepairParams,
+  type RepairProgress,
+} from '@cassiopeia/protocol'
 import type { Exchange } from '../exchange/exchange'
+import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, keyIn, TIMEOUT } from '../exchange/services'
 
@@ -17,6 +24,8 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
       services.deadlineMs(undefined),
       exchange.login,
     )) as NodeStatus
+  const repair = async ({ login }: Exchange, params: RepairParams) =>
+    (await node.call('repair', params, services.deadlineMs(undefined), login)) as RepairProgress
 
   return [
     route({
@@ -108,11 +117,44 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
         200: { doc: "This node's part of `cassio repair`.", content: { [JSON_TYPE]: REPAIR } },
       },
       async run(exchange) {
-        const deadlineMs = services.deadlineMs(undefined)
-        exchange.sendJson(
-          200,
-          await node.call('repair', { action: 'progress' }, deadlineMs, exchange.login),
-        )
+        exchange.sendJson(200, await repair(exchange, { action: 'progress' }))
+      },
+    }),
+    route({
+      method: 'POST',
+      path: '/v1/repair',
+      summary: 'Starts a repair of the partitions that this node leads. Send it to every member',
+      parameters: {
+        full: {
+          type: 'flag',
+          doc: 'Also reads the data on which the replicas have agreed before.',
+        },
+      },
+      answers: {
+        202: { doc: 'The repair has begun.', content: { [JSON_TYPE]: REPAIR } },
+        409: { doc: 'Another repair is running on this node.' },
+      },
+      async run(exchange, { full = false }) {
+        const earlier = await repair(exchange, { action: 'progress' })
+        const begun = earlier.running
+          ? undefined
+          : await repair(exchange, { action: 'start', full })
+        if (begun?.full !== full) {
+          const message =
+            'another repair is running; wait for it, or stop it with DELETE /v1/repair'
+          throw new HttpProblem(409, message, {}, { code: 'CASSIO_REFUSED' })
+        }
+        exchange.sendJson(202, begun)
+      },
+    }),
+    route({
+      method: 'DELETE',
+      path: '/v1/repair',
+      summary: "Stops this node's repair",
+      parameters: {},
+      answers: { 200: { doc: 'How far it came.', content: { [JSON_TYPE]: REPAIR } } },
+      async run(exchange) {
+        exchange.sendJson(200, await repair(exchange, { action: 'stop' }))
       },
     }),
     route({
@@ -246,6 +288,8 @@ const REPAIR = {
       description: 'The number of cells that were copied between replicas; bytes is their size.',
     },
     bytes: COUNT,
+    full: { type: 'boolean' },
+    examined: { ...COUNT, description: 'The number of cells that the replicas have read.' },
     failures: { type: 'array', items: { type: 'object' } },
   },
 } as const

@@ -1,0 +1,174 @@
+import {
+  CassioError,
+  CELL_STAMP_AT,
+  cellKey,
+  expiredTombstone,
+  invariant,
+  isTombstone,
+  reconcile,
+  stampMs,
+} from '@cassiopeia/protocol'
+import { isDeadIn } from '@cassiopeia/storage'
+import type { Participant } from './repair-calls'
+import type { Roster, Work } from './roster'
+
+/** A replica has failed to send cells, or to store them. */
+export class CopyFailure extends Error {
+  constructor(
+    readonly participant: Participant,
+    override readonly cause: CassioError,
+  ) {
+    super(cause.message)
+  }
+}
+
+/** Copies cells between the replicas of a session. Its methods throw `CopyFailure`. */
+export class CellCopier {
+  constructor(private readonly roster: Roster) {}
+
+  /** Copies the newest versions of keys from one replica to others, unless they are proven. */
+  async transfer(
+    work: Work,
+    from: Participant,
+    to: readonly Participant[],
+    keys: readonly Buffer[],
+  ): Promise<void> {
+    invariant(!to.includes(from), 'no replica copies to itself')
+    for (let at = 0; at < keys.length; ) {
+      const { cells, looked } = await this.fetch(work, from, keys, at)
+      at += looked
+      const unproven = cells.filter((cell) => !isProven(cell, work))
+      const ended = cells.filter((cell) => isProven(cell, work) && this.hasEnded(cell))
+      await this.apply(work, to, unproven)
+      await this.apply(
+        work,
+        [from, ...to],
+        ended.map((cell) => expiredTombstone(cell, 0)),
+      )
+    }
+  }
+
+  /**
+   * Makes the replicas equal in keys that differ although they are proven. All replicas are asked,
+   * because the entries leave out dead cells that are proven, and such a cell may be the newest.
+   *
+   * @returns whether any replica has stored a cell.
+   */
+  async restore(work: Work, keys: readonly Buffer[]): Promise<boolean> {
+    const { plan, watch, sizes } = this.roster
+    const { partition, provenMs } = work
+    const replicas = this.roster.replicasOf(work)
+    let isChanged = false
+    for (let at = 0; at < keys.length; ) {
+      const answers = await Promise.all(replicas.map((each) => this.fetch(work, each, keys, at)))
+      const looked = Math.min(...answers.map((answer) => answer.looked))
+      const held = answers.map(
+        ({ cells }) => new Map(cells.map((cell) => [cellKey(cell, 0).toString('latin1'), cell])),
+      )
+      const lacking = replicas.map((): Buffer[] => [])
+      for (const key of keys.slice(at, at + looked)) {
+        const versions = held.map((cells) => cells.get(key.toString('latin1')))
+        const newest = this.newestProven(versions, work)
+        versions.forEach((version, i) => {
+          if (newest !== undefined && this.lacks(version, newest)) lacking[i]!.push(newest)
+        })
+      }
+      at += looked
+      for (const [i, replica] of replicas.entries()) {
+        for (const cells of inBatches(lacking[i]!, sizes.messageBytes)) {
+          const call = { epoch: plan.epoch, partition, provenMs, cells }
+          const { applied } = await blaming(replica, replica.peer.restore(call))
+          watch.onCopied(cells.length, totalLength(cells))
+          isChanged ||= applied > 0
+        }
+      }
+    }
+    return isChanged
+  }
+
+  /** The cell that all replicas should have; undefined if the key was written again meanwhile. */
+  private newestProven(versions: readonly (Buffer | undefined)[], work: Work): Buffer | undefined {
+    const newest = versions.reduce((a, b) => (b && (!a || reconcile(b, 0, a, 0) > 0) ? b : a))
+    if (newest === undefined || !isProven(newest, work)) return undefined
+    const isPurged = versions.includes(undefined) && this.hasEnded(newest)
+    return isPurged ? expiredTombstone(newest, 0) : newest
+  }
+
+  /** A dead cell that is proven is needed only where it deletes a live one. */
+  private lacks(version: Buffer | undefined, newest: Buffer): boolean {
+    const { cutoffMs, judgedMs = cutoffMs } = this.roster.limits
+    if (version !== undefined && reconcile(version, 0, newest, 0) >= 0) return false
+    if (!isDeadIn(newest, 0, judgedMs)) return true
+    return version !== undefined && !isDeadIn(version, 0, judgedMs)
+  }
+
+  /** Fetches the keys from index `at` on, as many as fit into a message. */
+  private async fetch(
+    { partition }: Work,
+    from: Participant,
+    all: readonly Buffer[],
+    at: number,
+  ): Promise<{ cells: readonly Buffer[]; looked: number }> {
+    const { plan, sizes } = this.roster
+    const keys = all.slice(at, at + sizes.messageKeys)
+    const call = { epoch: plan.epoch, partition, keys }
+    const { cells, looked } = await blaming(from, from.peer.fetch(call))
+    return { cells, looked: Math.min(looked, keys.length) }
+  }
+
+  private async apply(
+    { partition }: Work,
+    to: readonly Participant[],
+    all: readonly Buffer[],
+  ): Promise<void> {
+    const { plan, sizes, watch } = this.roster
+    for (const cells of inBatches(all, sizes.messageBytes)) {
+      const call = { epoch: plan.epoch, partition, cells }
+      await Promise.all(to.map((each) => blaming(each, each.peer.apply(call))))
+      watch.onCopied(cells.length, totalLength(cells))
+    }
+  }
+
+  /**
+   * Whether a proven value that a replica lacks has expired there. All replicas had it once, and
+   * replicas forget only dead cells. So it expired by a clock that was ahead and has been corrected
+   * since. Reads have reported it as gone, so it is deleted everywhere. Otherwise the result of a
+   * read would depend on the replica until the value expires.
+   */
+  private hasEnded(cell: Buffer): boolean {
+    const { cutoffMs, judgedMs } = this.roster.limits
+    if (judgedMs === undefined || isTombstone(cell, 0)) return false
+    return isDeadIn(cell, 0, cutoffMs) && !isDeadIn(cell, 0, judgedMs)
+  }
+}
+
+function isProven(cell: Buffer, { provenMs }: Work): boolean {
+  return provenMs > 0 && stampMs(cell, CELL_STAMP_AT) <= provenMs
+}
+
+async function blaming<Answer>(participant: Participant, call: Promise<Answer>): Promise<Answer> {
+  try {
+    return await call
+  } catch (error) {
+    throw error instanceof CassioError ? new CopyFailure(participant, error) : error
+  }
+}
+
+function* inBatches(cells: readonly Buffer[], bytesMax: number): Generator<Buffer[]> {
+  let batch: Buffer[] = []
+  let bytes = 0
+  for (const cell of cells) {
+    if (batch.length > 0 && bytes + cell.length > bytesMax) {
+      yield batch
+      batch = []
+      bytes = 0
+    }
+    batch.push(cell)
+    bytes += cell.length
+  }
+  if (batch.length > 0) yield batch
+}
+
+function totalLength(cells: readonly Buffer[]): number {
+  return cells.reduce((sum, cell) => sum + cell.length, 0)
+}

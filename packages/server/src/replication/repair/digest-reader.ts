@@ -1,0 +1,155 @@
+import { invariant, type RepairPage, type RepairPaged } from '@cassiopeia/protocol'
+import { DIGEST_LEAVES, entryKey, PAGE_LEAF_BYTES, splitEntries } from '@cassiopeia/storage'
+import type { Participant } from './repair-calls'
+import { DAMAGED, type Roster, type Work } from './roster'
+
+/** What one replica has sent of one partition so far. */
+class Received {
+  /** The sums of its pages' leaves, two lanes each; undefined while all are zero. */
+  lanes: Uint32Array | undefined
+  /** The entries that were not passed on yet, in the order of their keys. */
+  entries: Buffer[] = []
+  /** The last key that its pages cover; undefined before the first page and after the last. */
+  until: Buffer | undefined
+  isComplete = false
+
+  add({ leaves, entries }: RepairPaged['parts'][number], until: Buffer | undefined): void {
+    for (let at = 0; at < leaves.length; at += PAGE_LEAF_BYTES) {
+      this.lanes ??= new Uint32Array(DIGEST_LEAVES * 2)
+      this.lanes[2 * leaves[at]!]! += leaves.readUInt32BE(at + 1)
+      this.lanes[2 * leaves[at]! + 1]! += leaves.readUInt32BE(at + 5)
+    }
+    this.entries = this.entries.concat(splitEntries(entries))
+    this.until = until
+    this.isComplete = until === undefined
+  }
+
+  /** Removes the entries up to a key, inclusive; all if it is undefined. */
+  take(until: Buffer | undefined): Buffer[] {
+    const { entries } = this
+    const end = until ? entries.findIndex((entry) => entryKey(entry).compare(until) > 0) : -1
+    return entries.splice(0, end < 0 ? entries.length : end)
+  }
+}
+
+/** The entries of some consecutive keys of a partition, from each of its replicas. */
+export interface Listing {
+  readonly work: Work
+  /** In the order of `Roster.replicasOf`. */
+  readonly entries: readonly (readonly Buffer[])[]
+}
+
+/**
+ * Reads the digests of partitions from all their replicas, page by page.
+ *
+ * Each replica ends its pages where it must, so they do not line up. Leaves are simply added up.
+ * Entries wait until all replicas have passed their key. A replica is not asked while it has a
+ * message's worth of waiting entries, which bounds the memory. The replica that is furthest behind
+ * has none waiting, so the reading always goes on.
+ */
+export class DigestReader {
+  private readonly received = new Map<Work, Map<Participant, Received>>()
+  private readonly shares: ReadonlyMap<Participant, readonly Work[]>
+
+  /** @param listedLeaves See `RepairPage`. */
+  constructor(
+    private readonly roster: Roster,
+    private readonly works: readonly Work[],
+    private readonly scope: RepairPage['scope'],
+    private readonly listedLeaves?: ReadonlyMap<Work, Buffer>,
+  ) {
+    this.shares = roster.shares(works)
+    for (const work of works) {
+      this.received.set(
+        work,
+        new Map(roster.replicasOf(work).map((each) => [each, new Received()])),
+      )
+    }
+  }
+
+  /** Reads all pages. A replica that fails blocks the partitions that it has not completed. */
+  async run(onListed: (listings: readonly Listing[]) => Promise<void>): Promise<void> {
+    const { roster } = this
+    for (;;) {
+      const open = [...this.shares.keys()].filter((each) => this.leftOf(each).length > 0)
+      if (open.length === 0) return
+      if ((await roster.watch.mayContinue?.()) === false) {
+        for (const work of roster.unblocked(this.works)) {
+          roster.block(work, roster.own, 'the comparison was stopped')
+        }
+        return
+      }
+      const asked = open.filter((each) => this.waitingBytes(each) < roster.sizes.messageBytes)
+      invariant(asked.length > 0, 'the replica that is furthest behind has no waiting entries')
+      await Promise.all(
+        asked.map((each) => roster.ask(each, this.leftOf(each), this.readPage.bind(this))),
+      )
+      await onListed(roster.unblocked(this.works).flatMap((work) => this.takeListing(work) ?? []))
+    }
+  }
+
+  /** One bit for each leaf that is not the same on all replicas; undefined if there is none. */
+  differingLeaves(work: Work): Buffer | undefined {
+    const [own, ...others] = [...this.received.get(work)!.values()].map(({ lanes }) => lanes)
+    let bits: Buffer | undefined
+    for (const other of others) {
+      if (other === own) continue
+      for (let lane = 0; lane < DIGEST_LEAVES * 2; lane += 1) {
+        if ((own?.[lane] ?? 0) === (other?.[lane] ?? 0)) continue
+        bits ??= Buffer.alloc(DIGEST_LEAVES / 8)
+        bits[lane >>> 4]! |= 1 << ((lane >>> 1) & 7)
+      }
+    }
+    return bits
+  }
+
+  private async readPage(participant: Participant, left: readonly Work[]): Promise<void> {
+    const { roster, scope, listedLeaves } = this
+    const afterKey = this.of(left[0]!, participant).until
+    const { parts, until, damaged, cells } = await participant.peer.page({
+      epoch: roster.plan.epoch,
+      partitions: left.map(({ partition }) => partition),
+      ...roster.limits,
+      provenMs: left.map(({ provenMs }) => provenMs),
+      scope,
+      ...(afterKey && { afterKey }),
+      ...(listedLeaves && { listedLeaves: left.map((work) => listedLeaves.get(work)!) }),
+    })
+    roster.watch.onCompared?.(cells)
+    parts.forEach((part, i) => {
+      const work = left[i]!
+      if (damaged.includes(work.partition)) roster.block(work, participant, DAMAGED)
+      else this.of(work, participant).add(part, i === parts.length - 1 ? until : undefined)
+    })
+  }
+
+  /** Removes the entries of the keys that all replicas have passed. */
+  private takeListing(work: Work): Listing | undefined {
+    const all = [...this.received.get(work)!.values()]
+    let limit: Buffer | undefined
+    for (const { until, isComplete } of all) {
+      if (isComplete) continue
+      if (until === undefined) return undefined
+      if (limit === undefined || until.compare(limit) < 0) limit = until
+    }
+    const entries = all.map((each) => each.take(limit))
+    return entries.some(({ length }) => length > 0) ? { work, entries } : undefined
+  }
+
+  private leftOf(participant: Participant): Work[] {
+    const mine = this.roster.unblocked(this.shares.get(participant)!)
+    return mine.filter((work) => !this.of(work, participant).isComplete)
+  }
+
+  private waitingBytes(participant: Participant): number {
+    let bytes = 0
+    for (const work of this.roster.unblocked(this.shares.get(participant)!)) {
+      for (const entry of this.of(work, participant).entries) bytes += entry.length
+    }
+    return bytes
+  }
+
+  private of(work: Work, participant: Participant): Received {
+    return this.received.get(work)!.get(participant)!
+  }
+}

@@ -1,0 +1,50 @@
+/**
+ * When a comparison reads the proven cells too. Pure.
+ *
+ * A partial comparison trusts the proof, so only a full one finds that a replica has lost a proven
+ * cell. A comparison is full:
+ *
+ * - when the partition's weekly turn has come (`isFullTurn`);
+ * - when a user asks for it;
+ * - when a replica has no proof of its own: in a new cluster, and after it has joined. That covers
+ *   damage, lost disks and accepted losses, because each of them ends with a replica that joins;
+ * - after a replica's clock was set back (`ClockSetBack`): it may have purged values too early;
+ * - when the last full comparison has not succeeded. Each replica records that (`RepairState`).
+ */
+
+/**
+ * Whether a partition's turn lies between its proof and the cutoff. The turns of all partitions are
+ * spread evenly over the interval. Nothing is stored: only a full comparison moves the proof past a
+ * turn, whichever node leads it, and however often it fails first.
+ *
+ * @param share The partition's number over the number of partitions.
+ */
+export function isFullTurn(
+  share: number,
+  provenMs: number,
+  cutoffMs: number,
+  intervalMs: number,
+): boolean {
+  const turnsUntil = (ms: number) => Math.floor(ms / intervalMs - share)
+  return turnsUntil(cutoffMs) > turnsUntil(provenMs)
+}
+
+/**
+ * Smaller corrections cause no full comparison. It would find nothing, because digests count values
+ * as dead `EXPIRY_MARGIN_MS` before they expire.
+ */
+const SET_BACK_MS_MIN = 60_000
+
+/** Notices that the wall clock shows an earlier time than it once did. */
+export class ClockSetBack {
+  /** @param highestMs The latest time that the clock is known to have shown, before a restart. */
+  constructor(private highestMs: number) {}
+
+  /** @returns by how much the clock was set back since the last such answer; usually 0. */
+  observe(wallMs: number): number {
+    const backMs = this.highestMs - wallMs
+    if (backMs > 0 && backMs < SET_BACK_MS_MIN) return 0
+    this.highestMs = wallMs
+    return Math.max(0, backMs)
+  }
+}

@@ -1,0 +1,137 @@
+import { forEachLimited } from '@cassiopeia/env'
+import type { RepairPage } from '@cassiopeia/protocol'
+import { entryKey } from '@cassiopeia/storage'
+import { CellCopier, CopyFailure } from './cell-copier'
+import { DigestReader, type Listing } from './digest-reader'
+import { judgeKey } from './proof-rule'
+import type { Participant } from './repair-calls'
+import type { Comparison, Roster, Work } from './roster'
+
+/** This many copies run at a time. Each has one message in flight. */
+const COPIES_MAX = 8
+/** The most keys in one copy. Large differences are divided, so that their reads overlap. */
+const COPY_KEYS_MAX = 256
+/**
+ * A copy that a replica refuses is tried this many times before the partition is compared again. An
+ * atomic operation on one of the keys causes such a refusal, and is usually over by then.
+ */
+const ATTEMPTS_MAX = 3
+
+/** Keys that go the same way. Without `route` they differ below the proof. */
+interface Copy {
+  readonly work: Work
+  readonly route: { readonly from: Participant; readonly to: readonly Participant[] } | undefined
+  readonly keys: Buffer[]
+}
+
+/**
+ * The comparison from `FeatureLevel.partialRepair` on. It applies `proof-rule.ts` to each key:
+ *
+ * 1. `compare` reads the replicas' digests. They hash the cells up to the cutoff, and list the keys
+ *    with a later one. Keys that only some replicas have listed are copied on the way.
+ * 2. `mend` reads the partitions with differing leaves again, and lets all replicas list the keys
+ *    of those leaves. It copies what differs. If that is only keys that were overwritten meanwhile,
+ *    the partition counts as equal.
+ */
+export class PagedComparison implements Comparison {
+  private readonly copier: CellCopier
+  /** The partitions that may differ, each with one bit for each leaf that does. */
+  private readonly differing = new Map<Work, Buffer>()
+
+  constructor(
+    private readonly roster: Roster,
+    private readonly scope: RepairPage['scope'],
+  ) {
+    this.copier = new CellCopier(roster)
+  }
+
+  async compare(works: readonly Work[]): Promise<Work[]> {
+    const { roster, differing } = this
+    for (const work of works) work.isCopied = false
+    const reader = new DigestReader(roster, works, this.scope)
+    await reader.run((listings) => this.settle(listings))
+    differing.clear()
+    for (const work of roster.unblocked(works)) {
+      const leaves = reader.differingLeaves(work)
+      if (leaves !== undefined) differing.set(work, leaves)
+    }
+    return works.filter((work) => differing.has(work) || work.isCopied)
+  }
+
+  mend(): Promise<void> {
+    const { roster, differing } = this
+    const reader = new DigestReader(roster, [...differing.keys()], this.scope, differing)
+    return reader.run((listings) => this.settle(listings))
+  }
+
+  private async settle(listings: readonly Listing[]): Promise<void> {
+    const copies = listings.flatMap((listing) => this.copiesFor(listing))
+    const errors = await forEachLimited(copies.values(), COPIES_MAX, (copy) => this.perform(copy))
+    if (errors.length > 0) throw errors[0]
+  }
+
+  private copiesFor({ work, entries }: Listing): Copy[] {
+    const { roster } = this
+    const replicas = roster.replicasOf(work)
+    const copies: Copy[] = []
+    const open = new Map<string, Copy>()
+    const add = (name: string, key: Buffer, route: () => Copy['route']): void => {
+      let copy = open.get(name)
+      if (copy === undefined || copy.keys.length === COPY_KEYS_MAX) {
+        copy = { work, route: route(), keys: [] }
+        open.set(name, copy)
+        copies.push(copy)
+      }
+      copy.keys.push(key)
+    }
+    for (const { key, versions } of byKey(entries)) {
+      const verdict = judgeKey(versions, work.provenMs, roster.plan.cutoffMs)
+      if (verdict?.kind === 'overtaken') roster.watch.onOvertaken?.(1)
+      else if (verdict?.kind === 'differs') this.onDiffered(work)
+      else if (verdict?.kind === 'lost') add('lost', key, () => undefined)
+      for (const { from, to } of verdict?.copies ?? []) {
+        add(`${from} ${to}`, key, () => ({
+          from: replicas[from]!,
+          to: to.map((i) => replicas[i]!),
+        }))
+      }
+    }
+    return copies
+  }
+
+  private async perform({ work, route, keys }: Copy): Promise<void> {
+    const { roster, copier } = this
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+      if (roster.isBlocked(work)) return
+      try {
+        if (route !== undefined) await copier.transfer(work, route.from, route.to, keys)
+        else if (await copier.restore(work, keys)) this.onDiffered(work)
+        return
+      } catch (error) {
+        if (!(error instanceof CopyFailure)) throw error
+        const isRefused = error.cause.code === 'CASSIO_OVERLOADED'
+        if (!isRefused) roster.block(work, error.participant, error.message)
+      }
+    }
+    work.isCopied = true
+  }
+
+  private onDiffered(work: Work): void {
+    work.isCopied = true
+    this.roster.noteDiffered(work)
+  }
+}
+
+/** Merges lists of entries, each in the order of its keys. */
+function* byKey(
+  lists: Listing['entries'],
+): Generator<{ key: Buffer; versions: (Buffer | undefined)[] }> {
+  const next = lists.map(() => 0)
+  for (;;) {
+    const keys = lists.map((list, i) => list[next[i]!] && entryKey(list[next[i]!]!))
+    const key = keys.reduce((a, b) => (b && (!a || b.compare(a) < 0) ? b : a))
+    if (key === undefined) return
+    const versions = lists.map((list, i) => (keys[i]?.equals(key) ? list[next[i]!++] : undefined))
+    yield { key, versions }
+  }
+}

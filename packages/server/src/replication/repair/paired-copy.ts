@@ -1,0 +1,113 @@
+import { forEachLimited } from '@cassiopeia/env'
+import { invariant } from '@cassiopeia/protocol'
+import { DIGEST_BYTES, DIGEST_LEAVES, entryKey, splitEntries } from '@cassiopeia/storage'
+import { CellCopier } from './cell-copier'
+import { compareEntries, type Difference } from './entries'
+import type { Participant, RepairPeer } from './repair-calls'
+import type { Roster, Work } from './roster'
+
+/** Copies between replicas run for this many partitions at a time. */
+const COPIES_MAX = 8
+const ALL_LEAVES = Buffer.alloc(DIGEST_LEAVES / 8, 0xff)
+
+/**
+ * Compares this node with one other replica after the other, key by key, and copies what differs.
+ * Moves use it, and repair below `FeatureLevel.partialRepair`.
+ */
+export class PairedCopy {
+  private readonly copier: CellCopier
+
+  constructor(private readonly roster: Roster) {
+    this.copier = new CellCopier(roster)
+  }
+
+  /** Makes differing partitions equal. */
+  async copyAll(differing: ReadonlyMap<Work, readonly Participant[]>): Promise<void> {
+    const waiting = [...differing].reverse().values()
+    const errors = await forEachLimited(waiting, COPIES_MAX, (next) => this.copyOne(...next))
+    if (errors.length > 0) throw errors[0]
+  }
+
+  private async copyOne(work: Work, from: readonly Participant[]): Promise<void> {
+    work.isCopied = true
+    for (const other of from) {
+      invariant(work.others.includes(other), 'cells are copied only between participants')
+      try {
+        await this.copy(work, other)
+      } catch (error) {
+        this.roster.block(work, other, (error as Error).message)
+        return
+      }
+    }
+  }
+
+  /**
+   * Exchanges the newest versions with another replica. The remaining replicas get the versions
+   * that were new to this one.
+   */
+  private async copy(work: Work, other: Participant): Promise<void> {
+    const { epoch } = this.roster.plan
+    const { partition, provenMs } = work
+    const call = { epoch, partition, ...this.roster.limits, provenMs }
+    const leaves = this.roster.plan.isMove
+      ? ALL_LEAVES
+      : differingLeaves(await this.roster.own.peer.leaves(call), await other.peer.leaves(call))
+    if (leaves === undefined) return
+    let afterKey: Buffer | undefined
+    do {
+      const cursor = afterKey === undefined ? {} : { afterKey }
+      const theirs = await other.peer.list({ ...call, leaves, ...cursor })
+      const mine = await this.listOwn({ ...call, leaves, ...cursor }, theirs.until)
+      const entries = splitEntries(theirs.entries)
+      this.roster.watch.onCompared?.(mine.length + entries.length)
+      const differences = compareEntries(mine, entries)
+      await this.exchange(work, other, differences)
+      afterKey = theirs.until
+    } while (afterKey !== undefined)
+  }
+
+  /** This node's entries up to and including the key `until`; all of them if it is undefined. */
+  private async listOwn(
+    call: Parameters<RepairPeer['list']>[0],
+    until: Buffer | undefined,
+  ): Promise<Buffer[]> {
+    const entries: Buffer[] = []
+    let cursor = call
+    for (;;) {
+      const page = await this.roster.own.peer.list(cursor)
+      for (const entry of splitEntries(page.entries)) {
+        if (until !== undefined && Buffer.compare(entryKey(entry), until) > 0) return entries
+        entries.push(entry)
+      }
+      if (page.until === undefined) return entries
+      if (until !== undefined && Buffer.compare(page.until, until) >= 0) return entries
+      cursor = { ...call, afterKey: page.until }
+    }
+  }
+
+  private async exchange(
+    work: Work,
+    other: Participant,
+    differences: readonly Difference[],
+  ): Promise<void> {
+    const wanted = differences.filter(({ pull }) => pull).map(({ key }) => key)
+    // A version that was missing here may be missing at the third replica too.
+    const thirds = work.others.filter((each) => each !== other)
+    await this.copier.transfer(work, other, [this.roster.own, ...thirds], wanted)
+    const lacking = differences.filter(({ push }) => push).map(({ key }) => key)
+    await this.copier.transfer(work, this.roster.own, [other], lacking)
+  }
+}
+
+/** One bit for each leaf that differs; undefined if none does. */
+function differingLeaves(a: Buffer, b: Buffer): Buffer | undefined {
+  const bits = Buffer.alloc(DIGEST_LEAVES / 8)
+  let any = false
+  for (let leaf = 0; leaf < DIGEST_LEAVES; leaf += 1) {
+    const at = leaf * DIGEST_BYTES
+    if (a.compare(b, at, at + DIGEST_BYTES, at, at + DIGEST_BYTES) === 0) continue
+    bits[leaf >>> 3]! |= 1 << (leaf & 7)
+    any = true
+  }
+  return any ? bits : undefined
+}

@@ -1,0 +1,150 @@
+import { CassioError, invariant } from '@cassiopeia/protocol'
+import type { Participant } from './repair-calls'
+import { DEFAULT_LIMITS, type RepairLimits } from './repair-limits'
+import type { PartitionOutcome, SessionPlan, SessionWatch } from './session-plan'
+
+/** One partition of a session. */
+export interface Work {
+  readonly partition: number
+  readonly others: readonly Participant[]
+  /** The highest proof that any replica knows. */
+  provenMs: number
+  /** Whether the cells up to the proof are compared too. */
+  isFull: boolean
+  /** Whether differences were copied since the partition's digests were taken. */
+  isCopied: boolean
+  hasDiffered: boolean
+}
+
+/** A way to find the differences between replicas, and to remove them. */
+export interface Comparison {
+  /** Compares digests. @returns the partitions that may differ. */
+  compare(works: readonly Work[]): Promise<Work[]>
+  /** Copies what the last `compare` has found. Sets `isCopied` where another one must follow. */
+  mend(): Promise<void>
+}
+
+/** Why a replica blocks a partition. */
+export const DAMAGED = 'a damaged block lies in the partition'
+
+/** What the steps of a session share: its plan, its replicas, and the outcome of each partition. */
+export class Roster {
+  /** The limits that decide which cells count, as parameters of the calls to replicas. */
+  readonly limits: { readonly cutoffMs: number; readonly judgedMs?: number }
+  private readonly outcomes = new Map<number, PartitionOutcome>()
+
+  constructor(
+    readonly own: Participant,
+    readonly plan: SessionPlan,
+    readonly watch: SessionWatch,
+    readonly sizes: RepairLimits = DEFAULT_LIMITS,
+  ) {
+    checkPlan(plan, own)
+    const { cutoffMs, judgedMs } = plan
+    // A release that judges expiry by the cutoff would leave out values that are live for the
+    // others, and the session would conclude that they have expired there.
+    const isKnown = plan.others.flat().every(({ judgesByCutoff }) => judgesByCutoff !== true)
+    this.limits = judgedMs !== undefined && isKnown ? { cutoffMs, judgedMs } : { cutoffMs }
+  }
+
+  /** The participants that hold a partition, beginning with this node. */
+  replicasOf(work: Work): Participant[] {
+    return [this.own, ...work.others]
+  }
+
+  /**
+   * Sends a call to each replica, with the partitions that it holds. A replica that fails blocks
+   * them.
+   */
+  async askAll(
+    works: readonly Work[],
+    ask: (participant: Participant, mine: readonly Work[]) => Promise<void>,
+  ): Promise<void> {
+    await Promise.all([...this.shares(works)].map((share) => this.ask(...share, ask)))
+  }
+
+  /** Like `askAll`, for one replica. */
+  async ask(
+    participant: Participant,
+    mine: readonly Work[],
+    ask: (participant: Participant, mine: readonly Work[]) => Promise<void>,
+  ): Promise<void> {
+    try {
+      await ask(participant, mine)
+    } catch (error) {
+      if (!(error instanceof CassioError)) throw error
+      for (const work of mine) this.block(work, participant, error.message)
+    }
+  }
+
+  /** The partitions that each replica holds. */
+  shares(works: readonly Work[]): Map<Participant, Work[]> {
+    const shares = new Map<Participant, Work[]>()
+    for (const work of works) {
+      for (const participant of this.replicasOf(work)) {
+        const share = shares.get(participant)
+        if (share === undefined) shares.set(participant, [work])
+        else share.push(work)
+      }
+    }
+    return shares
+  }
+
+  isBlocked({ partition }: Work): boolean {
+    return this.outcomes.get(partition)?.state === 'blocked'
+  }
+
+  block({ partition }: Work, { name }: Participant, reason: string): void {
+    const blockers = this.outcomes.get(partition)?.blockers ?? []
+    invariant(this.outcomes.get(partition)?.state !== 'verified', 'a proof is never taken back')
+    const known = blockers.some(({ node }) => node === name)
+    const all = known ? blockers : [...blockers, { node: name, reason }]
+    this.outcomes.set(partition, { partition, state: 'blocked', blockers: all })
+  }
+
+  unblocked(works: Iterable<Work>): Work[] {
+    return [...works].filter((work) => !this.isBlocked(work))
+  }
+
+  /** Reports that the replicas differ, once for each partition. */
+  noteDiffered(work: Work): void {
+    if (!work.hasDiffered) this.watch.onDiffered(1)
+    work.hasDiffered = true
+  }
+
+  /** One outcome for each partition of the plan. */
+  results(): PartitionOutcome[] {
+    const { outcomes, plan } = this
+    invariant(
+      outcomes.size === plan.partitions.length,
+      'each partition of a session has an outcome',
+    )
+    return plan.partitions.map((partition) => outcomes.get(partition)!)
+  }
+
+  finish({ partition, isFull }: Work, state: PartitionOutcome['state']): void {
+    invariant(
+      !this.outcomes.has(partition),
+      'a blocked or finished partition is not finished again',
+    )
+    invariant(state !== 'verified' || this.plan.complete, 'a proof needs all replicas')
+    this.outcomes.set(partition, {
+      partition,
+      state,
+      blockers: [],
+      ...(!isFull && { isPartial: true }),
+    })
+  }
+}
+
+function checkPlan({ partitions, others, complete, isMove }: SessionPlan, own: Participant): void {
+  invariant(others.length === partitions.length, 'each partition has its participants')
+  invariant(!(complete && isMove === true), 'nothing is proven while a partition moves')
+  partitions.forEach((partition, i) => {
+    invariant(i === 0 || partitions[i - 1]! < partition, 'the partitions of a session rise')
+    invariant(
+      new Set([own, ...others[i]!]).size === others[i]!.length + 1,
+      'no replica takes part twice',
+    )
+  })
+}

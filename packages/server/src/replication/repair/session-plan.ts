@@ -1,0 +1,59 @@
+import type { Participant } from './repair-calls'
+
+export interface Blocker {
+  readonly node: string
+  readonly reason: string
+}
+
+/** The partitions to compare, with which replicas, and up to which stamp. */
+export interface SessionPlan {
+  readonly epoch: number
+  /** In rising order. */
+  readonly partitions: readonly number[]
+  /** The other replicas that take part, for each entry of `partitions`. */
+  readonly others: readonly (readonly Participant[])[]
+  /** All replicas of all partitions take part. Only then can anything be proven. */
+  readonly complete: boolean
+  readonly cutoffMs: number
+  /** See `DigestRequest`. */
+  readonly judgedMs?: number | undefined
+  /**
+   * A node is becoming a replica of these partitions. Everything that one participant has is copied
+   * to all of them once, even if it is proven. Nothing becomes proven, and no repair cutoff rises.
+   * `MovedDifferences` finds the partitions that differ, because digests leave out the newest
+   * cells, and would make every replica write its memory to tables.
+   */
+  readonly isMove?: boolean
+  /**
+   * Present from `FeatureLevel.partialRepair` on: digests come in pages, and are partial unless a
+   * replica needs a full comparison, or `isFullDue` says so.
+   */
+  readonly paged?: { isFullDue(partition: number, provenMs: number): boolean } | undefined
+}
+
+/** The result for one partition. */
+export interface PartitionOutcome {
+  readonly partition: number
+  /**
+   * 'verified': all replicas were found equal, and it is proven. 'compared': the replicas that took
+   * part are equal.
+   */
+  readonly state: 'verified' | 'compared' | 'blocked'
+  readonly blockers: readonly Blocker[]
+  /** Whether only the cells above the proof were compared. */
+  readonly isPartial?: boolean
+}
+
+/** Receives counters and progress. */
+export interface SessionWatch {
+  onDiffered(partitions: number): void
+  onCopied(cells: number, bytes: number): void
+  /** This many keys were copied because only some replicas had a cell above the cutoff. */
+  onOvertaken?(keys: number): void
+  /** This many versions of keys were hashed, or compared one by one. */
+  onCompared?(keys: number): void
+  /** Called between pages of digests. @returns whether the session may go on, when it may. */
+  mayContinue?(): Promise<boolean>
+  /** For simulations: whether to lose the message that a partition is proven. */
+  losesCommit?(): boolean
+}
