@@ -15,6 +15,7 @@ const { join } = require('node:path')
 const { setTimeout: sleep } = require('node:timers/promises')
 const { parseArgs } = require('node:util')
 const { CassioClient } = require('../packages/client')
+const { nodePorts } = require('../packages/env')
 const { partitionOf } = require('../packages/placement')
 const protocol = require('../packages/protocol')
 const { openCellStore } = require('../packages/storage')
@@ -172,12 +173,15 @@ function overwrite(client) {
 async function measureMerged(directory) {
   const all = Array.from({ length: 2 ** PARTITION_BITS }, (_, partition) => partition)
   const placeOf = (hash) => partitionOf(hash, PARTITION_BITS)
-  const store = await openCellStore({
-    directory,
-    partitions: all.length,
-    partitionOf: placeOf,
-    sync: 'none',
-  })
+  const store = await openCellStore(
+    {
+      directory,
+      partitions: all.length,
+      partitionOf: placeOf,
+      sync: 'none',
+    },
+    nodePorts(),
+  )
   const write = (index, ms) =>
     new Promise((onWritten, reject) => {
       const [key, value] = [Buffer.from(storedKey(index)), values.at(index)]
@@ -247,7 +251,12 @@ function report(results) {
     ]),
   )
   const setting = `Three nodes with ${whole(KEYS)} keys of 300 bytes each. Figures are sums over the nodes.`
-  const parts = ['# The cost of repair', describeMachine(), setting, repairs]
+  const parts = [
+    '# The cost of repair',
+    `Machine: ${Object.values(describeMachine(tmpdir())).join(', ')}.`,
+    setting,
+    repairs,
+  ]
   const markdown = `${[...parts, ...(results.merged.length > 0 ? [merged] : [])].join('\n\n')}\n`
   const json = `${JSON.stringify(results, null, 2)}\n`
   if (flags.out) writeResults(flags.out, markdown, json)
