@@ -250,13 +250,10 @@ function report(results) {
       number(readBytes / tableBytes),
     ]),
   )
+  const { cpu, cores, node, commit, at } = describeMachine(tmpdir())
+  const machine = `${cpu}, ${cores} cores, Node ${node}, ${commit}, ${at.slice(0, 10)}.`
   const setting = `Three nodes with ${whole(KEYS)} keys of 300 bytes each. Figures are sums over the nodes.`
-  const parts = [
-    '# The cost of repair',
-    `Machine: ${Object.values(describeMachine(tmpdir())).join(', ')}.`,
-    setting,
-    repairs,
-  ]
+  const parts = ['# The cost of repair', machine, setting, repairs]
   const markdown = `${[...parts, ...(results.merged.length > 0 ? [merged] : [])].join('\n\n')}\n`
   const json = `${JSON.stringify(results, null, 2)}\n`
   if (flags.out) writeResults(flags.out, markdown, json)
