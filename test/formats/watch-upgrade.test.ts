@@ -1,5 +1,9 @@
-import { Cleanup } from '../integration/world'
-import { startMixedCluster } from './mixed-cluster'
+import { on } from 'node:events'
+import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
+import { Redis } from 'ioredis'
+import { CASSIO, type NodeProcess } from '../integration/processes'
+import { Cleanup, until } from '../integration/world'
+import { exchangeProgram, startMixedCluster } from './mixed-cluster'
 
 const SEATS = 100
 const cleanup = new Cleanup()
@@ -28,4 +32,44 @@ test('processes: two replicas run 641741d: a view of the third node shows only w
   await client.sql.write("INSERT INTO copies SELECT key || ' ' || value FROM seats", seats)
   const { rows } = await client.sql.queryValues('SELECT line FROM copies')
   expect(rows.flat().sort()).toEqual(winners.sort())
+}, 120_000)
+
+test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber go on', async () => {
+  const plan = { release: 'f8d857f6', flags: ['--partition-bits', '10'] } as const
+  const { cluster } = await startMixedCluster(cleanup, 2, plan)
+  const [first, second, current] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess]
+  const client = await cluster.client()
+  const redisAt = ({ address }: NodeProcess) => {
+    const redis = new Redis(`redis://${address}`).on('error', () => {})
+    cleanup.add(() => redis.disconnect())
+    return redis
+  }
+  const watch = client.watch({ key: 'k' })
+  await watch.started
+  const [subscriber, publisher] = [redisAt(current), redisAt(first)]
+  const messages = on(subscriber, 'message')
+  await subscriber.subscribe('news')
+  const check = async (value: string) => {
+    await client.set('k', value, { consistency: 'ALL' })
+    const { value: event } = await watch.next()
+    expect(event).toMatchObject({ type: 'set', value })
+    expect(await publisher.publish('news', value)).toBe(1)
+    expect((await messages.next()).value).toEqual(['news', value])
+    return event!.cursor
+  }
+
+  await check('beside the release')
+  for (const node of [first, second]) {
+    await exchangeProgram(cluster, node, CASSIO)
+    await check(`after ${node.address}`)
+  }
+  const from = await check('before or after the rise')
+  await until('the level has risen', async () => (await client.status()).featureLevel === FEATURE_LEVEL_MAX)
+  await check('at the latest level')
+  const values: unknown[] = []
+  for await (const event of client.watch({ key: 'k', from })) {
+    values.push(event.type === 'set' ? event.value : event.type)
+    if (values.at(-1) !== 'before or after the rise' && !`${values.at(-1)}`.startsWith('after')) break
+  }
+  expect(values.at(-1)).toBe('at the latest level')
 }, 120_000)
