@@ -65,7 +65,10 @@ async function measureChanges(cluster, client, watcher) {
   const change = async () => {
     const sentMs = simulation.nowMs
     const seen = new Promise((wake) => watcher.whenReady(wake))
-    await Promise.all([client.set(KEY, 'v'), seen.then(() => delaysMs.push(simulation.nowMs - sentMs))])
+    await Promise.all([
+      client.set(KEY, 'v'),
+      seen.then(() => delaysMs.push(simulation.nowMs - sentMs)),
+    ])
     if (watcher.take().events.length !== 1) throw new Error('a change was not reported once')
     await simulation.sleep(5)
   }
@@ -146,7 +149,10 @@ async function measure(nodes) {
   const client = new CassioClient({ contactPoints, ports: cluster.clientPorts() })
   await cluster.run(client.connect())
   await cluster.advance(1_000)
-  const figures = { ...(await measurePublishing(cluster)), ...(await measureWatches(cluster, client)) }
+  const figures = {
+    ...(await measurePublishing(cluster)),
+    ...(await measureWatches(cluster, client)),
+  }
   await cluster.close()
   return { nodes, ...figures }
 }

@@ -64,12 +64,16 @@ test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber 
     await check(`after ${node.address}`)
   }
   const from = await check('before or after the rise')
-  await until('the level has risen', async () => (await client.status()).featureLevel === FEATURE_LEVEL_MAX)
+  await until(
+    'the level has risen',
+    async () => (await client.status()).featureLevel === FEATURE_LEVEL_MAX,
+  )
   await check('at the latest level')
   const values: unknown[] = []
   for await (const event of client.watch({ key: 'k', from })) {
     values.push(event.type === 'set' ? event.value : event.type)
-    if (values.at(-1) !== 'before or after the rise' && !`${values.at(-1)}`.startsWith('after')) break
+    if (values.at(-1) !== 'before or after the rise' && !`${values.at(-1)}`.startsWith('after'))
+      break
   }
   expect(values.at(-1)).toBe('at the latest level')
 }, 120_000)

@@ -145,7 +145,7 @@ export interface ChangesCursor {
 export interface ChangesAnswer {
   readonly next: ChangesCursor
   /** Whether changes after the requested position are already forgotten. */
-  readonly isCutOff?: boolean
+  readonly isCutOff?: boolean | undefined
   /** One after the other, in the order in which the node has stored them. */
   readonly cells: Buffer
   /** `ChangeMark`s, one byte for each cell. */
@@ -154,7 +154,7 @@ export interface ChangesAnswer {
    * `ROUND_BYTES` for each cell with the mark `atomic`. Absent if there are no cells, or if the
    * node runs an earlier release, which does not set that mark.
    */
-  readonly rounds?: Buffer
+  readonly rounds?: Buffer | undefined
   /** The epoch of the node's cluster map. Earlier releases send none. */
   readonly epoch?: number | undefined
   /** How long the node has held the question, and its wall clock. Earlier releases send neither. */

@@ -325,7 +325,9 @@ export class Feed {
 
   private questionFor(member: Followed): ChangesParams {
     const { cursor: from, isAnswering } = member
-    const params = { filter: this.filter, waitMs: this.waitMsOf(member), ...(from && { from }) }
+    const { filter } = this
+    const waitMs = this.waitMsOf(member)
+    const params = from === undefined ? { filter, waitMs } : { filter, waitMs, from }
     // A name is proposed only to members that the first cursor accounts for: see `cursor.ts`.
     if (isAnswering !== undefined || this.isStarted || this.scope.kind !== 'all') return params
     this.journalName ??= this.ports.newJournalName?.()

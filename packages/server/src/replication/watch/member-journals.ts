@@ -58,7 +58,8 @@ export class MemberJournals implements WatchPeer {
     const askedMs = this.ports.nowMs()
     const answer = await this.journal.answer(params)
     const waitedMs = Math.floor(this.ports.nowMs() - askedMs)
-    return { ...answer, waitedMs, wallMs: this.ports.wallMs(), epoch: this.ports.view()?.map.epoch }
+    const epoch = this.ports.view()?.map.epoch
+    return Object.assign(answer, { waitedMs, wallMs: this.ports.wallMs(), epoch })
   }
 
   /** Serves call 'poll'. @throws as `PollServer.answer`. */
@@ -83,13 +84,15 @@ export class MemberJournals implements WatchPeer {
     const { timers, random, view, nowMs } = this.ports
     const follower = view()!.map.seats[view()!.ownIndex]!
     const session = random.bytes(8).toString('hex')
-    const poll = new SharedPoll({
-      timers,
-      nowMs,
-      send: (params) =>
-        WATCH_PEERS.remote(this.calls, view()!.peers[seat]).poll({ follower, session, ...params }),
-      onEnded: () => this.polls.delete(seat),
-    })
+    const poll = new SharedPoll(
+      { follower, session },
+      {
+        timers,
+        nowMs,
+        send: (params) => WATCH_PEERS.remote(this.calls, view()!.peers[seat]).poll(params),
+        onEnded: () => this.polls.delete(seat),
+      },
+    )
     this.polls.set(seat, poll)
     return poll
   }

@@ -150,7 +150,7 @@ export class PollServer {
       else {
         const changes = recorder.answer(from)
         bytes += changes.cells.length
-        answers.push({ id, ...changes })
+        answers.push(Object.assign(changes, { id }))
       }
     }
     const { ports } = this

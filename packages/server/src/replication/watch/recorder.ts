@@ -101,13 +101,9 @@ export class Recorder {
       if (change.round !== undefined) rounds.push(change.round)
     }
     const next = { journal: this.name, number: this.firstNumber + at }
-    return {
-      next,
-      ...(isCutOff && { isCutOff }),
-      cells: packer.finish(),
-      marks: Buffer.from(marks),
-      rounds: Buffer.concat(rounds),
-    }
+    const cells = packer.finish()
+    const answer = { next, cells, marks: Buffer.from(marks), rounds: Buffer.concat(rounds) }
+    return isCutOff ? { ...answer, isCutOff } : answer
   }
 
   /** Calls `wake` once, at the next change. @returns a function that cancels this. */

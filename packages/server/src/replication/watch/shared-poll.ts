@@ -1,4 +1,4 @@
-import type { Timers } from '@cassiopeia/env'
+import type { Timer, Timers } from '@cassiopeia/env'
 import {
   type ChangesAnswer,
   type ChangesParams,
@@ -37,9 +37,9 @@ export interface FeedAnswer extends ChangesAnswer {
 }
 
 export interface SharedPollPorts {
-  readonly timers: Pick<Timers, 'soon'>
+  readonly timers: Timers
   nowMs(): number
-  send(poll: Omit<PollParams, 'follower' | 'session'>): Promise<PollAnswer>
+  send(poll: PollParams): Promise<PollAnswer>
   /** The session has ended. Later questions need a new `SharedPoll`. */
   onEnded(): void
 }
@@ -72,6 +72,8 @@ const QUESTION_BYTES = 64
  * share of it. So they ask again together, however they began.
  */
 const EARLY_SHARE = 0.75
+/** After an answer, the next poll waits this long for the feeds that have not asked again. */
+const RETURN_MS = 1
 const UNSENT = Number.POSITIVE_INFINITY
 const NO_BYTES = Buffer.alloc(0)
 
@@ -93,10 +95,16 @@ export class SharedPoll {
   private heldUntilMs = 0
   /** Whether an asker cannot wait until then. */
   private isUrgent = false
+  /** How many feeds have had an answer just now, and the timer that ends the wait for them. */
+  private returning = 0
+  private returnTimer: Timer | undefined
   private isScheduled = false
   private isEnded = false
 
-  constructor(private readonly ports: SharedPollPorts) {}
+  constructor(
+    private readonly names: Pick<PollParams, 'follower' | 'session'>,
+    private readonly ports: SharedPollPorts,
+  ) {}
 
   /** Like the call 'changes'. It may answer before the end of `waitMs` that there are none. */
   ask(params: ChangesParams): Promise<FeedAnswer> {
@@ -109,19 +117,23 @@ export class SharedPoll {
       this.unasked.delete(question)
       this.askers.set(waitMs, (this.askers.get(waitMs) ?? new Set()).add(asker))
       this.isUrgent ||= waitMs === 0 || asker.askedMs + waitMs < this.heldUntilMs
-      this.schedule()
+      if (this.returning === 1) this.flush()
+      else if (this.returning > 1) this.returning -= 1
+      else this.schedule()
     })
   }
 
-  private questionFor({ waitMs: _, ...params }: ChangesParams): Question {
-    const key = `${params.from?.journal} ${params.from?.number} ${filterName(params.filter)}`
+  private questionFor({ filter, from, name }: ChangesParams): Question {
+    const key = `${from?.journal} ${from?.number} ${filterName(filter)}`
     const known = this.byKey.get(key)
     if (known !== undefined) return known
-    const sent = { id: this.nextId, ...params }
+    const id = this.nextId
+    let sent: PollQuestion = from === undefined ? { id, filter } : { id, filter, from }
+    if (name !== undefined) sent = { ...sent, name }
     this.nextId += 1
     const question = { key, sent, pollNumber: UNSENT, askers: new Set<Asker>() }
     this.byKey.set(key, question)
-    this.byId.set(sent.id, question)
+    this.byId.set(id, question)
     this.unsent.add(question)
     return question
   }
@@ -132,10 +144,18 @@ export class SharedPoll {
     this.isScheduled = true
     this.ports.timers.soon(() => {
       this.isScheduled = false
-      if (this.isEnded || this.inFlight >= POLLS_IN_FLIGHT_MAX) return
-      if (this.inFlight === 0 && this.askers.size === 0) this.end(undefined)
-      else if (this.inFlight === 0 || this.isUrgent || this.unsent.size > 0) this.poll()
+      this.flush()
     })
+  }
+
+  /** Sends a poll if one is needed. */
+  private readonly flush = (): void => {
+    this.returning = 0
+    this.returnTimer?.cancel()
+    this.returnTimer = undefined
+    if (this.isEnded || this.inFlight >= POLLS_IN_FLIGHT_MAX) return
+    if (this.inFlight === 0 && this.askers.size === 0) this.end(undefined)
+    else if (this.inFlight === 0 || this.isUrgent || this.unsent.size > 0) this.poll()
   }
 
   private poll(): void {
@@ -149,9 +169,11 @@ export class SharedPoll {
     this.inFlight += 1
     this.heldUntilMs = sentMs + waitMs
     this.isUrgent = false
-    const answer = this.ports.send({ number, questions, withdrawn, waitMs })
-    this.handled = Promise.all([answer, this.handled]).then(
-      ([given]) => this.onAnswer(number, sentMs, given),
+    const { follower, session } = this.names
+    let answer = this.ports.send({ follower, session, number, questions, withdrawn, waitMs })
+    if (this.inFlight > 1) answer = Promise.all([answer, this.handled]).then(([given]) => given)
+    this.handled = answer.then(
+      (given) => this.onAnswer(number, sentMs, given),
       (error) => this.end(error),
     )
   }
@@ -182,10 +204,12 @@ export class SharedPoll {
     this.inFlight -= 1
     const { wallMs, epoch } = answer
     const madeMs = Math.min(this.ports.nowMs(), sentMs + heldAtLeastMs(answer.waitedMs))
-    const give = (asker: Asker, changes: ChangesAnswer): void => {
+    const give = (asker: Asker, { next, isCutOff, cells, marks, rounds }: ChangesAnswer): void => {
       const askedMs = Math.min(asker.askedMs, madeMs)
       this.remove(asker)
-      asker.resolve({ ...changes, askedMs, waitedMs: madeMs - askedMs, wallMs, epoch })
+      this.returning += 1
+      const waitedMs = madeMs - askedMs
+      asker.resolve({ next, isCutOff, cells, marks, rounds, askedMs, waitedMs, wallMs, epoch })
     }
     for (const changes of answer.answers) {
       const question = this.byId.get(changes.id)
@@ -204,7 +228,8 @@ export class SharedPoll {
         give(asker, { next: sent.from, cells: NO_BYTES, marks: NO_BYTES })
       }
     }
-    if (this.inFlight === 0 || this.isUrgent || this.unsent.size > 0) this.schedule()
+    if (this.returning === 0) this.flush()
+    else this.returnTimer ??= this.ports.timers.after(RETURN_MS, this.flush)
   }
 
   private onReturned(id: number): void {

@@ -3,6 +3,7 @@ import {
   type ChangesCursor,
   cellValue,
   type PollAnswer,
+  type PollParams,
   unpackCells,
   WriteMode,
 } from '@cassiopeia/protocol'
@@ -11,14 +12,8 @@ import { replace } from '../../../../../test/sim/planted/planted-bug'
 import { LoopTime } from '../../../src/base/transport/loop-time'
 import { ChangeJournal } from '../../../src/replication/watch/change-journal'
 import { PollServer } from '../../../src/replication/watch/poll-server'
-import {
-  type FeedAnswer,
-  SharedPoll,
-  type SharedPollPorts,
-} from '../../../src/replication/watch/shared-poll'
+import { type FeedAnswer, SharedPoll } from '../../../src/replication/watch/shared-poll'
 import { cellOf } from '../../node/wire-client'
-
-type Poll = Parameters<SharedPollPorts['send']>[0]
 
 const sink = { onWritten() {}, onWriteFailed() {} }
 
@@ -32,7 +27,7 @@ class Pair {
     this.ports.random,
   )
   readonly nowMs = (): number => this.ports.clock.monotonicMs()
-  readonly polls: Poll[] = []
+  readonly polls: PollParams[] = []
   /** The times of the writes to each key. The value of a write is its index. */
   readonly written = new Map<string, number[]>()
   /** What happens to an answer on its way. Answers may overtake each other. */
@@ -46,14 +41,14 @@ class Pair {
   }
 
   ask(key: string, from: ChangesCursor | undefined, waitMs: number): Promise<FeedAnswer> {
-    const session = `${this.polls.length}`
-    this.poll ??= new SharedPoll({
+    const names = { follower: 'a', session: `${this.polls.length}` }
+    this.poll ??= new SharedPoll(names, {
       timers: this.ports.timers,
       nowMs: this.nowMs,
       send: async (poll) => {
         this.polls.push(poll)
         await sleep(this.ports.timers, 1)
-        return this.carry(await this.server.answer({ follower: 'a', session, ...poll }))
+        return this.carry(await this.server.answer(poll))
       },
       onEnded: () => {
         this.poll = undefined
