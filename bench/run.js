@@ -13,6 +13,7 @@ const BENCHMARKS = {
   compare: { about: 'nodes beside Redis, etcd and Cassandra', printsHelp: true },
   convergence: { about: 'how fast a node catches up, by hints and by repair' },
   'fan-out': { about: 'messages for watches and PUBLISH in simulated clusters of 3 to 48 nodes' },
+  'disk-space': { about: 'JSON and a time series on disk, and what compression costs' },
   files: { about: 'files over HTTP, beside nginx' },
   gateway: { about: "the event loop's time for a Redis request, without sockets" },
   growth: { about: 'simulated growth to 100 nodes: balance, data moved, gossip' },

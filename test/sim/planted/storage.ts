@@ -173,6 +173,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     rig: 'engine',
     name: 'a merge purges expired values while memory holds an older version',
     suites: storageTests('delete-log/purger'),
+    seedsFactor: 4,
     plant: () =>
       all(
         forExpired({ memtableMinStamp: undefined }),
