@@ -378,6 +378,7 @@ export interface StoreStats {
    */
   readonly rewrites: number
   readonly compactions: number
+  /** Includes values that were purged after they had expired. */
   readonly tombstonesPurged: number
   /** @deprecated The former name of `tombstonesPurged`. */
   readonly tombstonesForgotten: number

@@ -61,6 +61,25 @@ function input(fields: Partial<PickerInput>): PickerInput {
   return { ...nothing, options: PICKER_DEFAULTS, ...fields }
 }
 
+/** The same run, with a quarter of its bytes on disk. */
+function compressed(run: DataRun): DataRun {
+  const tables = run.tables.map(({ info }) => ({ info: { ...info, bytes: info.bytes / 4 } }))
+  return { ...run, tables }
+}
+
+/** The same run, written from time 0 to `lastMs`. Half of it has expired at `halfExpiredMs`. */
+function series(run: DataRun, lastMs: number, halfExpiredMs: number): DataRun {
+  const maxStamp = Buffer.alloc(16)
+  maxStamp.writeUIntBE(lastMs, 0, 6)
+  const tables = run.tables.map(({ info }) => ({ info: { ...info, maxStamp, halfExpiredMs } }))
+  return { ...run, tables }
+}
+
+/** Runs of these sizes, of which the first is changed. */
+function withBottom(change: (run: DataRun) => DataRun, ...sizesMib: readonly number[]): DataRun[] {
+  return runs(...sizesMib).map((run, i) => (i === 0 ? change(run) : run))
+}
+
 interface Case {
   readonly name: string
   readonly given: Partial<PickerInput>
@@ -75,7 +94,53 @@ function merge(inputs: number[], outputRun: number | 'new', full: boolean): obje
 const OPTIONS_FEW = { ...PICKER_DEFAULTS, spaceBytesMin: 33 * MIB }
 const [first, second] = runs(100, 10) as [DataRun, DataRun]
 const [wide] = runs([100, 100, 100]) as [DataRun]
+const living = (run: DataRun) => series(run, 900, 1_400)
 const CASES: readonly Case[] = [
+  {
+    name: 'a compressed run, smaller on disk than the one above it',
+    given: { runs: withBottom(compressed, 100, 60) },
+    picked: undefined,
+  },
+  {
+    name: 'upper runs that take half of what compression has saved, and more',
+    given: { runs: withBottom(compressed, 100, 63) },
+    picked: merge([10, 20], 1, true),
+  },
+  {
+    name: 'all runs compressed',
+    given: { runs: runs(100, 26).map(compressed) },
+    picked: merge([10, 20], 1, true),
+  },
+  {
+    name: 'a quiet store in which compression would free a twentieth',
+    given: { isQuiet: true, runs: withBottom(compressed, 100, 8) },
+    picked: merge([10, 20], 1, true),
+  },
+  {
+    name: 'a quiet store in which it would free less',
+    given: { isQuiet: true, runs: withBottom(compressed, 100, 7) },
+    picked: undefined,
+  },
+  {
+    name: 'a quiet store whose data does not compress',
+    given: { isQuiet: true, runs: runs(100, 24) },
+    picked: undefined,
+  },
+  {
+    name: 'a time series, with a tier above it, in a quiet store',
+    given: { isQuiet: true, runs: withBottom((run) => compressed(living(run)), 100, 9, 9, 9, 9) },
+    picked: undefined,
+  },
+  {
+    name: 'a time series of which half has expired',
+    given: { nowMs: 1_400, runs: withBottom(living, 100, 50) },
+    picked: merge([10, 20], 1, true),
+  },
+  {
+    name: 'keys with a long life that were all written lately',
+    given: { runs: withBottom((run) => series(run, 900, 9_000), 100, 26) },
+    picked: merge([10, 20], 1, true),
+  },
   {
     name: 'a quarter dropped of a table, less of another',
     given: { runs: [dropped(wide, 0.24, 0.25)] },

@@ -23,6 +23,8 @@ const READ_AHEAD_BYTES_MAX = 64 * 1024
 const HOP_BLOCKS_MAX = 16
 /** The cost of reading a block, in cells visited. */
 const READ_WORK = 10
+/** Inflating this many bytes costs as much as visiting a cell. */
+const INFLATED_BYTES_PER_WORK = 256
 
 /**
  * Walks over the cells of a span in the tables of a run. It uses the store's cache for indexes, and
@@ -375,6 +377,7 @@ export class RunCursor implements SkippingCursor {
     const to = from + index.frameBytes(block)
     const fault = opened.open(this.chunk, from, to, this.live!.table.source.seed, offset)
     if (fault !== undefined) throw this.damaged(offset, to - from, fault)
+    if (opened.bytes !== this.chunk) this.slice.spend(opened.length / INFLATED_BYTES_PER_WORK)
     this.reader.open(opened.bytes, opened.base, opened.length)
     this.isBorrowed = false
     this.openedBlock = block
