@@ -119,6 +119,7 @@ async function open(directory) {
     tableBytes: plan.tableBytes,
     blockBytes: plan.blockBytes,
     compression: plan.compression,
+    compressBottomRun: true,
     diskReserveBytes: 1024 * 1024,
     onFatal: (error) => say(`bad fatal: ${error.message}`),
   })

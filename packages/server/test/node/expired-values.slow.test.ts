@@ -1,4 +1,4 @@
-import { storeOf } from '../../../../test/sim/node-gauges'
+import type { CellStore } from '@cassiopeia/storage'
 import type { SimulatedCluster } from '../../src'
 import { RespClient } from '../protocols/redis/resp-client'
 import { connectClient, withCluster } from './support'
@@ -6,12 +6,16 @@ import { connectClient, withCluster } from './support'
 const node = { partitionBits: 10, repairIntervalMs: 1_000, repairLagMs: 200, hintBytesMax: 0 }
 const KEYS = Array.from({ length: 40 }, (_, i) => `key-${i}`)
 
+function storeOf(cluster: SimulatedCluster, index: number): CellStore {
+  return (cluster.node(index) as unknown as { parts: { store: CellStore } }).parts.store
+}
+
 function flush(cluster: SimulatedCluster, indexes: readonly number[]): Promise<unknown> {
-  return cluster.run(Promise.all(indexes.map((i) => storeOf(cluster.node(i)).flush())))
+  return cluster.run(Promise.all(indexes.map((i) => storeOf(cluster, i).flush())))
 }
 
 function statsOf(cluster: SimulatedCluster, index: number) {
-  return storeOf(cluster.node(index)).stats()
+  return storeOf(cluster, index).stats()
 }
 
 describe('expired values in a cluster', () => {
@@ -63,7 +67,7 @@ describe('expired values in a cluster', () => {
       await cluster.run(writer.ask('SET', 'key', '1', 'PX', '5000'))
       // The watch's timer does not notice the jump.
       cluster.skewClock(0, 6_000)
-      await cluster.run(storeOf(cluster.node(0)).compact())
+      await cluster.run(storeOf(cluster, 0).compact())
       await cluster.advance(8_000)
       expect(statsOf(cluster, 0).cells).toBe(0)
       subscriber.write('PING\r\n')
