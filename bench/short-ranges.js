@@ -7,8 +7,8 @@
  *     [--out bench/results/short-ranges]
  *
  * A figure is the median time of batches of reads at random keys; after a write, of single reads at
- * the new key. --repository measures another build. One without `readRange` has only the columns
- * for a get and a scan. A wrong answer fails the run.
+ * the new key, which is the last one. --repository measures another build. One without `readRange`
+ * has only the columns for a get and a scan. A wrong answer fails the run.
  */
 const { mkdtempSync, rmSync } = require('node:fs')
 const { tmpdir } = require('node:os')
@@ -30,7 +30,7 @@ const { values } = parseArgs({
 })
 const load = (name) => require(resolve(values.repository, 'packages', name))
 const { nodePorts } = load('env')
-const { CELL_HEADER_BYTES, cellSize, copyBytes, keyHash } = load('protocol')
+const { CELL_HEADER_BYTES, cellSize, copyBytes, FEATURE_LEVEL_MAX, keyHash } = load('protocol')
 const { KeyValueStore, openCellStore, Visit } = load('storage')
 
 const KEYS = values.small ? 500 : Number(values.keys)
@@ -181,7 +181,8 @@ async function measure(cells, store, state, { name, read, offset = 0 }) {
 async function measureState(state) {
   const directory = mkdtempSync(join(tmpdir(), 'cassio-ranges-'))
   const ports = nodePorts()
-  const cells = await openCellStore({ directory, sync: 'none' }, ports)
+  const options = { directory, sync: 'none', featureLevelMax: FEATURE_LEVEL_MAX }
+  const cells = await openCellStore(options, ports)
   try {
     const store = new KeyValueStore(cells, { ...ports, partitionOf: () => 0, partitions: 1 })
     await state.prepare(store)

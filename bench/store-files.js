@@ -26,6 +26,7 @@ const { values } = parseArgs({
 })
 const load = (name) => require(resolve(values.repository, 'packages', name))
 const { Simulation } = load('env')
+const { FEATURE_LEVEL_MAX } = load('protocol')
 const { openStore, readRecord, STORE_OPTIONS, writeRecord } = load('storage')
 const { decodeManifest, encodeManifest } = load('storage/dist/manifest/format')
 const { segmentFile, valueFilePath } = load('storage/dist/values/value-file-id')
@@ -46,6 +47,7 @@ const OPTIONS = {
   directory: '/data',
   tableBytes: VALUE.length,
   valueFileBytesMin: 0,
+  featureLevelMax: FEATURE_LEVEL_MAX,
   ...('compressBottomRun' in STORE_OPTIONS && { compressBottomRun: false }),
 }
 const MANIFEST = '/data/MANIFEST'

@@ -9,7 +9,7 @@ import {
   isTombstone,
 } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
-import { NEVER_PROVEN, type ShortRange } from '../../../src'
+import { NEVER_PROVEN, openStore, type ShortRange } from '../../../src'
 import { randomOptions } from '../../lockstep-support'
 import { makeCell, simulate } from '../../support'
 import { cellsIn, openFewPartitions, type Page, readPage, readPageNow } from './range-support'
@@ -140,4 +140,25 @@ describe('short ranges', () => {
       })
     },
   )
+
+  test('short ranges: a store iterates in reverse over many tombstones: it pauses', async () => {
+    const { sim, node } = simulate(1)
+    await sim.run(async () => {
+      const store = await openStore({ directory: '/data', proof: NEVER_PROVEN }, node.ports)
+      const keys = Array.from({ length: 12_000 }, (_, i) => `job/${10_000 + i}`)
+      await store.batch(keys.slice(0, 500).map((key) => ({ type: 'set', key, value: key })))
+      await store.flush()
+      await store.batch(keys.slice(400).map((key) => ({ type: 'del', key })))
+      const found: string[] = []
+      for (const limit of [1, undefined]) {
+        found.length = 0
+        node.ports.timers.soon(() => found.push('other work'))
+        for await (const value of store.values({ prefix: 'job/', reverse: true, limit })) {
+          found.push(`${value}`)
+        }
+        expect(found).toEqual(['other work', ...keys.slice(0, 400).reverse().slice(0, limit)])
+      }
+      await store.close()
+    })
+  })
 })
