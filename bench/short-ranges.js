@@ -34,9 +34,10 @@ const { CELL_HEADER_BYTES, cellSize, copyBytes, FEATURE_LEVEL_MAX, keyHash } = l
 const { KeyValueStore, openCellStore, Visit } = load('storage')
 
 const KEYS = values.small ? 500 : Number(values.keys)
-const BATCH = 200
+/** Few, so that other processes interrupt only a minority of the batches. */
+const BATCH = 20
 /** Each figure is measured for this long, after as long again to warm up. */
-const MEASURED_MS = values.small ? 2 : 500
+const MEASURED_MS = values.small ? 2 : 1_500
 const PREFIX = 'collection/'.padEnd(38, 'g')
 const KEY_BYTES = PREFIX.length + 8
 const VALUE = Buffer.alloc(100, 'v')
