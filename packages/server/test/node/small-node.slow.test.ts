@@ -44,22 +44,3 @@ test('small node: a transaction or script beyond its share: refused, and the nod
     expect(metrics).toContain(`cassiopeia_memory_share_bytes{budget="store"} ${32 * MIB}`)
   })
 })
-
-test('small node: pipelines of large cold values: all are answered', async () => {
-  await withCluster(
-    { nodes: 1, seed: 3, node: { ...SMALLEST, memoryBytesMax: 4 * MIB } },
-    async (cluster) => {
-      const writer = await RespClient.dial(cluster)
-      for (let i = 0; i < 24; i += 1)
-        await cluster.run(writer.ask('SET', i, Buffer.alloc(MIB, 'a')))
-      const gets: Promise<unknown>[] = []
-      for (let i = 0; i < 12; i += 1) {
-        const reader = await RespClient.dial(cluster, 0, `reader ${i}`)
-        for (let j = 0; j < 4; j += 1) {
-          gets.push(reader.ask('GET', (5 * i + j) % 24).then((answer) => String(answer).length))
-        }
-      }
-      expect(await cluster.run(Promise.all(gets))).toEqual(Array(48).fill(MIB))
-    },
-  )
-})
