@@ -1,4 +1,6 @@
-import { BloomFilter, Hashing } from 'bloom-filters'
+// The library's main module would load all its other structures and lodash into every node.
+import BloomFilter from 'bloom-filters/dist/bloom/bloom-filter'
+import Hashing from 'bloom-filters/dist/hashing/hashing'
 
 /**
  * A table's Bloom filter over the hashes of its keys. Pure. The payload of a filter block:
