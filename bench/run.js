@@ -10,6 +10,7 @@ const ROOT = join(__dirname, '..')
  * opens the file, unless it `printsHelp` itself. `needs` names an npm script to run after the build.
  */
 const BENCHMARKS = {
+  'cold-gets': { about: 'bytes read for a GET with up to 1,000 times more data than memory' },
   compare: { about: 'nodes beside Redis, etcd and Cassandra', printsHelp: true },
   convergence: { about: 'how fast a node catches up, by hints and by repair' },
   'fan-out': { about: 'messages for watches and PUBLISH in simulated clusters of 3 to 48 nodes' },
@@ -35,6 +36,7 @@ const BENCHMARKS = {
   shortcuts: { about: 'what each shortcut gains' },
   'slow-disk': { about: 'cold reads and writes on a disk that takes 50 ms for each read' },
   'small-node': { about: 'a node with 512 MiB under loads that fill its budgets' },
+  'sparse-scans': { about: 'bytes read by a scan that finds ten keys among 104 MB' },
   sql: { about: 'views, queries and subscriptions, beside a local SQLite file' },
   'sql-import': { about: 'importing an SQLite file, checked against sqlite3' },
   'sql-inserts': { about: 'what UNIQUE and AUTOINCREMENT add to an INSERT' },

@@ -163,6 +163,13 @@ test('benchmarks: short ranges, small: has a figure for each read and state', ()
   expect(figures.filter((micros) => micros > 0).length).toBe(20)
 })
 
+test.each(['cold-gets', 'sparse-scans'])('benchmarks: %s, small: counts the bytes read', (name) => {
+  const { results } = JSON.parse(run(`bench/${name}.js`, '--small', '--json')) as {
+    results: { readBytes: number }[]
+  }
+  expect(results[0]!.readBytes).toBeGreaterThan(0)
+})
+
 test('benchmarks: store files, small: the store has the files that it should have', () => {
   const { results } = JSON.parse(run('bench/store-files.js', '--small', '--json')) as {
     results: { figures: Record<string, number> }[]

@@ -1,0 +1,67 @@
+/**
+ * The bytes that a node reads for a scan of a prefix that has ten keys, or none, among 104 MB. The
+ * node has 10 MiB of memory, and each scan has another prefix.
+ *
+ *   npm run bench -- sparse-scans [--mb 104] [--memory-mib 10] [--repository DIR] [--small]
+ *     [--json] [--out bench/results/sparse-scans]
+ *
+ * It needs Linux. Bytes include the request, and are exact on a busy machine too. A scan that finds
+ * another number of keys fails the run.
+ */
+const { tmpdir } = require('node:os')
+const { parseArgs } = require('node:util')
+const { FilledNode, keyOf } = require('./common/filled-node')
+const { CHOICES } = require('./common/keys')
+const { describeMachine } = require('./common/machine')
+const { table, whole } = require('./common/markdown')
+const { writeResults } = require('./common/write-results')
+
+const { values: flags } = parseArgs({
+  options: {
+    mb: { type: 'string' },
+    'memory-mib': { type: 'string', default: '10' },
+    repository: { type: 'string' },
+    small: { type: 'boolean', default: false },
+    json: { type: 'boolean', default: false },
+    out: { type: 'string' },
+  },
+})
+const MB = Number(flags.mb ?? (flags.small ? 0.5 : 104))
+const FILLING_MIB = 64
+const tenKeys = (i) => keyOf(i).slice(0, -1)
+const STEPS = [
+  { name: 'ten keys, the first scan', scans: 1, keys: 10, prefixOf: tenKeys },
+  { name: 'ten keys, the next ten scans', scans: 10, keys: 10, prefixOf: tenKeys },
+  { name: 'no key', scans: 10, keys: 0, prefixOf: (i) => `${tenKeys(i).slice(0, -3)}-` },
+]
+
+async function measure(filled, { name, scans, keys, prefixOf }, seed) {
+  const picks = CHOICES.uniform(scans, filled.keys - 10, seed)
+  const cost = await filled.cost(scans, 1, async (i) => {
+    let found = 0
+    for await (const _ of filled.client.scan({ prefix: prefixOf(picks[i]) })) found += 1
+    if (found !== keys) throw new Error(`${prefixOf(picks[i])}: ${found} keys instead of ${keys}`)
+  })
+  return { name, ...cost }
+}
+
+function render({ machine: { cpu, cores, node, at, commit }, results }) {
+  const head = `${cores} x ${cpu}, Node ${node}; ${at}, ${commit}`
+  const settings = `${MB} MB of data, ${flags['memory-mib']} MiB of memory`
+  const rows = results.map((row) => [row.name, whole(row.readBytes), whole(row.cpuMicros / 1_000)])
+  return `${head}; ${settings}\n\n${table(['scan', 'bytes read', 'ms of CPU'], rows)}\n`
+}
+
+FilledNode.use(flags.repository, async (filled) => {
+  const report = { machine: describeMachine(tmpdir()), results: [] }
+  await filled.start(FILLING_MIB)
+  await filled.fill(MB * 1e6)
+  await filled.start(flags['memory-mib'])
+  for (const [i, step] of STEPS.entries()) report.results.push(await measure(filled, step, i + 1))
+  const json = `${JSON.stringify(report, null, 2)}\n`
+  process.stdout.write(flags.json ? json : render(report))
+  if (flags.out !== undefined) writeResults(flags.out, render(report), json)
+}).catch((error) => {
+  console.error(error)
+  process.exitCode = 1
+})
