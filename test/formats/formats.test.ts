@@ -20,6 +20,7 @@ import {
   openCellStore,
   type ReadSink,
   type StoreOptions,
+  Visit,
 } from '@cassiopeia/storage'
 import { ReservedTime } from '../../packages/server/src/base/clock/reserved-time'
 
@@ -44,6 +45,7 @@ const STORES = [
   { version: 'v1', end: 'crashed' },
   { version: 'v2', end: 'dropped' },
   { version: 'v3', end: 'values' },
+  { version: 'v4', end: 'pieces' },
 ]
 const KIND_AT = 7
 
@@ -114,6 +116,17 @@ async function expectContents(
     return true
   })
   expect(scanned.sort(byKey)).toEqual([...keys].sort(byKey))
+  // In tables of format 2, a scan for a prefix depends on the outlines.
+  const partitions = Array.from({ length: PARTITIONS }, (_, partition) => partition)
+  const [lower, upper] = [Buffer.from('cart:17:'), Buffer.from('cart:17;')]
+  const inCart: ExpectedKey[] = []
+  await store.scanRange({ partitions, lower, upper }, (cell, at) => {
+    inCart.push(describeCell(cell, at))
+    return Visit.next
+  })
+  expect(inCart.sort(byKey)).toEqual(
+    scanned.filter(({ key }) => key.startsWith(lower.toString('hex'))),
+  )
 }
 
 function byKey(a: ExpectedKey, b: ExpectedKey): number {

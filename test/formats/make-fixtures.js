@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /**
- * Makes the files that every later version must open, in `test/formats/v1` to `v3`, from the built packages
+ * Makes the files that every later version must open, in `test/formats/v1` to `v4`, from the built packages
  * (`npm run build` first):
  *
  *   node test/formats/make-fixtures.js
@@ -8,7 +8,7 @@
  * Made again by the same code they come out the same. They stand for the version that wrote them: when
  * a format changes, its version rises and new files go to another directory; these stay as they are.
  * What is in `v2` is a store of which partitions were dropped: its manifest has version 2. In `v3` large values lie in files
- * of their own.
+ * of their own. `v4` has feature level 2, with one table of format 1 and two of format 2.
  */
 const { cp, mkdir, rm, writeFile } = require('node:fs/promises')
 const { basename, join } = require('node:path')
@@ -31,6 +31,7 @@ const { ReservedTime } = require('../../packages/server/dist/base/clock/reserved
 const TARGET = join(__dirname, 'v1')
 const TARGET_V2 = join(__dirname, 'v2')
 const TARGET_V3 = join(__dirname, 'v3')
+const TARGET_V4 = join(__dirname, 'v4')
 const CREATED_MS = Date.UTC(2025, 0, 1)
 const EXPIRED_MS = Date.UTC(2025, 1, 1)
 const FAR_MS = Date.UTC(2125, 0, 1)
@@ -49,6 +50,9 @@ async function main() {
   expected.clear()
   ms = CREATED_MS
   await makeV3()
+  expected.clear()
+  ms = CREATED_MS
+  await makeV4()
 }
 
 async function makeV1() {
@@ -146,6 +150,36 @@ async function makeV3() {
     }
   })
   await writeExpected(TARGET_V3)
+}
+
+async function makeV4() {
+  await rm(TARGET_V4, { recursive: true, force: true })
+  const pieces = join(TARGET_V4, 'pieces')
+  await mkdir(pieces, { recursive: true })
+  const cells = (from, to, make) => Array.from({ length: to - from }, (_, i) => make(from + i))
+  const keyOf = (i) => `cart:${i % 40}:item-${pad(i)}`
+  await session(pieces, {}, async (store) => {
+    await write(
+      store,
+      cells(0, 10, (i) => cell(keyOf(i), `format 1, value ${i}`)),
+    )
+    await store.flush()
+  })
+  // Enough blocks for two sections.
+  await session(pieces, { featureLevelMax: 2, compression: 'deflate' }, async (store) => {
+    const expiryOf = (i) => (i % 50 === 0 ? { expiryMs: FAR_MS + i } : {})
+    await write(
+      store,
+      cells(5, 160, (i) => cell(keyOf(i), `value ${i} `.repeat(4), expiryOf(i))),
+    )
+    await write(
+      store,
+      cells(0, 12, (i) => cell(keyOf(3 * i), undefined)),
+    )
+    await store.flush()
+    for (let i = 150; i < 170; i += 1) await write(store, [cell(keyOf(i), `logged ${i}`)])
+  })
+  await writeExpected(TARGET_V4)
 }
 
 async function writeExpected(directory) {

@@ -24,6 +24,7 @@ import {
 } from '../../../packages/storage/src/memtable/memtable'
 import { MergeIterator } from '../../../packages/storage/src/merge/merge-iterator'
 import { KeyFilter } from '../../../packages/storage/src/table/bloom-filter'
+import { OutlineBuilder } from '../../../packages/storage/src/table/outline'
 import { OpenedBlock } from '../../../packages/storage/src/table/table-file'
 import type { CellLocation } from '../../../packages/storage/src/values/reference'
 import { all, LOST, type PlantedBug, replace, replaceStatic } from './planted-bug'
@@ -106,6 +107,20 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
           function (this: typeof KeyFilter, payload: Buffer) {
             payload.fill(0, FILTER_HEADER_BYTES + (payload.length - FILTER_HEADER_BYTES) / 2)
             return decode.call(this, payload)
+          },
+      ),
+  },
+  {
+    rig: 'engine',
+    name: 'an outline holds the beginnings of keys without their partition',
+    suites: storageTests('engine/scan/scan-index', 'engine/table-format'),
+    plant: () =>
+      replace(
+        OutlineBuilder,
+        'add',
+        (add) =>
+          function (this: OutlineBuilder, _partition: number, ...rest: unknown[]) {
+            add.call(this, 0, ...rest)
           },
       ),
   },

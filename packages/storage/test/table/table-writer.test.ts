@@ -1,3 +1,6 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { TEXT_KEYS } from '../../src/table/beginnings'
 import { BlockKind, decodeFooter, FOOTER_BYTES, frameKind } from '../../src/table/format'
 import { TableKind } from '../../src/table/table-info'
 import { TableWriter } from '../../src/table/table-writer'
@@ -68,6 +71,21 @@ describe('table writer', () => {
       expect(bytes.toString('hex')).toBe(GOLDEN_BYTES)
       expect(info).toMatchObject({ number: 258, kind: TableKind.data, blocks: 1, cells: 2 })
       expect(await verifyTable(disk, pathOf(258), info, () => {})).toEqual([])
+    })
+  })
+
+  test('table writer: the same table in format 2: the last example of that page', async () => {
+    const page = readFileSync(
+      join(__dirname, '../../../../docs/internals/formats/table.md'),
+      'utf8',
+    )
+    const lines = page.split('```').at(-2)!.split('\n')
+    const { sim, node } = simulate(1)
+    const { disk } = node.ports
+    await sim.run(async () => {
+      await writeTable(disk, 258, GOLDEN, { format: 2, beginnings: TEXT_KEYS })
+      const shown = lines.map((line) => line.slice('header   '.length).replace(/\s/g, ''))
+      expect((await disk.readFile(pathOf(258))).toString('hex')).toBe(shown.join(''))
     })
   })
 
