@@ -1,4 +1,4 @@
-import { CELL_HEADER_BYTES } from '@cassiopeia/protocol'
+import { CELL_HEADER_BYTES, copyBytes } from '@cassiopeia/protocol'
 import { blockTag } from './block'
 
 /** The smallest cell has a header and a key of one byte. */
@@ -46,7 +46,7 @@ export class BlockBuilder {
   add(partition: number, hash: number, cell: Buffer, at: number, size: number): void {
     const { cells } = this
     if (cells === 0) this.resize(size)
-    cell.copy(this.payload, this.cellBytes, at, at + size)
+    copyBytes(cell, at, at + size, this.payload, this.cellBytes)
     this.tags[cells] = blockTag(hash)
     this.offsets[cells] = this.cellBytes
     if (this.sections === 0 || this.sectionPartitions[this.sections - 1] !== partition) {

@@ -16,8 +16,7 @@ export const FILTER_PIECE_BYTES = 512
 /** The `probes` of a locator. */
 export const LOCATOR_PROBES = 0
 
-const GOLDEN = 0x9e3779b1
-const WORD_RANGE = 0x1_0000_0000
+const GOLDEN = 0x9e3779b1 | 0
 const SLOT_BYTES = 4
 /** The average number of keys in a locator's piece of 128 slots. It is full in 1 of 2 million. */
 const LOCATOR_PIECE_KEYS = 80
@@ -39,9 +38,9 @@ export interface Pieces extends PieceShape {
   readonly bytes: Buffer
 }
 
-/** Scales 32 bits to a number from 0 to below `count`. */
+/** Scales 32 bits to a number from 0 to below `count`, which is at most 2^15. */
 export function scaled(mixed: number, count: number): number {
-  return (((mixed >>> 0) * count) / WORD_RANGE) | 0
+  return (Math.imul(mixed >>> 16, count) + (Math.imul(mixed & 0xffff, count) >>> 16)) >>> 16
 }
 
 /** An empty Bloom filter with at least `bits` bits, in as few pieces as possible. */
@@ -52,12 +51,16 @@ export function emptyBloom(bits: number, probes: number, pieceBytesMax: number):
   return { pieces, pieceBytes, probes, bytes: Buffer.alloc(pieces * pieceBytes) }
 }
 
-export function addToBloom({ bytes, pieces, pieceBytes, probes }: Pieces, mixed: number): void {
-  const base = scaled(mixed, pieces) * pieceBytes
-  let word = mixed
-  for (let i = 0; i < probes; i += 1) {
-    word = Math.imul(word, GOLDEN)
-    bytes[base + byteOf(word, pieceBytes)]! |= bitOf(word)
+/** Adds the first `count` mixed hashes. */
+export function addToBloom(bloom: Pieces, hashes: Int32Array, count: number): void {
+  const { bytes, pieces, pieceBytes, probes } = bloom
+  for (let next = 0; next < count; next += 1) {
+    let word = hashes[next]!
+    const base = scaled(word, pieces) * pieceBytes
+    for (let i = 0; i < probes; i += 1) {
+      word = Math.imul(word, GOLDEN)
+      bytes[base + byteOf(word, pieceBytes)]! |= bitOf(word)
+    }
   }
 }
 

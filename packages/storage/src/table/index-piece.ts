@@ -119,16 +119,22 @@ export class IndexPiece implements BlockIndex {
     const shared = (bytes[base + 2]! << 8) | bytes[base + 3]!
     const prefixAt = base + fixedBytes(blocks, bytes[base + 4] !== 0)
     const restsAt = prefixAt + shared
-    const prefixOrder = compareRange(bytes, prefixAt, restsAt, key, from, to)
+    let prefixOrder: number | undefined
+    // Offsets, from which entry i of each list lies at 4 · i.
+    const partitionsAt = base + HEADER_BYTES + (blocks + 1) * WORD_BYTES
+    const endsAt = partitionsAt + blocks * WORD_BYTES
     let low = 0
     let high = blocks
     while (high - low > 1) {
-      const middle = (low + high) >>> 1
-      let order = this.word(blocks + 1 + middle) - partition
+      const middle = (low + high) >> 1
+      let order = int32(bytes, partitionsAt + middle * WORD_BYTES) - partition
       if (order === 0) {
-        const at = restsAt + this.word(2 * blocks + middle)
-        const end = restsAt + this.word(2 * blocks + middle + 1)
-        if (at < end) order = prefixOrder || compareRange(bytes, at, end, key, from + shared, to)
+        const at = restsAt + int32(bytes, endsAt + (middle - 1) * WORD_BYTES)
+        const end = restsAt + int32(bytes, endsAt + middle * WORD_BYTES)
+        if (at < end) {
+          prefixOrder ??= compareRange(bytes, prefixAt, restsAt, key, from, to)
+          order = prefixOrder || compareRange(bytes, at, end, key, from + shared, to)
+        }
       }
       if (order > 0) high = middle
       else low = middle
@@ -139,6 +145,11 @@ export class IndexPiece implements BlockIndex {
   private word(number: number): number {
     return readUint32(this.bytes, this.base + HEADER_BYTES + number * WORD_BYTES)
   }
+}
+
+/** Reads a u32 below 2^31, with which a search can go on in integer arithmetic. */
+function int32(bytes: Buffer, at: number): number {
+  return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
 }
 
 /** Compares `bytes[at..end)` with a key: 0 if the key begins with it, positive if it is above. */

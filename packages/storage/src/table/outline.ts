@@ -13,7 +13,7 @@ const ENTRIES_PER_PARTITION = 8
 /** An outline with fewer entries gives each up to this many times the bits of a key's filter. */
 const BITS_FACTOR_MAX = 1.6
 /** More probes would make a flush slower, and save few reads. */
-const PROBES_MAX = 4
+const PROBES_MAX = 3
 
 /** An outline's pieces. It holds the first `depth` beginnings of each key. */
 export interface Outline extends Pieces {
@@ -86,12 +86,23 @@ export class OutlineBuilder {
     const bits = Math.min(entriesMax, entries * BITS_FACTOR_MAX) * bitsPerKey
     const probes = Math.min(PROBES_MAX, Math.max(1, Math.floor((bits / entries) * Math.LN2)))
     const bloom = emptyBloom(bits, probes, pieceBytesMax)
-    for (let i = 0; i < length; i += 1) if (ranks[i]! < depth) addToBloom(bloom, hashes[i]!)
+    keepBelow(depth, ranks, hashes, length)
+    addToBloom(bloom, hashes, entries)
     return { ...bloom, depth }
   }
 
   private grow(): void {
     this.hashes = resized(this.hashes, new Int32Array(this.hashes.length * 2))
     this.ranks = resized(this.ranks, new Uint8Array(this.ranks.length * 2))
+  }
+}
+
+/** Moves the hashes whose rank is below `depth` to the front. */
+function keepBelow(depth: number, ranks: Uint8Array, hashes: Int32Array, length: number): void {
+  let kept = 0
+  for (let i = 0; i < length; i += 1) {
+    hashes[kept] = hashes[i]!
+    // The sign bit counts it. A branch would often be mispredicted.
+    kept += (ranks[i]! - depth) >>> 31
   }
 }

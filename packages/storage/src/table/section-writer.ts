@@ -128,7 +128,7 @@ export class SectionWriter {
     }
     const probes = Math.min(PROBES_MAX, Math.max(1, Math.floor(filterBitsPerKey * Math.LN2)))
     const bloom = emptyBloom(hashes.length * filterBitsPerKey, probes, FILTER_PIECE_BYTES)
-    for (let i = 0; i < hashes.length; i += 1) addToBloom(bloom, mixHash(hashes[i]!))
+    addToBloom(bloom, mixAll(hashes), hashes.length)
     return bloom
   }
 
@@ -137,4 +137,10 @@ export class SectionWriter {
       this.output.pushFrame(kind, [bytes.subarray(at, at + pieceBytes)])
     }
   }
+}
+
+function mixAll(hashes: Float64Array): Int32Array {
+  const mixed = new Int32Array(hashes.length)
+  for (let i = 0; i < hashes.length; i += 1) mixed[i] = mixHash(hashes[i]!)
+  return mixed
 }

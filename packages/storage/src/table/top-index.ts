@@ -1,4 +1,3 @@
-import { readUint32 } from '@cassiopeia/protocol'
 import { type BeginningRule, decodeRules, encodeRules } from './beginnings'
 import type { PieceShape } from './filter-pieces'
 import { FRAME_HEADER_BYTES } from './format'
@@ -46,7 +45,7 @@ export class TopIndex {
   private constructor(
     /** Its "blocks" are the sections. */
     readonly sections: TableIndex,
-    private readonly records: Buffer,
+    private readonly records: DataView,
     readonly lowestKey: Buffer,
     readonly highestKey: Buffer,
     readonly rules: readonly BeginningRule[],
@@ -65,7 +64,7 @@ export class TopIndex {
     if (rulesAt > payload.length) return undefined
     return new TopIndex(
       sections,
-      payload.subarray(recordsAt, lowestAt),
+      new DataView(payload.buffer, payload.byteOffset + recordsAt, lowestAt - recordsAt),
       payload.subarray(lowestAt + 2, highestAt),
       payload.subarray(highestAt + 2, rulesAt),
       // Without rules no prefix has beginnings, so outlines by unknown rules are not used.
@@ -79,7 +78,7 @@ export class TopIndex {
   }
 
   firstBlock(section: number): number {
-    return readUint32(this.records, section * RECORD_BYTES)
+    return this.records.getUint32(section * RECORD_BYTES)
   }
 
   sectionOf(block: number): number {
@@ -95,49 +94,51 @@ export class TopIndex {
 
   /** Offset of the section's piece of the index, which is the end of its last block. */
   indexAt(section: number): number {
-    return readUint32(this.records, section * RECORD_BYTES + 4)
+    return this.records.getUint32(section * RECORD_BYTES + 4)
   }
 
   /** Size of that piece's frame. */
   indexBytes(section: number): number {
-    return readUint32(this.records, section * RECORD_BYTES + 8)
+    return this.records.getUint32(section * RECORD_BYTES + 8)
   }
 
   /** The number of pieces; 0 when the section has no such part. */
   pieces(section: number, part: Hashed): number {
-    return this.u16(section * RECORD_BYTES + SHAPES_AT + 4 * part)
+    return this.records.getUint16(section * RECORD_BYTES + SHAPES_AT + 4 * part)
   }
 
   /** Size of each piece's frame. */
   pieceBytes(section: number, part: Hashed): number {
-    return FRAME_HEADER_BYTES + this.u16(section * RECORD_BYTES + SHAPES_AT + 4 * part + 2)
+    return (
+      FRAME_HEADER_BYTES + this.records.getUint16(section * RECORD_BYTES + SHAPES_AT + 4 * part + 2)
+    )
   }
 
   pieceAt(section: number, part: Hashed, piece: number): number {
-    const partAt =
-      part === Hashed.filter
-        ? this.indexAt(section) + this.indexBytes(section)
-        : this.pieceAt(section, Hashed.filter, this.pieces(section, Hashed.filter))
-    return partAt + piece * this.pieceBytes(section, part)
+    const at =
+      this.indexAt(section) + this.indexBytes(section) + piece * this.pieceBytes(section, part)
+    if (part === Hashed.filter) return at
+    return at + this.pieces(section, Hashed.filter) * this.pieceBytes(section, Hashed.filter)
   }
 
   probes(section: number, part: Hashed): number {
-    return this.records[section * RECORD_BYTES + PROBES_AT + part]!
+    return this.records.getUint8(section * RECORD_BYTES + PROBES_AT + part)
   }
 
   /** The section's outline holds this many beginnings of each key; 0 when it has no outline. */
   outlineDepth(section: number): number {
-    return this.records[section * RECORD_BYTES + DEPTH_AT]!
+    return this.records.getUint8(section * RECORD_BYTES + DEPTH_AT)
   }
 
   timesOf(section: number): CellTimes {
     const at = section * RECORD_BYTES + TIMES_AT
-    const time = (number: number) => this.records.readUIntBE(at + number * TIME_BYTES, TIME_BYTES)
-    return { newestMs: time(0), earliestExpiryMs: time(1), latestExpiryMs: time(2) }
-  }
-
-  private u16(at: number): number {
-    return (this.records[at]! << 8) | this.records[at + 1]!
+    const time = (from: number) =>
+      this.records.getUint16(from) * 2 ** 32 + this.records.getUint32(from + 2)
+    return {
+      newestMs: time(at),
+      earliestExpiryMs: time(at + TIME_BYTES),
+      latestExpiryMs: time(at + 2 * TIME_BYTES),
+    }
   }
 }
 
