@@ -50,7 +50,8 @@ function render({ machine: { cpu, cores, node, at, commit }, results }) {
   const rows = results.map((row) =>
     [row.multiple, row.keys, row.readBytes, row.cpuMicros].map(whole),
   )
-  return `${head}\n\n${table(['data over memory', 'keys', 'bytes read for a GET', 'µs of CPU'], rows)}\n`
+  const titles = ['data over memory', 'keys', 'bytes read for a GET', 'µs of CPU']
+  return `${head}\n\n${table(titles, rows)}\n`
 }
 
 FilledNode.use(flags.repository, async (filled) => {

@@ -42,9 +42,9 @@ const NO_MEMORY = Buffer.alloc(0)
  * indexes. Evicts entries that were not used recently, by the CLOCK algorithm.
  *
  * Blocks of the usual size are copied to frames of slabs, which are reused, so that reads produce
- * no garbage. So are the pieces of format 2; those of filters get slabs with smaller frames. A larger
- * block keeps its own memory. Each table remembers the entries of its pieces, and `onEvicted` tells
- * it when one is reused.
+ * no garbage. So are the pieces of format 2; those of filters get slabs with smaller frames. A
+ * larger block keeps its own memory. Each table remembers the entries of its pieces, and
+ * `onEvicted` tells it when one is reused.
  *
  * The cache exceeds its budget only by what running lookups need, and by top indexes while
  * memtables have taken most of it.

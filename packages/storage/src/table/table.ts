@@ -387,7 +387,7 @@ export class Table implements PieceSource {
     return this.findInEntry(entry, filter !== NO_ENTRY, hash, key, from, to)
   }
 
-  /** Searches a cached block. @param isFiltered Whether a filter or locator has let the key pass. */
+  /** Searches a cached block. @param isFiltered Whether a filter or locator was asked. */
   private findInEntry(
     entry: number,
     isFiltered: boolean,

@@ -163,8 +163,8 @@ export class RunCursor implements SkippingCursor {
   }
 
   /**
-   * Lets tables load what the search lacks. The search goes on as soon as a piece is loaded, because
-   * other reads may evict it.
+   * Lets tables load what the search lacks. The search goes on as soon as a piece is loaded,
+   * because other reads may evict it.
    * @returns whether the cursor has arrived.
    */
   private loadPieces(): Promise<boolean> {
