@@ -37,7 +37,7 @@ const { values: flags } = parseArgs({
 const KEYS = Number(flags.keys ?? (flags.small ? 5_000 : 200_000))
 const WARM_UP_MS = flags.small ? 0 : 4_000
 const MEASURED_MS = flags.small ? 300 : 5_000
-const STARTS = flags.small ? 1 : 9
+const STARTS = flags.small ? 1 : 5
 /** A node collects the garbage of its start after its first idle second. */
 const IDLE_MS = flags.small ? 0 : 1_500
 const POOLS = { 'its own': {}, four: { UV_THREADPOOL_SIZE: '4' } }
@@ -55,7 +55,7 @@ async function main() {
 }
 
 async function measureLoads(directory) {
-  const [library, counter] = [join(directory, 'slow-reads.so'), join(directory, 'loop-reads')]
+  const [library, counter] = [join(directory, 'slow-reads.so'), join(directory, 'reads')]
   const source = join(__dirname, 'slow-disk/slow-reads.c')
   execFileSync('gcc', ['-shared', '-fPIC', '-o', library, source])
   const [node] = await NodeProcess.plan(1, directory, {
@@ -66,10 +66,12 @@ async function measureLoads(directory) {
   const loads = []
   for (const [threads, pool] of Object.entries(POOLS)) {
     writeFileSync(counter, '')
-    const slow = { LD_PRELOAD: library, READ_DELAY_MS: flags['delay-ms'], LOOP_READS: counter }
+    const slow = { LD_PRELOAD: library, READ_DELAY_MS: flags['delay-ms'], READS: counter }
     await node.start({ env: { ...pool, ...slow } })
     try {
-      loads.push({ threads, ...(await load(node)), loopReads: statSync(counter).size })
+      const figures = await load(node, () => statSync(counter).size)
+      const loopReads = readFileSync(counter, 'latin1').replaceAll('T', '').length
+      loads.push({ threads, ...figures, loopReads })
     } finally {
       await node.stop('SIGKILL')
     }
@@ -93,7 +95,7 @@ async function fill(node) {
   await node.stop()
 }
 
-async function load(node) {
+async function load(node, diskReads) {
   const clients = Array.from({ length: Number(flags.readers) + 1 }, () => new Redis(node.address))
   const [writer, ...readers] = clients
   const order = shuffled(KEYS, 1)
@@ -110,6 +112,7 @@ async function load(node) {
   })
   await sleep(WARM_UP_MS)
   const [before, fromMs, setMs] = [{ ...counts }, performance.now(), []]
+  const diskReadsBefore = diskReads()
   while (performance.now() - fromMs < MEASURED_MS) {
     const startedMs = performance.now()
     await writer.set('written', 'meanwhile')
@@ -118,10 +121,11 @@ async function load(node) {
   }
   const readsPerSecond = ((counts.reads - before.reads) * 1_000) / (performance.now() - fromMs)
   const refused = counts.refused - before.refused
+  const diskReadsEach = (diskReads() - diskReadsBefore) / (counts.reads - before.reads)
   isOver = true
   for (const client of clients) client.disconnect()
   await Promise.all(reading)
-  return { readsPerSecond, refused, setMs: spreadOf(setMs) }
+  return { readsPerSecond, diskReadsEach, refused, setMs: spreadOf(setMs) }
 }
 
 async function measureIdle(directory) {
@@ -153,10 +157,18 @@ Node ${machine.node}, ${machine.cpu}, ${machine.commit}. Each read of a table ta
 ${flags.readers} clients read among ${whole(KEYS)} values of 1,000 bytes, with \`--memory-bytes-max ${flags.memory}\`.
 
 ${table(
-  ['threads', 'reads a second', 'refused', 'a SET meanwhile', 'reads that blocked the event loop'],
+  [
+    'threads',
+    'reads a second',
+    'disk reads for each',
+    'refused',
+    'a SET meanwhile',
+    'reads that blocked the event loop',
+  ],
   loads.map((each) => [
     each.threads,
     number(each.readsPerSecond),
+    number(each.diskReadsEach),
     whole(each.refused),
     spreadText(each.setMs, 'ms'),
     whole(each.loopReads),

@@ -1,5 +1,5 @@
 // For LD_PRELOAD: makes each read of a table wait for READ_DELAY_MS, and come from the device.
-// A read by the main thread appends one byte to the file that LOOP_READS names.
+// Each one appends a letter to the file that READS names: L for the event loop, T for a thread.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <stdio.h>
@@ -15,19 +15,19 @@ static int is_table(int file) {
   return readlink(descriptor, path, sizeof path - 1) > 0 && strstr(path, "/tables/") != NULL;
 }
 
-static void count_loop_read(void) {
-  int file = open(getenv("LOOP_READS"), O_WRONLY | O_APPEND);
-  if (write(file, ".", 1) != 1) abort();
+static void count_read(void) {
+  int file = open(getenv("READS"), O_WRONLY | O_APPEND);
+  if (write(file, syscall(SYS_gettid) == getpid() ? "L" : "T", 1) != 1) abort();
   close(file);
 }
 
 ssize_t pread64(int file, void *target, size_t bytes, off64_t offset) {
   if (is_table(file)) {
-    if (syscall(SYS_gettid) == getpid()) count_loop_read();
+    count_read();
     long ms = atol(getenv("READ_DELAY_MS"));
     nanosleep(&(struct timespec){ms / 1000, ms % 1000 * 1000000}, NULL);
     posix_fadvise(file, 0, 0, POSIX_FADV_RANDOM);
-    posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED);
+    posix_fadvise(file, offset - offset % 4096, bytes + 2 * 4096, POSIX_FADV_DONTNEED);
   }
   return syscall(SYS_pread64, file, target, bytes, offset);
 }
