@@ -57,6 +57,8 @@ class FilledNode {
     await this.node.start({ flags: ['--memory-bytes-max', `${memoryMib}MiB`] })
     this.client = new CassioClient({ contactPoints: [this.node.address], timeoutMs: 60_000 })
     await this.client.connect()
+    // The replayed log may be larger than the new budget. A write makes the node flush it.
+    if (this.keys > 0) await this.set(0)
     await this.quiet()
   }
 

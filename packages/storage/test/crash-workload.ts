@@ -7,10 +7,10 @@ import {
   cellKeyLength,
   cellSize,
   compareStamps,
+  FeatureLevel,
   isExpired,
   isTombstone,
   keyHash,
-  FeatureLevel,
 } from '@cassiopeia/protocol'
 import type { StoreStats } from '../src'
 import { segmentName, tableName } from '../src/file-names'

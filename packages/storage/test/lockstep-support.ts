@@ -6,11 +6,11 @@ import {
   CELL_STAMP_AT,
   cellKey,
   crc32,
+  FEATURE_LEVEL_MAX,
   formatStamp,
   isExpired,
   isTombstone,
   keyHash,
-  FEATURE_LEVEL_MAX,
 } from '@cassiopeia/protocol'
 import { NEVER_PROVEN, PROVEN_ALONE, type ShortRange } from '../src'
 import { cellsIn, readAllPages } from './engine/range/range-support'

@@ -1,4 +1,5 @@
 import { readUint32 } from '@cassiopeia/protocol'
+import { type CellTimes, TimesSeen } from './cell-times'
 import { NumberList } from './number-list'
 import type { BlockIndex } from './table-index'
 
@@ -24,37 +25,6 @@ const TIME_BYTES = 6
 const ENTRY_BYTES = 3 * WORD_BYTES + TIME_BYTES
 const EXPIRIES_BYTES = 2 * TIME_BYTES
 const NO_BYTES: Buffer = Buffer.alloc(0)
-
-/** Times of some cells, in milliseconds since the Unix epoch. */
-export interface CellTimes {
-  /** The time of the highest stamp. */
-  readonly newestMs: number
-  /** The lowest and the highest expiry field that is not 0, whatever the flags; else 0. */
-  readonly earliestExpiryMs: number
-  readonly latestExpiryMs: number
-}
-
-/** Collects the `CellTimes` of cells or blocks. */
-export class TimesSeen implements CellTimes {
-  newestMs = 0
-  earliestExpiryMs = 0
-  latestExpiryMs = 0
-
-  add(newestMs: number, earliestExpiryMs: number, latestExpiryMs: number): void {
-    if (newestMs > this.newestMs) this.newestMs = newestMs
-    if (latestExpiryMs === 0) return
-    if (this.latestExpiryMs === 0 || earliestExpiryMs < this.earliestExpiryMs) {
-      this.earliestExpiryMs = earliestExpiryMs
-    }
-    if (latestExpiryMs > this.latestExpiryMs) this.latestExpiryMs = latestExpiryMs
-  }
-
-  clear(): void {
-    this.newestMs = 0
-    this.earliestExpiryMs = 0
-    this.latestExpiryMs = 0
-  }
-}
 
 /** Whether a payload has exactly the size that its counts give. */
 export function isIndexPiece(bytes: Buffer, base: number, length: number): boolean {

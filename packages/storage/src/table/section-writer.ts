@@ -1,4 +1,5 @@
 import { compareBytes } from '../memtable/key-bytes'
+import type { CellTimes } from './cell-times'
 import {
   addToBloom,
   emptyBloom,
@@ -8,7 +9,7 @@ import {
   type Pieces,
 } from './filter-pieces'
 import { BlockKind, pieceKind } from './format'
-import { type CellTimes, IndexPieceBuilder } from './index-piece'
+import { IndexPieceBuilder } from './index-piece'
 import { mixHash } from './locator'
 import { OutlineBuilder } from './outline'
 import { copyKey, type Position } from './position'

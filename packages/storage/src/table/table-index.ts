@@ -1,4 +1,4 @@
-import type { CellTimes } from './index-piece'
+import type { CellTimes } from './cell-times'
 import type { Position } from './position'
 import { Separators } from './separators'
 import { wordsOf } from './words'

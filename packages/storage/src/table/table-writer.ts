@@ -20,6 +20,7 @@ import type { ValueFileId } from '../values/value-file-id'
 import type { BlockBuilder } from './block-builder'
 import { BlockCompressor } from './block-compressor'
 import { KeyFilter } from './bloom-filter'
+import { TimesSeen } from './cell-times'
 import {
   BlockKind,
   Codec,
@@ -34,7 +35,6 @@ import {
   type TableHeader,
   type TableLayout,
 } from './format'
-import { TimesSeen } from './index-piece'
 import { encodeLocator } from './locator'
 import type { NumberList } from './number-list'
 import { OutputBuffer } from './output-buffer'

@@ -1,7 +1,7 @@
 import { type BeginningRule, decodeRules, encodeRules } from './beginnings'
+import type { CellTimes } from './cell-times'
 import type { PieceShape } from './filter-pieces'
 import { FRAME_HEADER_BYTES } from './format'
-import type { CellTimes } from './index-piece'
 import type { Position } from './position'
 import { TableIndex, TableIndexBuilder } from './table-index'
 

@@ -2,10 +2,10 @@
 import { type SimProcess, sleep } from '@cassiopeia/env'
 import { cellKey, keyHash } from '@cassiopeia/protocol'
 import { type CellStore, NEVER_PROVEN, openCellStore, Visit } from '../../src'
+import { Compactor } from '../../src/engine/compact/compactor'
 import { MeteredDisk } from '../../src/jobs/metered-disk'
 import { decodeManifest } from '../../src/manifest/format'
 import { readRecord } from '../../src/record-file'
-import { Compactor } from '../../src/engine/compact/compactor'
 import { makeCell, openClient, simulate, storeOptions, type TestClient } from '../support'
 
 const MIB = 1024 * 1024
