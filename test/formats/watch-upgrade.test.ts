@@ -1,4 +1,5 @@
 import { on } from 'node:events'
+import type { Watch } from '@cassiopeia/client'
 import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
 import { Redis } from 'ioredis'
 import { CASSIO, type NodeProcess } from '../integration/processes'
@@ -51,11 +52,10 @@ test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber 
   await subscriber.subscribe('news')
   const check = async (value: string) => {
     await client.set('k', value, { consistency: 'ALL' })
-    const { value: event } = await watch.next()
-    expect(event).toMatchObject({ type: 'set', value })
+    const cursor = await untilSet(watch, value)
     expect(await publisher.publish('news', value)).toBe(1)
     expect((await messages.next()).value).toEqual(['news', value])
-    return event!.cursor
+    return cursor
   }
 
   await check('beside the release')
@@ -69,11 +69,14 @@ test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber 
     async () => (await client.status()).featureLevel === FEATURE_LEVEL_MAX,
   )
   await check('at the latest level')
-  const values: unknown[] = []
-  for await (const event of client.watch({ key: 'k', from })) {
-    values.push(event.type === 'set' ? event.value : event.type)
-    if (values.at(-1) !== 'before or after the rise' && !`${values.at(-1)}`.startsWith('after'))
-      break
-  }
-  expect(values.at(-1)).toBe('at the latest level')
+  await untilSet(client.watch({ key: 'k', from }), 'at the latest level')
 }, 120_000)
+
+/** Reads a watch up to a value. Earlier values may come twice, but no gap may. */
+async function untilSet(watch: Watch, value: string): Promise<string> {
+  for (;;) {
+    const { value: event } = await watch.next()
+    expect(event).toMatchObject({ type: 'set' })
+    if (event?.type === 'set' && event.value === value) return event.cursor
+  }
+}

@@ -55,7 +55,7 @@ const LONG_CHARACTERS_MAX = 6_000
 
 /** @param areShortKnown Whether all nodes of the cluster can read short cursors. */
 export function encodeCursor(cursor: WatchCursor, areShortKnown: boolean): string {
-  if (areShortKnown || cursor.scope !== undefined) return encodeShort(cursor)
+  if (areShortKnown) return encodeShort(cursor)
   const entries = [...cursor.nodes].map(([id, { journal, number }]) => [id, journal, number])
   const text = pack([LONG, cursor.sinceMs, entries]).toString('base64url')
   // A longer one would not fit into a header.
