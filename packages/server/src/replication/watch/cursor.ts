@@ -13,7 +13,7 @@ export interface WatchCursor {
    * Those that have not answered yet have `UNANSWERED`.
    */
   readonly scope?: 'all' | 'key' | undefined
-  /** Only in a decoded cursor: the members that it does not list are at the start of this journal. */
+  /** Only in a decoded cursor: members that it does not list are at the start of this journal. */
   readonly unlisted?: string
 }
 
@@ -31,12 +31,13 @@ export const UNANSWERED: ChangesCursor = Object.freeze({ journal: '00000000', nu
  *   short   u8 2, f64 sinceMs, and for each node the first 5 bytes of its id, the first 4 of its
  *           journal, and the number, 7 bits a byte, the lowest first: 14 to 16 characters.
  *   key     the same with u8 3, for the scope 'key'.
- *   sparse  the same with u8 4, for the scope 'all', and with 4 bytes of a journal's name before the
- *           nodes. Nodes that are at the start of a journal with that name are left out.
+ *   sparse  the same with u8 4, for the scope 'all', and with 4 bytes of a journal's name before
+ *           the nodes. Nodes that are at the start of a journal with that name are left out.
  *
- * The feed that first asks for a filter gives its journals on all members the same name. So a sparse
- * cursor lists only journals that have shown a change, or have begun at another time. Nothing is
- * lost by that: after a restart a node's journal has another name, and the feed notices the loss.
+ * The feed that first asks for a filter gives its journals on all members the same name. So a
+ * sparse cursor lists only journals that have shown a change, or have begun at another time.
+ * Nothing is lost by that: after a restart a node's journal has another name, and the feed notices
+ * the loss.
  *
  * A short cursor has only the beginning of each node id, which `withWholeIds` completes, and of
  * each journal's name, by which the journal recognises itself.
@@ -150,10 +151,10 @@ function sevenBitBytes(number: number): Buffer {
 }
 
 /**
- * Completes the node ids in a short cursor, and adds the members that a sparse one leaves out. Nodes
- * that have left the cluster are dropped, except from the cursor of a key, whose feed must know that
- * it cannot drain them. A shortened id that matches two members counts as such a node. Changes may
- * be missing then, and watchers get a gap.
+ * Completes the node ids in a short cursor, and adds the members that a sparse one leaves out.
+ * Nodes that have left the cluster are dropped, except from the cursor of a key, whose feed must
+ * know that it cannot drain them. A shortened id that matches two members counts as such a node.
+ * Changes may be missing then, and watchers get a gap.
  */
 export function withWholeIds(cursor: WatchCursor, ids: readonly string[]): WatchCursor {
   const known = new Set(ids)

@@ -25,9 +25,10 @@ import type { KeyFilter } from './filter'
  *    seen all writes up to that time. Meanwhile its cursor lists them, and a newcomer does not show
  *    that no earlier version is missing.
  * 3. *An answer from a member with a newer map waits for that map*, because the key may have
- *    replicas that the feed does not know. No move ends before a majority of the holders has its map.
- * 4. *A node that joins a key's replicas begins a new journal of the key* (`hasJoined`). One from an
- *    earlier time as a replica would lack the writes in between, without a sign.
+ *    replicas that the feed does not know. No move ends before a majority of the holders has its
+ *    map.
+ * 4. *A node that joins a key's replicas begins a new journal of the key* (`hasJoined`). One from
+ *    an earlier time as a replica would lack the writes in between, without a sign.
  */
 
 /** The holders of a key before a move. */

@@ -440,7 +440,7 @@ export class Feed {
     if (this.scope.kind === 'key') {
       // A new replica may have taken writes before this node knew of it.
       if (cursor === undefined) fromMs = this.freshness.seenMs
-      // The sooner the others make up for this loss, the less it overlaps with that of the next move.
+      // The sooner the others make up for this loss, the less it overlaps with the next one.
       this.hurry(this.ports.nowMs())
     }
     const lost = this.losses.add(id, fromMs, nowMs)

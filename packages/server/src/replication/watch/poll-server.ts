@@ -145,7 +145,7 @@ export class PollServer {
     for (const id of session.ready) {
       const { recorder, from } = session.questions.get(id)!
       this.remove(session, id)
-      // A recorder that is closed misses changes. When it is asked for again, a new one reports that.
+      // A closed recorder misses changes. When it is asked for again, a new one reports that.
       if (recorder.isClosed || bytes >= this.bytesMax) returned.push(id)
       else {
         const changes = recorder.answer(from)

@@ -53,7 +53,7 @@ class Scene {
     await this.cluster.run(this.client.set(this.key, value))
   }
 
-  /** Moves the key's only replica. By default it goes to the node that neither has nor watches it. */
+  /** Moves the key's only replica. By default it goes to the third of the three nodes. */
   async move(to = 3 - this.replicas[0]!): Promise<void> {
     const weights = this.cluster.contactPoints.map((node, i) => ({
       node,

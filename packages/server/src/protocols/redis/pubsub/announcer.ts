@@ -13,7 +13,8 @@ import type { ClusterView } from '../../../cluster/topology/cluster-view'
  * Without a promise it sends every message, so forgetting one is always safe.
  *
  * The rule: **when SUBSCRIBE is answered, no node holds a promise of this one.** `Announcer` calls
- * every member that may hold one, which after a start is all of them. SUBSCRIBE waits for each until:
+ * every member that may hold one, which after a start is all of them. SUBSCRIBE waits for each
+ * until:
  *
  * 1. It has answered, directly or through a third node. That covers a broken link between the two.
  * 2. Its port is closed. Promises are kept in memory only.
@@ -21,8 +22,8 @@ import type { ClusterView } from '../../../cluster/topology/cluster-view'
  *    has dropped the promise. If it was paused, it drops all promises before it publishes again.
  * 4. `WAIT_MS_MAX` has passed, which only happens if failures are detected slowly.
  *
- * The calls go on until they are answered. Nothing is sent when the last subscriber leaves: the next
- * message finds that out.
+ * The calls go on until they are answered. Nothing is sent when the last subscriber leaves: the
+ * next message finds that out.
  *
  * Rejected: promises that expire. Renewing them takes messages to all nodes, however idle they are.
  */
