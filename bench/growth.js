@@ -12,10 +12,10 @@ const { tmpdir } = require('node:os')
 const { resolve } = require('node:path')
 const { parseArgs } = require('node:util')
 const { describeMachine } = require('./common/machine')
-const { number, spreadText, table, whole } = require('./common/markdown')
+const { spreadText, table, whole } = require('./common/markdown')
 const { spreadOf } = require('./common/spread')
 const { writeResults } = require('./common/write-results')
-const { gossipBytes } = require('./growth/gossip')
+const { idleCosts } = require('./growth/gossip')
 const { found, grow } = require('./growth/cluster')
 
 const { values } = parseArgs({
@@ -45,7 +45,9 @@ function main() {
     map = growth.map
   }
   const atOnce = [founded, beforeLast].map((start) => grow(start, AT_ONCE).figures)
-  const gossip = [FOUNDERS, 9, 10, last].map((nodes) => ({ nodes, ...gossipBytes(nodes) }))
+  const gossip = (values.small ? [12] : [12, 96, 200, 1_000]).map((nodes) =>
+    idleCosts(nodes, partitionBits),
+  )
   const report = { machine, partitionBits, joins, atOnce, gossip }
   if (values.json) console.log(JSON.stringify(report))
   else console.log(render(report))
@@ -81,10 +83,13 @@ function render({ machine, joins, atOnce, gossip }) {
         ),
       ],
     ),
-    'Gossip: bytes that a node sends in a second, answers and frames included, at a heartbeat each 200 ms.',
+    'An idle node, calculated: its connections once unused links rest, and the bytes of heartbeats and pings that it ' +
+      'sends in a second. All links are open for ten minutes after a start, a scan or a status.',
     table(
-      ['nodes', 'bytes a second', 'messages a second'],
-      gossip.map(({ nodes, bytes, messages }) => [`${nodes}`, whole(bytes), number(messages)]),
+      ['nodes', 'map, bytes', 'connections', 'bytes a second', 'with all links open'],
+      gossip.map(({ nodes, mapBytes, connections, bytes, allOpenBytes }) =>
+        [nodes, mapBytes, connections, bytes, allOpenBytes].map(whole),
+      ),
     ),
   ].join('\n\n')
 }

@@ -6,7 +6,7 @@
  *                               [--repository DIR] [--json] [--out bench/results/many-nodes]
  *
  * Each cluster is also written to, scanned, asked for its status, and gets one more node. All figures
- * but processor time are the same in each run. Level 1 has the gossip of 0.3.0, which takes minutes
+ * but processor time and memory are the same in each run. Level 1 has the gossip of 0.3.0, which takes minutes
  * to simulate for 96 nodes. 200 nodes need NODE_OPTIONS=--max-old-space-size=4096.
  */
 const { tmpdir } = require('node:os')
@@ -68,16 +68,30 @@ function renderCosts(costs) {
       ]),
     ),
     'An idle node, once its unused links rest: what it sends in a second, in all messages and frames, without the headers ' +
-      'of TCP and TLS. The last column is the time until all nodes have noticed a process that was killed.',
+      'of TCP and TLS. "While comparing" is the most of any node in 5 s, during the comparison of replicas that follows the ' +
+      'start and is repeated every ten minutes. MiB are heap and buffers, with the simulated disk and network. ' +
+      'The last column is the time until all nodes have noticed a process that was killed.',
     table(
-      ['nodes', 'bytes', 'busiest node', 'messages', 'of them gossip', 'connections', 'killed, ms'],
+      [
+        'nodes',
+        'bytes',
+        'busiest node',
+        'while comparing',
+        'messages',
+        'of them gossip',
+        'connections',
+        'MiB',
+        'killed, ms',
+      ],
       costs.map(({ nodes, idle, killedMs }) => [
         `${nodes}`,
         whole(idle.meanBytes),
         whole(idle.mostBytes),
+        whole(idle.peakBytes),
         number(sum(Object.values(idle.messages))),
         number(idle.messages.GOSSIP),
         whole(idle.connections),
+        number(idle.memoryBytes / 2 ** 20),
         whole(killedMs),
       ]),
     ),

@@ -1,69 +1,52 @@
-const { pack, unpack } = require('../../packages/protocol/dist')
-const { gossipCoreFor } = require('../../packages/server/dist/cluster/gossip/gossip-service')
-const { nodeId } = require('./node-id')
+const { encodeClusterMap, pack } = require('../../packages/protocol/dist')
+const { partnersOf } = require('../../packages/server/dist/cluster/gossip/partners')
+const { ClusterView } = require('../../packages/server/dist/cluster/topology/cluster-view')
+const { found } = require('./cluster')
 
-const INTERVAL_MS = 200
-const SETTINGS = { phiThreshold: 8, gossipIntervalMs: INTERVAL_MS, readOnly: false }
-/** As the gossip service has them. */
-const REPORTED_PEERS_MAX = 8
+/** The defaults of a node: five heartbeats a second to three peers, one of them with its state. */
 const FANOUT = 3
-/** Header of a frame, and of the message in it. */
-const FRAME_BYTES = 12 + 5
-/** The first ones, until everybody has heard of everybody, do not count. */
-const BEATS_BEFORE = 20
-const BEATS = 25
-const AT_MS = 1_800_000_000_000
-
-/** What a node sends in a second, on average, once all know each other. */
-function gossipBytes(nodes) {
-  const cores = Array.from({ length: nodes }, (_, index) =>
-    gossipCoreFor({ nodeId: nodeId(index), generation: 3 }, SETTINGS),
-  )
-  let bytes = 0
-  let messages = 0
-  const send = (message, nowMs, from, to) => {
-    const body = pack(message)
-    bytes += FRAME_BYTES + body.length
-    messages += 1
-    const answer = cores[to].onMessage(unpack(body), nowMs)
-    if (answer !== undefined) send(answer, nowMs, to, from)
-  }
-  let next = 1
-  for (let beat = 0; beat < BEATS_BEFORE + BEATS; beat += 1) {
-    if (beat === BEATS_BEFORE) {
-      bytes = 0
-      messages = 0
-    }
-    const nowMs = beat * INTERVAL_MS
-    cores.forEach((core, from) => {
-      const others = cores.map((_, to) => to).filter((to) => to !== from)
-      const toAll = others.length <= REPORTED_PEERS_MAX
-      while (!toAll && others.length > FANOUT) {
-        next = (next * 48_271) % 0x7fffffff
-        others.splice(next % others.length, 1)
-      }
-      const clocks = { wallMs: AT_MS + nowMs, stampTimeMs: AT_MS + nowMs }
-      const rumours = { ...core.beat(loadOf(from, beat), toAll), ...clocks, epoch: 70_000 }
-      for (const to of others) send(rumours, nowMs, from, to)
-    })
-  }
-  const seconds = (BEATS * INTERVAL_MS) / 1_000
-  return { bytes: bytes / nodes / seconds, messages: messages / nodes / seconds }
-}
+const BEATS = 5
+const PING_SECONDS = 5
+/** The headers of a frame and of the message in it. */
+const HEADER_BYTES = 12 + 5
+const PING_AND_PONG_BYTES = 8 + 24 + 2 * HEADER_BYTES
+/** The partners of this many nodes are counted. */
+const SAMPLE = 20
 
 /** Numbers as long as those of a node that is in use. */
-function loadOf(node, beat) {
+const LOAD = {
+  keys: 10_000_000,
+  cellBytes: 12_000_000_000,
+  memoryBytes: 200_000_000,
+  logBytes: 100_000_000,
+  requests: 1_000_000_000,
+  hintBytes: 0,
+  unverifiedMs: 600_000,
+  movedBytes: 12_000_000_000,
+  diskMark: 100_000,
+  freeBytes: 500_000_000_000,
+}
+
+/** Calculates the connections and the traffic of an idle node, from a real map of this size. */
+function idleCosts(nodes, partitionBits) {
+  const map = found(nodes, partitionBits)
+  const counts = map.seats
+    .slice(0, SAMPLE)
+    .map((id) => partnersOf(new ClusterView(map, id, new Map())).size)
+  const partners = counts.reduce((sum, count) => sum + count, 0) / counts.length
+  const clocks = { wallMs: 1_800_000_000_000, monotonicMs: 0.5 }
+  const heartbeat = { counters: Buffer.alloc(2 * nodes), ...clocks, epoch: 70_000 }
+  const states = [{ id: map.seats[0], generation: 3, version: 1_000_000, load: LOAD }]
+  const sizeOf = (message) => HEADER_BYTES + pack(message).length
+  const gossipBytes = FANOUT * ((BEATS - 1) * sizeOf(heartbeat) + sizeOf({ ...heartbeat, states }))
+  const bytesWith = (links) => gossipBytes + (links * PING_AND_PONG_BYTES) / PING_SECONDS
   return {
-    keys: 10_000_000 + node,
-    cellBytes: 12_000_000_000 + node,
-    memoryBytes: 200_000_000,
-    logBytes: 100_000_000,
-    requests: 1_000_000_000 + beat,
-    hintBytes: 0,
-    unverifiedMs: 600_000 + beat,
-    freeBytes: 500_000_000_000,
-    movedBytes: 12_000_000_000,
+    nodes,
+    mapBytes: encodeClusterMap(map).length,
+    connections: 2 * partners,
+    bytes: bytesWith(partners),
+    allOpenBytes: bytesWith(nodes - 1),
   }
 }
 
-module.exports = { gossipBytes }
+module.exports = { idleCosts }

@@ -1,7 +1,10 @@
+const { setFlagsFromString } = require('node:v8')
+const { runInNewContext } = require('node:vm')
 const { IDLE_MS, sees, sum } = require('./world')
 
-/** Two rounds of the pings of idle links. */
-const MEASURED_MS = 10_000
+/** One round of the pings of idle links. */
+const MEASURED_MS = 5_000
+const ROUNDS_MAX = 12
 const KEYS = 1_000
 
 function cpuSeconds() {
@@ -9,8 +12,16 @@ function cpuSeconds() {
   return (user + system) / 1e6
 }
 
+function usedBytes() {
+  setFlagsFromString('--expose-gc')
+  runInNewContext('gc')()
+  const { heapUsed, arrayBuffers } = process.memoryUsage()
+  return heapUsed + arrayBuffers
+}
+
 /** Founds a cluster with default settings, leaves it idle, uses it, and adds a node. */
 async function measureCosts(world, nodes, options) {
+  const startedBytes = usedBytes()
   const startedSeconds = cpuSeconds()
   world.takeTraffic()
   const cluster = await world.found(nodes, options)
@@ -21,16 +32,19 @@ async function measureCosts(world, nodes, options) {
     featureLevel: cluster.node(0).featureLevel,
     mapBytes: world.protocol.encodeClusterMap(await cluster.node(0).formed).length,
   }
-  const idle = await measureIdle(world, cluster, nodes)
+  await cluster.advance(1_000)
+  // Replicas are compared after the start, and then once in ten minutes.
+  const rounds = []
+  do rounds.push(await measureIdle(world, cluster, nodes))
+  while (rounds.length < 2 || (rounds.length < ROUNDS_MAX && 'CALL' in rounds.at(-1).messages))
+  const peakBytes = Math.max(...rounds.map(({ mostBytes }) => mostBytes))
+  const idle = { ...rounds.at(-1), peakBytes, memoryBytes: (usedBytes() - startedBytes) / nodes }
   await serve(world, cluster)
-  const epoch = cluster.node(0).epoch
   await cluster.run(() => cluster.add())
-  const epochs = cluster.node(0).epoch - epoch
-  return { nodes, founding, idle, epochs, killedMs: await noticeKill(cluster, nodes) }
+  return { nodes, founding, idle, killedMs: await noticeKill(cluster, nodes) }
 }
 
 async function measureIdle(world, cluster, nodes) {
-  await cluster.advance(IDLE_MS + 2_000)
   world.takeTraffic()
   await cluster.advance(MEASURED_MS)
   const { messages, bytes } = world.takeTraffic()

@@ -10,6 +10,7 @@ import { CLOCK_BUGS } from './planted/clocks'
 import { CONTENTION_BUGS } from './planted/contention'
 import { CONVERGENCE_BUGS } from './planted/convergence'
 import { FILE_BUGS } from './planted/files'
+import { GOSSIP_BUGS } from './planted/gossip'
 import { LEASE_BUGS } from './planted/leases'
 import { LEVEL_BUGS } from './planted/levels'
 import { MEMBER_BUGS } from './planted/members'
@@ -40,5 +41,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LEASE_BUGS,
   ...ACCESS_BUGS,
   ...LEVEL_BUGS,
+  ...GOSSIP_BUGS,
   ...OVERLOAD_BUGS,
 ]

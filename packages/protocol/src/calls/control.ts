@@ -148,7 +148,7 @@ export interface MemberStatus {
   readonly state: 'alive' | 'suspected' | 'unknown'
   /** How suspicious the member's silence is, 0 or more; 0 for the answering node itself. */
   readonly phi: number
-  /** Whether the answering node has a connection to it. */
+  /** Whether the answering node has a connection to it, or has closed that only as idle. */
   readonly connected: boolean
   /** The usual latency of this member in milliseconds; 0 until measured. */
   readonly latencyMs: number

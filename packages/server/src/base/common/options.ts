@@ -636,7 +636,12 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     default: false,
     doc: 'EXEC refuses transactions with commands that cannot be part of one, such as SCAN.',
   },
-  pingIntervalMs: integer(1_000, 10, 600_000, 'Milliseconds between pings to a peer.'),
+  pingIntervalMs: integer(
+    1_000,
+    10,
+    600_000,
+    'Milliseconds between pings to a peer; five times as many on idle links of more than nine nodes.',
+  ),
   silenceMaxMs: integer(
     10_000,
     100,

@@ -336,15 +336,18 @@ export class GossipService {
     return view?.everyone.filter((seat) => view.isLive(seat)) ?? []
   }
 
-  /** Adds the fields that the heartbeats of all levels have. */
+  /** Adds the fields that the heartbeats of all levels have, unless they have their defaults. */
   private packed(rumours: object): Buffer {
     const { clocks, membership, serial } = this.parts
+    const { stampTimeMs, ...both } = clocks.timedReading
+    const isImplied = membership.view?.hasBaseline === true
     return pack({
       ...rumours,
-      ...clocks.timedReading,
+      ...both,
+      ...(stampTimeMs !== both.wallMs && { stampTimeMs }),
       epoch: membership.epoch,
       ...(this.isLeaving && { leaving: true }),
-      ...(serial.areAllUpgraded && { areAllSerial: true }),
+      ...(!isImplied && serial.areAllUpgraded && { areAllSerial: true }),
     })
   }
 

@@ -53,7 +53,8 @@ export class MemberLoads {
     const { core, time, areGossiped } = this.parts
     const view = this.parts.view()
     if (view === undefined || areGossiped()) return []
-    const isOld = (seat: number) => time.nowMs - core.arrivedMs(view.map.seats[seat]!) > ageMs
+    const isOld = (seat: number) =>
+      view.peers[seat]!.isResting || time.nowMs - core.arrivedMs(view.map.seats[seat]!) > ageMs
     return view.everyone.filter(
       (seat) => seat !== view.ownIndex && view.isLive(seat) && isOld(seat),
     )

@@ -1,7 +1,7 @@
 /** A relayed heartbeat that is late by more intervals was sent late, not delayed on its way. */
 const DELAY_MAX_INTERVALS = 5
 /** A peer's heartbeats may slow down by this factor from one to the next. */
-const SLOWING = 1.1
+const SLOWING = 1.05
 
 /**
  * Measures how suspicious a peer's silence is, from the gaps between its heartbeats:

@@ -43,7 +43,7 @@ export const CLUSTER_METRICS: readonly Metric[] = [
   ),
   gauge(
     'cassiopeia_peer_connected',
-    '1 if this node has a connection to the member.',
+    '1 if this node has a connection to the member, or has closed it only because it was idle.',
     ({ status }) => samplesByPeer(status, ({ connected }) => Number(connected)),
   ),
   gauge(

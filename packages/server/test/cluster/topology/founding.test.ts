@@ -5,6 +5,7 @@ import {
   decodeFounder,
   encodeFounder,
   FoundingCore,
+  type FoundingMessage,
 } from '../../../src/cluster/topology/founding-core'
 
 const ADDRESSES = ['a:1', 'b:1', 'c:1', 'd:1']
@@ -136,6 +137,50 @@ describe('founding core', () => {
     expect(core.onView(from, view)).toBe(false)
     expect(core.missing()).toEqual(['b:1', 'c:1', 'd:1'])
     expect(core.agreed()).toBe(false)
+  })
+
+  it.each(Array.from({ length: 30 }, (_, seed) => seed))(
+    'founding core: founders restart with other levels: all form the same map in the end (seed %d)',
+    (seed) => {
+      const random = new KeyedRandom(seed, 'founding-levels')
+      const levels = ADDRESSES.map(() => random.below(3))
+      const cores = ADDRESSES.map((address) => new FoundingCore(ADDRESSES, address))
+      const maps = new Map<number, string>()
+      // By sender and receiver. A connection keeps its messages in order.
+      const inboxes = ADDRESSES.map(() => ADDRESSES.map((): FoundingMessage[] => []))
+      for (let step = 0; maps.size === 0 || step < 600; step += 1) {
+        if (step > 5_000) throw new Error(`seed ${seed}: no agreement`)
+        const [from, to] = [random.below(cores.length), random.below(cores.length)]
+        if (!maps.has(from)) {
+          if (step < 300 && random.chance(0.02)) {
+            levels[from] = random.below(3)
+            cores[from] = new FoundingCore(ADDRESSES, ADDRESSES[from]!)
+            for (const inbox of inboxes) inbox[from] = []
+          }
+          const featureLevel = Math.min(...levels)
+          cores[from]!.describe({ ...founder(ADDRESSES[from]!), featureLevel })
+          if (random.chance(0.5)) inboxes[from]![to]!.push(cores[from]!.message(levels[to] === 2))
+        }
+        const message = inboxes[from]![to]!.shift()
+        if (message === undefined || maps.has(to)) continue
+        cores[to]!.onView(ADDRESSES[from]!, wire(message.view), message.digest)
+        if (cores[to]!.agreed()) maps.set(to, foundersOf(cores[to]!))
+      }
+      expect(new Set(maps.values()).size).toBe(1)
+    },
+  )
+
+  it('founding core: messages: the own description, then a digest or the complete view', () => {
+    const core = makeCore('a:1')
+    const own = { 'a:1': encodeFounder(founder('a:1')) }
+    const versions = ADDRESSES.slice(1).map((address) => {
+      expect([core.message(true), core.message(false)]).toEqual([{ view: own }, { view: own }])
+      core.onView(address, { [address]: encodeFounder(founder(address)) })
+      return core.version
+    })
+    expect(versions).toEqual([1, 1, 2])
+    expect(core.message(true)).toEqual({ view: own, digest: expect.any(String) })
+    expect(core.message(false)).toEqual({ view: core.view() })
   })
 
   it('founding core: alone: agreed at once', () => {
