@@ -229,6 +229,8 @@ export class RunCursor implements SkippingCursor {
   /** Loads what the table lacks on the event loop. @returns false when that is not quick now. */
   private loadInPlace(): boolean {
     if (!this.inlineReads.isQuick) return false
+    // The load may evict the open block, and the next goal may lie in that block too.
+    this.copyBlock()
     const { table } = this.live!
     this.inlineReads.time(() => table.loadSync())
     this.slice.spend(READ_WORK)
@@ -359,8 +361,8 @@ export class RunCursor implements SkippingCursor {
   }
 
   /**
-   * Copies a cached block, so that others may overwrite it. Done only for blocks with a wanted
-   * cell, which most sought blocks lack.
+   * Copies a cached block, so that others may overwrite it. Done only before a load, and for blocks
+   * with a wanted cell, which most sought blocks lack.
    */
   private copyBlock(): void {
     if (!this.isBorrowed) return
