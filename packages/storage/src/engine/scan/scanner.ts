@@ -9,6 +9,7 @@ import type { BlockCache } from '../../table/block-cache'
 import type { MemtableWithLog } from '../memtable-with-log'
 import { InlineReads } from '../read/inline-reads'
 import type { TableSet } from '../versions/table-set'
+import type { Version } from '../versions/version'
 import { MemtableCursor } from './memtable-cursor'
 import { PrefixFilters } from './prefix-filters'
 import { keyAfter, RunCursor } from './run-cursor'
@@ -99,7 +100,7 @@ export class Scanner {
     let merged: SkippingMerge | undefined
     try {
       const inMemory = await this.memoryCursors(span, memtables, slice)
-      const inTables = memoryAboveMs === undefined ? this.runCursors(span, slice) : []
+      const inTables = memoryAboveMs === undefined ? this.runCursors(span, version, slice) : []
       merged = new SkippingMerge([...inMemory, ...inTables])
       const values = new ScanValues(version, tables.values, this.inlineReads, slice, keeps)
       const cells = new ScannedCells(merged, inTables, inMemory.length, values, withoutValues)
@@ -146,9 +147,10 @@ export class Scanner {
     return finder.foundMany ? span : span.within(finder.partitions(this.parts.settings.partitionOf))
   }
 
-  private runCursors(span: ScanSpan, slice: TimeSlice): RunCursor[] {
-    const { tables, cache } = this.parts
-    return tables.version.runs
+  /** @param version The retained one. It may no longer be current, since `narrow` takes turns. */
+  private runCursors(span: ScanSpan, version: Version, slice: TimeSlice): RunCursor[] {
+    const { cache } = this.parts
+    return version.runs
       .filter(({ firstPartition, lastPartition }) => span.overlaps(firstPartition, lastPartition))
       .flatMap((run) => this.prefixFilters.narrow(run, span) ?? [])
       .map((run) => new RunCursor(run, span, cache, this.inlineReads, slice))
