@@ -104,7 +104,7 @@ export interface StoreOptions {
   readonly openFilesMax?: number | undefined
   /**
    * The store rises to this feature level when it opens, and is refused if it has a higher one.
-   * Versions without that level can never open it again. 0 to 1. By default a store keeps its
+   * Versions without that level can never open it again. 0 to 2. By default a store keeps its
    * level, which is 0 for a new one.
    */
   readonly featureLevelMax?: number | undefined

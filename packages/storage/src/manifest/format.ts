@@ -18,11 +18,10 @@ import { Drops } from './drops'
  *  24  u32  number of tables
  *  28  the tables
  *
- * A table: u48 number, u8 kind, u8 flags (1 applied, 2 has `after`, 4 format 2),
- * u48 run, u48 bytes, u32
- * blocks, u48 cells, u48 cell bytes, 16 B smallest stamp, 16 B largest, u48 half expired, u32
- * footer CRC, position of the first cell, of the last, and `after` if it has one. A position: u32
- * partition, u16 key length, key.
+ * A table: u48 number, u8 kind, u8 flags (1 applied, 2 has `after`, 4 format 2), u48 run, u48
+ * bytes, u32 blocks, u48 cells, u48 cell bytes, 16 B smallest stamp, 16 B largest, u48 half
+ * expired, u32 footer CRC, position of the first cell, of the last, and `after` if it has one. A
+ * position: u32 partition, u16 key length, key.
  *
  * In version 2 the dropped partitions follow: u32 number of rows, and for each row of consecutive
  * partitions: u32 the first, u32 their number, u48 the first table whose cells count for them. In

@@ -11,7 +11,7 @@ import type { RangeSink, ShortRange } from './short-range'
 
 /** At most this many merges are kept for reuse. */
 const POOL_MAX = 16
-/** One read loads this much on the event loop in one turn: 64 blocks, or about half a millisecond. */
+/** One read loads this much on the event loop in a turn: 64 blocks, or half a millisecond. */
 const IN_PLACE_BYTES_MAX = 256 * 1024
 /** A new read sorts only this many slots while others wait for that, so that turns stay short. */
 const SORTED_BESIDE_OTHERS = 16

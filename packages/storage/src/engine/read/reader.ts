@@ -61,7 +61,7 @@ export class Reader {
   /**
    * @param memtables Oldest first; the caller changes the list as memtables come and go.
    * @param cells The committer removes every key that is written.
-   * @param pace Decides whether `read` reads files on the event loop.
+   * @param inlineReads Decides whether `read` reads files on the event loop.
    */
   constructor(
     private readonly tables: TableSet,
