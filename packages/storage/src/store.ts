@@ -242,7 +242,8 @@ export interface CellStore {
   /**
    * Tells the store that `TombstoneProof.proofs` covers more than when the store last asked, so
    * that it looks for tombstones to purge. That reads and rewrites the part of the delete log that
-   * has been applied to all data, so do not call it for every single partition.
+   * has been applied to all data, so do not call it for every single partition. It also flushes
+   * if the tombstones in memory have deleted about a memtable's worth of data on disk.
    */
   proofsMoved(): void
 

@@ -162,8 +162,8 @@ const OUTDATED_BYTES_MIN = 256 * 1024
  * 5. Half the cells of a table have expired.
  * 6. Many partitions of a table were dropped.
  * 7. Delete tables may have tombstones to purge, or there are many of them.
- * 8. Large tables still have format 1, whose filter and index can only be loaded as a whole.
  * 8. The store is quiet, and compressing the upper runs frees much space.
+ * 9. Large tables still have format 1, whose filter and index can only be loaded as a whole.
  *
  * While another merge runs, only tiers are picked.
  *

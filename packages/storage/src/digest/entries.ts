@@ -95,7 +95,10 @@ export function hasSameStamp(a: Buffer, b: Buffer): boolean {
 export function compareVersions(a: Buffer, b: Buffer): number {
   const byStamp = compareStamps(a, STAMP_AT, b, STAMP_AT)
   if (byStamp !== 0) return byStamp
-  // One version has expired, or was deleted with a client's stamp that the client used twice.
-  if (a[FLAGS_AT] !== b[FLAGS_AT]) return a[FLAGS_AT] === DEAD ? 1 : -1
-  return a.readUInt32BE(CHECKSUM_AT) === b.readUInt32BE(CHECKSUM_AT) ? 0 : Number.NaN
+  // A client has used the stamp twice. Even a dead version may lose then: it may be a smaller value
+  // that has yet to expire.
+  if (a.readUInt32BE(CHECKSUM_AT) !== b.readUInt32BE(CHECKSUM_AT)) return Number.NaN
+  if (a[FLAGS_AT] === b[FLAGS_AT]) return 0
+  // One version has expired.
+  return a[FLAGS_AT] === DEAD ? 1 : -1
 }

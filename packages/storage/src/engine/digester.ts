@@ -93,7 +93,7 @@ export class Digester {
   }
 
   /**
-   * Memory is read before the tables are chosen. Cells only move from memory to tables, so a flush
+   * Memory is read before the tables are chosen. Cells never move from tables to memory, so a flush
    * in between shows a cell twice, and hides none.
    */
   private async digestPage(asked: DigestPageRequest): Promise<DigestPage> {

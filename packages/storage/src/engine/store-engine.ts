@@ -23,6 +23,7 @@ import { Digester } from './digester'
 import { PartitionDropper } from './dropper'
 import type { EngineParts } from './engine-parts'
 import { Flusher, FullDiskFlusher } from './flush/flusher'
+import { heldBytes } from './flush/held-space'
 import { MemtableRewriter } from './flush/memtable-rewriter'
 import { StagingMemory } from './flush/staging'
 import { MemtableWithLog } from './memtable-with-log'
@@ -59,7 +60,6 @@ export class StoreEngine implements CellStore {
     this.parts.pool.lend(buffer) || this.parts.tables.values.lendable.has(buffer)
   readonly isPending = (hash: number): boolean => this.committer.isPending(hash)
   readonly settled = (): Promise<void> => this.committer.settled()
-  readonly proofsMoved = (): void => this.compactor.proofsMoved()
   readonly takeBack = (memory: ArrayBufferLike): void => this.parts.pool.takeBack(memory)
   private readonly reader: Reader
   private readonly ranges: RangeReader
@@ -323,6 +323,14 @@ export class StoreEngine implements CellStore {
     // If the memtable was empty, it still receives cells.
     if (memtables.at(-1) === last) await this.untilFlushed(memtables.at(-2))
     else await this.untilFlushed(last)
+  }
+
+  proofsMoved(): void {
+    const { memtables, tables, settings } = this.parts
+    this.compactor.proofsMoved()
+    if (heldBytes(memtables, tables.state.tables) < settings.memtableBytes) return
+    // The flusher reports its own failures, and tries again.
+    this.flush().catch(() => {})
   }
 
   async compact(): Promise<void> {

@@ -1,4 +1,3 @@
-import type { Timer, Timers } from '@cassiopeia/env'
 import { partitionOf } from '@cassiopeia/placement'
 import {
   CassioError,
@@ -59,9 +58,11 @@ import type { Stamper } from '../../base/clock/stamper'
 import type { Counters } from '../../base/common/counters'
 import type { LocalReplica } from '../replica/local-replica'
 import { isLater, type OpenPromise } from '../replica/promises'
+import { BulkWrites } from './bulk-writes'
 import { promisesAbout } from './moved-promises'
 import type { PartitionDigests } from './partition-digests'
 import { presentRoots } from './present-roots'
+import type { ProofNotifier } from './proof-notifier'
 import type { RepairPeer } from './repair-calls'
 import { DEFAULT_LIMITS, type RepairLimits } from './repair-limits'
 import type { RepairState } from './repair-state'
@@ -113,18 +114,14 @@ export class LocalRepairPeer implements RepairPeer {
 
   async digests(call: RepairDigests): Promise<RepairDigested> {
     const { partitions, cutoffMs, judgedMs, provenMs } = call
-    this.learn(partitions, provenMs)
+    this.learn(partitions, provenMs, true)
     return this.parts.digests.roots(partitions, cutoffMs, provenMs, judgedMs)
   }
 
   async page(call: RepairPage): Promise<RepairPaged> {
-    const { store, state, local } = this.parts
+    const { store } = this.parts
     const { partitions, cutoffMs, judgedMs, provenMs, scope, afterKey, listedLeaves } = call
-    for (const partition of partitions) {
-      // A node without a proof is about to learn one that it has not taken part in.
-      if (scope === 'full' || local.cutoffs.provenOf(partition) === 0) state.markFullDue(partition)
-    }
-    this.learn(partitions, provenMs)
+    this.learn(partitions, provenMs, scope === 'full')
     const { parts, until, damaged, cells } = await store.digestPage({
       partitions,
       cutoffMs,
@@ -219,8 +216,10 @@ export class LocalRepairPeer implements RepairPeer {
     }
     const restore = async (cell: Buffer): Promise<boolean> => {
       const hash = this.admit(partition, cell)
-      // In a long comparison a value may expire, and be purged.
-      if (!isTombstone(cell, 0) && isExpired(cell, 0, wallMs())) return false
+      // In a long comparison a value may expire, and be purged. It is then needed only to hide an
+      // older version. Like a tombstone it is harmless under any proof, so the read may take time.
+      const hasExpired = !isTombstone(cell, 0) && isExpired(cell, 0, wallMs())
+      if (hasExpired && (await this.read(partition, cellKey(cell, 0))) === undefined) return false
       const outcome = await outcomeOf((sink) => local.restore(cell, partition, hash, sink))
       if (outcome === ReplicaOutcome.applied && !isEnded(cell)) counters.cellsRestored += 1
       return outcome === ReplicaOutcome.applied
@@ -336,11 +335,15 @@ export class LocalRepairPeer implements RepairPeer {
     )
   }
 
-  /** A proof that one replica knows holds for all replicas. */
-  private learn(partitions: readonly number[], provenMs: readonly number[]): void {
-    const { local } = this.parts
+  /**
+   * A proof that one replica knows holds for all replicas. Comparisons stay full until one has
+   * succeeded, if this one is full, or if this node has not taken part in any proof.
+   */
+  private learn(partitions: readonly number[], provenMs: readonly number[], isFull: boolean): void {
+    const { local, state } = this.parts
     let moved = false
     partitions.forEach((partition, i) => {
+      if (isFull || local.cutoffs.provenOf(partition) === 0) state.markFullDue(partition)
       if (local.cutoffs.prove(partition, provenMs[i]!)) moved = true
     })
     if (moved) this.notifyStore()
@@ -438,119 +441,4 @@ function bufferOf(bytes: Uint8Array): Buffer {
 /** Whether the cell is the tombstone of a value that has expired. */
 function isEnded(cell: Buffer): boolean {
   return isTombstone(cell, 0) && (cellFlags(cell, 0) & CellFlag.expires) !== 0
-}
-
-/**
- * Notifies the store that more is proven: immediately the first time, then at most once in an
- * interval. Each time the store searches the delete log for tombstones that it may purge.
- */
-export class ProofNotifier {
-  private timer: Timer | undefined
-  private again = false
-  private closed = false
-
-  constructor(
-    private readonly onProven: () => void,
-    private readonly intervalMs: number,
-    private readonly timers: Timers,
-  ) {}
-
-  moved(): void {
-    if (this.closed) return
-    if (this.timer !== undefined) {
-      this.again = true
-      return
-    }
-    this.onProven()
-    this.timer = this.timers.after(this.intervalMs, () => {
-      this.timer = undefined
-      if (!this.again) return
-      this.again = false
-      this.moved()
-    })
-  }
-
-  close(): void {
-    this.closed = true
-    this.timer?.cancel()
-  }
-}
-
-/**
- * Writes many cells of another replica, which lie back to back in one buffer. All share one sink.
- * The store does not search its tables for newer versions: the newest version wins anyway, and the
- * caller need not know which cells were needed.
- */
-export class BulkWrites implements WriteSink {
-  readonly ignoresNewer = true
-  /** Cells with stamps up to the proven limit. The caller must check them one by one. */
-  readonly proven: Buffer[] = []
-  private pending = 0
-  private error: CassioError | undefined
-  private settled: (() => void) | undefined
-
-  constructor(
-    private readonly parts: Pick<LocalRepairParts, 'local' | 'stamper' | 'partitionBits'>,
-  ) {}
-
-  /**
-   * Passes all cells to the store before it returns. Resolves when all are as durable as the
-   * store's mode promises.
-   *
-   * @param cells Well-formed cells.
-   * @throws CassioError CASSIO_INVALID, CASSIO_STAMP_AHEAD, CASSIO_OVERLOADED, and the store's
-   * errors. Some of the cells may have been written.
-   */
-  async write(partition: number, cells: Buffer): Promise<void> {
-    for (let at = 0; at < cells.length && this.error === undefined; at += cellSize(cells, at)) {
-      this.error = this.take(partition, cells, at)
-    }
-    if (this.pending > 0) {
-      await new Promise<void>((resolve) => {
-        this.settled = resolve
-      })
-    }
-    invariant(this.pending === 0, 'all writes have ended')
-    if (this.error !== undefined) throw this.error
-  }
-
-  onWritten(): void {
-    this.settle()
-  }
-
-  onWriteFailed(_token: number, error: CassioError): void {
-    this.error ??= error
-    this.settle()
-  }
-
-  /** @returns the reason why the cell is refused; undefined if it is not. */
-  private take(partition: number, cells: Buffer, at: number): CassioError | undefined {
-    const { local, stamper, partitionBits } = this.parts
-    const keyAt = at + CELL_HEADER_BYTES
-    const hash = keyHash(cells, keyAt, keyAt + cellKeyLength(cells, at))
-    if (partitionOf(hash, partitionBits) !== partition) {
-      const message = 'a cell does not belong to the partition that it was sent for'
-      return new CassioError('CASSIO_INVALID', message)
-    }
-    if (stamper.isTooFarAhead(cells, at + CELL_STAMP_AT)) {
-      const message = "a cell is stamped too far ahead of this node's clock"
-      return new CassioError('CASSIO_STAMP_AHEAD', message)
-    }
-    stamper.observe(cells, at + CELL_STAMP_AT)
-    this.pending += 1
-    const outcome = local.write(WriteMode.repair, cells, at, partition, hash, this, 0)
-    if (outcome === undefined) return undefined
-    this.pending -= 1
-    if (outcome !== ReplicaOutcome.proven) {
-      return new CassioError('CASSIO_OVERLOADED', 'the replica has too much to do')
-    }
-    this.proven.push(cells.subarray(at, at + cellSize(cells, at)))
-    return undefined
-  }
-
-  private settle(): void {
-    invariant(this.pending > 0, 'the store answers each write once')
-    this.pending -= 1
-    if (this.pending === 0) this.settled?.()
-  }
 }

@@ -3,8 +3,8 @@ import { partitionOf } from '@cassiopeia/placement'
 import { keyHash } from '@cassiopeia/protocol'
 import { type CellStore, openCellStore } from '@cassiopeia/storage'
 import { Counters } from '../../../src/base/common/counters'
+import { BulkWrites } from '../../../src/replication/repair/bulk-writes'
 import {
-  BulkWrites,
   type LocalRepairParts,
   LocalRepairPeer,
 } from '../../../src/replication/repair/local-repair-peer'

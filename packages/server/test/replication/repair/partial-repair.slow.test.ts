@@ -2,8 +2,10 @@ import type { CassioClient } from '@cassiopeia/client'
 import { FeatureLevel } from '@cassiopeia/protocol'
 import type { NodeOptions, SimulatedCluster } from '../../../src'
 import type { NodeParts } from '../../../src/node/node-parts'
+import { BulkWrites } from '../../../src/replication/repair/bulk-writes'
 import { connectClient, withCluster } from '../../node/support'
-import { partitionOfKey, storeOf } from '../streaming/contents'
+import { contentsOf, partitionOfKey, storeOf } from '../streaming/contents'
+import { makeCell } from './cells'
 
 const PARTITIONS = 1_024
 const NODES = [0, 1, 2]
@@ -43,6 +45,11 @@ function comparisons(cluster: SimulatedCluster) {
 /** Makes a replica lose a key's partition, unnoticed. */
 function lose(cluster: SimulatedCluster, node: number, key: string): Promise<void> {
   return cluster.run(storeOf(cluster, node).drop([partitionOfKey(key)]))
+}
+
+function replicaOf(cluster: SimulatedCluster, node: number) {
+  const { local, stamper } = (cluster.node(node) as unknown as { parts: NodeParts }).parts
+  return { local, stamper, partitionBits: MANUAL.partitionBits }
 }
 
 async function verdictsOf(cluster: SimulatedCluster, client: CassioClient, key: string) {
@@ -135,21 +142,71 @@ test('repair: a replica has lost proven cells: only a full comparison brings the
     expect(await verdictsOf(cluster, client, 'key-7')).toEqual(new Set(['newest']))
   }))
 
-test('repair: a replica has lost a proven tombstone and kept the value: the value goes', () =>
+test.each<[string, (client: CassioClient) => Promise<unknown>]>([
+  ['tombstone', (client) => client.del('key-0')],
+  ['expired value', (client) => client.set('key-0', 'brief', { ttlMs: 100 })],
+])('repair: a replica has lost a proven %s and kept an older value: that goes', (_, remove) =>
   withNodes(MANUAL, async (cluster, client) => {
     await fill(cluster, client, 1)
     cluster.kill(1)
-    await cluster.run(client.del('key-0'))
+    await cluster.run(remove(client))
     await cluster.run(cluster.restart(1))
     await cluster.advance(3_000)
     const provenMs = Math.floor(cluster.node(0).wallMs()) - 1_000
     for (const node of NODES) {
-      const { parts } = cluster.node(node) as unknown as { parts: NodeParts }
-      parts.local.cutoffs.prove(partitionOfKey('key-0'), provenMs)
+      replicaOf(cluster, node).local.cutoffs.prove(partitionOfKey('key-0'), provenMs)
     }
     expect(await cluster.run(client.repair({ full: true }))).toMatchObject(VERIFIED)
     expect(await cluster.run(client.get('key-0', { consistency: 'ALL' }))).toBeUndefined()
     expect(NODES.map((i) => cluster.node(i).counters.cellsRestored)).toEqual([0, 1, 0])
+  }),
+)
+
+test('repair: a client gave one stamp to two values, and one expires: replicas become equal', () =>
+  withNodes(MANUAL, async (cluster, client) => {
+    const ms = Math.floor(cluster.node(0).wallMs())
+    const partition = partitionOfKey('key')
+    for (const node of NODES) {
+      const content = node === 1 ? { value: 'a', expiryMs: ms + 60_000 } : { value: 'b' }
+      const cell = makeCell('key', { ms, clients: true, ...content })
+      await cluster.run(new BulkWrites(replicaOf(cluster, node)).write(partition, cell))
+    }
+    await cluster.advance(1_000)
+    const summary = await cluster.run(client.repair({ partitions: [partition] }))
+    expect(summary).toMatchObject({ verified: 1 })
+    expect((await cluster.run(contentsOf(cluster, 1))).get('key')).toBe('b')
+  }))
+
+test('repair: proven cells were missed below feature level 2: the next comparison is full', () =>
+  withNodes({ ...MANUAL, featureLevelMax: FeatureLevel.baseline }, async (cluster, client) => {
+    const partitions = [partitionOfKey('key-0')]
+    const restart = async (node: number, featureLevelMax: number) => {
+      cluster.kill(node)
+      await cluster.run(cluster.restart(node, { featureLevelMax }))
+      await cluster.advance(3_000)
+    }
+    await fill(cluster, client, 1)
+    await cluster.run(client.repair({ partitions }))
+    await lose(cluster, 1, 'key-0')
+    await restart(1, FeatureLevel.baseline)
+    expect(await cluster.run(client.repair({ partitions }))).toMatchObject({ verified: 0 })
+    for (const node of NODES) await restart(node, FeatureLevel.partialRepair)
+    await cluster.advance(5_000)
+    const summary = await cluster.run(client.repair({ partitions }))
+    expect(summary).toMatchObject({ verified: 1, cells: 1 })
+  }))
+
+test('repair: a quiet cluster: the space of deleted values is freed', () =>
+  withNodes({ ...MANUAL, memtableBytes: 256 * 1_024 }, async (cluster, client) => {
+    const keys = Array.from({ length: 20 }, (_, i) => `key-${i}`)
+    const value = Buffer.alloc(20_000, 1)
+    for (const key of keys) await cluster.run(client.set(key, value, { consistency: 'ALL' }))
+    await cluster.run(Promise.all(NODES.map((i) => storeOf(cluster, i).flush())))
+    await cluster.run(Promise.all(keys.map((key) => client.del(key, { consistency: 'ALL' }))))
+    await cluster.advance(1_000)
+    await cluster.run(client.repair({ partitions: keys.map(partitionOfKey) }))
+    await cluster.advance(65_000)
+    expect(sum((i) => storeOf(cluster, i).stats().cells)).toBe(0)
   }))
 
 test('repair: a full comparison is blocked: it is repeated, after a restart too', () =>

@@ -16,6 +16,7 @@ test.each<[string, (Version | number | undefined)[], string]>([
   ['one has only a proven cell', [5, 15, 15], 'differs 1>0'],
   ['one has seen it expire', [15, { ms: 15, dead: true }, 15], 'overtaken 1>0,2'],
   ['one stamp for two values', [given('a'), given('b'), undefined], 'differs 0>1,2 1>0,2'],
+  ['one of these values expires', [{ ...given('a'), expiryMs: 30 }, given('b')], 'differs 0>1 1>0'],
   ['a proven cell is missing', [10, undefined, 10], 'lost'],
 ])('proof rule: %s', (_, versions, expected) => {
   const entries = versions.map((each) => {

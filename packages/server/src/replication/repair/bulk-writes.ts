@@ -1,0 +1,98 @@
+import { partitionOf } from '@cassiopeia/placement'
+import {
+  CassioError,
+  CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
+  cellKeyLength,
+  cellSize,
+  invariant,
+  keyHash,
+  ReplicaOutcome,
+  WriteMode,
+} from '@cassiopeia/protocol'
+import type { WriteSink } from '@cassiopeia/storage'
+import type { Stamper } from '../../base/clock/stamper'
+import type { LocalReplica } from '../replica/local-replica'
+
+export interface BulkWritesParts {
+  readonly local: LocalReplica
+  readonly stamper: Stamper
+  readonly partitionBits: number
+}
+
+/**
+ * Writes many cells of another replica, which lie back to back in one buffer. All share one sink.
+ * The store does not search its tables for newer versions: the newest version wins anyway, and the
+ * caller need not know which cells were needed.
+ */
+export class BulkWrites implements WriteSink {
+  readonly ignoresNewer = true
+  /** Cells with stamps up to the proven limit. The caller must check them one by one. */
+  readonly proven: Buffer[] = []
+  private pending = 0
+  private error: CassioError | undefined
+  private settled: (() => void) | undefined
+
+  constructor(private readonly parts: BulkWritesParts) {}
+
+  /**
+   * Passes all cells to the store before it returns. Resolves when all are as durable as the
+   * store's mode promises.
+   *
+   * @param cells Well-formed cells.
+   * @throws CassioError CASSIO_INVALID, CASSIO_STAMP_AHEAD, CASSIO_OVERLOADED, and the store's
+   * errors. Some of the cells may have been written.
+   */
+  async write(partition: number, cells: Buffer): Promise<void> {
+    for (let at = 0; at < cells.length && this.error === undefined; at += cellSize(cells, at)) {
+      this.error = this.take(partition, cells, at)
+    }
+    if (this.pending > 0) {
+      await new Promise<void>((resolve) => {
+        this.settled = resolve
+      })
+    }
+    invariant(this.pending === 0, 'all writes have ended')
+    if (this.error !== undefined) throw this.error
+  }
+
+  onWritten(): void {
+    this.settle()
+  }
+
+  onWriteFailed(_token: number, error: CassioError): void {
+    this.error ??= error
+    this.settle()
+  }
+
+  /** @returns the reason why the cell is refused; undefined if it is not. */
+  private take(partition: number, cells: Buffer, at: number): CassioError | undefined {
+    const { local, stamper, partitionBits } = this.parts
+    const keyAt = at + CELL_HEADER_BYTES
+    const hash = keyHash(cells, keyAt, keyAt + cellKeyLength(cells, at))
+    if (partitionOf(hash, partitionBits) !== partition) {
+      const message = 'a cell does not belong to the partition that it was sent for'
+      return new CassioError('CASSIO_INVALID', message)
+    }
+    if (stamper.isTooFarAhead(cells, at + CELL_STAMP_AT)) {
+      const message = "a cell is stamped too far ahead of this node's clock"
+      return new CassioError('CASSIO_STAMP_AHEAD', message)
+    }
+    stamper.observe(cells, at + CELL_STAMP_AT)
+    this.pending += 1
+    const outcome = local.write(WriteMode.repair, cells, at, partition, hash, this, 0)
+    if (outcome === undefined) return undefined
+    this.pending -= 1
+    if (outcome !== ReplicaOutcome.proven) {
+      return new CassioError('CASSIO_OVERLOADED', 'the replica has too much to do')
+    }
+    this.proven.push(cells.subarray(at, at + cellSize(cells, at)))
+    return undefined
+  }
+
+  private settle(): void {
+    invariant(this.pending > 0, 'the store answers each write once')
+    this.pending -= 1
+    if (this.pending === 0) this.settled?.()
+  }
+}

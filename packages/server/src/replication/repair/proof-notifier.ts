@@ -1,0 +1,37 @@
+import type { Timer, Timers } from '@cassiopeia/env'
+
+/**
+ * Notifies the store that more is proven: immediately the first time, then at most once in an
+ * interval. Each time the store searches the delete log for tombstones that it may purge.
+ */
+export class ProofNotifier {
+  private timer: Timer | undefined
+  private again = false
+  private closed = false
+
+  constructor(
+    private readonly onProven: () => void,
+    private readonly intervalMs: number,
+    private readonly timers: Timers,
+  ) {}
+
+  moved(): void {
+    if (this.closed) return
+    if (this.timer !== undefined) {
+      this.again = true
+      return
+    }
+    this.onProven()
+    this.timer = this.timers.after(this.intervalMs, () => {
+      this.timer = undefined
+      if (!this.again) return
+      this.again = false
+      this.moved()
+    })
+  }
+
+  close(): void {
+    this.closed = true
+    this.timer?.cancel()
+  }
+}

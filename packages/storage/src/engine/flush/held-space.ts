@@ -1,0 +1,22 @@
+import { storedBytes, type TableInfo, TableKind } from '../../table/table-info'
+import type { MemtableWithLog } from '../memtable-with-log'
+
+/**
+ * Estimates the bytes on disk that the tombstones in memory have deleted, by the average size of a
+ * cell. Merges can free them only after a flush. Tombstones are small, so in a quiet store they may
+ * never fill their memtable.
+ */
+export function heldBytes(
+  memtables: readonly MemtableWithLog[],
+  tables: readonly { readonly info: TableInfo }[],
+): number {
+  const tombstones = memtables.reduce((sum, { memtable }) => sum + memtable.tombstones, 0)
+  let cells = 0
+  let bytes = 0
+  for (const { info } of tables) {
+    if (info.kind !== TableKind.data) continue
+    cells += info.cells
+    bytes += storedBytes(info)
+  }
+  return cells === 0 ? 0 : (bytes * Math.min(tombstones, cells)) / cells
+}
