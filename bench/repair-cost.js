@@ -1,13 +1,13 @@
 /**
  * What a repair costs three equal replicas: the first one, one without changes, one after 1 % of
- * new keys, a full one, and two while keys are overwritten. Then, on a store alone, what a partial
+ * new keys, a full one, and one while keys are overwritten. Then, on a store alone, what a partial
  * digest reads after a full merge has mixed new cells into the bottom run.
  *
  *   npm run bench -- repair-cost [--keys 300000] [--overwrites 5000] [--repository DIRECTORY]
  *     [--small] [--out bench/results/repair-cost] [--json]
  *
  * It needs Linux. Bytes read include those of sockets, so under overwrites they include the writes.
- * A repair is stopped after a minute. With --repository, the full repair and the store are left out.
+ * A repair is stopped after 150 s. With --repository, the full repair and the store are left out.
  */
 const { mkdtempSync, readFileSync, rmSync } = require('node:fs')
 const { tmpdir } = require('node:os')
@@ -39,8 +39,9 @@ const KEYS = Number(flags.keys ?? (flags.small ? 2_000 : 300_000))
 const OVERWRITES = Number(flags.overwrites ?? (flags.small ? 200 : 5_000))
 const PARTITION_BITS = flags.small ? 10 : 12
 const LAG_MS = flags.small ? 100 : 1_000
-const LIMIT_MS = 60_000
+const LIMIT_MS = 150_000
 const BATCH = 1_000
+const IN_FLIGHT_MAX = 256
 const values = new Values(300)
 const NODE_FLAGS = [
   ...['--sync', 'none', '--anti-entropy', 'false', '--memory-bytes-max', '64MiB'],
@@ -80,6 +81,7 @@ async function measureRepairs(nodes) {
       const entries = indexes.map((index) => [storedKey(index), values.at(index)])
       await client.setMany(entries, { consistency: 'ALL' })
     }
+    process.stderr.write(`${whole(to)} keys are written\n`)
     await untilQuiet(nodes)
   }
   try {
@@ -92,11 +94,9 @@ async function measureRepairs(nodes) {
     if (!flags.repository) await repair('--full', { full: true })
     const load = overwrite(client)
     await sleep(3 * LAG_MS)
-    for (const what of ['overwrites', 'overwrites, again']) {
-      const before = load.done
-      await repair(what)
-      results.at(-1).overwritesPerSecond = (load.done - before) / results.at(-1).seconds
-    }
+    const before = load.done
+    await repair('under overwrites')
+    results.at(-1).overwritesPerSecond = (load.done - before) / results.at(-1).seconds
     await load.stop()
     return results
   } finally {
@@ -107,8 +107,10 @@ async function measureRepairs(nodes) {
 /** Waits until repair includes all writes, and flushes and merges have ended. */
 async function untilQuiet(nodes) {
   const written = () => nodes.reduce((sum, node) => sum + node.usage().writtenBytes, 0)
-  for (let before = -Infinity; written() - before > 100_000; await sleep(2 * LAG_MS)) {
-    before = written()
+  for (let attempt = 0; attempt < 15; attempt += 1) {
+    const before = written()
+    await sleep(2 * LAG_MS)
+    if (written() - before < 100_000) return
   }
 }
 
@@ -151,13 +153,19 @@ function overwrite(client) {
   const startedMs = performance.now()
   let isStopped = false
   let sent = 0
+  let refused = 0
   const load = { done: 0 }
+  const inFlight = () => sent - load.done - refused
+  const onError = (error) => {
+    if (error.code !== 'CASSIO_OVERLOADED') fail(error)
+    refused += 1
+  }
   const running = (async () => {
-    while (!isStopped || load.done < sent) {
+    while (!isStopped || inFlight() > 0) {
       const due = ((performance.now() - startedMs) * OVERWRITES) / 1_000
-      for (; !isStopped && sent < due && sent - load.done < BATCH; sent += 1) {
+      for (; !isStopped && sent < due && inFlight() < IN_FLIGHT_MAX; sent += 1) {
         const index = (sent * 7_919) % KEYS
-        client.set(storedKey(index), values.at(index)).then(() => (load.done += 1), fail)
+        client.set(storedKey(index), values.at(index)).then(() => (load.done += 1), onError)
       }
       await sleep(5)
     }
@@ -212,6 +220,7 @@ async function measureMerged(directory) {
         partitions = partitions.slice(page.parts.length - (afterKey ? 1 : 0))
       }
       results.push({ share, readBytes: readBytes() - before, tableBytes: store.stats().tableBytes })
+      process.stderr.write(`${JSON.stringify(results.at(-1))}\n`)
     }
     return results
   } finally {

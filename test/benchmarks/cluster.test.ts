@@ -194,3 +194,16 @@ test(
   },
   TIMEOUT_MS,
 )
+
+test(
+  'benchmarks: repair-cost, small: every repair ends, and flushes nothing',
+  () => {
+    const { repairs, merged } = JSON.parse(run('bench/repair-cost.js', '--small', '--json')) as {
+      repairs: { verified: number; flushes: number }[]
+      merged: { readBytes: number }[]
+    }
+    expect(repairs).toMatchObject(Array(5).fill({ verified: 1_024, flushes: 0 }))
+    expect(merged[2]!.readBytes).toBeLessThan(merged[0]!.readBytes)
+  },
+  TIMEOUT_MS,
+)

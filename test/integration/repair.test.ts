@@ -56,6 +56,11 @@ describe('processes: cassio repair', () => {
       },
     ])
     expect(await client.repair()).toMatchObject({ verified: PARTITIONS, differed: 0, cells: 0 })
+    const comparisons = async () => (await client.status(victim.address)).repair.comparisons!
+    const before = await comparisons()
+    expect((await repair(cluster, '--full')).code).toBe(0)
+    const after = await comparisons()
+    expect([after.partial - before.partial, after.full > before.full]).toEqual([0, true])
     for (const key of KEYS.slice(1)) {
       const { votes } = await client.explain(key)
       expect(votes.map(({ verdict }) => verdict)).toEqual(['newest', 'newest', 'newest'])

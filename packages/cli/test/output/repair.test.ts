@@ -9,6 +9,7 @@ describe('render repair: progress', () => {
   test.each<[object, string]>([
     [{ total: 8 }, '[------------------------]   0%  0 of 8 partitions'],
     [{ done: 4095 }, '[#######################-]  99%  4095 of 4096 partitions'],
+    [{ examined: 900 }, '[------------------------]   0%  0 of 4096 partitions  900 cells read'],
     [{ total: 1, done: 1 }, '[########################] 100%  1 of 1 partition'],
     [
       { done: 2048, differed: 3, cells: 1, failures: [{ node: 'n', reason: 'r', partitions: 1 }] },
