@@ -1,4 +1,4 @@
-const { encodeClusterMap, pack } = require('../../packages/protocol/dist')
+const { encodeClusterMap, FEATURE_LEVEL_MAX, pack } = require('../../packages/protocol/dist')
 const { partnersOf } = require('../../packages/server/dist/cluster/gossip/partners')
 const { ClusterView } = require('../../packages/server/dist/cluster/topology/cluster-view')
 const { found } = require('./cluster')
@@ -29,7 +29,7 @@ const LOAD = {
 
 /** Calculates the connections and the traffic of an idle node, from a real map of this size. */
 function idleCosts(nodes, partitionBits) {
-  const map = found(nodes, partitionBits)
+  const map = { ...found(nodes, partitionBits), featureLevel: FEATURE_LEVEL_MAX }
   const counts = map.seats
     .slice(0, SAMPLE)
     .map((id) => partnersOf(new ClusterView(map, id, new Map())).size)
