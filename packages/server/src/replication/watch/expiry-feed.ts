@@ -58,9 +58,12 @@ export class ExpiryFeed {
 
   private async keepPolling(seat: number, begun: ChangesCursor | undefined): Promise<void> {
     let cursor = begun
+    let next = begun
     while (!this.isClosed && this.ports.view()?.everyone.includes(seat)) {
-      if (cursor === undefined) await this.wait(RETRY_MS)
-      if (!this.isClosed) cursor = await this.ask(seat, cursor)
+      if (next === undefined) await this.wait(RETRY_MS)
+      if (!this.isClosed) next = await this.ask(seat, cursor)
+      // The journal outlasts a failed request, which may be due to another feed's shorter wait.
+      cursor = next ?? cursor
     }
     this.followed.delete(seat)
   }

@@ -69,7 +69,7 @@ export class FeedScope {
 
   /** @returns whether former holders must be drained from now on. */
   setView(view: ClusterView, nowMs: number): boolean {
-    const before = this.kind === 'key' ? this.view : undefined
+    const before = this.view
     this.view = view
     if (featureLevelOf(view.map) >= FeatureLevel.sharedPolls) {
       this.kind = 'key' in this.filter ? 'key' : 'all'

@@ -154,6 +154,8 @@ export class SharedPoll {
     this.returnTimer?.cancel()
     this.returnTimer = undefined
     if (this.isEnded || this.inFlight >= POLLS_IN_FLIGHT_MAX) return
+    // An earlier poll may have served the feed that was urgent.
+    if (this.askers.size === 0) this.isUrgent = false
     if (this.inFlight === 0 && this.askers.size === 0) this.end(undefined)
     else if (this.inFlight === 0 || this.isUrgent || this.unsent.size > 0) this.poll()
   }

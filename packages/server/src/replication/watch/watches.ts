@@ -15,7 +15,7 @@ import { type ChangeJournal, newJournalName } from './change-journal'
 import { decodeCursor, encodeCursor, type WatchCursor, withWholeIds } from './cursor'
 import { ExpiryFeed } from './expiry-feed'
 import { Feed, type FeedPorts } from './feed'
-import { filterName, type KeyFilter, parseFilter, readableFilter } from './filter'
+import { filterName, type KeyFilter, parseFilter, parsePeerFilter, readableFilter } from './filter'
 import { MemberJournals, type MemberJournalsPorts } from './member-journals'
 import { WatchBudget } from './watch-budget'
 import { Backlogs, type WatchBatch, Watcher } from './watcher'
@@ -275,6 +275,8 @@ export class Watches {
 
   private openFeed(filter: KeyFilter, from: WatchCursor | undefined): Feed {
     this.checkOpen()
+    // If members refused the filter, the polls that all feeds share would fail.
+    parsePeerFilter(filter)
     if (this.feeds.size >= FEEDS_MAX) {
       const message = `${FEEDS_MAX} different watches go through this node already`
       throw new CassioError('CASSIO_OVERLOADED', message)

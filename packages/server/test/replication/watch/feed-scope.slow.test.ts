@@ -1,11 +1,15 @@
 import type { CassioClient } from '@cassiopeia/client'
-import { cellValue, type PollAnswer } from '@cassiopeia/protocol'
+import { partitionOf } from '@cassiopeia/placement'
+import { cellValue, KEY_BYTES_MAX, keyHash, type PollAnswer } from '@cassiopeia/protocol'
 import { replace } from '../../../../../test/sim/planted/planted-bug'
 import type { SimulatedCluster } from '../../../src'
+import { ClusterView } from '../../../src/cluster/topology/cluster-view'
+import { applyChange } from '../../../src/cluster/topology/map-change'
 import { ChangeJournal } from '../../../src/replication/watch/change-journal'
 import { decodeCursor } from '../../../src/replication/watch/cursor'
 import { FeedScope, rowOfKey } from '../../../src/replication/watch/feed-scope'
 import type { Watcher } from '../../../src/replication/watch/watcher'
+import { BITS, makeMap } from '../../cluster/members/support'
 import { connectClient, withCluster } from '../../node/support'
 
 afterEach(() => jest.restoreAllMocks())
@@ -170,6 +174,33 @@ describe('watch of one key', () => {
       expect(second.take().events).toMatchObject([{ type: 'gap' }])
     })
     expect(events).toEqual(['lost', 'gap'])
+  })
+
+  test('watch of one key: another has a prefix that members would refuse: only that one fails', async () => {
+    const events = await play(1, async (scene) => {
+      const { cluster } = scene
+      const opened = cluster.node(0).watches.open({ prefix: Buffer.alloc(KEY_BYTES_MAX + 1) })
+      const failure = opened.catch((error) => error)
+      await scene.set('seen')
+      await cluster.advance(100)
+      expect(scene.events).toEqual(['seen'])
+      expect(await cluster.run(failure)).toMatchObject({ code: 'CASSIO_KEY_TOO_LARGE' })
+    })
+    expect(events).toEqual(['seen'])
+  })
+
+  test('watch of one key: one map brings a move and feature level 2: the former holder is drained', () => {
+    const key = Buffer.from('k')
+    const map = { ...makeMap('abc', 1), featureLevel: 1 }
+    const before = new ClusterView(map, map.seats[0]!, new Map())
+    const [former] = rowOfKey(before, key).holders as [number]
+    const row = { holders: [(former + 1) % 3], factor: 1 }
+    const rows = [[partitionOf(keyHash(key, 0, key.length), BITS), row] as const]
+    const moved = applyChange(map, { epoch: map.epoch, rows, featureLevel: 2 })
+    const scope = new FeedScope({ key }, undefined)
+    scope.setView(before, 0)
+    scope.setView(new ClusterView(moved, map.seats[0]!, new Map(), before), 1)
+    expect([...scope.ids]).toEqual([map.seats[row.holders[0]!], map.seats[former]])
   })
 
   test.each(SCENES)('watch of one key: %s', async (_, run, expected) => {

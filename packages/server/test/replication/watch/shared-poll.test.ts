@@ -10,7 +10,9 @@ import {
 import { replayCommand, seeds } from '../../../../../test/seed'
 import { replace } from '../../../../../test/sim/planted/planted-bug'
 import { LoopTime } from '../../../src/base/transport/loop-time'
+import type { ClusterView } from '../../../src/cluster/topology/cluster-view'
 import { ChangeJournal } from '../../../src/replication/watch/change-journal'
+import { ExpiryFeed } from '../../../src/replication/watch/expiry-feed'
 import { PollServer } from '../../../src/replication/watch/poll-server'
 import { type FeedAnswer, SharedPoll } from '../../../src/replication/watch/shared-poll'
 import { cellOf } from '../../node/wire-client'
@@ -161,6 +163,44 @@ describe('shared poll', () => {
     await pair.simulation.advance(10)
     pair.journal.forgetKeys(() => true)
     expect((await pair.simulation.run(answer)).isCutOff).toBe(true)
+  })
+
+  test('shared poll: an urgent feed is served before its poll can leave: none is sent', async () => {
+    const pair = new Pair()
+    const { next } = await pair.simulation.run(pair.ask('k', undefined, 0))
+    pair.carry = (answer) => sleep(pair.ports.timers, 100).then(() => answer)
+    pair.polls.length = 0
+    pair.write('k')
+    const answers: Promise<FeedAnswer>[] = []
+    for (let feed = 0; feed < 5; feed += 1) {
+      answers.push(pair.ask('k', next, 0))
+      await pair.simulation.advance(10)
+    }
+    await pair.simulation.advance(1_000)
+    expect((await Promise.all(answers)).map(({ marks }) => marks.length)).toEqual([1, 1, 1, 1, 1])
+    expect(pair.polls).toHaveLength(4)
+  })
+
+  test('shared poll: it fails under a feed of expiries: that goes on from its cursor', async () => {
+    const pair = new Pair()
+    const expired: string[] = []
+    const view = () => ({ everyone: [0] }) as unknown as ClusterView
+    const feed = new ExpiryFeed(
+      {
+        timers: pair.ports.timers,
+        view,
+        ask: (_, { from, waitMs }) => pair.ask('k', from, waitMs),
+      },
+      (key) => expired.push(`${key}`),
+    )
+    await pair.simulation.run(feed.started)
+    const { carry } = pair
+    pair.carry = () => Promise.reject(new Error('lost'))
+    pair.write('k')
+    await pair.simulation.advance(100)
+    pair.carry = carry
+    await pair.simulation.advance(3_000)
+    expect(expired).toEqual(['k'])
   })
 
   test('shared poll: answers are full, late and lost: each feed gets its changes, and true proofs', async () => {
