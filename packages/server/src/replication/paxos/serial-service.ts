@@ -409,8 +409,9 @@ export class SerialService {
    * Forwards a client's call to the key's leader. The leader gets half of the remaining time, and
    * is asked again as long as it is responsive: rounds of this node would conflict with the
    * leader's and delay both.
-   * @returns undefined if the other node is silent, or does not reach the other replicas. This node
-   * may carry out the call then: the other one may have done so, but will not begin any more.
+   * @returns undefined if the other node is silent, has a wrong clock, or does not reach the other
+   * replicas. This node may carry out the call then: the other one may have done so, but will not
+   * begin any more.
    * @throws CassioError of that node.
    */
   async forward(
@@ -427,7 +428,7 @@ export class SerialService {
         const answer = await this.ask(leader, { ...params, isRepeat }, Math.max(1, leftMs / 2))
         if (!(answer instanceof Error)) return answer
         const isResponsive = leader.open && leader.link!.lastReceivedMs > beganMs
-        if (!isResponsive || answer.code === 'CASSIO_UNAVAILABLE') return undefined
+        if (!isResponsive || !LOST.has(answer.code)) return undefined
         if (leftMs < ASKED_MS_MIN) {
           throw new CassioError('CASSIO_TIMEOUT', answer.message, { applied: 'unknown' })
         }
@@ -452,7 +453,9 @@ export class SerialService {
       return (await calls.call(leader, 'serial', params, givenMs)) as SerialAnswer
     } catch (error) {
       const { code, isFinal } = error as CassioError
-      if (code === 'CASSIO_UNAVAILABLE') return error as CassioError
+      // If the link has rested, only its handshake has shown the leader's clock.
+      const isClockFault = code === 'CASSIO_STAMP_AHEAD' && !this.hasRightClock(leader)
+      if (code === 'CASSIO_UNAVAILABLE' || isClockFault) return error as CassioError
       if (isFinal || !LOST.has(code)) throw error
       const leftMs = Math.max(0, endMs - time.refresh())
       await sleep(ports.timers, leftMs)
