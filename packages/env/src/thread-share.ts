@@ -11,6 +11,7 @@ const QUICK_READS_MAX = 48
 
 interface Waiter {
   readonly cost: number
+  readonly isUrgent: boolean
   readonly begin: () => void
   next: Waiter | undefined
 }
@@ -31,6 +32,8 @@ export class ThreadShare {
   private share: number | undefined
   private first: Waiter | undefined
   private last: Waiter | undefined
+  /** The oldest waiting read, if urgent work has gone before it. That happens only once. */
+  private passed: Waiter | undefined
 
   /** @param poolSize Called once, when a second read arrives while one runs. */
   constructor(private readonly poolSize: () => number) {}
@@ -50,9 +53,11 @@ export class ThreadShare {
       return undefined
     }
     return new Promise((begin) => {
-      const waiter: Waiter = { cost, begin, next: isUrgent ? this.first : undefined }
-      if (isUrgent || this.last === undefined) this.first = waiter
-      else this.last.next = waiter
+      const before = isUrgent ? this.passed : this.last
+      if (isUrgent) this.passed ??= this.oldestRead()
+      const waiter: Waiter = { cost, isUrgent, begin, next: before ? before.next : this.first }
+      if (before === undefined) this.first = waiter
+      else before.next = waiter
       if (waiter.next === undefined) this.last = waiter
     })
   }
@@ -69,9 +74,16 @@ export class ThreadShare {
     for (let waiter = this.first; waiter && this.fits(waiter.cost); waiter = this.first) {
       this.first = waiter.next
       if (this.first === undefined) this.last = undefined
+      if (waiter === this.passed) this.passed = undefined
       this.running += waiter.cost
       waiter.begin()
     }
+  }
+
+  private oldestRead(): Waiter | undefined {
+    let waiter = this.first
+    while (waiter?.isUrgent) waiter = waiter.next
+    return waiter
   }
 
   private fits(cost: number): boolean {

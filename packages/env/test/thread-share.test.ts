@@ -58,6 +58,17 @@ test('thread share: a large read runs alone, and a hash goes before those that w
   expect(begun).toEqual(['large', 'second hash', 'first hash', 'a'])
 })
 
+test('thread share: logins without end: a large read still gets its turn', async () => {
+  const { begun, enter, leave } = sharing(4)
+  for (let i = 0; i < 2; i += 1) enter('hash', 1, true)
+  enter('large', ThreadShare.costOf(2 ** 20))
+  for (let i = 0; i < 100 && !begun.includes('large'); i += 1) {
+    await leave(50)
+    enter('hash', 1, true)
+  }
+  expect(begun).toEqual(['hash', 'hash', 'hash', 'large'])
+})
+
 describe('disk pace', () => {
   test('disk pace: a thread has waited for the disk: slow until 1,000 reads were quick', () => {
     let diskReads = 3
