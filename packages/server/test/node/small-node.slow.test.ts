@@ -1,3 +1,4 @@
+import type { NodeServices } from '../../src/node/node-services'
 import { RespClient } from '../protocols/redis/resp-client'
 import { connectClient, withCluster } from './support'
 
@@ -42,5 +43,39 @@ test('small node: a transaction or script beyond its share: refused, and the nod
     const metrics = cluster.node(0).reports.metrics()
     expect(metrics).toContain(`cassiopeia_memory_total_bytes{source="option"} ${368 * MIB}`)
     expect(metrics).toContain(`cassiopeia_memory_share_bytes{budget="store"} ${32 * MIB}`)
+  })
+})
+
+test('small node: one long answer: arrives, or is refused with its cause', async () => {
+  await withCluster({ nodes: 1, seed: 3, node: SMALLEST }, async (cluster) => {
+    const redis = await RespClient.dial(cluster)
+    const script =
+      "local s, all = string.rep('x', 1e6), {} for i = 1, 16 do all[i] = s end return all"
+    await cluster.run(redis.ask('SET', 'a', Buffer.alloc(MIB)))
+    // A simulated connection takes one chunk of any size. The next one waits, as at a real socket.
+    redis.pause()
+    void redis.ask('ECHO', 'first')
+    await cluster.advance(100)
+    const answer = redis.ask('EVAL', script, 0)
+    await cluster.advance(500)
+    redis.resume()
+    expect(await cluster.run(answer)).toHaveLength(16)
+    expect(String(await cluster.run(redis.ask('MGET', 'a', 'a', 'a', 'a')))).toContain(
+      "ask for fewer keys, or raise the node's totalMemoryBytes",
+    )
+  })
+})
+
+test('small node: large transactions get no turn: they fail in time, and keep nothing', async () => {
+  await withCluster({ nodes: 1, seed: 4, node: SMALLEST }, async (cluster) => {
+    const redis = await RespClient.dial(cluster)
+    const { services } = cluster.node(0) as unknown as { services: NodeServices }
+    const { largeTransactions } = services.redis
+    const multi = [['MULTI'], ['SET', 'a', Buffer.alloc(MIB)], ['EXEC']]
+    const run = () => cluster.run(Promise.all(multi.map((words) => redis.ask(...words))))
+    await largeTransactions.enter(2 * MIB)
+    for (let i = 0; i < 4; i += 1) expect(String((await run())[2])).toContain('TRYAGAIN')
+    largeTransactions.give(2 * MIB)
+    expect(await run()).toEqual(['OK', 'QUEUED', ['OK']])
   })
 })

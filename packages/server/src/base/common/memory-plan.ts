@@ -10,6 +10,9 @@ import { invariant } from '@cassiopeia/protocol'
  * 4. These grow in proportion to their weights, until each has its full size.
  * 5. The store gets the rest, up to half of the total. The system's file cache can use what remains.
  *
+ * If the given budgets cannot fit, the others keep the sizes that they have without those options.
+ * Shrinking them would not make the plan fit, and a high limit is often never reached.
+ *
  * Only the store grows with a large machine. Longer queues would serve no more requests, and
  * several budgets lie in V8's heap, which has a limit of its own and pauses the node to collect it.
  *
@@ -118,7 +121,7 @@ export interface MemoryPlan {
   readonly problem: string | undefined
 }
 
-/** An idle process, and its three threads at work. */
+/** An idle process, and its threads at work. */
 const PROGRAM_BYTES = 160 * MIB
 /** Garbage, and freed memory that the allocator keeps, grow with the budgets. */
 const GARBAGE_SHARE = 1 / 8
@@ -148,13 +151,19 @@ export function planMemory(options: MemoryOptions, limit: MemoryLimit): MemoryPl
   if (options.memoryBytesMax === undefined) {
     sizes.store += Math.max(0, Math.min(spareBytes, storeBytes(STORE_SHARE_MAX) - sizes.store))
   }
+  const mayTake = source === 'machine' ? limit.bytes / options.nodesOnMachine : totalBytes
+  const neededBytes = totalFor(leastBytes)
+  const fits = neededBytes <= totalBytes
+  if (!fits && budgets.some(isGivenIn(options))) {
+    const { totalMemoryBytes, nodesOnMachine, valueBytesMax, memtableBytes } = options
+    const rest = { totalMemoryBytes, nodesOnMachine, valueBytesMax, memtableBytes }
+    const usual = planMemory(rest, limit).limits
+    for (const { name, full } of budgets) sizes[name] = Math.min(full, usual[name])
+  }
   const limits = sizesOf(budgets, ({ name, least, full }) =>
     sizes[name] === full ? full : Math.max(least, wholeMib(sizes[name])),
   )
   const shares = sizesOf(budgets, ({ name, copies = 1 }) => limits[name] * copies)
-  const mayTake = source === 'machine' ? limit.bytes / options.nodesOnMachine : totalBytes
-  const neededBytes = totalFor(leastBytes)
-  const fits = neededBytes <= totalBytes
   invariant(!fits || program + countedBytes(budgets, limits) <= totalBytes, 'shares fit the total')
   return {
     totalBytes,

@@ -244,7 +244,7 @@ export interface NodeOptions {
   readonly outputPauseBytes?: number | undefined
   /**
    * With more unread output, a connection is dropped. In bytes, 1,024 to 4,096 MiB; default 64 MiB,
-   * or less on a small node.
+   * and on a small node less for peers and subscribers.
    */
   readonly outputBytesMax?: number | undefined
   /** @deprecated The former name of `outputBytesMax`. */
@@ -602,7 +602,7 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
       64 * MIB,
       1024,
       4096 * MIB,
-      'The node drops a connection with more bytes of unread output; by default less on a small node.',
+      'The node drops a connection with more bytes of unread output; on a small node, peers and subscribers get less by default.',
     ),
     formerName: 'outputMaxBytes',
   },
@@ -702,6 +702,8 @@ export type NodeSettings = {
   /** Whether the node has both `members` and `join`, and so replaces itself after a lost disk. */
   readonly foundsOrJoins: boolean
   readonly memory: MemoryPlan
+  /** `outputBytesMax` before a small total lowers it. See `LinkLimits`. */
+  readonly clientOutputBytesMax: number
 }
 
 /** @throws CassioError CASSIO_CONFIG, with all mistakes at once. */
@@ -751,6 +753,7 @@ function memorySettings(parsed: NodeSettings, options: NodeOptions): Partial<Nod
     answerBytesMax: answers,
     outputBytesMax: output,
     outputMaxBytes: output,
+    clientOutputBytesMax: parsed.outputBytesMax,
     sqlBytesMax: sqlTables,
   }
 }

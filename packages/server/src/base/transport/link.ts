@@ -52,6 +52,11 @@ export interface LinkLimits {
   readonly outputPauseBytes: number
   /** If more output is waiting, the connection is dropped. */
   readonly outputBytesMax: number
+  /**
+   * Takes its place for a client. The budget for answers bounds the output of clients already, so
+   * a small node need not drop one for a single long answer.
+   */
+  readonly clientOutputBytesMax?: number
 }
 
 /**
@@ -179,7 +184,8 @@ export class Link implements InputHolder, OutputHolder, Progress {
     this.push()
     const waiting = this.connection.bufferedBytes
     this.trim()
-    if (waiting > this.limits.outputBytesMax) {
+    const { outputBytesMax, clientOutputBytesMax = outputBytesMax } = this.limits
+    if (waiting > (this.share === undefined ? outputBytesMax : clientOutputBytesMax)) {
       this.owner.onLinkClosed(this.abandon('it does not read its answers'))
       return
     }

@@ -1,5 +1,6 @@
 import { forEachLimited } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
+import { optionToRaise } from '../../base/common/memory-plan'
 import { ReplyError } from './protocol/reply'
 import { replyErrorOf, unrepeatable } from './protocol/reply-errors'
 import type { RespSession } from './resp-session'
@@ -53,6 +54,7 @@ export function partlyDone(error: Error, done: number, all: number, what: string
  */
 export class ReplySizeLimit {
   private left: number
+  private bytes = 0
 
   constructor(private readonly session: RespSession) {
     this.left = session.gateway.node.settings.outputBytesMax - session.outputBytes
@@ -61,17 +63,23 @@ export class ReplySizeLimit {
   /** @throws CassioError CASSIO_OVERLOADED if the answer would become too large. */
   take(bytes: number): void {
     if (this.fits(bytes)) return
-    const message =
-      this.left <= 0
-        ? 'the answer would be too large; ask for fewer keys'
-        : 'too many answers are waiting for clients to read them'
-    throw new CassioError('CASSIO_OVERLOADED', message)
+    throw new CassioError('CASSIO_OVERLOADED', this.cause())
   }
 
   /** Like `take`. @returns false instead of throwing. */
   fits(bytes: number): boolean {
     const all = bytes + REPLY_OVERHEAD_BYTES
     this.left -= all
+    this.bytes += all
     return this.left > 0 && this.session.writer.answers.gather(all)
+  }
+
+  private cause(): string {
+    const { answerBytesMax, memory } = this.session.gateway.node.settings
+    const advice = 'the answer would be too large; ask for fewer keys'
+    if (this.bytes > answerBytesMax / 2) {
+      return `${advice}, or raise the node's ${optionToRaise(memory, 'answers', 'answerBytesMax')}`
+    }
+    return this.left <= 0 ? advice : 'too many answers are waiting for clients to read them'
   }
 }

@@ -280,7 +280,7 @@ export class RespSession
     }
     const waiting = connection.bufferedBytes
     answers.trim()
-    if (waiting > gateway.node.settings.outputBytesMax) this.destroy()
+    if (waiting > gateway.node.settings.clientOutputBytesMax) this.destroy()
     else {
       const isShort = waiting >= drainHighWaterBytes && answers.isOverdrawn
       if (isShort || waiting > gateway.outputPauseBytesFor(this.isAuthorized)) {

@@ -141,11 +141,14 @@ export class Transaction {
   }
 
   private async runInTurn(session: RespSession, watched: Watched): Promise<Reply> {
-    const { largeTransactions } = session.gateway
+    const { largeTransactions, deadlineMs } = session.gateway
     // EXEC has just released the commands. They count again for as long as they wait.
     this.account.take(this.bytes, 'split the transaction')
-    await largeTransactions.enter(this.bytes)
-    this.account.give(this.bytes)
+    try {
+      await largeTransactions.enter(this.bytes, deadlineMs)
+    } finally {
+      this.account.give(this.bytes)
+    }
     try {
       return await this.runAtomically(session, watched)
     } finally {

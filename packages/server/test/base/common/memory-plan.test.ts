@@ -126,3 +126,18 @@ test('memory plan: a container that is too small: the node starts, with a warnin
   expect(settings.memoryBytesMax).toBe(GIB)
   expect(settings.memory.problem).toMatch(/^the container has 1024 MiB, but with memoryBytesMax/)
 })
+
+test.each([
+  { memoryBytesMax: 1536 * MIB },
+  { operationBytesMax: GIB },
+  { outputBytesMax: GIB },
+  { answerBytesMax: GIB },
+  { sqlBytesMax: 1536 * MIB },
+])('memory plan: %j exceeds the container: the other budgets do not shrink', (given) => {
+  const usual = settingsOf({}, container(2 * GIB))
+  const settings = settingsOf(given, container(2 * GIB))
+  expect(settings.memory.problem).toBeDefined()
+  const { memoryBytesMax, operationBytesMax, answerBytesMax, sqlBytesMax } = usual
+  const others = { memoryBytesMax, operationBytesMax, answerBytesMax, sqlBytesMax }
+  expect(settings).toMatchObject({ ...others, ...given })
+})
