@@ -9,22 +9,17 @@
  * is read is checked.
  */
 const { tmpdir } = require('node:os')
-const { parseArgs } = require('node:util')
-const { FilledNode, jsonOf, keyOf } = require('./common/filled-node')
+const { FilledNode } = require('./common/filled-node')
 const { CHOICES } = require('./common/keys')
 const { describeMachine } = require('./common/machine')
 const { table, whole } = require('./common/markdown')
-const { writeResults } = require('./common/write-results')
+const { jsonOf, keyOf } = require('./common/orders')
+const { fail, machineLine, printReport, readFlags } = require('./common/report')
 
-const { values: flags } = parseArgs({
-  options: {
-    multiples: { type: 'string' },
-    'memory-mib': { type: 'string', default: '1' },
-    repository: { type: 'string' },
-    small: { type: 'boolean', default: false },
-    json: { type: 'boolean', default: false },
-    out: { type: 'string' },
-  },
+const flags = readFlags({
+  multiples: { type: 'string' },
+  'memory-mib': { type: 'string', default: '1' },
+  small: { type: 'boolean', default: false },
 })
 const MEMORY_MIB = Number(flags['memory-mib'])
 const FILLING_MIB = Math.max(256, MEMORY_MIB)
@@ -45,8 +40,8 @@ async function measure(filled, multiple) {
   return { multiple, keys: filled.keys, ...(await gets(2)) }
 }
 
-function render({ machine: { cpu, cores, node, at, commit }, results }) {
-  const head = `${cores} x ${cpu}, Node ${node}; ${at}, ${commit}; ${MEMORY_MIB} MiB of memory`
+function render({ machine, results }) {
+  const head = `${machineLine(machine)}; ${MEMORY_MIB} MiB of memory`
   const rows = results.map((row) =>
     [row.multiple, row.keys, row.readBytes, row.cpuMicros].map(whole),
   )
@@ -59,10 +54,5 @@ FilledNode.use(flags.repository, async (filled) => {
   for (const multiple of (flags.multiples ?? (flags.small ? '1' : '10,100,1000')).split(',')) {
     report.results.push(await measure(filled, Number(multiple)))
   }
-  const json = `${JSON.stringify(report, null, 2)}\n`
-  process.stdout.write(flags.json ? json : render(report))
-  if (flags.out !== undefined) writeResults(flags.out, render(report), json)
-}).catch((error) => {
-  console.error(error)
-  process.exitCode = 1
-})
+  printReport(flags, render(report), report)
+}).catch(fail)

@@ -10,27 +10,22 @@
  * settings, but small memtables and short repair intervals: what matters is the size of the data in
  * memtables, and whether a value is proven before it expires.
  */
-const { createHash } = require('node:crypto')
-const { mkdtempSync, readFileSync, rmSync } = require('node:fs')
+const { readFileSync } = require('node:fs')
 const { tmpdir } = require('node:os')
 const { join, resolve } = require('node:path')
 const { setTimeout: sleep } = require('node:timers/promises')
-const { parseArgs } = require('node:util')
 const { CassioClient } = require('../packages/client')
 const { CHOICES } = require('./common/keys')
 const { describeMachine } = require('./common/machine')
 const { number, table } = require('./common/markdown')
 const { NodeProcess } = require('./common/node-process')
-const { writeResults } = require('./common/write-results')
+const { jsonOf, keyOf, noiseOf } = require('./common/orders')
+const { fail, printReport, readFlags } = require('./common/report')
 
-const { values: flags } = parseArgs({
-  options: {
-    memtables: { type: 'string' },
-    repository: { type: 'string', multiple: true, default: [resolve(__dirname, '..')] },
-    small: { type: 'boolean', default: false },
-    out: { type: 'string' },
-    json: { type: 'boolean', default: false },
-  },
+const flags = readFlags({
+  memtables: { type: 'string' },
+  repository: { type: 'string', multiple: true, default: [resolve(__dirname, '..')] },
+  small: { type: 'boolean', default: false },
 })
 const sizes = (flags.memtables ?? (flags.small ? '1' : '3,6,12,25,50')).split(',').map(Number)
 
@@ -44,41 +39,23 @@ const SERIES = flags.small
   ? { perSecond: 1_000, ttlMs: 500, writeMs: 1_000 }
   : { perSecond: 4_000, ttlMs: 12_000, writeMs: 48_000 }
 
-const keyOf = (index) => `order/${String(index).padStart(10, '0')}`
-const noiseOf = (index, bytes) =>
-  createHash('shake128', { outputLength: bytes }).update(String(index)).digest()
-
 const VALUES = {
-  JSON(index) {
-    const noise = noiseOf(index, 20)
-    const line = { article: noise.readUInt16BE(8) % 10_000, pieces: noise[10] % 9 }
-    const order = {
-      id: noise.toString('hex', 0, 8),
-      buyer: `buyer-${noise.readUInt32BE(11) % 1e6}@example.com`,
-      state: ['new', 'packed', 'delivered'][noise[15] % 3],
-      lines: [{ ...line, cents: noise.readUInt32BE(16) % 1e5, currency: 'EUR' }],
-      placedAt: new Date(1.8e12 + index * 131).toISOString(),
-    }
-    return Buffer.from(JSON.stringify(order))
-  },
+  JSON: (index) => Buffer.from(jsonOf(index)),
   random: (index) => noiseOf(index, 180),
 }
 
-async function withNodes(count, repository, more, use) {
-  const directory = mkdtempSync(join(tmpdir(), 'cassio-bench-'))
-  const options = { flags: [...NODE_FLAGS, ...more], repository }
-  const nodes = await NodeProcess.plan(count, directory, options)
-  const contactPoints = nodes.map(({ address }) => address)
-  const client = new CassioClient({ contactPoints, connectTimeoutMs: 60_000, timeoutMs: 60_000 })
-  try {
-    await Promise.all(nodes.map((node) => node.start()))
-    await client.connect()
-    return await use(nodes[0], client)
-  } finally {
-    await client.disconnect()
-    await Promise.all(nodes.map((node) => node.stop('SIGKILL')))
-    rmSync(directory, { recursive: true, force: true })
-  }
+function withNodes(count, repository, more, use) {
+  return NodeProcess.use(count, { flags: [...NODE_FLAGS, ...more], repository }, async (nodes) => {
+    const contactPoints = nodes.map(({ address }) => address)
+    const client = new CassioClient({ contactPoints, connectTimeoutMs: 60_000, timeoutMs: 60_000 })
+    try {
+      await Promise.all(nodes.map((node) => node.start()))
+      await client.connect()
+      return await use(nodes[0], client)
+    } finally {
+      await client.disconnect()
+    }
+  })
 }
 
 /** Writes keys in order, and counts their bytes. */
@@ -104,12 +81,8 @@ class Writer {
 const diskBytes = (node) => node.files().reduce((sum, { bytes }) => sum + bytes, 0)
 
 /** Bytes written to the commit log, by flushes and by merges. */
-async function writtenBytes(node) {
-  const text = await (await fetch(`http://${node.address}/metrics`)).text()
-  return ['commit_log', 'flushed', 'merged'].map((name) =>
-    Number(new RegExp(`^cassiopeia_${name}_bytes_total (.*)`, 'm').exec(text)[1]),
-  )
-}
+const writtenBytes = (node) =>
+  node.metrics('commit_log_bytes_total', 'flushed_bytes_total', 'merged_bytes_total')
 
 async function untilQuiet(node) {
   for (let before; before !== diskBytes(node); await sleep(flags.small ? 100 : 1_500)) {
@@ -245,13 +218,7 @@ async function main() {
   const results = []
   for (const repository of flags.repository) results.push(await measure(repository))
   const machine = describeMachine(tmpdir())
-  const markdown = markdownOf(machine, results)
-  const json = `${JSON.stringify({ machine, results }, undefined, 2)}\n`
-  if (flags.out !== undefined) writeResults(resolve(flags.out), markdown, json)
-  process.stdout.write(flags.json ? json : markdown)
+  printReport(flags, markdownOf(machine, results), { machine, results })
 }
 
-main().catch((error) => {
-  console.error(error)
-  process.exitCode = 1
-})
+main().catch(fail)

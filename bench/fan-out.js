@@ -9,28 +9,22 @@
  * but processor time are the same in each run. --repository measures another build.
  */
 const { tmpdir } = require('node:os')
-const { join, resolve } = require('node:path')
-const { parseArgs } = require('node:util')
+const { resolve } = require('node:path')
 const { describeMachine } = require('./common/machine')
 const { number, table } = require('./common/markdown')
 const { spreadOf } = require('./common/spread')
-const { writeResults } = require('./common/write-results')
+const { fail, machineLine, printReport, readFlags } = require('./common/report')
 
-const { values } = parseArgs({
-  options: {
-    nodes: { type: 'string', default: '3,12,48' },
-    watches: { type: 'string', default: '1000' },
-    repository: { type: 'string', default: join(__dirname, '..') },
-    json: { type: 'boolean', default: false },
-    out: { type: 'string' },
-  },
+const flags = readFlags({
+  nodes: { type: 'string', default: '3,12,48' },
+  watches: { type: 'string', default: '1000' },
 })
-const load = (path) => require(resolve(values.repository, 'packages', path))
+const load = (path) => require(resolve(flags.repository, 'packages', path))
 const { CassioClient } = load('client')
 const { SimulatedCluster } = load('server/dist/testing/simulated-cluster')
 const { PeerCalls } = load('server/dist/base/transport/peer-calls')
 
-const WATCHES = Number(values.watches)
+const WATCHES = Number(flags.watches)
 const METHODS = new Set(['changes', 'poll', 'publish', 'subscribed'])
 /** Two long polls. */
 const IDLE_MS = 4_000
@@ -172,23 +166,17 @@ const ROWS = {
 }
 
 function render({ machine, clusters }) {
-  const { cores, cpu, system, node, load, at, commit } = machine
   const rowOf = ([name, title]) => [title, ...clusters.map((each) => number(each[name]))]
   return [
-    `${cores} x ${cpu}, ${system}, Node ${node}; load ${load} at the start; ${at}, ${commit}`,
+    machineLine(machine),
     table(['nodes', ...clusters.map(({ nodes }) => `${nodes}`)], Object.entries(ROWS).map(rowOf)),
   ].join('\n\n')
 }
 
 async function main() {
   const report = { machine: describeMachine(tmpdir()), clusters: [] }
-  for (const nodes of values.nodes.split(',')) report.clusters.push(await measure(Number(nodes)))
-  console.log(values.json ? JSON.stringify(report) : render(report))
-  if (values.out === undefined) return
-  writeResults(resolve(values.out), `# Fan-out\n\n${render(report)}\n`, JSON.stringify(report))
+  for (const nodes of flags.nodes.split(',')) report.clusters.push(await measure(Number(nodes)))
+  printReport(flags, `# Fan-out\n\n${render(report)}\n`, report)
 }
 
-main().catch((error) => {
-  console.error(error)
-  process.exit(1)
-})
+main().catch(fail)

@@ -10,46 +10,36 @@
  * to simulate for 96 nodes. 200 nodes need NODE_OPTIONS=--max-old-space-size=4096.
  */
 const { tmpdir } = require('node:os')
-const { join, resolve } = require('node:path')
-const { parseArgs } = require('node:util')
 const { describeMachine } = require('./common/machine')
 const { number, table, whole } = require('./common/markdown')
-const { writeResults } = require('./common/write-results')
+const { fail, machineLine, printReport, readFlags } = require('./common/report')
 const { measureCosts } = require('./many-nodes/costs')
 const { STALLS_MS, measureSuspicions } = require('./many-nodes/suspicions')
 const { openRepository, sum } = require('./many-nodes/world')
 
-const { values } = parseArgs({
-  options: {
-    nodes: { type: 'string', default: '3,12,96' },
-    only: { type: 'string' },
-    'feature-level': { type: 'string' },
-    repository: { type: 'string', default: join(__dirname, '..') },
-    json: { type: 'boolean', default: false },
-    out: { type: 'string' },
-  },
+const flags = readFlags({
+  nodes: { type: 'string', default: '3,12,96' },
+  only: { type: 'string' },
+  'feature-level': { type: 'string' },
 })
 
 async function main() {
-  const world = openRepository(values.repository)
-  const level = values['feature-level']
+  const world = openRepository(flags.repository)
+  const level = flags['feature-level']
   const options = level === undefined ? {} : { featureLevelMax: Number(level) }
   const report = { machine: describeMachine(tmpdir()), costs: [], suspicions: [] }
   const parts = { costs: measureCosts, suspicions: measureSuspicions }
-  for (const nodes of values.nodes.split(',').map(Number)) {
+  for (const nodes of flags.nodes.split(',').map(Number)) {
     for (const [name, measure] of Object.entries(parts)) {
-      if ((values.only ?? name) === name) report[name].push(await measure(world, nodes, options))
+      if ((flags.only ?? name) === name) report[name].push(await measure(world, nodes, options))
     }
   }
-  console.log(values.json ? JSON.stringify(report) : render(report))
-  if (values.out === undefined) return
-  writeResults(resolve(values.out), `# Many nodes\n\n${render(report)}\n`, JSON.stringify(report))
+  printReport(flags, `# Many nodes\n\n${render(report)}\n`, report)
 }
 
 function render({ machine, costs, suspicions }) {
-  const { cores, cpu, system, node, load, at, commit } = machine
   return [
-    `${cores} x ${cpu}, ${system}, Node ${node}; load ${load} at the start; ${at}, ${commit}`,
+    machineLine(machine),
     ...(costs.length === 0 ? [] : renderCosts(costs)),
     ...(suspicions.length === 0 ? [] : renderSuspicions(suspicions)),
   ].join('\n\n')
@@ -114,7 +104,4 @@ function renderSuspicions(suspicions) {
   ]
 }
 
-main().catch((error) => {
-  console.error(error)
-  process.exitCode = 1
-})
+main().catch(fail)

@@ -9,11 +9,10 @@
  * It needs Linux. Bytes read include those of sockets, so under overwrites they include the writes.
  * A repair is stopped after 150 s. With --repository, the full repair and the store are left out.
  */
-const { mkdtempSync, readFileSync, rmSync } = require('node:fs')
+const { readFileSync } = require('node:fs')
 const { tmpdir } = require('node:os')
 const { join } = require('node:path')
 const { setTimeout: sleep } = require('node:timers/promises')
-const { parseArgs } = require('node:util')
 const { CassioClient } = require('../packages/client')
 const { nodePorts } = require('../packages/env')
 const { partitionOf } = require('../packages/placement')
@@ -23,17 +22,14 @@ const { storedKey, Values } = require('./common/keys')
 const { describeMachine } = require('./common/machine')
 const { number, table, whole } = require('./common/markdown')
 const { NodeProcess } = require('./common/node-process')
-const { writeResults } = require('./common/write-results')
+const { fail, machineLine, printReport, readFlags } = require('./common/report')
 
-const { values: flags } = parseArgs({
-  options: {
-    keys: { type: 'string' },
-    overwrites: { type: 'string' },
-    repository: { type: 'string' },
-    small: { type: 'boolean', default: false },
-    out: { type: 'string' },
-    json: { type: 'boolean', default: false },
-  },
+const flags = readFlags({
+  // Without a default: another version has no full repair.
+  repository: { type: 'string' },
+  keys: { type: 'string' },
+  overwrites: { type: 'string' },
+  small: { type: 'boolean', default: false },
 })
 const KEYS = Number(flags.keys ?? (flags.small ? 2_000 : 300_000))
 const OVERWRITES = Number(flags.overwrites ?? (flags.small ? 200 : 5_000))
@@ -48,19 +44,14 @@ const NODE_FLAGS = [
   ...['--repair-lag-ms', String(LAG_MS), '--partition-bits', String(PARTITION_BITS)],
 ]
 
-async function main() {
-  const directory = mkdtempSync(join(tmpdir(), 'cassio-bench-'))
+function main() {
   const { repository } = flags
-  const nodes = await NodeProcess.plan(3, directory, { flags: NODE_FLAGS, repository })
-  try {
+  return NodeProcess.use(3, { flags: NODE_FLAGS, repository }, async (nodes, directory) => {
     await Promise.all(nodes.map((node) => node.start()))
     const repairs = await measureRepairs(nodes)
     await Promise.all(nodes.map((node) => node.stop('SIGKILL')))
     report({ repairs, merged: repository ? [] : await measureMerged(join(directory, 'store')) })
-  } finally {
-    await Promise.all(nodes.map((node) => node.stop('SIGKILL')))
-    rmSync(directory, { recursive: true, force: true })
-  }
+  })
 }
 
 async function measureRepairs(nodes) {
@@ -138,12 +129,11 @@ async function measureRepair(nodes, client, options) {
 async function totalsOf(nodes) {
   const totals = { readBytes: 0, cpuMs: 0, flushes: 0, dataBytes: 0 }
   for (const node of nodes) {
-    const metrics = await (await fetch(`http://${node.address}/metrics`)).text()
-    const metric = (name) => Number(new RegExp(`^cassiopeia_${name} (.*)`, 'm').exec(metrics)[1])
+    const [flushes, dataBytes] = await node.metrics('flushes_total', 'data_bytes')
     totals.readBytes += node.usage().readBytes
     totals.cpuMs += node.usage().cpuMicros / 1_000
-    totals.flushes += metric('flushes_total')
-    totals.dataBytes += metric('data_bytes')
+    totals.flushes += flushes
+    totals.dataBytes += dataBytes
   }
   return totals
 }
@@ -259,19 +249,11 @@ function report(results) {
       number(readBytes / tableBytes),
     ]),
   )
-  const { cpu, cores, node, commit, at } = describeMachine(tmpdir())
-  const machine = `${cpu}, ${cores} cores, Node ${node}, ${commit}, ${at.slice(0, 10)}.`
+  const machine = machineLine(describeMachine(tmpdir()))
   const setting = `Three nodes with ${whole(KEYS)} keys of 300 bytes each. Figures are sums over the nodes.`
   const parts = ['# The cost of repair', machine, setting, repairs]
   const markdown = `${[...parts, ...(results.merged.length > 0 ? [merged] : [])].join('\n\n')}\n`
-  const json = `${JSON.stringify(results, null, 2)}\n`
-  if (flags.out) writeResults(flags.out, markdown, json)
-  process.stdout.write(flags.json ? json : markdown)
-}
-
-function fail(error) {
-  console.error(error)
-  process.exit(1)
+  printReport(flags, markdown, results)
 }
 
 main().catch(fail)

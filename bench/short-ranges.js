@@ -13,31 +13,25 @@
 const { mkdtempSync, rmSync } = require('node:fs')
 const { tmpdir } = require('node:os')
 const { join, resolve } = require('node:path')
-const { parseArgs } = require('node:util')
 const { describeMachine } = require('./common/machine')
 const { number, table, whole } = require('./common/markdown')
 const { spreadOf } = require('./common/spread')
-const { writeResults } = require('./common/write-results')
+const { fail, machineLine, printReport, readFlags } = require('./common/report')
 
-const { values } = parseArgs({
-  options: {
-    keys: { type: 'string', default: '100000' },
-    repository: { type: 'string', default: join(__dirname, '..') },
-    small: { type: 'boolean', default: false },
-    json: { type: 'boolean', default: false },
-    out: { type: 'string' },
-  },
+const flags = readFlags({
+  keys: { type: 'string', default: '100000' },
+  small: { type: 'boolean', default: false },
 })
-const load = (name) => require(resolve(values.repository, 'packages', name))
+const load = (name) => require(resolve(flags.repository, 'packages', name))
 const { nodePorts } = load('env')
 const { CELL_HEADER_BYTES, cellSize, copyBytes, FEATURE_LEVEL_MAX, keyHash } = load('protocol')
 const { KeyValueStore, openCellStore, Visit } = load('storage')
 
-const KEYS = values.small ? 500 : Number(values.keys)
+const KEYS = flags.small ? 500 : Number(flags.keys)
 /** Few, so that other processes interrupt only a minority of the batches. */
 const BATCH = 20
 /** Each figure is measured for this long, after as long again to warm up. */
-const MEASURED_MS = values.small ? 2 : 1_500
+const MEASURED_MS = flags.small ? 2 : 1_500
 const PREFIX = 'collection/'.padEnd(38, 'g')
 const KEY_BYTES = PREFIX.length + 8
 const VALUE = Buffer.alloc(100, 'v')
@@ -65,10 +59,6 @@ const sink = {
   },
   onReadFailed: (_token, error) => fail(error),
   onRangeFailed: (_token, error) => fail(error),
-}
-
-function fail(error) {
-  throw error
 }
 
 /** A read returns a promise if it has not ended. Its first cell has the key `offset` away. */
@@ -200,8 +190,7 @@ async function measureState(state) {
 }
 
 function render({ machine, results }) {
-  const { cpu, cores, system, node, load, at, commit } = machine
-  const head = `${cores} x ${cpu}, ${system}, Node ${node}; load ${load} at the start; ${at}, ${commit}`
+  const head = machineLine(machine)
   const settings = `${whole(KEYS)} keys in one partition, values of ${VALUE.length} bytes; µs for a read (times a get)`
   const rows = results.map(({ state, micros }) => [
     state,
@@ -217,12 +206,7 @@ function render({ machine, results }) {
 async function main() {
   const report = { machine: describeMachine(tmpdir()), results: [] }
   for (const state of STATES) report.results.push(await measureState(state))
-  const json = `${JSON.stringify(report, null, 2)}\n`
-  process.stdout.write(values.json ? json : render(report))
-  if (values.out !== undefined) writeResults(values.out, render(report), json)
+  printReport(flags, render(report), report)
 }
 
-main().catch((error) => {
-  console.error(error)
-  process.exitCode = 1
-})
+main().catch(fail)

@@ -13,26 +13,20 @@ const { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } = require('
 const { tmpdir } = require('node:os')
 const { join } = require('node:path')
 const { setTimeout: sleep } = require('node:timers/promises')
-const { parseArgs } = require('node:util')
 const Redis = require('ioredis')
 const { shuffled, storedKey, Values } = require('./common/keys')
 const { describeMachine } = require('./common/machine')
 const { number, spreadText, table, whole } = require('./common/markdown')
 const { NodeProcess } = require('./common/node-process')
 const { spreadOf } = require('./common/spread')
-const { writeResults } = require('./common/write-results')
+const { fail, printReport, readFlags } = require('./common/report')
 
-const { values: flags } = parseArgs({
-  options: {
-    'delay-ms': { type: 'string', default: '50' },
-    readers: { type: 'string', default: '64' },
-    keys: { type: 'string' },
-    memory: { type: 'string', default: '16MiB' },
-    repository: { type: 'string' },
-    small: { type: 'boolean', default: false },
-    out: { type: 'string' },
-    json: { type: 'boolean', default: false },
-  },
+const flags = readFlags({
+  'delay-ms': { type: 'string', default: '50' },
+  readers: { type: 'string', default: '64' },
+  keys: { type: 'string' },
+  memory: { type: 'string', default: '16MiB' },
+  small: { type: 'boolean', default: false },
 })
 const KEYS = Number(flags.keys ?? (flags.small ? 5_000 : 200_000))
 const WARM_UP_MS = flags.small ? 0 : 4_000
@@ -186,11 +180,7 @@ ${table(
   ]),
 )}
 `
-  if (flags.out !== undefined) writeResults(flags.out, markdown, JSON.stringify(figures))
-  console.log(flags.json ? JSON.stringify(figures) : markdown)
+  printReport(flags, markdown, figures)
 }
 
-main().catch((error) => {
-  console.error(error.message)
-  process.exit(1)
-})
+main().catch(fail)

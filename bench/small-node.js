@@ -8,32 +8,23 @@
  * It needs Linux. `--cgroup` is a memory cgroup in which it may make others. Each node then runs in
  * one of that size, and has to find its limit; otherwise it gets `--total-memory-bytes`.
  */
-const { mkdtempSync, rmSync } = require('node:fs')
-const { tmpdir } = require('node:os')
-const { join } = require('node:path')
 const { setTimeout: sleep } = require('node:timers/promises')
-const { parseArgs } = require('node:util')
 const Redis = require('ioredis')
 const { CassioClient } = require('../packages/client')
 const { describeMachine } = require('./common/machine')
 const { table, whole } = require('./common/markdown')
 const { MemoryLimits } = require('./common/memory-limit')
 const { NodeProcess } = require('./common/node-process')
-const { writeResults } = require('./common/write-results')
+const { fail, printReport, readFlags } = require('./common/report')
 const { LOADS } = require('./small-node/loads')
 
-const { values: flags } = parseArgs({
-  options: {
-    mib: { type: 'string', default: '512' },
-    seconds: { type: 'string' },
-    nodes: { type: 'string', default: '1' },
-    only: { type: 'string', default: '' },
-    cgroup: { type: 'string' },
-    repository: { type: 'string' },
-    small: { type: 'boolean', default: false },
-    out: { type: 'string' },
-    json: { type: 'boolean', default: false },
-  },
+const flags = readFlags({
+  mib: { type: 'string', default: '512' },
+  seconds: { type: 'string' },
+  nodes: { type: 'string', default: '1' },
+  only: { type: 'string', default: '' },
+  cgroup: { type: 'string' },
+  small: { type: 'boolean', default: false },
 })
 const MIB = 2 ** 20
 const seconds = Number(flags.seconds ?? (flags.small ? 0.3 : 8))
@@ -81,26 +72,27 @@ class Run {
 }
 
 async function main() {
-  const directory = mkdtempSync(join(tmpdir(), 'cassio-bench-'))
   const limits = flags.cgroup && new MemoryLimits(flags.cgroup, flags.mib * MIB)
-  const nodes = await NodeProcess.plan(Number(flags.nodes), directory, {
-    flags: limits ? [] : ['--total-memory-bytes', `${flags.mib}MiB`],
-    repository: flags.repository,
-  })
+  const total = limits ? [] : ['--total-memory-bytes', `${flags.mib}MiB`]
+  const options = { flags: total, repository: flags.repository }
   try {
-    await Promise.all(nodes.map((node) => node.start(limits ? { through: limits.add() } : {})))
-    const phases = []
-    const chosen = Object.entries(LOADS).filter(([name]) => new RegExp(flags.only).test(name))
-    for (const [name, load] of chosen) phases.push(await phase(nodes, name, [load]))
-    const all = chosen.map(([, load]) => load)
-    if (all.length > 1) phases.push(await phase(nodes, 'all together', all, 2 * seconds))
-    report({ machine: describeMachine(directory), phases })
-    if (phases.at(-1).peakMib > Number(flags.mib)) throw new Error('a node has exceeded its total')
+    await NodeProcess.use(Number(flags.nodes), options, async (nodes, directory) => {
+      await Promise.all(nodes.map((node) => node.start(limits ? { through: limits.add() } : {})))
+      await measure(nodes, directory)
+    })
   } finally {
-    await Promise.all(nodes.map((node) => node.child && node.stop('SIGKILL')))
     if (limits) limits.close()
-    rmSync(directory, { recursive: true, force: true })
   }
+}
+
+async function measure(nodes, directory) {
+  const phases = []
+  const chosen = Object.entries(LOADS).filter(([name]) => new RegExp(flags.only).test(name))
+  for (const [name, load] of chosen) phases.push(await phase(nodes, name, [load]))
+  const all = chosen.map(([, load]) => load)
+  if (all.length > 1) phases.push(await phase(nodes, 'all together', all, 2 * seconds))
+  report({ machine: describeMachine(directory), phases })
+  if (phases.at(-1).peakMib > Number(flags.mib)) throw new Error('a node has exceeded its total')
 }
 
 async function phase(nodes, name, loads, duration = seconds) {
@@ -133,11 +125,7 @@ Each load runs for ${seconds} s, and all together for twice that.
 
 ${table(['load', 'calls served', 'refused or late', 'processor time', 'most resident memory so far'], rows)}
 `
-  if (flags.out !== undefined) writeResults(flags.out, markdown, JSON.stringify(figures))
-  console.log(flags.json ? JSON.stringify(figures) : markdown)
+  printReport(flags, markdown, figures)
 }
 
-main().catch((error) => {
-  console.error(error.message)
-  process.exit(1)
-})
+main().catch(fail)

@@ -9,22 +9,17 @@
  * another number of keys fails the run.
  */
 const { tmpdir } = require('node:os')
-const { parseArgs } = require('node:util')
-const { FilledNode, keyOf } = require('./common/filled-node')
+const { FilledNode } = require('./common/filled-node')
 const { CHOICES } = require('./common/keys')
 const { describeMachine } = require('./common/machine')
 const { table, whole } = require('./common/markdown')
-const { writeResults } = require('./common/write-results')
+const { keyOf } = require('./common/orders')
+const { fail, machineLine, printReport, readFlags } = require('./common/report')
 
-const { values: flags } = parseArgs({
-  options: {
-    mb: { type: 'string' },
-    'memory-mib': { type: 'string', default: '10' },
-    repository: { type: 'string' },
-    small: { type: 'boolean', default: false },
-    json: { type: 'boolean', default: false },
-    out: { type: 'string' },
-  },
+const flags = readFlags({
+  mb: { type: 'string' },
+  'memory-mib': { type: 'string', default: '10' },
+  small: { type: 'boolean', default: false },
 })
 const MB = Number(flags.mb ?? (flags.small ? 0.5 : 104))
 const FILLING_MIB = 64
@@ -45,8 +40,8 @@ async function measure(filled, { name, scans, keys, prefixOf }, seed) {
   return { name, ...cost }
 }
 
-function render({ machine: { cpu, cores, node, at, commit }, results }) {
-  const head = `${cores} x ${cpu}, Node ${node}; ${at}, ${commit}`
+function render({ machine, results }) {
+  const head = machineLine(machine)
   const settings = `${MB} MB of data, ${flags['memory-mib']} MiB of memory`
   const rows = results.map((row) => [row.name, whole(row.readBytes), whole(row.cpuMicros / 1_000)])
   return `${head}; ${settings}\n\n${table(['scan', 'bytes read', 'ms of CPU'], rows)}\n`
@@ -58,10 +53,5 @@ FilledNode.use(flags.repository, async (filled) => {
   await filled.fill(MB * 1e6)
   await filled.start(flags['memory-mib'])
   for (const [i, step] of STEPS.entries()) report.results.push(await measure(filled, step, i + 1))
-  const json = `${JSON.stringify(report, null, 2)}\n`
-  process.stdout.write(flags.json ? json : render(report))
-  if (flags.out !== undefined) writeResults(flags.out, render(report), json)
-}).catch((error) => {
-  console.error(error)
-  process.exitCode = 1
-})
+  printReport(flags, render(report), report)
+}).catch(fail)

@@ -10,21 +10,16 @@
  * manifest and looks for the next merge.
  */
 const { tmpdir } = require('node:os')
-const { join, resolve } = require('node:path')
-const { parseArgs } = require('node:util')
+const { resolve } = require('node:path')
 const { describeMachine } = require('./common/machine')
 const { number, table } = require('./common/markdown')
-const { writeResults } = require('./common/write-results')
+const { keyOf } = require('./common/orders')
+const { fail, machineLine, printReport, readFlags } = require('./common/report')
 
-const { values } = parseArgs({
-  options: {
-    repository: { type: 'string', default: join(__dirname, '..') },
-    small: { type: 'boolean', default: false },
-    json: { type: 'boolean', default: false },
-    out: { type: 'string' },
-  },
+const flags = readFlags({
+  small: { type: 'boolean', default: false },
 })
-const load = (name) => require(resolve(values.repository, 'packages', name))
+const load = (name) => require(resolve(flags.repository, 'packages', name))
 const { Simulation } = load('env')
 const { FEATURE_LEVEL_MAX } = load('protocol')
 const { openStore, readRecord, STORE_OPTIONS, writeRecord } = load('storage')
@@ -32,7 +27,7 @@ const { decodeManifest, encodeManifest } = load('storage/dist/manifest/format')
 const { segmentFile, valueFilePath } = load('storage/dist/values/value-file-id')
 
 /** Each table refers to every `stride`th value file. */
-const SHAPES = values.small
+const SHAPES = flags.small
   ? [{ name: 'small', tables: 8, files: 20, stride: 2 }]
   : [
       { name: '20 GB', tables: 130, files: 0 },
@@ -54,8 +49,6 @@ const MANIFEST = '/data/MANIFEST'
 const DIRECTORIES = { log: '/data/commit-log', tables: '/data/tables' }
 /** Fewer flushes than a tier has, so that no merge begins. */
 const FLUSHES = 3
-
-const keyOf = (i) => `order/${String(i).padStart(10, '0')}`
 
 async function writeTables(ports, count) {
   const store = await openStore(OPTIONS, ports)
@@ -142,8 +135,7 @@ async function measure(ports, shape) {
 }
 
 function render({ machine, results }) {
-  const { cpu, cores, system, node, load, at, commit } = machine
-  const head = `${cores} x ${cpu}, ${system}, Node ${node}; load ${load} at the start; ${at}, ${commit}`
+  const head = machineLine(machine)
   const rows = results.map(({ name, figures }) => [name, ...Object.values(figures).map(number)])
   return `${head}\n\n${table(['as many files as', ...Object.keys(results[0].figures)], rows)}\n`
 }
@@ -155,12 +147,7 @@ async function main() {
     const { ports } = sim.process('store')
     report.results.push({ name: shape.name, figures: await sim.run(() => measure(ports, shape)) })
   }
-  const json = `${JSON.stringify(report, null, 2)}\n`
-  process.stdout.write(values.json ? json : render(report))
-  if (values.out !== undefined) writeResults(values.out, render(report), json)
+  printReport(flags, render(report), report)
 }
 
-main().catch((error) => {
-  console.error(error)
-  process.exitCode = 1
-})
+main().catch(fail)

@@ -1,27 +1,14 @@
 /** One node with many small JSON values, for benchmarks of what its reads take from the disk. */
-const { mkdtempSync, rmSync } = require('node:fs')
-const { tmpdir } = require('node:os')
-const { join } = require('node:path')
 const { setTimeout: sleep } = require('node:timers/promises')
 const { CassioClient } = require('../../packages/client')
 const { NodeProcess } = require('./node-process')
+const { jsonOf, keyOf } = require('./orders')
 
 const WRITERS = 256
 const TRIES_MAX = 100
 const RETRY_MS = 100
 /** Files that have not changed for this long show that merges have ended. */
 const QUIET_MS = 1_500
-
-const keyOf = (i) => `order/${String(i).padStart(10, '0')}`
-
-/** About 200 bytes. */
-function jsonOf(i) {
-  const word = (salt) => (Math.imul(i ^ (i << 13) ^ salt, 0x9e3779b1) >>> 0).toString(36)
-  const address = `${word(2)} street ${i % 90}, ${word(3)}`
-  const lines = [4, 5].map((salt) => ({ article: word(salt), amount: (i + salt) % 7 }))
-  const note = `${word(6)} ${word(7)} ${word(8)}`
-  return JSON.stringify({ number: i, buyer: word(1), address, lines, note, paid: i % 3 > 0 })
-}
 
 const PAIR_BYTES = keyOf(0).length + jsonOf(1_000_000).length
 
@@ -38,17 +25,16 @@ class FilledNode {
   keys = 0
 
   /** Gives `use` a node that is not started yet, and removes it afterwards. */
-  static async use(repository, use) {
-    const directory = mkdtempSync(join(tmpdir(), 'cassio-filled-'))
+  static use(repository, use) {
     const flags = ['--sync', 'none', '--anti-entropy', 'false', '--rf', '1']
-    const filled = new FilledNode()
-    ;[filled.node] = await NodeProcess.plan(1, directory, { flags, repository })
-    try {
-      return await use(filled)
-    } finally {
-      await filled.stop()
-      rmSync(directory, { recursive: true })
-    }
+    return NodeProcess.use(1, { flags, repository }, ([node]) => {
+      const filled = new FilledNode(node)
+      return use(filled).finally(() => filled.stop())
+    })
+  }
+
+  constructor(node) {
+    this.node = node
   }
 
   /** Starts the node, or starts it again with empty caches. */
@@ -106,4 +92,4 @@ class FilledNode {
   }
 }
 
-module.exports = { FilledNode, jsonOf, keyOf }
+module.exports = { FilledNode }

@@ -1,6 +1,7 @@
 /** A node as a process on loopback that can be killed and started again, and what it has used. */
 const { spawn } = require('node:child_process')
-const { readdirSync, readFileSync, statSync } = require('node:fs')
+const { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } = require('node:fs')
+const { tmpdir } = require('node:os')
 const { join, resolve } = require('node:path')
 const { cpuMicros } = require('./cpu-time')
 const { freePorts, stop } = require('./processes')
@@ -21,6 +22,18 @@ class NodeProcess {
       const place = ['--listen', address, '--members', members.join(','), '--data', data]
       return new NodeProcess(address, data, repository, [...place, ...flags])
     })
+  }
+
+  /** Gives `use` planned nodes and their temporary directory, and removes both afterwards. */
+  static async use(count, options, use) {
+    const directory = mkdtempSync(join(tmpdir(), 'cassio-bench-'))
+    const nodes = await NodeProcess.plan(count, directory, options)
+    try {
+      return await use(nodes, directory)
+    } finally {
+      await Promise.all(nodes.map((node) => node.child && node.stop('SIGKILL')))
+      rmSync(directory, { recursive: true, force: true })
+    }
   }
 
   constructor(address, directory, repository, flags) {
@@ -74,6 +87,12 @@ class NodeProcess {
       peakBytes: field('status', 'VmHWM') * 1_024,
       openFiles: readdirSync(`/proc/${pid}/fd`).length,
     }
+  }
+
+  /** The values of metrics without labels. The names lack `cassiopeia_`. */
+  async metrics(...names) {
+    const text = await (await fetch(`http://${this.address}/metrics`)).text()
+    return names.map((name) => Number(new RegExp(`^cassiopeia_${name} (.*)`, 'm').exec(text)[1]))
   }
 
   /** The files in its data directory, as `{ path, bytes }`. */
