@@ -15,6 +15,7 @@ const GROUPS: readonly (readonly [title: string, names: RegExp])[] = [
     'The node and its cluster',
     /^(listen|members|join|found|recover|data|advert|replication|partition|rack|weight|readOnly)/,
   ],
+  ['Memory', /^(totalMemory|nodesOnMachine|memoryBytes)/],
   ['Secrets, TLS and audit', /^(secret|tls|audit)/],
   ['Logs', /^(log|slowRequest)/],
   ['Storage', /^(sync|segment|valueFile|mem|rewrite|inline|readInPlace|compress|disk)/],
