@@ -128,7 +128,7 @@ class Session {
   async atomic(title, { call, ofKeys, inFlight = this.inFlight }) {
     const task = { call, ofKeys, inFlight, ms: this.settings.measureMs }
     // Sets and gets have not warmed up what these calls need.
-    await this.ask('atomic', task)
+    if (!this.settings.small) await this.ask('atomic', task)
     return this.measure(title, () => this.ask('atomic', task))
   }
 
