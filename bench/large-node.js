@@ -4,7 +4,7 @@
  * memory, and reads of random keys, for which the system's page cache is emptied first. At the last
  * size it also takes 1 % of new keys alone, and repair must bring them to the second node.
  *
- *   npm run bench -- large-node [--gb 1,5,20] [--value-bytes 1024] [--directory DIRECTORY]
+ *   npm run bench -- large-node [--gb 1,5,20] [--value-bytes 2000] [--directory DIRECTORY]
  *     [--repository DIRECTORY] [--small] [--out bench/results/large-node] [--json]
  *
  * It needs Linux, and free disk space of three times the last size. Every value that is read is
@@ -28,7 +28,7 @@ const { until } = require('./members/cluster')
 const { values: flags } = parseArgs({
   options: {
     gb: { type: 'string' },
-    'value-bytes': { type: 'string', default: '1024' },
+    'value-bytes': { type: 'string', default: '2000' },
     directory: { type: 'string', default: tmpdir() },
     repository: { type: 'string' },
     small: { type: 'boolean', default: false },
