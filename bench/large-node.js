@@ -22,6 +22,7 @@ const { CHOICES, storedKey, Values } = require('./common/keys')
 const { describeMachine } = require('./common/machine')
 const { number, table, whole } = require('./common/markdown')
 const { NodeProcess } = require('./common/node-process')
+const { patiently } = require('./common/patiently')
 const { writeResults } = require('./common/write-results')
 const { until } = require('./members/cluster')
 
@@ -110,8 +111,12 @@ async function forEach(from, to, callers, call) {
   await Promise.all(Array.from({ length: callers }, caller)).finally(() => clearInterval(progress))
 }
 
+function write(client, index, options) {
+  return patiently(() => client.set(storedKey(index), values.at(index), options))
+}
+
 async function check(client, index) {
-  const value = await client.get(storedKey(index), ONE)
+  const value = await patiently(() => client.get(storedKey(index), ONE))
   if (!value?.equals(values.at(index))) throw new Error(`${storedKey(index)} has a wrong value`)
 }
 
@@ -120,7 +125,7 @@ function fillAndKill(nodes, from, to) {
   return withClient(nodes, async (client) => {
     const startedMs = performance.now()
     const before = nodes[0].usage()
-    await forEach(from, to, WRITERS, (index) => client.set(storedKey(index), values.at(index)))
+    await forEach(from, to, WRITERS, (index) => write(client, index))
     const writesPerSecond = (to - from) / secondsSince(startedMs)
     const { cpuMicros, peakBytes } = nodes[0].usage()
     // These writes repeat values, so it does not matter which of them are lost.
@@ -200,7 +205,7 @@ async function repairMissedKeys(nodes, keys) {
   await second.stop('SIGKILL')
   const upTo = Math.ceil(keys * 1.01)
   await withClient([first], (client) =>
-    forEach(keys, upTo, WRITERS, (index) => client.set(storedKey(index), values.at(index), ONE)),
+    forEach(keys, upTo, WRITERS, (index) => write(client, index, ONE)),
   )
   await restart(second)
   repairs.push(await repair('one node has missed 1 % of new keys', nodes))

@@ -6,6 +6,7 @@
 const { Redis } = require('ioredis')
 const { CassioClient, StoredValue } = require('../../packages/client')
 const { Values } = require('../common/keys')
+const { patiently } = require('../common/patiently')
 
 const FIELDS = Array.from({ length: 10 }, (_, at) => `field${at}`)
 const FIELD_BYTES = 100
@@ -55,7 +56,8 @@ async function writeAll(count, write) {
 async function loadBySdk(contactPoints, count) {
   const client = new CassioClient({ contactPoints, timeoutMs: 60_000 })
   await client.connect()
-  const write = (key, items) => client.set(key, storedHash(items), { consistency: 'ALL' })
+  const write = (key, items) =>
+    patiently(() => client.set(key, storedHash(items), { consistency: 'ALL' }))
   await writeAll(count, write).finally(() => client.disconnect())
 }
 

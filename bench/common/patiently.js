@@ -1,0 +1,18 @@
+const { setTimeout: sleep } = require('node:timers/promises')
+
+const PAUSE_MS = 100
+const ATTEMPTS_MAX = 600
+
+/** Repeats a call that the cluster refuses because of its load, as a bulk loader should. */
+async function patiently(call) {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await call()
+    } catch (error) {
+      if (error.code !== 'CASSIO_OVERLOADED' || attempt === ATTEMPTS_MAX) throw error
+    }
+    await sleep(PAUSE_MS)
+  }
+}
+
+module.exports = { patiently }
