@@ -32,6 +32,11 @@ async function measureCosts(world, nodes, options) {
     featureLevel: cluster.node(0).featureLevel,
     mapBytes: world.protocol.encodeClusterMap(await cluster.node(0).formed).length,
   }
+  const reached = (stage) => {
+    const seconds = Math.round(cpuSeconds() - startedSeconds)
+    process.stderr.write(`${nodes} nodes: ${stage}, after ${seconds} s of processor time\n`)
+  }
+  reached('founded')
   await cluster.advance(1_000)
   // Replicas are compared after the start, and then once in ten minutes.
   const rounds = []
@@ -39,8 +44,11 @@ async function measureCosts(world, nodes, options) {
   while (rounds.length < 2 || (rounds.length < ROUNDS_MAX && 'CALL' in rounds.at(-1).messages))
   const peakBytes = Math.max(...rounds.map(({ mostBytes }) => mostBytes))
   const idle = { ...rounds.at(-1), peakBytes, memoryBytes: (usedBytes() - startedBytes) / nodes }
+  reached('idle')
   await serve(world, cluster)
+  reached('written and scanned')
   await cluster.run(() => cluster.add())
+  reached('a node added')
   return { nodes, founding, idle, killedMs: await noticeKill(cluster, nodes) }
 }
 

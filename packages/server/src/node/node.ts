@@ -283,6 +283,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       part.setView(view)
     }
     this.access.setMap(view.map)
+    this.services.acceptor.reserveFor(view.map.members.length)
     if (this.parts.tls?.follow(view.map) === true) this.services.acceptor.endPlain()
     this.watches.setView(view)
     this.services.redis.remoteSubscribers.onView()

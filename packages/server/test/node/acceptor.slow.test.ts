@@ -128,6 +128,19 @@ describe('acceptor', () => {
     })
   })
 
+  it('acceptor: the cluster has grown, and clients use all connections: peers connect', async () => {
+    await withCluster(
+      { ...one, node: { connectionsMax: 1, partitionBits: 10 } },
+      async (cluster) => {
+        for (let i = 0; i < 4; i += 1) await cluster.run(cluster.startNewcomer())
+        await WireClient.connect(cluster.simulation, address(cluster))
+        await cluster.advance(2_000)
+        const seeFirst = [1, 2, 3, 4].map((index) => cluster.node(index).sees([address(cluster)]))
+        expect(seeFirst).toEqual([true, true, true, true])
+      },
+    )
+  })
+
   it('acceptor: refused clients that linger: are closed to admit peers', async () => {
     const node = { connectionsMax: 1, pingIntervalMs: 100, silenceMaxMs: 500 }
     await withCluster({ nodes: 3, seed: 10, node }, async (cluster) => {

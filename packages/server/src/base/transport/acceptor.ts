@@ -87,9 +87,9 @@ export class Acceptor {
    */
   private readonly dispensable = new Set<Visitor>()
   private clients = 0
-  private readonly clientsMax: number
+  private clientsMax = 0
   /** How many connections are kept free for peers and health checks. */
-  private readonly othersMax: number
+  private othersMax = 0
   private listener: Listener | undefined
   private closed = false
 
@@ -98,7 +98,13 @@ export class Acceptor {
     readonly options: AcceptorOptions,
     readonly ports: TransportPorts,
   ) {
-    this.othersMax = (options.members.length - 1) * CONNECTIONS_OF_PEER + CONNECTIONS_OF_PROBES
+    this.reserveFor(options.members.length)
+  }
+
+  /** Keeps connections free for the other members of a cluster of this size. */
+  reserveFor(members: number): void {
+    const { options, ports } = this
+    this.othersMax = Math.max(0, members - 1) * CONNECTIONS_OF_PEER + CONNECTIONS_OF_PROBES
     const possible = (ports.network.connectionsMax ?? Number.POSITIVE_INFINITY) - this.othersMax
     this.clientsMax = Math.max(1, Math.min(options.connectionsMax, possible))
   }
