@@ -1,9 +1,10 @@
 /**
- * The bytes that a node reads for a scan of a prefix that has ten keys, or none, among 104 MB. The
- * node has 10 MiB of memory, and each scan has another prefix.
+ * The bytes that a node reads for a scan of a prefix that has ten keys, or none, among 104 MB. Each
+ * scan has another prefix. The outlines fit into the block cache of a store with 10 MiB; with 4 MiB
+ * they do not.
  *
- *   npm run bench -- sparse-scans [--mb 104] [--memory-mib 10] [--repository DIR] [--small]
- *     [--json] [--out bench/results/sparse-scans]
+ *   npm run bench -- sparse-scans [--mb 104] [--memory-mib 10,4] [--repository DIR]
+ *     [--small] [--json] [--out bench/results/sparse-scans]
  *
  * It needs Linux. Bytes include the request, and are exact on a busy machine too. A scan that finds
  * another number of keys fails the run.
@@ -18,7 +19,7 @@ const { fail, machineLine, printReport, readFlags } = require('./common/report')
 
 const flags = readFlags({
   mb: { type: 'string' },
-  'memory-mib': { type: 'string', default: '10' },
+  'memory-mib': { type: 'string', default: '10,4' },
   small: { type: 'boolean', default: false },
 })
 const MB = Number(flags.mb ?? (flags.small ? 0.5 : 104))
@@ -42,16 +43,23 @@ async function measure(filled, { name, scans, keys, prefixOf }, seed) {
 
 function render({ machine, results }) {
   const head = machineLine(machine)
-  const settings = `${MB} MB of data, ${flags['memory-mib']} MiB of memory`
-  const rows = results.map((row) => [row.name, whole(row.readBytes), whole(row.cpuMicros / 1_000)])
-  return `${head}; ${settings}\n\n${table(['scan', 'bytes read', 'ms of CPU'], rows)}\n`
+  const rows = results.map(({ memoryMib, name, readBytes, cpuMicros }) => [
+    `${memoryMib} MiB of memory: ${name}`,
+    whole(readBytes),
+    whole(cpuMicros / 1_000),
+  ])
+  return `${head}; ${MB} MB of data\n\n${table(['scan', 'bytes read', 'ms of CPU'], rows)}\n`
 }
 
 FilledNode.use(flags.repository, async (filled) => {
   const report = { machine: describeMachine(tmpdir()), results: [] }
   await filled.start(FILLING_MIB)
   await filled.fill(MB * 1e6)
-  await filled.start(flags['memory-mib'])
-  for (const [i, step] of STEPS.entries()) report.results.push(await measure(filled, step, i + 1))
+  for (const memoryMib of flags['memory-mib'].split(',').map(Number)) {
+    await filled.start(memoryMib)
+    for (const [i, step] of STEPS.entries()) {
+      report.results.push({ memoryMib, ...(await measure(filled, step, i + 1)) })
+    }
+  }
   printReport(flags, render(report), report)
 }).catch(fail)

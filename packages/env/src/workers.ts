@@ -24,6 +24,8 @@ export interface WorkerEntry {
   /** The path of the CommonJS module that exports `run` under `name`: its own `__filename`. */
   readonly module: string
   readonly name: string
+  /** The most MiB for new objects in its thread. By default V8 lets that grow to 48 MiB. */
+  readonly youngHeapMib?: number
 }
 
 /**

@@ -10,4 +10,6 @@ export const storageEntry: WorkerEntry = Object.freeze({
   // a separate file beside it.
   module: __filename.replace(/[^/\\]+(\.\w+)$/, 'worker-entry$1'),
   name: 'runStoreJob',
+  // A store has up to four threads. Frequent collections also free their buffers sooner.
+  youngHeapMib: 3,
 })

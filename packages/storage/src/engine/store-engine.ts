@@ -154,12 +154,13 @@ export class StoreEngine implements CellStore {
       syncLog: () => log.sync(),
       onSwapped: (minStamp) => this.compactor.noteFlushed(minStamp),
       onFlushed: this.onFlushed,
+      onReleased: () => this.memory.share(),
       onFailed: this.fail,
     })
     this.compactor = new Compactor({
       ...background,
       worker: workers.start(storageEntry),
-      startWorker: () => workers.start(storageEntry),
+      sideWorker: workers.start(storageEntry),
       memoryMinStamp: () => this.memoryMinStamp(),
       bytesTaken: () => this.committer.bytesTaken,
       onProgress: () => this.committer.hurry(),
@@ -478,7 +479,6 @@ export class StoreEngine implements CellStore {
 
   private readonly onFlushed = async (logFirst: number): Promise<void> => {
     this.committer.hurry()
-    this.memory.share()
     try {
       const { values } = this.parts.tables
       await this.log.dropBelow(logFirst, (segment) => values.isUsed(segmentFile(segment)))

@@ -78,12 +78,11 @@ export class MemoryBudget {
     const usual = memtableBytesHeld(settings)
     const staged = Math.max(this.staging.bytes, memtables.length > 1 ? usual : 0)
     // Pending cells lie in memtables, in addition to the size at which these are full.
-    let held =
-      this.cells.takenBytes +
-      pool.bytesOutside(this.memtableBytes) +
-      staged +
-      settings.pendingBytesMax
-    for (const { memoryBytes } of memtables) held += Math.max(memoryBytes, usual)
+    let growth = settings.pendingBytesMax
+    for (const { memoryBytes } of memtables) growth += Math.max(0, usual - memoryBytes)
+    // Memtables grow into the pool's free memory before they allocate more.
+    const pooled = pool.bytesOutside(this.memtableBytes) + Math.max(0, growth - pool.bytes)
+    const held = this.cells.takenBytes + staged + this.memtableBytes + pooled
     cache.resize(cacheBytes(settings, held))
     this.sharedBytes = this.memtableBytes
   }

@@ -35,8 +35,11 @@ export interface CompactorParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly worker: WorkerHandle
-  /** Starts another worker, for `SideMerges`. */
-  readonly startWorker: () => WorkerHandle
+  /**
+   * The worker of `SideMerges`. It stays between full merges: each new thread may allocate from
+   * another arena of glibc's `malloc`, and every arena keeps the memory that it once needed.
+   */
+  readonly sideWorker: WorkerHandle
   readonly tables: TableSet
   readonly space: DiskSpaceMonitor
   /** The smallest stamp of any cell in memory; undefined without cells. */
@@ -182,7 +185,7 @@ export class Compactor {
   async close(): Promise<void> {
     this.halt()
     await this.running
-    await this.parts.worker.close()
+    await Promise.all([this.parts.worker.close(), this.parts.sideWorker.close()])
   }
 
   private async force(type: Compaction['type'], moved = new Set<ValueFileId>()): Promise<void> {

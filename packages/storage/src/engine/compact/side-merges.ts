@@ -8,7 +8,7 @@ const RUNS_MIN = 10
 
 export interface SideMergesParts extends Omit<MergerParts, 'worker' | 'gate' | 'isRequested'> {
   readonly space: DiskSpaceMonitor
-  readonly startWorker: () => WorkerHandle
+  readonly sideWorker: WorkerHandle
   readonly onError: (error: unknown) => void
 }
 
@@ -20,7 +20,6 @@ export interface SideMergesParts extends Omit<MergerParts, 'worker' | 'gate' | '
  * tables, so no purge job may begin before `close` has resolved. After an error no more begin.
  */
 export class SideMerges {
-  private worker: WorkerHandle | undefined
   private running: Promise<void> | undefined
   private isEnding = false
   private isHalted = false
@@ -45,14 +44,13 @@ export class SideMerges {
   halt(): void {
     this.isEnding = true
     this.isHalted = true
-    this.worker?.cancel()
+    this.parts.sideWorker.cancel()
   }
 
-  /** Waits for the running merge, and ends the thread. */
+  /** Waits for the running merge. */
   async close(): Promise<void> {
     this.isEnding = true
     await this.running
-    await this.worker?.close()
   }
 
   private pick(): MergeCompaction | undefined {
@@ -69,8 +67,7 @@ export class SideMerges {
   private async merge(compaction: MergeCompaction): Promise<void> {
     const { parts } = this
     try {
-      this.worker ??= parts.startWorker()
-      const { worker } = this
+      const worker = parts.sideWorker
       await new Merger({ ...parts, worker, gate: undefined, isRequested: false }, compaction).run()
       parts.counts.compactions += 1
     } catch (error) {

@@ -72,6 +72,8 @@ export interface FlusherParts {
   readonly onSwapped: (minStamp: Buffer | undefined) => void
   /** Called when the log is only needed from this segment on. */
   readonly onFlushed: (logFirst: number) => Promise<void>
+  /** Called when the flush no longer holds the memtable's memory. */
+  readonly onReleased: () => void
   readonly onFailed: (cause: unknown) => void
 }
 
@@ -299,7 +301,7 @@ export class Flusher {
    * newer memtables.
    */
   private async release(mem: MemtableWithLog, outcome: JobOutcome): Promise<void> {
-    const { tables, memtables, onSwapped, onFlushed } = this.parts
+    const { tables, memtables, onSwapped, onFlushed, onReleased } = this.parts
     const logFirst = this.parts.logFirstAfterOldest()
     try {
       await tables.edit(
@@ -316,6 +318,7 @@ export class Flusher {
     }
     await onFlushed(logFirst)
     mem.release()
+    onReleased()
   }
 
   /** Removes cells from the cache whose partitions were dropped while they were being flushed. */
