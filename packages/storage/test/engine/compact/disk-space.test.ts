@@ -1,5 +1,5 @@
 /** What a store takes on disk and writes to it, with a small memtable. */
-import { KeyedRandom, type Simulation } from '@cassiopeia/env'
+import { InlineWorkers, KeyedRandom, type Simulation } from '@cassiopeia/env'
 import { type KeyValueStore, openStore, type StoreOptions } from '../../../src'
 import type { MergeJob } from '../../../src/jobs/job'
 import { simulate } from '../../support'
@@ -125,6 +125,7 @@ describe('disk space', () => {
       })
     const body = async (shop: Shop) => {
       await shop.fill(1)
+      const start = jest.spyOn(InlineWorkers.prototype, 'start')
       const compacted = shop.store.compact()
       await shop.fill(20)
       expect(shop.store.stats().runs).toBeLessThan(12)
@@ -132,6 +133,9 @@ describe('disk space', () => {
       await compacted
       await shop.store.compact()
       expect(shop.store.stats().cells).toBe(21 * MEMTABLE_KEYS)
+      // Each new thread would leave memory behind.
+      expect(start).not.toHaveBeenCalled()
+      start.mockRestore()
     }
     return withShop({}, body, () => (release === undefined ? held() : undefined))
   })
