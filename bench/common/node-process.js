@@ -72,7 +72,7 @@ class NodeProcess {
     return stop(this.child, signal)
   }
 
-  /** What the process has used since its start. It needs Linux. Bytes include those of sockets. */
+  /** The process's usage since its start. It needs Linux. Bytes include those of sockets. */
   usage() {
     const { pid } = this.child
     const field = (file, name) => {

@@ -1,4 +1,4 @@
-// For LD_PRELOAD: makes each read of a table wait for READ_DELAY_MS, and come from the device.
+// An LD_PRELOAD library: each read of a table waits for READ_DELAY_MS, and comes from the device.
 // Each one appends a letter to the file that READS names: L for the event loop, T for a thread.
 #define _GNU_SOURCE
 #include <fcntl.h>

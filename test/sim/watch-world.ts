@@ -24,7 +24,7 @@ export interface WatchWorld {
   readonly told: readonly (readonly (readonly [ms: number, event: WatchEvent])[])[]
   /** The key of each watcher. Undefined for one that watches them all. */
   readonly keys: readonly (string | undefined)[]
-  /** For each watcher: whether it may get gaps. It must not while one node at a time is away. */
+  /** Whether each watcher may get gaps. It must not while one node at a time is away. */
   readonly mayHaveGaps: readonly boolean[]
 }
 

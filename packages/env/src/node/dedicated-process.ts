@@ -1,6 +1,6 @@
 import { enlargeThreadPool } from './thread-pool'
 
-/** What is known about this whole process. */
+/** Facts about this whole process. */
 export const thisProcess: { isDedicated: boolean } = { isDedicated: false }
 
 /**

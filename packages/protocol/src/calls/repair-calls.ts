@@ -108,7 +108,7 @@ export interface RepairPage extends RepairDigests {
   readonly scope: 'full' | 'partial' | 'later'
   /** In the first partition, only keys above this one. */
   readonly afterKey?: Buffer
-  /** For each partition, one bit for each leaf: list the keys of these leaves, and hash nothing. */
+  /** One bit for each leaf of each partition: list the keys of these leaves, and hash nothing. */
   readonly listedLeaves?: readonly Buffer[]
 }
 

@@ -1,4 +1,4 @@
-/** What reads cost with tables of format 2, and how a store gets such tables. */
+/** The cost of reads with tables of format 2, and how a store gets such tables. */
 import { type SimProcess, sleep } from '@cassiopeia/env'
 import { cellKey, keyHash } from '@cassiopeia/protocol'
 import { type CellStore, NEVER_PROVEN, openCellStore, Visit } from '../../src'

@@ -16,7 +16,7 @@ describe('block compressor', () => {
   test.each([
     ['sampled', 3, 0],
     ['sampled', 4, 1],
-    // Of these blocks 75 were samples.
+    // The samples were 75 of these blocks.
     ['sampled', 4_298, 64],
     ['deflate', 100, 0],
   ] as const)('block compressor: %s, after %i blocks of noise: skips %i', (mode, noisy, skips) => {

@@ -113,7 +113,7 @@ export interface MemoryPlan {
   readonly source: 'option' | MemoryLimit['source']
   /** The limit of each budget. */
   readonly limits: Readonly<Sizes>
-  /** What each budget counts in the total, and the part of the `program`. */
+  /** The part of the total that each budget takes, and that of the `program`. */
   readonly shares: Readonly<Sizes & { program: number }>
   /** The budgets that only a higher total would raise. */
   readonly reduced: readonly BudgetName[]

@@ -3,7 +3,7 @@ import { DIGEST_LEAVES, entryKey, PAGE_LEAF_BYTES, splitEntries } from '@cassiop
 import type { Participant } from './repair-calls'
 import { DAMAGED, type Roster, type Work } from './roster'
 
-/** What one replica has sent of one partition so far. */
+/** The pages that one replica has sent of one partition so far. */
 class Received {
   /** The sums of its pages' leaves, two lanes each; undefined while all are zero. */
   lanes: Uint32Array | undefined

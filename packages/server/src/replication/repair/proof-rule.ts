@@ -27,7 +27,7 @@ import { compareVersions, entryStampMs, hasSameStamp } from '@cassiopeia/storage
  * Rejected: to compare again after case 4 too. Under steady overwrites that never ends.
  */
 
-/** What a key needs before its partition can be proven. */
+/** The work that a key needs before its partition can be proven. */
 export interface KeyVerdict {
   /**
    * 'overtaken': case 4, or the cell has expired meanwhile. 'differs': case 5. 'lost': the replicas

@@ -24,7 +24,7 @@ import type { RepairState } from './repair-state'
  */
 const NOTIFY_MS_MAX = 60_000
 
-/** For simulations: a digest comes this late, so that clients overwrite keys that others hashed. */
+/** Simulations delay a digest by this, so that clients overwrite keys that others hashed. */
 const LATE_DIGEST_MS = 300
 
 export interface RepairServiceParts {

@@ -27,7 +27,7 @@ export interface Comparison {
 /** Why a replica blocks a partition. */
 export const DAMAGED = 'a damaged block lies in the partition'
 
-/** What the steps of a session share: its plan, its replicas, and the outcome of each partition. */
+/** The state that a session's steps share: plan, replicas, and the outcome of each partition. */
 export class Roster {
   /** The limits that decide which cells count, as parameters of the calls to replicas. */
   readonly limits: { readonly cutoffMs: number; readonly judgedMs?: number }

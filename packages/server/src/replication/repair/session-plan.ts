@@ -54,6 +54,6 @@ export interface SessionWatch {
   onCompared?(keys: number): void
   /** Called between pages of digests. @returns whether the session may go on, when it may. */
   mayContinue?(): Promise<boolean>
-  /** For simulations: whether to lose the message that a partition is proven. */
+  /** Whether a simulation loses the message that a partition is proven. */
   losesCommit?(): boolean
 }

@@ -194,7 +194,7 @@ export function rowOfKey(view: ClusterView, key: Buffer): Row {
   return view.rowOf(partitionOf(keyHash(key, 0, key.length), view.table.partitionBits))
 }
 
-/** As `ReplicaQuorum.isWitnessed`, for nodes that may have left the cluster. */
+/** Like `ReplicaQuorum.isWitnessed`, for nodes that may have left the cluster. */
 function hasWitness({ ids, factor }: FormerHolders, isKnown: (id: string) => boolean): boolean {
   const unknown = ids.filter((id) => !isKnown(id)).length
   return unknown < ids.length && unknown < quorum(factor)

@@ -32,7 +32,7 @@ class Pair {
   readonly polls: PollParams[] = []
   /** The times of the writes to each key. The value of a write is its index. */
   readonly written = new Map<string, number[]>()
-  /** What happens to an answer on its way. Answers may overtake each other. */
+  /** The fate of an answer on its way. Answers may overtake each other. */
   carry = (answer: PollAnswer) => sleep(this.ports.timers, 1).then(() => answer)
   private readonly server: PollServer
   private poll: SharedPoll | undefined

@@ -7,7 +7,7 @@ import type { BlockIndex, TableIndex } from '../../table/table-index'
 import { TopIndex } from '../../table/top-index'
 import type { ScanSpan } from './scan-span'
 
-/** What is known about the span's keys in a partition, without reading a block. */
+/** The outline's answer about the span's keys in a partition, without reading a block. */
 export const Outlined = Object.freeze({
   maybe: 0,
   /** The partition has none in this table. */

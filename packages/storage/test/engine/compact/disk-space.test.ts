@@ -1,4 +1,4 @@
-/** What a store takes on disk and writes to it, with a small memtable. */
+/** The space that a store takes and the bytes that it writes, with a small memtable. */
 import { InlineWorkers, KeyedRandom, type Simulation } from '@cassiopeia/env'
 import { type KeyValueStore, openStore, type StoreOptions } from '../../../src'
 import type { MergeJob } from '../../../src/jobs/job'
