@@ -1,5 +1,5 @@
 /**
- * What data takes on disk, and what that costs. One node is filled with JSON, and another with
+ * The disk space of data, and what it costs. One node is filled with JSON, and another with
  * random values. Then a time series, in which every value expires, is written to one node and to
  * three. Nothing is compacted by hand.
  *

@@ -1,5 +1,5 @@
 /**
- * What a repair costs three equal replicas: the first one, one without changes, one after 1 % of
+ * The cost of repair for three replicas: the first one, one without changes, one after 1 % of
  * new keys, a full one, and one while keys are overwritten. Then, on a store alone, what a partial
  * digest reads after a full merge has mixed new cells into the bottom run.
  *

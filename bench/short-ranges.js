@@ -1,5 +1,5 @@
 /**
- * What a short range in one partition of the storage engine costs, beside a read of one key. The
+ * The cost of a short range in one partition of the storage engine, beside a read of one key. The
  * keys have a common prefix of 38 bytes, as the elements of one collection have. Every read copies
  * its cells out of the store, and all blocks are in the cache.
  *

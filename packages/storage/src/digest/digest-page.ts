@@ -17,7 +17,7 @@ export interface DigestPageRequest extends DigestRequest {
   /** In the first partition, only keys above this one. */
   readonly afterKey?: Uint8Array | undefined
   /**
-   * For each partition, one bit for each leaf. The page then lists the cells of these leaves,
+   * One bit for each leaf of each partition. The page then lists the cells of these leaves,
    * ignores all others, and hashes nothing.
    */
   readonly listedLeaves?: readonly Uint8Array[] | undefined
