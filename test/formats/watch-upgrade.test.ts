@@ -50,9 +50,10 @@ test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber 
   const [subscriber, publisher] = [redisAt(current), redisAt(first)]
   const messages = on(subscriber, 'message')
   await subscriber.subscribe('news')
-  const check = async (value: string) => {
-    await client.set('k', value, { consistency: 'ALL' })
-    const cursor = await untilSet(watch, value)
+  const check = async (value: string, mayHaveGap = false) => {
+    const set = () => client.set('k', value, { consistency: 'ALL' })
+    await set()
+    const cursor = await untilSet(watch, value, mayHaveGap ? set : undefined)
     expect(await publisher.publish('news', value)).toBe(1)
     expect((await messages.next()).value).toEqual(['news', value])
     return cursor
@@ -61,7 +62,8 @@ test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber 
   await check('beside the release')
   for (const node of [first, second]) {
     await exchangeProgram(cluster, node, CASSIO)
-    await check(`after ${node.address}`)
+    // Journals are in memory, and the second restart loses the second of three within seconds.
+    await check(`after ${node.address}`, node === second)
   }
   const from = await check('before or after the rise')
   await until(
@@ -72,11 +74,16 @@ test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber 
   await untilSet(client.watch({ key: 'k', from }), 'at the latest level')
 }, 120_000)
 
-/** Reads a watch up to a value. Earlier values may come twice, but no gap may. */
-async function untilSet(watch: Watch, value: string): Promise<string> {
+/** Reads a watch up to a value. Earlier values may come twice; a gap may only with `onGap`. */
+async function untilSet(
+  watch: Watch,
+  value: string,
+  onGap?: () => Promise<unknown>,
+): Promise<string> {
   for (;;) {
     const { value: event } = await watch.next()
-    expect(event).toMatchObject({ type: 'set' })
+    if (event?.type === 'gap' && onGap !== undefined) await onGap()
+    else expect(event).toMatchObject({ type: 'set' })
     if (event?.type === 'set' && event.value === value) return event.cursor
   }
 }
