@@ -2,7 +2,9 @@ import { Cleanup, PATIENCE_MS } from '../integration/world'
 import { startScript } from './children'
 
 /** A worker for flushes and one for compaction. */
-const THREADS_MAX = 2
+const THREADS_USUAL = 2
+/** A third one starts if many runs are flushed during a full merge. */
+const THREADS_MAX = 3
 /** Merging moves the data in a thread: the first one has only to install what came out. */
 const MAIN_SHARE_MAX = 0.4
 /** Of one processor, by a store in which nothing happens. */
@@ -36,9 +38,10 @@ test('store: threads: a store that is opened and closed starts none', async () =
   expect(await run('unused')).toMatchObject({ started: 0, ended: 0 })
 })
 
-test('store: threads: flushes and compactions run in two, which end with it', async () => {
+test('store: threads: flushes and compactions run in threads, which end with it', async () => {
   const report = await run('used')
-  expect(report).toMatchObject({ started: THREADS_MAX, ended: THREADS_MAX })
+  expect([THREADS_USUAL, THREADS_MAX]).toContain(report.started)
+  expect(report.ended).toBe(report.started)
   expect(report.flushes).toBeGreaterThan(0)
   expect(report.compactions).toBeGreaterThan(0)
 })
