@@ -72,7 +72,7 @@ async function begin(cluster: SimulatedCluster, line: string, headers: Headers) 
 
 describe('http: permissions', () => {
   test('http: the table of permissions: a row for each route, and no other', () => {
-    const node = { settings: {}, transport: {} } as NodeContext
+    const node = { settings: { memory: { limits: {} } }, transport: {} } as NodeContext
     const routes = [
       ...allRoutes(node, () => null!).map(nameOf),
       ...HEALTH_PATHS.map((path) => `GET ${path}`),
@@ -121,7 +121,7 @@ describe('http: permissions', () => {
   test('http: all routes, with cassio1 tokens: keep their old rights, and get none over users', async () => {
     await withUsers({ other: [] }, async (send, cluster) => {
       const untilMs = cluster.machine(0).ports.clock.wallMs() + 3_600_000
-      const isNew = (name: string) => /users|tokens|refusals/.test(name)
+      const isNew = (name: string) => /users|tokens|refusals|(POST|DELETE) .*repair/.test(name)
       const writer = await sweep(send, bearer(makeToken(SECRET, 'write', untilMs)))
       expect(namesWith(writer, 403)).toEqual(NAMES.filter(isNew))
       const reader = await sweep(send, bearer(makeToken(SECRET, 'read', untilMs)))
