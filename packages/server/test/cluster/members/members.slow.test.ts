@@ -38,6 +38,8 @@ describe('members', () => {
       await cluster.run(async () => {
         for (let key = 0; key < 200; key += 1) expect(await client.get(`key-${key}`)).toBe(`${key}`)
       })
+      // A load comes with every fifth heartbeat.
+      await cluster.advance(1_200)
       const status = await cluster.run(client.status())
       const held = status.members.map((member) => member.partitions)
       expect(Math.max(...held) - Math.min(...held)).toBeLessThan(200)
