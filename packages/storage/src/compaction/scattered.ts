@@ -5,7 +5,7 @@
  * every segment. The manifest lists each such pair, and is written again for each flush. With 1 TB
  * in tables and 1 TB in segments that would be 16 million pairs.
  *
- * So in a large store, merges *gather* the values of many small files into a few large ones, in the
+ * In a large store, merges *gather* the values of many small files into a few large ones, in the
  * order of their keys. A table then refers to one or two files of each such batch. This writes each
  * large value once more.
  */

@@ -19,7 +19,7 @@ const SKIPPED_MAX = 64
  * Decides which data blocks of one table are stored compressed.
  *
  * Compressing a block takes several times as long as merging its cells, whether it shrinks or not.
- * So with 'sampled' each further failure doubles the number of blocks that are skipped, and the
+ * With 'sampled' each further failure doubles the number of blocks that are skipped, and the
  * first success ends the skipping: another partition or prefix may hold other data.
  */
 export class BlockCompressor {

@@ -22,7 +22,7 @@ import { compareVersions, entryStampMs, hasSameStamp } from '@cassiopeia/storage
  * 5. They show different cells up to C. The newest is copied, and the partition is compared again.
  *
  * The argument needs one look at each replica for each key, at any moments after the cutoffs rose.
- * So pages may end anywhere, and an overwrite between two replicas' digests is only case 4.
+ * Pages may thus end anywhere, and an overwrite between two replicas' digests is only case 4.
  *
  * Rejected: to compare again after case 4 too. Under steady overwrites that never ends.
  */
