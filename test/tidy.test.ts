@@ -31,13 +31,14 @@ const SERVER_LAYERS = {
   base: ['common', 'telemetry', 'transport', 'clock'],
   cluster: ['topology', 'gossip', 'access/needs', 'access', 'members', 'health'],
   replication: [
-    ...['replica', 'hints', 'repair', 'paxos', 'transactions'],
+    ...['replica', 'hints', 'repair', 'headers', 'paxos', 'transactions'],
     ...['coordinator', 'streaming', 'watch'],
   ],
   services: ['reports', 'keys', 'files', 'leases', 'sql/thread', 'sql'],
   protocols: [
     'native',
-    ...['redis/protocol', 'redis/data-types', 'redis/arguments', 'redis/pubsub'],
+    ...['redis/protocol', 'redis/data-types', 'redis/data-types/large'],
+    ...['redis/arguments', 'redis/pubsub'],
     ...['redis', 'redis/commands'],
     ...['http/exchange', 'http/routes', 'http/files', 'http'],
   ],

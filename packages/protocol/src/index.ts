@@ -226,6 +226,7 @@ export {
   DATA_TYPE_BYTES_MAX,
   EXPIRY_MS_MAX,
   expiredTombstone,
+  HEADER_KIND,
   isExpired,
   isLocked,
   isTombstone,
@@ -243,6 +244,7 @@ export {
   writeCell,
   writeCellParts,
 } from './cells/cell'
+export * from './cells/colocated-keys'
 export {
   hasEmptyTag,
   hasGivenStamp,
@@ -398,6 +400,7 @@ export {
 export { formatNumber, formatScore } from './resp/score'
 export { checkedText } from './text/check-text'
 export { ToUtf8 } from './text/to-utf8'
+export * from './values/collection-header'
 export { addToCounter, type CounterTerms } from './values/counter'
 export { exactNumber, InexactNumberError, readJson, writeJson } from './values/json-text'
 export {

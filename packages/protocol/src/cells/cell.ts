@@ -86,10 +86,16 @@ export const ValueKind = Object.freeze({
    */
   dataType: 4,
 })
-export type ValueKind = (typeof ValueKind)[keyof typeof ValueKind]
+/**
+ * The kind of a large collection's header. It is not in `ValueKind`, because only nodes may write
+ * it: docs/internals/formats/collections.md.
+ */
+export const HEADER_KIND = 5
+export type ValueKind = (typeof ValueKind)[keyof typeof ValueKind] | typeof HEADER_KIND
 
 /** How large a value of this kind may be. */
 export function valueBytesMax(kind: number, maxValueBytes: number): number {
+  if (kind === HEADER_KIND) return VALUE_BYTES_MAX
   return kind === ValueKind.dataType ? Math.max(DATA_TYPE_BYTES_MAX, maxValueBytes) : maxValueBytes
 }
 

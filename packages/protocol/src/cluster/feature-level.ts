@@ -31,10 +31,14 @@ export const FeatureLevel = Object.freeze({
   sharedPolls: 2,
   /** A node announces its subscribers, and PUBLISH goes only to nodes that have some. */
   announcedSubscribers: 2,
+  /** Keys may name their partition. Slices, mutations, and version 2 of hints. */
+  colocatedKeys: 3,
+  /** A large collection is a header and one cell for each element. */
+  largeCollections: 3,
 })
 
 /** The highest level that this release supports. */
-export const FEATURE_LEVEL_MAX: number = FeatureLevel.tableFormat2
+export const FEATURE_LEVEL_MAX: number = FeatureLevel.largeCollections
 
 /** The manifest has two bytes for a level. */
 const LEVEL_LIMIT = 0xffff

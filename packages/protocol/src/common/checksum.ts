@@ -88,6 +88,6 @@ function fillCrcTable(): void {
  * The SHA-256 of UTF-8 text, in hexadecimal. For names that must not collide; too slow for hot
  * paths.
  */
-export function sha256Hex(text: string): string {
+export function sha256Hex(text: string | Uint8Array): string {
   return createHash('sha256').update(text).digest('hex')
 }

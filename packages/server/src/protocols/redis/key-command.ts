@@ -1,5 +1,12 @@
-import { DataType, ITEMS_TYPE_AT, type StoredValue, ValueKind } from '@cassiopeia/protocol'
-import type { FoundValue, KeyOperation } from '../../services/keys/key-operation'
+import {
+  DataType,
+  HEADER_KIND,
+  ITEMS_TYPE_AT,
+  type StoredValue,
+  ValueKind,
+} from '@cassiopeia/protocol'
+import type { Collection } from '../../replication/headers/collection'
+import type { FoundCollection, FoundValue, KeyOperation } from '../../services/keys/key-operation'
 import type { UpdateOptions } from '../../services/keys/key-service'
 import { KEY } from './arguments/command-arguments'
 import { parseCursor, parseScan } from './arguments/data-arguments'
@@ -135,6 +142,45 @@ export function dataOf(found: FoundValue | undefined): Buffer | undefined {
 }
 
 /**
+ * Opens a large collection.
+ * @returns undefined if the key has no value, or one of another kind.
+ * @throws ReplyError WRONGTYPE if the collection has another type.
+ */
+export function largeOf(
+  found: FoundValue | undefined,
+  type: DataType,
+): FoundCollection | undefined {
+  if (found?.kind !== HEADER_KIND) return undefined
+  const collection = found.open!()
+  if (collection.type !== type) throw wrongType()
+  return collection
+}
+
+/**
+ * Returns the next value of a key after a command on its large collection. With its last item the
+ * key is deleted, unless it is a stream.
+ */
+export function nextOf(large: FoundCollection, found: FoundValue): { next?: StoredValue | null } {
+  if (!large.isChanged) return {}
+  const isGone = large.count <= 0 && large.type !== DataType.stream
+  return { next: isGone ? null : large.toValue(found.expiryMs) }
+}
+
+/** Combines a command's operation on the small form of a data type with that on the large form. */
+export function inBothForms<Result>(
+  type: DataType,
+  small: KeyOperation<Result>,
+  large: (collection: Collection) => Result,
+): KeyOperation<Result> {
+  return (found, changed) => {
+    const collection = largeOf(found, type)
+    if (collection === undefined) return small(found, changed)
+    const reply = large(collection)
+    return { ...nextOf(collection, found!), reply }
+  }
+}
+
+/**
  * An operation that changes a value of a data type. If the value becomes empty, the key is deleted.
  */
 export function changing<Result>(
@@ -180,6 +226,6 @@ const TYPE_NAMES = Object.freeze({
 
 /** The type's name for the TYPE command. */
 export function typeOf({ kind, bytes }: Pick<FoundValue, 'kind' | 'bytes'>): string {
-  if (kind !== ValueKind.dataType) return 'string'
+  if (kind !== ValueKind.dataType && kind !== HEADER_KIND) return 'string'
   return TYPE_NAMES[bytes[ITEMS_TYPE_AT] as DataType] ?? 'unknown'
 }

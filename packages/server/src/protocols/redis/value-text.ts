@@ -1,4 +1,4 @@
-import { decodeValue, ValueKind } from '@cassiopeia/protocol'
+import { decodeValue, HEADER_KIND, ValueKind } from '@cassiopeia/protocol'
 import { wrongType } from './data-types/items'
 
 /**
@@ -10,7 +10,7 @@ import { wrongType } from './data-types/items'
  * @throws ReplyError WRONGTYPE for a hash, list, set or another data type.
  */
 export function valueText(kind: ValueKind, bytes: Buffer): Buffer {
-  if (kind === ValueKind.dataType) throw wrongType()
+  if (kind === ValueKind.dataType || kind === HEADER_KIND) throw wrongType()
   if (kind !== ValueKind.messagePack) return bytes
   return Buffer.from(JSON.stringify(jsonFormOf(decodeValue(kind, bytes))) ?? 'null')
 }

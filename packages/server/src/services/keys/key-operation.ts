@@ -1,9 +1,20 @@
 import type { StampText, StoredValue } from '@cassiopeia/protocol'
+import type { Collection } from '../../replication/headers/collection'
 import type { KeyState } from '../../replication/paxos/advance'
 
 /** The value of a key as a read has found it. */
 export interface FoundValue extends StoredValue {
   readonly stamp: Buffer
+  /**
+   * Opens a large collection. Set if the value is a header, and an operation gets it: in
+   * `KeyService.update`, `transact`, `readInPlace` and `readKeys`. Each call begins from this value.
+   */
+  readonly open?: (() => FoundCollection) | undefined
+}
+
+export interface FoundCollection extends Collection {
+  /** Returns the key's next value. The collection must not be changed afterwards. */
+  toValue(expiryMs: number): StoredValue
 }
 
 /**

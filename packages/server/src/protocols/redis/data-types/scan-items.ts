@@ -76,7 +76,7 @@ export function scanIndexes(
  * FNV-1a, followed by the finaliser of MurmurHash3. Without it, the positions of short members
  * would be close together.
  */
-function positionOf(bytes: Uint8Array): number {
+export function positionOf(bytes: Uint8Array): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < bytes.length; i += 1) hash = Math.imul(hash ^ bytes[i]!, 0x01000193)
   return mix32(hash) >>> 0

@@ -1,0 +1,47 @@
+import { readUint48 } from '../common/bytes'
+
+/**
+ * The fixed part of a header, which is the value of a large collection's key (`HEADER_KIND`).
+ * Its type is at the same offset as that of a small collection.
+ * @see docs/internals/formats/collections.md
+ */
+export const HEADER_VERSION = 1
+export const HeaderField = Object.freeze({
+  version: 0,
+  type: 1,
+  token: 4,
+  generation: 8,
+  latest: 24,
+  written: 40,
+  count: 56,
+  bytes: 62,
+  summaryBytes: 68,
+  summary: 70,
+})
+
+/** What a header says about its collection without any element. */
+export interface CollectionSize {
+  /** A `DataType`. */
+  readonly type: number
+  /** The number of fields, elements, members or entries. */
+  readonly count: number
+  /** The size of their names and values. */
+  readonly bytes: number
+}
+
+/** @throws RangeError if the bytes are no header. */
+export function collectionSizeOf(header: Buffer): CollectionSize {
+  if (header.length < HeaderField.summary) throw headerFault('shorter than its fixed part')
+  if (header[HeaderField.version] !== HEADER_VERSION) {
+    throw headerFault(`unknown version ${header[HeaderField.version]}`)
+  }
+  return {
+    type: header[HeaderField.type]!,
+    count: readUint48(header, HeaderField.count),
+    bytes: readUint48(header, HeaderField.bytes),
+  }
+}
+
+export function headerFault(what: string): RangeError {
+  return new RangeError(`header of a collection: ${what}`)
+}

@@ -1,0 +1,140 @@
+import { CassioError } from '@cassiopeia/protocol'
+
+/**
+ * A large collection as commands see it: a count, a summary, and a sorted map of elements. The
+ * data types give meaning to names, values and summary. This folder knows nothing of them.
+ *
+ * Commands are synchronous, but elements lie on other nodes. So **a command may be given guesses**:
+ * what this node's replica has, or nothing at all. Afterwards the guesses are compared with a
+ * quorum's cells. If one was wrong, the result is discarded, even if it is an error, and the command
+ * runs again. Three rules follow for commands:
+ *
+ * 1. A command has no effect but on its collections and its result.
+ * 2. It ends on any elements. If they contradict the count or each other, it throws `inconsistent`.
+ * 3. Each read that depends on an earlier one may cost a round trip. Independent reads share one.
+ */
+export interface Collection {
+  /** A `DataType`. */
+  readonly type: number
+  /** The number of the user's items. The data type keeps it, like `bytes`. */
+  count: number
+  /** The size of their names and values. */
+  bytes: number
+  /** The data type's own fields, at most 64 KiB. Replace the buffer; never change its bytes. */
+  summary: Buffer
+  /** Whether an element or one of the fields above was set since the collection was opened. */
+  readonly isChanged: boolean
+
+  /**
+   * @param name The element's kind, 1 to 255, and up to 4 KiB more.
+   * @returns bytes that stay valid, and that must not be changed.
+   * @throws CassioError CASSIO_VALUE_TOO_LARGE if the operation has read too much: use `scan`.
+   */
+  get(name: Buffer): Buffer | undefined
+  /** Returns `limit` elements, or all that the range has if it has fewer. @throws as `get`. */
+  range(range: ElementRange): Element[]
+  /**
+   * Sets an element without reading it. The value is not copied.
+   * @throws CassioError CASSIO_VALUE_TOO_LARGE if the header cannot list any more changes.
+   */
+  put(name: Buffer, value: Buffer): void
+  /** Deletes an element without reading it. @throws as `put`. */
+  delete(name: Buffer): void
+
+  /**
+   * Runs a function that reads any number of elements, and changes none. A short one runs
+   * immediately. A long one ends the command by an exception, and continues in the background, page
+   * by page. The command then runs again, and gets its result.
+   *
+   * @param inputs All that the result depends on besides this collection, including other
+   *   collections that `steps` reads. The first should name the function.
+   * @param steps May be called twice. It reads by `pageOf` and `valuesOf` only.
+   * @returns a result that must not be changed, because a later run may get it again.
+   */
+  scan<Result>(inputs: readonly ScanInput[], steps: () => Steps<Result>): Result
+}
+
+export interface Element {
+  readonly name: Buffer
+  readonly value: Buffer
+}
+
+/** The names from `lower` to below `upper`. */
+export interface ElementRange {
+  readonly lower: Buffer
+  readonly upper: Buffer
+  /** Whether the highest name comes first. Default false. */
+  readonly isReverse?: boolean | undefined
+  readonly limit: number
+}
+
+export type ScanInput = Collection | Buffer | string | number | bigint | boolean | undefined
+
+/** One read of a scan. */
+export type ScanRead =
+  | { readonly collection: Collection; readonly range: ElementRange }
+  | { readonly collection: Collection; readonly names: readonly Buffer[] }
+
+/** A function that can be suspended at each read. It should work for a millisecond between two. */
+export type Steps<Result> = Generator<ScanRead, Result, unknown>
+
+/** A scan reads at most this many elements at a time. */
+export const PAGE_ELEMENTS_MAX = 1_024
+
+/**
+ * Returns the first elements of a range: at most `limit` and `PAGE_ELEMENTS_MAX`, and fewer if they
+ * are large. Only an empty page shows that the range has no more.
+ */
+export function* pageOf(collection: Collection, range: ElementRange): Steps<readonly Element[]> {
+  const limit = Math.min(range.limit, PAGE_ELEMENTS_MAX)
+  if (limit < 1) return []
+  return (yield { collection, range: { ...range, limit } }) as readonly Element[]
+}
+
+/** @param names At most `PAGE_ELEMENTS_MAX`. */
+export function* valuesOf(
+  collection: Collection,
+  names: readonly Buffer[],
+): Steps<readonly (Buffer | undefined)[]> {
+  return (yield { collection, names }) as readonly (Buffer | undefined)[]
+}
+
+/** Returns what remains of a range after a page that is not empty. */
+export function rangeAfter(range: ElementRange, page: readonly Element[]): ElementRange {
+  const { name } = page.at(-1)!
+  const limit = range.limit - page.length
+  return range.isReverse === true
+    ? { ...range, upper: name, limit }
+    : { ...range, lower: nameAfter(name), limit }
+}
+
+/** Visits the elements of a range, until `visit` returns false. `limit` may be infinite. */
+export function* forEachElement(
+  collection: Collection,
+  range: ElementRange,
+  visit: (element: Element) => unknown,
+): Steps<void> {
+  for (let rest = range; ; ) {
+    const page = yield* pageOf(collection, rest)
+    if (page.length === 0) return
+    for (const element of page) if (visit(element) === false) return
+    rest = rangeAfter(rest, page)
+  }
+}
+
+const ZERO = Buffer.alloc(1)
+
+/** Returns the lowest name above this one. */
+export function nameAfter(name: Buffer): Buffer {
+  return Buffer.concat([name, ZERO])
+}
+
+/**
+ * The error for elements that contradict their header. Usually they were guessed, and the command
+ * runs again. A client sees it only after replicas were lost with their data.
+ */
+export function inconsistent(): CassioError {
+  return new CassioError('CASSIO_CORRUPT', 'some elements of the collection are missing', {
+    advice: 'Restore the key from an export, or delete it.',
+  })
+}
