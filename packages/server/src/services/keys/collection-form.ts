@@ -26,7 +26,16 @@ export interface CollectionForm {
    * @throws CassioError CASSIO_INVALID for a cursor that no page has returned.
    */
   page(source: Collection, cursor: Buffer | undefined, limits: PageLimits): Steps<CollectionPage>
+  /**
+   * Deletes up to `TIDY_ELEMENTS_MAX` elements that a trim has left outside the collection's bounds.
+   * Commands see the same items afterwards. If there are none, it reads and changes nothing.
+   * @returns whether more are left.
+   */
+  tidy?(collection: Collection): boolean
 }
+
+/** One step of `CollectionForm.tidy` deletes this many elements, which takes a few milliseconds. */
+export const TIDY_ELEMENTS_MAX = 256
 
 export interface PageLimits {
   readonly count: number
