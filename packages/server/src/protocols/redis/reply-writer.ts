@@ -5,6 +5,7 @@ import {
   cellKeyLength,
   cellKind,
   cellSize,
+  HEADER_KIND,
   ValueKind,
 } from '@cassiopeia/protocol'
 import { AnswerBudget, type AnswerBudgetOwner } from './answer-budget'
@@ -318,5 +319,5 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
 
 /** Whether Redis clients get a converted form of the stored bytes. */
 function isRendered(kind: number): boolean {
-  return kind === ValueKind.messagePack || kind === ValueKind.dataType
+  return kind === ValueKind.messagePack || kind === ValueKind.dataType || kind === HEADER_KIND
 }

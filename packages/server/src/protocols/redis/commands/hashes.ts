@@ -2,7 +2,13 @@ import { argument, block, many, optional, VALUE, word } from '../arguments/comma
 import { parseIndex } from '../arguments/data-arguments'
 import type { CommandSpec } from '../command'
 import * as hash from '../data-types/hash'
-import { changing, type KeyPlan, keyCommand, reading, scanning } from '../key-command'
+import { DataType } from '../data-types/items'
+import * as large from '../data-types/large/hash'
+import { scanMembers } from '../data-types/large/member-pages'
+import { isMember, removeMembers } from '../data-types/large/set'
+import { seedOnce } from '../data-types/picks'
+import { inForms } from '../in-forms'
+import { type KeyPlan, keyCommand } from '../key-command'
 import { parseInteger } from '../protocol/integers'
 import { syntaxError, wrongCount } from '../protocol/refusals'
 import { OK, Pairs, type Reply } from '../protocol/reply'
@@ -11,6 +17,7 @@ const FIELD = argument('field')
 const ENTRIES = many(block('data', FIELD, VALUE))
 const WRITE_FLAGS = ['write', 'denyoom', 'fast'] as const
 const READ_FLAGS = ['readonly', 'fast'] as const
+const { changing, reading, scanning } = inForms(DataType.hash)
 
 export const HASH_COMMANDS: readonly CommandSpec[] = [
   setting('hset', '2.0.0', 'Sets fields. Returns the number of new ones.', (added) => added),
@@ -22,10 +29,17 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
     '2.0.0',
     [FIELD, VALUE],
     'Sets a field if it does not exist.',
-    (args) => changing((present) => hash.hsetnx(present, args[0]!, args[1]!), same),
+    (args) =>
+      changing(
+        (present) => hash.hsetnx(present, args[0]!, args[1]!),
+        (found) => large.hsetnx(found, args[0]!, args[1]!),
+      ),
   ),
   command('hget', 3, READ_FLAGS, '2.0.0', [FIELD], 'Returns the value of a field.', (args) =>
-    reading((present) => hash.hget(present, args[0]!)),
+    reading(
+      (present) => hash.hget(present, args[0]!),
+      (found) => large.hget(found, args[0]!),
+    ),
   ),
   command(
     'hmget',
@@ -34,26 +48,40 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
     '2.0.0',
     [many(FIELD)],
     'Returns the values of fields.',
-    (args) => reading((present) => hash.hmget(present, args)),
+    (args) =>
+      reading(
+        (present) => hash.hmget(present, args),
+        (found) => large.hmget(found, args),
+      ),
   ),
   command('hgetall', 2, ['readonly'], '2.0.0', [], 'Returns all fields and values.', () =>
     reading((present) => {
       const items = hash.hgetall(present)
       const fields = items.filter((_, i) => i % 2 === 0)
       return new Map(fields.map((field, i) => [field, items[2 * i + 1]!]))
-    }),
+    }, large.hgetall),
   ),
   command('hdel', -3, ['write', 'fast'], '2.0.0', [many(FIELD)], 'Deletes fields.', (args) =>
-    changing((present) => hash.hdel(present, args), same),
+    changing(
+      (present) => hash.hdel(present, args),
+      (found) => removeMembers(found, args),
+    ),
   ),
   command('hexists', 3, READ_FLAGS, '2.0.0', [FIELD], 'Returns whether a field exists.', (args) =>
-    reading((present) => hash.hexists(present, args[0]!)),
+    reading(
+      (present) => hash.hexists(present, args[0]!),
+      (found) => isMember(found, args[0]!),
+    ),
   ),
   command('hlen', 2, READ_FLAGS, '2.0.0', [], 'Returns the number of fields.', () =>
-    reading(hash.hlen),
+    reading(hash.hlen, ({ count }) => count),
   ),
-  command('hkeys', 2, ['readonly'], '2.0.0', [], 'Returns all fields.', () => reading(hash.hkeys)),
-  command('hvals', 2, ['readonly'], '2.0.0', [], 'Returns all values.', () => reading(hash.hvals)),
+  command('hkeys', 2, ['readonly'], '2.0.0', [], 'Returns all fields.', () =>
+    reading(hash.hkeys, large.hkeys),
+  ),
+  command('hvals', 2, ['readonly'], '2.0.0', [], 'Returns all values.', () =>
+    reading(hash.hvals, large.hvals),
+  ),
   command(
     'hstrlen',
     3,
@@ -61,7 +89,11 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
     '3.2.0',
     [FIELD],
     "Returns the length of a field's value, in bytes.",
-    (args) => reading((present) => hash.hstrlen(present, args[0]!)),
+    (args) =>
+      reading(
+        (present) => hash.hstrlen(present, args[0]!),
+        (found) => large.hget(found, args[0]!)?.length ?? 0,
+      ),
   ),
   command(
     'hincrby',
@@ -72,7 +104,10 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
     'Adds an integer to the number in a field.',
     ([field, by]) => {
       const increment = parseInteger(by!)
-      return changing((present) => hash.hincrby(present, field!, increment), same)
+      return changing(
+        (present) => hash.hincrby(present, field!, increment),
+        (found) => large.hincrby(found, field!, increment),
+      )
     },
   ),
   command(
@@ -82,7 +117,11 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
     '2.6.0',
     [FIELD, argument('increment', 'double')],
     'Adds a floating-point number to the number in a field.',
-    ([field, by]) => changing((present) => hash.hincrbyfloat(present, field!, by!), same),
+    ([field, by]) =>
+      changing(
+        (present) => hash.hincrbyfloat(present, field!, by!),
+        (found) => large.hincrbyfloat(found, field!, by!),
+      ),
   ),
   command(
     'hrandfield',
@@ -104,7 +143,7 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
       optional(argument('count', 'integer', 'COUNT')),
     ],
     'Returns some fields and values, and the cursor for the next call.',
-    (args) => scanning(args, hash.hscan),
+    (args) => scanning(args, hash.hscan, scanMembers),
   ),
 ]
 
@@ -122,10 +161,6 @@ function command(
   return keyCommand({ ...spec, group: 'hash' })
 }
 
-function same(reply: Reply): Reply {
-  return reply
-}
-
 function setting(
   name: string,
   since: string,
@@ -134,7 +169,11 @@ function setting(
 ): CommandSpec {
   return command(name, -4, WRITE_FLAGS, since, [ENTRIES], summary, (args) => {
     if (args.length % 2 !== 0) throw wrongCount(name)
-    return changing((present) => hash.hset(present, args), replyOf)
+    return changing(
+      (present) => hash.hset(present, args),
+      (found) => large.hset(found, args),
+      replyOf,
+    )
   })
 }
 
@@ -146,10 +185,14 @@ function randomFields(
   const withValues = option !== undefined
   if (withValues && option.toString('latin1').toUpperCase() !== 'WITHVALUES') throw syntaxError()
   if (more.length > 0) throw syntaxError()
-  return reading((present) => {
-    const found = hash.hrandfield(present, unit, count, withValues)
+  const seed = seedOnce(unit)
+  const replyOf = (found: Buffer | null | Buffer[]): Reply => {
     if (!withValues || !Array.isArray(found)) return found
     const fields = found.filter((_, i) => i % 2 === 0)
     return new Pairs(fields.map((field, i) => [field, found[2 * i + 1]!]))
-  })
+  }
+  return reading(
+    (present) => replyOf(hash.hrandfield(present, unit, count, withValues)),
+    (found) => replyOf(large.hrandfield(found, seed(), count, withValues)),
+  )
 }

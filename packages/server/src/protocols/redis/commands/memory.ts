@@ -1,4 +1,12 @@
-import { cellBytes } from '@cassiopeia/protocol'
+import {
+  COLOCATED_REST_AT,
+  cellBytes,
+  collectionSizeOf,
+  DataType,
+  HEADER_KIND,
+  STAMP_BYTES,
+  type StoredValue,
+} from '@cassiopeia/protocol'
 import { argument, KEY, optional } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
 import { parseInteger } from '../protocol/integers'
@@ -6,6 +14,9 @@ import { syntaxError } from '../protocol/refusals'
 import type { Reply } from '../protocol/reply'
 import type { RespSession } from '../resp-session'
 import { runSubcommand, type Subcommands } from '../subcommands'
+
+/** An element's cell without the user's bytes: its key has a generation, a kind and 8 bytes more. */
+const ELEMENT_BYTES = cellBytes(COLOCATED_REST_AT + STAMP_BYTES + 9, 0)
 
 const SUBCOMMANDS: Subcommands = {
   usage: {
@@ -32,7 +43,17 @@ export const MEMORY_COMMANDS: readonly CommandSpec[] = [
 async function usage(session: RespSession, [key, ...options]: Buffer[]): Promise<Reply> {
   checkUsageOptions(options)
   const found = await session.gateway.keyService.read(key!, session.level)
-  return found && cellBytes(key!.length, found.bytes.length)
+  return found && usageOf(key!, found)
+}
+
+/** Returns the size of a key's cells. That of a large collection's elements is an estimate. */
+export function usageOf(key: Buffer, { kind, bytes }: StoredValue): number {
+  const own = cellBytes(key.length, bytes.length)
+  if (kind !== HEADER_KIND) return own
+  const size = collectionSizeOf(bytes)
+  // A sorted set has each member twice: by its name, and by its score.
+  const copies = size.type === DataType.sortedSet ? 2 : 1
+  return own + copies * (size.bytes + size.count * ELEMENT_BYTES)
 }
 
 /**

@@ -1,8 +1,8 @@
-import { ITEMS_TYPE_AT, stampMs, ValueKind } from '@cassiopeia/protocol'
+import { HEADER_KIND, ITEMS_TYPE_AT, stampMs, ValueKind } from '@cassiopeia/protocol'
 import type { FoundValue } from '../../../services/keys/key-operation'
 import { KEY } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
-import { itemsEncoding, textEncoding } from '../data-types/encoding'
+import { itemsEncoding, largeEncoding, textEncoding } from '../data-types/encoding'
 import type { DataType } from '../data-types/items'
 import { textOf } from '../key-command'
 import { refusal } from '../protocol/refusals'
@@ -47,14 +47,17 @@ function describing(
     arity: 3,
     arguments: [KEY],
     summary,
-    run: async ({ gateway, level }: RespSession, [key]) => {
-      const found = await gateway.keyService.read(key!, level)
-      return found && describe(found, gateway.node.wallMs())
-    },
+    run: ({ gateway, level }: RespSession, [key]) =>
+      gateway.keyService.readInPlace(
+        key!,
+        level,
+        (found) => found && describe(found, gateway.node.wallMs()),
+      ),
   }
 }
 
 function encodingOf(found: FoundValue): string {
+  if (found.kind === HEADER_KIND) return largeEncoding(found.open!())
   if (found.kind !== ValueKind.dataType) return textEncoding(textOf(found)!)
   return itemsEncoding(found.bytes[ITEMS_TYPE_AT] as DataType, found.bytes)
 }

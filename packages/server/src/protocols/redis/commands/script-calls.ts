@@ -1,5 +1,5 @@
 import type { ScriptCall } from '@cassiopeia/lua'
-import { cellBytes, invariant } from '@cassiopeia/protocol'
+import { invariant } from '@cassiopeia/protocol'
 import { NotForwarded } from '../../../replication/transactions/forwarding'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { Glob } from '../arguments/glob'
@@ -12,7 +12,7 @@ import { type Reply, ReplyError, Status } from '../protocol/reply'
 import { replyErrorOf } from '../protocol/reply-errors'
 import { checkChannelSize } from '../pubsub/channels'
 import type { RespSession } from '../resp-session'
-import { checkUsageOptions } from './memory'
+import { checkUsageOptions, usageOf } from './memory'
 
 /**
  * The commands that scripts can call.
@@ -184,7 +184,7 @@ const OWN_COMMANDS: Readonly<Record<string, OwnCommand>> = Object.freeze({
     if (key === undefined) return wrongArguments()
     checkUsageOptions(options)
     const found = keys.find(key)
-    return found && cellBytes(key.length, found.bytes.length)
+    return found && usageOf(key, found)
   },
   ping: (_keys, _session, [message, ...more]) => {
     if (more.length > 0) return refusal("wrong number of arguments for 'ping' command")

@@ -1,17 +1,22 @@
+import type { KeyOperation } from '../../../services/keys/key-operation'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { argument, KEY, many, optional } from '../arguments/command-arguments'
 import { parseCountFrom, parseIndex } from '../arguments/data-arguments'
 import type { CommandSpec } from '../command'
+import { DataType } from '../data-types/items'
+import { scanMembers } from '../data-types/large/member-pages'
+import * as large from '../data-types/large/set'
+import { seedOnce } from '../data-types/picks'
 import * as sets from '../data-types/set'
 import {
-  changing,
-  dataOf,
-  dataValue,
-  type KeyPlan,
-  keyCommand,
-  reading,
-  scanning,
-} from '../key-command'
+  type Combination,
+  combine,
+  combineToValue,
+  type SetSource,
+  sintercard,
+} from '../data-types/set-algebra'
+import { inForms } from '../in-forms'
+import { dataOf, dataValue, type KeyPlan, keyCommand, largeOf } from '../key-command'
 import { countedKeys, multiKeyCommand } from '../multi-key-command'
 import { refusal, syntaxError } from '../protocol/refusals'
 import type { Reply } from '../protocol/reply'
@@ -23,6 +28,8 @@ import { parseLimit } from './sorted-set-algebra'
 const MEMBER = argument('member')
 const COUNT = argument('count', 'integer')
 const LOOK = ['readonly', 'fast'] as const
+const { changing, reading, scanning } = inForms(DataType.set)
+const COUNTING = reading(sets.scard, ({ count }) => count)
 
 export const SET_COMMANDS: readonly CommandSpec[] = [
   command(
@@ -32,13 +39,11 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
     '1.0.0',
     [many(MEMBER)],
     'Adds members. Returns the number of new ones.',
-    (members) => changing((present) => sets.sadd(present, members), same),
+    adding,
   ),
-  command('srem', -3, ['write', 'fast'], '1.0.0', [many(MEMBER)], 'Removes members.', (members) =>
-    changing((present) => sets.srem(present, members), same),
-  ),
+  command('srem', -3, ['write', 'fast'], '1.0.0', [many(MEMBER)], 'Removes members.', removing),
   command('smembers', 2, ['readonly'], '1.0.0', [], 'Returns all members.', () =>
-    reading((present) => new Set(sets.smembers(present))),
+    reading((present) => new Set(sets.smembers(present)), large.smembers),
   ),
   command(
     'sismember',
@@ -47,7 +52,7 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
     '1.0.0',
     [MEMBER],
     'Returns whether the set contains a member.',
-    ([member]) => reading((present) => sets.sismember(present, member!)),
+    ([member]) => containing(member!),
   ),
   command(
     'smismember',
@@ -56,11 +61,13 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
     '6.2.0',
     [many(MEMBER)],
     'Returns which of the given members the set contains.',
-    (members) => reading((present) => sets.smismember(present, members)),
+    (members) =>
+      reading(
+        (present) => sets.smismember(present, members),
+        (set) => large.smismember(set, members),
+      ),
   ),
-  command('scard', 2, LOOK, '1.0.0', [], 'Returns the number of members.', () =>
-    reading(sets.scard),
-  ),
+  command('scard', 2, LOOK, '1.0.0', [], 'Returns the number of members.', () => COUNTING),
   command(
     'spop',
     -2,
@@ -71,8 +78,10 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
     ([text, ...more], { unit }) => {
       if (more.length > 0) throw syntaxError()
       const count = parseCountFrom(text)
+      const seed = seedOnce(unit)
       return changing(
         (present) => sets.spop(present, unit, count),
+        (set) => large.spop(set, seed(), count),
         (reply) => (Array.isArray(reply) ? new Set(reply) : reply),
       )
     },
@@ -87,7 +96,11 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
     ([text, ...more], { unit }) => {
       if (more.length > 0) throw syntaxError()
       const count = text && parseIndex(text)
-      return reading((present) => sets.srandmember(present, unit, count))
+      const seed = seedOnce(unit)
+      return reading(
+        (present) => sets.srandmember(present, unit, count),
+        (set) => large.srandmember(set, seed(), count),
+      )
     },
   ),
   command(
@@ -101,11 +114,11 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
       optional(argument('count', 'integer', 'COUNT')),
     ],
     'Returns some members, and the cursor for the next call.',
-    (args) => scanning(args, sets.sscan),
+    (args) => scanning(args, sets.sscan, scanMembers),
   ),
-  ...combining('sinter', 'Returns the members that all sets contain.', isInAll),
-  ...combining('sunion', 'Returns the members that at least one set contains.', () => true),
-  ...combining('sdiff', 'Returns the members that only the first set contains.', isOnlyInFirst),
+  ...combining('sinter', 'Returns the members that all sets contain.'),
+  ...combining('sunion', 'Returns the members that at least one set contains.'),
+  ...combining('sdiff', 'Returns the members that only the first set contains.'),
   readingCommand({
     name: 'sintercard',
     arity: -3,
@@ -123,7 +136,7 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
     multiKey: (_session, args) => {
       const { names, rest } = parseSources(args)
       const limit = parseLimit(rest)
-      return (keys) => Math.min(limit, combine(readAll(keys, names), isInAll).length)
+      return (keys) => sintercard(readAll(keys, names), limit)
     },
   }),
   multiKeyCommand({
@@ -138,22 +151,12 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
     multiKey:
       (_session, [source, destination, member]) =>
       (keys) => {
-        const found = dataOf(keys.find(source!))
-        if (found === undefined) return 0
-        // If the destination is not a set, this throws before anything is changed.
-        sets.scard(dataOf(keys.find(destination!)))
-        if (source!.equals(destination!)) return sets.sismember(found, member!)
-        if (
-          keys.update(
-            source!,
-            changing((present) => sets.srem(present, [member!]), same),
-          ) === 0
-        )
-          return 0
-        keys.update(
-          destination!,
-          changing((present) => sets.sadd(present, [member!]), same),
-        )
+        if (keys.find(source!) === undefined) return 0
+        // If one of them is not a set, this throws before anything is changed.
+        keys.update(destination!, COUNTING)
+        if (source!.equals(destination!)) return keys.update(source!, containing(member!))
+        if (keys.update(source!, removing([member!])) === 0) return 0
+        keys.update(destination!, adding([member!]))
         return 1
       },
   }),
@@ -172,8 +175,25 @@ function command(
   return keyCommand({ ...spec, group: 'set' })
 }
 
-function same(reply: Reply): Reply {
-  return reply
+function adding(members: readonly Buffer[]): KeyOperation<Reply> {
+  return changing(
+    (present) => sets.sadd(present, members),
+    (set) => large.sadd(set, members),
+  )
+}
+
+function removing(members: readonly Buffer[]): KeyOperation<Reply> {
+  return changing(
+    (present) => sets.srem(present, members),
+    (set) => large.removeMembers(set, members),
+  )
+}
+
+function containing(member: Buffer): KeyOperation<Reply> {
+  return reading(
+    (present) => sets.sismember(present, member),
+    (set) => large.isMember(set, member),
+  )
 }
 
 /**
@@ -186,23 +206,11 @@ function parseSources([countText, ...rest]: readonly Buffer[]) {
   return { names: rest.slice(0, count), rest: rest.slice(count) }
 }
 
-type IsWanted = (count: number, all: number, isInFirst: boolean) => boolean
-
-function isInAll(count: number, all: number): boolean {
-  return count === all
-}
-
-function isOnlyInFirst(count: number, _all: number, isInFirst: boolean): boolean {
-  return isInFirst && count === 1
-}
-
 /**
  * Defines two commands: one returns a combination of sets, and reads each of them separately. The
  * other one stores it, atomically.
- * @param isWanted Decides whether a member belongs to the result, from the number of sets that
- *   contain it.
  */
-function combining(name: string, summary: string, isWanted: IsWanted): readonly CommandSpec[] {
+function combining(name: Combination, summary: string): readonly CommandSpec[] {
   return [
     readingCommand({
       name,
@@ -213,7 +221,7 @@ function combining(name: string, summary: string, isWanted: IsWanted): readonly 
       since: '1.0.0',
       arguments: [many(KEY)],
       summary,
-      multiKey: (_session, names) => (keys) => new Set(combine(readAll(keys, names), isWanted)),
+      multiKey: (_session, names) => (keys) => combine(name, readAll(keys, names)),
     }),
     multiKeyCommand({
       name: `${name}store`,
@@ -227,32 +235,17 @@ function combining(name: string, summary: string, isWanted: IsWanted): readonly 
       multiKey:
         (_session, [destination, ...names]) =>
         (keys) => {
-          const members = combine(readAll(keys, names), isWanted)
-          const { next } = sets.sadd(undefined, members)
-          return keys.update(destination!, () => ({
-            next: next ? dataValue(next) : null,
-            reply: members.length,
-          }))
+          const value = combineToValue(name, readAll(keys, names))
+          const next = value === undefined ? null : dataValue(value)
+          return keys.update(destination!, () => ({ next, reply: sets.scard(value) }))
         },
     }),
   ]
 }
 
-function readAll(keys: AtomicKeys, names: readonly Buffer[]): Buffer[][] {
-  return names.map((key) => sets.smembers(dataOf(keys.find(key))))
-}
-
-function combine(found: readonly (readonly Buffer[])[], isWanted: IsWanted): Buffer[] {
-  const counts = new Map<string, { readonly member: Buffer; count: number; isInFirst: boolean }>()
-  found.forEach((members, index) => {
-    for (const member of members) {
-      const text = member.toString('latin1')
-      const entry = counts.get(text) ?? { member, count: 0, isInFirst: index === 0 }
-      entry.count += 1
-      counts.set(text, entry)
-    }
+function readAll(keys: AtomicKeys, names: readonly Buffer[]): SetSource[] {
+  return names.map((key) => {
+    const found = keys.find(key)
+    return largeOf(found, DataType.set) ?? dataOf(found)
   })
-  return [...counts.values()]
-    .filter(({ count, isInFirst }) => isWanted(count, found.length, isInFirst))
-    .map(({ member }) => member)
 }

@@ -1,14 +1,17 @@
-import { KEY_BYTES_MAX } from '@cassiopeia/protocol'
+import { DataType, HEADER_KIND, KEY_BYTES_MAX } from '@cassiopeia/protocol'
 import type { Login } from '../../../cluster/access/login'
+import type { FoundValue } from '../../../services/keys/key-operation'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { argument, block, KEY, many, oneOf, optional, word } from '../arguments/command-arguments'
 import { parseIndex, parseScore } from '../arguments/data-arguments'
 import { checkKey } from '../check-command'
 import type { CommandSpec } from '../command'
 import { hget } from '../data-types/hash'
-import { elementsOf, sorted } from '../data-types/sorting'
+import { hget as hgetLarge } from '../data-types/large/hash'
+import { runSteps } from '../data-types/large/steps'
+import { readSortSource, type SortSource, sorted, sortSourceOf } from '../data-types/sorting'
 import { storedList } from '../data-types/stored-form'
-import { dataOf, dataValue, textOf, typeOf } from '../key-command'
+import { dataOf, dataValue, largeOf, textOf, typeOf } from '../key-command'
 import { FIRST_KEY, type MultiKeyOperation, multiKeyCommand } from '../multi-key-command'
 import { ownRefusal, syntaxError } from '../protocol/refusals'
 import { readAndRun } from './reading-command'
@@ -126,10 +129,11 @@ function sort(request: SortRequest, login: Login): MultiKeyOperation {
         return keys.find(name)
       },
     }
-    const elements = inOrder(referred, elementsOf(dataOf(keys.find(key))), request)
+    const elements = inOrder(keys.find(key), referred, request)
     const offset = Math.max(0, limit.offset)
-    const end = limit.count < 0 ? elements.length : offset + limit.count
-    const wanted = elements.slice(offset, end)
+    const end = limit.count < 0 ? elements.count : Math.min(elements.count, offset + limit.count)
+    const wanted: Buffer[] = []
+    for (let i = offset; i < end; i += 1) wanted.push(elements.at(i))
     if (gets.length > 1 && wanted.length * gets.length > RESULTS_MAX) {
       throw ownRefusal(`SORT can return ${RESULTS_MAX} items; use LIMIT, or fewer GETs`)
     }
@@ -145,21 +149,25 @@ function sort(request: SortRequest, login: Login): MultiKeyOperation {
 }
 
 function inOrder(
-  keys: Finder,
-  elements: readonly Buffer[],
-  { key, by, isText, isDescending }: SortRequest,
-): readonly Buffer[] {
+  found: FoundValue | undefined,
+  referred: Finder,
+  { by, isText, isDescending }: SortRequest,
+): SortSource {
+  const large = found?.kind === HEADER_KIND ? found.open!() : undefined
+  const source = large?.scan(['sort'], () => readSortSource(large)) ?? sortSourceOf(dataOf(found))
   if (by !== undefined && !by.includes(STAR)) {
     // There is nothing to sort by. Only lists and sorted sets have an order that can be reversed.
-    const found = keys.find(key)
-    const isReversed = isDescending && found !== undefined && typeOf(found) !== 'set'
-    return isReversed ? elements.toReversed() : elements
+    if (!isDescending || found === undefined || typeOf(found) === 'set') return source
+    return { count: source.count, at: (index) => source.at(source.count - 1 - index) }
   }
-  const sortables = elements.map((element) => {
-    const text = by === undefined ? element : findBy(keys, by, element)
-    return { element, by: isText ? text : numberOf(text) }
-  })
-  return sorted(sortables, isDescending)
+  const byOf = (element: Buffer) => {
+    const text = by === undefined ? element : findBy(referred, by, element)
+    return isText ? text : numberOf(text)
+  }
+  // A scan cannot read other keys.
+  const scanned = by === undefined ? large : undefined
+  const steps = () => sorted(scanned, source, byOf, isDescending)
+  return runSteps(scanned, ['sorted', isText, isDescending], steps)
 }
 
 /** Elements without a text to sort by, or with an empty one, count as 0. */
@@ -185,5 +193,7 @@ function findBy(keys: Finder, pattern: Buffer, element: Buffer): Buffer | undefi
   if (found === undefined) return undefined
   const type = typeOf(found)
   if (!isField) return type === 'string' ? textOf(found) : undefined
-  return type === 'hash' ? (hget(found.bytes, pattern.subarray(arrow + 2)) ?? undefined) : undefined
+  if (type !== 'hash') return undefined
+  const [large, field] = [largeOf(found, DataType.hash), pattern.subarray(arrow + 2)]
+  return (large === undefined ? hget(found.bytes, field) : hgetLarge(large, field)) ?? undefined
 }

@@ -1,4 +1,4 @@
-import { type StoredValue, ValueKind } from '@cassiopeia/protocol'
+import type { StoredValue } from '@cassiopeia/protocol'
 import type { FoundValue } from '../../../services/keys/key-operation'
 import {
   argument,
@@ -14,7 +14,7 @@ import { parsePositiveExpiryMs } from '../arguments/expiry-time'
 import { givenExpiryMs, parseSetOptions, type SetOptions } from '../arguments/set-options'
 import type { CommandSpec } from '../command'
 import { forEach, partlyDone, ReplySizeLimit } from '../key-batch'
-import { type KeyCommandSpec, keyCommand, textOf, textValue } from '../key-command'
+import { type KeyCommandSpec, keyCommand, textOf, textValue, typeOf } from '../key-command'
 import { multiKeyCommand } from '../multi-key-command'
 import { parseInteger } from '../protocol/integers'
 import { wrongCount } from '../protocol/refusals'
@@ -210,7 +210,7 @@ export const STRING_COMMANDS: readonly CommandSpec[] = [
 ]
 
 function textOrNone(found: FoundValue | undefined): Buffer | undefined {
-  return found?.kind === ValueKind.dataType ? undefined : textOf(found)
+  return found && typeOf(found) === 'string' ? textOf(found) : undefined
 }
 
 /** @throws ReplyError if a value is missing. */

@@ -1,4 +1,6 @@
+import type { Collection } from '../../../replication/headers/collection'
 import { DataType, Items } from './items'
+import { wholeValue } from './large/whole-value'
 import { ScoredItems } from './scored-items'
 
 /** Redis stores collections up to these sizes in a compact form, with its default settings. */
@@ -34,6 +36,20 @@ export function itemsEncoding(type: DataType, present: Buffer): string {
   return isSmall && items.slice().every((item) => isShort({ member: item }))
     ? 'listpack'
     : 'hashtable'
+}
+
+/** Like `itemsEncoding`. It reads the elements only if they are few and short. */
+export function largeEncoding(large: Collection): string {
+  const type = large.type as DataType
+  if (type === DataType.list) return 'quicklist'
+  if (type === DataType.stream) return 'stream'
+  if (large.count <= FIELDS_MAX && large.bytes <= 2 * ENTRY_BYTES_MAX * large.count) {
+    return itemsEncoding(
+      type,
+      large.scan(['whole'], () => wholeValue(large)),
+    )
+  }
+  return type === DataType.sortedSet ? 'skiplist' : 'hashtable'
 }
 
 function isShort({ member }: { readonly member: Buffer }): boolean {

@@ -91,13 +91,17 @@ export function hstrlen(present: Buffer | undefined, field: Buffer): number {
 
 /** @returns the new number. */
 export function hincrby(present: Buffer | undefined, field: Buffer, by: bigint): Change<bigint> {
-  const value = hget(present, field)
-  const before = value === null ? 0n : parseInteger(value, 'hash value is not an integer')
-  const reply = before + by
-  if (reply > INTEGER_MAX || reply < -INTEGER_MAX - 1n) {
+  const reply = integerSum(hget(present, field) ?? undefined, by)
+  return { next: hset(present, [field, Buffer.from(String(reply))]).next, reply }
+}
+
+/** Adds to a field's value. @throws ReplyError if it is no integer, or the sum overflows. */
+export function integerSum(value: Buffer | undefined, by: bigint): bigint {
+  const sum = by + (value === undefined ? 0n : parseInteger(value, 'hash value is not an integer'))
+  if (sum > INTEGER_MAX || sum < -INTEGER_MAX - 1n) {
     throw refusal('increment or decrement would overflow')
   }
-  return { next: hset(present, [field, Buffer.from(String(reply))]).next, reply }
+  return sum
 }
 
 /**
@@ -109,16 +113,26 @@ export function hincrbyfloat(
   field: Buffer,
   by: Buffer,
 ): Change<Buffer> {
+  const increment = parseIncrement(by)
+  const reply = floatSum(hget(present, field) ?? undefined, increment)
+  return { next: hset(present, [field, reply]).next, reply }
+}
+
+/** @throws ReplyError unless the text is a finite number. */
+export function parseIncrement(by: Buffer): LongDouble {
   const increment = LongDouble.parse(by)
   if (increment === undefined) throw refusal('value is not a valid float')
   if (!increment.isFinite) throw refusal('value is NaN or Infinity')
-  const value = hget(present, field)
-  const before = value === null ? LongDouble.zero : LongDouble.parse(value)
+  return increment
+}
+
+/** Adds to a field's value. @throws ReplyError if it is no number, or the sum is not finite. */
+export function floatSum(value: Buffer | undefined, increment: LongDouble): Buffer {
+  const before = value === undefined ? LongDouble.zero : LongDouble.parse(value)
   if (before === undefined) throw refusal('hash value is not a float')
   const sum = before.plus(increment)
   if (!sum.isFinite) throw refusal('increment would produce NaN or Infinity')
-  const reply = Buffer.from(sum.toString())
-  return { next: hset(present, [field, reply]).next, reply }
+  return Buffer.from(sum.toString())
 }
 
 /**

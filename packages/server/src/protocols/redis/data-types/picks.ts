@@ -1,3 +1,4 @@
+import { mix32 } from '@cassiopeia/protocol'
 import { ownRefusal } from '../protocol/refusals'
 
 /** Returns a random number from a uniform distribution, 0 <= n < 1. */
@@ -8,6 +9,24 @@ export type Unit = () => number
  * answer.
  */
 export const REPEATED_MAX = 100_000
+
+/** Returns a function that draws a seed at its first call, and returns the same one afterwards. */
+export function seedOnce(unit: Unit): () => number {
+  let seed: number | undefined
+  return () => {
+    seed ??= pick(2 ** 32, unit)
+    return seed
+  }
+}
+
+/** Returns the same numbers for the same seed: a Weyl sequence, mixed as in SplitMix. */
+export function seededUnit(seed: number): Unit {
+  let state = seed
+  return () => {
+    state = (state + 0x9e3779b9) | 0
+    return (mix32(state) >>> 0) / 2 ** 32
+  }
+}
 
 export function pick(limit: number, unit: Unit): number {
   return Math.min(limit - 1, Math.floor(unit() * limit))

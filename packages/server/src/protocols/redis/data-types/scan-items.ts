@@ -27,7 +27,7 @@ const WHOLE_MAX = 512
  * with more pages would take too long.
  */
 const PAGES_MAX = 128
-const POSITIONS = 2 ** 32
+export const POSITIONS: number = 2 ** 32
 
 /**
  * @param step The number of items for each member: 2 for a hash, because a value follows each
@@ -52,11 +52,12 @@ export function scanItems(items: Items, step: number, request: ScanRequest): Sca
 export function scanIndexes(
   count: number,
   memberOf: (index: number) => Buffer,
-  { cursor, count: wantedCount = COUNT_DEFAULT, matches }: ScanRequest,
+  request: ScanRequest,
 ): { readonly next: number; readonly indexes: number[] } {
-  const wanted = Math.max(wantedCount, count / PAGES_MAX)
+  const { cursor, matches } = request
+  const wanted = Math.max(wantedOf(count, request), count / PAGES_MAX)
   const end =
-    count <= Math.max(wantedCount, WHOLE_MAX)
+    count <= wanted
       ? POSITIONS
       : Math.min(POSITIONS, cursor + Math.ceil((POSITIONS / count) * wanted))
   const isAll = cursor === 0 && end === POSITIONS
@@ -70,6 +71,11 @@ export function scanIndexes(
     if (matches === undefined || matches(member)) indexes.push(index)
   }
   return { next: end === POSITIONS ? 0 : end, indexes }
+}
+
+/** Returns how many of `count` members a page should have. */
+export function wantedOf(count: number, request: ScanRequest): number {
+  return count <= WHOLE_MAX ? count : (request.count ?? COUNT_DEFAULT)
 }
 
 /**

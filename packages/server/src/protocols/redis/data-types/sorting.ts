@@ -1,5 +1,13 @@
 import { ITEMS_TYPE_AT } from '@cassiopeia/protocol'
+import {
+  type Collection,
+  PAGE_ELEMENTS_MAX,
+  type Steps,
+} from '../../../replication/headers/collection'
 import { DataType, Items, wrongType } from './items'
+import { ReadLimit } from './large/read-limit'
+import { pause, sortInSteps } from './large/steps'
+import { wholeValue } from './large/whole-value'
 import { ScoredItems } from './scored-items'
 
 /** An element, and what it is sorted by. */
@@ -9,27 +17,49 @@ export interface Sortable {
   readonly by: number | Buffer | undefined
 }
 
-/**
- * Returns what SORT sorts: the elements of a list, or the members of a set or sorted set, in stored
- * order.
- * @throws ReplyError for other types.
- */
-export function elementsOf(present: Buffer | undefined): Buffer[] {
-  if (present === undefined) return []
-  const type = present[ITEMS_TYPE_AT]
-  if (type === DataType.list || type === DataType.set) return new Items(type, present).slice()
+/** The elements of a list, or the members of a set or sorted set, in stored order. */
+export interface SortSource {
+  readonly count: number
+  at(index: number): Buffer
+}
+
+/** @throws ReplyError for other types. */
+export function sortSourceOf(present: Buffer | undefined): SortSource {
+  const type = present?.[ITEMS_TYPE_AT] ?? DataType.list
+  if (type === DataType.list || type === DataType.set) return new Items(type, present)
   if (type !== DataType.sortedSet) throw wrongType()
   const set = new ScoredItems(present)
-  return Array.from({ length: set.count }, (_, i) => set.memberOf(i))
+  return { count: set.count, at: (index) => set.memberOf(index) }
+}
+
+/** Reads a large collection, within a scan. @throws CassioError beyond the `ReadLimit`. */
+export function* readSortSource(large: Collection): Steps<SortSource> {
+  if (large.type === DataType.hash || large.type === DataType.stream) throw wrongType()
+  const alternative = 'keep the elements in a sorted set, and read them with ZRANGE'
+  new ReadLimit(alternative).take(large.bytes, large.count)
+  return sortSourceOf(yield* wholeValue(large))
 }
 
 /**
  * Elements with equal numbers are sorted by their bytes. Elements with equal texts keep their
  * order.
+ * @param large The collection whose scan this is a part of, if any.
  */
-export function sorted(elements: readonly Sortable[], isDescending: boolean): Buffer[] {
+export function* sorted(
+  large: Collection | undefined,
+  source: SortSource,
+  byOf: (element: Buffer) => Sortable['by'],
+  isDescending: boolean,
+): Steps<SortSource> {
+  const sortables: Sortable[] = []
+  for (let i = 0; i < source.count; i += 1) {
+    const element = source.at(i)
+    sortables.push({ element, by: byOf(element) })
+    if (large !== undefined && sortables.length % PAGE_ELEMENTS_MAX === 0) yield* pause(large)
+  }
   const sign = isDescending ? -1 : 1
-  return elements.toSorted((a, b) => sign * compare(a, b)).map(({ element }) => element)
+  const inOrder = yield* sortInSteps(large, sortables, (a, b) => sign * compare(a, b))
+  return { count: source.count, at: (index) => inOrder[index]!.element }
 }
 
 function compare(a: Sortable, b: Sortable): number {

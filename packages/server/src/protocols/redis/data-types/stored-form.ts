@@ -13,15 +13,15 @@ import { idBytes, type StreamId } from './stream-id'
 /** @param fieldsAndValues Alternating, with the fields in any order. */
 export function storedHash(fieldsAndValues: readonly Buffer[]): Buffer {
   const items = distinct(fieldsAndValues, 2).flatMap((at) => fieldsAndValues.slice(at, at + 2))
-  return stored(DataType.hash, items)
+  return storedItems(DataType.hash, items)
 }
 
 export function storedList(elements: readonly Buffer[]): Buffer {
-  return stored(DataType.list, elements)
+  return storedItems(DataType.list, elements)
 }
 
 export function storedSet(members: readonly Buffer[]): Buffer {
-  return stored(
+  return storedItems(
     DataType.set,
     distinct(members).map((at) => members[at]!),
   )
@@ -29,7 +29,7 @@ export function storedSet(members: readonly Buffer[]): Buffer {
 
 /** @param members In any order, without duplicates. */
 export function storedSortedSet(members: readonly ScoredMember[]): Buffer {
-  return stored(DataType.sortedSet, members.toSorted(compareScored).map(scoredItem))
+  return storedItems(DataType.sortedSet, members.toSorted(compareScored).map(scoredItem))
 }
 
 /**
@@ -37,10 +37,11 @@ export function storedSortedSet(members: readonly ScoredMember[]): Buffer {
  * @param entries Sorted by id.
  */
 export function storedStream(lastId: StreamId, entries: readonly StreamEntry[]): Buffer {
-  return stored(DataType.stream, [idBytes(lastId), ...entries.map(streamItem)])
+  return storedItems(DataType.stream, [idBytes(lastId), ...entries.map(streamItem)])
 }
 
-function stored(type: DataType, items: readonly Buffer[]): Buffer {
+/** @param items In the order of the stored form. */
+export function storedItems(type: DataType, items: readonly Buffer[]): Buffer {
   const { next } = change(
     new Items(type, undefined),
     [{ at: 0, removed: 0, added: items }],

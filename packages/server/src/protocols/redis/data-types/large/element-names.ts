@@ -50,18 +50,21 @@ export function memberValue(member: Buffer, data: Buffer): Buffer {
   return Buffer.concat([length, member, data])
 }
 
-/** Returns the member that `memberName` and `memberValue` were given. */
-export function memberIn(name: Buffer, value: Buffer): Buffer {
-  return isCutOff(name) ? value.subarray(4, 4 + value.readUInt32BE(0)) : name.subarray(MEMBER_AT)
+/**
+ * Returns the member that `memberName` and `memberValue` were given.
+ * @param at The offset of the member's `shortName`, which ends the name.
+ */
+export function memberIn(name: Buffer, value: Buffer, at: number = MEMBER_AT): Buffer {
+  return isCutOff(name, at) ? value.subarray(4, 4 + value.readUInt32BE(0)) : name.subarray(at)
 }
 
 /** Returns the data that `memberValue` was given. */
-export function dataIn(name: Buffer, value: Buffer): Buffer {
-  return isCutOff(name) ? value.subarray(4 + value.readUInt32BE(0)) : value
+export function dataIn(name: Buffer, value: Buffer, at: number = MEMBER_AT): Buffer {
+  return isCutOff(name, at) ? value.subarray(4 + value.readUInt32BE(0)) : value
 }
 
-function isCutOff(name: Buffer): boolean {
-  return name.length > MEMBER_AT + WHOLE_NAME_BYTES_MAX
+function isCutOff(name: Buffer, at: number): boolean {
+  return name.length > at + WHOLE_NAME_BYTES_MAX
 }
 
 /** Returns the bounds of all names of one kind. */

@@ -1,7 +1,7 @@
 import { CassioError, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
 
 /** Each item counts this much besides its own bytes. */
-const ITEM_BYTES = 16
+export const ITEM_BYTES = 16
 /**
  * One command holds at most this much of large collections in memory. An item takes 4 bytes besides
  * its own in a small collection, so every collection that fits into one value can be read whole.

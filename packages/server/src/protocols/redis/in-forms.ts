@@ -1,0 +1,43 @@
+import type { DataType } from '@cassiopeia/protocol'
+import type { Collection } from '../../replication/headers/collection'
+import type { KeyOperation } from '../../services/keys/key-operation'
+import { parseScan } from './arguments/data-arguments'
+import type { Change } from './data-types/change'
+import type { ScanPage, ScanRequest } from './data-types/scan-items'
+import { changing, inBothForms, reading, scanning } from './key-command'
+import type { Reply } from './protocol/reply'
+
+/** Builds operations like their namesakes in key-command.ts, from a function for each form. */
+export interface FormOperations {
+  changing<Result extends Reply>(
+    small: (present: Buffer | undefined) => Change<Result>,
+    large: (collection: Collection) => Result,
+    replyOf?: (result: Result) => Reply,
+  ): KeyOperation<Reply>
+  reading(
+    small: (present: Buffer | undefined) => Reply,
+    large: (collection: Collection) => Reply,
+  ): KeyOperation<Reply>
+  scanning(
+    args: readonly Buffer[],
+    small: (present: Buffer | undefined, request: ScanRequest) => ScanPage,
+    large: (collection: Collection, request: ScanRequest, args: readonly Buffer[]) => ScanPage,
+  ): KeyOperation<Reply>
+}
+
+export function inForms(type: DataType): FormOperations {
+  return {
+    changing: (small, large, replyOf = same) =>
+      inBothForms(type, changing(small, replyOf), (collection) => replyOf(large(collection))),
+    reading: (small, large) => inBothForms(type, reading(small), large),
+    scanning: (args, small, large) =>
+      inBothForms(type, scanning(args, small), (collection) => {
+        const { next, items } = large(collection, parseScan(args), args)
+        return [String(next), items]
+      }),
+  }
+}
+
+function same(reply: Reply): Reply {
+  return reply
+}
