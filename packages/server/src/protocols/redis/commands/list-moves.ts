@@ -1,12 +1,9 @@
 import { argument, oneOf, word } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
-import * as list from '../data-types/list'
-import { changing } from '../key-command'
+import type { Side } from '../data-types/list'
 import { type MultiKeyOperation, multiKeyCommand } from '../multi-key-command'
 import { syntaxError } from '../protocol/refusals'
-import type { Reply } from '../protocol/reply'
-
-export type Side = 'left' | 'right'
+import { popping, pushing, rotating } from './list-operations'
 
 const SOURCE = { name: 'source', type: 'key' } as const
 const DESTINATION = { name: 'destination', type: 'key' } as const
@@ -60,33 +57,8 @@ export function moving(
 ): MultiKeyOperation {
   if (source.equals(destination)) return (keys) => keys.update(source, rotating(from, to))
   return (keys) => {
-    const element = keys.update(
-      source,
-      changing((present) => (from === 'left' ? list.lpop(present) : list.rpop(present)), one),
-    )
-    if (element === null) return null
-    const push = to === 'left' ? list.lpush : list.rpush
-    keys.update(
-      destination,
-      changing((present) => push(present, [element as Buffer]), one),
-    )
+    const element = keys.update(source, popping(from))
+    if (element !== null) keys.update(destination, pushing(to, [element as Buffer]))
     return element
   }
-}
-
-function rotating(from: Side, to: Side) {
-  return changing(
-    (present) => {
-      const { next, reply } = from === 'left' ? list.lpop(present) : list.rpop(present)
-      if (reply === null) return { next: undefined, reply: null }
-      const element = Buffer.from(reply as Buffer)
-      const push = to === 'left' ? list.lpush : list.rpush
-      return { next: push(next ?? undefined, [element]).next, reply: element }
-    },
-    (element: Buffer | null) => element,
-  )
-}
-
-function one(reply: Buffer | readonly Buffer[] | number | null): Reply {
-  return reply
 }

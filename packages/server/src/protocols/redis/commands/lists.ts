@@ -1,10 +1,13 @@
 import { argument, many, oneOf, optional, word } from '../arguments/command-arguments'
 import { parseCountFrom, parseIndex } from '../arguments/data-arguments'
 import type { CommandSpec } from '../command'
+import { DataType } from '../data-types/items'
+import * as large from '../data-types/large/list'
 import * as list from '../data-types/list'
-import { changing, type KeyPlan, keyCommand, reading } from '../key-command'
+import { changing, inBothForms, type KeyPlan, keyCommand, reading } from '../key-command'
 import { refusal, syntaxError, wrongCount } from '../protocol/refusals'
-import { NO_ARRAY, OK, type Reply } from '../protocol/reply'
+import { NO_ARRAY, OK } from '../protocol/reply'
+import { popping, pushing, same } from './list-operations'
 
 const ELEMENT = argument('element')
 const INDEX = argument('index', 'integer')
@@ -12,12 +15,12 @@ const COUNT = argument('count', 'integer')
 const RANGE = [argument('start', 'integer'), argument('stop', 'integer')]
 
 export const LIST_COMMANDS: readonly CommandSpec[] = [
-  pushing('lpush', list.lpush, '1.0.0', 'Adds elements at the left end of a list.'),
-  pushing('rpush', list.rpush, '1.0.0', 'Adds elements at the right end of a list.'),
-  pushing('lpushx', list.lpushx, '2.2.0', 'Like LPUSH, but only if the list exists.'),
-  pushing('rpushx', list.rpushx, '2.2.0', 'Like RPUSH, but only if the list exists.'),
-  popping('lpop', list.lpop, 'Removes and returns elements from the left end.'),
-  popping('rpop', list.rpop, 'Removes and returns elements from the right end.'),
+  pushCommand('lpush', 'left', '1.0.0', 'Adds elements at the left end of a list.'),
+  pushCommand('rpush', 'right', '1.0.0', 'Adds elements at the right end of a list.'),
+  pushCommand('lpushx', 'left', '2.2.0', 'Like LPUSH, but only if the list exists.'),
+  pushCommand('rpushx', 'right', '2.2.0', 'Like RPUSH, but only if the list exists.'),
+  popCommand('lpop', 'left', 'Removes and returns elements from the left end.'),
+  popCommand('rpop', 'right', 'Removes and returns elements from the right end.'),
   command(
     'lrange',
     4,
@@ -27,11 +30,15 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     'Returns the elements between two indexes.',
     (args) => {
       const [first, last] = [parseIndex(args[0]!), parseIndex(args[1]!)]
-      return reading((present) => list.lrange(present, first, last))
+      return inBothForms(
+        DataType.list,
+        reading((present) => list.lrange(present, first, last)),
+        (collection) => large.lrange(collection, first, last),
+      )
     },
   ),
   command('llen', 2, ['readonly', 'fast'], '1.0.0', [], 'Returns the number of elements.', () =>
-    reading(list.llen),
+    inBothForms(DataType.list, reading(list.llen), ({ count }) => count),
   ),
   command(
     'lindex',
@@ -41,8 +48,12 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     [INDEX],
     'Returns the element at an index.',
     ([index]) => {
-      return reading((present) =>
-        present === undefined ? null : list.lindex(present, parseIndex(index!)),
+      return inBothForms(
+        DataType.list,
+        reading((present) =>
+          present === undefined ? null : list.lindex(present, parseIndex(index!)),
+        ),
+        (collection) => large.lindex(collection, parseIndex(index!)),
       )
     },
   ),
@@ -54,9 +65,16 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     [INDEX, ELEMENT],
     'Replaces the element at an index.',
     ([index, element]) => {
-      return changing(
-        (present) => list.lset(present, present === undefined ? 0 : parseIndex(index!), element!),
-        () => OK,
+      return inBothForms(
+        DataType.list,
+        changing(
+          (present) => list.lset(present, present === undefined ? 0 : parseIndex(index!), element!),
+          () => OK,
+        ),
+        (collection) => {
+          large.lset(collection, parseIndex(index!), element!)
+          return OK
+        },
       )
     },
   ),
@@ -69,7 +87,11 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     'Removes the elements that equal the given one.',
     ([count, element]) => {
       const limit = parseIndex(count!)
-      return changing((present) => list.lrem(present, limit, element!), same)
+      return inBothForms(
+        DataType.list,
+        changing((present) => list.lrem(present, limit, element!), same),
+        (collection) => large.lrem(collection, limit, element!),
+      )
     },
   ),
   command(
@@ -81,9 +103,16 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     'Removes all elements except those between two indexes.',
     (args) => {
       const [first, last] = [parseIndex(args[0]!), parseIndex(args[1]!)]
-      return changing(
-        (present) => list.ltrim(present, first, last),
-        () => OK,
+      return inBothForms(
+        DataType.list,
+        changing(
+          (present) => list.ltrim(present, first, last),
+          () => OK,
+        ),
+        (collection) => {
+          large.ltrim(collection, first, last)
+          return OK
+        },
       )
     },
   ),
@@ -97,7 +126,11 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     ([where, pivot, element]) => {
       const side = where!.toString('latin1').toLowerCase()
       if (side !== 'before' && side !== 'after') throw syntaxError()
-      return changing((present) => list.linsert(present, side, pivot!, element!), same)
+      return inBothForms(
+        DataType.list,
+        changing((present) => list.linsert(present, side, pivot!, element!), same),
+        (collection) => large.linsert(collection, side, pivot!, element!),
+      )
     },
   ),
   command(
@@ -114,7 +147,11 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     'Returns the indexes of the elements that equal the given one.',
     ([element, ...options]) => {
       const wanted = parsePositionOptions(options)
-      return reading((present) => list.lpos(present, element!, wanted))
+      return inBothForms(
+        DataType.list,
+        reading((present) => list.lpos(present, element!, wanted)),
+        (collection) => large.lpos(collection, element!, wanted),
+      )
     },
   ),
 ]
@@ -133,31 +170,20 @@ function command(
   return keyCommand({ ...spec, group: 'list' })
 }
 
-function same(reply: Reply): Reply {
-  return reply
-}
-
-function pushing(
-  name: string,
-  push: typeof list.lpush,
-  since: string,
-  summary: string,
-): CommandSpec {
+function pushCommand(name: string, side: list.Side, since: string, summary: string): CommandSpec {
   const flags = ['write', 'denyoom', 'fast']
+  const mustExist = name.endsWith('x')
   return command(name, -3, flags, since, [many(ELEMENT)], summary, (elements) =>
-    changing((present) => push(present, elements), same),
+    pushing(side, elements, mustExist),
   )
 }
 
-function popping(name: string, pop: typeof list.lpop, summary: string): CommandSpec {
+function popCommand(name: string, side: list.Side, summary: string): CommandSpec {
   const flags = ['write', 'fast']
   return command(name, -2, flags, '1.0.0', [optional(COUNT)], summary, ([text, ...more]) => {
     if (more.length > 0) throw wrongCount(name)
     const count = parseCountFrom(text)
-    return changing(
-      (present) => pop(present, count),
-      (reply) => (reply === null && count !== undefined ? NO_ARRAY : reply),
-    )
+    return popping(side, count, (taken) => taken ?? (count === undefined ? null : NO_ARRAY))
   })
 }
 

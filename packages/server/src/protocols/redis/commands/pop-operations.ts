@@ -1,6 +1,6 @@
 import type { KeyOperation } from '../../../services/keys/key-operation'
 import { parseIndex } from '../arguments/data-arguments'
-import * as list from '../data-types/list'
+import type { Side } from '../data-types/list'
 import type { ScoredMember } from '../data-types/scored-items'
 import * as sorted from '../data-types/sorted-set'
 import * as ranges from '../data-types/sorted-set-ranges'
@@ -8,6 +8,7 @@ import { changing } from '../key-command'
 import type { MultiKeyOperation } from '../multi-key-command'
 import { refusal, syntaxError } from '../protocol/refusals'
 import { Double, NO_ARRAY, type Reply } from '../protocol/reply'
+import { popping, pushing } from './list-operations'
 
 /**
  * How a command takes something from a key, and how it is put back if the client has disconnected
@@ -28,14 +29,8 @@ export interface PopRequest {
   readonly pop: PopOperation
 }
 
-export const FIRST_ELEMENT: PopOperation = {
-  take: () => changing((present) => list.lpop(present), one),
-  putBack: ([element]) => changing((present) => list.lpush(present, [element as Buffer]), nothing),
-}
-export const LAST_ELEMENT: PopOperation = {
-  take: () => changing((present) => list.rpop(present), one),
-  putBack: ([element]) => changing((present) => list.rpush(present, [element as Buffer]), nothing),
-}
+export const FIRST_ELEMENT: PopOperation = elementsAt('left')
+export const LAST_ELEMENT: PopOperation = elementsAt('right')
 export const LOWEST_SCORE: PopOperation = {
   take: () => changing((present) => ranges.zpopmin(present), scored),
   putBack: ([member, score]) => addScored([[member, score]]),
@@ -50,16 +45,8 @@ const SIDES: Readonly<
   Record<'list' | 'sorted-set', Record<string, (count: number) => PopOperation>>
 > = {
   list: {
-    LEFT: (count) => ({
-      take: () => changing((present) => list.lpop(present, count), one),
-      putBack: ([elements]) =>
-        changing((present) => list.lpush(present, (elements as Buffer[]).toReversed()), nothing),
-    }),
-    RIGHT: (count) => ({
-      take: () => changing((present) => list.rpop(present, count), one),
-      putBack: ([elements]) =>
-        changing((present) => list.rpush(present, (elements as Buffer[]).toReversed()), nothing),
-    }),
+    LEFT: (count) => elementsAt('left', count),
+    RIGHT: (count) => elementsAt('right', count),
   },
   'sorted-set': {
     MIN: (count) => ({
@@ -113,6 +100,15 @@ export function parsePositive(text: Buffer, message: string): number {
   const count = parseIndex(text, message)
   if (count < 1) throw refusal(message)
   return count
+}
+
+/** Takes one element from a list, or an array of them if there is a count. */
+function elementsAt(side: Side, count?: number): PopOperation {
+  return {
+    take: () => popping(side, count, one),
+    putBack: ([taken]) =>
+      pushing(side, count === undefined ? [taken as Buffer] : (taken as Buffer[]).toReversed()),
+  }
 }
 
 function one(element: Buffer | readonly Buffer[] | null): Reply {

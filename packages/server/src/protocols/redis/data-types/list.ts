@@ -6,6 +6,8 @@ import { DataType, Items } from './items'
 /** Lists. Items are the elements from left to right. Functions have the names of Redis commands. */
 const open = (present: Buffer | undefined) => new Items(DataType.list, present)
 
+export type Side = 'left' | 'right'
+
 /** @returns the new length, like all commands that push. */
 export function lpush(present: Buffer | undefined, elements: readonly Buffer[]): Change<number> {
   return insert(open(present), 0, elements.toReversed())
@@ -46,6 +48,15 @@ export function rpop(
   return { next, reply: Array.isArray(reply) ? reply.reverse() : reply }
 }
 
+/** LMOVE within one list. */
+export function rotate(present: Buffer | undefined, from: Side, to: Side): Change<Buffer | null> {
+  const { next, reply } = from === 'left' ? lpop(present) : rpop(present)
+  if (reply === null) return { next: undefined, reply: null }
+  const element = Buffer.from(reply as Buffer)
+  const push = to === 'left' ? lpush : rpush
+  return { next: push(next ?? undefined, [element]).next, reply: element }
+}
+
 export function lrange(present: Buffer | undefined, first: number, last: number): Buffer[] {
   const list = open(present)
   const { from, to } = spanOf(first, last, list.count)
@@ -58,17 +69,28 @@ export function llen(present: Buffer | undefined): number {
 
 export function lindex(present: Buffer | undefined, index: number): Buffer | null {
   const list = open(present)
-  const at = index < 0 ? index + list.count : index
-  return at >= 0 && at < list.count ? list.at(at) : null
+  const at = indexIn(index, list.count)
+  return at === undefined ? null : list.at(at)
+}
+
+/** Returns an index counted from the left; undefined if it lies outside the list. */
+export function indexIn(index: number, count: number): number | undefined {
+  const at = index < 0 ? index + count : index
+  return at >= 0 && at < count ? at : undefined
+}
+
+/** Like `indexIn`. @throws ReplyError instead of returning undefined. */
+export function indexToSet(index: number, count: number): number {
+  const at = indexIn(index, count)
+  if (at === undefined) throw refusal('index out of range')
+  return at
 }
 
 /** @returns null, for which the command replies OK. */
 export function lset(present: Buffer | undefined, index: number, element: Buffer): Change<null> {
   if (present === undefined) throw refusal('no such key')
   const list = open(present)
-  const at = index < 0 ? index + list.count : index
-  if (at < 0 || at >= list.count) throw refusal('index out of range')
-  return change(list, [{ at, removed: 1, added: [element] }], null)
+  return change(list, [{ at: indexToSet(index, list.count), removed: 1, added: [element] }], null)
 }
 
 /**
@@ -78,8 +100,7 @@ export function lset(present: Buffer | undefined, index: number, element: Buffer
  */
 export function lrem(present: Buffer | undefined, count: number, element: Buffer): Change<number> {
   const list = open(present)
-  const limit = Math.abs(count) || list.count
-  const found = positions(list, element, count < 0, limit, list.count)
+  const found = positions(list, element, removalSearch(count, list.count))
   if (count < 0) found.reverse()
   const edits = found.map((at) => ({ at, removed: 1, added: [] }))
   return change(list, edits, edits.length)
@@ -111,7 +132,7 @@ export function linsert(
   element: Buffer,
 ): Change<number> {
   const list = open(present)
-  const [at] = positions(list, pivot, false, 1, list.count)
+  const [at] = positions(list, pivot, searchOf({}, list.count))
   if (at === undefined) return { next: undefined, reply: present === undefined ? 0 : -1 }
   return insert(list, where === 'before' ? at : at + 1, [element])
 }
@@ -129,16 +150,44 @@ export interface PositionOptions {
 export function lpos(
   present: Buffer | undefined,
   element: Buffer,
-  { rank = 1, count, maxLength = 0 }: PositionOptions = {},
+  options: PositionOptions = {},
 ): number | null | number[] {
+  const { rank, count = 0, maxLength = 0 } = options
   checkRank(rank)
-  if (count !== undefined && count < 0) throw refusal("COUNT can't be negative")
+  if (count < 0) throw refusal("COUNT can't be negative")
   if (maxLength < 0) throw refusal("MAXLEN can't be negative")
   const list = open(present)
-  const skipped = Math.abs(rank) - 1
-  const limit = skipped + ((count ?? 1) || list.count)
-  const found = positions(list, element, rank < 0, limit, maxLength || list.count).slice(skipped)
+  return positionsReply(positions(list, element, searchOf(options, list.count)), options)
+}
+
+export function positionsReply(
+  found: number[],
+  { count }: PositionOptions,
+): number | null | number[] {
   return count === undefined ? (found[0] ?? null) : found
+}
+
+/** A search for equal elements. It skips some matches, and returns at most `limit` of the next. */
+export interface Search {
+  readonly isFromEnd: boolean
+  readonly skipped: number
+  readonly limit: number
+  /** How many elements it compares at most. */
+  readonly lookedAt: number
+}
+
+/** Returns the search of LPOS. */
+export function searchOf(
+  { rank = 1, count = 1, maxLength = 0 }: PositionOptions,
+  length: number,
+): Search {
+  const lookedAt = Math.min(maxLength || length, length)
+  return { isFromEnd: rank < 0, skipped: Math.abs(rank) - 1, limit: count || length, lookedAt }
+}
+
+/** Returns the search of LREM. */
+export function removalSearch(count: number, length: number): Search {
+  return searchOf({ rank: count < 0 ? -1 : 1, count: Math.abs(count) }, length)
 }
 
 /** @throws ReplyError if `rank` is 0. */
@@ -150,22 +199,13 @@ const RANK_ZERO =
   "RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
   'or use negative to start from the end of the list'
 
-/**
- * Returns at most `limit` indexes of elements that equal `element`. Compares only `lookedAt`
- * elements, from the left or from the right.
- */
-function positions(
-  list: Items,
-  element: Buffer,
-  isFromEnd: boolean,
-  limit: number,
-  lookedAt: number,
-): number[] {
+/** Returns the indexes of elements that equal `element`, in the order of the search. */
+function positions(list: Items, element: Buffer, search: Search): number[] {
+  const { isFromEnd, skipped, limit, lookedAt } = search
   const found: number[] = []
-  const steps = Math.min(lookedAt, list.count)
-  for (let i = 0; i < steps && found.length < limit; i += 1) {
+  for (let i = 0, matches = 0; i < lookedAt && found.length < limit; i += 1) {
     const index = isFromEnd ? list.count - 1 - i : i
-    if (list.equals(index, element)) found.push(index)
+    if (list.equals(index, element) && ++matches > skipped) found.push(index)
   }
   return found
 }
