@@ -3,13 +3,13 @@
  * one hot key. CASSIO_TEST_PYTHON names a Python that has Celery.
  *
  *   npm run bench -- queues [--small] [--only bullmq,celery,transactions] [--nodes 1,3]
- *     [--sync periodic,group] [--rounds 5] [--jobs 1000] [--checkout DIRECTORY]...
+ *     [--sync periodic,group] [--rounds 5] [--jobs 1000] [--backlog 0] [--checkout DIRECTORY]...
  *     [--out bench/results/queues] [--json]
  *
  * All servers run from the start and take turns in each round. `--checkout` adds the nodes and the
- * SDK of another version, built in that directory.
+ * SDK of another version, built in that directory. With `--backlog`, that many jobs wait in
+ * BullMQ's queue from the start: each round adds as many as its worker takes.
  */
-const { mkdirSync, mkdtempSync, rmSync } = require('node:fs')
 const { tmpdir } = require('node:os')
 const { basename, join, resolve } = require('node:path')
 const { parseArgs } = require('node:util')
@@ -18,9 +18,9 @@ const { whole } = require('./common/markdown')
 const { writeResults } = require('./common/write-results')
 const { cpuMicros } = require('./compare/usage')
 const cassio = require('./peers/cassio')
-const { killAll } = require('./peers/launch')
+const { withServers } = require('./peers/launch')
 const redis = require('./peers/redis')
-const { runJobs } = require('./queues/bullmq')
+const { addBacklog, runJobs } = require('./queues/bullmq')
 const { Celery, celeryVersion } = require('./queues/celery')
 const { connectClients, runTransactions } = require('./queues/hot-key')
 const { markdownOf } = require('./queues/report')
@@ -36,6 +36,7 @@ const { values } = parseArgs({
     sync: { type: 'string', default: 'periodic,group' },
     rounds: { type: 'string' },
     jobs: { type: 'string' },
+    backlog: { type: 'string', default: '0' },
     checkout: { type: 'string', multiple: true, default: [] },
     out: { type: 'string' },
     json: { type: 'boolean', default: false },
@@ -43,28 +44,19 @@ const { values } = parseArgs({
 })
 const rounds = Number(values.rounds ?? (values.small ? 1 : 5))
 const jobs = Number(values.jobs ?? (values.small ? 20 : 1_000))
+const backlog = Number(values.backlog)
 const transactionsMs = values.small ? 100 : 3_000
 const chosen = values.only.split(',')
 
 async function main() {
-  const directory = mkdtempSync(join(tmpdir(), 'cassio-bench-'))
-  const servers = []
-  try {
-    for (const [i, wanted] of (await wantedServers()).entries()) {
-      const own = join(directory, `${i}`)
-      mkdirSync(own)
-      servers.push({ ...wanted, ...(await wanted.peer.start({ ...wanted, directory: own })) })
-    }
+  await withServers(await wantedServers(), async (servers) => {
     const parts = []
     for (const part of chosen) parts.push(...(await PARTS[part](servers)))
     const settings = servers.map(
       (server) => `${server.name}: ${server.version}, ${server.settings}`,
     )
-    report({ machine: describeMachine(directory), rounds, jobs, settings, parts })
-  } finally {
-    await Promise.all(servers.map((server) => server.stop()))
-    rmSync(directory, { recursive: true, force: true })
-  }
+    report({ machine: describeMachine(tmpdir()), rounds, jobs, backlog, settings, parts })
+  })
 }
 
 async function wantedServers() {
@@ -88,7 +80,13 @@ async function wantedServers() {
 const PARTS = {
   async bullmq(servers) {
     const { version } = require('bullmq/package.json')
-    const run = ({ addresses: [address] }, count) => runJobs({ address, count })
+    const queues = new Map()
+    for (const server of backlog > 0 ? servers : []) {
+      const onProgress = (added) => console.error(`${server.name}: ${whole(added)} jobs wait`)
+      queues.set(server, await addBacklog(server.addresses[0], backlog, onProgress))
+    }
+    const run = (server, count) =>
+      runJobs({ address: server.addresses[0], count, name: queues.get(server) })
     return [await inTurns({ title: `BullMQ ${version}`, unit: 'job', servers, run })]
   },
 
@@ -155,10 +153,6 @@ function report(results) {
   if (values.out !== undefined) writeResults(resolve(values.out), markdown, json)
 }
 
-process.once('exit', killAll)
-for (const [signal, code] of Object.entries({ SIGINT: 130, SIGTERM: 143, SIGHUP: 129 })) {
-  process.once(signal, () => process.exit(code))
-}
 main().then(
   // Redis clients of BullMQ may still be about to connect again.
   () => process.exit(),

@@ -11,6 +11,7 @@ const ROOT = join(__dirname, '..')
  */
 const BENCHMARKS = {
   'cold-gets': { about: 'bytes read for a GET with up to 1,000 times more data than memory' },
+  collections: { about: 'commands on up to ten million elements; a queue after many jobs' },
   compare: { about: 'nodes beside Redis, etcd and Cassandra', printsHelp: true },
   convergence: { about: 'how fast a node catches up, by hints and by repair' },
   'disk-space': { about: 'JSON and a time series on disk, and what compression costs' },
@@ -28,6 +29,7 @@ const BENCHMARKS = {
   overload: { about: 'twice and ten times the load that three nodes can take' },
   placement: { about: 'balance and movement of partitions', file: 'placement-balance' },
   queues: { about: 'BullMQ and Celery beside Redis, and transactions on one hot key' },
+  'redis-commands': { about: "Redis' common commands, with and without pipelines, beside Redis" },
   render: { about: 'the delay of rendered files, and how far a bad value spreads' },
   'repair-cost': { about: 'what a repair reads after few writes, and under steady overwrites' },
   scan: { about: 'scans through the SDK' },
@@ -56,7 +58,7 @@ npm run bench -- --no-build NAME [FLAGS]   runs it on the last build
 npm run bench -- NAME --help               shows what it measures, and its flags
 
 ${Object.entries(BENCHMARKS)
-  .map(([name, { about }]) => `  ${name.padEnd(13)}${about}`)
+  .map(([name, { about }]) => `  ${name.padEnd(16)}${about}`)
   .join('\n')}
 `
 

@@ -1,4 +1,4 @@
-const { readFileSync } = require('node:fs')
+const { readdirSync, readFileSync } = require('node:fs')
 
 /** Linux counts processor time in hundredths of a second, in these fields of /proc/PID/stat. */
 const TICK_MICROS = 10_000
@@ -11,6 +11,22 @@ const cpuMicros = (pid) => micros(pid, OWN)
 /** @returns the same of all children of this process that have ended. */
 const childrenCpuMicros = () => micros('self', OF_CHILDREN)
 
+/** @returns the sum for all live threads of these processes, exact enough for short runs. */
+function threadMicros(pids) {
+  let nanos = 0
+  for (const pid of pids) {
+    for (const thread of readdirSync(`/proc/${pid}/task`)) {
+      try {
+        nanos += Number(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').split(' ')[0])
+      } catch (error) {
+        // The thread has ended meanwhile.
+        if (error.code !== 'ENOENT' && error.code !== 'ESRCH') throw error
+      }
+    }
+  }
+  return nanos / 1_000
+}
+
 function micros(pid, field) {
   try {
     const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(' ')
@@ -20,4 +36,4 @@ function micros(pid, field) {
   }
 }
 
-module.exports = { childrenCpuMicros, cpuMicros }
+module.exports = { childrenCpuMicros, cpuMicros, threadMicros }

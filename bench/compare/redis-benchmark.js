@@ -11,15 +11,20 @@ const CONNECTIONS = 50
  *   the whole pipeline
  * @returns what the loops of ours return; percentiles in milliseconds
  */
-async function redisBenchmark({ address, command, depth, valueBytes, keys, operations, cpus }) {
+function redisBenchmark({ command, valueBytes, ...options }) {
+  return repeatCommand({ ...options, words: ['-t', command, '-d', String(valueBytes)] })
+}
+
+/** Like `redisBenchmark`, for the `words` of any command. */
+async function repeatCommand({ address, words, depth, keys, operations, cpus }) {
   const [host, port] = address.split(':')
   const flags = {
-    ...{ '-h': host, '-p': port, '-t': command, '-c': CONNECTIONS, '-P': depth },
-    ...{ '-d': valueBytes, '-r': keys, '-n': operations },
+    ...{ '-h': host, '-p': port, '-c': CONNECTIONS, '-P': depth },
+    ...{ '-r': keys, '-n': operations },
   }
   const args = Object.entries(flags).flatMap(([name, value]) => [name, String(value)])
   const { stdout } = await promisify(execFile)(
-    ...pinned(cpus, 'redis-benchmark', [...args, '--precision', '3']),
+    ...pinned(cpus, 'redis-benchmark', [...args, '--precision', '3', ...words]),
     { maxBuffer: 64 * 2 ** 20 },
   )
   return { operations, ...figuresOf(stdout) }
@@ -44,4 +49,4 @@ async function unavailable() {
   return version === undefined ? 'apt-get install redis-tools' : undefined
 }
 
-module.exports = { redisBenchmark, unavailable }
+module.exports = { CONNECTIONS, redisBenchmark, repeatCommand, unavailable }

@@ -1,7 +1,8 @@
 /** Starting processes of servers alike: pinned, their output in a file, and stopped for certain. */
 const { execFile, spawn } = require('node:child_process')
-const { openSync, closeSync, readFileSync } = require('node:fs')
+const { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } = require('node:fs')
 const { connect } = require('node:net')
+const { tmpdir } = require('node:os')
 const { join } = require('node:path')
 const { performance } = require('node:perf_hooks')
 
@@ -84,6 +85,32 @@ async function running(children, request, described) {
   }
 }
 
+/**
+ * Starts servers in a temporary directory, and gives them to `use`. Afterwards, or after a signal,
+ * nothing is left of them.
+ * @param wanted Each has a `peer`, and the options for its `start`.
+ */
+async function withServers(wanted, use) {
+  const directory = mkdtempSync(join(tmpdir(), 'cassio-bench-'))
+  const remove = () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
+  process.once('exit', killAll).once('exit', remove)
+  for (const [signal, code] of Object.entries({ SIGINT: 130, SIGTERM: 143, SIGHUP: 129 })) {
+    process.once(signal, () => process.exit(code))
+  }
+  const servers = []
+  try {
+    for (const [i, options] of wanted.entries()) {
+      const own = { ...options, directory: join(directory, String(i)) }
+      mkdirSync(own.directory)
+      servers.push({ ...own, ...(await options.peer.start(own)) })
+    }
+    return await use(servers)
+  } finally {
+    await Promise.all(servers.map((server) => server.stop()))
+    remove()
+  }
+}
+
 /** At once: their data is thrown away, and some take their time to put it in order. */
 async function stopAll(children) {
   await Promise.all(
@@ -122,4 +149,4 @@ function outputOf(command, args) {
   })
 }
 
-module.exports = { killAll, launch, outputOf, pinned, respRequest, running }
+module.exports = { killAll, launch, outputOf, pinned, respRequest, running, withServers }

@@ -2,13 +2,13 @@ const { spreadText, table } = require('../common/markdown')
 const { spreadOf } = require('../common/spread')
 
 /** @returns the report: what was measured where, and a table for each kind of work */
-function markdownOf({ machine, rounds, jobs, settings, parts }) {
+function markdownOf({ machine, rounds, jobs, backlog, settings, parts }) {
   const { cpu, cores, memoryGib, node, fileSystem, commit, at, load } = machine
   return `# Queues and hot keys
 
 ${cores} x ${cpu}, ${memoryGib} GiB, ${fileSystem}, Node ${node}; load ${load} at the end; ${at}, ${commit}
 
-${rounds === 1 ? 'One round' : `Medians of ${rounds} rounds (least to most)`} of ${jobs.toLocaleString('en')} jobs or tasks. CPU time is that of all servers together.
+${rounds === 1 ? 'One round' : `Medians of ${rounds} rounds (least to most)`} of ${jobs.toLocaleString('en')} jobs or tasks${backlog > 0 ? `, with ${backlog.toLocaleString('en')} more jobs waiting in BullMQ's queue` : ''}. CPU time is that of all servers together.
 
 ${settings.map((line) => `- ${line}`).join('\n')}
 
