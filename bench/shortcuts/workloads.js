@@ -86,6 +86,22 @@ function pipelined(verb, valueBytes, depth) {
   }
 }
 
+/** Like `pipelined`, for any command whose answers all have this size. */
+function pipelinedWords(what, answerBytes, wordsOf) {
+  const depth = 16
+  const prepare = async (side) => {
+    const chunk = (_, first) =>
+      Buffer.from(Array.from({ length: depth }, (_, i) => encode(wordsOf(first, i))).join(''))
+    const chunks = Array.from({ length: Math.ceil(side.keys / depth) }, chunk)
+    const sockets = Array.from({ length: 16 }, () => side.socket())
+    const call = (serial, caller) =>
+      sockets[caller](chunks[serial % chunks.length], answerBytes * depth)
+    return loop(sockets.length, call, depth)
+  }
+  const how = `Redis, 16 pipelines of ${depth}, one node, sync periodic`
+  return { what: `${what}; ${how}`, nodes: 1, flags: PERIODIC, prepare }
+}
+
 function encode(words) {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`
 }
@@ -220,6 +236,10 @@ const WORKLOADS = {
   ),
   'redis.gathered-reads': pipelined('GET', 100, 64),
   'redis.lent-values': pipelined('GET', 8 * KIB * KIB, 1),
+  'redis.plain-mset': pipelinedWords('MSET of 10 keys', '+OK\r\n'.length, (chunk, i) => [
+    'MSET',
+    ...Array.from({ length: 10 }, (_, key) => [`k${chunk}.${(i + key) % 16}`, 'v']).flat(),
+  ]),
   'redis.plain-requests': pipelined('GET', 100, 16),
   'repair.cached-roots': bySdk(
     'a repair of equal replicas, at feature level 1',

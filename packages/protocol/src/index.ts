@@ -225,6 +225,7 @@ export {
   compareKeyOf,
   DATA_TYPE_BYTES_MAX,
   EXPIRY_MS_MAX,
+  expireCell,
   expiredTombstone,
   HEADER_KIND,
   isExpired,

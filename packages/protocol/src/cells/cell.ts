@@ -188,6 +188,12 @@ export function setCellExpiryMs(cell: Buffer, at: number, expiryMs: number): voi
   writeUint48(cell, at + EXPIRY_AT, expiryMs)
 }
 
+/** Lets a cell that has no expiry yet expire at this time. */
+export function expireCell(cell: Buffer, at: number, expiryMs: number): void {
+  cell[at + FLAGS_AT]! |= CellFlag.expires
+  setCellExpiryMs(cell, at, expiryMs)
+}
+
 export function isTombstone(cell: Buffer, at: number): boolean {
   return (cell[at + FLAGS_AT]! & CellFlag.tombstone) !== 0
 }

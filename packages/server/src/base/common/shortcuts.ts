@@ -30,6 +30,7 @@ export const SHORTCUTS = [
   // Redis clients
   'redis.gathered-reads',
   'redis.lent-values',
+  'redis.plain-mset',
   'redis.plain-requests',
 
   // SQL

@@ -11,7 +11,7 @@ const CHANNELS = 'access one of the channels used as arguments'
 
 /**
  * Checks a request before it runs. Requests of clients, of transactions and of scripts all come
- * here, except for plain GETs and SETs that are allowed and not audited.
+ * here, except for those of `KeyRequests` that are allowed and not audited.
  * @throws ReplyError NOPERM; the error of arguments in which the keys cannot be found.
  * @throws CassioError CASSIO_UNAUTHORIZED if the login has ended.
  */

@@ -32,10 +32,14 @@ export async function forEach<Item, Result>(
     },
     () => session.closed,
   )
-  const isUnknown = (error: unknown) => (error as CassioError).applied === 'unknown'
-  if (errors.length > 0) throw errors.find(isUnknown) ?? errors[0]!
+  if (errors.length > 0) throw gravestOf(errors as Error[])
   if (session.closed) throw new CassioError('CASSIO_CLOSED', 'the client has disconnected')
   return results
+}
+
+/** Returns the error of a write that may have been applied, or else the first one. */
+export function gravestOf(errors: readonly Error[]): Error {
+  return errors.find((error) => (error as CassioError).applied === 'unknown') ?? errors[0]!
 }
 
 /**

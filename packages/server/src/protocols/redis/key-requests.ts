@@ -2,6 +2,7 @@ import { partitionOf } from '@cassiopeia/placement'
 import {
   CELL_HEADER_BYTES,
   type ConsistencyCode,
+  expireCell,
   invariant,
   KEY_BYTES_MAX,
   keyHash,
@@ -9,9 +10,11 @@ import {
   writeCellParts,
 } from '@cassiopeia/protocol'
 import type { Requester } from '../../replication/coordinator/operation'
-import type { BudgetWaiter } from '../../services/keys/request-budget'
+import { type BudgetWaiter, OVERHEAD_BYTES } from '../../services/keys/request-budget'
 import type { AnswerBudget } from './answer-budget'
-import { IN_FLIGHT_MAX, type ReplyOrder } from './protocol/reply-order'
+import { gravestOf, partlyDone } from './key-batch'
+import type { Request } from './protocol/plain-request'
+import { EVERY_KEY, IN_FLIGHT_MAX, type ReplyOrder } from './protocol/reply-order'
 import type { RespGateway } from './resp-gateway'
 
 /** Says whether a request has begun. */
@@ -24,17 +27,26 @@ export const BeginResult = Object.freeze({
 })
 export type BeginResult = (typeof BeginResult)[keyof typeof BeginResult]
 
+/** An MSET takes this path with at most this many keys, because it compares each with all others. */
+export const PLAIN_KEYS_MAX = 64
+/** The cells of a larger MSET wait for the budget one by one. */
+const MANY_BYTES_MAX = 256 * 1024
+
+interface PlainRequester extends Requester, BudgetWaiter {
+  onWritten(number: number): void
+}
+
 /**
- * Executes GET and SET without options, which are nearly all requests. They go from the request's
- * bytes to the coordinator and back without allocating an object for each request. There is one
- * instance for each connection.
+ * Executes GET, MSET, and SET with at most a time to live, which are nearly all requests. They go
+ * from the request's bytes to the coordinator and back without allocating an object for each key.
+ * There is one instance for each connection.
  */
 export class KeyRequests {
   /** How many bytes each SET in progress has taken from the node's budget for requests. */
   private readonly budgetedBytes = new Uint32Array(IN_FLIGHT_MAX)
 
   constructor(
-    private readonly requester: Requester & BudgetWaiter,
+    private readonly requester: PlainRequester,
     private readonly order: ReplyOrder,
     private readonly gateway: RespGateway,
   ) {}
@@ -73,37 +85,46 @@ export class KeyRequests {
     }
   }
 
-  set(
-    level: ConsistencyCode,
-    source: Buffer,
-    from: number,
-    to: number,
-    valueFrom: number,
-    valueTo: number,
-  ): BeginResult {
-    const { node, deadlineMs } = this.gateway
-    const { coordinator, keyService, settings } = node
-    const { writes, shared } = coordinator
-    const { view } = shared
-    const isPlain = to > from && to - from <= KEY_BYTES_MAX && !settings.readOnly
-    const valueBytes = valueTo - valueFrom
-    if (view === undefined || !isPlain || valueBytes > settings.valueBytesMax) return BeginResult.no
-    const hash = keyHash(source, from, to)
+  /**
+   * Sets the key in the request's second word.
+   * @param valueIndex The number of the word with the value.
+   * @param ttlMs 0 if the value does not expire.
+   */
+  set(level: ConsistencyCode, request: Request, valueIndex: number, ttlMs: number): BeginResult {
+    const size = this.cellSize(request, 1, valueIndex)
+    if (size === 0) return BeginResult.no
+    const hash = keyHash(request.source, request.starts[1]!, request.ends[1]!)
     if (!this.order.admits(hash)) return BeginResult.later
-    const size = CELL_HEADER_BYTES + to - from + valueBytes
-    if (!keyService.budget.take(size, this.requester)) return BeginResult.later
-    const partition = partitionOf(hash, view.table.partitionBits)
-    const at = writes.reserve(size)
-    const cell = writes.reservedBuffer
-    writeCellParts(cell, at, source, from, to, valueFrom, valueTo, ValueKind.untyped)
-    const number = this.order.begin(hash, size)
-    const slot = number % IN_FLIGHT_MAX
-    invariant(
-      this.budgetedBytes[slot] === 0,
-      'each SET gives its bytes back before its slot is used',
-    )
-    this.budgetedBytes[slot] = size
-    writes.put(this.requester, number, level, deadlineMs, cell, at, partition, hash)
+    if (!this.gateway.keyService.budget.take(size, this.requester)) return BeginResult.later
+    const number = this.beginWrite(hash, size)
+    this.put(this.requester, number, level, request, 1, valueIndex, size, hash, ttlMs)
+    return BeginResult.yes
+  }
+
+  /** Executes an MSET of a few different keys. */
+  setMany(level: ConsistencyCode, request: Request): BeginResult {
+    const { source, starts, ends, count } = request
+    const keys = (count - 1) / 2
+    if (!Number.isInteger(keys) || keys > this.gateway.plainKeysMax) return BeginResult.no
+    if (!this.order.admits(EVERY_KEY)) return BeginResult.later
+    const hashes: number[] = []
+    let bytes = 0
+    for (let i = 1; i < count; i += 2) {
+      const size = this.cellSize(request, i, i + 1)
+      const hash = keyHash(source, starts[i]!, ends[i]!)
+      // Two writes of one key would race.
+      if (size === 0 || hashes.includes(hash)) return BeginResult.no
+      hashes.push(hash)
+      bytes += size + OVERHEAD_BYTES
+    }
+    if (bytes > MANY_BYTES_MAX) return BeginResult.no
+    if (!this.gateway.keyService.budget.take(bytes, this.requester)) return BeginResult.later
+    const number = this.beginWrite(EVERY_KEY, bytes)
+    const writes = new ManyWrites(this.requester, keys)
+    for (let i = 1; i < count; i += 2) {
+      const size = this.cellSize(request, i, i + 1)
+      this.put(writes, number, level, request, i, i + 1, size, hashes[i >> 1]!, 0)
+    }
     return BeginResult.yes
   }
 
@@ -135,6 +156,52 @@ export class KeyRequests {
     this.gateway.node.keyService.budget.give(bytes)
   }
 
+  /** Returns the size of the cell for a key and a value; 0 if the general path must refuse them. */
+  private cellSize({ starts, ends }: Request, keyIndex: number, valueIndex: number): number {
+    const { coordinator, settings } = this.gateway.node
+    const keyBytes = ends[keyIndex]! - starts[keyIndex]!
+    const valueBytes = ends[valueIndex]! - starts[valueIndex]!
+    const fits = keyBytes > 0 && keyBytes <= KEY_BYTES_MAX && valueBytes <= settings.valueBytesMax
+    const mayWrite = coordinator.shared.view !== undefined && !settings.readOnly
+    return fits && mayWrite ? CELL_HEADER_BYTES + keyBytes + valueBytes : 0
+  }
+
+  /** @returns the number of a request that has taken these bytes from the budget. */
+  private beginWrite(hash: number, bytes: number): number {
+    const number = this.order.begin(hash, bytes)
+    const slot = number % IN_FLIGHT_MAX
+    invariant(
+      this.budgetedBytes[slot] === 0,
+      'each SET gives its bytes back before its slot is used',
+    )
+    this.budgetedBytes[slot] = bytes
+    return number
+  }
+
+  private put(
+    requester: Requester,
+    number: number,
+    level: ConsistencyCode,
+    { source, starts, ends }: Request,
+    keyIndex: number,
+    valueIndex: number,
+    size: number,
+    hash: number,
+    ttlMs: number,
+  ): void {
+    const { node, deadlineMs } = this.gateway
+    const { writes, shared } = node.coordinator
+    const from = starts[keyIndex]!
+    const to = ends[keyIndex]!
+    const valueFrom = starts[valueIndex]!
+    const partition = partitionOf(hash, shared.view!.table.partitionBits)
+    const at = writes.reserve(size)
+    const cell = writes.reservedBuffer
+    writeCellParts(cell, at, source, from, to, valueFrom, ends[valueIndex]!, ValueKind.untyped)
+    if (ttlMs > 0) expireCell(cell, at, Math.floor(node.wallMs()) + ttlMs)
+    writes.put(requester, number, level, deadlineMs, cell, at, partition, hash)
+  }
+
   private read(
     level: ConsistencyCode,
     source: Buffer,
@@ -147,6 +214,38 @@ export class KeyRequests {
     const number = this.order.begin(hash, to - from)
     const { reads } = node.coordinator
     reads.get(this.requester, number, level, deadlineMs, source, from, to, partition, hash)
+  }
+}
+
+/** Answers an MSET when all its writes have ended. */
+class ManyWrites implements Requester {
+  private written = 0
+  private readonly errors: Error[] = []
+
+  constructor(
+    private readonly owner: PlainRequester,
+    private readonly count: number,
+  ) {}
+
+  onWritten(number: number): void {
+    this.written += 1
+    this.answerIfLast(number)
+  }
+
+  onFailed(number: number, error: Error): void {
+    this.errors.push(error)
+    this.answerIfLast(number)
+  }
+
+  onFound(): void {}
+
+  onNotFound(): void {}
+
+  private answerIfLast(number: number): void {
+    const { owner, written, errors, count } = this
+    if (written + errors.length < count) return
+    if (errors.length === 0) owner.onWritten(number)
+    else owner.onFailed(number, partlyDone(gravestOf(errors), written, count, 'set'))
   }
 }
 

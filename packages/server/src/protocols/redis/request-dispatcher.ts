@@ -3,6 +3,7 @@ import type { BudgetWaiter } from '../../services/keys/request-budget'
 import { checkCommand } from './check-command'
 import { Command, NO_KEY } from './command'
 import { BeginResult, KeyRequests } from './key-requests'
+import { type PlainName, plainNameOf, plainTtlMs } from './protocol/plain-request'
 import { type Reply, Status } from './protocol/reply'
 import { replyErrorOf } from './protocol/reply-errors'
 import type { RequestReader } from './protocol/request-reader'
@@ -13,8 +14,6 @@ import type { SessionLogin } from './session-login'
 import { SessionTurn, takesTurn } from './session-turn'
 import { findSubcommand } from './subcommands'
 
-const GET = 0x676574
-const SET = 0x736574
 /**
  * When a connection's answers of one turn exceed this size, its next command waits until they are
  * sent. A short command can have a long answer.
@@ -38,8 +37,8 @@ const NEVER_REFUSED: ReadonlySet<string> = new Set([...NEVER_QUEUED, 'unwatch', 
 
 /**
  * Starts the request that a connection's reader holds, and passes its result to the writer. Plain
- * GETs and SETs go to `KeyRequests`. All others are commands from `commands/`, which run now or are
- * queued until EXEC.
+ * GETs, SETs and MSETs go to `KeyRequests`. All others are commands from `commands/`, which run now
+ * or are queued until EXEC.
  */
 export class RequestDispatcher implements Requester, BudgetWaiter {
   readonly keys: KeyRequests
@@ -65,30 +64,13 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
 
   /** @returns whether the request has begun. If not, the caller tries again later. */
   begin(): boolean {
-    const { reader, session, auth } = this
-    const { source, starts, ends, count } = reader
-    const at = starts[0]!
-    if (
-      ends[0]! - at === 3 &&
-      auth.isAuthorized &&
-      this.takesPlainRequests &&
-      !this.turn.isRefused
-    ) {
-      const name = (source[at]! << 16) | (source[at + 1]! << 8) | source[at + 2]! | 0x202020
-      if ((name === GET || name === SET) && !this.turn.allows()) return false
-      let begun: BeginResult = BeginResult.no
-      if (name === GET && count === 2 && (auth.login.isUnchecked || this.mayUseFastPath(GET))) {
-        begun = this.keys.get(session.level, source, starts[1]!, ends[1]!)
-      } else if (
-        name === SET &&
-        count === 3 &&
-        (auth.login.isUnchecked || this.mayUseFastPath(SET))
-      ) {
-        this.keys.readGathered(session.level)
-        begun = this.keys.set(session.level, source, starts[1]!, ends[1]!, starts[2]!, ends[2]!)
-      }
+    const { reader, session } = this
+    const name = this.takesPlainRequests ? plainNameOf(reader) : undefined
+    if (name !== undefined) {
+      if (!this.turn.allows()) return false
+      const begun = this.beginPlain(name)
       if (begun !== BeginResult.no) {
-        session.lastCommand = name === GET ? 'get' : 'set'
+        session.lastCommand = name
         return begun === BeginResult.yes
       }
     }
@@ -118,18 +100,38 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     this.writer.answer(number, replyErrorOf(error))
   }
 
+  private beginPlain(name: PlainName): BeginResult {
+    const { reader, keys } = this
+    const { source, starts, ends, count } = reader
+    const { level } = this.session
+    if (count < 2 || !this.mayUseFastPath(name, 1)) return BeginResult.no
+    if (name === 'get') {
+      return count === 2 ? keys.get(level, source, starts[1]!, ends[1]!) : BeginResult.no
+    }
+    keys.readGathered(level)
+    if (name === 'mset') {
+      for (let i = 3; i < count; i += 2) if (!this.mayUseFastPath(name, i)) return BeginResult.no
+      return keys.setMany(level, reader)
+    }
+    if (name === 'set' && count === 3) return keys.set(level, reader, 2, 0)
+    const ttlMs = plainTtlMs(name, reader)
+    return ttlMs > 0 ? keys.set(level, reader, name === 'set' ? 2 : 3, ttlMs) : BeginResult.no
+  }
+
   /**
-   * Whether a GET or SET is allowed, and neither audited nor limited. The general path deals with
-   * the others.
+   * Whether the use of the key in this word is allowed, and neither audited nor limited. The general
+   * path deals with the others.
    */
-  private mayUseFastPath(name: number): boolean {
+  private mayUseFastPath(name: PlainName, index: number): boolean {
+    const { login } = this.auth
+    if (login.isUnchecked) return true
     const { source, starts, ends } = this.reader
-    const { permissions, quota } = this.auth.login
+    const { permissions, quota } = login
     if (quota?.limits.requestsPerSecond !== undefined) return false
-    const from = starts[1]!
-    const to = ends[1]!
+    const from = starts[index]!
+    const to = ends[index]!
     if (this.gateway.node.access.audit.prefixes.has(source, from, to)) return false
-    if (name === GET) return permissions.mayRead(source, from, to)
+    if (name === 'get') return permissions.mayRead(source, from, to)
     return permissions.mayWrite(source, from, to)
   }
 
@@ -186,7 +188,8 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
   /** Between MULTI and EXEC, and for subscribed clients, GET and SET need the general path. */
   private get takesPlainRequests(): boolean {
     const isSpecial = this.session.transaction !== undefined || this.session.subscriptions > 0
-    return !isSpecial && this.gateway.usesPlainRequests
+    const mayBegin = this.auth.isAuthorized && !this.turn.isRefused
+    return mayBegin && !isSpecial && this.gateway.usesPlainRequests
   }
 
   /** Whether a command is queued until EXEC. */

@@ -24,7 +24,7 @@ import type { Command } from './command'
 import { FORWARDED_BYTES_MAX } from './forwarding'
 import { PARALLEL_KEYS_MAX } from './key-batch'
 import type { PlanContext } from './key-command'
-import { GATHERED_MAX, GatheredReads } from './key-requests'
+import { GATHERED_MAX, GatheredReads, PLAIN_KEYS_MAX } from './key-requests'
 import { KeyWaiters } from './key-waiters'
 import type { OtherNodes } from './other-nodes'
 import type { ReplyError } from './protocol/reply'
@@ -115,8 +115,10 @@ export class RespGateway {
   /** The arguments of large transactions that are running. Each is copied several times. */
   readonly largeTransactions: RequestBudget
   readonly repeatedLines: RepeatedLines
-  /** Whether GET and SET without options take the path of `KeyRequests`. */
+  /** Whether simple reads and writes take the path of `KeyRequests`. */
   readonly usesPlainRequests: boolean
+  /** An MSET with up to this many keys takes it, too. */
+  readonly plainKeysMax: number
   /** Values of this size are sent from the store's memory. Infinity if none are. */
   readonly lentBytesMin: number
   /** How many keys of one command are read or written at the same time. */
@@ -144,6 +146,8 @@ export class RespGateway {
       ? tuning.threshold('redis.lent-bytes', LENT_BYTES_MIN, 1)
       : Number.POSITIVE_INFINITY
     this.parallelKeysMax = tuning.threshold('redis.keys-at-once', PARALLEL_KEYS_MAX, 1)
+    const plainKeysMax = Math.min(PLAIN_KEYS_MAX, node.settings.operationsMax)
+    this.plainKeysMax = usesShortcut(ports, 'redis.plain-mset') ? plainKeysMax : 0
     this.forwardedAnswerBytesMax = tuning.threshold(
       'redis.passed-answer-bytes',
       FORWARDED_BYTES_MAX,

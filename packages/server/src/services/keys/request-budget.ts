@@ -10,7 +10,7 @@ export interface BudgetWaiter {
 /**
  * Each request counts this much more than its bytes, so that many small ones also reach the limit.
  */
-const OVERHEAD_BYTES = 64
+export const OVERHEAD_BYTES = 64
 
 /**
  * Limits the bytes of requests in progress, over all connections that share it. Redis clients do

@@ -14,17 +14,21 @@ const MINUS = 0x2d
  * @returns undefined for any other text.
  */
 export function smallInteger(text: Buffer): number | undefined {
-  const { length } = text
-  const from = text[0] === MINUS ? 1 : 0
-  if (length === from || length - from > SMALL_DIGITS_MAX) return undefined
-  if (text[from] === ZERO) return length === 1 ? 0 : undefined
+  return smallIntegerIn(text, 0, text.length)
+}
+
+/** Like `smallInteger`, for `source[from..to)`. */
+export function smallIntegerIn(source: Buffer, from: number, to: number): number | undefined {
+  const first = source[from] === MINUS ? from + 1 : from
+  if (first >= to || to - first > SMALL_DIGITS_MAX) return undefined
+  if (source[first] === ZERO) return to - from === 1 ? 0 : undefined
   let value = 0
-  for (let at = from; at < length; at += 1) {
-    const digit = text[at]! - ZERO
+  for (let at = first; at < to; at += 1) {
+    const digit = source[at]! - ZERO
     if (digit < 0 || digit > 9) return undefined
     value = value * 10 + digit
   }
-  return from === 0 ? value : -value
+  return first === from ? value : -value
 }
 
 /**

@@ -15,6 +15,7 @@ import {
   Status,
   Verbatim,
 } from '@cassiopeia/protocol'
+import { ReplyBytes } from './reply-bytes'
 
 export {
   BigNumber,
@@ -41,11 +42,19 @@ export const OK = new Status('OK')
 export const REPLY_BYTES_MAX: number = 65 * 1024 * 1024
 /** A reply needs at most this many bytes besides its own. */
 const FRAMING_BYTES = 16
+/** The first bytes of the types of replies. */
+const COLON = 58
+const STAR = 42
+const MAP = 37
+const PUSH = 62
+const SET = 126
+
+const out = new ReplyBytes()
 
 /**
  * Encodes a reply.
  *
- * @throws CassioError CASSIO_VALUE_TOO_LARGE above `bytesMax`, before that memory is allocated.
+ * @throws CassioError CASSIO_VALUE_TOO_LARGE above `bytesMax`, before more than that is allocated.
  * @see Redis serialization protocol specification
  */
 export function encodeReply(
@@ -53,12 +62,12 @@ export function encodeReply(
   version: RespVersion,
   bytesMax: number = REPLY_BYTES_MAX,
 ): Buffer {
-  const parts: Buffer[] = []
-  collect(reply, version, parts)
-  let bytes = 0
-  for (const { length } of parts) bytes += length
-  if (bytes <= bytesMax) return parts.length === 1 ? parts[0]! : Buffer.concat(parts, bytes)
-  const message = `the answer would have ${bytes} bytes, but only ${bytesMax} fit; ask for less`
+  if (reply instanceof Encoded && reply.bytes.length <= bytesMax) return reply.bytes
+  out.begin(bytesMax)
+  collect(reply, version)
+  const bytes = out.take()
+  if (bytes !== undefined) return bytes
+  const message = `the answer would have ${out.length} bytes, but only ${bytesMax} fit; ask for less`
   throw new CassioError('CASSIO_VALUE_TOO_LARGE', message)
 }
 
@@ -78,54 +87,55 @@ export function bytesIn(reply: Reply): number {
   return bytes
 }
 
-function collect(reply: Reply, version: RespVersion, parts: Buffer[]): void {
-  if (reply === undefined || reply === null) parts.push(nullReply(version))
-  else if (reply === NO_ARRAY) parts.push(version === 3 ? NULL_3 : NO_ARRAY_2)
-  else if (reply instanceof Double) {
-    const text = formatScore(reply.value)
-    if (version === 3) parts.push(Buffer.from(`,${text}\r\n`))
-    else collect(text, version, parts)
-  } else if (Number.isInteger(reply) || typeof reply === 'bigint')
-    parts.push(Buffer.from(`:${reply}\r\n`))
-  else if (typeof reply === 'number') {
-    if (version === 3) parts.push(Buffer.from(`,${reply}\r\n`))
-    else collect(String(reply), version, parts)
-  } else if (reply instanceof Verbatim) {
+function collect(reply: Reply, version: RespVersion): void {
+  if (reply instanceof Buffer) out.bulk(reply)
+  else if (reply === undefined || reply === null) out.add(nullReply(version))
+  else if (typeof reply === 'string') out.bulk(Buffer.from(reply))
+  else if (Number.isSafeInteger(reply)) out.line(COLON, reply as number)
+  else if (typeof reply === 'bigint' && Number.isSafeInteger(Number(reply))) {
+    out.line(COLON, Number(reply))
+  } else if (Number.isInteger(reply) || typeof reply === 'bigint') out.text(`:${reply}\r\n`)
+  else if (typeof reply === 'number') collectDouble(String(reply), version)
+  else if (reply === NO_ARRAY) out.add(version === 3 ? NULL_3 : NO_ARRAY_2)
+  else if (Array.isArray(reply)) collectItems(STAR, reply, version)
+  else if (reply instanceof Double) collectDouble(formatScore(reply.value), version)
+  else if (reply instanceof Encoded) out.add(reply.bytes)
+  else if (reply instanceof Status) out.text(`+${reply.text}\r\n`)
+  else if (reply instanceof Verbatim) {
     const text = Buffer.from(reply.text as string)
-    const head = version === 3 ? `=${text.length + 4}\r\n${reply.format}:` : `$${text.length}\r\n`
-    parts.push(Buffer.from(head), text, CRLF)
+    out.text(version === 3 ? `=${text.length + 4}\r\n${reply.format}:` : `$${text.length}\r\n`)
+    out.add(text)
+    out.add(CRLF)
   } else if (reply instanceof BigNumber) {
-    if (version === 3) parts.push(Buffer.from(`(${reply.digits}\r\n`))
-    else collect(reply.digits, version, parts)
+    if (version === 3) out.text(`(${reply.digits}\r\n`)
+    else collect(reply.digits, version)
   } else if (reply instanceof BooleanReply) {
-    if (version === 3) parts.push(Buffer.from(reply.holds ? '#t\r\n' : '#f\r\n'))
-    else collect(Number(reply.holds), version, parts)
-  } else if (typeof reply === 'string') collect(Buffer.from(reply), version, parts)
-  else if (reply instanceof Buffer) {
-    parts.push(Buffer.from(`$${reply.length}\r\n`), reply, CRLF)
-  } else if (reply instanceof Push) {
-    parts.push(Buffer.from(`${version === 3 ? '>' : '*'}${reply.items.length}\r\n`))
-    for (const item of reply.items) collect(item, version, parts)
-  } else if (reply instanceof MultipleReplies) {
-    for (const each of reply.replies) collect(each, version, parts)
+    if (version === 3) out.text(reply.holds ? '#t\r\n' : '#f\r\n')
+    else collect(Number(reply.holds), version)
+  } else if (reply instanceof Push) collectItems(version === 3 ? PUSH : STAR, reply.items, version)
+  else if (reply instanceof MultipleReplies) {
+    for (const each of reply.replies) collect(each, version)
   } else if (reply instanceof Pairs) {
-    collect(version === 3 ? reply.pairs : reply.pairs.flat(), version, parts)
-  } else if (reply instanceof Encoded) parts.push(reply.bytes)
-  else if (reply instanceof Status) parts.push(Buffer.from(`+${reply.text}\r\n`))
-  else if (reply instanceof ReplyError) parts.push(encodeError(reply))
+    collect(version === 3 ? reply.pairs : reply.pairs.flat(), version)
+  } else if (reply instanceof ReplyError) out.add(encodeError(reply))
   else if (reply instanceof Map) {
-    const head = version === 3 ? `%${reply.size}` : `*${reply.size * 2}`
-    parts.push(Buffer.from(`${head}\r\n`))
+    if (version === 3) out.line(MAP, reply.size)
+    else out.line(STAR, reply.size * 2)
     for (const [key, value] of reply) {
-      collect(key, version, parts)
-      collect(value, version, parts)
+      collect(key, version)
+      collect(value, version)
     }
-  } else {
-    const items = reply instanceof Set ? [...reply] : (reply as readonly Reply[])
-    const type = reply instanceof Set && version === 3 ? '~' : '*'
-    parts.push(Buffer.from(`${type}${items.length}\r\n`))
-    for (const item of items) collect(item, version, parts)
-  }
+  } else collectItems(version === 3 ? SET : STAR, [...(reply as ReadonlySet<Reply>)], version)
+}
+
+function collectItems(type: number, items: readonly Reply[], version: RespVersion): void {
+  out.line(type, items.length)
+  for (const item of items) collect(item, version)
+}
+
+function collectDouble(text: string, version: RespVersion): void {
+  if (version === 3) out.text(`,${text}\r\n`)
+  else collect(text, version)
 }
 
 /** Whether the reply says that there is no list, even if another node has encoded it. */

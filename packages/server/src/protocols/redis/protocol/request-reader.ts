@@ -1,3 +1,4 @@
+import { copyBytes } from '@cassiopeia/protocol'
 import type { MemoryPage, MemoryPages } from '../../../base/common/memory-pages'
 import { type InlineRequest, parseInline } from './inline-request'
 
@@ -184,7 +185,9 @@ export class RequestReader {
   argumentsAfter(index: number): Buffer[] {
     const copies: Buffer[] = []
     for (let i = index; i < this.count; i += 1) {
-      copies.push(Buffer.from(this.source.subarray(this.starts[i], this.ends[i])))
+      const copy = Buffer.allocUnsafe(this.ends[i]! - this.starts[i]!)
+      copyBytes(this.source, this.starts[i]!, this.ends[i]!, copy, 0)
+      copies.push(copy)
     }
     return copies
   }

@@ -1,0 +1,57 @@
+import { smallIntegerIn } from './integers'
+import type { RequestReader } from './request-reader'
+
+/** The requests that `KeyRequests` executes, by the names of their commands. */
+export type PlainName = 'get' | 'set' | 'setex' | 'mset'
+
+export type Request = Pick<RequestReader, 'source' | 'starts' | 'ends' | 'count'>
+
+const GET = 0x676574
+const SET = 0x736574
+const EX = 0x6578
+const PX = 0x7078
+const M = 0x6d
+/** Turns an ASCII letter into lower case, and no other byte into a letter. */
+const LOWER = 0x20
+/** Longer times to live are left to the general path, which knows the latest possible expiry. */
+const TTL_MAX = 1e9
+
+/** Recognises a request by the bytes of its name, without making a string of them. */
+export function plainNameOf({ source, starts, ends }: Request): PlainName | undefined {
+  const at = starts[0]!
+  const length = ends[0]! - at
+  if (length === 3) {
+    const name = threeLetters(source, at)
+    return name === GET ? 'get' : name === SET ? 'set' : undefined
+  }
+  if (length === 4) {
+    return (source[at]! | LOWER) === M && threeLetters(source, at + 1) === SET ? 'mset' : undefined
+  }
+  const isSetex = length === 5 && threeLetters(source, at) === SET
+  return isSetex && twoLetters(source, at + 3) === EX ? 'setex' : undefined
+}
+
+/**
+ * Returns the time to live of `SET key value EX n`, `SET key value PX n` or `SETEX key n value`.
+ * It is 0 for other options, and for numbers that are invalid or unusually large.
+ */
+export function plainTtlMs(name: 'set' | 'setex', request: Request): number {
+  const { source, starts, ends, count } = request
+  if (name === 'setex') return count === 4 ? ttlAt(request, 2) * 1_000 : 0
+  if (count !== 5 || ends[3]! - starts[3]! !== 2) return 0
+  const unit = twoLetters(source, starts[3]!)
+  return unit === EX ? ttlAt(request, 4) * 1_000 : unit === PX ? ttlAt(request, 4) : 0
+}
+
+function ttlAt({ source, starts, ends }: Request, index: number): number {
+  const ttl = smallIntegerIn(source, starts[index]!, ends[index]!) ?? 0
+  return ttl > 0 && ttl <= TTL_MAX ? ttl : 0
+}
+
+function twoLetters(source: Buffer, at: number): number {
+  return ((source[at]! | LOWER) << 8) | source[at + 1]! | LOWER
+}
+
+function threeLetters(source: Buffer, at: number): number {
+  return (twoLetters(source, at) << 8) | source[at + 2]! | LOWER
+}
