@@ -15,6 +15,7 @@ import type { Change } from './data-types/change'
 import { wrongType } from './data-types/items'
 import type { ScanPage, ScanRequest } from './data-types/scan-items'
 import { changeKey, forwarderFor } from './forwarding'
+import { isLong } from './protocol/long-reply'
 import { Encoded, type Reply } from './protocol/reply'
 import type { RespSession } from './resp-session'
 import { valueText } from './value-text'
@@ -101,6 +102,8 @@ export function runOnKey(
   if (!command.flags.includes('write')) {
     const answer = (borrowed: FoundValue | undefined) => {
       const { reply } = operation(borrowed, '')
+      // Elements stay valid, so the writer can take its time.
+      if (borrowed?.kind === HEADER_KIND && isLong(reply)) return reply
       // The reply may refer to the value's bytes, which are not copied. It is encoded here because
       // it is usually only a small part of a large value.
       return borrowed === undefined ? reply : new Encoded(session.writer.encode(reply))

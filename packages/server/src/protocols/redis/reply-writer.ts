@@ -9,7 +9,9 @@ import {
   ValueKind,
 } from '@cassiopeia/protocol'
 import { AnswerBudget, type AnswerBudgetOwner } from './answer-budget'
+import { encodeInSlices, isLong } from './protocol/long-reply'
 import {
+  Encoded,
   encodeReply,
   nullReply,
   OK,
@@ -155,21 +157,29 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     try {
       bytes = this.encode(sent)
     } catch (error) {
-      if (!(error instanceof CassioError)) throw error
-      const failure = new CassioError('CASSIO_FAILED', error.message, { applied: 'unknown' })
-      bytes = this.encode(replyErrorOf(failure))
+      bytes = this.encode(encodingFailure(error))
     }
     this.answerWith(number, bytes)
+  }
+
+  /** Like `answer`, but a long reply is encoded over several turns, so it must not change. */
+  answerInTurns(number: number, reply: Reply): void {
+    if (!isLong(reply)) {
+      this.answer(number, reply)
+      return
+    }
+    const { version } = this.owner
+    void this.gateway.keyService.values
+      .hold(() => this.encodeInTurns(reply, version))
+      .catch(encodingFailure)
+      .then((encoded) => this.answer(number, encoded))
   }
 
   /** @throws CassioError if the reply is too large, or too large for now. */
   encode(reply: Reply): Buffer {
     const { version } = this.owner
-    const { node, outputBudget } = this.gateway
-    if (!this.answers.isOverdrawn) {
-      return encodeReply(reply, version, Math.max(node.settings.outputBytesMax, REPLY_BYTES_MAX))
-    }
-    outputBudget.watchHolders()
+    if (!this.answers.isOverdrawn) return encodeReply(reply, version, this.replyBytesMax)
+    this.gateway.outputBudget.watchHolders()
     try {
       return encodeReply(reply, version, SMALL_BYTES)
     } catch {
@@ -256,6 +266,24 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     this.answers.close()
   }
 
+  private get replyBytesMax(): number {
+    return Math.max(this.gateway.node.settings.outputBytesMax, REPLY_BYTES_MAX)
+  }
+
+  private async encodeInTurns(reply: Reply, version: RespVersion): Promise<Reply> {
+    const { timers, keyService } = this.gateway
+    const slices = encodeInSlices(reply, version, this.replyBytesMax)
+    while (!this.owner.closed) {
+      const { done, value } = slices.next()
+      if (done) {
+        keyService.values.observe(value.length)
+        return new Encoded(value)
+      }
+      await new Promise<void>((resolve) => timers.soon(resolve))
+    }
+    return undefined
+  }
+
   private writeValue(cell: Buffer, from: number, to: number): void {
     const { lentMemory, lentBytesMin, store } = this.gateway
     const isLent = to - from >= lentBytesMin && lentMemory.hold(this, cell, store)
@@ -315,6 +343,12 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
   private isFollowed(number: number): boolean {
     return this.order.tail > number + 1 || this.owner.hasWaitingRequests
   }
+}
+
+/** The command has run, and only its reply is lost. */
+function encodingFailure(error: unknown): ReplyError {
+  if (!(error instanceof CassioError)) throw error
+  return replyErrorOf(new CassioError('CASSIO_FAILED', error.message, { applied: 'unknown' }))
 }
 
 /** Whether Redis clients get a converted form of the stored bytes. */

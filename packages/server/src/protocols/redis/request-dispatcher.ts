@@ -164,7 +164,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
       if (reply instanceof Promise) {
         if (this.auth.checkBlocked !== undefined) this.auth.endCheckWith(reply)
         reply.then(
-          (value) => writer.answer(number, value),
+          (value) => writer.answerInTurns(number, value),
           (error: Error) => this.onFailed(number, error),
         )
       } else writer.answer(number, reply)

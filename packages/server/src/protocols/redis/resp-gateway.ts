@@ -204,7 +204,11 @@ export class RespGateway {
 
   /** What the plans of commands may use besides a key's value. */
   get planContext(): PlanContext {
-    const { node, unit, onSqueezed } = this
+    return this.planContextWith(this.unit)
+  }
+
+  planContextWith(unit: PlanContext['unit']): PlanContext {
+    const { node, onSqueezed } = this
     const { valueBytesMax } = node.settings
     const { canGroup } = this.keyService
     return { wallMs: node.wallMs(), valueBytesMax, unit, canGroup, onSqueezed }

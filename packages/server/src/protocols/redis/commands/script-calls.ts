@@ -5,6 +5,7 @@ import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { Glob } from '../arguments/glob'
 import { checkCommand, firstUnmet } from '../check-command'
 import { type Caller, type CommandSpec, planOn } from '../command'
+import { seededUnit, type Unit } from '../data-types/picks'
 import { forwardedBytes } from '../forwarding'
 import type { PlanContext } from '../key-command'
 import { ownRefusal, refusal } from '../protocol/refusals'
@@ -81,16 +82,19 @@ export function checkAnswered(error: Error): never {
 export interface ScriptOptions {
   readonly isReadOnly: boolean
   readonly answers: Answers
+  /** With the same seed, each run of the script picks the same random members. */
+  readonly seed: number
 }
 
 export function callsOn(
   keys: AtomicKeys,
   session: Caller,
   find: (name: string) => CommandSpec | undefined,
-  { isReadOnly, answers }: ScriptOptions,
+  { isReadOnly, answers, seed }: ScriptOptions,
 ): ScriptCall {
   let randomKeys = 0
   const { login } = session
+  const unit = seededUnit(seed)
   const call: ScriptCall = (words) => {
     const spec = find(words[0]!.toString('latin1').toLowerCase())
     if (spec === undefined) return unknownCommand()
@@ -119,7 +123,7 @@ export function callsOn(
     try {
       const own = OWN.get(name)
       if (own !== undefined) return own(keys, session, args)
-      return runOn(keys, session, spec, args)
+      return runOn(keys, session, spec, args, unit)
     } catch (error) {
       return replyErrorOf(error as Error)
     }
@@ -144,12 +148,13 @@ function runOn(
   session: Caller,
   spec: CommandSpec,
   args: readonly Buffer[],
+  unit: Unit,
 ): Reply {
   if (spec.flags.includes('noscript')) return notAllowed()
   const plan = planOn(spec, args)
   if (plan !== undefined) {
     const key = args[0]!
-    return keys.update(key, plan(args.slice(1), session.gateway.planContext, key))
+    return keys.update(key, plan(args.slice(1), session.gateway.planContextWith(unit), key))
   }
   const operation = spec.multiKey?.(session, args)
   return operation === undefined ? notAllowed() : keys.attempt(() => operation(keys))

@@ -99,7 +99,7 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
   const start = (session: Caller, script: Script, answers: Answers): MultiKeyOperation => {
     const isHarmless = isReadOnly || readShebang(script.source).isReadOnly
     if (!isHarmless && session.isReadOnly) throw readOnlyNode()
-    return runIn(session, script, find, { isReadOnly: isHarmless, answers })
+    return runIn(session, script, find, { isReadOnly: isHarmless, answers, seed: script.seed })
   }
   const command: CommandSpec = {
     name,

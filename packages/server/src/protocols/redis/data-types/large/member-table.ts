@@ -17,6 +17,7 @@ import {
   shortName,
   WHOLE_NAME_BYTES_MAX,
 } from './element-names'
+import { ReadLimit } from './read-limit'
 
 /**
  * The members of a large set, or the fields of a large hash with their values. Each is one element,
@@ -93,10 +94,12 @@ export class MemberTable {
   /** Like `getAll`, within a scan. */
   *lookUp(members: readonly Buffer[]): Steps<(Buffer | undefined)[]> {
     const found: (Buffer | undefined)[] = []
+    const limit = new ReadLimit('name fewer fields at a time')
     for (let from = 0; from < members.length; from += PAGE_ELEMENTS_MAX) {
       const names = members.slice(from, from + PAGE_ELEMENTS_MAX).map((each) => this.nameOf(each))
       const values = yield* valuesOf(this.collection, names)
       for (const [i, value] of values.entries()) {
+        limit.take(value?.length ?? 0, 0)
         found.push(value && dataIn(names[i]!, value, MEMBER_AT))
       }
     }

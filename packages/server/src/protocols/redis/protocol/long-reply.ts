@@ -1,0 +1,85 @@
+import { CassioError } from '@cassiopeia/protocol'
+import { Encoded, encodeReply, MultipleReplies, Pairs, type Reply, type RespVersion } from './reply'
+
+/** A reply with more items, counting nested ones, is encoded in slices of this many. */
+export const SLICE_ITEMS = 8_192
+
+/** Whether encoding the reply at once could keep the node from serving others. */
+export function isLong(reply: Reply): boolean {
+  return itemsIn(reply, SLICE_ITEMS) > SLICE_ITEMS
+}
+
+/**
+ * Encodes a reply as `encodeReply` does, and can be suspended after each slice.
+ * @throws CassioError CASSIO_VALUE_TOO_LARGE above `bytesMax`.
+ */
+export function* encodeInSlices(
+  reply: Reply,
+  version: RespVersion,
+  bytesMax: number,
+): Generator<void, Buffer> {
+  const slices: Buffer[] = []
+  let parts: Reply[] = []
+  let [items, bytes] = [0, 0]
+  const endSlice = () => {
+    const slice = encodeReply(new MultipleReplies(parts), version, bytesMax)
+    bytes += slice.length
+    if (bytes > bytesMax) {
+      const message = `the answer would have more than ${bytesMax} bytes; ask for less`
+      throw new CassioError('CASSIO_VALUE_TOO_LARGE', message)
+    }
+    slices.push(slice)
+    parts = []
+    items = 0
+  }
+  const open: Iterator<Reply>[] = [[reply].values()]
+  while (open.length > 0) {
+    const { done, value } = open.at(-1)!.next()
+    const count = done ? 0 : itemsIn(value, SLICE_ITEMS)
+    if (done) open.pop()
+    else if (count <= SLICE_ITEMS) {
+      parts.push(value)
+      items += count
+    } else {
+      parts.push(new Encoded(Buffer.from(`${headOf(value, version)}\r\n`)))
+      open.push(partsOf(value, version))
+    }
+    if (items < SLICE_ITEMS) continue
+    endSlice()
+    yield
+  }
+  endSlice()
+  return Buffer.concat(slices, bytes)
+}
+
+/** Counts a reply and all that it contains, but stops above `limit`. */
+function itemsIn(reply: Reply, limit: number): number {
+  if (typeof reply !== 'object' || reply instanceof Buffer) return 1
+  const items = reply instanceof Pairs ? reply.pairs : reply
+  if (!(Array.isArray(items) || items instanceof Set || items instanceof Map)) return 1
+  let count = 1
+  for (const item of items as Iterable<Reply>) {
+    count += itemsIn(item, limit - count)
+    if (count > limit) break
+  }
+  return count
+}
+
+function headOf(reply: Reply, version: RespVersion): string {
+  if (reply instanceof Map) return version === 3 ? `%${reply.size}` : `*${2 * reply.size}`
+  if (reply instanceof Set) return `${version === 3 ? '~' : '*'}${reply.size}`
+  if (reply instanceof Pairs) return `*${reply.pairs.length * (version === 3 ? 1 : 2)}`
+  return `*${(reply as readonly Reply[]).length}`
+}
+
+function partsOf(reply: Reply, version: RespVersion): Iterator<Reply> {
+  if (reply instanceof Pairs) return version === 3 ? reply.pairs.values() : flat(reply.pairs)
+  return reply instanceof Map ? flat(reply) : (reply as Iterable<Reply>)[Symbol.iterator]()
+}
+
+function* flat(pairs: Iterable<readonly [Reply, Reply]>): Generator<Reply> {
+  for (const [first, second] of pairs) {
+    yield first
+    yield second
+  }
+}
