@@ -2,10 +2,12 @@ import type { KeyOperation } from '../../../services/keys/key-operation'
 import { DataType } from '../data-types/items'
 import * as large from '../data-types/large/list'
 import * as list from '../data-types/list'
-import { changing, inBothForms } from '../key-command'
+import { type FormOperations, inForms } from '../in-forms'
 import type { Reply } from '../protocol/reply'
 
 /** The operations at the ends of a list, which plain, moving and blocking commands share. */
+
+export const LISTS: FormOperations = inForms(DataType.list)
 
 /**
  * The reply is the new length.
@@ -17,9 +19,8 @@ export function pushing(
   mustExist = false,
 ): KeyOperation<Reply> {
   const [push, pushx] = side === 'left' ? [list.lpush, list.lpushx] : [list.rpush, list.rpushx]
-  return inBothForms(
-    DataType.list,
-    changing((present) => (mustExist ? pushx : push)(present, elements), same),
+  return LISTS.changing(
+    (present) => (mustExist ? pushx : push)(present, elements),
     (collection) => large.push(collection, side, elements),
   )
 }
@@ -28,25 +29,20 @@ export function pushing(
 export function popping(
   side: list.Side,
   count?: number,
-  replyOf: (taken: Buffer | Buffer[] | null) => Reply = same,
+  replyOf?: (taken: Buffer | Buffer[] | null) => Reply,
 ): KeyOperation<Reply> {
   const pop = side === 'left' ? list.lpop : list.rpop
-  return inBothForms(
-    DataType.list,
-    changing((present) => pop(present, count), replyOf),
-    (collection) => replyOf(large.pop(collection, side, count)),
+  return LISTS.changing(
+    (present) => pop(present, count),
+    (collection) => large.pop(collection, side, count),
+    replyOf,
   )
 }
 
 /** Moves an element within one list. The reply is the element; null if there is no list. */
 export function rotating(from: list.Side, to: list.Side): KeyOperation<Reply> {
-  return inBothForms(
-    DataType.list,
-    changing((present) => list.rotate(present, from, to), same),
+  return LISTS.changing(
+    (present) => list.rotate(present, from, to),
     (collection) => large.rotate(collection, from, to),
   )
-}
-
-export function same(reply: Reply): Reply {
-  return reply
 }

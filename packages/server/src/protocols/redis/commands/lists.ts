@@ -1,13 +1,12 @@
 import { argument, many, oneOf, optional, word } from '../arguments/command-arguments'
 import { parseCountFrom, parseIndex } from '../arguments/data-arguments'
 import type { CommandSpec } from '../command'
-import { DataType } from '../data-types/items'
 import * as large from '../data-types/large/list'
 import * as list from '../data-types/list'
-import { changing, inBothForms, type KeyPlan, keyCommand, reading } from '../key-command'
+import { type KeyPlan, keyCommand } from '../key-command'
 import { refusal, syntaxError, wrongCount } from '../protocol/refusals'
 import { NO_ARRAY, OK } from '../protocol/reply'
-import { popping, pushing, same } from './list-operations'
+import { LISTS, popping, pushing } from './list-operations'
 
 const ELEMENT = argument('element')
 const INDEX = argument('index', 'integer')
@@ -30,15 +29,14 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     'Returns the elements between two indexes.',
     (args) => {
       const [first, last] = [parseIndex(args[0]!), parseIndex(args[1]!)]
-      return inBothForms(
-        DataType.list,
-        reading((present) => list.lrange(present, first, last)),
+      return LISTS.reading(
+        (present) => list.lrange(present, first, last),
         (collection) => large.lrange(collection, first, last),
       )
     },
   ),
   command('llen', 2, ['readonly', 'fast'], '1.0.0', [], 'Returns the number of elements.', () =>
-    inBothForms(DataType.list, reading(list.llen), ({ count }) => count),
+    LISTS.reading(list.llen, ({ count }) => count),
   ),
   command(
     'lindex',
@@ -48,11 +46,8 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     [INDEX],
     'Returns the element at an index.',
     ([index]) => {
-      return inBothForms(
-        DataType.list,
-        reading((present) =>
-          present === undefined ? null : list.lindex(present, parseIndex(index!)),
-        ),
+      return LISTS.reading(
+        (present) => (present === undefined ? null : list.lindex(present, parseIndex(index!))),
         (collection) => large.lindex(collection, parseIndex(index!)),
       )
     },
@@ -65,16 +60,10 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     [INDEX, ELEMENT],
     'Replaces the element at an index.',
     ([index, element]) => {
-      return inBothForms(
-        DataType.list,
-        changing(
-          (present) => list.lset(present, present === undefined ? 0 : parseIndex(index!), element!),
-          () => OK,
-        ),
-        (collection) => {
-          large.lset(collection, parseIndex(index!), element!)
-          return OK
-        },
+      return LISTS.changing(
+        (present) => list.lset(present, present === undefined ? 0 : parseIndex(index!), element!),
+        (collection) => large.lset(collection, parseIndex(index!), element!),
+        () => OK,
       )
     },
   ),
@@ -87,9 +76,8 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     'Removes the elements that equal the given one.',
     ([count, element]) => {
       const limit = parseIndex(count!)
-      return inBothForms(
-        DataType.list,
-        changing((present) => list.lrem(present, limit, element!), same),
+      return LISTS.changing(
+        (present) => list.lrem(present, limit, element!),
         (collection) => large.lrem(collection, limit, element!),
       )
     },
@@ -103,16 +91,10 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     'Removes all elements except those between two indexes.',
     (args) => {
       const [first, last] = [parseIndex(args[0]!), parseIndex(args[1]!)]
-      return inBothForms(
-        DataType.list,
-        changing(
-          (present) => list.ltrim(present, first, last),
-          () => OK,
-        ),
-        (collection) => {
-          large.ltrim(collection, first, last)
-          return OK
-        },
+      return LISTS.changing(
+        (present) => list.ltrim(present, first, last),
+        (collection) => large.ltrim(collection, first, last),
+        () => OK,
       )
     },
   ),
@@ -126,9 +108,8 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     ([where, pivot, element]) => {
       const side = where!.toString('latin1').toLowerCase()
       if (side !== 'before' && side !== 'after') throw syntaxError()
-      return inBothForms(
-        DataType.list,
-        changing((present) => list.linsert(present, side, pivot!, element!), same),
+      return LISTS.changing(
+        (present) => list.linsert(present, side, pivot!, element!),
         (collection) => large.linsert(collection, side, pivot!, element!),
       )
     },
@@ -147,9 +128,8 @@ export const LIST_COMMANDS: readonly CommandSpec[] = [
     'Returns the indexes of the elements that equal the given one.',
     ([element, ...options]) => {
       const wanted = parsePositionOptions(options)
-      return inBothForms(
-        DataType.list,
-        reading((present) => list.lpos(present, element!, wanted)),
+      return LISTS.reading(
+        (present) => list.lpos(present, element!, wanted),
         (collection) => large.lpos(collection, element!, wanted),
       )
     },

@@ -52,10 +52,11 @@ export function lindex(collection: Collection, index: number): Buffer | null {
   return reader.elementAt(reader.locate(at))
 }
 
-export function lset(collection: Collection, index: number, element: Buffer): void {
+export function lset(collection: Collection, index: number, element: Buffer): null {
   const list = new LargeList(collection)
   list.replace(indexToSet(index, collection.count), element)
   list.save()
+  return null
 }
 
 export function lrem(collection: Collection, count: number, element: Buffer): number {
@@ -75,12 +76,13 @@ export function lrem(collection: Collection, count: number, element: Buffer): nu
   return found.length
 }
 
-export function ltrim(collection: Collection, first: number, last: number): void {
+export function ltrim(collection: Collection, first: number, last: number): null {
   const { from, to } = spanOf(first, last, collection.count)
-  if (to - from === collection.count) return
+  if (to - from === collection.count) return null
   const list = new LargeList(collection)
   list.remove([START, pointAt(list, from), pointAt(list, to), endOf(collection)])
   list.save()
+  return null
 }
 
 export function linsert(
