@@ -4,7 +4,7 @@ import { connect, QUEUE } from './connection.js'
 const connection = connect()
 const queue = new Queue(QUEUE, {
   connection,
-  // BullMQ's events and its lists of jobs are one value each, and small values are fastest.
+  // Old events and finished jobs are removed, so the queue's disk space stays bounded.
   streams: { events: { maxLen: 1_000 } },
   defaultJobOptions: { attempts: 3, removeOnComplete: 100, removeOnFail: 100 },
 })
