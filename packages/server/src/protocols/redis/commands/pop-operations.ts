@@ -4,11 +4,11 @@ import type { Side } from '../data-types/list'
 import type { ScoredMember } from '../data-types/scored-items'
 import * as sorted from '../data-types/sorted-set'
 import * as ranges from '../data-types/sorted-set-ranges'
-import { changing } from '../key-command'
 import type { MultiKeyOperation } from '../multi-key-command'
 import { refusal, syntaxError } from '../protocol/refusals'
 import { Double, NO_ARRAY, type Reply } from '../protocol/reply'
 import { popping, pushing } from './list-operations'
+import { changingSorted } from './sorted-set-operations'
 
 /**
  * How a command takes something from a key, and how it is put back if the client has disconnected
@@ -32,11 +32,11 @@ export interface PopRequest {
 export const FIRST_ELEMENT: PopOperation = elementsAt('left')
 export const LAST_ELEMENT: PopOperation = elementsAt('right')
 export const LOWEST_SCORE: PopOperation = {
-  take: () => changing((present) => ranges.zpopmin(present), scored),
+  take: () => changingSorted((present) => ranges.zpopmin(present), scored),
   putBack: ([member, score]) => addScored([[member, score]]),
 }
 export const HIGHEST_SCORE: PopOperation = {
-  take: () => changing((present) => ranges.zpopmax(present), scored),
+  take: () => changingSorted((present) => ranges.zpopmax(present), scored),
   putBack: ([member, score]) => addScored([[member, score]]),
 }
 
@@ -50,11 +50,11 @@ const SIDES: Readonly<
   },
   'sorted-set': {
     MIN: (count) => ({
-      take: () => changing((present) => ranges.zpopmin(present, count), allScored),
+      take: () => changingSorted((present) => ranges.zpopmin(present, count), allScored),
       putBack: ([pairs]) => addScored(pairs as Reply[][]),
     }),
     MAX: (count) => ({
-      take: () => changing((present) => ranges.zpopmax(present, count), allScored),
+      take: () => changingSorted((present) => ranges.zpopmax(present, count), allScored),
       putBack: ([pairs]) => addScored(pairs as Reply[][]),
     }),
   },
@@ -132,7 +132,7 @@ function addScored(pairs: readonly (readonly Reply[])[]): KeyOperation<Reply> {
   const entries = pairs.map(([member, score]) => {
     return { member: member as Buffer, score: (score as Double).value }
   })
-  return changing((present) => sorted.zadd(present, entries, { nx: true }), nothing)
+  return changingSorted((present) => sorted.zadd(present, entries, { nx: true }), nothing)
 }
 
 function nothing(): Reply {

@@ -1,3 +1,4 @@
+import { HEADER_KIND } from '@cassiopeia/protocol'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { argument, KEY, many, oneOf, optional, word } from '../arguments/command-arguments'
 import { parseIndex, parseScore } from '../arguments/data-arguments'
@@ -13,9 +14,9 @@ import { Double, Pairs, type Reply } from '../protocol/reply'
 import { readingCommand } from './reading-command'
 
 type Combine = (
-  sources: readonly (Buffer | undefined)[],
+  sources: readonly algebra.Operand[],
   options: algebra.CombineOptions,
-) => ScoredMember[]
+) => readonly ScoredMember[]
 
 const DESTINATION = { name: 'destination', type: 'key' } as const
 const SOURCES = [argument('numkeys', 'integer'), many(KEY)]
@@ -58,7 +59,7 @@ export const SORTED_SET_ALGEBRA_COMMANDS: readonly CommandSpec[] = [
     multiKey: (_session, args) => {
       const { names, rest } = parseSources('zintercard', args)
       const limit = parseLimit(rest)
-      return (keys) => Math.min(limit, algebra.zinter(readAll(keys, names)).length)
+      return (keys) => algebra.zintercard(readAll(keys, names), limit)
     },
   }),
 ]
@@ -148,8 +149,11 @@ export function storeScored(
   return keys.update(key, () => ({ next, reply: members.length }))
 }
 
-function readAll(keys: AtomicKeys, names: readonly Buffer[]): (Buffer | undefined)[] {
-  return names.map((name) => dataOf(keys.find(name)))
+function readAll(keys: AtomicKeys, names: readonly Buffer[]): algebra.Operand[] {
+  return names.map((name) => {
+    const found = keys.find(name)
+    return found?.kind === HEADER_KIND ? found.open!() : dataOf(found)
+  })
 }
 
 /**

@@ -1,15 +1,18 @@
 import { argument, block, oneOf, optional, word } from '../arguments/command-arguments'
 import { parseIndex, parseLexRange, parseScoreRange } from '../arguments/data-arguments'
 import type { CommandSpec } from '../command'
-import { pick, pickCounted } from '../data-types/picks'
-import { ScoredItems, type ScoredMember } from '../data-types/scored-items'
+import { ReadLimit } from '../data-types/large/read-limit'
+import { pickCounted, seededUnit, seedOnce } from '../data-types/picks'
+import type { ScoredMember } from '../data-types/scored-items'
+import type { SortedMembers } from '../data-types/sorted-members'
 import * as ranges from '../data-types/sorted-set-ranges'
-import { dataOf, type KeyPlan, keyCommand, reading } from '../key-command'
+import { type KeyPlan, keyCommand } from '../key-command'
 import { multiKeyCommand } from '../multi-key-command'
 import { refusal, syntaxError } from '../protocol/refusals'
 import { Double, Pairs, type Reply } from '../protocol/reply'
 import { TWO_KEYS } from './list-moves'
 import { storeScored } from './sorted-set-algebra'
+import { readingSorted, sortedSetIn } from './sorted-set-operations'
 
 type By = 'rank' | 'score' | 'lex'
 
@@ -55,7 +58,7 @@ export const RANGE_COMMANDS: readonly CommandSpec[] = [
     summary: 'Like ZRANGE, but stores the result under a key. Returns the number of members.',
     multiKey: (_session, [destination, source, first, last, ...options]) => {
       const find = finding(first!, last!, parseRequest(options, STORE_OPTIONS))
-      return (keys) => storeScored(keys, destination!, find(dataOf(keys.find(source!))))
+      return (keys) => storeScored(keys, destination!, find(sortedSetIn(keys.find(source!))))
     },
   }),
   older('zrevrange', 'rank', true, '1.2.0'),
@@ -136,7 +139,7 @@ function parseRequest(args: readonly Buffer[], allowed: ReadonlySet<string>): Ra
 
 function members(first: Buffer, last: Buffer, request: RangeRequest) {
   const find = finding(first, last, request)
-  return reading((present) => scored(find(present), request.withScores))
+  return readingSorted((present) => scored(find(present), request.withScores))
 }
 
 /**
@@ -147,7 +150,7 @@ function finding(
   first: Buffer,
   last: Buffer,
   { by, isReverse: reverse, limit }: RangeRequest,
-): (present: Buffer | undefined) => readonly ScoredMember[] {
+): (present: SortedMembers) => readonly ScoredMember[] {
   if (by === 'rank') {
     const [from, to] = [parseIndex(first), parseIndex(last)]
     return (present) => ranges.zrange(present, from, to, reverse)
@@ -175,11 +178,15 @@ function randomMembers(
   const withScores = option !== undefined
   if (withScores && option.toString('latin1').toUpperCase() !== 'WITHSCORES') throw syntaxError()
   if (more.length > 0) throw syntaxError()
-  return reading((present) => {
-    const set = new ScoredItems(present)
-    if (count === undefined) return set.count === 0 ? null : set.memberOf(pick(set.count, unit))
-    const indexes = pickCounted(set.count, count, unit)
-    const found = indexes.map((at) => ({ member: set.memberOf(at), score: set.scoreOf(at) }))
-    return scored(found, withScores)
+  // Each run of the command must pick the same indexes, or it would always read other pages.
+  const seed = seedOnce(unit)
+  return readingSorted((set) => {
+    const wanted = count ?? 1
+    new ReadLimit('ask for fewer at a time').take(0, Math.max(0, Math.min(wanted, set.count)))
+    const found =
+      wanted >= set.count
+        ? set.scored(0, set.count)
+        : set.scoredAt(pickCounted(set.count, wanted, seededUnit(seed())))
+    return count === undefined ? (found[0]?.member ?? null) : scored(found, withScores)
   })
 }

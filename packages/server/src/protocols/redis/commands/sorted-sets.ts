@@ -1,3 +1,4 @@
+import { DataType } from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../../services/keys/key-operation'
 import { argument, block, many, oneOf, optional, word } from '../arguments/command-arguments'
 import {
@@ -8,12 +9,16 @@ import {
   parseScoreRange,
 } from '../arguments/data-arguments'
 import type { CommandSpec } from '../command'
+import { LargeSortedSet } from '../data-types/large/sorted-set/large-sorted-set'
 import type { ScoredMember } from '../data-types/scored-items'
+import type { Present } from '../data-types/sorted-members'
 import * as sorted from '../data-types/sorted-set'
 import * as ranges from '../data-types/sorted-set-ranges'
-import { changing, type KeyPlan, keyCommand, reading, scanning } from '../key-command'
+import { inForms } from '../in-forms'
+import { type KeyPlan, keyCommand } from '../key-command'
 import { refusal, syntaxError } from '../protocol/refusals'
 import { Double, Pairs, type Reply } from '../protocol/reply'
+import { changingSorted, readingSorted } from './sorted-set-operations'
 import { RANGE_COMMANDS } from './sorted-set-ranges'
 
 const MEMBER = argument('member')
@@ -57,26 +62,28 @@ export const SORTED_SET_COMMANDS: readonly CommandSpec[] = [
     "Adds a number to a member's score.",
     ([by, member]) => {
       const increment = parseScore(by!)
-      return changing((present) => sorted.zincrby(present, increment, member!), score)
+      return changingSorted((present) => sorted.zincrby(present, increment, member!), score)
     },
   ),
   command('zrem', -3, ['write', 'fast'], [many(MEMBER)], 'Removes members.', (members) =>
-    changing((present) => sorted.zrem(present, members), same),
+    changingSorted((present) => sorted.zrem(present, members), same),
   ),
   command('zscore', 3, LOOK, [MEMBER], "Returns a member's score.", ([member]) =>
-    reading((present) => score(sorted.zscore(present, member!))),
+    readingSorted((present) => score(sorted.zscore(present, member!))),
   ),
   command('zmscore', -3, LOOK, [many(MEMBER)], 'Returns the scores of members.', (members) =>
-    reading((present) => sorted.zmscore(present, members).map(score)),
+    readingSorted((present) => sorted.zmscore(present, members).map(score)),
   ),
-  command('zcard', 2, LOOK, [], 'Returns the number of members.', () => reading(sorted.zcard)),
+  command('zcard', 2, LOOK, [], 'Returns the number of members.', () =>
+    readingSorted(sorted.zcard),
+  ),
   command(
     'zrank',
     3,
     LOOK,
     [MEMBER],
     'Returns the index of a member, counted from the lowest score.',
-    ([member]) => reading((present) => sorted.zrank(present, member!)),
+    ([member]) => readingSorted((present) => sorted.zrank(present, member!)),
   ),
   command(
     'zrevrank',
@@ -84,11 +91,11 @@ export const SORTED_SET_COMMANDS: readonly CommandSpec[] = [
     LOOK,
     [MEMBER],
     'Returns the index of a member, counted from the highest score.',
-    ([member]) => reading((present) => sorted.zrevrank(present, member!)),
+    ([member]) => readingSorted((present) => sorted.zrevrank(present, member!)),
   ),
   command('zcount', 4, LOOK, BOUNDS, 'Counts the members with scores in a range.', ([min, max]) => {
     const range = parseScoreRange(min!, max!)
-    return reading((present) => ranges.zcount(present, range))
+    return readingSorted((present) => ranges.zcount(present, range))
   }),
   command(
     'zlexcount',
@@ -98,7 +105,7 @@ export const SORTED_SET_COMMANDS: readonly CommandSpec[] = [
     'Counts the members in a lexicographical range.',
     ([min, max]) => {
       const range = parseLexRange(min!, max!)
-      return reading((present) => ranges.zlexcount(present, range))
+      return readingSorted((present) => ranges.zlexcount(present, range))
     },
   ),
   popping('zpopmin', ranges.zpopmin, 'Removes and returns the members with the lowest scores.'),
@@ -125,7 +132,10 @@ export const SORTED_SET_COMMANDS: readonly CommandSpec[] = [
       optional(argument('count', 'integer', 'COUNT')),
     ],
     'Returns some members and their scores, and the cursor for the next call.',
-    (args) => scanning(args, sorted.zscan),
+    (args) =>
+      inForms(DataType.sortedSet).scanning(args, sorted.zscan, (collection, request) =>
+        new LargeSortedSet(collection).scan(request, args),
+      ),
   ),
   ...RANGE_COMMANDS,
 ]
@@ -168,7 +178,7 @@ function popping(name: string, pop: typeof ranges.zpopmin, summary: string): Com
   return command(name, -2, ['write', 'fast'], args, summary, ([text, ...more]) => {
     if (more.length > 0) throw syntaxError()
     const count = parseCountFrom(text)
-    return changing(
+    return changingSorted(
       (present) => pop(present, count),
       (found) => {
         const pairs = found.map((each) => [each.member, new Double(each.score)] as const)
@@ -178,14 +188,14 @@ function popping(name: string, pop: typeof ranges.zpopmin, summary: string): Com
   })
 }
 
-type Removal = (present: Buffer | undefined) => ReturnType<typeof ranges.zremrangebyrank>
+type Removal = (present: Present) => ReturnType<typeof ranges.zremrangebyrank>
 
 function removing(
   name: string,
   summary: string,
   plan: (args: readonly Buffer[]) => Removal,
 ): CommandSpec {
-  return command(name, 4, ['write'], BOUNDS, summary, (args) => changing(plan(args), same))
+  return command(name, 4, ['write'], BOUNDS, summary, (args) => changingSorted(plan(args), same))
 }
 
 const ADD_FLAGS: ReadonlySet<string> = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR'])
@@ -216,6 +226,6 @@ function add(args: readonly Buffer[]): KeyOperation<Reply> {
     entries.push({ score: parseScore(rest[i]!), member: rest[i + 1]! })
   }
   if (isIncrement)
-    return changing((present) => sorted.zaddincr(present, entries[0]!, options), score)
-  return changing((present) => sorted.zadd(present, entries, options, given.has('CH')), same)
+    return changingSorted((present) => sorted.zaddincr(present, entries[0]!, options), score)
+  return changingSorted((present) => sorted.zadd(present, entries, options, given.has('CH')), same)
 }

@@ -1,11 +1,16 @@
 import { ITEMS_TYPE_AT } from '@cassiopeia/protocol'
+import type { Collection, ScanInput, Steps } from '../../../replication/headers/collection'
 import { DataType } from './items'
+import { ReadLimit } from './large/read-limit'
+import { largeSource, type Source } from './large/sorted-set/sources'
+import { runSteps, sortInSteps } from './large/steps'
 import { compareScored, ScoredItems, type ScoredMember } from './scored-items'
 import { smembers } from './set'
 
 /**
  * Union, intersection and difference of sorted sets. Sources may also be sets, whose members have
- * the score 1.
+ * the score 1. An intersection or difference visits one source, and looks its members up in the
+ * others. So only the result must fit into memory.
  */
 export type Aggregate = 'sum' | 'min' | 'max'
 
@@ -16,68 +21,169 @@ export interface CombineOptions {
   readonly aggregate?: Aggregate
 }
 
-interface Source {
-  readonly members: readonly ScoredMember[]
-  readonly weight: number
+/** A small value, none, or a large collection. */
+export type Operand = Buffer | undefined | Collection
+
+/** @returns the members that at least one source contains, sorted. */
+export function zunion(
+  operands: readonly Operand[],
+  options: CombineOptions = {},
+): readonly ScoredMember[] {
+  const { aggregate = 'sum' } = options
+  return collect('zunion', operands, options, function* (sources, add) {
+    const all = new Map<string, Combined>()
+    for (const { source, weight } of smallestFirst(sources, options)) {
+      yield* source.visitAll((members) => {
+        for (const { member, score } of members) {
+          const weighted = orZero(score * weight)
+          const name = member.toString('latin1')
+          const found = all.get(name)
+          if (found === undefined) all.set(name, add(member, weighted))
+          else found.score = aggregated(found.score, weighted, aggregate)
+        }
+        return true
+      })
+    }
+  })
+}
+
+/** @returns the members that all sources contain, sorted. */
+export function zinter(
+  operands: readonly Operand[],
+  options: CombineOptions = {},
+): readonly ScoredMember[] {
+  return collect('zinter', operands, options, (sources, add) =>
+    forEachCommon(sources, options, (members) => {
+      for (const { member, score } of members) add(member, score)
+      return true
+    }),
+  )
+}
+
+/** @returns how many members all sources contain, at most `limit`. */
+export function zintercard(operands: readonly Operand[], limit: number): number {
+  return run(['zintercard', limit], operands, function* (sources) {
+    let count = 0
+    yield* forEachCommon(sources, {}, (members) => {
+      count += members.length
+      return count < limit
+    })
+    return Math.min(count, limit)
+  })
+}
+
+/** @returns the members that only the first source contains, sorted. */
+export function zdiff(operands: readonly Operand[]): readonly ScoredMember[] {
+  return collect('zdiff', operands, {}, ([first, ...others], add) =>
+    first!.visitAll(function* (members) {
+      let left = members
+      for (const other of others) {
+        const scores = yield* other.scoresOf(left.map(({ member }) => member))
+        left = left.filter((_, i) => scores[i] === undefined)
+      }
+      for (const { member, score } of left) add(member, score)
+      return true
+    }),
+  )
 }
 
 interface Combined {
   readonly member: Buffer
   score: number
-  count: number
 }
 
-/** @returns the members that at least one source contains, sorted. */
-export function zunion(
-  sources: readonly (Buffer | undefined)[],
-  options: CombineOptions = {},
-): ScoredMember[] {
-  return inOrder([...combine(sources, options).values()])
+/** Visits the members of the intersection with their combined scores, some at a time. */
+function forEachCommon(
+  sources: readonly Source[],
+  options: CombineOptions,
+  visit: (members: readonly ScoredMember[]) => boolean,
+): Steps<unknown> {
+  const { aggregate = 'sum' } = options
+  const [first, ...others] = smallestFirst(sources, options)
+  return first!.source.visitAll(function* (members) {
+    let left = members.map(({ member, score }) => ({
+      member,
+      score: orZero(score * first!.weight),
+    }))
+    for (const { source, weight } of others) {
+      const scores = yield* source.scoresOf(left.map(({ member }) => member))
+      left = left.filter((each, i) => {
+        const score = scores[i]
+        if (score === undefined) return false
+        each.score = aggregated(each.score, orZero(score * weight), aggregate)
+        return true
+      })
+    }
+    return visit(left)
+  })
 }
 
-/** @returns the members that all sources contain, sorted. */
-export function zinter(
-  sources: readonly (Buffer | undefined)[],
-  options: CombineOptions = {},
-): ScoredMember[] {
-  const all = [...combine(sources, options).values()]
-  return inOrder(all.filter(({ count }) => count === sources.length))
+/** Redis begins with the smallest source, and the sum of fractions depends on their order. */
+function smallestFirst(
+  sources: readonly Source[],
+  { weights = [] }: CombineOptions,
+): { readonly source: Source; readonly weight: number }[] {
+  return sources
+    .map((source, i) => ({ source, weight: weights[i] ?? 1 }))
+    .sort((a, b) => a.source.count - b.source.count)
 }
 
-/** @returns the members that only the first source contains, sorted. */
-export function zdiff([first, ...others]: readonly (Buffer | undefined)[]): ScoredMember[] {
-  const gone = new Set(
-    others.flatMap((other) => membersOf(other).map(({ member }) => member.toString('latin1'))),
-  )
-  return inOrder(membersOf(first).filter(({ member }) => !gone.has(member.toString('latin1'))))
+/** Returns the members that `find` has added, sorted. */
+function collect(
+  name: string,
+  operands: readonly Operand[],
+  { weights = [], aggregate }: CombineOptions,
+  find: (sources: Source[], add: (member: Buffer, score: number) => Combined) => Steps<unknown>,
+): readonly ScoredMember[] {
+  return run([name, aggregate, weights.length, ...weights], operands, function* (sources, large) {
+    const limit = large && new ReadLimit('combine smaller sets, or read them in pages with ZSCAN')
+    const found: Combined[] = []
+    yield* find(sources, (member, score) => {
+      limit?.take(member.length)
+      // A view would keep the whole page in memory, which the limit does not count.
+      found.push({ member: large === undefined ? member : Buffer.from(member), score })
+      return found.at(-1)!
+    })
+    return yield* sortInSteps(large, found, compareScored)
+  })
 }
 
 /**
- * Combines the scores of all members. Like Redis, it begins with the smallest source, because the
- * sum of fractions depends on their order.
- * @returns the members by their bytes as latin1 strings.
+ * Runs steps on the operands: as a scan of the first large one, if there is one.
+ * @throws ReplyError if an operand is neither a sorted set nor a set.
  */
-function combine(
-  present: readonly (Buffer | undefined)[],
-  { weights = [], aggregate = 'sum' }: CombineOptions,
-): Map<string, Combined> {
-  const sources = present
-    .map((each, i): Source => ({ members: membersOf(each), weight: weights[i] ?? 1 }))
-    .sort((a, b) => a.members.length - b.members.length)
-  const all = new Map<string, Combined>()
-  for (const { members, weight } of sources) {
-    for (const { member, score } of members) {
-      const weighted = orZero(score * weight)
-      const name = member.toString('latin1')
-      const found = all.get(name)
-      if (found === undefined) all.set(name, { member, score: weighted, count: 1 })
-      else {
-        found.score = aggregated(found.score, weighted, aggregate)
-        found.count += 1
-      }
-    }
+function run<Result>(
+  inputs: readonly ScanInput[],
+  operands: readonly Operand[],
+  steps: (sources: Source[], large: Collection | undefined) => Steps<Result>,
+): Result {
+  const large = operands.find(isLarge)
+  const start = () =>
+    steps(
+      operands.map((each) => (isLarge(each) ? largeSource(each) : smallSource(each))),
+      large,
+    )
+  return runSteps(large, [...inputs, ...operands], start)
+}
+
+function isLarge(operand: Operand): operand is Collection {
+  return operand !== undefined && !(operand instanceof Uint8Array)
+}
+
+function smallSource(present: Buffer | undefined): Source {
+  const members = membersOf(present)
+  let scores: Map<string, number> | undefined
+  return {
+    count: members.length,
+    *visitAll(visit) {
+      const result = visit(members)
+      return typeof result === 'boolean' ? result : yield* result
+    },
+    *scoresOf(wanted) {
+      scores ??= new Map(members.map(({ member, score }) => [member.toString('latin1'), score]))
+      return wanted.map((member) => scores!.get(member.toString('latin1')))
+    },
   }
-  return all
 }
 
 function aggregated(a: number, b: number, aggregate: Aggregate): number {
@@ -97,8 +203,4 @@ function membersOf(present: Buffer | undefined): readonly ScoredMember[] {
   }
   const set = new ScoredItems(present)
   return set.scored(0, set.count)
-}
-
-function inOrder(members: readonly ScoredMember[]): ScoredMember[] {
-  return members.map(({ member, score }) => ({ member, score })).sort(compareScored)
 }

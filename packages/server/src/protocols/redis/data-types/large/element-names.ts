@@ -8,7 +8,7 @@ import { positionOf } from '../scan-items'
 export const ElementKind = Object.freeze({
   position: 1,
   member: 2,
-  score: 3,
+  order: 3,
   count: 4,
   entry: 5,
   group: 6,

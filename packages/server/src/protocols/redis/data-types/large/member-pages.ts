@@ -36,7 +36,7 @@ export function scanMembers(
   return collection.scan(['scan', ...args], function* () {
     const items: Buffer[] = []
     const limits = { count: wantedOf(collection.count, request), bytes: READ_BYTES_MAX }
-    const next = yield* visitPage(collection, cursor, limits, (element) => {
+    const next = yield* visitPage(new MemberTable(collection), cursor, limits, (element) => {
       const member = memberOf(element)
       if (matches !== undefined && !matches(member)) return 0
       items.push(member)
@@ -71,10 +71,15 @@ function* page(
     throw new CassioError('CASSIO_INVALID', 'the cursor does not belong to a hash or set')
   }
   const entries: (readonly [Buffer, Buffer])[] = []
-  const position = yield* visitPage(source, cursor?.readUInt32BE(0) ?? 0, limits, (element) => {
-    entries.push([memberOf(element), valueOfField(element)])
-    return sizeOf(element)
-  })
+  const position = yield* visitPage(
+    new MemberTable(source),
+    cursor?.readUInt32BE(0) ?? 0,
+    limits,
+    (element) => {
+      entries.push([memberOf(element), valueOfField(element)])
+      return sizeOf(element)
+    },
+  )
   const next = position === 0 ? undefined : sortKeyAt(position)
   if (entries.length === 0) return { value: undefined, next }
   const items: Buffer[] = []
@@ -92,13 +97,12 @@ function* page(
  * @param visit Returns how many bytes the element counts.
  * @returns the position of the next page; 0 after the last one.
  */
-function* visitPage(
-  collection: Collection,
+export function* visitPage(
+  table: MemberTable,
   cursor: number,
   limits: PageLimits,
   visit: (element: Element) => number,
 ): Steps<number> {
-  const table = new MemberTable(collection)
   let [count, bytes, last] = [0, 0, -1]
   for (let from = sortKeyAt(cursor); ; ) {
     // One more element shows where the next page begins.

@@ -59,6 +59,9 @@ const MOVED_BYTES_MAX = 128 * 1024
 /** The lowest sort key, and the data of a set's members. */
 export const NOTHING: Buffer = Buffer.alloc(0)
 
+/** Where a table keeps its own fields. A sorted set has more in its summary than a table. */
+export type TableState = Pick<Collection, 'count' | 'bytes' | 'summary'>
+
 export class MemberTable {
   private lap = 0
   /** The number of removals since the latest sweep began. */
@@ -66,8 +69,11 @@ export class MemberTable {
   /** Members with a lower sort key are in the next lap. Empty between sweeps. */
   private bound = NOTHING
 
-  constructor(readonly collection: Collection) {
-    const { summary } = collection
+  constructor(
+    readonly collection: Collection,
+    private readonly state: TableState = collection,
+  ) {
+    const { summary } = state
     if (summary.length === 0) return
     this.lap = summary.readUInt32BE(SummaryField.lap)
     this.removed = summary.readUIntBE(SummaryField.removed, 6)
@@ -75,7 +81,7 @@ export class MemberTable {
   }
 
   get count(): number {
-    return this.collection.count
+    return this.state.count
   }
 
   /** Returns a member's data; undefined if it is no member. */
@@ -109,10 +115,10 @@ export class MemberTable {
   /** @param before The member's present data, as `get` has returned it. */
   set(member: Buffer, data: Buffer, before: Buffer | undefined): void {
     if (before?.equals(data) === true) return
-    const { collection } = this
+    const { collection, state } = this
     collection.put(this.nameOf(member), memberValue(member, data))
-    if (before === undefined) collection.count += 1
-    collection.bytes += data.length + (before === undefined ? member.length : -before.length)
+    if (before === undefined) state.count += 1
+    state.bytes += data.length + (before === undefined ? member.length : -before.length)
   }
 
   /**
@@ -122,18 +128,18 @@ export class MemberTable {
    */
   remove(members: readonly Buffer[], dataBytes = 0): void {
     if (members.length === 0) return
-    const { collection } = this
-    if (members.length > collection.count) throw inconsistent()
-    collection.count -= members.length
+    const { collection, state } = this
+    if (members.length > state.count) throw inconsistent()
+    state.count -= members.length
     // The key is deleted with its last member, which ends the generation.
-    if (collection.count === 0) return
+    if (state.count === 0) return
     let bytes = dataBytes
     for (const member of members) {
       collection.delete(this.nameOf(member))
       bytes += member.length
     }
-    if (bytes > collection.bytes) throw inconsistent()
-    collection.bytes -= bytes
+    if (bytes > state.bytes) throw inconsistent()
+    state.bytes -= bytes
     this.sweep(members.length)
     this.writeSummary()
   }
@@ -205,7 +211,7 @@ export class MemberTable {
       if (this.removed < TOMBSTONES_PER_MEMBER * this.count + SWEEP_MIN) return
       this.removed = 0
     }
-    const fitting = Math.ceil((MOVED_BYTES_MAX * this.count) / (this.collection.bytes + 1))
+    const fitting = Math.ceil((MOVED_BYTES_MAX * this.count) / (this.state.bytes + 1))
     this.move(Math.min(batches * BATCH_MEMBERS, MOVED_MAX, fitting))
   }
 
@@ -231,7 +237,7 @@ export class MemberTable {
     summary.writeUInt32BE(this.lap, SummaryField.lap)
     summary.writeUIntBE(this.removed, SummaryField.removed, 6)
     summary.set(this.bound, SummaryField.bound)
-    this.collection.summary = summary
+    this.state.summary = summary
   }
 }
 

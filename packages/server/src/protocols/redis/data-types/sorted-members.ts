@@ -1,0 +1,98 @@
+import type { Span } from './arguments'
+import { type Change, change } from './change'
+import { compareScored, ScoredItems, type ScoredMember, scoredItem } from './scored-items'
+
+/** The new bytes of a small sorted set. A large one changes in place, and returns undefined. */
+export type Next = Change<unknown>['next']
+
+/**
+ * What commands need from a sorted set, in either form. A member's index is the number of members
+ * before it.
+ */
+export interface SortedMembers {
+  readonly count: number
+  /** Returns a new state for each of these members. */
+  statesOf(members: readonly Buffer[]): MemberState[]
+  /** @returns -1 if there is no such member. */
+  indexOf(member: Buffer): number
+  /**
+   * Returns the index of the first member after a score.
+   * @param isEqualBefore Whether members with this score come before it.
+   */
+  indexAfterScore(score: number, isEqualBefore: boolean): number
+  /** Like `indexAfterScore`, but compares members, as if all scores were equal. */
+  indexAfterMember(bound: Buffer, isEqualBefore: boolean): number
+  /** Returns a new array of the members from `from` to before `to`. */
+  scored(from: number, to: number): ScoredMember[]
+  scoredAt(indexes: readonly number[]): readonly ScoredMember[]
+  /** @param states Of different members. */
+  update(states: readonly MemberState[]): Next
+  remove(span: Span): Next
+}
+
+/** The state of one member while a command runs. It has no score while it is not in the set. */
+export interface MemberState {
+  readonly member: Buffer
+  readonly scoreBefore: number | undefined
+  score: number | undefined
+}
+
+/** A small sorted set, none, or one that is open already. */
+export type Present = Buffer | undefined | SortedMembers
+
+/** @throws ReplyError if the value has another type. */
+export function sortedMembersOf(present: Present): SortedMembers {
+  return present === undefined || present instanceof Uint8Array
+    ? new SmallSortedSet(present)
+    : present
+}
+
+interface IndexedState extends MemberState {
+  /** Negative for a new member. */
+  readonly index: number
+}
+
+class SmallSortedSet extends ScoredItems implements SortedMembers {
+  statesOf(members: readonly Buffer[]): IndexedState[] {
+    return this.indexesOf(members).map((index, i) => {
+      const score = index < 0 ? undefined : this.scoreOf(index)
+      return { member: members[i]!, index, scoreBefore: score, score }
+    })
+  }
+
+  indexAfterScore(score: number, isEqualBefore: boolean): number {
+    return this.firstWhere((index) =>
+      isEqualBefore ? this.scoreOf(index) > score : this.scoreOf(index) >= score,
+    )
+  }
+
+  indexAfterMember(bound: Buffer, isEqualBefore: boolean): number {
+    return this.firstWhere((index) => {
+      const order = this.compareMember(index, bound)
+      return isEqualBefore ? order > 0 : order >= 0
+    })
+  }
+
+  scoredAt(indexes: readonly number[]): ScoredMember[] {
+    return indexes.map((index) => ({ member: this.memberOf(index), score: this.scoreOf(index) }))
+  }
+
+  update(states: readonly IndexedState[]): Next {
+    const changed = states.filter((state) => state.score !== state.scoreBefore)
+    const added = changed
+      .filter((state): state is IndexedState & ScoredMember => state.score !== undefined)
+      .sort(compareScored)
+      .map((each) => ({ at: this.insertionIndexOf(each), removed: 0, added: [scoredItem(each)] }))
+    const removed = changed
+      .filter((state) => state.index >= 0)
+      .map((state) => ({ at: state.index, removed: 1, added: [] }))
+    // The sort is stable: at the same index, an insertion stays before a removal.
+    const edits = [...added, ...removed].sort((a, b) => a.at - b.at)
+    return change(this, edits, undefined).next
+  }
+
+  remove({ from, to }: Span): Next {
+    const edits = from < to ? [{ at: from, removed: to - from, added: [] }] : []
+    return change(this, edits, undefined).next
+  }
+}
