@@ -19,6 +19,8 @@ export {
   PARTITION_BITS_MAX,
   PARTITION_BITS_MIN,
   partitionOf,
+  partitionOfKey,
+  partitionOfKeyAt,
   partitionOfVector,
   partitionVector,
 } from './partition'

@@ -1,8 +1,9 @@
-import { mix32 } from '@cassiopeia/protocol'
+import { isColocatedKey, keyHash, mix32, partitionOfToken, tokenOfKey } from '@cassiopeia/protocol'
 import { KEY_LANES, laneOrigin, laneStep, normalise } from './vector'
 
 /** Bound here, because a call through another package's exports is slower outside the bundle. */
 const mix = mix32
+const isColocated = isColocatedKey
 
 /** One bit for each lane. */
 export const PARTITION_BITS_MIN = KEY_LANES
@@ -25,7 +26,8 @@ export function checkPartitionBits(partitionBits: number): void {
 }
 
 /**
- * The partition of a key: the cell of the grid that contains its vector, computed lane by lane.
+ * The partition of a hashed key: the cell of the grid that contains its vector, computed lane by
+ * lane. Use {@link partitionOfKey} if the key may be colocated.
  *
  * Bit `i` of the partition (0 to 9) is the sign bit of lane `i`. Bit `10 + i` is the bit below that
  * sign, from lanes 0 to `partitionBits − 11` only. So a finer grid refines a coarser one: the low
@@ -51,6 +53,23 @@ export function partitionOf(hash: number, partitionBits: number): number {
     word = (word + step) | 0
   }
   return partition
+}
+
+/** The partition of any key. A colocated key names it, and all others are hashed to it. */
+export function partitionOfKey(key: Uint8Array, partitionBits: number): number {
+  return partitionOfKeyAt(key, 0, key.length, keyHash(key, 0, key.length), partitionBits)
+}
+
+/** Like {@link partitionOfKey}, for the key `bytes[from..to)`, whose hash is known. */
+export function partitionOfKeyAt(
+  bytes: Uint8Array,
+  from: number,
+  to: number,
+  hash: number,
+  partitionBits: number,
+): number {
+  if (!isColocated(bytes, from, to)) return partitionOf(hash, partitionBits)
+  return partitionOfToken(tokenOfKey(bytes, from), partitionBits)
 }
 
 /**

@@ -347,7 +347,7 @@ export {
   writeUint32,
   writeUint48,
 } from './common/bytes'
-export { crc32, crc32Combined, crc32InScript, sha1Of, sha256Hex } from './common/checksum'
+export { crc32, crc32Combined, crc32InScript, sha1Of, sha256Hex, sha256Of } from './common/checksum'
 export { deflateBlock, inflateBlock } from './common/compression'
 export { type DurationUnit, formatDuration, parseDuration, UNIT_MS } from './common/duration'
 export {

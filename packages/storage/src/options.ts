@@ -5,6 +5,7 @@ import {
   parseOptionTable,
 } from '@cassiopeia/protocol'
 import { PROVEN_ALONE, type TombstoneProof } from './delete-log/tombstone-proof'
+import type { PartitionOf } from './store'
 import { areBeginningRules, type BeginningRule, TEXT_KEYS } from './table/beginnings'
 import type { Compression } from './table/table-info'
 
@@ -111,9 +112,10 @@ export interface StoreOptions {
   /** Number of partitions. 1 to 2^24; default 1. */
   readonly partitions?: number | undefined
   /**
-   * Maps a key's hash to its partition, 0 to `partitions` − 1. Default: partition 0 for all keys.
+   * Maps a key to its partition, 0 to `partitions` − 1. It gets the key's hash, and the key as
+   * `bytes[from..to)`, which is valid during the call only. Default: partition 0 for all keys.
    */
-  readonly partitionOf?: ((hash: number) => number) | undefined
+  readonly partitionOf?: PartitionOf | undefined
   /**
    * Chooses the beginnings of keys by which scans for a prefix skip partitions, from feature level
    * 2 on. Each table stores its rules, so they may change at any time. Default: all keys are text;

@@ -35,7 +35,7 @@ describe('store options', () => {
     })
     const alone = parseStoreOptions({ directory: '/data' })
     expect(alone.partitions).toBe(1)
-    expect(alone.partitionOf(2 ** 51)).toBe(0)
+    expect(alone.partitionOf(2 ** 51, Buffer.from('k'), 0, 1)).toBe(0)
   })
 
   test('store options: several violations: all in one error', () => {

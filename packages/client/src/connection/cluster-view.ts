@@ -1,4 +1,4 @@
-import { keyVector, PlacementTable, partitionOf } from '@cassiopeia/placement'
+import { keyVector, PlacementTable, partitionOf, partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   type ClusterMap,
   type ClusterMember,
@@ -65,7 +65,7 @@ export class ClusterView {
 
   locate(key: Buffer): KeyLocation {
     const hash = keyHash(key, 0, key.length)
-    const partition = this.partitionOf(hash)
+    const partition = partitionOfKeyAt(key, 0, key.length, hash, this.map.partitionBits)
     const vector = Array.from(keyVector(hash))
     return { hash, vector, partition, epoch: this.epoch, replicas: this.replicasOf(partition) }
   }

@@ -262,7 +262,7 @@ export function cellFault(cell: Buffer, at: number, end: number): string | undef
   if (keyLength === 0) return 'key is empty'
   if (valueBytes < 0) return 'key or SERIAL record is longer than the cell'
   if ((flags & ~ALL_FLAGS) !== 0) return 'unknown cell flags'
-  if (cellKind(cell, at) > ValueKind.dataType) return 'unknown kind of value'
+  if (cellKind(cell, at) > HEADER_KIND) return 'unknown kind of value'
   if ((flags & (CellFlag.tombstone | CellFlag.absent)) !== 0 && valueBytes > 0) {
     return 'tombstone carries a value'
   }

@@ -1,18 +1,51 @@
+import { readUint32 } from '../common/bytes'
+import { CassioError } from '../common/errors'
+
 /**
  * A colocated key names its partition instead of being hashed to it. So the keys that share a token
  * have the same replicas, and lie next to each other in the store.
  *
  *  0  14 B  `COLOCATED_KEY_PREFIX`, which lies in `HIDDEN_KEYS`
- * 14  u32   keyspace; 0
+ * 14  u32   keyspace, below 2^24; 0
  * 18  u32   table; 0 for the elements of collections
  * 22  u32   token: its highest `partitionBits` bits are the partition
  * 26        the rest of the key
+ *
+ * Earlier releases stored any key. So only keys with this whole layout count: shorter ones, and
+ * those in which text follows the prefix, are hashed as before.
  *
  * @see docs/internals/formats/collections.md
  */
 export const COLOCATED_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-g', 'latin1')
 export const COLOCATED_TOKEN_AT = 22
 export const COLOCATED_REST_AT = 26
+
+const FIRST_BYTE = 0xff
+
+/** Whether `bytes[from..to)` is a colocated key. Nearly all other keys cost one comparison. */
+export function isColocatedKey(bytes: Uint8Array, from = 0, to: number = bytes.length): boolean {
+  if (bytes[from] !== FIRST_BYTE || to - from < COLOCATED_REST_AT) return false
+  const { length } = COLOCATED_KEY_PREFIX
+  for (let i = 1; i < length; i += 1) if (bytes[from + i] !== COLOCATED_KEY_PREFIX[i]) return false
+  return bytes[from + length] === 0
+}
+
+/** The token of the colocated key that begins at `bytes[from]`. */
+export function tokenOfKey(bytes: Uint8Array, from: number): number {
+  return readUint32(bytes, from + COLOCATED_TOKEN_AT)
+}
+
+/** The refusal of a client's request that names a colocated key. */
+export function colocatedKeyError(): CassioError {
+  const message = 'the key is reserved for the elements of large collections'
+  const advice = 'Use a key that does not begin with the bytes FF 00 and "cassiopeia-".'
+  return new CassioError('CASSIO_INVALID', message, { advice })
+}
+
+/** Checks a key that a client has named. @throws CassioError CASSIO_INVALID if it is colocated. */
+export function checkNotColocated(bytes: Uint8Array, from = 0, to: number = bytes.length): void {
+  if (isColocatedKey(bytes, from, to)) throw colocatedKeyError()
+}
 
 export function tokenOfPartition(partition: number, partitionBits: number): number {
   return (partition << (32 - partitionBits)) >>> 0

@@ -31,7 +31,7 @@ export const FeatureLevel = Object.freeze({
   sharedPolls: 2,
   /** A node announces its subscribers, and PUBLISH goes only to nodes that have some. */
   announcedSubscribers: 2,
-  /** Keys may name their partition. Slices, mutations, and version 2 of hints. */
+  /** Keys may name their partition. Slices and mutations. */
   colocatedKeys: 3,
   /** A large collection is a header and one cell for each element. */
   largeCollections: 3,

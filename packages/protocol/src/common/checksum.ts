@@ -91,3 +91,8 @@ function fillCrcTable(): void {
 export function sha256Hex(text: string | Uint8Array): string {
   return createHash('sha256').update(text).digest('hex')
 }
+
+/** The SHA-256 of bytes, by which replicas compare their answers. */
+export function sha256Of(bytes: Uint8Array): Buffer {
+  return createHash('sha256').update(bytes).digest()
+}

@@ -55,6 +55,9 @@ export const MessageType = Object.freeze({
   RAFT: 38,
   /** `MapUpdate`: the changes that the receiver lacks in its cluster map. */
   MAP_CHANGE: 39,
+  /** From feature level 3 on: see `ReplicaRequest`. Answered by WRITE_ACK and READ_ACK. */
+  MUTATE: 40,
+  SLICE: 41,
 })
 
 /**
@@ -100,6 +103,9 @@ export const WRITTEN_SUPERSEDED = 1
  * WRITE: u32 slot, u32 sequence, u32 version, f64 deadline, u8 mode (`WriteMode`), cell. READ: u32
  * slot, u32 sequence, u32 version, f64 deadline, u8 mode (`ReadMode`), key.
  *
+ * MUTATE is a WRITE with u32 partition and several cells instead of the cell. SLICE is a READ with
+ * a slice instead of the key.
+ *
  * The version is the epoch in which the partition's replicas last changed, as far as the
  * coordinator knows. A replica that knows another version refuses the request.
  */
@@ -131,6 +137,9 @@ export type WriteMode = (typeof WriteMode)[keyof typeof WriteMode]
  *
  * READ_ACK: u32 slot, u32 sequence, u8 outcome. After `cell` follows the cell, after `vote` the 28
  * bytes of `writeVote`.
+ *
+ * The answer to MUTATE is `applied` or a refusal, without a stamp. In the answer to SLICE, `cell` is
+ * followed by the slice's cells, and `vote` by their SHA-256.
  */
 export const ReplicaAnswer = Object.freeze({ slot: 0, sequence: 4, outcome: 8, rest: 9 })
 export const ReplicaOutcome = Object.freeze({

@@ -1,10 +1,9 @@
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CassioError,
   encodeMapForClients,
   type HotKeysReport,
   isSqlMethod,
-  keyHash,
   type ScanParams,
   type SerialParams,
   type TransactionAnswer,
@@ -288,8 +287,7 @@ function partitionsOf(view: ClusterView, params: unknown): readonly number[] {
   if (Array.isArray(partitions)) return partitions
   if (typeof partition === 'number') return [partition]
   if (!(key instanceof Uint8Array)) return []
-  const hash = keyHash(Buffer.from(key), 0, key.length)
-  return [partitionOf(hash, view.table.partitionBits)]
+  return [partitionOfKey(key, view.table.partitionBits)]
 }
 
 /** Leaves out the keys that the caller may not read. A truncated key is judged by its beginning. */

@@ -1,5 +1,5 @@
 import { type Logger, nodePorts, type Ports, tuningOf } from '@cassiopeia/env'
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   type CassioError,
   formatAddress,
@@ -286,7 +286,8 @@ export function openNodeStore(
       compressBottomRun: settings.compressBottomRun,
       diskReserveBytes,
       partitions: 2 ** settings.partitionBits,
-      partitionOf: (hash) => partitionOf(hash, settings.partitionBits),
+      partitionOf: (hash, bytes, from, to) =>
+        partitionOfKeyAt(bytes, from, to, hash, settings.partitionBits),
       proof,
       ...hooks,
     },

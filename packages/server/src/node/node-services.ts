@@ -22,6 +22,7 @@ import { Coordinator } from '../replication/coordinator/coordinator'
 import { RepairService } from '../replication/repair/repair-service'
 import { pageBytesOf } from '../replication/replica/page-reader'
 import { ReplicaService } from '../replication/replica/replica-service'
+import { sliceLimitsOf } from '../replication/replica/slice-reader'
 import { type Mover, openMover } from '../replication/streaming/mover'
 import type { Watches } from '../replication/watch/watches'
 import { FileSweeper } from '../services/files/file-sweeper'
@@ -129,7 +130,8 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
   coordinator.setHints(parts.hints)
   time.hybridMs = () => stamper.hybridMs
   const catchUp = (epoch: number) => all().membership.reach(epoch, CATCH_UP_MS)
-  const replica = new ReplicaService(store, local, stamper, counters, time, catchUp)
+  const sliceLimits = sliceLimitsOf(inner)
+  const replica = new ReplicaService(store, local, stamper, counters, time, catchUp, sliceLimits)
   coordinator.setSerial(parts.serial)
   const repair = new RepairService({
     settings,

@@ -1,4 +1,4 @@
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKeyAt } from '@cassiopeia/placement'
 import { ConsistencyLevel, keyHash } from '@cassiopeia/protocol'
 import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { ReadCoordinator } from '../replication/coordinator/read-coordinator'
@@ -42,7 +42,7 @@ function repairKey(
   deadlineMs: number,
 ): Promise<boolean> {
   const hash = keyHash(key, 0, key.length)
-  const partition = partitionOf(hash, partitionBits)
+  const partition = partitionOfKeyAt(key, 0, key.length, hash, partitionBits)
   return new Promise((resolve) => {
     const onRead = () => resolve(true)
     const onFailed = () => resolve(false)

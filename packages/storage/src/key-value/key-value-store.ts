@@ -1,7 +1,8 @@
 import type { Clock, Timers } from '@cassiopeia/env'
 import { CELL_HEADER_BYTES, cellKeyLength, cellSize, keyHash } from '@cassiopeia/protocol'
 import type { VerifyResult } from '../jobs/job'
-import type { CellStore, StoreStats } from '../store'
+import { cellPartition } from '../memtable/key-bytes'
+import type { CellStore, PartitionOf, StoreStats } from '../store'
 import {
   type BatchOperation,
   type Bytes,
@@ -34,7 +35,7 @@ export interface KeyValueParts {
   /** Lets a long iteration in reverse pause for other work. */
   readonly timers?: Timers | undefined
   /** Maps a key's hash to its partition, 0 to `partitions` − 1. */
-  readonly partitionOf: (hash: number) => number
+  readonly partitionOf: PartitionOf
   readonly partitions: number
 }
 
@@ -234,7 +235,14 @@ export class KeyValueStore {
     for (let at = 0; at < end; at += cellSize(buffer, at)) {
       const keyAt = at + CELL_HEADER_BYTES
       const hash = keyHash(buffer, keyAt, keyAt + cellKeyLength(buffer, at))
-      cells.write(buffer, at, parts.partitionOf(hash), hash, writes, token)
+      cells.write(
+        buffer,
+        at,
+        cellPartition(parts.partitionOf, hash, buffer, at),
+        hash,
+        writes,
+        token,
+      )
     }
     return writes.promise(token)
   }
@@ -245,7 +253,8 @@ export class KeyValueStore {
       const { buffer } = this.readKey
       const hash = keyHash(buffer, 0, length)
       const token = table.begin()
-      this.cells.read(buffer, 0, length, this.parts.partitionOf(hash), hash, table, token)
+      const partition = this.parts.partitionOf(hash, buffer, 0, length)
+      this.cells.read(buffer, 0, length, partition, hash, table, token)
       return table.promise(token)
     } catch (error) {
       return Promise.reject(error)
@@ -257,7 +266,8 @@ export class KeyValueStore {
     const { buffer } = this.readKey
     const hash = keyHash(buffer, 0, length)
     const token = table.begin()
-    this.cells.readSync(buffer, 0, length, this.parts.partitionOf(hash), hash, table, token)
+    const partition = this.parts.partitionOf(hash, buffer, 0, length)
+    this.cells.readSync(buffer, 0, length, partition, hash, table, token)
     return table.takeAnswer(token)
   }
 

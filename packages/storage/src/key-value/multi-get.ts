@@ -1,6 +1,6 @@
 import type { Clock } from '@cassiopeia/env'
 import { type CassioError, keyHash } from '@cassiopeia/protocol'
-import type { CellStore, ReadSink } from '../store'
+import type { CellStore, PartitionOf, ReadSink } from '../store'
 import { copyOfValue, isLive } from './pending-reads'
 
 /** How many reads of one `getMany` may wait for the disk at the same time. */
@@ -9,7 +9,7 @@ const READS_WAITING_MAX = 64
 export interface MultiGetParts {
   readonly cells: CellStore
   readonly clock: Clock
-  readonly partitionOf: (hash: number) => number
+  readonly partitionOf: PartitionOf
 }
 
 /** Reads many keys. The token of a read is the key's index in the list. Can be used once. */
@@ -61,7 +61,7 @@ export class MultiGet implements ReadSink {
       const hash = keyHash(key, 0, key.length)
       this.next += 1
       this.waiting += 1
-      cells.read(key, 0, key.length, partitionOf(hash), hash, this, token)
+      cells.read(key, 0, key.length, partitionOf(hash, key, 0, key.length), hash, this, token)
     }
     this.isGiving = false
     if (this.waiting === 0) this.resolve(this.values)

@@ -1,4 +1,5 @@
 import { CELL_HEADER_BYTES, cellKeyLength, keyHash } from '@cassiopeia/protocol'
+import type { PartitionOf } from '../store'
 
 /** Below this size a JavaScript loop is quicker than a call into native code. */
 const LOOP_BYTES_MAX = 64
@@ -84,6 +85,17 @@ export function compareCellKeys(a: Buffer, aAt: number, b: Buffer, bAt: number):
   }
   if (looped === common) return aLength - bLength
   return a.compare(b, bFrom + looped, bFrom + bLength, aFrom + looped, aFrom + aLength)
+}
+
+/** The partition of a cell whose key has this hash. */
+export function cellPartition(
+  partitionOf: PartitionOf,
+  hash: number,
+  cell: Buffer,
+  at: number,
+): number {
+  const keyAt = at + CELL_HEADER_BYTES
+  return partitionOf(hash, cell, keyAt, keyAt + cellKeyLength(cell, at))
 }
 
 /** `keyHash` of a cell's key. */

@@ -1,4 +1,5 @@
 import { CELL_HEADER_BYTES, cellKeyLength, compareKeyOf, keyHash } from '@cassiopeia/protocol'
+import type { PartitionOf } from '../store'
 import { commonPrefix } from './key-bytes'
 import type { Memtable } from './memtable'
 import { PAGE_SLOTS, type PageBounds } from './page-bounds'
@@ -62,13 +63,13 @@ export class RangeFinder {
   }
 
   /** The partitions of the keys that were found, in rising order. */
-  partitions(partitionOf: (hash: number) => number): number[] {
+  partitions(partitionOf: PartitionOf): number[] {
     const partitions = new Set<number>()
     for (const slot of this.found) {
       const cell = this.memtable.cellOf(slot)
       const from = this.memtable.offsetOf(slot) + CELL_HEADER_BYTES
       const to = from + cellKeyLength(cell, from - CELL_HEADER_BYTES)
-      partitions.add(partitionOf(keyHash(cell, from, to)))
+      partitions.add(partitionOf(keyHash(cell, from, to), cell, from, to))
     }
     return [...partitions].sort((a, b) => a - b)
   }

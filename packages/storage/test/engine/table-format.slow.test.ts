@@ -6,7 +6,14 @@ import { Compactor } from '../../src/engine/compact/compactor'
 import { MeteredDisk } from '../../src/jobs/metered-disk'
 import { decodeManifest } from '../../src/manifest/format'
 import { readRecord } from '../../src/record-file'
-import { makeCell, openClient, simulate, storeOptions, type TestClient } from '../support'
+import {
+  makeCell,
+  openClient,
+  partitionOf,
+  simulate,
+  storeOptions,
+  type TestClient,
+} from '../support'
 
 const MIB = 1024 * 1024
 const OPTIONS = { sync: 'none', proof: NEVER_PROVEN, compressBottomRun: false } as const
@@ -42,11 +49,10 @@ describe('table format 2', () => {
   test('table format 2: 17 runs and the smallest cache: a GET reads less than 25 KB', async () => {
     jest.spyOn(Compactor.prototype, 'wake').mockImplementation(() => {})
     const { sim, node } = simulate(1)
-    const { partitionOf } = storeOptions()
     await sim.run(async () => {
       const { store } = await openClient(node.ports, { ...OPTIONS, featureLevelMax: 2 })
       for (let run = 0; run < 17; run += 1) {
-        await fill(store, partitionOf!, { from: run, to: 51_000, step: 17, tombstone: run >= 9 })
+        await fill(store, partitionOf, { from: run, to: 51_000, step: 17, tombstone: run >= 9 })
       }
       await store.close()
       const disk = new MeteredDisk(node.ports.disk)
@@ -64,13 +70,18 @@ describe('table format 2', () => {
 
   test('table format 2: a scan for ten keys in 1,024 partitions: reads few blocks', async () => {
     const partitions = Array.from({ length: 1_024 }, (_, partition) => partition)
-    const partitionOf = (hash: number) => hash % partitions.length
+    const byRemainder = (hash: number) => hash % partitions.length
     const { sim, node } = simulate(1)
     await sim.run(async () => {
       const disk = new MeteredDisk(node.ports.disk)
-      const options = { ...OPTIONS, partitions: partitions.length, partitionOf, featureLevelMax: 2 }
+      const options = {
+        ...OPTIONS,
+        partitions: partitions.length,
+        partitionOf: byRemainder,
+        featureLevelMax: 2,
+      }
       const store = await openCellStore(storeOptions(options), { ...node.ports, disk })
-      await fill(store, partitionOf, { to: 40_000 })
+      await fill(store, byRemainder, { to: 40_000 })
       const scan = async (first: number) => {
         const lower = Buffer.from(keyOf(first).slice(0, -1))
         const upper = Buffer.from(keyOf(first + 10).slice(0, -1))
@@ -91,14 +102,13 @@ describe('table format 2', () => {
 
   test('table format 2: an idle store rises, on a full disk: rewrites large tables later', async () => {
     const { sim, node } = simulate(1)
-    const { partitionOf } = storeOptions()
     const expectWhole = (client: TestClient) => {
       for (let i = 0; i < 36_000; i += 97) expect(client.read(keyOf(i))).toBeDefined()
     }
     await sim.run(async () => {
       const client = await openClient(node.ports, { ...OPTIONS, diskReserveBytes: 0 })
-      await fill(client.store, partitionOf!, { to: 30_000 })
-      await fill(client.store, partitionOf!, { from: 30_000, to: 36_000, tombstone: true })
+      await fill(client.store, partitionOf, { to: 30_000 })
+      await fill(client.store, partitionOf, { from: 30_000, to: 36_000, tombstone: true })
       await sleep(node.ports.timers, 5_000)
       expect(await formatsOf(node)).toEqual([1])
       const used = node.disk.paths().reduce((sum, path) => sum + node.disk.peek(path).length, 0)

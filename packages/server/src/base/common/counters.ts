@@ -7,6 +7,11 @@ export class Counters {
   reads = 0
   writes = 0
   hedges = 0
+  /** Reads and writes of several cells of one partition, which large collections use. */
+  slices = 0
+  mutations = 0
+  /** How often a replica was asked for the cells of a slice, because their hash had differed. */
+  sliceMismatches = 0
   /** Cells that this node has taken as a replica. */
   cellsTaken = 0
   readRepairs = 0

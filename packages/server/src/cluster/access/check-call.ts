@@ -1,4 +1,4 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, checkNotColocated } from '@cassiopeia/protocol'
 import type { Login } from './login'
 import { CALL_NEEDS } from './needs/calls'
 import type { KeyNeed } from './needs/need'
@@ -8,16 +8,22 @@ type Fields = Readonly<Record<string, unknown>>
 /**
  * Checks a client's control call against the table of needs. Scans and watches are not refused
  * here: they are limited to the readable keys where they are served.
- * @throws CassioError as `Login.check`; CASSIO_INVALID for a method without an entry.
+ * @throws CassioError as `Login.check`; CASSIO_INVALID for a method without an entry, and for a
+ *   colocated key, which not even the root user may name.
  */
 export function checkCall(login: Login, method: string, params: unknown): void {
+  const { key, command, action, reads, writes } = (params ?? {}) as Fields
+  if (key instanceof Uint8Array) checkNotColocated(key)
+  for (const list of [reads, writes]) {
+    for (const each of listOf(list))
+      if (each?.key instanceof Uint8Array) checkNotColocated(each.key)
+  }
   if (login.isUnchecked) return
   const need = Object.hasOwn(CALL_NEEDS, method) ? CALL_NEEDS[method as 'get'] : 'peer'
   if (need === 'peer') {
     if (login.permissions.isRoot) return
     throw new CassioError('CASSIO_INVALID', `there is no method ${JSON.stringify(method)}`)
   }
-  const { key, command, action, reads, writes } = (params ?? {}) as Fields
   const checkKey = (keyNeed: KeyNeed, given: unknown): void => {
     if (given instanceof Uint8Array) login.checkKey(keyNeed, method, given)
     else if (!login.permissions.isRoot) {

@@ -1,6 +1,7 @@
 import {
   type AuditEntry,
   CassioError,
+  checkNotColocated,
   endOfToken,
   FILE_KEY_PREFIX,
   isIdOf,
@@ -112,6 +113,7 @@ export class Login {
    * @throws as `check`.
    */
   checkKey(need: KeyNeed, what: string, bytes: Uint8Array, from = 0, to = bytes.length): void {
+    checkNotColocated(bytes, from, to)
     if (this.isUnchecked) return
     const { permissions, owner } = this
     const isAllowed =

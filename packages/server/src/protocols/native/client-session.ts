@@ -20,6 +20,7 @@ import {
   EXPIRY_MS_MAX,
   encodeFault,
   Found,
+  HEADER_KIND,
   type Hello,
   hasEmptyTag,
   hasGivenStamp,
@@ -266,7 +267,7 @@ export class ClientSession implements LinkOwner, Requester {
     const keyAt = from + Request.rest
     const fault = sizeFault(to - keyAt)
     if (fault !== undefined) this.refuseWith(id, fault)
-    else if (this.login.isUnchecked || this.permits(id, 'read', buffer, keyAt, to)) {
+    else if (this.permits(id, 'read', buffer, keyAt, to)) {
       const { coordinator } = this.node
       const hash = keyHash(buffer, keyAt, to)
       const partition = this.partitionOf(hash)
@@ -326,8 +327,7 @@ export class ClientSession implements LinkOwner, Requester {
       return
     }
     const keyAt = sourceAt + CELL_HEADER_BYTES
-    if (!this.login.isUnchecked && !this.permits(id, 'write', buffer, keyAt, keyAt + keyLength))
-      return
+    if (!this.permits(id, 'write', buffer, keyAt, keyAt + keyLength)) return
     const hash = keyHash(buffer, keyAt, keyAt + keyLength)
     const partition = this.partitionOf(hash)
     const { writes } = this.node.coordinator
@@ -423,6 +423,7 @@ export class ClientSession implements LinkOwner, Requester {
     return true
   }
 
+  /** Clients cannot name colocated keys, so the hash is enough. */
   private partitionOf(hash: number): number {
     return partitionOf(hash, this.node.coordinator.shared.view!.table.partitionBits)
   }
@@ -569,6 +570,7 @@ export class ClientSession implements LinkOwner, Requester {
 
 /** Returns what is wrong if a cell has flags that clients must not set. */
 function clientFault(cell: Buffer, at: number): string | undefined {
+  if (cellKind(cell, at) === HEADER_KIND) return 'unknown kind of value'
   return (cellFlags(cell, at) & CellFlag.serial) === 0 ? undefined : 'unknown cell flags'
 }
 

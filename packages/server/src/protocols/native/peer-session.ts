@@ -51,6 +51,10 @@ export class PeerSession implements LinkOwner, GossipSender {
       this.parts.replica.onWriteRequest(this.link, buffer, from, to)
     } else if (type === MessageType.READ) {
       this.parts.replica.onReadRequest(this.link, buffer, from, to)
+    } else if (type === MessageType.MUTATE) {
+      this.parts.replica.onMutateRequest(this.link, buffer, from, to)
+    } else if (type === MessageType.SLICE) {
+      this.parts.replica.onSliceRequest(this.link, buffer, from, to)
     } else {
       this.onRareMessage(type, buffer.subarray(from, to))
     }

@@ -1,8 +1,14 @@
-import type { CassioError, Permissions } from '@cassiopeia/protocol'
+import {
+  type CassioError,
+  checkNotColocated,
+  isColocatedKey,
+  type Permissions,
+} from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
 import type { KeyNeed, Need } from '../../cluster/access/needs/need'
 import type { CommandSpec } from './command'
 import { type Demand, demandsOf, isAllowed, rowOf } from './demands'
+import { keysOf } from './multi-key-command'
 import { ReplyError } from './protocol/reply'
 import { isEventChannel } from './pubsub/channel-access'
 
@@ -16,6 +22,7 @@ const CHANNELS = 'access one of the channels used as arguments'
  * @throws CassioError CASSIO_UNAUTHORIZED if the login has ended.
  */
 export function checkCommand(login: Login, spec: CommandSpec, args: readonly Buffer[]): void {
+  checkKeyNames(spec, args)
   if (login.isUnchecked) return
   let row: string
   let demands: readonly Demand[]
@@ -37,6 +44,14 @@ export function checkCommand(login: Login, spec: CommandSpec, args: readonly Buf
   if (login.ended !== undefined) throw login.ended
   // Only a request that is allowed as a whole is recorded as an access.
   for (const each of demands) if (each.of === 'key') login.checkKey(each.need, what, each.name)
+}
+
+/** @throws CassioError CASSIO_INVALID if a request names a colocated key, whatever its user. */
+export function checkKeyNames(spec: CommandSpec, args: readonly Buffer[]): void {
+  // Finding the keys costs more than looking at the first byte of every argument.
+  if (!args.some((arg) => isColocatedKey(arg))) return
+  const keys = spec.subcommands === undefined ? keysOf(spec, args) : args
+  for (const key of keys) checkNotColocated(key)
 }
 
 /** Checks a key that is not among a request's arguments. @throws as `checkCommand`. */

@@ -4,6 +4,7 @@ import {
   type ConsistencyCode,
   expireCell,
   invariant,
+  isColocatedKey,
   KEY_BYTES_MAX,
   keyHash,
   ValueKind,
@@ -54,7 +55,7 @@ export class KeyRequests {
   get(level: ConsistencyCode, source: Buffer, from: number, to: number): BeginResult {
     const { gathered, node } = this.gateway
     const { reads, shared } = node.coordinator
-    if (shared.view === undefined || to === from || to - from > KEY_BYTES_MAX) {
+    if (shared.view === undefined || !isPlainKey(source, from, to)) {
       this.readGathered(level)
       return BeginResult.no
     }
@@ -157,11 +158,16 @@ export class KeyRequests {
   }
 
   /** Returns the size of the cell for a key and a value; 0 if the general path must refuse them. */
-  private cellSize({ starts, ends }: Request, keyIndex: number, valueIndex: number): number {
+  private cellSize(
+    { source, starts, ends }: Request,
+    keyIndex: number,
+    valueIndex: number,
+  ): number {
     const { coordinator, settings } = this.gateway.node
     const keyBytes = ends[keyIndex]! - starts[keyIndex]!
     const valueBytes = ends[valueIndex]! - starts[valueIndex]!
-    const fits = keyBytes > 0 && keyBytes <= KEY_BYTES_MAX && valueBytes <= settings.valueBytesMax
+    const isPlain = isPlainKey(source, starts[keyIndex]!, ends[keyIndex]!)
+    const fits = isPlain && valueBytes <= settings.valueBytesMax
     const mayWrite = coordinator.shared.view !== undefined && !settings.readOnly
     return fits && mayWrite ? CELL_HEADER_BYTES + keyBytes + valueBytes : 0
   }
@@ -280,4 +286,9 @@ export class GatheredReads {
     this.count = count + 1
     return this.count === this.countMax
   }
+}
+
+/** Whether a client may use this key, which is then hashed. The general path refuses others. */
+function isPlainKey(source: Buffer, from: number, to: number): boolean {
+  return to > from && to - from <= KEY_BYTES_MAX && !isColocatedKey(source, from, to)
 }

@@ -1,6 +1,6 @@
 import type { Requester } from '../../replication/coordinator/operation'
 import type { BudgetWaiter } from '../../services/keys/request-budget'
-import { checkCommand } from './check-command'
+import { checkCommand, checkKeyNames } from './check-command'
 import { Command, NO_KEY } from './command'
 import { BeginResult, KeyRequests } from './key-requests'
 import { type PlainName, plainNameOf, plainTtlMs } from './protocol/plain-request'
@@ -160,6 +160,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
       if (this.auth.login.quota !== undefined) this.checkRate(found)
       const args = reader.argumentsAfter(1)
       if (!isQueued && !this.auth.login.isUnchecked) this.auth.check(found.spec, args)
+      else if (!isQueued) checkKeyNames(found.spec, args)
       const reply = isQueued ? this.enqueue(found, args) : found.run(session, args)
       if (reply instanceof Promise) {
         if (this.auth.checkBlocked !== undefined) this.auth.endCheckWith(reply)

@@ -33,7 +33,15 @@ import { type ClusterView, downCause, quorumOf } from '../../cluster/topology/cl
 import type { Hints } from '../hints/hints'
 import type { LocalReplica } from '../replica/local-replica'
 import { DeadlineWheel } from './deadline-wheel'
-import { BACKGROUND, type Operation, type Requester, WriteOperation } from './operation'
+import {
+  BACKGROUND,
+  MutationOperation,
+  type Operation,
+  PARTITION_OPERATIONS_MAX,
+  PartitionOperation,
+  type Requester,
+  WriteOperation,
+} from './operation'
 import { OperationTable } from './operation-table'
 import type { SerialWrites } from './plain-operations'
 import { TimedRequester } from './timed-requester'
@@ -93,7 +101,7 @@ export class Coordination {
     /** Called when an operation's deadline or hedge is due. */
     private readonly onDue: (operation: Operation) => void,
     /** Called for an acknowledged write when no more answers will come. */
-    private readonly onClosing: (write: WriteOperation) => void,
+    private readonly onClosing: (write: WriteOperation | MutationOperation) => void,
   ) {
     const wheelSlots = tuningOf(ports).threshold('coordinator.wheel-slots', WHEEL_SLOTS, 2)
     this.wheel = new DeadlineWheel(TICK_MS, wheelSlots, ports.time.nowMs)
@@ -129,23 +137,35 @@ export class Coordination {
     verb: Verb,
     level: ConsistencyCode,
   ): boolean {
-    if (this.closed) {
-      const closed = new CassioError('CASSIO_CLOSED', 'the node is stopping')
-      this.refuse(requester, token, verb, level, closed)
-      return false
+    const refusal = this.refusalOf(bytes)
+    if (refusal !== undefined) this.refuse(requester, token, verb, level, refusal)
+    return refusal === undefined
+  }
+
+  /** Like `admits`, for a slice or a mutation. @throws CassioError if it is refused. */
+  admitPartitionOperation(bytes: number): void {
+    if (this.view === undefined) {
+      throw new CassioError('CASSIO_UNAVAILABLE', 'there is no cluster yet')
     }
+    const refusal = this.refusalOf(bytes)
+    if (refusal !== undefined) throw refusal
+    if (this.operations.partitionOperations >= PARTITION_OPERATIONS_MAX) throw this.overloaded()
+  }
+
+  private refusalOf(bytes: number): CassioError | undefined {
+    if (this.closed) return new CassioError('CASSIO_CLOSED', 'the node is stopping')
     this.judgeClock()
     const wrongClock = this.stamper.servingRefusal
-    if (wrongClock !== undefined) {
-      this.refuse(requester, token, verb, level, wrongClock)
-      return false
-    }
+    if (wrongClock !== undefined) return wrongClock
     const { operationsMax, operationBytesMax } = this.options
-    if (this.operations.size < operationsMax && this.bytes + bytes <= operationBytesMax) return true
+    const fits = this.operations.size < operationsMax && this.bytes + bytes <= operationBytesMax
+    return fits ? undefined : this.overloaded()
+  }
+
+  private overloaded(): CassioError {
     this.counters.overloads += 1
     const message = `${this.operations.size} requests of ${this.bytes} bytes are in flight here already`
-    this.refuse(requester, token, verb, level, new CassioError('CASSIO_OVERLOADED', message))
-    return false
+    return new CassioError('CASSIO_OVERLOADED', message)
   }
 
   /** Answers a request that is not begun. */
@@ -247,12 +267,32 @@ export class Coordination {
 
   /** Ends the operation, and answers the requester with an error. */
   fail(operation: Operation, error: Error): void {
+    if (operation instanceof PartitionOperation) {
+      operation.reject(error)
+      this.end(operation)
+      return
+    }
     const { requester, token, verb, level, startedMs } = operation
     const outcome = outcomeOf(error)
     this.note(requester, verb, level, outcome, startedMs)
     this.judge(operation, outcome)
     this.end(operation)
     requester.onFailed(token, error)
+  }
+
+  /** Keeps a cell of a write for each replica that has not confirmed the write. */
+  keepHints(write: WriteOperation | MutationOperation, cell: Buffer, at: number): void {
+    const { core, members, view, row, partition } = write
+    const { hints } = this
+    if (hints === undefined || core.received === members.length) return
+    // A replica that still copies the partition needs no hint: its copy is compared before it
+    // counts.
+    const copier = row.move?.stage === 'copying' ? row.move.joiner : -1
+    members.forEach((member, replica) => {
+      if (member === view.ownIndex || member === copier || !core.wantsHint(replica)) return
+      if (view.memberAt(member) === undefined) return
+      hints.keep(view.map.seats[member]!, partition, cell, at)
+    })
   }
 
   unavailable(operation: Operation): CassioError {
@@ -273,11 +313,12 @@ export class Coordination {
     this.closed = true
     this.timer?.cancel()
     this.operations.forEach((operation) => {
-      if (operation instanceof WriteOperation && operation.acknowledged) {
+      const isWrite = operation instanceof WriteOperation || operation instanceof MutationOperation
+      if (isWrite && operation.acknowledged) {
         this.onClosing(operation)
         return
       }
-      const applied = operation instanceof WriteOperation ? 'unknown' : 'none'
+      const applied = isWrite ? 'unknown' : 'none'
       this.fail(operation, new CassioError('CASSIO_CLOSED', 'the node is stopping', { applied }))
     })
   }

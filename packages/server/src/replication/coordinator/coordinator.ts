@@ -5,23 +5,36 @@ import type { Counters } from '../../base/common/counters'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Hints } from '../hints/hints'
 import type { LocalReplica } from '../replica/local-replica'
+import type { PartitionAccess } from '../replica/slice'
 import { Coordination, type CoordinationOptions, type CoordinationPorts } from './coordination'
-import { type Operation, ReadOperation, WriteOperation } from './operation'
+import { MutationCoordinator } from './mutation-coordinator'
+import {
+  MutationOperation,
+  type Operation,
+  ReadOperation,
+  SliceOperation,
+  WriteOperation,
+} from './operation'
 import type { SerialWrites } from './plain-operations'
 import { ReadCoordinator } from './read-coordinator'
 import { RequestGate } from './request-gate'
+import { SliceCoordinator } from './slice-coordinator'
 import { WriteCoordinator } from './write-coordinator'
 
 /**
  * Serves requests of clients. `WriteCoordinator` and `ReadCoordinator` do the work, each around a
  * pure core (`write-core`, `read-core`). `Coordination` holds what they share, and `RequestGate`
- * decides when requests begin. This class passes answers of replicas to their operations.
+ * decides when requests begin. `MutationCoordinator` and `SliceCoordinator` do the same for several
+ * cells of one partition. This class passes answers of replicas to their operations.
  */
 export class Coordinator {
   readonly shared: Coordination
   readonly writes: WriteCoordinator
   readonly reads: ReadCoordinator
   readonly gate: RequestGate
+  readonly partitions: PartitionAccess
+  private readonly mutations: MutationCoordinator
+  private readonly slices: SliceCoordinator
 
   constructor(
     store: CellStore,
@@ -40,14 +53,27 @@ export class Coordinator {
       ports,
       (operation) => {
         if (operation instanceof WriteOperation) this.writes.onDue(operation)
-        else this.reads.onDue(operation as ReadOperation)
+        else if (operation instanceof ReadOperation) this.reads.onDue(operation)
+        else if (operation instanceof SliceOperation) this.slices.onDue(operation)
+        else this.mutations.onDue(operation as MutationOperation)
       },
-      (write) => this.writes.onClosing(write),
+      (write) => {
+        if (write instanceof WriteOperation) this.writes.onClosing(write)
+        else this.mutations.settle(write)
+      },
     )
     this.writes = new WriteCoordinator(this.shared)
     this.reads = new ReadCoordinator(this.shared)
-    const { times } = this.shared
-    const inProgress = () => this.begun - this.writes.lingering + times.inProgress
+    this.mutations = new MutationCoordinator(this.shared)
+    this.slices = new SliceCoordinator(this.shared)
+    this.partitions = {
+      slice: (...request) => this.slices.slice(...request),
+      mutate: (...request) => this.mutations.mutate(...request),
+    }
+    const { times, operations } = this.shared
+    // Slices and mutations belong to requests that `times` counts.
+    const inProgress = () =>
+      this.begun - operations.partitionOperations - this.writes.lingering + times.inProgress
     this.gate = new RequestGate(inProgress, counters, options, ports)
     times.onAnswered = (...answers) => this.gate.onAnswered(...answers)
   }
@@ -63,7 +89,7 @@ export class Coordinator {
 
   /** Requests in flight that have not been answered. */
   get unanswered(): number {
-    return this.size - this.writes.lingering
+    return this.size - this.writes.lingering - this.mutations.lingering
   }
 
   /** Uses a cluster map from now on. Requests whose replicas have changed by it begin anew. */
@@ -74,6 +100,8 @@ export class Coordinator {
       operation.view = view
       if (view.rowOf(operation.partition).version === operation.row.version) return
       if (operation instanceof ReadOperation) this.reads.replan(operation)
+      else if (operation instanceof SliceOperation) this.slices.replan(operation)
+      else if (operation instanceof MutationOperation) this.mutations.replan(operation)
       else if (!(operation as WriteOperation).acknowledged) {
         this.writes.replan(operation as WriteOperation)
       }
@@ -93,7 +121,11 @@ export class Coordinator {
     const operation = this.findAnswered(buffer, from, to)
     if (operation === undefined) return
     if (operation instanceof WriteOperation) this.writes.onAck(operation, member, buffer, from, to)
-    else this.reads.repairs.onAck(operation as ReadOperation, member, buffer, from)
+    else if (operation instanceof MutationOperation) {
+      this.mutations.onAck(operation, member, buffer, from)
+    } else if (operation instanceof SliceOperation) {
+      this.slices.onAck(operation, member, buffer, from, to)
+    } else this.reads.repairs.onAck(operation as ReadOperation, member, buffer, from)
   }
 
   /** Handles READ_ACK from the peer that is `member` of the cluster map. */
@@ -101,8 +133,10 @@ export class Coordinator {
     if (to - from < ReplicaAnswer.rest) return
     this.shared.view?.peers[member]?.onAnswer(readUint32(buffer, from + ReplicaAnswer.sequence))
     const operation = this.findAnswered(buffer, from, to)
-    if (operation === undefined || operation instanceof WriteOperation) return
-    this.reads.onAck(operation as ReadOperation, member, buffer, from, to)
+    if (operation instanceof ReadOperation) this.reads.onAck(operation, member, buffer, from, to)
+    else if (operation instanceof SliceOperation) {
+      this.slices.onAck(operation, member, buffer, from, to)
+    }
   }
 
   /**
@@ -111,7 +145,9 @@ export class Coordinator {
   onPeerLost(member: number): void {
     this.shared.operations.forEach((operation) => {
       if (operation instanceof WriteOperation) this.writes.onLost(operation, member)
-      else this.reads.onLost(operation as ReadOperation, member)
+      else if (operation instanceof ReadOperation) this.reads.onLost(operation, member)
+      else if (operation instanceof SliceOperation) this.slices.onLost(operation, member)
+      else this.mutations.onLost(operation as MutationOperation, member)
     })
   }
 

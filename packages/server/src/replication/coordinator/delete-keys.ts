@@ -1,4 +1,4 @@
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   atLeastQuorum,
   CassioError,
@@ -173,7 +173,13 @@ class Deletes implements Requester {
   private delete(key: Buffer): void {
     const { coordinator } = this.owner
     const hash = keyHash(key, 0, key.length)
-    const partition = partitionOf(hash, coordinator.shared.view!.table.partitionBits)
+    const partition = partitionOfKeyAt(
+      key,
+      0,
+      key.length,
+      hash,
+      coordinator.shared.view!.table.partitionBits,
+    )
     const cell = Buffer.allocUnsafe(cellBytes(key.length, 0))
     writeCell(cell, 0, key, NO_VALUE, CellFlag.tombstone, ValueKind.bytes)
     const deadlineMs = this.owner.nowMs() + this.options.timeoutMs

@@ -1,4 +1,4 @@
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKey, partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   CassioError,
   CellFlag,
@@ -57,7 +57,7 @@ export class Explainer {
   /** Returns this node's own vote. */
   async vote(view: ClusterView, key: Buffer): Promise<VoteResult> {
     const hash = keyHash(key, 0, key.length)
-    const partition = partitionOf(hash, view.table.partitionBits)
+    const partition = partitionOfKeyAt(key, 0, key.length, hash, view.table.partitionBits)
     const ballot = await this.read(key, partition, hash)
     const provenMs = this.proofs.provenMs(partition)
     const verified = this.proofs.verifiedState(partition)
@@ -93,7 +93,7 @@ export class Explainer {
     const leftMs = deadlineMs - this.ports.nowMs()
     const timeoutMs = Math.max(1, Math.min(VOTE_TIMEOUT_MS, leftMs / 2))
     const { table, map, ownIndex } = view
-    const partition = partitionOf(keyHash(key, 0, key.length), table.partitionBits)
+    const partition = partitionOfKey(key, table.partitionBits)
     const row = view.rowOf(partition)
     const { holders: members } = row
     const ballots = await Promise.all(

@@ -1,5 +1,13 @@
 import { invariant } from '@cassiopeia/protocol'
-import { type Operation, ReadOperation, serialOf, slotOf, WriteOperation } from './operation'
+import {
+  MutationOperation,
+  type Operation,
+  ReadOperation,
+  SliceOperation,
+  serialOf,
+  slotOf,
+  WriteOperation,
+} from './operation'
 
 /**
  * The operations in flight, by slot. The slots and objects of finished operations are used again.
@@ -8,9 +16,13 @@ export class OperationTable {
   private readonly slots: Operation[] = []
   private readonly freeWrites: WriteOperation[] = []
   private readonly freeReads: ReadOperation[] = []
+  private readonly freeSlices: SliceOperation[] = []
+  private readonly freeMutations: MutationOperation[] = []
   private lastSerial = 0
   /** Operations in flight. */
   size = 0
+  /** The slices and mutations among them. */
+  partitionOperations = 0
 
   /** Returns the next sequence number. It is never 0, and repeats only after 2³² - 1 calls. */
   nextSequence(): number {
@@ -28,6 +40,16 @@ export class OperationTable {
     return this.occupy(operation)
   }
 
+  takeSlice(): SliceOperation {
+    this.partitionOperations += 1
+    return this.occupy(this.freeSlices.pop() ?? this.grow((slot) => new SliceOperation(slot)))
+  }
+
+  takeMutation(): MutationOperation {
+    this.partitionOperations += 1
+    return this.occupy(this.freeMutations.pop() ?? this.grow((slot) => new MutationOperation(slot)))
+  }
+
   release(operation: Operation): void {
     invariant(operation.serial !== 0, 'an operation ends once')
     operation.serial = 0
@@ -37,7 +59,15 @@ export class OperationTable {
       operation.page?.release()
       operation.page = undefined
       this.freeWrites.push(operation)
-    } else this.freeReads.push(operation as ReadOperation)
+    } else if (operation instanceof ReadOperation) this.freeReads.push(operation)
+    else this.releasePartition(operation as SliceOperation | MutationOperation)
+  }
+
+  private releasePartition(operation: SliceOperation | MutationOperation): void {
+    this.partitionOperations -= 1
+    operation.clear()
+    if (operation instanceof SliceOperation) this.freeSlices.push(operation)
+    else this.freeMutations.push(operation)
   }
 
   /** Returns the operation that an answer belongs to. Undefined if the answer is late. */

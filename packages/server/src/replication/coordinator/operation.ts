@@ -9,7 +9,10 @@ import {
 import type { MemoryPage } from '../../base/common/memory-pages'
 import { Verb } from '../../base/telemetry/request-times'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
+import type { PlacedCell } from '../replica/local-replica'
+import type { Slice, SliceAnswer } from '../replica/slice'
 import { ReadCore } from './read-core'
+import type { SliceCore } from './slice-core'
 import { WriteCore } from './write-core'
 
 /**
@@ -117,7 +120,13 @@ export abstract class Operation {
   }
 }
 
-/** More than twice `operationsMax`, because reads and writes have separate slots. */
+/** The most slices and mutations in flight together. */
+export const PARTITION_OPERATIONS_MAX = 32_768
+
+/**
+ * More than twice `operationsMax` and `PARTITION_OPERATIONS_MAX`, because each kind of operation
+ * has separate slots.
+ */
 const SLOTS = 2 ** 21
 
 /** Packs a slot and a serial (or sequence) of 32 bits into one safe integer. */
@@ -184,5 +193,59 @@ export class ReadOperation extends Operation {
       this.key = Buffer.allocUnsafe(isUsual ? USUAL_KEY_BYTES : this.keyBytes)
     }
     copyBytes(source, from, to, this.key, 0)
+  }
+}
+
+const NO_KEY = Buffer.alloc(0)
+const NO_CELLS: readonly never[] = Object.freeze([])
+const NO_SLICE: Slice = Object.freeze({ partition: 0, keys: NO_CELLS, ranges: NO_CELLS })
+
+/**
+ * An operation on several cells of one partition. It is part of a client's request that is counted
+ * elsewhere, and it ends a promise instead of answering a requester.
+ */
+export abstract class PartitionOperation<Result> extends Operation {
+  override requester: Requester = BACKGROUND
+  resolve: (result: Result) => void = ignore
+  reject: (error: Error) => void = ignore
+
+  copyKey(): Buffer {
+    return NO_KEY
+  }
+
+  /** Drops all references to the request, because the instance is kept. */
+  clear(): void {
+    this.resolve = ignore
+    this.reject = ignore
+  }
+}
+
+function ignore(): void {}
+
+export class SliceOperation extends PartitionOperation<SliceAnswer> {
+  readonly verb = Verb.read
+  slice: Slice = NO_SLICE
+  core!: SliceCore
+
+  override clear(): void {
+    super.clear()
+    this.slice = NO_SLICE
+    this.core = undefined as never
+  }
+}
+
+export class MutationOperation extends PartitionOperation<void> {
+  readonly verb = Verb.write
+  readonly core = new WriteCore()
+  cells: readonly Buffer[] = NO_CELLS
+  placed: readonly PlacedCell[] = NO_CELLS
+  /** See `WriteOperation`. */
+  isSpread = false
+  acknowledged = false
+
+  override clear(): void {
+    super.clear()
+    this.cells = NO_CELLS
+    this.placed = NO_CELLS
   }
 }

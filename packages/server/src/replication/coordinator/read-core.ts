@@ -384,6 +384,6 @@ export class ReadCore {
   }
 }
 
-function isIn(replicas: number, replica: number): boolean {
+export function isIn(replicas: number, replica: number): boolean {
   return ((replicas >>> replica) & 1) === 1
 }

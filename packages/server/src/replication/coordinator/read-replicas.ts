@@ -1,14 +1,16 @@
 import type { ConsistencyCode } from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
-import type { ReadOperation } from './operation'
+import type { ReadOperation, SliceOperation } from './operation'
 
 /** Chooses the replicas that a read asks. */
+
+type VotingOperation = ReadOperation | SliceOperation
 
 /** The bit of this node's own replica, which is the first one if it votes. */
 export const OWN_REPLICA = 1
 
 /** Returns the next live replica in turn, or another one that is usually twice as fast. */
-export function chooseRemote(read: ReadOperation): number {
+export function chooseRemote(read: VotingOperation): number {
   const { core, members, view, sequence, quorum } = read
   let chosen = -1
   let chosenMs = 0
@@ -27,7 +29,7 @@ export function chooseRemote(read: ReadOperation): number {
 }
 
 /** Whether a read uses this node's own vote. */
-export function holdsReplica({ members, view, quorum }: ReadOperation): boolean {
+export function holdsReplica({ members, view, quorum }: VotingOperation): boolean {
   if (members[0] !== view.ownIndex) return false
   if (quorum.leaving !== OWN_REPLICA) return true
   // This node is leaving, so its vote says nothing about the next replicas. It is used only if the
@@ -43,7 +45,7 @@ export function isLocalRead(view: ClusterView, row: Row, level: ConsistencyCode)
   return leaving !== OWN_REPLICA && present.isMet(OWN_REPLICA)
 }
 
-export function slowestAsked(read: ReadOperation): number {
+export function slowestAsked(read: VotingOperation): number {
   const { core, members, view } = read
   let slowestMs = 0
   for (let replica = 0; replica < members.length; replica += 1) {

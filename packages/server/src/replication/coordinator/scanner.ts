@@ -1,5 +1,5 @@
 import { type Ports, tuningOf } from '@cassiopeia/env'
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CassioError,
   CELL_STAMP_AT,
@@ -10,7 +10,6 @@ import {
   type ErrorCode,
   invariant,
   isBelowQuorum,
-  keyHash,
   type PackedPage,
   type PackedScanPage,
   type PageParams,
@@ -263,7 +262,7 @@ export class Scanner {
     const open = findProposals(pages, frontier, PROPOSALS_MAX, (cell, at, replicas) => {
       // Pages in the order of keys do not say to which partition a cell belongs.
       const key = cellKey(cell, at)
-      const partition = partitionOf(keyHash(key, 0, key.length), view.table.partitionBits)
+      const partition = partitionOfKey(key, view.table.partitionBits)
       const { factor, move } = view.rowOf(partition)
       if (isBelowQuorum(ConsistencyLevel[scan.level], factor)) return true
       if (!withHidden && isHiddenCell(cell, at)) return true

@@ -1,5 +1,5 @@
 import { tuningOf } from '@cassiopeia/env'
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   CassioError,
   CELL_HEADER_BYTES,
@@ -8,6 +8,7 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   cellFlags,
+  cellKey,
   cellKeyLength,
   cellSize,
   type ErrorDetails,
@@ -206,8 +207,9 @@ export class WriteCoordinator implements WriteSink {
   private takeOver(single: SingleReplicaWrite): WriteOperation {
     const { requester, token, startedMs, deadlineMs, cell } = single
     const { shared } = this
-    const hash = keyHash(cell, CELL_HEADER_BYTES, CELL_HEADER_BYTES + cellKeyLength(cell, 0))
-    const partition = partitionOf(hash, shared.view!.table.partitionBits)
+    const key = cellKey(cell, 0)
+    const hash = keyHash(key, 0, key.length)
+    const partition = partitionOfKeyAt(key, 0, key.length, hash, shared.view!.table.partitionBits)
     const { ONE } = ConsistencyLevel
     const write = this.open(requester, token, ONE, deadlineMs, cell, 0, partition, hash)
     write.startedMs = startedMs
@@ -438,22 +440,8 @@ export class WriteCoordinator implements WriteSink {
     this.lingeringBytes -= write.bytes
     invariant(this.lingering >= 0 && this.lingeringBytes >= 0, 'a write is settled once')
     invariant(write.acknowledged, 'only acknowledged writes linger')
-    this.keepHints(write)
+    this.shared.keepHints(write, write.cell, write.cellAt)
     this.shared.end(write)
-  }
-
-  private keepHints(write: WriteOperation): void {
-    const { core, members, view, row, partition, cell, cellAt } = write
-    const { hints } = this.shared
-    if (hints === undefined || core.received === members.length) return
-    // A replica that still copies the partition needs no hint: its copy is compared before it
-    // counts.
-    const copier = row.move?.stage === 'copying' ? row.move.joiner : -1
-    members.forEach((member, replica) => {
-      if (member === view.ownIndex || member === copier || !core.wantsHint(replica)) return
-      if (view.memberAt(member) === undefined) return
-      hints.keep(view.map.seats[member]!, partition, cell, cellAt)
-    })
   }
 
   /** @param name The write's name, if an earlier attempt was sent under an unknown stamp. */
@@ -537,7 +525,7 @@ export class WriteCoordinator implements WriteSink {
     invariant(!write.acknowledged, 'an acknowledged write never fails')
     const error = this.errorOf(write, reason)
     // A write reported as not applied never takes effect.
-    if (error.applied === 'unknown') this.keepHints(write)
+    if (error.applied === 'unknown') this.shared.keepHints(write, write.cell, write.cellAt)
     this.shared.fail(write, error)
   }
 

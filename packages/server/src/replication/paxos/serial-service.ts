@@ -1,5 +1,5 @@
 import { type Ports, sleep, type Timer, tuningOf } from '@cassiopeia/env'
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKey, partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   CassioError,
   CELL_STAMP_AT,
@@ -88,7 +88,7 @@ const LOST: ReadonlySet<string> = new Set(['CASSIO_CONNECTION', 'CASSIO_CLOSED',
 export interface SoleNodeParts {
   readonly sole: SoleReplica
   readonly stamper: Stamper
-  readonly partitionOf: (hash: number) => number
+  readonly partitionOf: (key: Buffer, hash: number) => number
   /** The name of the transactions' operations. */
   readonly token: StampText
   readonly wallMs: number
@@ -365,7 +365,7 @@ export class SerialService {
     const { view } = this
     if (view === undefined) return undefined
     const hash = keyHash(key, 0, key.length)
-    const partition = partitionOf(hash, view.table.partitionBits)
+    const partition = partitionOfKeyAt(key, 0, key.length, hash, view.table.partitionBits)
     if (!view.rowOf(partition).holders.includes(view.ownIndex)) return undefined
     const found = this.sole.find(key, partition, hash)
     return found && keyStateOf(found.cell, wallMs)
@@ -385,7 +385,7 @@ export class SerialService {
     return {
       sole,
       stamper,
-      partitionOf: (hash) => partitionOf(hash, partitionBits),
+      partitionOf: (key, hash) => partitionOfKeyAt(key, 0, key.length, hash, partitionBits),
       token: this.newToken(),
       wallMs: ports.clock.wallMs(),
     }
@@ -527,9 +527,7 @@ export class SerialService {
   /** @throws CassioError CASSIO_UNAVAILABLE, CASSIO_KEY_TOO_LARGE. */
   private partitionOf(key: Buffer): number {
     checkSizes(key)
-    if (this.view !== undefined) {
-      return partitionOf(keyHash(key, 0, key.length), this.view.table.partitionBits)
-    }
+    if (this.view !== undefined) return partitionOfKey(key, this.view.table.partitionBits)
     throw new CassioError('CASSIO_UNAVAILABLE', 'there is no cluster yet')
   }
 

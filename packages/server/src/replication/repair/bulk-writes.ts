@@ -1,4 +1,3 @@
-import { partitionOf } from '@cassiopeia/placement'
 import {
   CassioError,
   CELL_HEADER_BYTES,
@@ -13,6 +12,7 @@ import {
 import type { WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import type { LocalReplica } from '../replica/local-replica'
+import { belongsTo } from './belongs-to'
 
 export interface BulkWritesParts {
   readonly local: LocalReplica
@@ -70,7 +70,7 @@ export class BulkWrites implements WriteSink {
     const { local, stamper, partitionBits } = this.parts
     const keyAt = at + CELL_HEADER_BYTES
     const hash = keyHash(cells, keyAt, keyAt + cellKeyLength(cells, at))
-    if (partitionOf(hash, partitionBits) !== partition) {
+    if (!belongsTo(partition, partitionBits, hash, cells, at)) {
       const message = 'a cell does not belong to the partition that it was sent for'
       return new CassioError('CASSIO_INVALID', message)
     }

@@ -1,4 +1,4 @@
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   CassioError,
   CELL_HEADER_BYTES,
@@ -58,6 +58,7 @@ import type { Stamper } from '../../base/clock/stamper'
 import type { Counters } from '../../base/common/counters'
 import type { LocalReplica } from '../replica/local-replica'
 import { isLater, type OpenPromise } from '../replica/promises'
+import { belongsTo } from './belongs-to'
 import { BulkWrites } from './bulk-writes'
 import { promisesAbout } from './moved-promises'
 import type { PartitionDigests } from './partition-digests'
@@ -284,7 +285,7 @@ export class LocalRepairPeer implements RepairPeer {
   private async takeOver({ partition, key, ballot }: KeyPromise): Promise<void> {
     const { local, stamper, partitionBits, monotonicMs } = this.parts
     const hash = keyHash(key, 0, key.length)
-    if (partitionOf(hash, partitionBits) !== partition) {
+    if (partitionOfKeyAt(key, 0, key.length, hash, partitionBits) !== partition) {
       throw new CassioError(
         'CASSIO_INVALID',
         'a promise does not belong to the partition it was sent for',
@@ -371,7 +372,7 @@ export class LocalRepairPeer implements RepairPeer {
     const { stamper, partitionBits } = this.parts
     const fault = cellFault(cell, 0, cell.length)
     const hash = fault === undefined ? hashOf(cell) : 0
-    if (fault !== undefined || partitionOf(hash, partitionBits) !== partition) {
+    if (fault !== undefined || !belongsTo(partition, partitionBits, hash, cell, 0)) {
       const message = fault ?? 'a cell does not belong to the partition that it was sent for'
       throw new CassioError('CASSIO_INVALID', message)
     }

@@ -2,7 +2,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
 
 /** The one error of all shed reads: an overloaded node has no time for stack traces. */
-const BEHIND = new CassioError(
+export const BEHIND: CassioError = new CassioError(
   'CASSIO_OVERLOADED',
   'more reads wait for the disk than it can serve',
 )

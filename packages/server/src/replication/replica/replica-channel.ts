@@ -7,6 +7,8 @@ import {
   writeUint32,
 } from '@cassiopeia/protocol'
 import type { PeerLink } from '../../base/transport/peer-link'
+import type { Slice } from './slice'
+import { sliceBytes, writeSlice } from './slice-format'
 
 /**
  * A request to a replica. The peer returns `slot` and `sequence` with its answer, so that the
@@ -89,6 +91,54 @@ export function sendRead(peer: PeerLink, operation: ReadCall, mode: number): boo
 export function sendWriteOperation(peer: PeerLink, write: WriteCall): boolean {
   const { slot, sequence, row, lastMs, cell, cellAt } = write
   return sendCell(peer, WriteMode.write, slot, sequence, row.version, lastMs, cell, cellAt)
+}
+
+/** In MUTATE, the partition comes before the cells. */
+export const PARTITION_BYTES = 4
+
+/**
+ * Asks a peer to store several cells, which must not change any more.
+ * @returns false if the request cannot be sent.
+ */
+export function sendMutation(
+  peer: PeerLink,
+  call: ReplicaCall,
+  mode: WriteMode,
+  partition: number,
+  cells: readonly Buffer[],
+): boolean {
+  const bytes = cells.reduce((sum, cell) => sum + cell.length, PARTITION_BYTES)
+  return sendBody(peer, MessageType.MUTATE, call, mode, bytes, (target, from) => {
+    writeUint32(target, from, partition)
+    let at = from + PARTITION_BYTES
+    for (const cell of cells) {
+      target.set(cell, at)
+      at += cell.length
+    }
+  })
+}
+
+/** Asks a peer for the cells of a slice, or their hash. @returns as `sendMutation`. */
+export function sendSlice(peer: PeerLink, call: ReplicaCall, mode: number, slice: Slice): boolean {
+  const write = (target: Buffer, at: number) => writeSlice(target, at, slice)
+  return sendBody(peer, MessageType.SLICE, call, mode, sliceBytes(slice), write)
+}
+
+function sendBody(
+  peer: PeerLink,
+  type: number,
+  { slot, sequence, row, deadlineMs }: ReplicaCall,
+  mode: number,
+  bytes: number,
+  write: (target: Buffer, at: number) => void,
+): boolean {
+  const send = () => {
+    const at = begin(peer, type, slot, sequence, row.version, deadlineMs, bytes)
+    const { buffer } = peer.link!.writer
+    buffer[at + ReplicaRequest.mode] = mode
+    write(buffer, at + ReplicaRequest.rest)
+  }
+  return peer.hasBudgetFor(bytes) && peer.whenOpen(bytes, send)
 }
 
 // A resting link holds copies, because operations and their buffers are used again. These functions

@@ -1,4 +1,4 @@
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   type CassioError,
   CELL_HEADER_BYTES,
@@ -8,6 +8,7 @@ import {
   cellSize,
   copyBytes,
   invariant,
+  isRefusal,
   KEY_BYTES_MAX,
   keyHash,
   MessageType,
@@ -18,6 +19,7 @@ import {
   readUint32,
   reconcile,
   STAMP_BYTES,
+  sha256Of,
   VOTE_BYTES,
   WriteMode,
   writeUint32,
@@ -31,11 +33,16 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { type LocalReplica, readRefusal, writeRefusal, writtenOutcome } from './local-replica'
 import { readOrShed } from './read-or-shed'
+import { PARTITION_BYTES } from './replica-channel'
+import { decodeCells, decodeSlice } from './slice-format'
+import { readSlice, type SliceLimits, sliceLimitsOf } from './slice-reader'
+import { placeCells, storeMutation } from './store-mutation'
 
 /**
  * Serves WRITE and READ requests of other nodes from this node's store. This is the hot path of
  * every replica. Until the disk has answered, a request's state is kept in arrays indexed by token,
- * so that a request needs no object, closure or promise.
+ * so that a request needs no object, closure or promise. MUTATE and SLICE, which concern several
+ * cells, pass the same checks.
  */
 export class ReplicaService implements WriteSink, ReadSink {
   private view: ClusterView | undefined
@@ -57,6 +64,7 @@ export class ReplicaService implements WriteSink, ReadSink {
     private readonly time: LoopTime,
     /** Resolves when this node's cluster map has at least this epoch, or after a timeout. */
     private readonly catchUp: (epoch: number) => Promise<void>,
+    private readonly sliceLimits: SliceLimits = sliceLimitsOf({}),
   ) {}
 
   /** Uses this cluster map from now on. */
@@ -73,8 +81,9 @@ export class ReplicaService implements WriteSink, ReadSink {
       return
     }
     const keyAt = cellAt + CELL_HEADER_BYTES
-    const hash = keyHash(buffer, keyAt, keyAt + cellKeyLength(buffer, cellAt))
-    const partition = this.partitionOf(hash)
+    const keyTo = keyAt + cellKeyLength(buffer, cellAt)
+    const hash = keyHash(buffer, keyAt, keyTo)
+    const partition = this.partitionOf(buffer, keyAt, keyTo, hash)
     const refusal = this.refusalOf(buffer, from, partition, true)
     if (refusal !== undefined) {
       if (this.holdsEarly(link, buffer, from, to, this.onWriteRequest)) return
@@ -99,7 +108,7 @@ export class ReplicaService implements WriteSink, ReadSink {
       return
     }
     const hash = keyHash(buffer, keyAt, to)
-    const partition = this.partitionOf(hash)
+    const partition = this.partitionOf(buffer, keyAt, to, hash)
     const refusal = this.refusalOf(buffer, from, partition, false)
     if (refusal !== undefined) {
       if (this.holdsEarly(link, buffer, from, to, this.onReadRequest)) return
@@ -108,6 +117,74 @@ export class ReplicaService implements WriteSink, ReadSink {
     }
     const token = this.remember(link, buffer, from, buffer[from + ReplicaRequest.mode]!)
     readOrShed(this.store, buffer, keyAt, to, partition, hash, this, token)
+  }
+
+  /** MUTATE. The buffer is not used again, so the cells need no copies. */
+  onMutateRequest(link: Link, buffer: Buffer, from: number, to: number): void {
+    const partitionAt = from + ReplicaRequest.rest
+    const cells = decodeCells(buffer, partitionAt + PARTITION_BYTES, to)
+    if (cells === undefined || cells.length === 0) {
+      this.refuse(link, MessageType.WRITE_ACK, buffer, from, to, ReplicaOutcome.invalid)
+      return
+    }
+    const partition = readUint32(buffer, partitionAt)
+    const refusal = this.refusalOf(buffer, from, partition, true)
+    if (refusal !== undefined && this.holdsEarly(link, buffer, from, to, this.onMutateRequest))
+      return
+    const placed = refusal ?? placeCells(cells, partition, this.view!.table.partitionBits)
+    if (typeof placed !== 'object') {
+      this.refuse(link, MessageType.WRITE_ACK, buffer, from, to, placed ?? ReplicaOutcome.invalid)
+      return
+    }
+    const token = this.remember(link, buffer, from, 0)
+    const answer = (outcome: ReplicaOutcome) => {
+      if (isRefusal(outcome)) this.counters.refusals += 1
+      this.answer(token, MessageType.WRITE_ACK, outcome, 0)
+    }
+    const { store, local, stamper } = this
+    const mode = buffer[from + ReplicaRequest.mode] as WriteMode
+    const outcome = storeMutation({ store, local, stamper }, mode, placed, answer)
+    if (outcome !== undefined) answer(outcome)
+  }
+
+  /** SLICE. The buffer is not used again, so the keys need no copies. */
+  onSliceRequest(link: Link, buffer: Buffer, from: number, to: number): void {
+    const slice = decodeSlice(buffer, from + ReplicaRequest.rest, to)
+    if (slice === undefined) {
+      this.refuse(link, MessageType.READ_ACK, buffer, from, to, ReplicaOutcome.invalid)
+      return
+    }
+    const refusal = this.refusalOf(buffer, from, slice.partition, false)
+    if (refusal !== undefined) {
+      if (this.holdsEarly(link, buffer, from, to, this.onSliceRequest)) return
+      this.refuse(link, MessageType.READ_ACK, buffer, from, to, refusal)
+      return
+    }
+    const token = this.remember(link, buffer, from, buffer[from + ReplicaRequest.mode]!)
+    readSlice(this.store, slice, this.sliceLimits.bytesMax, {
+      onSlice: (cells) => {
+        // If the partition has moved during the reads, its cells may have been dropped.
+        const late = this.refusalOf(buffer, from, slice.partition, false)
+        if (late === undefined) this.answerSlice(token, cells)
+        else this.answer(token, MessageType.READ_ACK, late, 0)
+      },
+      onSliceFailed: (error) => this.onReadFailed(token, error),
+    })
+  }
+
+  private answerSlice(token: number, cells: Buffer): void {
+    const link = this.links[token]!
+    const isHash =
+      this.modes[token] === ReadMode.stamp && cells.length > this.sliceLimits.unhashedBytesMax
+    const body = isHash ? sha256Of(cells) : cells
+    if (!isHash && !link.hasBudgetFor(body.length)) {
+      this.counters.refusals += 1
+      this.answer(token, MessageType.READ_ACK, ReplicaOutcome.overloaded, 0)
+      return
+    }
+    const outcome = isHash ? ReplicaOutcome.vote : ReplicaOutcome.cell
+    const to = this.answer(token, MessageType.READ_ACK, outcome, body.length)
+    if (to >= 0) link.writer.buffer.set(body, to)
   }
 
   onWritten(token: number, newest: Buffer | undefined, newestAt: number): void {
@@ -223,8 +300,11 @@ export class ReplicaService implements WriteSink, ReadSink {
   }
 
   /** Returns -1 while there is no cluster map. */
-  private partitionOf(hash: number): number {
-    return this.view === undefined ? -1 : partitionOf(hash, this.view.table.partitionBits)
+  private partitionOf(bytes: Buffer, from: number, to: number, hash: number): number {
+    const { view } = this
+    return view === undefined
+      ? -1
+      : partitionOfKeyAt(bytes, from, to, hash, view.table.partitionBits)
   }
 
   private refusalOf(
@@ -235,6 +315,7 @@ export class ReplicaService implements WriteSink, ReadSink {
   ): ReplicaOutcome | undefined {
     const { view } = this
     if (view === undefined) return ReplicaOutcome.staleMap
+    if (partition >= view.map.versions.length) return ReplicaOutcome.invalid
     const { version, readReplicas, move } = view.rowOf(partition)
     if (readUint32(buffer, from + ReplicaRequest.version) !== version)
       return ReplicaOutcome.staleMap

@@ -40,11 +40,16 @@ export const MUTATION_BYTES_MAX: number = 1024 * 1024
 
 /** The coordinator's operations on several cells of one partition. */
 export interface PartitionAccess {
-  /** @throws CassioError like all reads. */
+  /**
+   * The keys must not change any more. Cells of SERIAL operations are returned as they are stored,
+   * and may never have been decided on: read such keys atomically.
+   * @throws CassioError like all reads.
+   */
   slice(slice: Slice, level: ConsistencyCode, deadlineMs: number): Promise<SliceAnswer>
   /**
    * Writes plain cells under the stamps that they have. Each replica stores all of them or none. A
-   * replica that has a newer cell of a key counts as if it had stored this one.
+   * replica that has a newer cell of a key counts as if it had stored this one. The cells must not
+   * change any more. Hints and repair copy single cells, so readers may still find only some.
    * @throws CassioError CASSIO_STAMP_OLD if repair cutoffs keep the level from being met; otherwise
    *   like all writes.
    */

@@ -30,7 +30,7 @@ export class SoleCommit {
   /** @returns undefined if the key must be loaded first. */
   read(key: Buffer, name: string): FoundKey | undefined {
     const hash = keyHash(key, 0, key.length)
-    const partition = this.options.partitionOf(hash)
+    const partition = this.options.partitionOf(key, hash)
     const own = this.options.sole.find(key, partition, hash)
     if (own === undefined) return undefined
     this.found.set(name, { cell: own.cell, partition, hash })
@@ -43,7 +43,7 @@ export class SoleCommit {
 
   /** See `SoleReplica.load`. */
   load(key: Buffer): Promise<boolean> {
-    return this.options.sole.load(key, this.options.partitionOf(keyHash(key, 0, key.length)))
+    return this.options.sole.load(key, this.options.partitionOf(key, keyHash(key, 0, key.length)))
   }
 
   /**

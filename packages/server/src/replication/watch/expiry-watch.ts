@@ -1,5 +1,5 @@
 import { type Clock, sleep, type Timer, type Timers } from '@cassiopeia/env'
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKeyAt } from '@cassiopeia/placement'
 import { cellExpiryMs, cellKey, isTombstone, keyHash } from '@cassiopeia/protocol'
 import { type CellStore, type ReadSink, Visit } from '@cassiopeia/storage'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
@@ -213,7 +213,8 @@ export class ExpiryWatch {
   private hasExpired({ key, expiryMs }: UpcomingExpiry): Promise<boolean> {
     const view = this.ports.view()
     const hash = keyHash(key, 0, key.length)
-    const partition = view === undefined ? 0 : partitionOf(hash, view.table.partitionBits)
+    const partition =
+      view === undefined ? 0 : partitionOfKeyAt(key, 0, key.length, hash, view.table.partitionBits)
     if (view === undefined || leadingMember(view, partition) !== view.ownIndex) {
       return Promise.resolve(false)
     }

@@ -1,9 +1,8 @@
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKey } from '@cassiopeia/placement'
 import {
   ConsistencyLevel,
   FeatureLevel,
   featureLevelOf,
-  keyHash,
   quorum,
   replicaBits,
 } from '@cassiopeia/protocol'
@@ -191,7 +190,7 @@ export function hasJoined(key: Buffer, before: ClusterView, view: ClusterView): 
 }
 
 export function rowOfKey(view: ClusterView, key: Buffer): Row {
-  return view.rowOf(partitionOf(keyHash(key, 0, key.length), view.table.partitionBits))
+  return view.rowOf(partitionOfKey(key, view.table.partitionBits))
 }
 
 /** Like `ReplicaQuorum.isWitnessed`, for nodes that may have left the cluster. */

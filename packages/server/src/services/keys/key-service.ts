@@ -1,5 +1,5 @@
 import { tuningOf } from '@cassiopeia/env'
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   atLeastQuorum,
   CassioError,
@@ -423,7 +423,7 @@ export class KeyService {
   private locate(key: Buffer): { hash: number; partition: number } {
     const { table } = this.check(key)
     const hash = keyHash(key, 0, key.length)
-    return { hash, partition: partitionOf(hash, table.partitionBits) }
+    return { hash, partition: partitionOfKeyAt(key, 0, key.length, hash, table.partitionBits) }
   }
 
   /** @throws CassioError if the key is invalid, or if there is no cluster yet. */

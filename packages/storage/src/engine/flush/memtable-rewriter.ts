@@ -1,7 +1,7 @@
 import { type Clock, Sleeper, sleep, type Timers } from '@cassiopeia/env'
 import { CELL_HEADER_BYTES, cellKeyLength, cellSize, reconcile } from '@cassiopeia/protocol'
 import type { LogWriter } from '../../commit-log/writer'
-import { cellKeyHash } from '../../memtable/key-bytes'
+import { cellKeyHash, cellPartition } from '../../memtable/key-bytes'
 import { type Memtable, NO_SLOT, PREFETCH_MAX } from '../../memtable/memtable'
 import type { StoreSettings } from '../../options'
 import { NumberList } from '../../table/number-list'
@@ -209,7 +209,7 @@ export class MemtableRewriter {
     const { settings, committer } = this.parts
     const size = cellSize(cell, at)
     const hash = cellKeyHash(cell, at)
-    committer.rewrite(cell, at, size, settings.partitionOf(hash), hash)
+    committer.rewrite(cell, at, size, cellPartition(settings.partitionOf, hash, cell, at), hash)
     return size
   }
 

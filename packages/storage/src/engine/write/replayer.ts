@@ -1,7 +1,9 @@
 import { CELL_HEADER_BYTES, cellKeyLength, cellSize, crc32, keyHash } from '@cassiopeia/protocol'
 import type { ReplayTarget } from '../../commit-log/replay'
 import type { ChunkPool } from '../../memtable/chunk-pool'
+import { cellPartition } from '../../memtable/key-bytes'
 import { PREFETCH_MAX } from '../../memtable/memtable'
+import type { PartitionOf } from '../../store'
 import { isSeparable } from '../../values/reference'
 import { MemtableWithLog } from '../memtable-with-log'
 
@@ -11,7 +13,7 @@ const INDEX_BATCH_CELLS = 512
 export interface ReplayerSettings {
   /** When a segment begins and the memtable has at least this size, a new memtable is started. */
   readonly memtableBytes: number
-  readonly partitionOf: (hash: number) => number
+  readonly partitionOf: PartitionOf
   /** Values of this size or more may stay in the log; 0: none. */
   readonly valueFileBytesMin: number
 }
@@ -106,7 +108,7 @@ export class Replayer implements ReplayTarget {
   private indexQueued(): void {
     const { count, chunks, offsets, hashes } = this
     const { partitionOf } = this.settings
-    const { memtable } = this.current
+    const { memtable, arena } = this.current
     if (memtable.keys === 0 && count > 0) {
       // Assumes that all keys are different: an index that is too large costs less than one that
       // grows.
@@ -117,7 +119,10 @@ export class Replayer implements ReplayTarget {
         memtable.prefetch(hashes, i, Math.min(i + PREFETCH_MAX, count))
       }
       const hash = hashes[i]!
-      memtable.apply(hash, partitionOf(hash), chunks[i]!, offsets[i]!)
+      const chunk = chunks[i]!
+      const at = offsets[i]!
+      const partition = cellPartition(partitionOf, hash, arena.buffers[chunk]!, at)
+      memtable.apply(hash, partition, chunk, at)
     }
     this.count = 0
     this.bytes = 0

@@ -1,4 +1,4 @@
-import { ConsistencyLevel, checkSizes } from '@cassiopeia/protocol'
+import { ConsistencyLevel, checkNotColocated, checkSizes } from '@cassiopeia/protocol'
 import type { NodeContext } from '../../../services/keys/node-context'
 import { RequestBudget } from '../../../services/keys/request-budget'
 import type { Exchange } from './exchange'
@@ -85,5 +85,6 @@ export class HttpServices {
 export function keyIn(exchange: Exchange): Buffer {
   const key = decodePercent(exchange.pathVariables.rest ?? exchange.pathVariables.key ?? '')
   checkSizes(key)
+  checkNotColocated(key)
   return key
 }

@@ -1,4 +1,4 @@
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CELL_STAMP_AT,
   cellExpiryMs,
@@ -7,7 +7,6 @@ import {
   cellSize,
   cellValue,
   formatStamp,
-  keyHash,
   keyNotation,
   type PackedScanPage,
   type ScanCursor,
@@ -111,7 +110,7 @@ const KEY_LINE = Object.freeze({
 })
 
 function partitionIn({ node }: HttpServices, key: Buffer): number {
-  return partitionOf(keyHash(key, 0, key.length), node.view.table.partitionBits)
+  return partitionOfKey(key, node.view.table.partitionBits)
 }
 
 function linesOf(cells: Buffer, keysOnly: boolean, limit: number, json: JsonForm): string[] {

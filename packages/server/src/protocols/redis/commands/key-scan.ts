@@ -1,9 +1,8 @@
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKey } from '@cassiopeia/placement'
 import {
   cellKey,
   cellSize,
   consistencyName,
-  keyHash,
   type PackedScanPage,
   type ScanCursor,
 } from '@cassiopeia/protocol'
@@ -76,8 +75,4 @@ export async function scanKeys(
     cursor = page.next
     limit *= PARTIAL_GROWTH
   }
-}
-
-function partitionOfKey(key: Buffer, partitionBits: number): number {
-  return partitionOf(keyHash(key, 0, key.length), partitionBits)
 }

@@ -1,0 +1,194 @@
+import {
+  CassioError,
+  type ConsistencyCode,
+  invariant,
+  type NodeCause,
+  ReplicaAnswer,
+  type ReplicaOutcome,
+  STAMP_BYTES,
+  WriteMode,
+} from '@cassiopeia/protocol'
+import { sendMutation } from '../replica/replica-channel'
+import { MUTATION_BYTES_MAX } from '../replica/slice'
+import { placeCells, storeMutation } from '../replica/store-mutation'
+import { type Coordination, failureCode, replicaCause, shortfall } from './coordination'
+import type { MutationOperation } from './operation'
+
+/** A mutation keeps its stamps, so the limit of a replica that refuses it is of no use. */
+const NO_LIMIT = Buffer.alloc(STAMP_BYTES)
+/** The most acknowledged mutations that wait for a replica. Beyond it, that one gets hints. */
+const LINGERING_MAX = 4_096
+/** The share of `operationBytesMax` that they may hold. */
+const LINGERING_SHARE = 1 / 8
+
+/**
+ * Serves mutations: sends the cells to every replica as one message, and answers when the level is
+ * reached. A mutation lingers until every replica has answered or its deadline has passed.
+ *
+ * A replica that has missed it then gets an ordinary hint for each cell. So it may have only some
+ * of the cells for a while, as after repair, which copies single cells too. Rejected: one hint for
+ * the whole mutation. It needs a format of its own, and readers could still not rely on it.
+ */
+export class MutationCoordinator {
+  /** Acknowledged mutations that still wait for some replica, and their bytes. */
+  lingering = 0
+  private lingeringBytes = 0
+
+  constructor(private readonly shared: Coordination) {}
+
+  /** See `PartitionAccess.mutate`. */
+  mutate(
+    partition: number,
+    cells: readonly Buffer[],
+    level: ConsistencyCode,
+    deadlineMs: number,
+  ): Promise<void> {
+    return new Promise((resolve, reject) => {
+      if (cells.length === 0) return resolve()
+      const { shared } = this
+      const bytes = cells.reduce((sum, cell) => sum + cell.length, 0)
+      shared.admitPartitionOperation(bytes)
+      const placed = placeCells(cells, partition, shared.view!.table.partitionBits)
+      if (placed === undefined || (cells.length > 1 && bytes > MUTATION_BYTES_MAX)) {
+        const rule = `up to ${MUTATION_BYTES_MAX} bytes of plain cells of one partition`
+        throw new CassioError('CASSIO_INVALID', `a mutation must have ${rule}`)
+      }
+      const write = shared.operations.takeMutation()
+      write.cells = cells
+      write.placed = placed
+      write.resolve = resolve
+      write.reject = reject
+      write.partition = partition
+      write.level = level
+      write.deadlineMs = deadlineMs
+      write.acknowledged = false
+      write.isSpread = false
+      shared.placeReplicas(write, shared.view!, level, false)
+      shared.begin(write, bytes)
+      if (!shared.isPossible(write)) return shared.fail(write, shared.unavailable(write))
+      shared.counters.mutations += 1
+      shared.watch(write, deadlineMs)
+      this.send(write)
+    })
+  }
+
+  /** Sends the cells to the current replicas, because they have changed. */
+  replan(write: MutationOperation): void {
+    const { shared } = this
+    if (write.acknowledged) return
+    shared.counters.replans += 1
+    write.isSpread ||= write.core.mayBeApplied()
+    write.sequence = shared.operations.nextSequence()
+    shared.placeReplicas(write, shared.view!, write.level, false)
+    this.send(write)
+  }
+
+  /** Handles WRITE_ACK of a peer. */
+  onAck(write: MutationOperation, member: number, buffer: Buffer, from: number): void {
+    const replica = write.replicaOf(member)
+    if (replica < 0) return
+    write.core.onOutcome(replica, buffer[from + ReplicaAnswer.outcome] as ReplicaOutcome, NO_LIMIT)
+    this.proceed(write)
+  }
+
+  onLost(write: MutationOperation, member: number): void {
+    const replica = write.replicaOf(member)
+    if (replica < 0 || !write.core.isPending(replica)) return
+    write.core.onLost(replica)
+    this.proceed(write)
+  }
+
+  onDue(write: MutationOperation): void {
+    const { shared } = this
+    if (shared.ports.time.nowMs < write.deadlineMs) shared.watch(write, write.deadlineMs)
+    else if (write.acknowledged) this.settle(write)
+    else {
+      shared.counters.timeouts += 1
+      this.giveUp(write, 'CASSIO_TIMEOUT')
+    }
+  }
+
+  /** Ends an acknowledged mutation. Replicas that have not confirmed it by now get hints. */
+  settle(write: MutationOperation): void {
+    invariant(write.acknowledged, 'only acknowledged mutations linger')
+    this.lingering -= 1
+    this.lingeringBytes -= write.bytes
+    invariant(this.lingering >= 0 && this.lingeringBytes >= 0, 'a mutation is settled once')
+    this.keepHints(write)
+    this.shared.end(write)
+  }
+
+  private send(write: MutationOperation): void {
+    const { core, view, members, partition, cells } = write
+    core.begin(members.length, write.quorum, true)
+    members.forEach((member, replica) => {
+      const peer = view.peers[member]
+      if (member === view.ownIndex) this.writeSelf(write, replica)
+      else if (peer !== undefined && sendMutation(peer, write, WriteMode.write, partition, cells)) {
+        core.sent(replica)
+      }
+    })
+    this.proceed(write)
+  }
+
+  private writeSelf(write: MutationOperation, replica: number): void {
+    const { core, sequence } = write
+    core.sent(replica)
+    const refusal = storeMutation(this.shared, WriteMode.write, write.placed, (outcome) => {
+      if (write.sequence !== sequence) return
+      core.onOutcome(replica, outcome, NO_LIMIT)
+      this.proceed(write)
+    })
+    if (refusal !== undefined) core.onOutcome(replica, refusal, NO_LIMIT)
+  }
+
+  private proceed(write: MutationOperation): void {
+    const { core } = write
+    if (write.acknowledged) {
+      if (core.pending === 0) this.settle(write)
+    } else if (core.isReached) this.acknowledge(write)
+    else if (core.mayReach) return
+    // The mutation begins anew with the newer map.
+    else if (core.isOutdated) this.shared.awaitMap(write)
+    else this.giveUp(write, 'CASSIO_FAILED')
+  }
+
+  private acknowledge(write: MutationOperation): void {
+    const { options, ports } = this.shared
+    invariant(write.core.isReached, 'an acknowledged mutation has reached its level')
+    write.acknowledged = true
+    write.resolve()
+    this.lingering += 1
+    this.lingeringBytes += write.bytes
+    const lingersTooMuch =
+      this.lingering > Math.min(LINGERING_MAX, options.operationsMax * LINGERING_SHARE) ||
+      this.lingeringBytes > options.operationBytesMax * LINGERING_SHARE ||
+      ports.buggify?.('write.settle-early') === true
+    if (write.core.pending === 0 || lingersTooMuch) this.settle(write)
+  }
+
+  private keepHints(write: MutationOperation): void {
+    if (write.core.received === write.members.length) return
+    for (const cell of write.cells) this.shared.keepHints(write, cell, 0)
+  }
+
+  private giveUp(write: MutationOperation, reason: 'CASSIO_TIMEOUT' | 'CASSIO_FAILED'): void {
+    const { core, view, members, required } = write
+    const causes: NodeCause[] = []
+    members.forEach((member, replica) => {
+      const mayAnswer =
+        reason !== 'CASSIO_TIMEOUT' && core.isPending(replica) && view.isLive(member)
+      if (core.isHeldBy(replica) || mayAnswer) return
+      causes.push(replicaCause(view, member, core.outcomeOf(replica)))
+    })
+    const isUnknown = write.isSpread || core.mayBeApplied()
+    // A cutoff never falls, so with these stamps that replica is lost for every later attempt.
+    const isFenced = causes.some(({ code }) => code === 'CASSIO_STAMP_OLD')
+    const code = isFenced ? 'CASSIO_STAMP_OLD' : failureCode(reason, causes, isUnknown)
+    const details = { applied: isUnknown ? 'unknown' : 'none', causes } as const
+    // A mutation reported as not applied never takes effect.
+    if (isUnknown) this.keepHints(write)
+    const error = shortfall(code, 'acknowledged the write', core.received, required, details)
+    this.shared.fail(write, error)
+  }
+}

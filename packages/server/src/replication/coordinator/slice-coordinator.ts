@@ -1,0 +1,273 @@
+import {
+  CassioError,
+  type ConsistencyCode,
+  invariant,
+  ReadMode,
+  ReplicaAnswer,
+  ReplicaOutcome,
+  WriteMode,
+} from '@cassiopeia/protocol'
+import { usesShortcut } from '../../base/common/shortcuts'
+import { readRefusal } from '../replica/local-replica'
+import { sendMutation, sendSlice } from '../replica/replica-channel'
+import type { Slice, SliceAnswer } from '../replica/slice'
+import { firstPartOf, sliceBytes } from '../replica/slice-format'
+import { readSlice, sliceLimitsOf } from '../replica/slice-reader'
+import { placeCells, storeMutation } from '../replica/store-mutation'
+import { type Coordination, replicaCause, shortfall } from './coordination'
+import type { SliceOperation } from './operation'
+import { isIn } from './read-core'
+import { chooseRemote, hedgeDelay, holdsReplica, OWN_REPLICA, slowestAsked } from './read-replicas'
+import { SliceCore } from './slice-core'
+
+/** Serves slices: sends what `SliceCore` needs, and asks further replicas when some are slow. */
+export class SliceCoordinator {
+  private readonly asksForHashes: boolean
+  private readonly bytesMax: number
+
+  constructor(private readonly shared: Coordination) {
+    this.asksForHashes = usesShortcut(shared.ports, 'coordinator.votes')
+    this.bytesMax = sliceLimitsOf(shared.ports).bytesMax
+  }
+
+  /** See `PartitionAccess.slice`. */
+  slice(wanted: Slice, level: ConsistencyCode, deadlineMs: number): Promise<SliceAnswer> {
+    return new Promise((resolve, reject) => {
+      if (wanted.keys.length + wanted.ranges.length === 0) return resolve({ cells: [], pages: [] })
+      const { shared } = this
+      const slice = firstPartOf(wanted)
+      const bytes = sliceBytes(slice)
+      shared.admitPartitionOperation(bytes)
+      const read = shared.operations.takeSlice()
+      read.slice = slice
+      read.resolve = resolve
+      read.reject = reject
+      read.partition = slice.partition
+      read.level = level
+      read.deadlineMs = deadlineMs
+      shared.begin(read, bytes)
+      shared.counters.slices += 1
+      this.start(read)
+    })
+  }
+
+  /** Begins a slice anew with the current replicas, because they have changed. */
+  replan(read: SliceOperation): void {
+    this.shared.counters.replans += 1
+    read.sequence = this.shared.operations.nextSequence()
+    this.start(read)
+  }
+
+  /** Handles READ_ACK of a peer, or its WRITE_ACK for cells that were written back. */
+  onAck(read: SliceOperation, member: number, buffer: Buffer, from: number, to: number): void {
+    const replica = read.replicaOf(member)
+    if (replica < 0) return
+    const outcome = buffer[from + ReplicaAnswer.outcome] as ReplicaOutcome
+    this.record(read, replica, outcome, buffer.subarray(from + ReplicaAnswer.rest, to))
+    this.proceed(read)
+  }
+
+  onLost(read: SliceOperation, member: number): void {
+    const replica = read.replicaOf(member)
+    if (replica < 0 || !read.core.isPending(replica)) return
+    read.core.onLost(replica)
+    this.proceed(read)
+  }
+
+  /** Called when a hedge is due, and at the deadline. */
+  onDue(read: SliceOperation): void {
+    const { shared } = this
+    if (shared.ports.time.nowMs >= read.deadlineMs) {
+      shared.counters.timeouts += 1
+      this.giveUp(read, 'CASSIO_TIMEOUT')
+      return
+    }
+    shared.watch(read, read.deadlineMs)
+    const { core } = read
+    const hasAsked =
+      core.answer === undefined
+        ? this.askOneMore(read, core.voted !== 0 && core.takesHash)
+        : this.repairOneMore(read)
+    if (hasAsked) shared.counters.hedges += 1
+    this.proceed(read)
+  }
+
+  private start(read: SliceOperation): void {
+    const { shared } = this
+    shared.placeReplicas(read, shared.view!, read.level, true)
+    read.core = new SliceCore(read.slice, read.quorum, this.bytesMax)
+    if (!shared.isPossible(read)) {
+      shared.fail(read, shared.unavailable(read))
+      return
+    }
+    const { serial } = read
+    this.proceed(read)
+    if (read.serial === serial) this.watchHedge(read)
+  }
+
+  private record(read: SliceOperation, replica: number, outcome: number, rest?: Buffer): void {
+    const { core } = read
+    if (outcome === ReplicaOutcome.cell) core.onCells(replica, rest!)
+    else if (outcome === ReplicaOutcome.vote) core.onHash(replica, rest!)
+    else if (outcome === ReplicaOutcome.applied) core.onHolds(replica)
+    else {
+      core.isOutdated ||= outcome === ReplicaOutcome.staleMap
+      core.isOverloaded ||= outcome === ReplicaOutcome.overloaded
+      core.onLost(replica)
+    }
+  }
+
+  private proceed(read: SliceOperation): void {
+    const { core, quorum } = read
+    if (core.answer !== undefined) this.writeBack(read)
+    else if (quorum.present.isMet(core.voted)) this.merge(read)
+    else this.collectVotes(read)
+  }
+
+  private collectVotes(read: SliceOperation): void {
+    const { core, quorum } = read
+    this.fetch(read, core.takeUnmatched())
+    const ownVote = holdsReplica(read) && core.isUnasked(0) ? OWN_REPLICA : 0
+    if (ownVote !== 0) core.asked(0, true)
+    while (!quorum.present.isMet(core.voted | core.hashed | core.pending)) {
+      if (this.askOneMore(read, core.takesHash)) continue
+      this.giveUp(read, 'CASSIO_UNAVAILABLE')
+      return
+    }
+    // This comes last, because the store may answer immediately.
+    if (ownVote !== 0) this.askSelf(read)
+  }
+
+  /** Asks replicas whose hashes differ for their cells. */
+  private fetch(read: SliceOperation, replicas: number): void {
+    if (replicas === 0) return
+    this.shared.counters.sliceMismatches += 1
+    for (let replica = 0; replica < read.members.length; replica += 1) {
+      if (isIn(replicas, replica)) this.ask(read, replica, false)
+    }
+    this.watchHedge(read)
+  }
+
+  /** @returns false if no other live replica is left. */
+  private askOneMore(read: SliceOperation, takesHash: boolean): boolean {
+    for (let replica = chooseRemote(read); replica >= 0; replica = chooseRemote(read)) {
+      if (this.ask(read, replica, takesHash && this.asksForHashes)) return true
+    }
+    return false
+  }
+
+  private ask(read: SliceOperation, replica: number, takesHash: boolean): boolean {
+    const peer = read.view.peers[read.members[replica]!]
+    const mode = takesHash ? ReadMode.stamp : ReadMode.value
+    read.core.asked(replica, !takesHash)
+    if (peer !== undefined && sendSlice(peer, read, mode, read.slice)) return true
+    read.core.onLost(replica)
+    return false
+  }
+
+  private askSelf(read: SliceOperation): void {
+    const { sequence } = read
+    const onAnswer = (outcome: ReplicaOutcome, answer?: Buffer) => {
+      if (read.sequence !== sequence) return
+      this.record(read, 0, outcome, answer)
+      this.proceed(read)
+    }
+    readSlice(this.shared.store, read.slice, this.bytesMax, {
+      onSlice: (answer) => onAnswer(ReplicaOutcome.cell, answer),
+      onSliceFailed: (error) => onAnswer(readRefusal(error)),
+    })
+  }
+
+  private watchHedge(read: SliceOperation): void {
+    const { options, ports } = this.shared
+    const isImmediate = ports.buggify?.('read.hedge-at-once') === true
+    const delayMs = isImmediate ? 0 : hedgeDelay(slowestAsked(read), options)
+    this.shared.watch(read, Math.min(ports.time.nowMs + delayMs, read.deadlineMs))
+  }
+
+  private merge(read: SliceOperation): void {
+    const { core, members } = read
+    core.merge()
+    if (!core.isSettled) {
+      this.shared.counters.readRepairs += 1
+      // Late votes must not be taken for answers to the cells.
+      read.sequence = this.shared.operations.nextSequence()
+      for (let replica = 0; replica < members.length; replica += 1) {
+        if (isIn(core.voted, replica) && core.mayRepair(replica)) this.repair(read, replica)
+      }
+      this.watchHedge(read)
+    }
+    this.writeBack(read)
+  }
+
+  /** Answers if enough replicas hold the cells. Otherwise makes sure that enough are asked to. */
+  private writeBack(read: SliceOperation): void {
+    const { core, quorum, resolve } = read
+    while (!core.isSettled) {
+      if (quorum.joint.isMet(core.holding | core.pending)) return
+      if (this.repairOneMore(read)) continue
+      this.giveUp(read, 'CASSIO_UNAVAILABLE')
+      return
+    }
+    this.shared.end(read)
+    resolve(core.answer!)
+  }
+
+  /** @returns whether there was another replica to try. */
+  private repairOneMore(read: SliceOperation): boolean {
+    const { core, members, view } = read
+    const replica = members.findIndex((member, i) => core.mayRepair(i) && view.isLive(member))
+    if (replica >= 0) this.repair(read, replica)
+    return replica >= 0
+  }
+
+  private repair(read: SliceOperation, replica: number): void {
+    const { core, view, partition, sequence } = read
+    const member = read.members[replica]!
+    const cells = core.cellsFor(replica)
+    invariant(cells.length > 0, 'a replica that lacks no cell needs no repair')
+    core.asked(replica, false)
+    if (member !== view.ownIndex) {
+      const peer = view.peers[member]
+      const isSent = peer && sendMutation(peer, read, WriteMode.repair, partition, cells)
+      if (!isSent) core.onLost(replica)
+      return
+    }
+    const placed = placeCells(cells, partition, view.table.partitionBits)
+    const onStored = (outcome: ReplicaOutcome) => {
+      if (read.sequence !== sequence) return
+      this.record(read, replica, outcome)
+      this.proceed(read)
+    }
+    const outcome =
+      placed === undefined
+        ? ReplicaOutcome.invalid
+        : storeMutation(this.shared, WriteMode.repair, placed, onStored)
+    if (outcome !== undefined) this.record(read, replica, outcome)
+  }
+
+  private giveUp(read: SliceOperation, code: 'CASSIO_TIMEOUT' | 'CASSIO_UNAVAILABLE'): void {
+    const { shared } = this
+    const { core, view, members, required, quorum } = read
+    const isLate = code === 'CASSIO_TIMEOUT'
+    if (core.isOutdated && !isLate) {
+      // The slice begins anew with the newer map.
+      shared.watch(read, read.deadlineMs)
+      shared.awaitMap(read)
+    } else if (core.isOverloaded && !isLate) {
+      shared.counters.overloads += 1
+      const message = 'the replicas of the key get more reads than they can serve'
+      shared.fail(read, new CassioError('CASSIO_OVERLOADED', message, { applied: 'none' }))
+    } else {
+      const causes = members.flatMap((member, replica) => {
+        const isSilent = isLate && core.isPending(replica)
+        const hasFailed = isSilent || core.isLost(replica) || !view.isLive(member)
+        return hasFailed ? [replicaCause(view, member, undefined)] : []
+      })
+      const isMerged = core.answer !== undefined
+      const what = isMerged ? 'hold the newest version' : 'answered the read'
+      const received = quorum.present.count(isMerged ? core.holding : core.voted)
+      shared.fail(read, shortfall(code, what, received, required, { causes }))
+    }
+  }
+}

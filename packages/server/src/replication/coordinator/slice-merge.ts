@@ -1,0 +1,112 @@
+import { cellSize, isSerial, reconcile } from '@cassiopeia/protocol'
+import { compareCellKeys } from '@cassiopeia/storage'
+import type { Slice, SliceAnswer, SlicePage, SliceRange } from '../replica/slice'
+
+/** The result of merging the answers of several replicas. */
+export interface MergedSlice {
+  readonly answer: SliceAnswer
+  /** For each of the answers: the merged cells that it lacks, and that may be written back. */
+  readonly missing: readonly (readonly Buffer[])[]
+}
+
+/**
+ * Merges answers to one slice. The result has the newest cell of each key, and covers only what all
+ * answers cover: beyond the end of one replica's page, this replica may have newer cells. Pure.
+ *
+ * @param bytesMax The most bytes of cells, unless the first one is larger.
+ */
+export function mergeAnswers(
+  slice: Slice,
+  answers: readonly SliceAnswer[],
+  bytesMax: number,
+): MergedSlice {
+  const merge = new Merge(answers.length, bytesMax)
+  const cells: (Buffer | undefined)[] = []
+  const pages: SlicePage[] = []
+  while (answers.every((answer) => cells.length < answer.cells.length)) {
+    const versions = answers.map((answer) => answer.cells[cells.length])
+    const newest = newestOf(versions)
+    if (newest !== undefined && !merge.take(newest, versions)) break
+    cells.push(newest)
+  }
+  while (!merge.isFull && answers.every((answer) => pages.length < answer.pages.length)) {
+    const found = answers.map((answer) => answer.pages[pages.length]!)
+    const page = mergePages(slice.ranges[pages.length]!, found, merge)
+    if (page.isComplete || page.cells.length > 0) pages.push(page)
+  }
+  return { answer: { cells, pages }, missing: merge.missing }
+}
+
+/**
+ * Returns the cells of an answer that may be written back. Those of SERIAL operations may not: a
+ * single replica's cell may never have been decided on.
+ */
+export function plainCellsOf({ cells, pages }: SliceAnswer): Buffer[] {
+  const all = [...cells, ...pages.flatMap((page) => page.cells)]
+  return all.filter((cell): cell is Buffer => cell !== undefined && !isSerial(cell, 0))
+}
+
+function mergePages(range: SliceRange, pages: readonly SlicePage[], merge: Merge): SlicePage {
+  const direction = range.isReverse ? -1 : 1
+  const next = pages.map(() => 0)
+  const cells: Buffer[] = []
+  for (;;) {
+    const heads = pages.map((page, i) => page.cells[next[i]!])
+    const hasEnded = heads.some((head, i) => head === undefined && !pages[i]!.isComplete)
+    if (hasEnded) return { cells, isComplete: false }
+    let first: Buffer | undefined
+    for (const head of heads) {
+      if (head === undefined) continue
+      if (first === undefined || direction * compareCellKeys(head, 0, first, 0) < 0) first = head
+    }
+    if (first === undefined) return { cells, isComplete: true }
+    const versions = heads.map((head) =>
+      head !== undefined && compareCellKeys(head, 0, first, 0) === 0 ? head : undefined,
+    )
+    const newest = newestOf(versions)!
+    if (cells.length >= range.cellsMax || !merge.take(newest, versions)) {
+      return { cells, isComplete: false }
+    }
+    cells.push(newest)
+    versions.forEach((version, i) => {
+      if (version !== undefined) next[i]! += 1
+    })
+  }
+}
+
+function newestOf(versions: readonly (Buffer | undefined)[]): Buffer | undefined {
+  let newest: Buffer | undefined
+  for (const cell of versions) {
+    if (cell === undefined) continue
+    if (newest === undefined || reconcile(cell, 0, newest, 0) > 0) newest = cell
+  }
+  return newest
+}
+
+/** Counts the merged cells, and collects those that each replica lacks. */
+class Merge {
+  readonly missing: Buffer[][]
+  isFull = false
+  private bytes = 0
+
+  constructor(
+    replicas: number,
+    private readonly bytesMax: number,
+  ) {
+    this.missing = Array.from({ length: replicas }, () => [])
+  }
+
+  /** @returns false if the answer has no space for `newest`. */
+  take(newest: Buffer, versions: readonly (Buffer | undefined)[]): boolean {
+    const size = cellSize(newest, 0)
+    this.isFull = this.bytes > 0 && this.bytes + size > this.bytesMax
+    if (this.isFull) return false
+    this.bytes += size
+    if (isSerial(newest, 0)) return true
+    versions.forEach((cell, i) => {
+      const isSame = cell === newest || (cell !== undefined && reconcile(cell, 0, newest, 0) === 0)
+      if (!isSame) this.missing[i]!.push(newest)
+    })
+    return true
+  }
+}

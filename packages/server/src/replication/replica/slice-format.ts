@@ -1,0 +1,194 @@
+import { cellFault, cellSize, copyBytes, readUint32, writeUint32 } from '@cassiopeia/protocol'
+import type { Slice, SliceAnswer, SlicePage, SliceRange } from './slice'
+
+/**
+ * The bytes of slices and of their answers. All numbers are u32, big-endian. Pure.
+ *
+ * Slice:  partition, number of keys, number of ranges; each key; for each range 1 if it is reverse,
+ *         the most cells, and its lower and upper key. A key is its length and its bytes.
+ * Answer: number of keys, number of pages; for each key its cell, or 0; for each page 1 if it is
+ *         complete, the bytes of its cells, and these cells.
+ *
+ * Replicas with the same cells give the same bytes, so answers can be compared by their hashes.
+ * @see docs/internals/formats/wire.md
+ */
+
+/** The most bytes of a slice and of an answer, unless a single cell is larger. */
+export const SLICE_BYTES_MAX: number = 1024 * 1024
+/** The most keys and ranges in one message. Reading them takes some milliseconds. */
+export const SLICE_KEYS_MAX = 1024
+export const SLICE_RANGES_MAX = 256
+
+const WORD = 4
+const ANSWER_HEADER_BYTES = 2 * WORD
+const PAGE_HEADER_BYTES = 2 * WORD
+/** Most answers have one small cell. Buffers of this size come from Node's pool. */
+const ANSWER_BYTES_MIN = 256
+
+/** Returns the first keys and ranges of a slice, as many as one message may have. */
+export function firstPartOf(slice: Slice): Slice {
+  let bytes = 0
+  const keys = leading(slice.keys, SLICE_KEYS_MAX, (key) => {
+    bytes += key.length
+    return bytes <= SLICE_BYTES_MAX
+  })
+  if (keys !== slice.keys) return { partition: slice.partition, keys, ranges: [] }
+  const ranges = leading(slice.ranges, SLICE_RANGES_MAX, ({ lower, upper }) => {
+    bytes += lower.length + upper.length
+    return bytes <= SLICE_BYTES_MAX
+  })
+  return ranges === slice.ranges ? slice : { partition: slice.partition, keys, ranges }
+}
+
+function leading<T>(all: readonly T[], countMax: number, fits: (each: T) => boolean): readonly T[] {
+  let count = 0
+  while (count < all.length && count < countMax && fits(all[count]!)) count += 1
+  return count === all.length ? all : all.slice(0, count)
+}
+
+export function sliceBytes({ keys, ranges }: Slice): number {
+  let bytes = 3 * WORD
+  for (const key of keys) bytes += WORD + key.length
+  for (const { lower, upper } of ranges) bytes += 4 * WORD + lower.length + upper.length
+  return bytes
+}
+
+/** Writes `sliceBytes(slice)` bytes to `target[from]`. */
+export function writeSlice(target: Buffer, from: number, { partition, keys, ranges }: Slice): void {
+  let at = from
+  const word = (value: number) => {
+    writeUint32(target, at, value)
+    at += WORD
+  }
+  const key = (bytes: Buffer) => {
+    word(bytes.length)
+    target.set(bytes, at)
+    at += bytes.length
+  }
+  word(partition)
+  word(keys.length)
+  word(ranges.length)
+  for (const each of keys) key(each)
+  for (const { isReverse, cellsMax, lower, upper } of ranges) {
+    word(Number(isReverse))
+    word(Math.min(cellsMax, 0xffff_ffff))
+    key(lower)
+    key(upper)
+  }
+}
+
+/** @returns a slice with views of `source`; undefined if the bytes are malformed. */
+export function decodeSlice(source: Buffer, from: number, to: number): Slice | undefined {
+  let at = from
+  const word = () => {
+    at += WORD
+    return at <= to ? readUint32(source, at - WORD) : 0
+  }
+  const key = () => {
+    const length = word()
+    at += length
+    return source.subarray(at - length, at)
+  }
+  const [partition, keyCount, rangeCount] = [word(), word(), word()]
+  if (keyCount > SLICE_KEYS_MAX || rangeCount > SLICE_RANGES_MAX) return undefined
+  const keys: Buffer[] = []
+  while (keys.length < keyCount) keys.push(key())
+  const ranges: SliceRange[] = []
+  while (ranges.length < rangeCount) {
+    ranges.push({ isReverse: word() === 1, cellsMax: word(), lower: key(), upper: key() })
+  }
+  const isValid = at === to && ranges.every(({ cellsMax }) => cellsMax > 0)
+  return isValid ? { partition, keys, ranges } : undefined
+}
+
+/** Builds an answer: first the cells of keys, then pages. */
+export class AnswerWriter {
+  keys = 0
+  pages = 0
+  bytes: number = ANSWER_HEADER_BYTES
+  private buffer = Buffer.allocUnsafe(ANSWER_BYTES_MIN)
+
+  /** Adds the cell of the next key, which lies at `cell[at]`. */
+  addCell(cell: Buffer | undefined, at: number): void {
+    const size = cell === undefined ? WORD : cellSize(cell, at)
+    const to = this.reserve(size)
+    if (cell === undefined) writeUint32(this.buffer, to, 0)
+    else copyBytes(cell, at, at + size, this.buffer, to)
+    this.keys += 1
+  }
+
+  /** Adds the page of the next range, whose cells are `cells[0..bytes)`. */
+  addPage(cells: Buffer, bytes: number, isComplete: boolean): void {
+    const to = this.reserve(PAGE_HEADER_BYTES + bytes)
+    writeUint32(this.buffer, to, Number(isComplete))
+    writeUint32(this.buffer, to + WORD, bytes)
+    copyBytes(cells, 0, bytes, this.buffer, to + PAGE_HEADER_BYTES)
+    this.pages += 1
+  }
+
+  finish(): Buffer {
+    writeUint32(this.buffer, 0, this.keys)
+    writeUint32(this.buffer, WORD, this.pages)
+    return this.buffer.subarray(0, this.bytes)
+  }
+
+  private reserve(size: number): number {
+    const { buffer, bytes } = this
+    this.bytes = bytes + size
+    if (this.bytes > buffer.length) {
+      this.buffer = Buffer.allocUnsafe(Math.max(this.bytes, 2 * buffer.length))
+      buffer.copy(this.buffer, 0, 0, bytes)
+    }
+    return bytes
+  }
+}
+
+/** @returns an answer with views of `source`; undefined if it is no valid answer to `slice`. */
+export function decodeAnswer(source: Buffer, { keys, ranges }: Slice): SliceAnswer | undefined {
+  if (source.length < ANSWER_HEADER_BYTES) return undefined
+  const keyCount = readUint32(source, 0)
+  const pageCount = readUint32(source, WORD)
+  const pagesMax = keyCount === keys.length ? ranges.length : 0
+  if (keyCount > keys.length || pageCount > pagesMax || keyCount + pageCount === 0) return undefined
+  let at = ANSWER_HEADER_BYTES
+  const cells: (Buffer | undefined)[] = []
+  while (cells.length < keyCount) {
+    if (at + WORD > source.length) return undefined
+    const isNone = readUint32(source, at) === 0
+    const cell = isNone ? undefined : cellAt(source, at, source.length)
+    if (!isNone && cell === undefined) return undefined
+    cells.push(cell)
+    at += cell?.length ?? WORD
+  }
+  const pages: SlicePage[] = []
+  while (pages.length < pageCount) {
+    if (at + PAGE_HEADER_BYTES > source.length) return undefined
+    const isComplete = readUint32(source, at) === 1
+    const from = at + PAGE_HEADER_BYTES
+    at = from + readUint32(source, at + WORD)
+    const page = at <= source.length ? decodeCells(source, from, at) : undefined
+    if (page === undefined || (page.length === 0 && !isComplete)) return undefined
+    pages.push({ cells: page, isComplete })
+  }
+  return at === source.length ? { cells, pages } : undefined
+}
+
+/** @returns views of the cells that fill `source[from..to)`; undefined if one is malformed. */
+export function decodeCells(source: Buffer, from: number, to: number): Buffer[] | undefined {
+  const cells: Buffer[] = []
+  for (let at = from; at < to; ) {
+    const cell = cellAt(source, at, to)
+    if (cell === undefined) return undefined
+    cells.push(cell)
+    at += cell.length
+  }
+  return cells
+}
+
+function cellAt(source: Buffer, at: number, to: number): Buffer | undefined {
+  if (at + WORD > to) return undefined
+  const end = at + cellSize(source, at)
+  return end <= to && cellFault(source, at, end) === undefined
+    ? source.subarray(at, end)
+    : undefined
+}

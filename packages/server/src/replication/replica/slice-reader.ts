@@ -1,0 +1,148 @@
+import { type Ports, tuningOf } from '@cassiopeia/env'
+import { type CassioError, cellSize, invariant, keyHash } from '@cassiopeia/protocol'
+import type { CellStore, RangePage, RangeSink, ReadSink } from '@cassiopeia/storage'
+import { BEHIND, readOrShed } from './read-or-shed'
+import type { Slice } from './slice'
+import { AnswerWriter, SLICE_BYTES_MAX } from './slice-format'
+
+/** How many keys of a slice may wait for the disk together. */
+const READS_MAX = 8
+
+/** An answer up to this size is sent even if its hash was asked for, which would cost more. */
+const UNHASHED_BYTES_MAX = 2 * 1024
+
+export interface SliceLimits {
+  readonly bytesMax: number
+  readonly unhashedBytesMax: number
+}
+
+export function sliceLimitsOf(ports: Pick<Ports, 'tuning'>): SliceLimits {
+  const tuning = tuningOf(ports)
+  return {
+    bytesMax: tuning.threshold('replica.slice-bytes', SLICE_BYTES_MAX, 1024),
+    unhashedBytesMax: tuning.threshold('replica.unhashed-bytes', UNHASHED_BYTES_MAX, 0),
+  }
+}
+
+export interface SliceSink {
+  /** @param answer Encoded as in `slice-format.ts`. The sink may keep it. */
+  onSlice(answer: Buffer): void
+  onSliceFailed(error: CassioError): void
+}
+
+/**
+ * Reads one replica's answer to a slice: the keys, then one range after the other, until the answer
+ * is full. Each page is a snapshot, but the answer as a whole is not. The sink is called once:
+ * before this returns if everything is in memory.
+ *
+ * @param bytesMax The most bytes of the answer, unless its first cell is larger.
+ */
+export function readSlice(store: CellStore, slice: Slice, bytesMax: number, sink: SliceSink): void {
+  new SliceReader(store, slice, bytesMax, sink).proceed()
+}
+
+class SliceReader implements ReadSink, RangeSink {
+  private readonly answer = new AnswerWriter()
+  private keysAsked = 0
+  private rangesAsked = 0
+  /** Copies of cells that have arrived before those of earlier keys, by the index of their key. */
+  private early: Map<number, Buffer | undefined> | undefined
+  private isFull = false
+  private isProceeding = false
+  private hasEnded = false
+
+  constructor(
+    private readonly store: CellStore,
+    private readonly slice: Slice,
+    private readonly bytesMax: number,
+    private readonly sink: SliceSink,
+  ) {}
+
+  /** Begins all reads that may begin now. A loop, because the store often answers immediately. */
+  proceed(): void {
+    if (this.isProceeding) return
+    const { answer } = this
+    const { keys, ranges } = this.slice
+    this.isProceeding = true
+    while (!this.isFull && !this.hasEnded) {
+      if (this.keysAsked < keys.length && this.keysAsked - answer.keys < READS_MAX) this.askKey()
+      else if (answer.keys < keys.length || answer.pages < this.rangesAsked) break
+      else if (this.rangesAsked < ranges.length) this.askRange()
+      else this.isFull = true
+    }
+    this.isProceeding = false
+    if (!this.isFull || this.hasEnded) return
+    this.hasEnded = true
+    this.sink.onSlice(answer.finish())
+  }
+
+  onRead(index: number, cell: Buffer | undefined, at: number): void {
+    if (this.isFull || this.hasEnded) return
+    const { answer } = this
+    if (index > answer.keys) {
+      this.early ??= new Map()
+      this.early.set(index, cell && Buffer.from(cell.subarray(at, at + cellSize(cell, at))))
+      return
+    }
+    this.addCell(cell, at)
+    while (!this.isFull && this.early?.has(answer.keys) === true) {
+      const next = this.early.get(answer.keys)
+      this.early.delete(answer.keys)
+      this.addCell(next, 0)
+    }
+    this.proceed()
+  }
+
+  onRange(_token: number, { cells, bytes, count, isComplete }: RangePage): void {
+    invariant(isComplete || count > 0, 'a page with tombstones skips no cells')
+    if (this.takes(bytes)) this.answer.addPage(cells, bytes, isComplete)
+    this.proceed()
+  }
+
+  onReadFailed(_token: number, error: CassioError): void {
+    if (this.hasEnded) return
+    this.hasEnded = true
+    this.sink.onSliceFailed(error)
+  }
+
+  onRangeFailed(token: number, error: CassioError): void {
+    this.onReadFailed(token, error)
+  }
+
+  private askKey(): void {
+    const { partition, keys } = this.slice
+    const index = this.keysAsked
+    const key = keys[index]!
+    this.keysAsked += 1
+    readOrShed(this.store, key, 0, key.length, partition, keyHash(key, 0, key.length), this, index)
+  }
+
+  private askRange(): void {
+    const { store, slice } = this
+    const { lower, upper, isReverse, cellsMax } = slice.ranges[this.rangesAsked]!
+    this.rangesAsked += 1
+    const range = {
+      partition: slice.partition,
+      lower,
+      upper,
+      reverse: isReverse,
+      cellsMax,
+      bytesMax: Math.max(1, this.bytesMax - this.answer.bytes),
+      withTombstones: true,
+    }
+    if (store.isBehindWithReads !== true) store.readRange(range, this, 0)
+    else if (!store.readRangeNow(range, this, 0)) this.onReadFailed(0, BEHIND)
+  }
+
+  private addCell(cell: Buffer | undefined, at: number): void {
+    if (this.takes(cell === undefined ? 0 : cellSize(cell, at))) this.answer.addCell(cell, at)
+  }
+
+  /** Whether cells of this size fit into the answer. If not, the answer ends before them. */
+  private takes(bytes: number): boolean {
+    const { answer } = this
+    const isFirst = answer.keys + answer.pages === 0
+    this.isFull = !isFirst && answer.bytes + bytes > this.bytesMax
+    return !this.isFull
+  }
+}

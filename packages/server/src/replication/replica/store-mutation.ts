@@ -1,0 +1,92 @@
+import { partitionOfKeyAt } from '@cassiopeia/placement'
+import {
+  CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
+  cellKeyLength,
+  compareStamps,
+  isRefusal,
+  isSerial,
+  keyHash,
+  ReplicaOutcome,
+  WriteMode,
+} from '@cassiopeia/protocol'
+import type { CellStore, WriteSink } from '@cassiopeia/storage'
+import type { Stamper } from '../../base/clock/stamper'
+import { type LocalReplica, type PlacedCell, writeRefusal } from './local-replica'
+
+/** The parts of a node that store a mutation. */
+export interface MutationStore {
+  readonly store: Pick<CellStore, 'group'>
+  readonly local: LocalReplica
+  readonly stamper: Stamper
+}
+
+/** @returns undefined unless there are cells, and all are plain ones of this partition. */
+export function placeCells(
+  cells: readonly Buffer[],
+  partition: number,
+  partitionBits: number,
+): PlacedCell[] | undefined {
+  const placed: PlacedCell[] = []
+  for (const cell of cells) {
+    const keyTo = CELL_HEADER_BYTES + cellKeyLength(cell, 0)
+    const hash = keyHash(cell, CELL_HEADER_BYTES, keyTo)
+    const found = partitionOfKeyAt(cell, CELL_HEADER_BYTES, keyTo, hash, partitionBits)
+    if (found !== partition || isSerial(cell, 0)) return undefined
+    placed.push({ cell, partition, hash })
+  }
+  return placed.length > 0 ? placed : undefined
+}
+
+/**
+ * Stores the cells of a mutation on this replica.
+ *
+ * @param mode With `write`, all cells are stored or none. With `repair`, they are copies from other
+ *   replicas, and each is judged by itself: some may be proven, while others are needed.
+ * @param onStored Gets `applied` once the replica durably holds each cell or a newer one, or else a
+ *   refusal. It is never called before this returns.
+ * @returns the outcome if it is known immediately. Then `onStored` is not called.
+ */
+export function storeMutation(
+  { store, local, stamper }: MutationStore,
+  mode: WriteMode,
+  cells: readonly PlacedCell[],
+  onStored: (outcome: ReplicaOutcome) => void,
+): ReplicaOutcome | undefined {
+  const newest = newestOf(cells)
+  if (stamper.isTooFarAhead(newest, CELL_STAMP_AT)) return ReplicaOutcome.stampAhead
+  stamper.observe(newest, CELL_STAMP_AT)
+  let pending = 0
+  let outcome: ReplicaOutcome = ReplicaOutcome.applied
+  const settle = () => {
+    pending -= 1
+    if (pending === 0) onStored(outcome)
+  }
+  const sink: WriteSink = {
+    ignoresNewer: true,
+    onWritten: settle,
+    onWriteFailed: (_token, error) => {
+      outcome = writeRefusal(error)
+      settle()
+    },
+  }
+  if (mode !== WriteMode.repair) {
+    pending = cells.length
+    const refusal = local.writeTogether(store, cells, sink)
+    return typeof refusal === 'object' ? writeRefusal(refusal) : refusal
+  }
+  for (const { cell, partition, hash } of cells) {
+    const unwritten = local.write(mode, cell, 0, partition, hash, sink, 0)
+    if (unwritten === undefined) pending += 1
+    else if (isRefusal(unwritten)) outcome = unwritten
+  }
+  return pending === 0 ? outcome : undefined
+}
+
+function newestOf(cells: readonly PlacedCell[]): Buffer {
+  let newest = cells[0]!.cell
+  for (const { cell } of cells) {
+    if (compareStamps(cell, CELL_STAMP_AT, newest, CELL_STAMP_AT) > 0) newest = cell
+  }
+  return newest
+}
