@@ -150,6 +150,7 @@ test(
   'benchmarks: queues, small: jobs and transactions on one node, beside Redis where it is installed',
   () => {
     const args = ['--small', '--json', '--only', 'bullmq,transactions', '--nodes', '1']
+    args.push('--backlog', '10')
     const { parts } = JSON.parse(run('bench/queues.js', ...args, '--sync', 'periodic')) as {
       parts: { unit: string; figures: { name: string; rates: number[]; failures: string[] }[] }[]
     }
@@ -161,6 +162,28 @@ test(
         expect(rates[0]).toBeGreaterThan(0)
       }
     }
+  },
+  TIMEOUT_MS,
+)
+
+test(
+  'benchmarks: Redis commands, small: a row where Redis is installed, and pipelines on one key',
+  () => {
+    const args = ['--small', '--json', '--only', 'lpop,one-key', '--depths', '1']
+    const { commands, oneKey } = JSON.parse(run('bench/redis-commands.js', ...args))
+    for (const { micros } of commands) expect(micros.median).toBeGreaterThan(0)
+    expect(oneKey['RPUSH to one list'].overSets.median).toBeGreaterThan(0)
+  },
+  TIMEOUT_MS,
+)
+
+test(
+  'benchmarks: collections, small: each command has a figure for each size, and so has a queue',
+  () => {
+    const { commands, queue } = JSON.parse(run('bench/collections.js', '--small', '--json'))
+    expect(commands.rows).toHaveLength(6)
+    for (const { growth } of commands.rows) expect(growth.median).toBeGreaterThan(0)
+    expect(queue.rows.at(-1).passed).toBe(1_000)
   },
   TIMEOUT_MS,
 )
