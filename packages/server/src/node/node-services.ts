@@ -28,6 +28,7 @@ import type { Watches } from '../replication/watch/watches'
 import { FileSweeper } from '../services/files/file-sweeper'
 import { NodeFileStore } from '../services/files/node-file-store'
 import { clientBudgets } from '../services/keys/client-budgets'
+import type { CollectionForm } from '../services/keys/collection-form'
 import { KeyService } from '../services/keys/key-service'
 import { NodeContext } from '../services/keys/node-context'
 import { LeaseLoader } from '../services/leases/lease-loader'
@@ -133,6 +134,7 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
   const sliceLimits = sliceLimitsOf(inner)
   const replica = new ReplicaService(store, local, stamper, counters, time, catchUp, sliceLimits)
   coordinator.setSerial(parts.serial)
+  parts.serial.headers.partitions = coordinator.partitions
   const repair = new RepairService({
     settings,
     identity,
@@ -231,7 +233,15 @@ function connectKeyServices(
   const notFormed = () => membership.notFormed()
   const budgets = clientBudgets(settings.memory, ports.timers)
   const watches = openWatches(parts, coordinator.reads, view)
-  const keyService = new KeyService({ coordinator, transactions, settings, transport, notFormed })
+  const keyService = new KeyService({
+    coordinator,
+    transactions,
+    headers: parts.serial.headers,
+    forms: formOf,
+    settings,
+    transport,
+    notFormed,
+  })
   const access = new AccessControl({
     trust: parts.tls?.trust,
     settings,
@@ -346,3 +356,11 @@ export class SqlLoader {
     return this.service
   }
 }
+
+/** Loads the large forms of the data types when a collection first needs one. */
+function formOf(type: number): CollectionForm | undefined {
+  forms ??= require('../protocols/redis/data-types/large/forms') as typeof forms
+  return forms!.formOf(type)
+}
+
+let forms: typeof import('../protocols/redis/data-types/large/forms') | undefined

@@ -1,6 +1,7 @@
 import { type MemoryLimit, NodeUsage, ORDINARY_MEMORY, type Ports } from '@cassiopeia/env'
 import {
   type CassioError,
+  DATA_TYPE_BYTES_MAX,
   FEATURE_LEVEL_MAX,
   FRAME_OVERHEAD_BYTES,
   formatAddress,
@@ -192,6 +193,11 @@ export interface NodeOptions {
   readonly valueBytesMax?: number | undefined
   /** @deprecated The former name of `valueBytesMax`. */
   readonly maxValueBytes?: number | undefined
+  /**
+   * A hash, list, set, sorted set or stream is one value up to this many bytes. A larger one has a
+   * cell for each element. 0 to 4 MiB; default 8 KiB.
+   */
+  readonly smallCollectionBytesMax?: number | undefined
   /**
    * Stamps that are further ahead are refused, in milliseconds. 1,000 to 3,600,000; default 10,000.
    */
@@ -520,6 +526,12 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     ...integer(VALUE_BYTES_DEFAULT, 1, VALUE_BYTES_MAX, 'Largest value, in bytes.'),
     formerName: 'maxValueBytes',
   },
+  smallCollectionBytesMax: integer(
+    8 * 1024,
+    0,
+    DATA_TYPE_BYTES_MAX,
+    'A Redis collection is one value up to this many bytes, and then a cell for each element.',
+  ),
   clockAheadMaxMs: {
     ...integer(
       10_000,

@@ -27,6 +27,11 @@ export const SHORTCUTS = [
   'transactions.single-key',
   'transactions.sole-commit',
 
+  // Large collections
+  'collections.guesses',
+  'collections.known-elements',
+  'collections.sole-writes',
+
   // Redis clients
   'redis.gathered-reads',
   'redis.lent-values',

@@ -28,6 +28,7 @@ import {
   stampText,
   unpack,
 } from '@cassiopeia/protocol'
+import type { ElementSession } from '../headers/element-session'
 import { isLater } from '../replica/promises'
 
 /**
@@ -76,6 +77,8 @@ export interface KeyState {
 export interface Effect {
   /** Undefined: the value stays as it is; null: the key is deleted. */
   readonly next?: StoredValue | null
+  /** `next` is another encoding of the same value, so the key keeps its version. */
+  readonly isSilent?: boolean
   /** Plain data, returned to the caller. */
   readonly result: unknown
   /**
@@ -131,9 +134,10 @@ export interface Task {
   readonly ifForgotten?: unknown
   /**
    * @param stamp The stamp that a change will get.
+   * @param elements Opens large collections. If it has guessed wrong, the operation runs again.
    * @throws Error if the operation cannot run on this state. Nothing changes then.
    */
-  run(keyState: KeyState, stamp: StampText): Effect
+  run(keyState: KeyState, stamp: StampText, elements?: ElementSession): Effect
 }
 
 /**
@@ -161,6 +165,8 @@ export interface Advance {
   readonly outcomes: readonly TaskOutcome[]
   /** Whether the cell differs from the newest one in more than its stamp. */
   readonly hasEffect: boolean
+  /** Whether the operations have left a new value. */
+  readonly isChanged?: boolean
   /** The version stays, but a change in it is acknowledged only now: an earlier round made it. */
   readonly confirms?: boolean
   /** The operations of the cell, if its record does not list all that are known. */
@@ -184,6 +190,10 @@ export interface AdvanceInput {
   readonly held?: HeldLock | undefined
   /** Operations that the record does not list. Ignored if it belongs to another cell. */
   readonly history?: History | undefined
+  /** See `Task.run`. */
+  readonly elements?: ElementSession | undefined
+  /** Returns the value to store in place of the one that the operations have changed. */
+  readonly toStored?: ((value: StoredValue) => StoredValue) | undefined
 }
 
 /**
@@ -231,7 +241,13 @@ export function advance(input: AdvanceInput): Advance {
         : { state: 'done', result: ifForgotten }
     }
     try {
-      const effect = task.run(keyState, stamp)
+      input.elements?.beginOperation()
+      const effect = task.run(keyState, stamp, input.elements)
+      if (effect.isSilent === true) {
+        hasEffect = true
+        keyState = { ...keyState, value: effect.next! }
+        return { state: 'done', result: effect.result }
+      }
       const { next, result, isKept = false } = effect
       const lock = lockAfter(keyState, effect)
       hasEffect ||= next !== undefined || isKept || lock !== keyState.lock
@@ -253,7 +269,9 @@ export function advance(input: AdvanceInput): Advance {
     if (outcomes.length > 0 && shouldContinue?.() === false) break
     outcomes.push(carryOut(task, stampBefore(last, tasks.length - 1 - outcomes.length)))
   }
-  const { value, changed, fence, isFenceInherited, lock } = keyState
+  const { changed, fence, isFenceInherited, lock } = keyState
+  const isChanged = keyState.value !== undefined && changed !== before.changed
+  const value = (isChanged && input.toStored?.(keyState.value!)) || keyState.value
   invariant(hasEffect || changed === before.changed, 'a key without a change keeps its stamp')
   invariant(hasEffect || (fence === before.fence && lock === held), 'only effects change a key')
   const isWaiting = outcomes.length > 0 && outcomes.every(({ state }) => state === 'locked')
@@ -275,7 +293,14 @@ export function advance(input: AdvanceInput): Advance {
   invariant(lock === undefined || !isTombstone(cell, 0), 'storage never drops a locked cell')
   const whole = done.length > REMEMBERED_MAX ? withoutOld(record, at, HISTORY_MAX) : undefined
   const confirms = isDoneBefore && changed === before.changed
-  return { cell, outcomes, hasEffect, confirms, history: whole && { ...whole, stamp: last } }
+  return {
+    cell,
+    outcomes,
+    hasEffect,
+    isChanged,
+    confirms,
+    history: whole && { ...whole, stamp: last },
+  }
 }
 
 /** A key keeps its fence when it is deleted, so that it still refuses older tokens. */

@@ -6,6 +6,7 @@ import {
   momentOf,
   type StampText,
 } from '@cassiopeia/protocol'
+import type { ElementSession } from '../headers/element-session'
 import type { Task } from './advance'
 
 /** An operation that waits for its round or for its result. */
@@ -36,6 +37,8 @@ export function mayBeDone(job: Pick<Job, 'mayBeDone' | 'isUndone'>): boolean {
 export class KeyQueue {
   /** Called when an operation arrives that need not wait for locks. */
   onUrgent = () => {}
+  /** The elements of the last round, if it was refused. Its long scans need not be repeated. */
+  refusedElements: ElementSession | undefined
   private jobs: Job[] = []
 
   /** @param name The key's bytes as latin1. */

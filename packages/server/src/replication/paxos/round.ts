@@ -1,4 +1,5 @@
 import {
+  type CassioError,
   CELL_STAMP_AT,
   compareStamps,
   hasGivenStamp,
@@ -20,8 +21,9 @@ import {
   writeStamp,
   writeVote,
 } from '@cassiopeia/protocol'
+import type { ElementSession } from '../headers/element-session'
 import { copyOfStamp, isLater } from '../replica/promises'
-import type { History } from './advance'
+import type { Advance, History } from './advance'
 import { advance, type HeldLock, heldLock, type Task, type TaskOutcome } from './advance'
 import type { LastCell } from './last-cells'
 import type { PaxosAcceptor, SerialPrepared } from './serial-peer'
@@ -96,6 +98,8 @@ export type RoundResult =
       readonly history: History | undefined
       /** The lock that the round has found on the key. */
       readonly lock: HeldLock | undefined
+      /** The cell that is decided now, if the round has one, and whether it has a new value. */
+      readonly decided?: Pick<Advance, 'cell' | 'isChanged'>
     }
   | {
       readonly state: 'refused'
@@ -135,6 +139,16 @@ export interface RoundWork {
    * `comesBack`.
    */
   readonly comesBack?: boolean | undefined
+  /** The large collections of the operations. */
+  readonly elements?: ElementSession | undefined
+  /**
+   * Called if `elements` is not confirmed after the operations have run.
+   * @returns whether their results count. Otherwise the same operations must run again.
+   * @throws CassioError if the elements cannot be read.
+   */
+  readonly confirm?: () => Promise<boolean>
+  /** Discards what the operations have done, so that they can run again. */
+  readonly rewind?: () => void
 }
 
 /**
@@ -186,7 +200,7 @@ async function decide(
     readonly forgotten: Moment
     readonly lock: HeldLock | undefined
   },
-  { tasks, shouldContinue, history, comesBack }: RoundWork,
+  { tasks, shouldContinue, history, comesBack, elements, confirm }: RoundWork,
   ports: RoundPorts,
 ): Promise<RoundResult> {
   const { epoch, version, partition, replicas } = electorate
@@ -198,18 +212,24 @@ async function decide(
     return { state: 'refused', above: [before], causes: [] }
   }
   const all = tasks()
-  const wallMs = ports.wallMs()
-  const done = advance({
+  const input = {
     key,
     newest: current.cell,
     forgotten,
     ballot,
     tasks: all,
-    wallMs,
+    wallMs: ports.wallMs(),
     shouldContinue,
     held: lock,
     history,
-  })
+    elements,
+  }
+  let done = advance(input)
+  try {
+    while (elements?.isConfirmed === false && !(await confirm!())) done = advance(input)
+  } catch (error) {
+    return refusedBy(error as CassioError, () => true)
+  }
   const { cell, outcomes } = done
   invariant(cell !== undefined || lock !== undefined, 'only a lock keeps a round from writing')
   if (cell === undefined) return { state: 'decided', last: undefined, outcomes, lock, history }
@@ -241,7 +261,15 @@ async function decide(
     return { state: 'refused', ...accepted, isUndone }
   }
   const last = next && { cell, next, version }
-  return { state: 'decided', last, outcomes, lock, history: done.history }
+  return { state: 'decided', last, outcomes, lock, history: done.history, decided: done }
+}
+
+/** The result of a round that has failed on this node. */
+export function refusedBy(
+  { code = 'CASSIO_FAILED', message }: Pick<CassioError, 'code' | 'message'>,
+  isUndone: () => boolean,
+): RoundResult {
+  return { state: 'refused', above: [], causes: [{ node: 'this node', code, message }], isUndone }
 }
 
 /**

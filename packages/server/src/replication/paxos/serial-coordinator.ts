@@ -14,14 +14,8 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../../base/clock/stamper'
-import {
-  type HeldLock,
-  Histories,
-  type History,
-  REMEMBERED_MAX,
-  type Task,
-  type TaskOutcome,
-} from './advance'
+import type { Headers } from '../headers/headers'
+import { type HeldLock, Histories, type Task } from './advance'
 import { BusyKeys, showsContention } from './contended-keys'
 import { type Job, KeyQueue, mayBeDone } from './key-queue'
 import { type LastCell, LastCells } from './last-cells'
@@ -31,12 +25,12 @@ import {
   lookUp,
   type RoundPorts,
   type RoundResult,
-  type RoundWork,
   runNextRound,
   runRound,
 } from './round'
+import { late, Work } from './round-work'
 import type { SoleReplica } from './sole-replica'
-import { runSoleRound } from './sole-round'
+import { runSoleRound, type SoleRoundPorts } from './sole-round'
 
 export interface SerialCoordinatorParts {
   /**
@@ -57,6 +51,8 @@ export interface SerialCoordinatorParts {
   readonly soleReplica?: (partition: number) => SoleReplica | undefined
   /** Whether this node's own replica has promised this ballot, and taken nothing newer since. */
   readonly isPromised?: (key: Buffer, hash: number, ballot: Buffer) => boolean
+  /** Without it, operations cannot open large collections. */
+  readonly headers?: Headers
   /** Called when another node changes a key at the same time. */
   readonly onRefused?: (key: Buffer) => void
   /** Called each time that an operation has to wait for a transaction. */
@@ -86,6 +82,7 @@ export class SerialCoordinator {
     ballot: () => this.ballot(),
     patience: () => sleep(this.parts.timers, this.tuning.patienceMs),
   }
+  private readonly solePorts: SoleRoundPorts
   private readonly tuning: PaxosTuning
   private readonly lastCells: LastCells
   private readonly histories = new Histories()
@@ -95,6 +92,11 @@ export class SerialCoordinator {
 
   constructor(private readonly parts: SerialCoordinatorParts) {
     this.tuning = parts.tuning ?? DEFAULT_TUNING
+    this.solePorts = {
+      wallMs: this.roundPorts.wallMs,
+      soleReplica: (partition) => parts.soleReplica?.(partition),
+      headers: parts.headers,
+    }
     this.lastCells = new LastCells(this.tuning.lastCellsBytes)
     this.busy = new BusyKeys(this.tuning.busyChanges)
   }
@@ -177,6 +179,8 @@ export class SerialCoordinator {
     let end: RoundEnd = 'done'
     while (!queue.isEmpty && !this.closed) {
       try {
+        const backlog = queue.isUrgent ? undefined : this.parts.headers?.whenShort(name)
+        if (backlog !== undefined) await backlog
         const isHeld = typeof end === 'object' && (await this.isStillLocked(queue, partition, end))
         const beganMs = this.parts.time.refresh()
         if (!isHeld) end = await this.round(queue, partition)
@@ -254,12 +258,13 @@ export class SerialCoordinator {
     const isBusy = this.busy.note(hash, time.nowMs)
     const earlier = last && this.earlierMoment(key, hash, last)
     const moment = momentOf(stampText(ballot, 0))
-    const work = new Work(queue, moment, earlier, time, history, isBusy, this.tuning)
+    const elements = this.parts.headers?.begin('change', queue.refusedElements)
+    queue.refusedElements = undefined
+    const work = new Work(queue, moment, earlier, time, history, isBusy, this.tuning, elements)
     const ports = this.roundPorts
-    const soleReplica = () => this.parts.soleReplica?.(partition)
     const alone =
-      last === undefined && soleReplica() !== undefined
-        ? await runSoleRound(key, partition, soleReplica, ballot, work, ports)
+      last === undefined && this.solePorts.soleReplica(partition) !== undefined
+        ? await runSoleRound(key, partition, ballot, work, this.solePorts)
         : undefined
     const result = await (alone ??
       (last === undefined
@@ -269,6 +274,8 @@ export class SerialCoordinator {
       if (result.last !== undefined) this.lastCells.put(name, result.last)
       invariant(result.last === undefined || alone === undefined, 'a sole replica promises nothing')
       this.histories.set(name, result.history)
+      const { cell, isChanged = false } = result.decided ?? {}
+      if (cell !== undefined) this.parts.headers?.onDecided(key, cell, isChanged)
       // All names are ahead of this node's stamps. A sole replica waits for nothing, and would
       // repeat such rounds without a turn of the event loop, in which its stamps can catch up.
       if (alone !== undefined && work.isEmpty) await this.rest(queue, REST_MS_MIN, false)
@@ -277,6 +284,7 @@ export class SerialCoordinator {
     for (const stamp of result.above)
       if (!stamper.isTooFarAhead(stamp, 0)) stamper.observe(stamp, 0)
     work.putBack(result.isUndone)
+    queue.refusedElements = elements
     if (showsContention(ballot, result.above, this.parts.wallMs())) this.parts.onRefused?.(key)
     // Another node has written the key since the ballot was promised, but may have finished by now.
     if (last !== undefined) return this.round(queue, partition)
@@ -334,100 +342,6 @@ export class SerialCoordinator {
       }
     })
   }
-}
-
-/** The operations of one round. */
-class Work implements RoundWork {
-  private taken: readonly Job[] = []
-  /** Operations that this round was the first to run. */
-  private readonly begun = new Set<Job>()
-  private endMs = Number.POSITIVE_INFINITY
-
-  constructor(
-    private readonly queue: KeyQueue,
-    private readonly moment: Moment,
-    /** See `KeyQueue.takeBefore`. */
-    private readonly earlier: Moment | undefined,
-    private readonly time: SerialCoordinatorParts['time'],
-    readonly history: History | undefined,
-    private readonly isBusy: boolean,
-    private readonly tuning: PaxosTuning,
-  ) {}
-
-  /** Whether the round has found no operation that it may run. */
-  get isEmpty(): boolean {
-    return this.taken.length === 0
-  }
-
-  get comesBack(): boolean | undefined {
-    if (!this.tuning.promisesAhead) return false
-    return this.isBusy ? true : undefined
-  }
-
-  readonly tasks = (): readonly Task[] => {
-    const nowMs = this.time.refresh()
-    invariant(this.endMs === Number.POSITIVE_INFINITY, 'a round takes its operations once')
-    this.endMs = nowMs + this.tuning.roundWorkMs
-    // After a pause of this process, callers may have given up and asked another node.
-    this.queue.rejectLate(nowMs, late)
-    this.taken = this.queue.takeBefore(this.moment, this.tuning.roundOperations, this.earlier)
-    invariant(this.taken.length <= REMEMBERED_MAX, 'the record lists all operations of a round')
-    return this.taken.map((job): Task => {
-      job.mayBeDone = mayBeDone(job)
-      job.isUndone = undefined
-      const { task, mayBeDone: isRepeat } = job
-      const run: Task['run'] = (keyState, stamp) => {
-        const effect = task.run(keyState, stamp)
-        // The replicas are asked to take the result next, so the operation may take effect from now
-        // on. One that changes nothing can be run again without harm.
-        const { next, isKept = false, lock } = effect
-        if (!job.mayBeDone && (next !== undefined || isKept || lock !== undefined)) {
-          job.mayBeDone = true
-          this.begun.add(job)
-        }
-        return effect
-      }
-      return { ...task, tokens: job.backdated ?? task.tokens, isRepeat, run }
-    })
-  }
-
-  readonly shouldContinue = (): boolean => this.time.refresh() < this.endMs
-
-  /** @returns whether some operations must wait for a transaction. */
-  settle(outcomes: readonly TaskOutcome[]): boolean {
-    invariant(outcomes.length <= this.taken.length, 'every outcome belongs to an operation')
-    outcomes.forEach((outcome, i) => {
-      if (outcome.state !== 'locked') settle(this.taken[i]!, outcome)
-    })
-    const isLeft = (_: Job, i: number) => (outcomes[i]?.state ?? 'locked') === 'locked'
-    this.queue.putBack(this.taken.filter(isLeft))
-    return outcomes.some(({ state }) => state === 'locked')
-  }
-
-  /** @param isUndone From the result of the refused round. */
-  putBack(isUndone: (() => boolean) | undefined): void {
-    for (const job of this.begun) job.isUndone = isUndone
-    this.queue.putBack(this.taken)
-  }
-}
-
-function settle(job: Job, outcome: Exclude<TaskOutcome, { state: 'locked' }>): void {
-  if (outcome.state === 'done') job.resolve(outcome.result)
-  else if (outcome.state === 'refused') job.reject(outcome.error)
-  else {
-    invariant(job.mayBeDone, 'only a repeated operation can have been forgotten')
-    const message = 'the operation may have been done earlier, which is no longer known'
-    // A call that the client has not named gets a new name if it is repeated, and may succeed.
-    const details = { applied: 'unknown', isFinal: job.task.isNamed } as const
-    job.reject(new CassioError('CASSIO_TIMEOUT', message, details))
-  }
-}
-
-function late(job: Pick<Job, 'mayBeDone' | 'isUndone'>): CassioError {
-  const message = 'no majority of the replicas has decided in time'
-  return new CassioError('CASSIO_TIMEOUT', message, {
-    applied: mayBeDone(job) ? 'unknown' : 'none',
-  })
 }
 
 function closed(isInDoubt: boolean): CassioError {

@@ -22,11 +22,12 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { PeerLink } from '../../base/transport/peer-link'
 import { type ClusterView, quorumOf } from '../../cluster/topology/cluster-view'
+import { Headers } from '../headers/headers'
 import type { Hints } from '../hints/hints'
 import type { LocalReplica } from '../replica/local-replica'
 import type { PromiseLog } from '../replica/promise-log'
 import type { OpenPromise } from '../replica/promises'
-import { type Effect, type KeyState, keyStateOf, type Task } from './advance'
+import { type KeyState, keyStateOf, type Task } from './advance'
 import { awaitReplicas } from './await-replicas'
 import { ContendedKeys } from './contended-keys'
 import { electorateOf } from './electorate'
@@ -87,6 +88,7 @@ const LOST: ReadonlySet<string> = new Set(['CASSIO_CONNECTION', 'CASSIO_CLOSED',
 /** The parts that transactions need on a node that is the only replica of all keys. */
 export interface SoleNodeParts {
   readonly sole: SoleReplica
+  readonly headers: Headers
   readonly stamper: Stamper
   readonly partitionOf: (key: Buffer, hash: number) => number
   /** The name of the transactions' operations. */
@@ -102,6 +104,7 @@ export class SerialService {
   /** Called when an operation has found a transaction's lock. */
   onLocked: (key: Buffer, lock: KeyLock) => void = () => {}
   readonly tuning: PaxosTuning
+  readonly headers: Headers
   private view: ClusterView | undefined
   private readonly own: SerialPeer
   private readonly coordinator: SerialCoordinator
@@ -136,7 +139,24 @@ export class SerialService {
     this.sole = new SoleReplica({ store, local, tuning })
     this.spares = new SpareReplicas({ timers: ports.timers, time, known: this.known, tuning })
     this.own = SERIAL_PEERS.current(replica, () => this.view)
+    this.headers = new Headers({
+      store,
+      local,
+      stamper,
+      view: () => this.view!,
+      isSole: (partition) => this.soleReplica(partition) !== undefined,
+      run: (key, operation, deadlineMs) => {
+        const run: Task['run'] = ({ value }, _, elements) => ({
+          ...operation(value, elements!),
+          result: undefined,
+        })
+        return this.run(key, run, deadlineMs, { mayRepeat: true })
+      },
+      time,
+      ports,
+    })
     this.coordinator = new SerialCoordinator({
+      headers: this.headers,
       electorate: (partition) => this.electorate(partition),
       stamper,
       timers: ports.timers,
@@ -205,7 +225,7 @@ export class SerialService {
    */
   async run(
     key: Buffer,
-    operation: (keyState: KeyState, stamp: StampText) => Effect,
+    operation: Task['run'],
     deadlineMs: number,
     options: OperationOptions = {},
   ): Promise<unknown> {
@@ -238,7 +258,7 @@ export class SerialService {
    */
   async runUnlessIdle(
     key: Buffer,
-    operation: (keyState: KeyState, stamp: StampText) => Effect,
+    operation: Task['run'],
     deadlineMs: number,
     options?: OperationOptions,
   ): Promise<unknown> {
@@ -246,15 +266,33 @@ export class SerialService {
     const wasIdle = this.tuning.remembersIdleKeys && this.idle[slot] === 1
     if (wasIdle || this.mayBeIdle(key, operation)) {
       const seen = await this.lookUp(key, deadlineMs)
-      const effect = seen && operation(seen, seen.changed)
+      const effect = seen && (await this.tryOn(seen, operation, deadlineMs))
       if (effect !== undefined && effect.next === undefined) return effect.result
     }
-    const noting = (keyState: KeyState, stamp: StampText) => {
-      const effect = operation(keyState, stamp)
+    const noting: Task['run'] = (keyState, stamp, elements) => {
+      const effect = operation(keyState, stamp, elements)
       this.idle[slot] = effect.next === undefined ? 1 : 0
       return effect
     }
     return this.run(key, noting, deadlineMs, options)
+  }
+
+  /**
+   * Runs an operation on a state that a majority had. Nothing is written, so only the elements can
+   * show that a large collection has changed since.
+   * @returns undefined if the operation needs a round. @throws the errors of the operation.
+   */
+  private async tryOn(seen: KeyState, operation: Task['run'], deadlineMs: number) {
+    const elements = this.headers.begin(ConsistencyLevel.QUORUM)
+    try {
+      const effect = operation(seen, seen.changed, elements)
+      if (effect.next !== undefined) return effect
+      const isRight = elements.isConfirmed || (await elements.confirm(deadlineMs))
+      return isRight && !elements.isOutdated ? effect : undefined
+    } catch (error) {
+      if (elements.isUsed) return undefined
+      throw error
+    }
   }
 
   /**
@@ -267,7 +305,8 @@ export class SerialService {
     if (isSole || this.coordinator.isBusy(key)) return false
     const own = this.readAtHand(key, this.parts.ports.clock.wallMs())
     try {
-      return own === undefined || operation(own, own.changed).next === undefined
+      const elements = this.headers.begin(ConsistencyLevel.ONE)
+      return own === undefined || operation(own, own.changed, elements).next === undefined
     } catch {
       return true
     }
@@ -330,10 +369,11 @@ export class SerialService {
 
   /**
    * The number of operations in progress, here or on nodes that they were passed on to, and of
-   * cells that spare replicas have yet to get.
+   * cells that spare replicas have yet to get, or that headers list.
    */
   get inFlight(): number {
-    return this.coordinator.size + this.passedOn + this.awaiting + this.spares.size
+    const background = this.spares.size + this.headers.inFlight
+    return this.coordinator.size + this.passedOn + this.awaiting + background
   }
 
   /**
@@ -384,6 +424,7 @@ export class SerialService {
     const { partitionBits } = this.view!.table
     return {
       sole,
+      headers: this.headers,
       stamper,
       partitionOf: (key, hash) => partitionOfKeyAt(key, 0, key.length, hash, partitionBits),
       token: this.newToken(),
@@ -520,6 +561,7 @@ export class SerialService {
     this.timer?.cancel()
     this.coordinator.close()
     this.spares.close()
+    this.headers.close()
     this.closing ??= this.parts.log.close()
     return this.closing
   }

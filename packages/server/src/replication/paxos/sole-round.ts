@@ -1,7 +1,17 @@
 import { type CassioError, invariant, keyHash, NEVER } from '@cassiopeia/protocol'
+import type { Headers } from '../headers/headers'
+import type { PlacedCell } from '../replica/local-replica'
 import { advance, type Task } from './advance'
-import { forgottenBy, type RoundPorts, type RoundResult, type RoundWork } from './round'
+import { forgottenBy, type RoundPorts, type RoundResult, type RoundWork, refusedBy } from './round'
 import { mayFollow, type SoleReplica } from './sole-replica'
+
+export interface SoleRoundPorts extends Pick<RoundPorts, 'wallMs'> {
+  /** Called several times, because others may have become replicas meanwhile. */
+  soleReplica(partition: number): SoleReplica | undefined
+  readonly headers?: Pick<Headers, 'withCells'> | undefined
+}
+
+const BUSY = { code: 'CASSIO_OVERLOADED', message: 'the store has too much to do' } as const
 
 /**
  * Runs a round if this node is the only replica. It reads, works and writes in one turn of the
@@ -12,55 +22,67 @@ import { mayFollow, type SoleReplica } from './sole-replica'
 export async function runSoleRound(
   key: Buffer,
   partition: number,
-  /** Called several times, because others may have become replicas meanwhile. */
-  soleReplica: () => SoleReplica | undefined,
   ballot: Buffer,
-  { tasks, shouldContinue, history }: RoundWork,
-  ports: Pick<RoundPorts, 'wallMs'>,
+  work: RoundWork,
+  ports: SoleRoundPorts,
 ): Promise<RoundResult | undefined> {
+  const { shouldContinue, history, elements } = work
   const hash = keyHash(key, 0, key.length)
-  let found = soleReplica()?.find(key, partition, hash)
-  if (found === undefined) {
-    if ((await soleReplica()?.load(key, partition)) !== true) return undefined
-    found = soleReplica()?.find(key, partition, hash)
+  let tasks: readonly Task[] | undefined
+  for (;;) {
+    let found = ports.soleReplica(partition)?.find(key, partition, hash)
+    if (found === undefined && tasks === undefined) {
+      if ((await ports.soleReplica(partition)?.load(key, partition)) !== true) return undefined
+      found = ports.soleReplica(partition)?.find(key, partition, hash)
+    }
+    const sole = ports.soleReplica(partition)
+    if (found === undefined || sole === undefined || !mayFollow(ballot, found)) {
+      return tasks && refusedBy(BUSY, () => true)
+    }
+    const newest = found.cell
+    const fenceMs = newest === undefined ? sole.forgottenMs(partition, hash) : 0
+    let cells: readonly PlacedCell[] = []
+    tasks ??= work.tasks().map(withoutMemory)
+    const done = advance({
+      key,
+      newest,
+      forgotten: newest === undefined ? forgottenBy([{ fenceMs }]) : NEVER,
+      ballot,
+      tasks,
+      wallMs: ports.wallMs(),
+      shouldContinue,
+      history,
+      elements,
+      toStored: (value) => {
+        const together = elements?.isConfirmed && ports.headers?.withCells(key, value, elements)
+        if (!together) return value
+        cells = together.cells
+        return together.value
+      },
+    })
+    const { cell, outcomes, hasEffect } = done
+    invariant(cell !== undefined, 'a key without a lock keeps no operation waiting')
+    if (elements?.isConfirmed === false) {
+      // Elements must be read from files. The key may change meanwhile, so the operations run again
+      // even if they have guessed right.
+      try {
+        if (await work.confirm!()) work.rewind!()
+      } catch (error) {
+        return refusedBy(error as CassioError, () => true)
+      }
+      continue
+    }
+    const result = { state: 'decided', last: undefined, outcomes, lock: undefined } as const
+    if (!hasEffect) return { ...result, history, decided: { cell: newest } }
+    const written = sole.write([{ cell, partition, hash }, ...cells])
+    if (written === undefined) return refusedBy(BUSY, () => true)
+    try {
+      await written
+      return { ...result, history: done.history, decided: done }
+    } catch (error) {
+      return refusedBy(error as CassioError, () => (error as CassioError).applied === 'none')
+    }
   }
-  const sole = soleReplica()
-  if (found === undefined || sole === undefined || !mayFollow(ballot, found)) return undefined
-  const forgotten =
-    found.cell === undefined ? forgottenBy([{ fenceMs: sole.forgottenMs(partition, hash) }]) : NEVER
-  const wallMs = ports.wallMs()
-  const done = advance({
-    key,
-    newest: found.cell,
-    forgotten,
-    ballot,
-    tasks: tasks().map(withoutMemory),
-    wallMs,
-    shouldContinue,
-    history,
-  })
-  const { cell, outcomes, hasEffect } = done
-  invariant(cell !== undefined, 'a key without a lock keeps no operation waiting')
-  if (!hasEffect) {
-    return { state: 'decided', last: undefined, outcomes, lock: undefined, history }
-  }
-  const written = sole.write([{ cell, partition, hash }])
-  if (written === undefined) {
-    return { state: 'refused', above: [], causes: [busy()], isUndone: () => true }
-  }
-  try {
-    await written
-    return { state: 'decided', last: undefined, outcomes, lock: undefined, history: done.history }
-  } catch (error) {
-    const { code, message, applied } = error as CassioError
-    const causes = [{ node: 'this node', code, message }]
-    return { state: 'refused', above: [], causes, isUndone: () => applied === 'none' }
-  }
-}
-
-function busy() {
-  const message = 'the store has too much to do'
-  return { node: 'this node', code: 'CASSIO_OVERLOADED', message } as const
 }
 
 /**

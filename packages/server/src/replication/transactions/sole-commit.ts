@@ -1,11 +1,13 @@
 import {
   CELL_STAMP_AT,
+  HEADER_KIND,
   invariant,
   keyHash,
   NEVER,
   STAMP_BYTES,
   type StoredValue,
 } from '@cassiopeia/protocol'
+import type { ElementSession } from '../headers/element-session'
 import { advance, keyStateOf, type Task } from '../paxos/advance'
 import { forgottenBy } from '../paxos/round'
 import type { SoleNodeParts } from '../paxos/serial-service'
@@ -51,18 +53,32 @@ export class SoleCommit {
    * @returns undefined if the transactions must be tried again. Otherwise as `SoleReplica.write`.
    * @throws CassioError if this node must not write.
    */
-  write(written: readonly SeenKey[]): Promise<void> | undefined {
-    const refusal = this.options.stamper.refusal()
+  write(written: readonly SeenKey[], elements: ElementSession): Promise<void> | undefined {
+    const { stamper, sole, headers } = this.options
+    const refusal = stamper.refusal()
     if (refusal !== undefined) throw refusal
     const cells: PlacedCell[] = []
+    /** Headers that still list their changes. */
+    const listing: (readonly [Buffer, Buffer])[] = []
+    let leftBytes = headers.limits.mutationBytes
     for (const { key, next } of written) {
       const found = this.found.get(nameOf(key))
       invariant(found !== undefined, 'a key is read in the turn in which it is written')
-      const cell = this.cellOf(key, found, next!)
+      const together = next ? headers.withCells(key, next, elements, leftBytes) : undefined
+      const cell = this.cellOf(key, found, together?.value ?? next!)
       if (cell === undefined) return undefined
+      for (const each of together?.cells ?? []) {
+        cells.push(each)
+        leftBytes -= each.cell.length
+      }
+      if (together === undefined && next?.kind === HEADER_KIND) listing.push([key, cell])
       cells.push({ cell, partition: found.partition, hash: found.hash })
     }
-    return this.options.sole.write(cells)
+    const done = sole.write(cells)
+    if (listing.length === 0) return done
+    return done?.then(() => {
+      for (const [key, cell] of listing) headers.onDecided(key, cell, true)
+    })
   }
 
   private cellOf(key: Buffer, found: Found, next: StoredValue | null): Buffer | undefined {

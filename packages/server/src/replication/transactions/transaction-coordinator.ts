@@ -1,6 +1,7 @@
 import { sleep, tuningOf, within } from '@cassiopeia/env'
 import { CassioError, invariant } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
+import type { ElementSession } from '../headers/element-session'
 import type { SerialService } from '../paxos/serial-service'
 import { forward } from './forwarding'
 import { SoleCommit } from './sole-commit'
@@ -69,6 +70,8 @@ export class TransactionCoordinator {
   size = 0
   /** When the latest transaction of a line ended. */
   private readonly lineEndsMs = new WeakMap<object, number>()
+  /** The elements of a batch's last attempt. Its long scans need not be repeated. */
+  private readonly lastElements = new WeakMap<Batch<Job>, ElementSession>()
   private isBeginning = false
   private closed = false
   private readonly optimisticAttempts: number
@@ -249,13 +252,23 @@ export class TransactionCoordinator {
     const isLocalRead = attempts === 0 && this.readsAtHand
     // While the keys are locked, no other node can change them.
     const locksFirst = attempts >= this.optimisticAttempts
+    const { headers } = this.serial
+    for (const { keys } of headers.inFlight > 0 ? batch.jobs : []) {
+      for (const name of keys.keys()) {
+        const backlog = headers.whenShort(name)
+        if (backlog !== undefined) await backlog
+      }
+    }
+    const elements = headers.begin('change', this.lastElements.get(batch))
+    this.lastElements.set(batch, elements)
     const mayBeAlone = this.usesSoleCommit && !locksFirst
-    const alone = mayBeAlone ? await this.attemptAlone(batch) : undefined
+    const alone = mayBeAlone ? await this.attemptAlone(batch, elements) : undefined
     if (alone !== undefined) return alone
     const wallMs = this.ports.clock.wallMs()
     const view = new TransactionView(
       wallMs,
       isLocalRead ? this.readerFor(batch, wallMs) : undefined,
+      elements,
     )
     const held = locksFirst ? await this.commits.hold(keysOf(batch), view, endOf(batch)) : undefined
     if (locksFirst) view.expire(this.ports.clock.wallMs())
@@ -297,26 +310,40 @@ export class TransactionCoordinator {
    * @returns undefined if there are other replicas, or if a key cannot be read that way. Otherwise
    * as `attempt`.
    */
-  private async attemptAlone(batch: Batch<Job>): Promise<boolean | undefined> {
+  private async attemptAlone(
+    batch: Batch<Job>,
+    elements: ElementSession,
+  ): Promise<boolean | undefined> {
     for (;;) {
       batch.jobs = batch.jobs.filter(({ isOver }) => !isOver)
       if (batch.jobs.length === 0) return true
       const options = this.serial.beginAlone()
       if (options === undefined) return undefined
       const commit = new SoleCommit(options)
-      const view = new TransactionView(commit.wallMs, (key, name) => commit.read(key, name))
+      const view = new TransactionView(
+        commit.wallMs,
+        (key, name) => commit.read(key, name),
+        elements,
+      )
       const run = newRun()
       const isTimeUp = !this.runJobs(batch, view, run)
       this.leaveRest(batch, run)
       if (run.isSpoiled) {
         const loaded = await Promise.all(run.missing.map((key) => commit.load(key)))
+        elements.rewind()
         if (loaded.includes(false)) return undefined
+        continue
+      }
+      if (!elements.isConfirmed) {
+        // The keys may change while elements are read from files, so the transactions run again.
+        await elements.confirm(endOf(batch))
+        elements.rewind()
         continue
       }
       const { jobs } = batch
       const { written } = view
       if (written.length > 0) {
-        const done = commit.write(written)
+        const done = commit.write(written, elements)
         if (done === undefined) return false
         for (const job of jobs) job.mayBeDone = true
         await done
@@ -345,8 +372,9 @@ export class TransactionCoordinator {
         await new Promise<void>((resolve) => this.ports.timers.soon(resolve))
       }
       this.leaveRest(batch, run)
-      if (!run.isSpoiled) return run.outcomes
-      await this.load(keysOf(batch), view, endOf(batch))
+      const elements = view.elements!
+      if (run.isSpoiled) await this.load(keysOf(batch), view, endOf(batch))
+      else if (elements.isConfirmed || (await elements.confirm(endOf(batch)))) return run.outcomes
       view.reset()
     }
   }

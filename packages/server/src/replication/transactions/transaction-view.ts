@@ -6,6 +6,8 @@ import {
   type StoredValue,
   VALUE_BYTES_MAX,
 } from '@cassiopeia/protocol'
+import type { ElementSession } from '../headers/element-session'
+import { valueBytesOf } from '../headers/header'
 import type { KeyState } from '../paxos/advance'
 
 /** The state of a key, as a transaction reads it. */
@@ -59,6 +61,8 @@ export class TransactionView {
   constructor(
     readonly wallMs: number,
     private readonly readAtHand?: LocalRead,
+    /** Opens large collections. */
+    readonly elements?: ElementSession,
   ) {}
 
   has(name: string): boolean {
@@ -85,7 +89,7 @@ export class TransactionView {
 
   private add(key: Buffer, name: string, { value, changed }: FoundKey, isLocalRead: boolean): void {
     invariant(changed !== JUST_NOW, 'a key that was read has a stamp')
-    this.bytes += value?.bytes.length ?? 0
+    this.bytes += valueBytesOf(value)
     this.seen.set(name, { key, value, changed, isLocalRead, next: undefined })
   }
 
@@ -102,6 +106,7 @@ export class TransactionView {
   begin(): void {
     this.localReads = 0
     this.localKeyBytes = 0
+    this.elements?.beginOperation()
   }
 
   /** @throws CassioError if a program reads too much. */
@@ -154,6 +159,7 @@ export class TransactionView {
   /** Undoes all changes, and forgets which keys were missing. */
   reset(): void {
     this.missing.clear()
+    this.elements?.rewind()
     for (const [name, seen] of this.seen) this.replace(name, { ...seen, next: undefined })
     invariant(this.writtenBytes === 0, 'a view that was reset has no writes')
   }
@@ -175,7 +181,7 @@ function isWritten({ next, value }: SeenKey): boolean {
 }
 
 function writtenBytesOf(seen: SeenKey): number {
-  return isWritten(seen) ? seen.key.length + (seen.next?.bytes.length ?? 0) : 0
+  return isWritten(seen) ? seen.key.length + valueBytesOf(seen.next) : 0
 }
 
 export function tooManyKeys(): CassioError {

@@ -186,8 +186,9 @@ export class TwoPhaseCommit {
     if (before === undefined) {
       if (written.length === 0) {
         // A single key that was read from a majority needs no check. Several keys must have had
-        // their states at the same moment.
-        const isKnown = read.length < 2 && read.every(({ isLocalRead }) => !isLocalRead)
+        // their states at the same moment, and so must a header and its elements.
+        const isOne = read.length < 2 && view.elements?.isUsed !== true
+        const isKnown = isOne && read.every(({ isLocalRead }) => !isLocalRead)
         const isWhole =
           isKnown ||
           ((await this.hasMajority(read, deadlineMs)) && (await this.areSame(read, deadlineMs)))

@@ -1,5 +1,7 @@
-import type { StampText, StoredValue } from '@cassiopeia/protocol'
+import { HEADER_KIND, type StampText, type StoredValue } from '@cassiopeia/protocol'
 import type { Collection } from '../../replication/headers/collection'
+import type { ElementSession } from '../../replication/headers/element-session'
+import type { Header } from '../../replication/headers/header'
 import type { KeyState } from '../../replication/paxos/advance'
 
 /** The value of a key as a read has found it. */
@@ -41,6 +43,38 @@ export function foundIn({
   changed,
 }: Pick<KeyState, 'value' | 'changed'>): FoundValue | undefined {
   return value && new Found(value, changed)
+}
+
+/** Like `foundIn`, for an operation that may open a large collection. */
+export function foundWith(
+  elements: ElementSession,
+  key: Buffer,
+  state: Pick<KeyState, 'value' | 'changed'>,
+): FoundValue | undefined {
+  const { value, changed } = state
+  if (value?.kind !== HEADER_KIND) return foundIn(state)
+  const header = elements.headerOf(value)
+  return new FoundHeader(header, value.expiryMs, changed, () => elements.open(key, header))
+}
+
+/** A copy by `{ ...found }` has no bytes, but `headerOf` finds its header. */
+class FoundHeader implements FoundValue {
+  readonly kind = HEADER_KIND
+
+  constructor(
+    readonly header: Header,
+    readonly expiryMs: number,
+    private readonly changed: StampText,
+    readonly open: () => FoundCollection,
+  ) {}
+
+  get bytes(): Buffer {
+    return this.header.encoded
+  }
+
+  get stamp(): Buffer {
+    return Buffer.from(this.changed, 'hex')
+  }
 }
 
 /** Few commands need the stamp, so it is converted only when one asks for it. */

@@ -15,6 +15,9 @@ import {
   cellValue,
   checkSizes,
   EXPIRY_MS_MAX,
+  FeatureLevel,
+  featureLevelOf,
+  HEADER_KIND,
   isSerial,
   keyHash,
   type SerialAnswer,
@@ -32,14 +35,20 @@ import type { TransportPorts } from '../../base/transport/transport-ports'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Requester } from '../../replication/coordinator/operation'
-import type { Effect, KeyState } from '../../replication/paxos/advance'
+import type { ElementSession } from '../../replication/headers/element-session'
+import { valueBytesOf } from '../../replication/headers/header'
+import type { Headers } from '../../replication/headers/headers'
+import type { KeyState, Task } from '../../replication/paxos/advance'
 import { type KeyCommand, perform } from '../../replication/paxos/commands'
 import type {
   TransactionCoordinator,
   TransactionOptions,
 } from '../../replication/transactions/transaction-coordinator'
 import type { TransactionView } from '../../replication/transactions/transaction-view'
-import { type FoundValue, foundIn, type KeyOperation, versionIn } from './key-operation'
+import type { CollectionForms } from './collection-form'
+import { OUTDATED, readElements } from './collection-reads'
+import { type FoundValue, foundIn, foundWith, type KeyOperation, versionIn } from './key-operation'
+import { NextValues } from './next-values'
 import { RequestBudget } from './request-budget'
 import { TransactionKeys } from './transaction-keys'
 import { ValueBudget } from './value-budget'
@@ -70,8 +79,10 @@ export interface KeyServiceParts {
   readonly transactions: TransactionCoordinator
   readonly settings: Pick<
     NodeSettings,
-    'valueBytesMax' | 'respTimeoutMs' | 'repairLagMs' | 'operationsMax'
+    'valueBytesMax' | 'respTimeoutMs' | 'repairLagMs' | 'operationsMax' | 'smallCollectionBytesMax'
   >
+  readonly headers: Headers
+  readonly forms: CollectionForms
   readonly transport: Pick<TransportPorts, 'outputBudget' | 'time' | 'timers' | 'tuning'>
   readonly notFormed: () => CassioError
 }
@@ -87,10 +98,14 @@ const CHANGE_BYTES_MAX = 4 * 1024 * 1024
  */
 const SMALLEST_BYTES = 64
 
+const { QUORUM } = ConsistencyLevel
+
 /** What a tombstone has in place of a value. */
 const NOTHING = Object.freeze({ bytes: Buffer.alloc(0), kind: ValueKind.bytes, expiryMs: 0 })
 /** `race` starts again at most this many times because a newer version was written meanwhile. */
 const CHANGES_MAX = 16
+/** After this many outdated reads of a large collection, the next one keeps changes waiting. */
+const READ_ATTEMPTS_MAX = 2
 
 /**
  * Reads and changes the cluster's keys for all protocols, with promises. Requests first wait here
@@ -106,12 +121,25 @@ export class KeyService {
   onChanged: (key: Buffer) => void = () => {}
   /** Called with each message that a transaction has published. */
   onPublished: (channel: Buffer, message: Buffer) => void = () => {}
+  readonly forms: CollectionForms
   private readonly valueBytesMax: number
+  private readonly nextValues: NextValues
 
   constructor(private readonly owner: KeyServiceParts) {
     const { settings, transport } = owner
     const { outputBudget, time, timers } = transport
     this.valueBytesMax = settings.valueBytesMax
+    this.forms = owner.forms
+    this.nextValues = new NextValues({
+      valueBytesMax: settings.valueBytesMax,
+      smallCollectionBytesMax: tuningOf(transport).threshold(
+        'collections.small-bytes',
+        settings.smallCollectionBytesMax,
+        0,
+      ),
+      mayEnlarge: () => this.hasLargeCollections,
+      forms: owner.forms,
+    })
     const changeBytes = tuningOf(transport).threshold(
       'keyspace.change-bytes',
       CHANGE_BYTES_MAX,
@@ -129,14 +157,15 @@ export class KeyService {
   read(key: Buffer, level: ConsistencyCode, deadlineMs?: number): Promise<FoundValue | undefined> {
     const copy = (borrowed: FoundValue | undefined) => {
       this.values.observe(borrowed?.bytes.length ?? 0)
-      return borrowed && { ...borrowed, bytes: Buffer.from(borrowed.bytes) }
+      return copyOf(borrowed)
     }
     return this.values.hold(() => this.find(key, level, copy, deadlineMs))
   }
 
   /**
    * Like `read`, for commands that need only a little of a large value, which is not copied.
-   * @param use Gets the value as it is in memory. The bytes are valid only until `use` returns.
+   * @param use Gets the value as it is in memory. The bytes are valid only until `use` returns. With
+   *   a large collection it may be called several times, and the last call counts.
    * @param bytesOf How many bytes of the value the result contains, if that may be many.
    */
   readInPlace<Result>(
@@ -150,7 +179,68 @@ export class KeyService {
       this.values.observe(bytesOf(result))
       return result
     }
-    return this.values.hold(() => this.find(key, level, answer))
+    const answerOrRead = (borrowed: FoundValue | undefined) =>
+      borrowed?.kind === HEADER_KIND
+        ? this.readLarge(key, level, borrowed, answer)
+        : answer(borrowed)
+    return this.values.hold(() => this.find(key, level, answerOrRead) as Promise<Result>)
+  }
+
+  /** Runs a function on a large collection, which may change while its elements are read. */
+  private async readLarge<Result>(
+    key: Buffer,
+    level: ConsistencyCode,
+    borrowed: FoundValue,
+    use: (found: FoundValue | undefined) => Result,
+  ): Promise<Result> {
+    const deadlineMs = this.deadlineMs()
+    const own = Buffer.from(key)
+    let found = copyOf(borrowed)
+    for (let attempts = 1; found?.kind === HEADER_KIND; attempts += 1) {
+      const state = { value: found, changed: found.stamp.toString('hex') }
+      const run = (elements: ElementSession) => use(foundWith(elements, own, state))
+      const result = await this.readElements(attempts > 1 ? QUORUM : level, deadlineMs, run)
+      if (result !== OUTDATED) return result
+      if (attempts === READ_ATTEMPTS_MAX) {
+        const inRound: Task['run'] = (keyState, _, elements) => ({
+          result: use(foundWith(elements!, own, keyState)),
+        })
+        const { serial } = this.owner.coordinator.shared
+        return (await serial!.run(own, inRound, deadlineMs, { mayRepeat: true })) as Result
+      }
+      found = await this.find(
+        own,
+        level === ConsistencyLevel.ONE ? QUORUM : level,
+        copyOf,
+        deadlineMs,
+      )
+    }
+    return use(found)
+  }
+
+  /**
+   * Runs a function on large collections whose headers `read` has just returned. It opens them by
+   * `foundWith`, and may be called several times.
+   * @returns `OUTDATED` if one of them has changed since. @throws the errors of `run`; CassioError.
+   */
+  readElements<Result>(
+    level: ConsistencyCode,
+    deadlineMs: number | undefined,
+    run: (elements: ElementSession) => Result,
+  ): Promise<Result | typeof OUTDATED> {
+    const { headers, settings, transport } = this.owner
+    const freshUntilMs = transport.time.nowMs + settings.repairLagMs / 2
+    return readElements(headers, {
+      level,
+      deadlineMs: deadlineMs ?? this.deadlineMs(),
+      freshUntilMs,
+      run,
+    })
+  }
+
+  /** Whether collections may have a cell for each element. Earlier members would misplace them. */
+  get hasLargeCollections(): boolean {
+    return featureLevelOf(this.owner.coordinator.shared.view?.map) >= FeatureLevel.largeCollections
   }
 
   private find<Result>(
@@ -287,12 +377,11 @@ export class KeyService {
     { deadlineMs = this.deadlineMs(), elsewhere, ...options }: TransactOptions<Reply> = {},
   ): Promise<Reply> {
     for (const key of known) this.check(key)
-    const { valueBytesMax } = this
     const { coordinator, transactions } = this.owner
     const { times } = coordinator.shared
     let last: TransactionKeys | undefined
     const program = (view: TransactionView): Reply => {
-      const keys = new TransactionKeys(view, valueBytesMax)
+      const keys = new TransactionKeys(view, this.nextValues)
       last = keys
       return operation(keys)
     }
@@ -373,19 +462,17 @@ export class KeyService {
     deadlineMs: number,
     mayBeIdle: boolean,
   ): Promise<Reply> {
-    const { valueBytesMax } = this
     const { coordinator } = this.owner
     const { times } = coordinator.shared
     const serial = coordinator.shared.serial!
     // Refuses an invalid key with the same error as all other commands.
     this.check(key)
-    const change = (keyState: KeyState): Effect => {
-      const found = foundIn(keyState)
-      this.values.observe(found?.bytes.length ?? 0)
+    const change: Task['run'] = (keyState, _, elements) => {
+      const found = foundWith(elements!, key, keyState)
+      this.values.observe(valueBytesOf(found))
       const { next, reply } = operation(found, keyState.changed)
       if (next === undefined) return { result: reply }
-      if (next !== null) checkSizes(key, next.bytes, next.kind, valueBytesMax)
-      return { next, result: reply }
+      return { next: next && this.nextValues.toStored(key, next, found, elements!), result: reply }
     }
     const run = mayBeIdle ? 'runUnlessIdle' : 'run'
     const work = () => serial[run](key, change, deadlineMs)
@@ -438,6 +525,10 @@ export class KeyService {
     const { settings, transport } = this.owner
     return transport.time.nowMs + settings.respTimeoutMs
   }
+}
+
+function copyOf(borrowed: FoundValue | undefined): FoundValue | undefined {
+  return borrowed && { ...borrowed, bytes: Buffer.from(borrowed.bytes) }
 }
 
 function lacksGroups(peer: ClusterView['peers'][number]): boolean {

@@ -1,6 +1,7 @@
 import { CassioError, checkSizes } from '@cassiopeia/protocol'
 import { nameOf, type TransactionView } from '../../replication/transactions/transaction-view'
-import { type FoundValue, foundIn, type KeyOperation, versionIn } from './key-operation'
+import { type FoundValue, foundWith, type KeyOperation, versionIn } from './key-operation'
+import type { NextValues } from './next-values'
 
 /** The limit for the messages of one transaction. Each counts `MESSAGE_BYTES` besides its own. */
 const MESSAGES_BYTES_MAX = 64 * 1024 * 1024
@@ -39,7 +40,7 @@ export class TransactionKeys implements AtomicKeys {
 
   constructor(
     private readonly view: TransactionView,
-    private readonly valueBytesMax: number,
+    private readonly values: NextValues,
   ) {}
 
   get changedKeys(): Iterable<Buffer> {
@@ -48,7 +49,7 @@ export class TransactionKeys implements AtomicKeys {
 
   find(key: Buffer): FoundValue | undefined {
     checkSizes(key)
-    return foundIn(this.view.find(key))
+    return foundWith(this.view.elements!, key, this.view.find(key))
   }
 
   /** See `KeyService.versionOf`. */
@@ -78,11 +79,12 @@ export class TransactionKeys implements AtomicKeys {
   update<Result>(key: Buffer, operation: KeyOperation<Result>): Result {
     checkSizes(key)
     const name = nameOf(key)
-    const found = this.view.find(key, name)
-    const { next, reply } = operation(foundIn(found), found.changed)
+    const elements = this.view.elements!
+    const state = this.view.find(key, name)
+    const found = foundWith(elements, key, state)
+    const { next, reply } = operation(found, state.changed)
     if (next !== undefined) {
-      if (next !== null) checkSizes(key, next.bytes, next.kind, this.valueBytesMax)
-      this.view.change(key, next, name)
+      this.view.change(key, next && this.values.toStored(key, next, found, elements), name)
       this.changed.set(name, key)
     }
     return reply

@@ -1,5 +1,7 @@
-import { invariant } from '@cassiopeia/protocol'
-import type { FoundValue, KeyOperation } from '../../../services/keys/key-operation'
+import { HEADER_KIND, invariant } from '@cassiopeia/protocol'
+import type { ElementSession } from '../../../replication/headers/element-session'
+import { OUTDATED } from '../../../services/keys/collection-reads'
+import { type FoundValue, foundWith, type KeyOperation } from '../../../services/keys/key-operation'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import type { CommandSpec } from '../command'
 import { forEach, ReplySizeLimit } from '../key-batch'
@@ -21,6 +23,8 @@ const KEYS_MAX = 100_000
 class ReadKeys implements AtomicKeys {
   readonly changedKeys = []
   readonly missing = new Map<string, Buffer>()
+  /** Opens large collections while the command runs. */
+  elements: ElementSession | undefined
   private readonly found = new Map<string, FoundValue | undefined>()
 
   get size(): number {
@@ -35,7 +39,9 @@ class ReadKeys implements AtomicKeys {
     const name = key.toString('latin1')
     // The empty key never has a value.
     if (key.length > 0 && !this.found.has(name)) this.missing.set(name, Buffer.from(key))
-    return this.found.get(name)
+    const value = this.found.get(name)
+    if (value?.kind !== HEADER_KIND) return value
+    return foundWith(this.elements!, key, { value, changed: value.stamp.toString('hex') })
   }
 
   update<Result>(key: Buffer, operation: KeyOperation<Result>): Result {
@@ -80,6 +86,18 @@ export async function readAndRun(
   const budget = new ReplySizeLimit(session)
   const keys = new ReadKeys()
   for (const key of known) keys.find(key)
+  const run = (elements: ElementSession): Reply => {
+    keys.elements = elements
+    try {
+      return operation(keys)
+    } catch (error) {
+      // The error may have occurred only because a missing key appeared to be empty.
+      if (keys.missing.size === 0) throw error
+      return undefined
+    } finally {
+      if (keys.missing.size > 0) elements.rewind()
+    }
+  }
   for (;;) {
     const wanted = [...keys.missing.values()]
     keys.missing.clear()
@@ -91,12 +109,9 @@ export async function readAndRun(
       budget.take(found?.bytes.length ?? 0)
       keys.load(key, found)
     })
-    try {
-      const reply = operation(keys)
-      if (keys.missing.size === 0) return reply
-    } catch (error) {
-      // The error may have occurred only because a missing key appeared to be empty.
-      if (keys.missing.size === 0) throw error
-    }
+    const reply = await keyService.readElements(session.level, undefined, run)
+    // A transaction can keep the changes of a large collection waiting.
+    if (reply === OUTDATED) return keyService.transact(operation, known)
+    if (keys.missing.size === 0) return reply
   }
 }

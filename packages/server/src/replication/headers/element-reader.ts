@@ -1,0 +1,203 @@
+import { type ConsistencyCode, invariant } from '@cassiopeia/protocol'
+import type { PartitionAccess, SliceAnswer, SliceRange } from '../replica/slice'
+import type { Element } from './collection'
+import type { Generation } from './generation'
+import { KnownElements, type StoredPage } from './known-elements'
+import { elementsIn, nameIn, type OwnCells, valueIn } from './own-cells'
+import type { NameRange } from './sorted-names'
+
+/** Where the cells of a generation are read. */
+export interface CellSource {
+  readonly generation: Generation
+  readonly partition: number
+  readonly partitions: PartitionAccess
+  readonly level: ConsistencyCode
+  /** This node's replica. Undefined if it has none, or if guesses are switched off. */
+  readonly own: OwnCells | undefined
+  /** Whether the level is met by this node's replica alone. */
+  readonly isOwnEnough: () => boolean
+  /** Called with each cell that a result depends on, tombstones included. */
+  readonly onCell?: ((cell: Buffer) => void) | undefined
+  /** Called when a slice has added to the known elements. */
+  readonly onLoaded?: () => void
+}
+
+interface RangeGuess {
+  readonly range: NameRange
+  readonly limit: number
+  readonly page: StoredPage
+}
+
+const EMPTY: StoredPage = { elements: [], isComplete: true }
+/** One slice asks for at most this many keys or ranges, and for this many cells of a range. */
+const SLICE_KEYS_MAX = 1_024
+const SLICE_RANGES_MAX = 128
+const SLICE_CELLS_MAX = 4_096
+/** Shared elements are read this far ahead, because queues will soon ask for the next ones. */
+const READ_AHEAD_CELLS = 32
+
+/**
+ * Reads the cells of one generation without waiting. It answers from what is known, and otherwise
+ * guesses. `confirm` then reads all guessed cells together.
+ */
+export class ElementReader {
+  private readonly guessed = new Map<string, Buffer | undefined>()
+  private guessedRanges: RangeGuess[] = []
+  private readonly isShared: boolean
+
+  /** @param known Elements that other operations use too. */
+  constructor(
+    readonly source: CellSource,
+    private known?: KnownElements,
+  ) {
+    this.isShared = known !== undefined
+  }
+
+  get hasGuessed(): boolean {
+    return this.guessed.size > 0 || this.guessedRanges.length > 0
+  }
+
+  get(name: string): Buffer | undefined {
+    const known = this.known?.get(name)
+    if (known !== undefined) return known === null ? undefined : Buffer.from(known, 'latin1')
+    // Two guesses of one element must agree, because only one is checked.
+    if (this.guessed.has(name)) return this.guessed.get(name)
+    const { own, partition, generation, isOwnEnough, onCell } = this.source
+    const cell = own?.get(partition, generation.keyOf(name))
+    const value = valueIn(cell)
+    if (cell === undefined || !isOwnEnough()) this.guessed.set(name, value)
+    else if (cell !== null) onCell?.(cell)
+    return value
+  }
+
+  /** Returns up to `limit` elements of a range that is not empty. */
+  page(range: NameRange, limit: number): StoredPage {
+    const known = this.known?.page(range, limit)
+    if (known !== undefined) return known
+    const { own, partition, isOwnEnough, onCell } = this.source
+    const isEnough = isOwnEnough()
+    const found = own?.page(partition, this.keysOf(range, limit), isEnough && onCell !== undefined)
+    const page = found && { elements: elementsIn(found.cells), isComplete: found.isComplete }
+    const isUsable = page !== undefined && (page.isComplete || page.elements.length > 0)
+    if (!isUsable || !isEnough)
+      this.guessedRanges.push({ range, limit, page: isUsable ? page : EMPTY })
+    else if (onCell !== undefined) for (const cell of found!.cells) onCell(cell)
+    return isUsable ? page : EMPTY
+  }
+
+  /**
+   * Reads what was guessed, and forgets the guesses.
+   * @returns whether all were right. @throws CassioError like all reads.
+   */
+  async confirm(deadlineMs: number): Promise<boolean> {
+    const known = this.known ?? new KnownElements()
+    this.known = known
+    const guessed = [...this.guessed]
+    const { guessedRanges } = this
+    this.forget()
+    let names = guessed.map(([name]) => name)
+    let open: readonly RangeGuess[] = guessedRanges
+    for (let slices = 0; ; slices += 1) {
+      names = names.filter((name) => known.get(name) === undefined)
+      open = open.filter((guess) => truthOf(known, guess) === undefined)
+      if (names.length + open.length === 0) break
+      const ranges = names.length > SLICE_KEYS_MAX ? [] : this.rangesFor(open, slices)
+      await this.load(known, names.slice(0, SLICE_KEYS_MAX), ranges, deadlineMs)
+      this.source.onLoaded?.()
+    }
+    return (
+      guessed.every(([name, value]) => known.get(name) === (value?.toString('latin1') ?? null)) &&
+      guessedRanges.every((guess) => isRight(guess.page, truthOf(known, guess)))
+    )
+  }
+
+  forget(): void {
+    this.guessed.clear()
+    this.guessedRanges = []
+  }
+
+  /**
+   * Returns the ranges for the next slice. Those with the same end are first tried as one, because
+   * pops ask for one element after the other. Each further slice asks for more, to pass tombstones.
+   */
+  private rangesFor(open: readonly RangeGuess[], slices: number): Map<NameRange, number> {
+    const byEnd = new Map<string, [NameRange, number]>()
+    for (const { range, limit } of open) {
+      const rest = this.known!.unknownPartOf(range)
+      if (rest === undefined) continue
+      const { lower, upper, isReverse } = rest
+      const end = slices > 0 ? `${byEnd.size}` : isReverse ? `<${lower}` : `>${upper}`
+      const [other, cells] = byEnd.get(end) ?? [rest, this.isShared ? READ_AHEAD_CELLS : 0]
+      const first = (isReverse ? upper > other.upper : lower < other.lower) ? rest : other
+      byEnd.set(end, [first, Math.min(SLICE_CELLS_MAX, cells + limit * 8 ** Math.min(slices, 4))])
+      if (byEnd.size === SLICE_RANGES_MAX) break
+    }
+    return new Map(byEnd.values())
+  }
+
+  private load(
+    known: KnownElements,
+    names: readonly string[],
+    wanted: Iterable<[NameRange, number]>,
+    deadlineMs: number,
+  ): Promise<void> {
+    const { partitions, partition, generation, level, onCell } = this.source
+    const ranges = [...wanted]
+    const slice = {
+      partition,
+      keys: names.map((name) => generation.keyOf(name)),
+      ranges: ranges.map(([range, cellsMax]) => this.keysOf(range, cellsMax)),
+    }
+    const keep = ({ cells, pages }: SliceAnswer) => {
+      invariant(cells.length + pages.length > 0, 'a slice answers some of what it was asked')
+      cells.forEach((cell, i) => {
+        known.set(names[i]!, valueIn(cell))
+        if (cell !== undefined) onCell?.(cell)
+      })
+      pages.forEach(({ cells, isComplete }, i) => {
+        const [{ lower, upper, isReverse }] = ranges[i]!
+        if (isComplete) known.clear(lower, upper)
+        else if (isReverse) known.clear(nameIn(cells.at(-1)!), upper)
+        else known.clear(lower, `${nameIn(cells.at(-1)!)}\0`)
+        for (const cell of cells) {
+          known.set(nameIn(cell), valueIn(cell))
+          onCell?.(cell)
+        }
+      })
+    }
+    return known.load(() => partitions.slice(slice, level, deadlineMs), keep)
+  }
+
+  private keysOf({ lower, upper, isReverse }: NameRange, cellsMax: number): SliceRange {
+    const { generation } = this.source
+    return { lower: generation.keyOf(lower), upper: generation.keyOf(upper), isReverse, cellsMax }
+  }
+}
+
+/**
+ * Returns as much of a range as is needed to judge a guess: as many elements as were guessed, and
+ * one more if the guess says that there are no more. Undefined if that is not known yet.
+ */
+function truthOf(known: KnownElements, { range, page }: RangeGuess): Element[] | undefined {
+  const wanted = page.elements.length + Number(page.isComplete)
+  const elements: Element[] = []
+  for (let rest = range; rest.lower < rest.upper; ) {
+    const found = known.page(rest, wanted - elements.length)
+    if (found === undefined) return undefined
+    elements.push(...found.elements)
+    if (found.isComplete || elements.length === wanted) break
+    rest = rangeBeyond(rest, elements.at(-1)!.name.toString('latin1'))
+  }
+  return elements
+}
+
+function isRight({ elements }: StoredPage, truth: readonly Element[] | undefined): boolean {
+  const isSame = ({ name, value }: Element, i: number) =>
+    name.equals(truth![i]!.name) && value.equals(truth![i]!.value)
+  return truth?.length === elements.length && elements.every(isSame)
+}
+
+/** Returns the part of a range that comes after a name, in its direction. */
+export function rangeBeyond({ lower, upper, isReverse }: NameRange, name: string): NameRange {
+  return isReverse ? { lower, upper: name, isReverse } : { lower: `${name}\0`, upper, isReverse }
+}

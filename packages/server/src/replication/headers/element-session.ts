@@ -1,0 +1,259 @@
+import {
+  CassioError,
+  CELL_STAMP_AT,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  momentOf,
+  NO_STAMP,
+  STAMP_COUNTER_MAX,
+  type StampText,
+  type StoredValue,
+  stampText,
+} from '@cassiopeia/protocol'
+import { ChangeList } from './change-list'
+import { type CellSource, ElementReader } from './element-reader'
+import type { Generation } from './generation'
+import { Header, HeaderValue } from './header'
+import type { KnownElements } from './known-elements'
+import { LongScans, type ScanPorts } from './long-scans'
+import { type Lineage, OpenCollection } from './open-collection'
+import { nameIn } from './own-cells'
+
+/** What this node remembers of a generation. */
+export interface Remembered {
+  /** A quorum has the cells of all changes up to this stamp. */
+  readonly written: StampText
+  /** Each of these elements is decided, and at least as new as `written`. */
+  readonly known: KnownElements | undefined
+  /** Whether listed changes need new stamps, because a repair cutoff may refuse theirs. */
+  readonly mustRenew: boolean
+}
+
+/** The parts of the node that a session uses. */
+export interface SessionHost extends ScanPorts {
+  sourceOf(generation: Generation, level: ConsistencyCode): CellSource
+  remembered(key: Buffer, header: Header): Remembered
+  /** Returns a generation that has no cells, in the partition of a key. */
+  newGeneration(key: Buffer, moment: string): Generation
+  /** The time for the stamps of changes. */
+  stampTimeMs(): number
+}
+
+/**
+ * 'change': the session belongs to a round or a transaction. These check afterwards that their
+ * headers are still current. So it does no harm if a cell is newer than a header.
+ *
+ * A level: the session belongs to a read. At QUORUM it notices newer cells: see `isOutdated`.
+ */
+export type SessionMode = 'change' | ConsistencyCode
+
+/** One operation reads at most this much besides long scans. An element counts `ELEMENT_BYTES`. */
+const READ_BYTES_MAX = 64 * 1024 * 1024
+const ELEMENT_BYTES = 48
+const NOTHING = Buffer.alloc(0)
+const NO_TAG = NO_STAMP.slice(momentOf(NO_STAMP).length)
+
+interface Source {
+  readonly reader: ElementReader
+  readonly remembered: Remembered
+}
+
+/**
+ * The large collections of one round, one attempt of a transaction, or one read. Its operations
+ * run, `confirm` checks their guesses, and they run again until all guesses were right.
+ *
+ * Only the last header of a key is stored, so all its changes in one session share a stamp.
+ */
+export class ElementSession {
+  /** Whether an operation has found or made a large collection. */
+  isUsed = false
+  /** Whether a read has found a cell that is newer than its header. It must begin again. */
+  isOutdated = false
+  /** The most bytes of changes that one of its headers lists. */
+  listedBytes = 0
+  /** What the current run has read, and how much of it earlier operations have. */
+  readBytes = 0
+  private readBefore = 0
+  private state: SessionState | undefined
+
+  /** @param earlier An attempt of the same operations. The results of its scans may still hold. */
+  constructor(
+    private readonly host: SessionHost,
+    private readonly mode: SessionMode,
+    earlier?: ElementSession,
+  ) {
+    const scans = earlier?.isOutdated === false ? earlier.state?.scans : undefined
+    scans?.forget()
+    if (scans !== undefined) this.state = new SessionState(scans)
+  }
+
+  /** Whether the results of the current run count without `confirm`. */
+  get isConfirmed(): boolean {
+    const { state } = this
+    return state === undefined || !(state.scans.isWanted || state.readers.some(hasGuessed))
+  }
+
+  /** Call it before each operation, so that each has its own limit for reads. */
+  beginOperation(): void {
+    this.readBefore = this.readBytes
+  }
+
+  /** Like `headerOf`, but decodes each value once. */
+  headerOf(value: StoredValue): Header {
+    if (value instanceof HeaderValue) return value.header
+    const { decoded } = this.use()
+    const header = decoded.get(value.bytes) ?? Header.decode(value.bytes)
+    decoded.set(value.bytes, header)
+    return header
+  }
+
+  /** @throws RangeError if the header is damaged. */
+  open(key: Buffer, header: Header): OpenCollection {
+    const state = this.use()
+    const [own, lineage] = state.derived.get(header) ?? this.adopt(state, key, header)
+    return new OpenCollection(own, lineage)
+  }
+
+  /** Begins a generation without elements. */
+  create(key: Buffer, type: number): OpenCollection {
+    const state = this.use()
+    const generation = this.host.newGeneration(key, momentOf(this.stampAbove(state, NO_STAMP)))
+    state.created.add(generation.id)
+    const stamps = { latest: NO_STAMP, written: NO_STAMP }
+    const fields = { type, generation, ...stamps, count: 0, bytes: 0, summary: NOTHING }
+    return this.open(key, Header.of(fields, new ChangeList()))
+  }
+
+  /** Whether this session has begun a generation, so that nothing else knows it. */
+  hasCreated({ id }: Generation): boolean {
+    return this.state?.created.has(id) === true
+  }
+
+  /**
+   * Reads what the current run has guessed, and does the scans that it has asked for.
+   * @returns whether the run's results count. Otherwise the operations must run again.
+   * @throws CassioError like all reads.
+   */
+  async confirm(deadlineMs: number): Promise<boolean> {
+    const { readers, scans } = this.use()
+    const checks = readers.filter(hasGuessed).map((reader) => reader.confirm(deadlineMs))
+    const isRight = (await Promise.all(checks)).every((each) => each)
+    if (isRight && !scans.isWanted) return true
+    if (isRight && !this.isOutdated) await scans.runWanted(deadlineMs)
+    this.rewind()
+    return false
+  }
+
+  /** Discards the current run. */
+  rewind(): void {
+    this.readBytes = 0
+    this.readBefore = 0
+    this.listedBytes = 0
+    this.state?.scans.forget()
+    this.state?.derived.clear()
+    this.state?.decoded.clear()
+    for (const reader of this.state?.readers ?? []) reader.forget()
+  }
+
+  private use(): SessionState {
+    this.isUsed = true
+    this.state ??= new SessionState(new LongScans(this.host))
+    return this.state
+  }
+
+  /** Prepares a stored header for commands: it lists only what may not be written yet (rule 3). */
+  private adopt(state: SessionState, key: Buffer, stored: Header): [Header, Lineage] {
+    const { reader, remembered } = this.sourceFor(state, key, stored)
+    const { written, mustRenew } = remembered
+    const storedLatest = stored.fields.latest
+    let next: StampText | undefined
+    const stamp = () => {
+      next ??= this.stampAbove(state, storedLatest > written ? storedLatest : written)
+      return next
+    }
+    let header = stored
+    if (written !== stored.fields.written || (mustRenew && stored.listedBytes > 0)) {
+      const changes = new ChangeList()
+      for (const change of storedLatest > written ? stored.changes.all() : []) {
+        if (change.stamp > written) changes.add(mustRenew ? { ...change, stamp: stamp() } : change)
+      }
+      header = Header.of({ ...stored.fields, written }, changes)
+    }
+    const lineage: Lineage = {
+      reader,
+      stamp,
+      storedLatest,
+      storedChanges: header.changes.log.length,
+      onRead: (elements, bytes) => this.count(elements * ELEMENT_BYTES + bytes),
+      onChanged: (changed) => {
+        this.listedBytes = Math.max(this.listedBytes, changed.listedBytes)
+        state.derived.set(changed, [changed, lineage])
+      },
+      scan: (inputs, steps) => state.scans.scan(inputs, steps),
+    }
+    state.derived.set(stored, [header, lineage])
+    return [header, lineage]
+  }
+
+  /** All runs use the same source, so that each finds what the ones before have read. */
+  private sourceFor(state: SessionState, key: Buffer, header: Header): Source {
+    const { generation, written, latest } = header.fields
+    const { host, mode } = this
+    const name = mode === 'change' ? generation.id : generation.id + latest + written
+    const earlier = state.sources.get(name)
+    if (earlier !== undefined && earlier.remembered.written >= written) return earlier
+    const remembered =
+      mode === 'change' && !this.hasCreated(generation)
+        ? host.remembered(key, header)
+        : { written, known: undefined, mustRenew: false }
+    let cells = host.sourceOf(generation, mode === 'change' ? ConsistencyLevel.QUORUM : mode)
+    if (mode === ConsistencyLevel.QUORUM) {
+      // An element that the header does not list was last changed up to `written` (rule 4).
+      const onCell = (cell: Buffer) => {
+        if (stampText(cell, CELL_STAMP_AT) <= written) return
+        if (header.changes.get(nameIn(cell)) === undefined) this.isOutdated = true
+      }
+      cells = { ...cells, onCell }
+    }
+    const source = { reader: new ElementReader(cells, remembered.known), remembered }
+    state.sources.set(name, source)
+    state.readers.push(source.reader)
+    return source
+  }
+
+  /** Returns the stamp for changes that follow `latest`. It does not depend on a ballot (rule 1). */
+  private stampAbove(state: SessionState, latest: StampText): StampText {
+    state.nowMs ??= Math.floor(this.host.stampTimeMs())
+    let ms = Number.parseInt(latest.slice(0, 12), 16)
+    let counter = Number.parseInt(latest.slice(12, 16), 16) + 1
+    if (ms < state.nowMs || counter > STAMP_COUNTER_MAX) {
+      ms = Math.max(ms + 1, state.nowMs)
+      counter = 0
+    }
+    return ms.toString(16).padStart(12, '0') + counter.toString(16).padStart(4, '0') + NO_TAG
+  }
+
+  private count(bytes: number): void {
+    this.readBytes += bytes
+    if (this.readBytes - this.readBefore <= READ_BYTES_MAX) return
+    const message = `one command or transaction can read ${READ_BYTES_MAX} bytes of elements`
+    throw new CassioError('CASSIO_VALUE_TOO_LARGE', `${message}; read fewer at a time`)
+  }
+}
+
+/** Most sessions meet no large collection, and need none of this. */
+class SessionState {
+  /** For each header that was opened or made: the header that commands use, and its lineage. */
+  readonly derived = new Map<Header, [Header, Lineage]>()
+  readonly decoded = new Map<Buffer, Header>()
+  readonly sources = new Map<string, Source>()
+  readonly readers: ElementReader[] = []
+  readonly created = new Set<string>()
+  nowMs: number | undefined
+
+  constructor(readonly scans: LongScans) {}
+}
+
+function hasGuessed(reader: ElementReader): boolean {
+  return reader.hasGuessed
+}

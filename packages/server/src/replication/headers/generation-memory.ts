@@ -1,0 +1,103 @@
+import { invariant, type StampText } from '@cassiopeia/protocol'
+import type { Change } from './change-list'
+import type { Generation } from './generation'
+import type { Header } from './header'
+import { KnownElements } from './known-elements'
+
+/** What this node knows of one generation. */
+export interface GenerationState {
+  /** A quorum has the cells of all changes up to this stamp. */
+  written: StampText
+  /** Replaced, and never emptied: operations in progress go on with the former one. */
+  known: KnownElements | undefined
+  /** Its share of `GenerationMemory.bytes`. */
+  bytes: number
+}
+
+/** The memory of a state without elements. */
+const STATE_BYTES = 512
+/** One generation may take this part of the memory. */
+const SHARE_MAX = 1 / 8
+/** All names lie below this, because their characters are bytes. */
+const NAMES_END = '\u0100'
+
+/**
+ * Remembers, for the generations that this node has changed last, up to which stamp their cells are
+ * written (rule 3), and some of their elements.
+ *
+ * A known element is always decided, and at least as new as `written`. So it is right for every
+ * current header that does not list it: a later change would be listed. If a header shows that
+ * another node has written further cells, all elements are forgotten.
+ */
+export class GenerationMemory {
+  private bytes = 0
+  /** The least recently used is first. */
+  private readonly states = new Map<string, GenerationState>()
+
+  /** @param keepsElements False: only the stamps are remembered. */
+  constructor(
+    private readonly bytesMax: number,
+    private readonly keepsElements: boolean,
+  ) {}
+
+  /** Returns a stamp up to which a header's changes are written. */
+  writtenOf({ fields: { generation, written } }: Header): StampText {
+    const own = this.states.get(generation.id)?.written
+    return own !== undefined && own > written ? own : written
+  }
+
+  /** Returns a state whose `written` is not below the header's. */
+  stateOf({ fields: { generation, written } }: Header): Readonly<GenerationState> {
+    return this.touch(generation.id, written)
+  }
+
+  /**
+   * Records that a quorum has all changes of a decided header.
+   * @param changes All its changes above `from`, up to which they were written before.
+   */
+  onWritten(header: Header, from: StampText, changes: readonly Change[]): void {
+    const { generation, latest } = header.fields
+    const state = this.touch(generation.id, from)
+    if (state.written >= latest) return
+    const isWhole = header.isNew && state.written === header.fields.written
+    state.written = latest
+    if (header.listedBytes > this.bytesMax * SHARE_MAX) state.known = this.newKnown()
+    else {
+      // The first changes of a generation are all its elements.
+      if (isWhole) state.known?.clear('', NAMES_END)
+      state.known?.apply(changes)
+    }
+    this.touch(generation.id, latest)
+  }
+
+  /** Counts the elements that have become known since a generation was last used. */
+  recount({ id }: Generation): void {
+    const state = this.states.get(id)
+    if (state !== undefined) this.touch(id, state.written)
+  }
+
+  private touch(id: string, written: StampText): GenerationState {
+    const { states, bytesMax } = this
+    const state = states.get(id) ?? { written, known: this.newKnown(), bytes: 0 }
+    if (written > state.written || (state.known?.bytes ?? 0) > bytesMax * SHARE_MAX) {
+      state.known = this.newKnown()
+    }
+    if (written > state.written) state.written = written
+    this.bytes -= state.bytes
+    state.bytes = STATE_BYTES + (state.known?.bytes ?? 0)
+    this.bytes += state.bytes
+    states.delete(id)
+    for (const [oldest, { bytes }] of states) {
+      if (this.bytes <= bytesMax) break
+      states.delete(oldest)
+      this.bytes -= bytes
+    }
+    states.set(id, state)
+    invariant(this.bytes >= state.bytes, 'the size is that of the states')
+    return state
+  }
+
+  private newKnown(): KnownElements | undefined {
+    return this.keepsElements ? new KnownElements() : undefined
+  }
+}

@@ -1,0 +1,148 @@
+import type { Change } from './change-list'
+import type { Element } from './collection'
+import { type NameRange, SortedNames } from './sorted-names'
+
+/** The first elements of a range, as cells have them. */
+export interface StoredPage {
+  /** At least one, unless the page is complete. */
+  readonly elements: readonly Element[]
+  /** Whether the range has no further elements. */
+  readonly isComplete: boolean
+}
+
+/** A page ends with the element that reaches this size. */
+export const PAGE_BYTES_MAX: number = 1024 * 1024
+/** The memory of an entry or a span, besides its strings. */
+const ENTRY_BYTES = 96
+
+interface Span {
+  readonly lower: string
+  readonly upper: string
+}
+
+/**
+ * The cells of one generation that a quorum has confirmed: single elements, and spans of names in
+ * which all elements are known. Names and values are kept as latin1, so that no entry keeps a large
+ * buffer alive.
+ */
+export class KnownElements {
+  /** An estimate of the memory in use. */
+  bytes = 0
+  /** Null: the element does not exist. Within spans, those have no entry. */
+  private readonly values = new Map<string, string | null>()
+  /** The existing elements within spans. */
+  private readonly names = new SortedNames()
+  /** Sorted; they neither overlap nor touch. */
+  private readonly spans: Span[] = []
+  /** For each slice in progress, the changes that were written since it began. */
+  private readonly loads = new Set<(readonly Change[])[]>()
+
+  /** @returns null if the element does not exist; undefined if that is unknown. */
+  get(name: string): string | null | undefined {
+    const value = this.values.get(name)
+    return value === undefined && this.spanAt(name, false) !== undefined ? null : value
+  }
+
+  /** Returns a page of up to `limit` elements, or undefined if not even its first one is known. */
+  page(range: NameRange, limit: number): StoredPage | undefined {
+    const rest = this.unknownPartOf(range)
+    if (rest === range) return undefined
+    const { isReverse } = range
+    const lower = isReverse && rest !== undefined ? rest.upper : range.lower
+    const upper = !isReverse && rest !== undefined ? rest.lower : range.upper
+    const elements: Element[] = []
+    let bytes = 0
+    for (const name of this.names.within({ lower, upper, isReverse })) {
+      if (elements.length === limit || bytes >= PAGE_BYTES_MAX) {
+        return { elements, isComplete: false }
+      }
+      const value = Buffer.from(this.values.get(name)!, 'latin1')
+      elements.push({ name: Buffer.from(name, 'latin1'), value })
+      bytes += name.length + value.length
+    }
+    if (rest !== undefined && elements.length === 0) return undefined
+    return { elements, isComplete: rest === undefined }
+  }
+
+  /** Returns a range from its first unknown name on: itself, a part, or undefined. */
+  unknownPartOf(range: NameRange): NameRange | undefined {
+    const { lower, upper, isReverse } = range
+    const span = this.spanAt(isReverse ? upper : lower, isReverse)
+    if (span === undefined) return range
+    if (isReverse) return span.lower <= lower ? undefined : { lower, upper: span.lower, isReverse }
+    return span.upper >= upper ? undefined : { lower: span.upper, upper, isReverse }
+  }
+
+  /** @param value Undefined if the element does not exist. */
+  set(name: string, value: Buffer | undefined): void {
+    this.remove(name)
+    const isInSpan = this.spanAt(name, false) !== undefined
+    if (value === undefined && isInSpan) return
+    this.values.set(name, value?.toString('latin1') ?? null)
+    this.bytes += ENTRY_BYTES + name.length + (value?.length ?? 0)
+    if (isInSpan) this.names.add(name)
+  }
+
+  /** Records that a span has no elements but those that `set` is given next. */
+  clear(lower: string, upper: string): void {
+    const { spans } = this
+    for (const name of [...this.names.within({ lower, upper, isReverse: false })]) this.remove(name)
+    const from = this.firstSpanTo(lower)
+    let to = from
+    while (to < spans.length && spans[to]!.lower <= upper) to += 1
+    const joined = {
+      lower: from < to && spans[from]!.lower < lower ? spans[from]!.lower : lower,
+      upper: from < to && spans[to - 1]!.upper > upper ? spans[to - 1]!.upper : upper,
+    }
+    spans.splice(from, to - from, joined)
+    this.bytes += (1 - (to - from)) * ENTRY_BYTES
+  }
+
+  /** Takes over changes whose cells a quorum has stored. */
+  apply(changes: readonly Change[]): void {
+    for (const missed of this.loads) missed.push(changes)
+    for (const { name, value } of changes) this.set(name, value)
+  }
+
+  /**
+   * Waits for a slice, and records its cells by `keep`. The slice may lack changes that were written
+   * while it was in progress, so those are applied again.
+   */
+  async load<Answer>(slice: () => Promise<Answer>, keep: (answer: Answer) => void): Promise<void> {
+    const missed: (readonly Change[])[] = []
+    this.loads.add(missed)
+    try {
+      keep(await slice())
+      for (const changes of missed) for (const { name, value } of changes) this.set(name, value)
+    } finally {
+      this.loads.delete(missed)
+    }
+  }
+
+  private remove(name: string): void {
+    const value = this.values.get(name)
+    if (value === undefined) return
+    this.values.delete(name)
+    this.names.delete(name)
+    this.bytes -= ENTRY_BYTES + name.length + (value?.length ?? 0)
+  }
+
+  /** Returns the span that contains a name, or the names just below it. */
+  private spanAt(name: string, isBelow: boolean): Span | undefined {
+    const span = this.spans[this.firstSpanTo(name)]
+    if (span === undefined) return undefined
+    const isWithin = isBelow ? span.lower < name : span.lower <= name && name < span.upper
+    return isWithin ? span : undefined
+  }
+
+  /** Returns the index of the first span whose upper bound is not below a name. */
+  private firstSpanTo(name: string): number {
+    let [low, high] = [0, this.spans.length]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.spans[middle]!.upper < name) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+}

@@ -1,0 +1,167 @@
+import type { Timers } from '@cassiopeia/env'
+import { CassioError, sha256Hex, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
+import type { Element, ScanInput, ScanRead, Steps } from './collection'
+import { ElementReader } from './element-reader'
+import { bytesOf, OpenCollection } from './open-collection'
+
+/** A scan that reads more elements or bytes continues in the background. */
+export const SHORT_SCAN_ELEMENTS = 2_048
+const SHORT_SCAN_BYTES = 2 * 1024 * 1024
+/** The limit for the results that one operation keeps. Each counts by what its scan has read. */
+const RESULTS_BYTES_MAX = 4 * VALUE_BYTES_MAX
+/** A node runs this many long scans at a time. Each may collect `VALUE_BYTES_MAX`. */
+const RUNNING_MAX = 2
+/**
+ * If this many runs in a row have asked for other scans than the run before, the inputs depend on
+ * chance or time. Scans then run immediately, however long they are.
+ */
+const MISSES_MAX = 3
+
+type Outcome = { readonly bytes: number } & ({ result: unknown } | { error: unknown })
+
+export interface ScanPorts {
+  readonly timers: Timers
+  readonly time: { refresh(): number }
+  readonly turns: ScanTurns
+  /** See `SHORT_SCAN_ELEMENTS`. */
+  readonly shortScanElements: number
+}
+
+/** Lets long scans wait for their turn. The deadlines of those that run bound the wait. */
+export class ScanTurns {
+  private running = 0
+  private readonly waiting: (() => void)[] = []
+
+  async run<Result>(work: () => Promise<Result>): Promise<Result> {
+    if (this.running < RUNNING_MAX) this.running += 1
+    else await new Promise<void>((resolve) => this.waiting.push(resolve))
+    try {
+      return await work()
+    } finally {
+      const next = this.waiting.shift()
+      if (next === undefined) this.running -= 1
+      else next()
+    }
+  }
+}
+
+/**
+ * The scans of an operation (`Collection.scan`), over all its runs. A result is found again by the
+ * versions of its collections and its other inputs.
+ */
+export class LongScans {
+  private outcomes = new Map<string, Outcome>()
+  /** The outcomes that the current run has used, and the scans that it has asked for. */
+  private used = new Map<string, Outcome>()
+  private readonly wanted = new Map<string, () => Steps<unknown>>()
+  private misses = 0
+
+  constructor(private readonly ports: ScanPorts) {}
+
+  /** Whether the current run needs a scan that has not run yet. */
+  get isWanted(): boolean {
+    return this.wanted.size > 0
+  }
+
+  scan<Result>(inputs: readonly ScanInput[], steps: () => Steps<Result>): Result {
+    const name = this.outcomes.size > 0 ? nameOf(inputs) : undefined
+    const outcome = name === undefined ? undefined : this.outcomes.get(name)
+    if (outcome !== undefined) {
+      this.used.set(name!, outcome)
+      if ('error' in outcome) throw outcome.error
+      return outcome.result as Result
+    }
+    const running = steps()
+    let [elements, bytes] = [0, 0]
+    for (let step = running.next(); ; ) {
+      if (step.done === true) return step.value
+      const isLong = elements > this.ports.shortScanElements || bytes > SHORT_SCAN_BYTES
+      if (isLong && this.misses < MISSES_MAX) break
+      const found = readNow(step.value)
+      if (!(step.value.collection as OpenCollection).isNew) {
+        elements += found.length
+        bytes += bytesIn(step.value, found)
+      }
+      step = running.next(found)
+    }
+    this.wanted.set(name ?? nameOf(inputs), steps)
+    throw new CassioError('CASSIO_OVERLOADED', 'the command must wait for a scan')
+  }
+
+  /** Begins another run. */
+  forget(): void {
+    this.wanted.clear()
+    this.used = new Map()
+  }
+
+  /** Runs the scans that were asked for. @throws CassioError like all reads. */
+  async runWanted(deadlineMs: number): Promise<void> {
+    this.misses = this.used.size < this.outcomes.size ? this.misses + 1 : 0
+    this.outcomes = new Map(this.used)
+    let bytes = [...this.outcomes.values()].reduce((sum, each) => sum + each.bytes, 0)
+    for (const [name, steps] of [...this.wanted]) {
+      const outcome =
+        bytes < RESULTS_BYTES_MAX
+          ? await this.ports.turns.run(() => this.run(steps(), deadlineMs))
+          : { bytes: 0, error: tooManyResults() }
+      bytes += outcome.bytes
+      this.outcomes.set(name, outcome)
+    }
+  }
+
+  private async run(running: Steps<unknown>, deadlineMs: number): Promise<Outcome> {
+    const { timers, time } = this.ports
+    let found: unknown
+    for (let bytes = 0; ; ) {
+      if (time.refresh() >= deadlineMs) throw tooSlow()
+      let step: IteratorResult<ScanRead, unknown>
+      try {
+        step = running.next(found)
+      } catch (error) {
+        return { bytes: 0, error }
+      }
+      if (step.done === true) return { bytes: Math.min(bytes, VALUE_BYTES_MAX), result: step.value }
+      // A reader of its own keeps nothing of the pages before, and guesses nothing.
+      const { source } = (step.value.collection as OpenCollection).lineage.reader
+      const own = source.isOwnEnough() ? source.own : undefined
+      const reader = new ElementReader({ ...source, own })
+      let page = readNow(step.value, reader)
+      if (!reader.hasGuessed) await new Promise<void>((resolve) => timers.soon(resolve))
+      while (reader.hasGuessed && !(await reader.confirm(deadlineMs))) {
+        page = readNow(step.value, reader)
+      }
+      bytes += bytesIn(step.value, page)
+      found = page
+    }
+  }
+}
+
+function readNow(read: ScanRead, reader?: ElementReader): readonly unknown[] {
+  const collection = read.collection as OpenCollection
+  if ('range' in read) return collection.page(read.range, reader)
+  return read.names.map((name) => collection.get(name, reader))
+}
+
+function bytesIn(read: ScanRead, found: readonly unknown[]): number {
+  if ('range' in read) return bytesOf(found as readonly Element[])
+  return (found as (Buffer | undefined)[]).reduce((sum, each) => sum + (each?.length ?? 0), 0)
+}
+
+function nameOf(inputs: readonly ScanInput[]): string {
+  const nameOne = (input: ScanInput) => {
+    if (input instanceof OpenCollection) return input.version
+    return Buffer.isBuffer(input) ? sha256Hex(input) : JSON.stringify(`${typeof input} ${input}`)
+  }
+  return sha256Hex(inputs.map(nameOne).join())
+}
+
+function tooManyResults(): CassioError {
+  const message = `a transaction can read ${RESULTS_BYTES_MAX} bytes of large collections`
+  return new CassioError('CASSIO_VALUE_TOO_LARGE', `${message}; split it`)
+}
+
+function tooSlow(): CassioError {
+  const message = 'the command has not read enough of the collection in time'
+  const advice = 'Ask for a part of the collection, or raise --resp-timeout-ms.'
+  return new CassioError('CASSIO_TIMEOUT', message, { applied: 'none', advice })
+}

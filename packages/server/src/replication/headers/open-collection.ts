@@ -1,0 +1,187 @@
+import {
+  CassioError,
+  invariant,
+  type StampText,
+  sha256Hex,
+  VALUE_BYTES_MAX,
+} from '@cassiopeia/protocol'
+import type { ChangeList } from './change-list'
+import type { Collection, Element, ElementRange, ScanInput, Steps } from './collection'
+import { type ElementReader, rangeBeyond } from './element-reader'
+import { Header, type HeaderFields, HeaderValue } from './header'
+import { PAGE_BYTES_MAX } from './known-elements'
+import type { NameRange } from './sorted-names'
+
+/** A header lists at most this many bytes of changes. The rest of a cell is for its other fields. */
+export const LISTED_BYTES_MAX: number = VALUE_BYTES_MAX - 1024 * 1024
+/** The most elements that are asked of the cells at a time. */
+const PAGE_ELEMENTS_MAX = 2_048
+
+/** What all versions of a collection share that one session derives from a stored header. */
+export interface Lineage {
+  readonly reader: ElementReader
+  /** The stamp of the session's changes. */
+  readonly stamp: () => StampText
+  /** The stored header's latest change, and how many of the listed changes come from it. */
+  readonly storedLatest: StampText
+  readonly storedChanges: number
+  /** Counts elements that were read from cells. @throws CassioError if they are too many. */
+  readonly onRead: (elements: number, bytes: number) => void
+  readonly onChanged: (header: Header) => void
+  readonly scan: <Result>(inputs: readonly ScanInput[], steps: () => Steps<Result>) => Result
+}
+
+/** A collection under one header: the listed changes lie over the cells (rules 1 and 4). */
+export class OpenCollection implements Collection {
+  readonly type: number
+  count: number
+  bytes: number
+  summary: Buffer
+  private readonly before: HeaderFields
+  private list: ChangeList
+  private readonly firstLength: number
+  private length: number
+
+  constructor(
+    private readonly header: Header,
+    readonly lineage: Lineage,
+  ) {
+    this.before = header.fields
+    this.type = this.before.type
+    this.count = this.before.count
+    this.bytes = this.before.bytes
+    this.summary = this.before.summary
+    this.list = header.changes
+    this.firstLength = this.list.log.length
+    this.length = this.firstLength
+  }
+
+  get isChanged(): boolean {
+    const { count, bytes, summary } = this.before
+    const isSame = this.count === count && this.bytes === bytes && this.summary.equals(summary)
+    return this.length > this.firstLength || !isSame
+  }
+
+  /** Whether the header lists all elements. */
+  get isNew(): boolean {
+    return this.header.isNew
+  }
+
+  get(name: Buffer, reader: ElementReader = this.lineage.reader): Buffer | undefined {
+    const text = name.toString('latin1')
+    const change = this.changes.get(text)
+    if (change !== undefined || this.isNew) return change?.value
+    const value = reader.get(text)
+    if (reader === this.lineage.reader) this.lineage.onRead(1, value?.length ?? 0)
+    return value
+  }
+
+  range(range: ElementRange): Element[] {
+    return this.read(range, Number.POSITIVE_INFINITY, this.lineage.reader)
+  }
+
+  /** Like `range`, but ends with the element that reaches `PAGE_BYTES_MAX`. */
+  page(range: ElementRange, reader: ElementReader = this.lineage.reader): Element[] {
+    return this.read(range, PAGE_BYTES_MAX, reader)
+  }
+
+  put(name: Buffer, value: Buffer): void {
+    this.change(name, value)
+  }
+
+  delete(name: Buffer): void {
+    this.change(name, undefined)
+  }
+
+  scan<Result>(inputs: readonly ScanInput[], steps: () => Steps<Result>): Result {
+    return this.lineage.scan([this, ...inputs], steps)
+  }
+
+  /** Returns the key's next value. */
+  toValue(expiryMs: number): HeaderValue {
+    const { type, count, bytes, summary, lineage } = this
+    const { generation, written } = this.before
+    const fields = { type, generation, latest: lineage.stamp(), written, count, bytes, summary }
+    const header = Header.of(fields, this.changes)
+    lineage.onChanged(header)
+    return new HeaderValue(header, expiryMs)
+  }
+
+  /** A text that two collections share only if they have the same contents. */
+  get version(): string {
+    const { storedLatest, storedChanges } = this.lineage
+    const { count, bytes, summary } = this
+    const fields = `${storedLatest} ${count} ${bytes} ${summary.length} `
+    const parts = [Buffer.from(fields), summary, this.before.generation.prefix]
+    for (const { name, value } of this.changes.log.slice(storedChanges)) {
+      parts.push(Buffer.from(`${name.length} ${value?.length} ${name}`, 'latin1'))
+      if (value !== undefined) parts.push(value)
+    }
+    return sha256Hex(Buffer.concat(parts))
+  }
+
+  private get changes(): ChangeList {
+    this.list = this.list.at(this.length)
+    return this.list
+  }
+
+  private change(name: Buffer, value: Buffer | undefined): void {
+    invariant(name[0]! > 0, 'the name 0 belongs to the first cell')
+    const { changes } = this
+    changes.add({ name: name.toString('latin1'), value, stamp: this.lineage.stamp() })
+    this.length += 1
+    if (changes.bytes <= LISTED_BYTES_MAX) return
+    const limit = `one command or transaction can change ${LISTED_BYTES_MAX} bytes of a collection`
+    throw new CassioError('CASSIO_VALUE_TOO_LARGE', `${limit}; change fewer elements at a time`)
+  }
+
+  private read(wanted: ElementRange, bytesMax: number, reader: ElementReader): Element[] {
+    const { limit, isReverse = false } = wanted
+    const [lower, upper] = [wanted.lower.toString('latin1'), wanted.upper.toString('latin1')]
+    const found: Element[] = []
+    if (lower >= upper || limit < 1) return found
+    const range = { lower: lower < '\x01' ? '\x01' : lower, upper, isReverse }
+    const { changes } = this
+    const names = this.length === 0 ? undefined : changes.namesWithin(range)
+    let listed = names?.next().value
+    let bytes = 0
+    /** @returns whether the result is complete. */
+    const add = (element: Element): boolean => {
+      bytes += element.name.length + element.value.length
+      return found.push(element) >= limit || bytes >= bytesMax
+    }
+    const addListed = (): boolean => {
+      const { name, value } = changes.get(listed!)!
+      listed = names!.next().value
+      return value !== undefined && add({ name: Buffer.from(name, 'latin1'), value })
+    }
+    for (const element of this.stored(range, () => limit - found.length, reader)) {
+      const name = listed === undefined ? '' : element.name.toString('latin1')
+      while (listed !== undefined && (isReverse ? listed > name : listed < name)) {
+        if (addListed()) return found
+      }
+      if (listed === name ? addListed() : add(element)) return found
+    }
+    while (listed !== undefined && !addListed());
+    return found
+  }
+
+  /** Yields the elements that cells have. Pages grow, because listed changes may hide them. */
+  private *stored(range: NameRange, missing: () => number, reader: ElementReader) {
+    if (this.isNew) return
+    for (let rest = range, more = 0; rest.lower < rest.upper; more = 4 * more + 4) {
+      const { elements, isComplete } = reader.page(
+        rest,
+        Math.min(missing() + more, PAGE_ELEMENTS_MAX),
+      )
+      if (reader === this.lineage.reader) this.lineage.onRead(elements.length, bytesOf(elements))
+      yield* elements
+      if (isComplete) return
+      rest = rangeBeyond(rest, elements.at(-1)!.name.toString('latin1'))
+    }
+  }
+}
+
+export function bytesOf(elements: readonly Element[]): number {
+  return elements.reduce((sum, { name, value }) => sum + name.length + value.length, 0)
+}

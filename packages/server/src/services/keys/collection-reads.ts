@@ -1,0 +1,51 @@
+import { CassioError, type ConsistencyCode, ConsistencyLevel } from '@cassiopeia/protocol'
+import type { ElementSession } from '../../replication/headers/element-session'
+import type { Headers } from '../../replication/headers/headers'
+
+/** The result of a read whose collection has changed while its elements were read. */
+export const OUTDATED: unique symbol = Symbol('outdated')
+
+export interface ElementRead<Result> {
+  readonly level: ConsistencyCode
+  readonly deadlineMs: number
+  /**
+   * Reads that end later count as outdated: the tombstone of an element that was deleted after the
+   * header was read may have been purged.
+   */
+  readonly freshUntilMs: number
+  /** Called until all its guesses were right. Its headers were read before. */
+  readonly run: (elements: ElementSession) => Result
+}
+
+/**
+ * Runs a function that reads large collections. ONE reads one replica, so elements may be old or
+ * missing. Higher levels read at QUORUM, since no more replicas are sure to have the cells.
+ * @throws the errors of `run`; CassioError like all reads.
+ */
+export async function readElements<Result>(
+  headers: Headers,
+  { level, deadlineMs, freshUntilMs, run }: ElementRead<Result>,
+): Promise<Result | typeof OUTDATED> {
+  const elements = headers.begin(level === ConsistencyLevel.ONE ? level : ConsistencyLevel.QUORUM)
+  for (;;) {
+    let outcome: { result: Result } | { error: unknown }
+    try {
+      outcome = { result: run(elements) }
+    } catch (error) {
+      outcome = { error }
+    }
+    const isRight = elements.isConfirmed || (await elements.confirm(deadlineMs))
+    const nowMs = headers.time.refresh()
+    if (elements.isOutdated || (elements.isUsed && nowMs > freshUntilMs)) return OUTDATED
+    if (isRight && 'result' in outcome) return outcome.result
+    if (isRight && 'error' in outcome) {
+      // One replica may lack elements that its header counts.
+      const isBehind = (outcome.error as CassioError).code === 'CASSIO_CORRUPT'
+      if (isBehind && level === ConsistencyLevel.ONE) return OUTDATED
+      throw outcome.error
+    }
+    if (nowMs >= deadlineMs) {
+      throw new CassioError('CASSIO_TIMEOUT', 'the elements were not read in time')
+    }
+  }
+}
