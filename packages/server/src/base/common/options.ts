@@ -51,7 +51,7 @@ export interface NodeOptions {
   readonly recover?: boolean | number | undefined
   /**
    * The highest feature level that this node announces. The cluster rises to the lowest one of its
-   * members, and earlier versions can then neither join it nor open its data. 0 to 1; default 1.
+   * members, and earlier versions can then neither join it nor open its data. 0 to 3; default 3.
    */
   readonly featureLevelMax?: number | undefined
   /** Directory for everything that must survive a restart. Created when missing. */
