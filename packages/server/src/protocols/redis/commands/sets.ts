@@ -1,6 +1,5 @@
 import type { KeyOperation } from '../../../services/keys/key-operation'
-import type { AtomicKeys } from '../../../services/keys/transaction-keys'
-import { argument, KEY, many, optional } from '../arguments/command-arguments'
+import { argument, many, optional } from '../arguments/command-arguments'
 import { parseCountFrom, parseIndex } from '../arguments/data-arguments'
 import type { CommandSpec } from '../command'
 import { DataType } from '../data-types/items'
@@ -8,22 +7,13 @@ import { scanMembers } from '../data-types/large/member-pages'
 import * as large from '../data-types/large/set'
 import { seedOnce } from '../data-types/picks'
 import * as sets from '../data-types/set'
-import {
-  type Combination,
-  combine,
-  combineToValue,
-  type SetSource,
-  sintercard,
-} from '../data-types/set-algebra'
 import { inForms } from '../in-forms'
-import { dataOf, dataValue, type KeyPlan, keyCommand, largeOf } from '../key-command'
-import { countedKeys, multiKeyCommand } from '../multi-key-command'
-import { refusal, syntaxError } from '../protocol/refusals'
+import { type KeyPlan, keyCommand } from '../key-command'
+import { multiKeyCommand } from '../multi-key-command'
+import { syntaxError } from '../protocol/refusals'
 import type { Reply } from '../protocol/reply'
 import { TWO_KEYS } from './list-moves'
-import { parsePositive } from './pop-operations'
-import { readingCommand } from './reading-command'
-import { parseLimit } from './sorted-set-algebra'
+import { SET_ALGEBRA_COMMANDS } from './set-algebra'
 
 const MEMBER = argument('member')
 const COUNT = argument('count', 'integer')
@@ -116,29 +106,7 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
     'Returns some members, and the cursor for the next call.',
     (args) => scanning(args, sets.sscan, scanMembers),
   ),
-  ...combining('sinter', 'Returns the members that all sets contain.'),
-  ...combining('sunion', 'Returns the members that at least one set contains.'),
-  ...combining('sdiff', 'Returns the members that only the first set contains.'),
-  readingCommand({
-    name: 'sintercard',
-    arity: -3,
-    flags: ['readonly', 'movablekeys'],
-    keysIn: (args) => countedKeys(args, 0),
-    alone: true,
-    group: 'set',
-    since: '7.0.0',
-    arguments: [
-      argument('numkeys', 'integer'),
-      many(KEY),
-      optional(argument('limit', 'integer', 'LIMIT')),
-    ],
-    summary: 'Returns how many members all sets contain, at most the limit.',
-    multiKey: (_session, args) => {
-      const { names, rest } = parseSources(args)
-      const limit = parseLimit(rest)
-      return (keys) => sintercard(readAll(keys, names), limit)
-    },
-  }),
+  ...SET_ALGEBRA_COMMANDS,
   multiKeyCommand({
     name: 'smove',
     arity: 4,
@@ -194,58 +162,4 @@ function containing(member: Buffer): KeyOperation<Reply> {
     (present) => sets.sismember(present, member),
     (set) => large.isMember(set, member),
   )
-}
-
-/**
- * Parses the number of keys and the keys.
- * @throws ReplyError if there are fewer keys.
- */
-function parseSources([countText, ...rest]: readonly Buffer[]) {
-  const count = parsePositive(countText!, 'numkeys should be greater than 0')
-  if (count > rest.length) throw refusal("Number of keys can't be greater than number of args")
-  return { names: rest.slice(0, count), rest: rest.slice(count) }
-}
-
-/**
- * Defines two commands: one returns a combination of sets, and reads each of them separately. The
- * other one stores it, atomically.
- */
-function combining(name: Combination, summary: string): readonly CommandSpec[] {
-  return [
-    readingCommand({
-      name,
-      arity: -2,
-      flags: ['readonly'],
-      keys: { first: 1, last: -1, step: 1 },
-      group: 'set',
-      since: '1.0.0',
-      arguments: [many(KEY)],
-      summary,
-      multiKey: (_session, names) => (keys) => combine(name, readAll(keys, names)),
-    }),
-    multiKeyCommand({
-      name: `${name}store`,
-      arity: -3,
-      flags: ['write', 'denyoom'],
-      keys: { first: 1, last: -1, step: 1 },
-      group: 'set',
-      since: '1.0.0',
-      arguments: [{ name: 'destination', type: 'key' }, many(KEY)],
-      summary: `Like ${name.toUpperCase()}, but stores the result under a key. Returns the number of members.`,
-      multiKey:
-        (_session, [destination, ...names]) =>
-        (keys) => {
-          const value = combineToValue(name, readAll(keys, names))
-          const next = value === undefined ? null : dataValue(value)
-          return keys.update(destination!, () => ({ next, reply: sets.scard(value) }))
-        },
-    }),
-  ]
-}
-
-function readAll(keys: AtomicKeys, names: readonly Buffer[]): SetSource[] {
-  return names.map((key) => {
-    const found = keys.find(key)
-    return largeOf(found, DataType.set) ?? dataOf(found)
-  })
 }

@@ -5,6 +5,7 @@ import {
   type ScanInput,
   type Steps,
 } from '../../../replication/headers/collection'
+import type { PageLimits } from '../../../services/keys/collection-form'
 import { DataType, Items } from './items'
 import { MemberTable, memberOf, NOTHING, sortKeyAfter } from './large/member-table'
 import { ReadLimit } from './large/read-limit'
@@ -20,134 +21,140 @@ export type Combination = 'sinter' | 'sunion' | 'sdiff'
 /** A small set's value, a large set, or undefined for a key without a value. */
 export type SetSource = Buffer | Collection | undefined
 
-const ALTERNATIVE = 'read the sets in pages with SSCAN, or count with SINTERCARD'
-
-export function combine(how: Combination, sources: readonly SetSource[]): Set<Buffer> {
-  return run([how], sources, function* (sets) {
-    const members = new Set<Buffer>()
-    yield* sets.collect(how, (member) => members.add(member))
-    return members
-  })
+/** Says where the next part of a result begins. It is valid as long as the sets do not change. */
+export interface PartCursor {
+  /** The index among the sets that are read, and how many of its members were read before. */
+  readonly set: number
+  readonly count: number
+  /** The sort key at which a large set continues. */
+  readonly from: Buffer
 }
 
-/** @returns the result as a small set, which is undefined without members. */
-export function combineToValue(
-  how: Combination,
-  sources: readonly SetSource[],
-): Buffer | undefined {
-  return run([how, 'store'], sources, function* (sets) {
-    const members: Buffer[] = []
-    yield* sets.collect(how, (member) => members.push(member))
-    if (members.length === 0) return undefined
-    return storedItems(DataType.set, yield* sortInSteps(sets.large, members, Buffer.compare))
-  })
+export const FIRST_PART: PartCursor = Object.freeze({ set: 0, count: 0, from: NOTHING })
+
+export interface Part {
+  /** May be empty. Those of a union may also be in other parts. */
+  readonly members: readonly Buffer[]
+  readonly next: PartCursor | undefined
 }
 
-/** @param limit May be infinite. */
-export function sintercard(sources: readonly SetSource[], limit: number): number {
-  return run(['sintercard', limit], sources, function* (sets) {
-    let count = 0
-    for (const parts = sets.partsOf('sinter'); count < limit; ) {
-      const part = yield* parts.next()
-      if (part === undefined) break
-      count += part.length
-    }
-    return Math.min(count, limit)
-  })
-}
+type AnySet = Items | MemberTable
 
-function run<Result>(
-  inputs: readonly ScanInput[],
-  sources: readonly SetSource[],
-  steps: (sets: Sets) => Steps<Result>,
-): Result {
-  const sets = new Sets(sources)
-  return runSteps(sets.large, [...inputs, ...sources], () => steps(sets))
-}
-
-/** Returns members in parts, which may be empty, and then undefined. */
-export interface Parts {
-  next(): Steps<readonly Buffer[] | undefined>
-}
-
-export class Sets {
+export class CombinedSets {
   /** One of the large sets. */
   readonly large: Collection | undefined
-  private readonly sets: readonly (Items | MemberTable)[]
+  /** The sets whose members may be in the result, and those in which they are looked up. */
+  private readonly read: readonly AnySet[]
+  private readonly filters: readonly AnySet[]
 
   /** @throws ReplyError WRONGTYPE. */
-  constructor(sources: readonly SetSource[]) {
+  constructor(
+    private readonly how: Combination,
+    private readonly sources: readonly SetSource[],
+  ) {
     this.large = sources.find(isLarge)
-    this.sets = sources.map((source) =>
+    const sets = sources.map((source) =>
       isLarge(source) ? new MemberTable(source) : new Items(DataType.set, source),
     )
+    if (how === 'sinter') sets.sort((a, b) => a.count - b.count)
+    this.filters = how === 'sunion' ? [] : sets.splice(1)
+    this.read = sets
   }
 
-  /** Returns the members of the result. Those of a union may repeat. */
-  partsOf(how: Combination): Parts {
-    const sets = how === 'sinter' ? this.sets.toSorted((a, b) => a.count - b.count) : this.sets
-    const unread = (how === 'sunion' ? sets : sets.slice(0, 1)).map((set) => this.read(set))
-    const others = how === 'sunion' ? [] : sets.slice(1)
-    let at = 0
-    return {
-      *next() {
-        if (at === unread.length) return undefined
-        let members = yield* unread[at]!.next()
-        if (members === undefined) {
-          at += 1
-          return []
-        }
-        for (const other of others) {
-          if (members.length > 0) members = yield* filter(members, other, how === 'sinter')
-        }
-        return members
-      },
+  /** Whether the result certainly stays within these limits. */
+  isWithin(limits: PageLimits): boolean {
+    let [count, bytes] = [0, 0]
+    for (const set of this.read) {
+      count += set.count
+      bytes += set instanceof Items ? set.bytes.length : set.collection.bytes
     }
+    return count <= limits.count && bytes <= limits.bytes
   }
 
-  /** Visits each member of the result once. @throws CassioError beyond the `ReadLimit`. */
-  *collect(how: Combination, visit: (member: Buffer) => void): Steps<void> {
-    const limit = this.large && new ReadLimit(ALTERNATIVE)
-    const seen = how === 'sunion' && this.sets.length > 1 ? new Set<string>() : undefined
-    if (how === 'sunion') for (const set of this.sets) checkFits(set)
-    const parts = this.partsOf(how)
-    for (let part = yield* parts.next(); part !== undefined; part = yield* parts.next()) {
-      for (const member of part) {
+  /** @throws CassioError beyond the `ReadLimit`. */
+  members(alternative: string): Set<Buffer> {
+    return this.run(['members'], () => this.collect(alternative))
+  }
+
+  /** @returns the result as a small set; undefined if it is empty. @throws as `members`. */
+  value(alternative: string): Buffer | undefined {
+    return this.run(['value'], () => this.build(alternative))
+  }
+
+  /** Counts an intersection or a difference. @param limit May be infinite. */
+  count(limit: number): number {
+    return this.run(['count', limit], () => this.countUpTo(limit))
+  }
+
+  part(cursor: PartCursor): Part {
+    return this.run(['part', cursor.set, cursor.count], () => this.partAt(cursor))
+  }
+
+  private run<Result>(inputs: readonly ScanInput[], steps: () => Steps<Result>): Result {
+    return runSteps(this.large, [this.how, ...inputs, ...this.sources], steps)
+  }
+
+  private *collect(alternative: string): Steps<Set<Buffer>> {
+    const limit = this.large && new ReadLimit(alternative)
+    if (this.how === 'sunion') for (const set of this.read) checkFits(set, alternative)
+    const seen = this.read.length > 1 ? new Set<string>() : undefined
+    const result = new Set<Buffer>()
+    for (let cursor: PartCursor | undefined = FIRST_PART; cursor !== undefined; ) {
+      const part: Part = yield* this.partAt(cursor)
+      for (const member of part.members) {
         if (seen !== undefined && seen.size === seen.add(member.toString('latin1')).size) continue
         limit?.take(member.length)
         // A view would keep a whole page, of which few members may be in the result.
-        visit(limit === undefined ? member : Buffer.from(member))
+        result.add(limit === undefined ? member : Buffer.from(member))
       }
+      cursor = part.next
     }
+    return result
   }
 
-  private read(set: Items | MemberTable): Parts {
-    const { large } = this
-    let [count, from] = [0, NOTHING]
-    return {
-      *next() {
-        if (count === set.count) return undefined
-        let members: Buffer[]
-        if (set instanceof Items) {
-          if (large !== undefined && count > 0) yield* pause(large)
-          members = set.slice(count, Math.min(set.count, count + PAGE_ELEMENTS_MAX))
-        } else {
-          const page = yield* set.page(from, set.count - count)
-          if (page.length === 0) throw inconsistent()
-          from = sortKeyAfter(page.at(-1)!)
-          members = page.map(memberOf)
-        }
-        count += members.length
-        return members
-      },
+  private *build(alternative: string): Steps<Buffer | undefined> {
+    const members = [...(yield* this.collect(alternative))]
+    if (members.length === 0) return undefined
+    return storedItems(DataType.set, yield* sortInSteps(this.large, members, Buffer.compare))
+  }
+
+  private *countUpTo(limit: number): Steps<number> {
+    let count = 0
+    for (let cursor: PartCursor | undefined = FIRST_PART; cursor !== undefined && count < limit; ) {
+      const part: Part = yield* this.partAt(cursor)
+      count += part.members.length
+      cursor = part.next
     }
+    return Math.min(count, limit)
+  }
+
+  private *partAt(cursor: PartCursor): Steps<Part> {
+    const set = this.read[cursor.set]!
+    let { count, from } = cursor
+    let members: readonly Buffer[]
+    if (set instanceof Items) {
+      if (this.large !== undefined && count > 0) yield* pause(this.large)
+      members = set.slice(count, Math.min(set.count, count + PAGE_ELEMENTS_MAX))
+    } else {
+      const page = yield* set.page(from, set.count - count)
+      if (page.length === 0) throw inconsistent()
+      from = sortKeyAfter(page.at(-1)!)
+      members = page.map(memberOf)
+    }
+    count += members.length
+    for (const other of this.filters) {
+      if (members.length > 0) members = yield* filter(members, other, this.how === 'sinter')
+    }
+    if (count < set.count) return { members, next: { set: cursor.set, count, from } }
+    const isLast = cursor.set === this.read.length - 1
+    return { members, next: isLast ? undefined : { ...FIRST_PART, set: cursor.set + 1 } }
   }
 }
 
 /** Keeps the members that a set contains, or those that it lacks. */
 function* filter(
   members: readonly Buffer[],
-  set: Items | MemberTable,
+  set: AnySet,
   isContained: boolean,
 ): Steps<readonly Buffer[]> {
   if (set instanceof Items) return members.filter((each) => set.find(each) >= 0 === isContained)
@@ -156,8 +163,8 @@ function* filter(
 }
 
 /** Refuses a union before anything is read, if one of its sets is too large already. */
-function checkFits(set: Items | MemberTable): void {
-  if (set instanceof MemberTable) new ReadLimit(ALTERNATIVE).take(set.collection.bytes, set.count)
+function checkFits(set: AnySet, alternative: string): void {
+  if (set instanceof MemberTable) new ReadLimit(alternative).take(set.collection.bytes, set.count)
 }
 
 function isLarge(source: SetSource): source is Collection {
