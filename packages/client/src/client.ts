@@ -49,6 +49,7 @@ import { explainUnsupported } from './failures'
 import { ClientFiles } from './files/client-files'
 import { type DeletionReport, deleteKeys, runAll } from './keys/batch'
 import { checkDeletable } from './keys/deletable'
+import { type ItemsOptions, type ItemsPage, itemsOf, readPages } from './keys/items'
 import { encodeBound, encodeKey, type Key } from './keys/keys'
 import { beginScan, readKey, readScanEntry, type ScanCaller, type ScanEntry } from './keys/scan'
 import { type TouchOptions, touchParams } from './keys/touch'
@@ -180,7 +181,8 @@ export class CassioClient {
   /**
    * Reads a key.
    * @returns the value as it was set, or undefined when the key has none.
-   * @throws CassioError CASSIO_KEY_TOO_LARGE, CASSIO_CORRUPT.
+   * @throws CassioError CASSIO_KEY_TOO_LARGE, CASSIO_CORRUPT; CASSIO_VALUE_TOO_LARGE for a
+   *   collection above 4 MiB: use `items`.
    * @example
    * await client.set('pet:1', { name: 'Momo' })
    * const pet = await client.get<{ name: string }>('pet:1')
@@ -203,6 +205,38 @@ export class CassioClient {
   }
 
   /**
+   * Iterates over a hash, list, set, sorted set or stream of any size, which it reads in pages. The
+   * items are `[name, value]` for a hash, `[member, score]` for a sorted set, `{ id, fields }` for
+   * a stream, and otherwise the elements. UTF-8 comes as text, anything else as a Buffer. Hashes
+   * and sets have no particular order. A key without a value has no items.
+   *
+   * An item that is there from the first page to the last is returned, unless it is moved, as by a
+   * new score. The iteration ends if the collection is deleted or replaced.
+   * @throws CassioError CASSIO_INVALID when the value is no collection, and from a node whose
+   *   version lacks this call.
+   * @example
+   * for await (const job of client.items<string>('jobs')) console.log(job)
+   */
+  items<Item = unknown>(key: Key, options?: ItemsOptions): AsyncGenerator<Item, void> {
+    return itemsOf(this.itemPages<Item>(key, options))
+  }
+
+  /**
+   * Iterates like `items`, page by page. A page also has the collection's type and count, a cursor
+   * to continue from, and whether the key has changed since the first page.
+   * @example
+   * for await (const { items, cursor } of client.itemPages('jobs', { pageSize: 100 })) {
+   *   console.log(items.length, cursor)
+   * }
+   */
+  itemPages<Item = unknown>(
+    key: Key,
+    options: ItemsOptions = NO_OPTIONS,
+  ): AsyncGenerator<ItemsPage<Item>, void> {
+    return readPages(this.caller, encodeKey(key), options, this.settings)
+  }
+
+  /**
    * Whether the key has a value.
    * @example
    * await client.has('pet:0') // false
@@ -220,7 +254,11 @@ export class CassioClient {
    * const leftMs = await client.ttl('code:1')
    */
   async ttl(key: Key, options?: ReadOptions): Promise<number | undefined> {
-    const entry = await this.getEntry(key, options)
+    const entry = await this.getEntry(key, options).catch(async (error: CassioError) => {
+      if (error.code !== 'CASSIO_VALUE_TOO_LARGE') throw error
+      const { value: page } = await this.itemPages(key, { ...options, pageSize: 1 }).next()
+      return page ?? undefined
+    })
     if (entry === undefined) return undefined
     if (entry.expiresAtMs === undefined) return Number.POSITIVE_INFINITY
     return Math.max(0, entry.expiresAtMs - this.session.ports.clock.wallMs())

@@ -63,6 +63,8 @@ export {
   type ClusterMap,
   type ClusterMember,
   CONSISTENCY_LEVELS,
+  type CollectionInfo,
+  type CollectionType,
   ConsistencyLevel,
   ERROR_CODES,
   type ErrorCode,
@@ -172,6 +174,7 @@ export type {
 } from './files/client-files'
 export type { FileStream } from './files/file-stream'
 export type { DeletionReport } from './keys/batch'
+export type { ItemsOptions, ItemsPage } from './keys/items'
 export type { Key } from './keys/keys'
 export type { ScanEntry } from './keys/scan'
 export { type StoredKind, StoredValue } from './keys/stored-value'

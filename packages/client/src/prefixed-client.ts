@@ -14,6 +14,7 @@ import type { CassioClient } from './client'
 import type { KeyLocation } from './connection/cluster-view'
 import type { Entry, WriteReceipt } from './dispatch/answers'
 import type { DeletionReport } from './keys/batch'
+import type { ItemsOptions, ItemsPage } from './keys/items'
 import { decodeTextKey, encodeBound, type Key } from './keys/keys'
 import { mapEach, type ScanEntry } from './keys/scan'
 import type { TouchOptions } from './keys/touch'
@@ -78,6 +79,19 @@ export class PrefixedClient {
   /** Reads a value with its stamp and expiry, like `client.getEntry`. */
   getEntry<T = unknown>(key: Key, options?: ValueOptions): Promise<Entry<T> | undefined> {
     return this.client.getEntry(this.whole(key), options)
+  }
+
+  /** Iterates over a collection, like `client.items`. */
+  items<Item = unknown>(key: Key, options?: ItemsOptions): AsyncGenerator<Item, void> {
+    return this.client.items(this.whole(key), options)
+  }
+
+  /** Iterates over the pages of a collection, like `client.itemPages`. */
+  itemPages<Item = unknown>(
+    key: Key,
+    options?: ItemsOptions,
+  ): AsyncGenerator<ItemsPage<Item>, void> {
+    return this.client.itemPages(this.whole(key), options)
   }
 
   /** Whether the key has a value. */

@@ -130,6 +130,7 @@ export {
   type VoteParams,
   type VoteResult,
 } from './calls/control'
+export * from './calls/items-call'
 export {
   LEASE_CALL_MS_MAX,
   LEASE_HOLDER_DIGITS,
@@ -235,6 +236,7 @@ export {
   reconcile,
   setCellExpiryMs,
   setCellFlags,
+  setCellKind,
   setCellRecordBytes,
   setCellSize,
   VALUE_BYTES_DEFAULT,
@@ -431,6 +433,7 @@ export {
   readValueNotation,
   valueNotation,
 } from './values/notation'
+export * from './values/omitted-collection'
 export { unpackForJson } from './values/packed-elsewhere'
 export { plainForm } from './values/plain-form'
 export {
@@ -448,7 +451,13 @@ export {
   StoredItems,
 } from './values/stored-items'
 export type { GivenValue, StoredValue } from './values/value'
-export { decodeValue, type EncodedValue, encodeText, encodeValue } from './values/value'
+export {
+  decodeItems,
+  decodeValue,
+  type EncodedValue,
+  encodeText,
+  encodeValue,
+} from './values/value'
 export { allocateValue } from './values/value-memory'
 export { NONCE_BYTES, proofMatches, proveSecret, secretMatches } from './wire/auth'
 export {

@@ -157,7 +157,12 @@ export class NodeConnection implements NodeHealth {
     this.address = node.address
     this.earlyBytes = tuningOf(ports).threshold('client.early-bytes', EARLY_BYTES, 1)
     const nonce = ports.random.bytes(NONCE_BYTES)
-    const abilities = { dataTypes: true, knowsLeaving: true, knowsOverdue: true }
+    const abilities = {
+      dataTypes: true,
+      knowsLeaving: true,
+      knowsOverdue: true,
+      knowsOmitted: true,
+    }
     const hello = { protocol: PROTOCOL_VERSION, role: 'client', nonce, ...abilities } as const
     this.handshake = security.handshake(hello)
     this.reader = new FrameReader(HANDSHAKE_FRAME_BYTES, this.onMessage)

@@ -9,7 +9,9 @@ import {
   cellKey,
   cellKeyLength,
   cellKind,
+  cellSize,
   cellValue,
+  checkNotOmitted,
   decodeFault,
   decodeResult,
   decodeValue,
@@ -36,6 +38,8 @@ export const AnswerShape = Object.freeze({
   /** Like `value` and `entry`, but with a StoredValue. */
   storedValue: 5,
   storedEntry: 6,
+  /** A copy of the cell. */
+  cell: 7,
 })
 export type AnswerShape = (typeof AnswerShape)[keyof typeof AnswerShape]
 
@@ -57,7 +61,10 @@ export interface WriteReceipt {
   readonly superseded: boolean
   /** Only for writes with a condition: whether it held. If not, the key is unchanged. */
   readonly applied?: boolean
-  /** The current entry when the condition did not hold; absent when the key has no value. */
+  /**
+   * The current entry when the condition did not hold; absent when the key has no value. Its value
+   * is undefined for a collection above 4 MiB.
+   */
   readonly current?: Entry
 }
 
@@ -138,17 +145,22 @@ function readFound(shape: AnswerShape, cell: Buffer, at: number): unknown {
   const isGone = isTombstone(cell, at)
   if (shape === AnswerShape.presence) return !isGone
   if (isGone) return undefined
+  if (shape === AnswerShape.cell) return Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
   const isStored = shape === AnswerShape.storedValue || shape === AnswerShape.storedEntry
   const read = isStored ? readStored : readValue
   const isEntry = shape === AnswerShape.entry || shape === AnswerShape.storedEntry
   return isEntry ? readEntry(cell, at, read) : read(cell, at)
 }
 
-/** @throws CassioError CASSIO_CORRUPT when the stored value cannot be decoded. */
+/**
+ * @throws CassioError CASSIO_CORRUPT when the stored value cannot be decoded; CASSIO_VALUE_TOO_LARGE
+ *   for an omitted collection.
+ */
 export function readValue(cell: Buffer, at: number): unknown {
   try {
     return decodeValue(cellKind(cell, at), cellValue(cell, at))
   } catch (cause) {
+    if (cause instanceof CassioError) throw cause
     const key = cellKey(cell, at).toString('utf8')
     const message = `the value of ${JSON.stringify(key)} cannot be decoded`
     const advice = "Write the key again. Its bytes can be read with { valueEncoding: 'stored' }."
@@ -156,9 +168,14 @@ export function readValue(cell: Buffer, at: number): unknown {
   }
 }
 
-/** Copies the value as it is stored. */
+/**
+ * Copies the value as it is stored.
+ * @throws CassioError CASSIO_VALUE_TOO_LARGE for an omitted collection.
+ */
 export function readStored(cell: Buffer, at: number): StoredValue {
-  return new StoredValue(storedKind(cellKind(cell, at)), Buffer.from(cellValue(cell, at)))
+  const [kind, bytes] = [cellKind(cell, at), cellValue(cell, at)]
+  checkNotOmitted(kind, bytes)
+  return new StoredValue(storedKind(kind), Buffer.from(bytes))
 }
 
 export function readEntry(

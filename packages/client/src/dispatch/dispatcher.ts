@@ -289,7 +289,7 @@ export class Dispatcher implements PoolOwner {
       operation.resolve(answer)
     } catch (error) {
       if (!(error instanceof CassioError)) throw error
-      if (error.code === 'CASSIO_CORRUPT') {
+      if (error.code === 'CASSIO_CORRUPT' || error.code === 'CASSIO_VALUE_TOO_LARGE') {
         this.fail(operation, error)
         return
       }

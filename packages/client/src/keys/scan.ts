@@ -1,15 +1,19 @@
 import {
   CassioError,
   CellPacker,
+  type CollectionInfo,
   type ConsistencyCode,
   type ControlMethod,
   cellFault,
   cellKey,
+  cellKind,
   cellSize,
+  cellValue,
   consistencyName,
   isTombstone,
   isWithin,
   type KeyBounds,
+  omittedIn,
   type PackedScanPage,
   packedCellsFault,
   type ScanCursor,
@@ -36,10 +40,12 @@ export interface ScanEntry<T = unknown, K = string> extends Entry<T> {
   /** The key: text, or a Buffer with `keyEncoding: 'buffer'`. */
   readonly key: K
   /**
-   * CASSIO_CORRUPT when the value cannot be decoded. `value` is undefined then, and the scan goes
-   * on.
+   * CASSIO_CORRUPT when the value cannot be decoded, CASSIO_VALUE_TOO_LARGE with `collection`.
+   * `value` is undefined then, and the scan goes on.
    */
   readonly error?: CassioError
+  /** Set if the value is a collection above 4 MiB. Read it with `client.items`. */
+  readonly collection?: CollectionInfo
 }
 
 /** Fetches one page. */
@@ -215,7 +221,9 @@ export function readScanEntry(
     return { key, ...readEntry(cells, at, isStored ? readStored : readValue) }
   } catch (error) {
     if (!(error instanceof CassioError)) throw error
-    return { key, ...readEntry(cells, at, () => undefined), error }
+    const collection = omittedIn(cellKind(cells, at), cellValue(cells, at))
+    const entry = { key, ...readEntry(cells, at, () => undefined), error }
+    return collection === undefined ? entry : { ...entry, collection }
   }
 }
 

@@ -150,7 +150,8 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
   /**
    * Reads a key from memory.
    * @returns the value. Each call returns the same object until the key changes: do not modify it.
-   * @throws CassioError CASSIO_CORRUPT if the value cannot be decoded.
+   * @throws CassioError CASSIO_CORRUPT if the value cannot be decoded; CASSIO_VALUE_TOO_LARGE for a
+   *   collection above 4 MiB, of which a mirror has only the type and size.
    */
   get(key: Key): T | undefined {
     const entry = this.getEntry(key)

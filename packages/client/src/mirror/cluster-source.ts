@@ -1,10 +1,8 @@
 import type { MirrorSource, SourceEvent } from '@cassiopeia/mirror'
-import { type CassioError, CELL_STAMP_AT, cellSize, parseStamp } from '@cassiopeia/protocol'
-import { AnswerShape, type Entry } from '../dispatch/answers'
+import { type CassioError, cellSize } from '@cassiopeia/protocol'
+import { AnswerShape } from '../dispatch/answers'
 import type { Caller } from '../dispatch/caller'
 import { beginScan, type ScanCaller } from '../keys/scan'
-import type { StoredValue } from '../keys/stored-value'
-import { valueCell } from '../keys/values'
 import { WatchRequests } from '../watch/watch-requests'
 
 /** A node answers after this time even when nothing has changed, which renews `staleMs`. */
@@ -45,14 +43,7 @@ export function clusterSource(caller: Caller, scans: ScanCaller, prefix: Buffer)
 
   async function get(key: Buffer, signal: AbortSignal): Promise<Buffer | undefined> {
     try {
-      const options = { consistency, signal } as const
-      type Found = Entry<StoredValue> | undefined
-      const entry = await caller.read<Found>(key, AnswerShape.storedEntry, options)
-      if (entry === undefined) return undefined
-      const { value, stamp, expiresAtMs } = entry
-      const cell = valueCell(key, value, { ttlMs: expiresAtMs, stamp: undefined })
-      parseStamp(stamp).copy(cell, CELL_STAMP_AT)
-      return cell
+      return await caller.read(key, AnswerShape.cell, { consistency, signal })
     } catch (error) {
       if ((error as CassioError).code === 'CASSIO_FORBIDDEN') return undefined
       throw error

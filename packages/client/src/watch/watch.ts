@@ -2,6 +2,7 @@ import {
   type CassioError,
   CELL_STAMP_AT,
   ChangeMark,
+  type CollectionInfo,
   cellExpiryMs,
   cellKey,
   cellSize,
@@ -81,8 +82,10 @@ export type WatchEvent<T = unknown, K = string> = {
       readonly stamp: string
       /** When the value expires, in milliseconds since the Unix epoch; absent for never. */
       readonly expiresAtMs?: number
-      /** Set when the value cannot be decoded. */
+      /** Set when the value cannot be decoded, and with `collection`. */
       readonly error?: CassioError
+      /** Set instead of `value` for a collection above 4 MiB. Read it with `client.items`. */
+      readonly collection?: CollectionInfo
     }
   | {
       /** A key was deleted. */
@@ -275,7 +278,7 @@ export class Watch<T = unknown, K = string>
     hasValue: boolean,
     cursor: string,
   ): ReceivedWatchEvent<T, K> {
-    const { key, value, error } = readScanEntry(cells, at, this.encoding, this.isStored)
+    const { key, value, error, collection } = readScanEntry(cells, at, this.encoding, this.isStored)
     const known = {
       key: this.rename(key) as K,
       stamp: formatStamp(cells, at + CELL_STAMP_AT),
@@ -289,7 +292,8 @@ export class Watch<T = unknown, K = string>
       ...known,
       value: hasValue ? (value as T) : undefined,
       ...(expiresAtMs > 0 && { expiresAtMs }),
-      ...(error && { error }),
+      ...(hasValue && error && { error }),
+      ...(hasValue && collection && { collection }),
     }
   }
 

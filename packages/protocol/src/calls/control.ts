@@ -23,6 +23,7 @@ import type { TlsStatus } from './tls-status'
  * | traffic     | null                | `NodeTraffic`; for clients `ClusterTraffic`           |
  * | hot-keys    | null                | `HotKeysReport`: of one node, or for clients of all   |
  * | touch       | `TouchParams`       | `TouchResult`                                         |
+ * | items       | `ItemsParams`       | `ItemsAnswer`                                         |
  * | serial      | `SerialParams`      | `SerialAnswer`                                        |
  * | transaction | `TransactionParams` | `TransactionAnswer`                                   |
  * | scan        | `ScanParams`        | `ScanPage`, or `PackedScanPage` if asked for          |
@@ -52,6 +53,7 @@ export type ControlMethod =
   | 'explain'
   | 'scan'
   | 'touch'
+  | 'items'
   | 'scan-by-key'
   | 'page'
   | 'page-by-key'

@@ -180,6 +180,10 @@ export function cellKind(cell: Buffer, at: number): ValueKind {
   return cell[at + KIND_AT] as ValueKind
 }
 
+export function setCellKind(cell: Buffer, at: number, kind: ValueKind): void {
+  cell[at + KIND_AT] = kind
+}
+
 export function cellExpiryMs(cell: Buffer, at: number): number {
   return readUint48(cell, at + EXPIRY_AT)
 }

@@ -2,8 +2,9 @@ import { isUtf8 } from 'node:buffer'
 import { isUint8Array } from 'node:util/types'
 import { ValueKind } from '../cells/cell'
 import { messagePackFault, pack, unpack } from './message-pack'
+import { checkNotOmitted } from './omitted-collection'
 import { storableForm } from './storable-form'
-import { DataType, groupsIn, itemsFault, StoredItems } from './stored-items'
+import { DataType, groupsIn, ITEMS_TYPE_AT, itemsFault, StoredItems } from './stored-items'
 
 /** The stored form of a user's value. */
 export interface EncodedValue {
@@ -46,7 +47,8 @@ function packStorable(form: unknown): Buffer {
 
 /**
  * @returns the value. Buffers in it are copies.
- * @throws RangeError when the bytes are damaged.
+ * @throws RangeError when the bytes are damaged; CassioError CASSIO_VALUE_TOO_LARGE when they stand
+ *   for an omitted collection.
  */
 export function decodeValue(kind: number, bytes: Buffer): unknown {
   if (kind === ValueKind.text) return bytes.toString('utf8')
@@ -61,23 +63,31 @@ export function decodeValue(kind: number, bytes: Buffer): unknown {
  * anything else a Buffer; names of fields are always text.
  */
 function decodeDataType(bytes: Buffer): unknown {
+  checkNotOmitted(ValueKind.dataType, bytes)
+  const items = decodeItems(bytes)
+  const type = bytes[ITEMS_TYPE_AT]
+  if (type === DataType.hash) return Object.fromEntries(items as [string, unknown][])
+  if (type === DataType.sortedSet) return new Map(items as [unknown, number][])
+  return type === DataType.set ? new Set(items) : items
+}
+
+/**
+ * Decodes the items of a data type: `[name, value]` for a hash, `[member, score]` for a sorted set,
+ * `{ id, fields }` for a stream, otherwise the elements. UTF-8 becomes text, anything else a Buffer.
+ * @throws RangeError when the bytes are damaged.
+ */
+export function decodeItems(bytes: Buffer): unknown[] {
   const items = new StoredItems(DataType.list, bytes)
   const { type, count } = items
   if (type === DataType.hash) {
-    const names = items.slice(0, count, 2).map((name) => name.toString('utf8'))
     const values = items.slice(1, count, 2).map(textOrBytes)
-    return Object.fromEntries(names.map((name, i) => [name, values[i]]))
+    return items.slice(0, count, 2).map((name, i) => [textOrBytes(name), values[i]])
   }
   if (type === DataType.sortedSet) {
-    return new Map(
-      items.slice().map((each) => [textOrBytes(each.subarray(8)), each.readDoubleBE(0)]),
-    )
+    return items.slice().map((each) => [textOrBytes(each.subarray(8)), each.readDoubleBE(0)])
   }
-  if (type === DataType.stream) {
-    return items.slice(1, count - groupsIn(items)).map(decodeEntry)
-  }
-  const members = items.slice().map(textOrBytes)
-  return type === DataType.set ? new Set(members) : members
+  if (type === DataType.stream) return items.slice(1, count - groupsIn(items)).map(decodeEntry)
+  return items.slice().map(textOrBytes)
 }
 
 /** Decodes an entry of a stream: its id, and its fields by name. */

@@ -214,6 +214,8 @@ export interface Hello {
   readonly knowsLeaving?: boolean
   /** Clients only: whether they know the message OVERDUE. */
   readonly knowsOverdue?: boolean
+  /** Clients only: whether they know the value that stands for an omitted collection. */
+  readonly knowsOmitted?: boolean
   /** Whether the dialler knows the code CASSIO_TLS_REQUIRED. */
   readonly knowsTls?: boolean
   /**

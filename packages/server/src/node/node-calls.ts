@@ -1,10 +1,12 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CassioError,
+  ConsistencyLevel,
   encodeMapForClients,
   type HotKeysReport,
   isSqlMethod,
   type ScanParams,
+  type SerialAnswer,
   type SerialParams,
   type TransactionAnswer,
   type VoteParams,
@@ -39,9 +41,11 @@ import { answerPage } from '../replication/replica/page-reader'
 import { answerCutoffs } from '../replication/streaming/row-opener'
 import type { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import { WATCH_PEERS } from '../replication/watch/watch-calls'
+import { answerItems } from '../services/keys/items-call'
 import { LineEdits } from '../services/keys/line-edits'
 import type { NodeContext } from '../services/keys/node-context'
 import { readOnlyError } from '../services/keys/read-only'
+import { withoutHeaders } from '../services/keys/scanned-collections'
 import { answerSerial, type SerialCallOptions } from '../services/keys/serial-call'
 import { isLeaseMethod, type LeaseLoader } from '../services/leases/lease-loader'
 import type { SqlService } from '../services/sql/sql-service'
@@ -111,6 +115,7 @@ export class NodeCalls {
     }
     if (method === 'touch' && settings.readOnly) throw readOnlyError()
     if (method === 'touch') return touch(keyService, params, node.wallMs(), deadlineMs)
+    if (method === 'items') return answerItems(keyService, params, deadlineMs)
     if (method === 'watch') return node.watches.answer(params, login)
     if (method === 'watch-hurry') return node.watches.answerHurry(params)
     if (method === 'explain') return this.explainer.explain(view, params, deadlineMs)
@@ -157,12 +162,14 @@ export class NodeCalls {
     deadlineMs: number,
     login: Login,
   ): Promise<unknown> | undefined {
-    const { times } = this.parts.node.coordinator.shared
+    const { collections, coordinator } = this.parts.node
+    const { times } = coordinator.shared
     if (method === 'serial') {
       const { command, key } = (params ?? {}) as Partial<SerialParams>
       const known = Buffer.isBuffer(key) ? key : undefined
       const verb = command?.do === 'get' ? Verb.read : Verb.atomic
-      return times.watch(verb, SERIAL, known, () => this.serial(params, deadlineMs, true))
+      const run = () => this.serial(params, deadlineMs, true)
+      return times.watch(verb, SERIAL, known, () => collections.answer(known!, run, deadlineMs))
     }
     if (method === 'transaction') {
       return times.watch(Verb.transaction, SERIAL, undefined, () =>
@@ -170,18 +177,24 @@ export class NodeCalls {
       )
     }
     if (method !== 'scan' && method !== 'scan-by-key') return undefined
-    const { level } = (params ?? {}) as Partial<ScanParams>
+    const { level, keysOnly } = (params ?? {}) as Partial<ScanParams>
     // A level that does not exist is refused later.
     const code = Math.max(0, LEVELS.indexOf(String(level))) as LevelCode
     return times.watch(Verb.scan, code, undefined, async () => {
       const { servingRefusal } = this.parts.stamper
       if (servingRefusal !== undefined) throw servingRefusal
       const readable = (prefix: Buffer) => login.readableWithin(prefix, 'scan').prefixes
-      return this.scanner.answer(view, method, params, deadlineMs, readable)
+      const page = await this.scanner.answer(view, method, params, deadlineMs, readable)!
+      return withoutHeaders(collections, page, {
+        level: ConsistencyLevel[level!],
+        keysOnly: keysOnly!,
+        partitionBits: method === 'scan' ? view.table.partitionBits : undefined,
+        deadlineMs,
+      })
     })
   }
 
-  private serial(params: unknown, deadlineMs: number, isFirst: boolean): Promise<unknown> {
+  private serial(params: unknown, deadlineMs: number, isFirst: boolean): Promise<SerialAnswer> {
     return answerSerial(this.parts.serial, params, this.serialOptionsOf(deadlineMs, isFirst))
   }
 

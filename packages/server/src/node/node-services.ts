@@ -1,5 +1,6 @@
 import type { Ports } from '@cassiopeia/env'
 import { Files } from '@cassiopeia/files'
+import { ValueKind, valueBytesMax } from '@cassiopeia/protocol'
 import { SharedTimer } from '../base/common/shared-timer'
 import { Acceptor, type AcceptorOwner } from '../base/transport/acceptor'
 import { type TransportPorts, transportPorts } from '../base/transport/transport-ports'
@@ -29,8 +30,10 @@ import { FileSweeper } from '../services/files/file-sweeper'
 import { NodeFileStore } from '../services/files/node-file-store'
 import { clientBudgets } from '../services/keys/client-budgets'
 import type { CollectionForm } from '../services/keys/collection-form'
+import { ASSEMBLY_BYTES_MAX, CollectionReader } from '../services/keys/collection-reader'
 import { KeyService } from '../services/keys/key-service'
 import { NodeContext } from '../services/keys/node-context'
+import { RequestBudget } from '../services/keys/request-budget'
 import { LeaseLoader } from '../services/leases/lease-loader'
 import { NodeReports } from '../services/reports/node-reports'
 import type { SqlService } from '../services/sql/sql-service'
@@ -232,7 +235,6 @@ function connectKeyServices(
   const view = () => membership.view
   const notFormed = () => membership.notFormed()
   const budgets = clientBudgets(settings.memory, ports.timers)
-  const watches = openWatches(parts, coordinator.reads, view)
   const keyService = new KeyService({
     coordinator,
     transactions,
@@ -242,6 +244,12 @@ function connectKeyServices(
     transport,
     notFormed,
   })
+  const collections = new CollectionReader(
+    keyService,
+    valueBytesMax(ValueKind.dataType, settings.valueBytesMax),
+    new RequestBudget(ASSEMBLY_BYTES_MAX, ports.timers, () => parts.time.refresh()),
+  )
+  const watches = openWatches(parts, coordinator.reads, collections, view)
   const access = new AccessControl({
     trust: parts.tls?.trust,
     settings,
@@ -257,6 +265,7 @@ function connectKeyServices(
     counters,
     coordinator,
     keyService,
+    collections,
     membership,
     watches,
     reports,

@@ -5,14 +5,18 @@ import type { ReadCoordinator } from '../replication/coordinator/read-coordinato
 import { readDecided } from '../replication/paxos/read-decided'
 import { ExpiryWatch } from '../replication/watch/expiry-watch'
 import { Watches } from '../replication/watch/watches'
+import type { CollectionReader } from '../services/keys/collection-reader'
 import type { NodeParts } from './node-parts'
 
 const READ_MS = 2_000
+/** The time for all elements of a collection, of which there may be a million. */
+const ASSEMBLY_MS = 10_000
 
 /** @param view The cluster as the node sees it. Undefined until it has formed. */
 export function openWatches(
   { settings, journal, calls, serial, stamper, store, time, ports }: NodeParts,
   reads: Pick<ReadCoordinator, 'get'>,
+  collections: CollectionReader,
   view: () => ClusterView | undefined,
 ): Watches {
   const { memory } = settings
@@ -27,6 +31,8 @@ export function openWatches(
     wallMs: () => clock.wallMs(),
     stampTimeMs: () => stamper.reading.stampTimeMs,
     read: (key, proposed) => readDecided(serial, key, time.refresh() + READ_MS, proposed),
+    isTooLarge: (header) => collections.isTooLarge(header),
+    assemble: (cell) => collections.assembleVersion(cell, time.refresh() + ASSEMBLY_MS),
     repair: (key) => repairKey(reads, key, view()!.table.partitionBits, time.refresh() + READ_MS),
   })
 }

@@ -115,6 +115,7 @@ class ExportRun {
     })
     try {
       for await (const entry of entries) {
+        if (entry.error !== undefined) throw entry.error
         const value = entry.value as StoredValue
         const line = formatEntry({ ...entry, value }, header.stamps)
         this.lines.push(line)

@@ -58,6 +58,10 @@ export function entryOfLine(
   const { key, value, expiresAtMs, stamp } = row
   const isPlain = shape.keyColumn === undefined && shape.valueColumn === undefined
   if (!isPlain || key === undefined) return undefined
+  if (isOmitted(row)) {
+    const message = `${location} has only the size of a large collection`
+    throw invalid(message, 'Copy large collections with export and import.')
+  }
   if (!Object.keys(row).every((name) => LINE_NAMES.has(name))) return undefined
   if (expiresAtMs !== undefined && !Number.isSafeInteger(expiresAtMs)) return undefined
   if (stamp !== undefined && !STAMP.test(String(stamp))) return undefined
@@ -71,6 +75,13 @@ export function entryOfLine(
     expiresAtMs: expiresAtMs as number | undefined,
     stamp: stamp as string | undefined,
   }
+}
+
+/** Whether a line has `collection` in place of its value. */
+function isOmitted({ collection, ...rest }: Row): boolean {
+  if (typeof collection !== 'object' || collection === null || 'value' in rest) return false
+  const isSize = Object.keys(collection).join() === 'type,count,bytes'
+  return isSize && Object.keys(rest).every((name) => LINE_NAMES.has(name))
 }
 
 function trimmed(value: unknown): unknown {

@@ -15,6 +15,8 @@ import {
   cellKeyLength,
   cellKind,
   cellSize,
+  cellValue,
+  checkNotOmitted,
   copyBytes,
   decodeCall,
   EXPIRY_MS_MAX,
@@ -34,11 +36,14 @@ import {
   Request,
   readUint32,
   type ScanPage,
+  type SerialAnswer,
   STAMP_BYTES,
   setCellExpiryMs,
   setCellFlags,
   sizeFault,
+  storedKindFault,
   tagByContent,
+  ValueKind,
   WRITTEN_SUPERSEDED,
   Written,
   withoutDataTypes,
@@ -51,6 +56,8 @@ import { ConnectionSlot } from '../../cluster/access/user-quotas'
 import type { Requester } from '../../replication/coordinator/operation'
 import type { RequestGate } from '../../replication/coordinator/request-gate'
 import { PAGE_BYTES_MAX } from '../../replication/replica/page-reader'
+import { cellOf, headerIn } from '../../services/keys/collection-reader'
+import type { FoundValue } from '../../services/keys/key-operation'
 import type { NodeContext } from '../../services/keys/node-context'
 import { readOnlyError } from '../../services/keys/read-only'
 import { answerCall } from './answer-call'
@@ -114,6 +121,7 @@ export class ClientSession implements LinkOwner, Requester {
 
   /** Whether the client knows data types. For other clients they are bytes. */
   private readonly knowsDataTypes: boolean
+  private readonly knowsOmitted: boolean
   /** Whether the client itself closes the connection when the node stops. */
   readonly knowsLeaving: boolean
   readonly onOverdue: Requester['onOverdue']
@@ -128,11 +136,12 @@ export class ClientSession implements LinkOwner, Requester {
   constructor(
     private readonly link: Link,
     private readonly node: NodeContext,
-    hello: Pick<Hello, 'dataTypes' | 'knowsLeaving' | 'knowsOverdue'>,
+    hello: Pick<Hello, 'dataTypes' | 'knowsLeaving' | 'knowsOverdue' | 'knowsOmitted'>,
     private readonly login: Login,
     private readonly onClosed: (session: ClientSession) => void,
   ) {
     this.knowsDataTypes = hello.dataTypes === true
+    this.knowsOmitted = hello.knowsOmitted === true
     this.knowsLeaving = hello.knowsLeaving === true
     this.onOverdue =
       hello.knowsOverdue === true
@@ -210,6 +219,10 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   onFound(token: number, cell: Buffer, cellAt: number): void {
+    if (cellKind(cell, cellAt) === HEADER_KIND) {
+      void this.assemble(token, Buffer.from(cellKey(cell, cellAt)), headerIn(cell, cellAt))
+      return
+    }
     const size = cellSize(cell, cellAt)
     if (!this.link.closed && !this.link.hasBudgetFor(size)) {
       const key = Buffer.from(cellKey(cell, cellAt))
@@ -295,9 +308,31 @@ export class ClientSession implements LinkOwner, Requester {
     }
   }
 
+  /** Answers a GET that has found a large collection. */
+  private async assemble(id: number, key: Buffer, header: FoundValue): Promise<void> {
+    const { collections, watches } = this.node
+    let found: FoundValue | undefined
+    try {
+      found = await collections.assemble(key, header, this.levelOf(id), this.lastDeadlineMs)
+      // An earlier SDK gets an error that says what to do. But its mirror would repeat the read for
+      // ever, and never be current. So the key must not be one that a mirror may follow.
+      const mayBeMirror = this.onOverdue !== undefined && watches.isFollowed(key)
+      if (found && !this.knowsOmitted && !mayBeMirror) checkNotOmitted(found.kind, found.bytes)
+    } catch (error) {
+      this.onFailed(id, error as Error)
+      return
+    }
+    if (found === undefined) this.onNotFound(id)
+    else this.onFound(id, cellOf(key, found), 0)
+  }
+
+  private levelOf(id: number): ConsistencyCode {
+    return (this.requests.get(id)! & (2 ** LEVEL_BITS - 1)) as ConsistencyCode
+  }
+
   private getAgain(id: number, key: Buffer): void {
     const { reads } = this.node.coordinator
-    const level = (this.requests.get(id)! & (2 ** LEVEL_BITS - 1)) as ConsistencyCode
+    const level = this.levelOf(id)
     const hash = keyHash(key, 0, key.length)
     const partition = this.partitionOf(hash)
     reads.get(this, id, level, this.lastDeadlineMs, key, 0, key.length, partition, hash)
@@ -458,7 +493,8 @@ export class ClientSession implements LinkOwner, Requester {
     try {
       const { method, params } = decodeCall(body)
       // A page's size is unknown until it is read.
-      const bytes = method === 'scan' || method === 'scan-by-key' ? PAGE_BYTES_MAX : 0
+      const isScan = method === 'scan' || method === 'scan-by-key'
+      const bytes = isScan || method === 'items' ? PAGE_BYTES_MAX : 0
       if (bytes > 0 && !link.hasBudgetFor(bytes)) {
         this.postpone({ id, bytes, serve: () => this.serveCall(id, body) })
         return
@@ -467,11 +503,12 @@ export class ClientSession implements LinkOwner, Requester {
       link.heldBytes += bytes
       const deadlineMs = this.deadlineOf(body, Call.deadline)
       if (method === 'touch' && this.node.settings.readOnly) await this.untilPeersDiscovered()
-      const result = this.callInTurn(method, params, deadlineMs).finally(() => {
+      let result = this.callInTurn(method, params, deadlineMs).finally(() => {
         link.heldBytes -= bytes
       })
-      const isPage = bytes > 0 && !this.knowsDataTypes
-      await answerCall(link, id, method, isPage ? result.then(withKnownKinds) : result)
+      if (isScan && !this.knowsDataTypes) result = result.then(withKnownKinds)
+      if (method === 'serial' && !this.knowsOmitted) result = result.then(withWholeValue)
+      await answerCall(link, id, method, result)
     } catch (error) {
       const isRefused = error instanceof CassioError && error.code === 'CASSIO_OVERLOADED'
       this.refuse(id, isRefused ? error.code : 'CASSIO_INVALID', (error as Error).message)
@@ -568,10 +605,18 @@ export class ClientSession implements LinkOwner, Requester {
   }
 }
 
-/** Returns what is wrong if a cell has flags that clients must not set. */
+/** Returns what is wrong if a cell has flags or a value that clients must not set. */
 function clientFault(cell: Buffer, at: number): string | undefined {
-  if (cellKind(cell, at) === HEADER_KIND) return 'unknown kind of value'
-  return (cellFlags(cell, at) & CellFlag.serial) === 0 ? undefined : 'unknown cell flags'
+  if ((cellFlags(cell, at) & CellFlag.serial) !== 0) return 'unknown cell flags'
+  const kind = cellKind(cell, at)
+  return kind < ValueKind.dataType ? undefined : storedKindFault(kind, cellValue(cell, at))
+}
+
+/** @throws CassioError CASSIO_VALUE_TOO_LARGE if an atomic operation has found too much. */
+function withWholeValue(answer: unknown): unknown {
+  const { found } = answer as SerialAnswer
+  if (found !== undefined) checkNotOmitted(found.kind, found.bytes)
+  return answer
 }
 
 /**

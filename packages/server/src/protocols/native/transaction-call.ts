@@ -1,6 +1,7 @@
 import {
   CassioError,
   checkSizes,
+  HEADER_KIND,
   type StoredValue,
   type TransactionAnswer,
   type TransactionParams,
@@ -11,7 +12,7 @@ import { readOnlyError } from '../../services/keys/read-only'
 import { expiring, isStamp, isValue, type SerialCallOptions } from '../../services/keys/serial-call'
 
 const KEYS_MAX = 1_024
-/** Larger values are not sent back: the client reads them one by one. */
+/** Larger values, and large collections, are not sent back: the client reads them one by one. */
 const SNAPSHOT_BYTES_MAX = 4 * 1024 * 1024
 
 /**
@@ -51,7 +52,8 @@ export async function answerTransaction(
 }
 
 function snapshotOf(found: readonly FoundKey[]): Pick<TransactionAnswer, 'snapshot'> {
-  if (valueBytesOf(found) > SNAPSHOT_BYTES_MAX) return {}
+  const hasHeader = found.some(({ value }) => value?.kind === HEADER_KIND)
+  if (hasHeader || valueBytesOf(found) > SNAPSHOT_BYTES_MAX) return {}
   const copyOf = ({ bytes, kind, expiryMs }: StoredValue) => ({ bytes, kind, expiryMs })
   return { snapshot: found.map(({ value }) => (value === undefined ? null : copyOf(value))) }
 }

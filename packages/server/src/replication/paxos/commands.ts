@@ -2,6 +2,8 @@ import {
   addToCounter,
   CassioError,
   type CounterTerms,
+  HEADER_KIND,
+  HeaderField,
   type SerialAnswer,
   type SerialCommand,
   type SerialCondition,
@@ -39,8 +41,13 @@ export function perform(command: KeyCommand, keyState: KeyState, stamp: StampTex
   }
 }
 
+/** The answer has only the fixed part of a header. The client's node then reads the elements. */
 export function found({ value, changed }: KeyState, applied: boolean): SerialAnswer {
-  return { applied, stamp: changed, ...(value && { found: value }) }
+  if (value?.kind !== HEADER_KIND)
+    return { applied, stamp: changed, ...(value && { found: value }) }
+  const { kind, expiryMs } = value
+  const bytes = value.bytes.subarray(0, HeaderField.summary)
+  return { applied, stamp: changed, found: { kind, bytes, expiryMs } }
 }
 
 function fenceOf(when: SerialCondition | undefined): Pick<Effect, 'fence'> {

@@ -8,15 +8,20 @@ import {
   type ChangesParams,
   cellBytes,
   cellKey,
+  cellKeyLength,
+  cellKind,
   cellSize,
   cellWithoutValue,
   type ExpiryFilter,
   FILE_KEY_PREFIX,
+  HEADER_KIND,
+  HeaderField,
   invariant,
   isSerial,
   momentOf,
   ROUND_BYTES,
   type StampText,
+  setCellSize,
   stampMs,
   stampText,
   WriteMode,
@@ -166,6 +171,11 @@ export class ChangeJournal {
     }
     recorder.askedMs = this.time.nowMs
     return recorder
+  }
+
+  /** Whether some node follows the changes of this key. */
+  isFollowed(key: Buffer): boolean {
+    return this.recordersOf(key).length > 0
   }
 
   /** Ends the journals of single keys. Their followers learn that changes may be missing. */
@@ -336,6 +346,17 @@ function recentChangeIn(
     round = Buffer.allocUnsafe(ROUND_BYTES).fill(0)
     round.write(ballot + (parent ?? ballot), 'hex')
   }
+  if (cellKind(plain, 0) === HEADER_KIND) {
+    return { cell: withFixedPart(plain), marks: marks | ChangeMark.valueless, round }
+  }
   if (plain.length <= CELL_BYTES_MAX) return { cell: plain, marks, round }
   return { cell: cellWithoutValue(plain, 0), marks: marks | ChangeMark.valueless, round }
+}
+
+/** Copies a header's cell without summary and changes. Feeds need only its type and size. */
+function withFixedPart(cell: Buffer): Buffer {
+  const size = Math.min(cell.length, cellBytes(cellKeyLength(cell, 0), HeaderField.summary))
+  const copy = Buffer.from(cell.subarray(0, size))
+  setCellSize(copy, 0, size)
+  return copy
 }

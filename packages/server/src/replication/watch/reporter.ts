@@ -1,5 +1,15 @@
 import { sleep, type Timers } from '@cassiopeia/env'
-import { CELL_STAMP_AT, cellKey, compareStamps, type StampText } from '@cassiopeia/protocol'
+import {
+  CELL_STAMP_AT,
+  cellKey,
+  cellKind,
+  cellValue,
+  compareStamps,
+  HEADER_KIND,
+  omittedCell,
+  type StampText,
+  ValueKind,
+} from '@cassiopeia/protocol'
 import type { WatchCursor } from './cursor'
 import type { Change } from './key-versions'
 import type { WatchEvent, Watcher } from './watcher'
@@ -8,6 +18,10 @@ export interface ReporterPorts {
   readonly timers: Timers
   /** See `readDecided`. */
   read(key: Buffer, proposed?: StampText): Promise<Buffer>
+  /** Whether a header's collection is too large to be one value. */
+  isTooLarge(header: Buffer): boolean
+  /** Returns a header's cell with the collection's value. Undefined if the key has changed since. */
+  assemble(cell: Buffer): Promise<Buffer | undefined>
 }
 
 /** A key is read at most this many times. */
@@ -17,6 +31,9 @@ const RETRY_MS = 200
 /**
  * Passes a feed's changes, gaps and cursors to its watchers, in the order of the calls, although
  * large values must be read first.
+ *
+ * Watchers get no header. A large collection comes as one value, or is omitted if it is too large
+ * for that. The journal's entry shows which, so an omitted collection costs no read at all.
  */
 export class Reporter {
   readonly watchers = new Set<Watcher>()
@@ -42,13 +59,19 @@ export class Reporter {
     this.inOrder(async () => {
       const events: WatchEvent[] = []
       let bytes = 0
-      for (const { cell, isValueless } of changes) {
-        const whole = isValueless ? await this.read(cellKey(cell, 0)) : cell
-        const isWhole = whole !== undefined && isSameVersion(whole, cell)
-        events.push({ type: 'change', cell: isWhole ? whole : cell, isOverwritten: !isWhole })
-        bytes += cell.length
+      let latest: ReadonlySet<Change> | undefined
+      for (const change of changes) {
+        const { cell, isValueless } = change
+        const isHeader = cellKind(cell, 0) === HEADER_KIND
+        const known = isHeader ? omittedCell(cell) : cell
+        const isComplete = isHeader ? this.ports.isTooLarge(cellValue(cell, 0)) : !isValueless
+        if (!isComplete) latest ??= latestOfEachKey(changes)
+        const isRead = !isComplete && this.mustRead(cell) && (!isHeader || latest!.has(change))
+        const whole = isRead ? await this.readVersion(cell) : undefined
+        events.push({ type: 'change', cell: whole ?? known, isOverwritten: !isComplete && !whole })
+        bytes += known.length
         // A large value is passed on alone.
-        if (!isValueless && bytes < this.batchBytes) continue
+        if (!isRead && bytes < this.batchBytes) continue
         this.pass(events.splice(0))
         bytes = 0
       }
@@ -69,21 +92,40 @@ export class Reporter {
   }
 
   /** @returns undefined if all attempts to read the key have failed. The watchers get a gap. */
-  async read(key: Buffer, proposed?: StampText): Promise<Buffer | undefined> {
+  read(key: Buffer, proposed?: StampText): Promise<Buffer | undefined> {
+    return this.withRetries(() => this.ports.read(key, proposed))
+  }
+
+  close(why: Error): void {
+    this.isClosed = true
+    for (const watcher of this.watchers) watcher.fail(why)
+  }
+
+  /** Whether a missing value is read: unless all watchers can do with its kind and type. */
+  private mustRead(cell: Buffer): boolean {
+    // Only the value has the type of a small collection.
+    if (cellKind(cell, 0) === ValueKind.dataType) return true
+    for (const { needsValues } of this.watchers) if (needsValues) return true
+    return this.watchers.size === 0
+  }
+
+  /** @returns the cell with its value. Undefined if it was overwritten, or cannot be read. */
+  private async readVersion(cell: Buffer): Promise<Buffer | undefined> {
+    if (cellKind(cell, 0) === HEADER_KIND) return this.withRetries(() => this.ports.assemble(cell))
+    const whole = await this.read(cellKey(cell, 0))
+    return whole !== undefined && isSameVersion(whole, cell) ? whole : undefined
+  }
+
+  private async withRetries(read: () => Promise<Buffer | undefined>): Promise<Buffer | undefined> {
     for (let i = 0; i < READS_MAX && !this.isClosed; i += 1) {
       try {
-        return await this.ports.read(key, proposed)
+        return await read()
       } catch {
         if (!this.isClosed) await sleep(this.ports.timers, RETRY_MS)
       }
     }
     this.reportGap('a change could not be read')
     return undefined
-  }
-
-  close(why: Error): void {
-    this.isClosed = true
-    for (const watcher of this.watchers) watcher.fail(why)
   }
 
   private pass(events: readonly WatchEvent[]): void {
@@ -97,6 +139,12 @@ export class Reporter {
       this.pendingCalls -= 1
     })
   }
+}
+
+/** Returns the changes that no later one of the list overwrites. */
+function latestOfEachKey(changes: readonly Change[]): ReadonlySet<Change> {
+  const byKey = new Map(changes.map((each) => [cellKey(each.cell, 0).toString('latin1'), each]))
+  return new Set(byKey.values())
 }
 
 export function isSameVersion(a: Buffer, b: Buffer): boolean {

@@ -39,6 +39,8 @@ export class Watcher {
   currentMs = Number.NEGATIVE_INFINITY
   /** The reader is woken once `currentMs` has reached this time, even if there are no events. */
   wantedMs = Number.POSITIVE_INFINITY
+  /** If false, a value's kind and type are enough, and large values may count as overwritten. */
+  needsValues = true
   private waiting: WatchBatch[] = []
   private bytes = 0
   private wake: (() => void) | undefined

@@ -65,7 +65,7 @@ export class Watches {
   private isClosed = false
 
   constructor(
-    journal: ChangeJournal,
+    private readonly journal: ChangeJournal,
     calls: PeerCalls,
     memory: MemoryPlan,
     private readonly ports: Omit<FeedPorts, 'ask'> & MemberJournalsPorts,
@@ -89,6 +89,11 @@ export class Watches {
     return size
   }
 
+  /** Whether a watch, through any node, follows a key of which this node is a replica. */
+  isFollowed(key: Buffer): boolean {
+    return this.journal.isFollowed(key)
+  }
+
   setView(view: ClusterView): void {
     this.journals.setView(view)
     for (const feed of this.feeds) feed.setView(view)
@@ -97,10 +102,11 @@ export class Watches {
   /**
    * Begins to follow changes.
    * @param from The last cursor of an earlier watcher, perhaps of another node's.
+   * @param needsValues See `Watcher`.
    * @returns once every change that begins from now on will be reported.
    * @throws CassioError.
    */
-  async open(filter: KeyFilter, from?: WatchCursor): Promise<Watcher> {
+  async open(filter: KeyFilter, from?: WatchCursor, needsValues = true): Promise<Watcher> {
     const name = filterName(filter)
     this.budget.check(name)
     const known = from === undefined ? this.shared.get(name) : undefined
@@ -108,6 +114,7 @@ export class Watches {
     if (from === undefined) this.shared.set(name, feed)
     else this.gatherLater()
     const watcher = new Watcher(feed.cursor, this.backlogs, (left) => this.leave(left))
+    watcher.needsValues = needsValues
     feed.watchers.add(watcher)
     this.feedOf.set(watcher, feed)
     this.budget.add(watcher, name)

@@ -173,6 +173,7 @@ export class KeyService {
     level: ConsistencyCode,
     use: (borrowed: FoundValue | undefined) => Result,
     bytesOf: (result: Result) => number = () => 0,
+    deadlineMs?: number,
   ): Promise<Result> {
     const answer = (borrowed: FoundValue | undefined) => {
       const result = use(borrowed)
@@ -181,9 +182,11 @@ export class KeyService {
     }
     const answerOrRead = (borrowed: FoundValue | undefined) =>
       borrowed?.kind === HEADER_KIND
-        ? this.readLarge(key, level, borrowed, answer)
+        ? this.readLarge(key, level, borrowed, answer, deadlineMs)
         : answer(borrowed)
-    return this.values.hold(() => this.find(key, level, answerOrRead) as Promise<Result>)
+    return this.values.hold(
+      () => this.find(key, level, answerOrRead, deadlineMs) as Promise<Result>,
+    )
   }
 
   /** Runs a function on a large collection, which may change while its elements are read. */
@@ -192,8 +195,8 @@ export class KeyService {
     level: ConsistencyCode,
     borrowed: FoundValue,
     use: (found: FoundValue | undefined) => Result,
+    deadlineMs = this.deadlineMs(),
   ): Promise<Result> {
-    const deadlineMs = this.deadlineMs()
     const own = Buffer.from(key)
     let found = copyOf(borrowed)
     for (let attempts = 1; found?.kind === HEADER_KIND; attempts += 1) {

@@ -12,6 +12,7 @@ import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Watches } from '../../replication/watch/watches'
 import type { NodeReports } from '../reports/node-reports'
 import type { ClientBudgets } from './client-budgets'
+import type { CollectionReader } from './collection-reader'
 import type { KeyService } from './key-service'
 
 export interface NodeContextParts {
@@ -19,6 +20,7 @@ export interface NodeContextParts {
   readonly counters: Counters
   readonly coordinator: Coordinator
   readonly keyService: KeyService
+  readonly collections: CollectionReader
   readonly membership: Membership
   readonly watches: Watches
   readonly reports: NodeReports
@@ -47,6 +49,7 @@ export class NodeContext {
   readonly counters: Counters
   readonly coordinator: Coordinator
   readonly keyService: KeyService
+  readonly collections: CollectionReader
   readonly watches: Watches
   readonly reports: NodeReports
   readonly transport: TransportPorts
@@ -60,6 +63,7 @@ export class NodeContext {
     this.counters = parts.counters
     this.coordinator = parts.coordinator
     this.keyService = parts.keyService
+    this.collections = parts.collections
     this.watches = parts.watches
     this.reports = parts.reports
     this.transport = parts.transport

@@ -1,20 +1,15 @@
 import { Sleeper } from '@cassiopeia/env'
 import type { MirrorSource, SourceEvent, SourceWatch } from '@cassiopeia/mirror'
 import {
-  CELL_STAMP_AT,
-  CellFlag,
   ChangeMark,
   ConsistencyLevel,
-  cellBytes,
   type PackedScanPage,
   type PrefixesFilter,
   type ScanCursor,
-  setCellExpiryMs,
-  type ValueKind,
-  writeCell,
 } from '@cassiopeia/protocol'
 import { prefixesOf } from '../../replication/watch/filter'
 import type { Watcher } from '../../replication/watch/watcher'
+import { cellOf } from './collection-reader'
 import type { NodeContext } from './node-context'
 
 /** The keys with one prefix, or with one of several. */
@@ -31,7 +26,7 @@ const PAGE_MS = 5_000
  * The source for a mirror inside a node. It reads on the node's own behalf, and checks no login.
  */
 export function nodeSource(node: NodeContext, filter: PrefixFilter): MirrorSource {
-  const { watches, keyService } = node
+  const { watches, collections } = node
   const { timers, time } = node.transport
 
   async function* scan(): AsyncGenerator<Buffer> {
@@ -48,14 +43,8 @@ export function nodeSource(node: NodeContext, filter: PrefixFilter): MirrorSourc
   }
 
   async function get(key: Buffer): Promise<Buffer | undefined> {
-    const found = await keyService.read(key, ConsistencyLevel.QUORUM)
-    if (found === undefined) return undefined
-    const { bytes, kind, expiryMs, stamp } = found
-    const cell = Buffer.allocUnsafe(cellBytes(key.length, bytes.length))
-    writeCell(cell, 0, key, bytes, expiryMs > 0 ? CellFlag.expires : 0, kind as ValueKind)
-    setCellExpiryMs(cell, 0, expiryMs)
-    stamp.copy(cell, CELL_STAMP_AT)
-    return cell
+    const found = await collections.read(key, ConsistencyLevel.QUORUM)
+    return found && cellOf(key, found)
   }
 
   function watch(signal: AbortSignal): SourceWatch {

@@ -8,6 +8,7 @@ import {
   type SerialCommand,
   type SerialParams,
   type StampText,
+  storedKindFault,
   ValueKind,
 } from '@cassiopeia/protocol'
 import type { KeyState } from '../../replication/paxos/advance'
@@ -170,6 +171,7 @@ export function isValue(value: Partial<GivenValue> | undefined): boolean {
   return (
     Buffer.isBuffer(value?.bytes) &&
     isKind(value.kind) &&
+    storedKindFault(value.kind!, value.bytes) === undefined &&
     isTime(value.expiryMs) &&
     (value.ttlMs === undefined || isTime(value.ttlMs))
   )

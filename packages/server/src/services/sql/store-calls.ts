@@ -59,9 +59,10 @@ export class StoreCalls {
   }
 
   private async read(key: Buffer, timeoutMs: number): Promise<FoundKey> {
-    const { keyService, transport } = this.node
+    const { keyService, collections, transport } = this.node
     const deadlineMs = transport.time.refresh() + timeoutMs
-    const { stamp = '', found } = await keyService.perform(key, { do: 'get' }, deadlineMs)
+    const get = () => keyService.perform(key, { do: 'get' }, deadlineMs)
+    const { stamp = '', found } = await collections.answer(key, get, deadlineMs)
     return { stamp, value: found }
   }
 

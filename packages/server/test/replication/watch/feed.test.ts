@@ -27,6 +27,8 @@ const viewOfThree = {
   allRows: [rowOfThree],
 } as unknown as ClusterView
 
+const NO_COLLECTIONS = { isTooLarge: () => false, assemble: async () => undefined }
+
 describe('feed', () => {
   // Member c first answers at 5 s. A write to b and c before that is in neither of their journals.
   test.each([
@@ -54,6 +56,7 @@ describe('feed', () => {
         return { ...answer, isCutOff: true }
       },
       read: () => new Promise(() => {}),
+      ...NO_COLLECTIONS,
       repair: () => new Promise(() => {}),
     }
     const feed = new Feed({ prefix: Buffer.alloc(0) }, undefined, ports, () => {})
@@ -85,6 +88,7 @@ describe('feed', () => {
         }
       },
       read: () => new Promise(() => {}),
+      ...NO_COLLECTIONS,
       repair: () => new Promise(() => {}),
     }
     const feed = new Feed({ prefix: Buffer.alloc(0) }, undefined, ports, () => {})
@@ -109,6 +113,7 @@ describe('feed', () => {
         return { next: cursor, cells: Buffer.alloc(0), marks: Buffer.alloc(0) }
       },
       read: () => new Promise(() => {}),
+      ...NO_COLLECTIONS,
       repair: () => new Promise(() => {}),
     }
     const from = { sinceMs: 0, nodes: new Map([['a', cursor]]) }

@@ -10,6 +10,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   put: 'write',
   touch: 'write',
   explain: 'read',
+  items: 'read',
   // Its command 'get' needs only 'read'. Others may answer with the value that they found.
   serial: 'update',
   // Keys that it only reads need 'read', keys that it only writes need 'write'.

@@ -89,7 +89,7 @@ export class KeyspaceEvents {
         this.publishEvent('expired', 'x', key),
       )
       const { started } = this.expiries
-      const watcher = await this.watches().open({ prefix: NO_BYTES })
+      const watcher = await this.watches().open({ prefix: NO_BYTES }, undefined, false)
       await started
       // While the watch was opening, the last subscriber may have left, and another one may have
       // come.

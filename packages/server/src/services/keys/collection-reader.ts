@@ -1,0 +1,182 @@
+import {
+  CELL_STAMP_AT,
+  CellFlag,
+  type CollectionSize,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  cellBytes,
+  cellExpiryMs,
+  cellKey,
+  cellValue,
+  collectionSizeOf,
+  DataType,
+  HEADER_KIND,
+  HeaderField,
+  itemsWidthFor,
+  omittedValue,
+  type SerialAnswer,
+  STAMP_BYTES,
+  setCellExpiryMs,
+  ValueKind,
+  writeCell,
+} from '@cassiopeia/protocol'
+import type { PageLimits } from './collection-form'
+import type { FoundValue } from './key-operation'
+import type { KeyService } from './key-service'
+import type { RequestBudget } from './request-budget'
+
+/** A consistency level, or a read that also sees atomic operations in progress. */
+export type ReadLevel = ConsistencyCode | 'SERIAL'
+
+/** Collections that are being assembled take at most this much memory, unless one alone does. */
+export const ASSEMBLY_BYTES_MAX: number = 16 * 1024 * 1024
+/** While it is assembled, an element takes about this much memory besides twice its bytes. */
+const ELEMENT_BYTES = 200
+const WHOLE: PageLimits = { count: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY }
+
+/**
+ * Reads keys for clients that want one value: the SDK, HTTP, watches and SQL. These never get a
+ * header. They get the value that the collection would have in the small form, or, if that exceeds
+ * the limit of a value, its type and size (`omittedValue`).
+ *
+ * A first read finds the header, which shows whether the collection can fit and how much memory it
+ * needs. A second one reads header and elements together, so value and stamp are of one version.
+ * That version may be a later one.
+ */
+export class CollectionReader {
+  constructor(
+    private readonly keys: Pick<
+      KeyService,
+      'read' | 'readLatest' | 'readInPlace' | 'update' | 'forms'
+    >,
+    /** The limit for an assembled value. */
+    private readonly bytesMax: number,
+    private readonly budget: RequestBudget,
+  ) {}
+
+  /** Like `KeyService.read`. @throws CassioError like all reads. */
+  async read(key: Buffer, level: ReadLevel, deadlineMs?: number): Promise<FoundValue | undefined> {
+    const found =
+      level === 'SERIAL'
+        ? await this.keys.readLatest(key, deadlineMs)
+        : await this.keys.read(key, level, deadlineMs)
+    return found?.kind === HEADER_KIND ? this.assemble(key, found, level, deadlineMs) : found
+  }
+
+  /**
+   * Returns the value of a key in which a read has found a header.
+   * @returns undefined if the key was deleted since.
+   * @throws CassioError like all reads.
+   */
+  async assemble(
+    key: Buffer,
+    header: FoundValue,
+    level: ReadLevel,
+    deadlineMs?: number,
+  ): Promise<FoundValue | undefined> {
+    if (this.isTooLarge(header.bytes)) return omitted(header)
+    const use = (found: FoundValue | undefined) => found && this.valueOf(found)
+    return this.readWithin(key, collectionSizeOf(header.bytes), level, deadlineMs, use)
+  }
+
+  /**
+   * Returns the cell with the value of exactly this version.
+   * @param cell Has at least the fixed part of a header.
+   * @returns undefined if the key has another version by now. No element is read then.
+   * @throws CassioError like all reads.
+   */
+  async assembleVersion(cell: Buffer, deadlineMs: number): Promise<Buffer | undefined> {
+    const key = cellKey(cell, 0)
+    const stamp = cell.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
+    const use = (found: FoundValue | undefined) =>
+      found?.stamp.equals(stamp) ? this.valueOf(found) : undefined
+    const size = collectionSizeOf(cellValue(cell, 0))
+    const found = await this.readWithin(key, size, ConsistencyLevel.QUORUM, deadlineMs, use)
+    return found && cellOf(key, found)
+  }
+
+  /**
+   * Replaces a header that an atomic operation has found. Such an operation has changed nothing.
+   * If the key still has a value, it would give the same answer now, with that value.
+   * @param run Carries out the operation. It is called again if the key was deleted meanwhile.
+   */
+  async answer(
+    key: Buffer,
+    run: () => Promise<SerialAnswer>,
+    deadlineMs: number,
+  ): Promise<SerialAnswer> {
+    for (;;) {
+      const answer = await run()
+      if (answer.found?.kind !== HEADER_KIND) return answer
+      const header = { ...answer.found, stamp: Buffer.from(answer.stamp!, 'hex') }
+      const value = await this.assemble(key, header, 'SERIAL', deadlineMs)
+      if (value === undefined) continue
+      const { stamp, ...found } = value
+      return { ...answer, found, stamp: stamp.toString('hex') }
+    }
+  }
+
+  /** Returns a copy of what an operation has found, with a value in place of a header. */
+  valueOf(found: FoundValue): FoundValue {
+    const { kind, bytes, expiryMs, stamp } = found
+    if (kind !== HEADER_KIND) return { kind, bytes: Buffer.from(bytes), expiryMs, stamp }
+    if (this.isTooLarge(bytes)) return omitted(found)
+    const collection = found.open!()
+    const form = this.keys.forms(collection.type)!
+    const { value } = collection.scan(['whole'], () => form.page(collection, undefined, WHOLE))
+    if (value === undefined || value.length > this.bytesMax) return omitted(found)
+    return { kind: ValueKind.dataType, bytes: value, expiryMs, stamp }
+  }
+
+  /** Whether a header alone shows that its collection exceeds the limit of a value. */
+  isTooLarge(header: Buffer): boolean {
+    const { type, count, bytes } = collectionSizeOf(header)
+    const items = type === DataType.hash ? 2 * count : count
+    return bytes + items * itemsWidthFor(bytes) > this.bytesMax
+  }
+
+  private async readWithin(
+    key: Buffer,
+    { count, bytes }: CollectionSize,
+    level: ReadLevel,
+    deadlineMs: number | undefined,
+    use: (found: FoundValue | undefined) => FoundValue | undefined,
+  ): Promise<FoundValue | undefined> {
+    const memoryBytes = 2 * bytes + count * ELEMENT_BYTES
+    await this.budget.enter(memoryBytes, deadlineMs)
+    try {
+      if (level !== 'SERIAL') {
+        const bytesOf = (value: FoundValue | undefined) => value?.bytes.length ?? 0
+        return await this.keys.readInPlace(key, level, use, bytesOf, deadlineMs)
+      }
+      const options = { mayBeIdle: true, ...(deadlineMs !== undefined && { deadlineMs }) }
+      return await this.keys.update(key, (found) => ({ reply: use(found) }), options)
+    } finally {
+      this.budget.give(memoryBytes)
+    }
+  }
+}
+
+/** Returns the value that stands for a header's collection. */
+function omitted({ bytes, expiryMs, stamp }: FoundValue): FoundValue {
+  return { kind: ValueKind.dataType, bytes: omittedValue(collectionSizeOf(bytes)), expiryMs, stamp }
+}
+
+/** Returns a copy of the fixed part of the header in a cell. */
+export function headerIn(cell: Buffer, at: number): FoundValue {
+  return {
+    kind: HEADER_KIND,
+    bytes: Buffer.from(cellValue(cell, at).subarray(0, HeaderField.summary)),
+    expiryMs: cellExpiryMs(cell, at),
+    stamp: Buffer.from(cell.subarray(at + CELL_STAMP_AT, at + CELL_STAMP_AT + STAMP_BYTES)),
+  }
+}
+
+/** Returns the cell that a plain write of this version would have left. */
+export function cellOf(key: Buffer, { bytes, kind, expiryMs, stamp }: FoundValue): Buffer {
+  const cell = Buffer.allocUnsafe(cellBytes(key.length, bytes.length))
+  writeCell(cell, 0, key, bytes, expiryMs > 0 ? CellFlag.expires : 0, kind)
+  setCellExpiryMs(cell, 0, expiryMs)
+  stamp.copy(cell, CELL_STAMP_AT)
+  return cell
+}

@@ -1,0 +1,110 @@
+import { partitionOf } from '@cassiopeia/placement'
+import {
+  type CassioError,
+  type ConsistencyCode,
+  cellKey,
+  cellKind,
+  cellSize,
+  cellValue,
+  collectionSizeOf,
+  HEADER_KIND,
+  keyHash,
+  omittedCell,
+  type PackedScanPage,
+  type ScanPage,
+  setCellKind,
+  unpackCells,
+  ValueKind,
+} from '@cassiopeia/protocol'
+import { PAGE_BYTES_MAX } from '../../replication/replica/page-reader'
+import { type CollectionReader, cellOf, headerIn } from './collection-reader'
+
+export interface ScanTerms {
+  readonly level: ConsistencyCode
+  readonly keysOnly: boolean
+  /** Undefined if the scan goes by key. */
+  readonly partitionBits: number | undefined
+  readonly deadlineMs: number
+}
+
+/** At most this many collections are assembled for one page. Each needs reads of its own. */
+const ASSEMBLED_MAX = 128
+/** An item takes about this much in a value besides its own bytes. */
+const ITEM_BYTES = 8
+
+/**
+ * Replaces the headers in a page of a scan by values. The page ends early if these are too large or
+ * too many. A collection that was deleted meanwhile is left out.
+ * @throws CassioError like all reads.
+ */
+export async function withoutHeaders(
+  reader: CollectionReader,
+  page: PackedScanPage | ScanPage,
+  terms: ScanTerms,
+): Promise<PackedScanPage | ScanPage> {
+  const given = page.cells
+  const isPacked = Buffer.isBuffer(given)
+  if (isPacked ? !hasHeader(given) : !given.some(hasHeader)) return page
+  const all = isPacked ? unpackCells(given) : given
+  if (terms.keysOnly) {
+    for (const cell of all) if (isHeader(cell)) setCellKind(cell, 0, ValueKind.dataType)
+    return page
+  }
+  const kept = all.slice(0, countFitting(reader, all))
+  const read = await Promise.all(
+    kept.map((cell) => (isHeader(cell) ? assemble(reader, cell, terms) : cell)),
+  )
+  const cells = read.filter((cell) => cell !== undefined)
+  const next = kept.length === all.length ? page.next : cursorAfter(kept.at(-1)!, terms)
+  const rest = next && { next }
+  return isPacked ? { cells: Buffer.concat(cells), ...rest } : { cells, ...rest }
+}
+
+function isHeader(cell: Buffer): boolean {
+  return cellKind(cell, 0) === HEADER_KIND
+}
+
+function hasHeader(cells: Buffer): boolean {
+  for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
+    if (cellKind(cells, at) === HEADER_KIND) return true
+  }
+  return false
+}
+
+/** Returns how many cells fit into a page once they have their values. The first always does. */
+function countFitting(reader: CollectionReader, cells: readonly Buffer[]): number {
+  let bytes = 0
+  let assembled = 0
+  for (const [i, cell] of cells.entries()) {
+    bytes += cell.length
+    if (isHeader(cell) && !reader.isTooLarge(cellValue(cell, 0))) {
+      const size = collectionSizeOf(cellValue(cell, 0))
+      bytes += size.bytes + size.count * ITEM_BYTES
+      assembled += 1
+    }
+    if (i > 0 && (bytes > PAGE_BYTES_MAX || assembled > ASSEMBLED_MAX)) return i
+  }
+  return cells.length
+}
+
+async function assemble(
+  reader: CollectionReader,
+  cell: Buffer,
+  { level, deadlineMs }: ScanTerms,
+): Promise<Buffer | undefined> {
+  const key = cellKey(cell, 0)
+  try {
+    const found = await reader.assemble(key, headerIn(cell, 0), level, deadlineMs)
+    return found && cellOf(key, found)
+  } catch (error) {
+    // A collection that has lost elements must not keep a scan from all later keys.
+    if ((error as CassioError).code === 'CASSIO_CORRUPT') return omittedCell(cell)
+    throw error
+  }
+}
+
+function cursorAfter(cell: Buffer, { partitionBits }: ScanTerms): ScanPage['next'] {
+  const afterKey = Buffer.from(cellKey(cell, 0))
+  if (partitionBits === undefined) return { partition: 0, afterKey }
+  return { partition: partitionOf(keyHash(afterKey, 0, afterKey.length), partitionBits), afterKey }
+}
