@@ -6,6 +6,7 @@ import {
   cellValue,
   formatStamp,
   keyNotation,
+  omittedIn,
   type ValueKind,
   valueNotation,
 } from '@cassiopeia/protocol'
@@ -105,10 +106,13 @@ function dataOf(
   }
   const { cell } = change
   const expiresAtMs = cellExpiryMs(cell, 0)
+  // The line of an omitted collection keeps its value, because followers copy that.
+  const collection = omittedIn(cellKind(cell, 0), cellValue(cell, 0))
   return {
     key: keyNotation(cellKey(cell, 0)),
     stamp: formatStamp(cell, CELL_STAMP_AT),
     value: value(cellKind(cell, 0), cellValue(cell, 0)),
+    ...(collection && { collection }),
     ...(expiresAtMs > 0 && { expiresAtMs }),
   }
 }

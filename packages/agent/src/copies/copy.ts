@@ -3,9 +3,11 @@ import { type Ports, sleep } from '@cassiopeia/env'
 import { type Mirror as CellMirror, nameOfKey } from '@cassiopeia/mirror'
 import {
   CELL_STAMP_AT,
+  type CollectionInfo,
   cellKind,
   cellValue,
   formatStamp,
+  omittedIn,
   ValueKind,
   valueNotation,
 } from '@cassiopeia/protocol'
@@ -17,6 +19,8 @@ export interface StoredBody {
   readonly type: string
   readonly stamp: string
   readonly notation: () => unknown
+  /** Set if the copy has only the type and size of a large collection. These are then the body. */
+  readonly collection?: CollectionInfo
 }
 
 /** After a gap a mirror needs up to 15 s to prove that it is current. */
@@ -79,6 +83,11 @@ export class Copy {
     const [kind, bytes] = [cellKind(cell, 0), cellValue(cell, 0)]
     const notation = () => valueNotation(kind, bytes)
     const rest = { stamp: formatStamp(cell, CELL_STAMP_AT), notation }
+    const collection = omittedIn(kind, bytes)
+    if (collection !== undefined) {
+      const body = Buffer.from(JSON.stringify({ collection }))
+      return { bytes: body, type: 'application/json', collection, ...rest }
+    }
     if (kind === ValueKind.text) return { bytes, type: 'text/plain; charset=utf-8', ...rest }
     if (kind === ValueKind.bytes || kind === ValueKind.untyped) {
       return { bytes, type: 'application/octet-stream', ...rest }

@@ -1,5 +1,5 @@
 import { presentStream } from '@cassiopeia/mirror'
-import type { CassioError } from '@cassiopeia/protocol'
+import { type CassioError, omittedError } from '@cassiopeia/protocol'
 import { type Answer, HttpError, type Request, type Routes } from '../http/exchange'
 import type { Copies } from './copies'
 import type { Copy } from './copy'
@@ -24,6 +24,10 @@ export function keyRoutes(copies: Copies, further?: Copy): Routes {
       const copy = complete(key)
       const stored = copy.stored(key)
       if (stored === undefined) return { status: 404, headers: copy.headers() }
+      if (stored.collection !== undefined) {
+        const { message } = omittedError(stored.collection, 'GET /v1/items/{key} of a node')
+        throw new HttpError(413, message)
+      }
       const headers = { 'Content-Type': stored.type, ETag: `"${stored.stamp}"`, ...copy.headers() }
       return { headers, body: stored.bytes }
     },
@@ -54,7 +58,9 @@ async function* listOf(copy: Copy, prefix: string): AsyncGenerator<string> {
   for (const key of copy.keys(prefix)) {
     const stored = copy.stored(key)
     if (stored === undefined) continue
-    text += `${JSON.stringify({ key, value: stored.notation(), stamp: stored.stamp })}\n`
+    const { collection, stamp } = stored
+    const value = collection === undefined ? { value: stored.notation() } : { collection }
+    text += `${JSON.stringify({ key, ...value, stamp })}\n`
     if (text.length < PIECE_CHARACTERS) continue
     yield text
     text = ''

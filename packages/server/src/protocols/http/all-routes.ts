@@ -8,6 +8,7 @@ import { batchRoutes } from './routes/batch-routes'
 import { clusterRoutes } from './routes/cluster-routes'
 import { consoleRoutes } from './routes/console-routes'
 import { counterRoutes } from './routes/counter-routes'
+import { itemRoutes } from './routes/item-routes'
 import { keyRoutes } from './routes/key-routes'
 import { listRoutes } from './routes/list-routes'
 import { sessionRoutes } from './routes/session-routes'
@@ -23,6 +24,7 @@ export function allRoutes(node: NodeContext, sql: () => SqlService): readonly Ro
   let description: Buffer | undefined
   const routes: Route[] = [
     ...keyRoutes(services),
+    ...itemRoutes(services),
     ...counterRoutes(services),
     ...listRoutes(services),
     ...batchRoutes(services),

@@ -2,6 +2,7 @@ import { openapi } from '@apidevtools/openapi-schemas'
 import Ajv2020 from 'ajv/dist/2020'
 import type { SimulatedCluster } from '../../../src'
 import { withCluster } from '../../node/support'
+import { RespClient } from '../redis/resp-client'
 import { ask, linesOf } from './http-client'
 
 interface Described {
@@ -24,6 +25,7 @@ const QUESTIONS: readonly (readonly [string, string, number, string?, object?])[
   ['put', '/v1/keys/{key}', 204, '{"n":1}'],
   ['get', '/v1/keys/{key}', 200],
   ['get', '/v1/keys', 200],
+  ['get', '/v1/items/{key}', 200],
   ['get', '/v1/watch', 200, '', { 'Cassio-Timeout': '1s' }],
   ['post', '/v1/batch', 200, '{"do":"get","key":"k"}'],
   ['put', '/v1/schema', 200, 'CREATE TABLE t (id INTEGER PRIMARY KEY) STRICT'],
@@ -113,7 +115,10 @@ describe('http: description', () => {
 
       ajv.addSchema({ $id: 'api', components: api.components })
       // What was made last is asked for by the place that the answer gave it.
-      const places = new Map<string, string>()
+      const places = new Map([['/v1/items', '/v1/items/list']])
+      const redis = await RespClient.dial(cluster)
+      await cluster.run(redis.ask('AUTH', 'x'))
+      await cluster.run(redis.ask('RPUSH', 'list', 'a'))
       for (const [method, path, status, body = '', headers = {}] of QUESTIONS) {
         const place = places.get(path.replace('/{key}', '')) ?? path.replace('{key}', 'k')
         const url = (path.endsWith('{key}') ? place : path)

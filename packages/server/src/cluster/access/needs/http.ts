@@ -19,6 +19,7 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   // With If-Match or If-None-Match, these two also need 'read'.
   'PUT /v1/keys/{key...}': 'write',
   'DELETE /v1/keys/{key...}': 'write',
+  'GET /v1/items/{key...}': 'read',
   'POST /v1/counters/{key...}': 'update',
   'GET /v1/where/{key...}': 'read',
   'GET /v1/explain/{key...}': 'read',

@@ -2,6 +2,7 @@ import {
   decodeValue,
   type EncodedValue,
   encodeValue,
+  omittedIn,
   plainForm,
   plainNotation,
   readValueNotation,
@@ -22,6 +23,8 @@ export interface JsonForm {
   ofBody(kind: ValueKind, bytes: Buffer): unknown
   /** Converts a value that is listed with others, which may be of different kinds. */
   ofField(kind: ValueKind, bytes: Buffer): unknown
+  /** Converts what `decodeValue` or `decodeItems` has returned. */
+  ofDecoded(value: unknown): unknown
   write(json: unknown): string
   /**
    * Converts JSON that `readJson` has parsed to the value to store.
@@ -58,6 +61,7 @@ const TYPED: JsonForm = {
       return valueNotation(kind, bytes)
     }
   },
+  ofDecoded: (value) => plainNotation(value, 'known'),
   write: (json) => JSON.stringify(json),
   read: readValueNotation,
 }
@@ -72,10 +76,29 @@ const PLAIN: JsonForm = {
       return valueNotation(kind, bytes)
     }
   },
+  ofDecoded: plainForm,
   write: writeJson,
   read: encodeValue,
 }
 
 export function jsonForm(name: JsonFormName = 'typed'): JsonForm {
   return name === 'plain' ? PLAIN : TYPED
+}
+
+/** The schema of the field `collection`. */
+export const COLLECTION = Object.freeze({
+  type: 'object',
+  description: 'In place of a value that is a collection above 4 MiB. /v1/items has its items.',
+  required: ['type', 'count', 'bytes'],
+  properties: {
+    type: { enum: ['hash', 'list', 'set', 'sortedSet', 'stream'] },
+    count: { type: 'integer' },
+    bytes: { type: 'integer' },
+  },
+})
+
+/** Returns the field `value` of a line in a list, or `collection` for an omitted one. */
+export function valueField(json: JsonForm, kind: ValueKind, bytes: Buffer): object {
+  const collection = omittedIn(kind, bytes)
+  return collection === undefined ? { value: json.ofField(kind, bytes) } : { collection }
 }

@@ -7,6 +7,7 @@ import {
   errorToWire,
   type CassioError as Failure,
   formatStamp,
+  HEADER_KIND,
   parseDuration,
   readJson,
   readKeyNotation,
@@ -18,7 +19,7 @@ import { readOnlyError } from '../../../services/keys/read-only'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { checkNotReadOnlyToken } from '../exchange/access'
 import type { Exchange } from '../exchange/exchange'
-import { JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'
+import { COLLECTION, JSON_FORM, type JsonForm, jsonForm, valueField } from '../exchange/json-forms'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, LEVEL, TIMEOUT } from '../exchange/services'
 import { JSON_LINES } from './list-routes'
@@ -45,7 +46,7 @@ interface Operation {
 /** `POST /v1/batch`: operations on many keys in one request. */
 export function batchRoutes(services: HttpServices): readonly Route[] {
   const { node } = services
-  const { keyService } = node
+  const { keyService, collections } = node
   const batch = route({
     method: 'POST',
     path: '/v1/batch',
@@ -106,7 +107,7 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
     deadlineMs: number,
     json: JsonForm,
   ): Promise<object> {
-    if (next === undefined) return shown(await keyService.read(key, level, deadlineMs), json)
+    if (next === undefined) return shown(await collections.read(key, level, deadlineMs), json)
     const { stamp } = await keyService.write(key, next, level, deadlineMs)
     return { stamp: formatStamp(stamp, 0) }
   }
@@ -128,7 +129,8 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
       let bytes = 0
       return operations.map(({ key, next }) => {
         if (next !== undefined) return keys.update(key, () => ({ next, reply: {} }))
-        const found = keys.find(key)
+        const stored = keys.find(key)
+        const found = stored?.kind === HEADER_KIND ? collections.valueOf(stored) : stored
         bytes += found?.bytes.length ?? 0
         checkAnswer(exchange, bytes)
         return shown(found, json)
@@ -166,6 +168,7 @@ const RESULT_LINE = Object.freeze({
   properties: {
     found: { type: 'boolean', description: 'Only for get: whether the key has a value.' },
     value: { description: 'In the form that the parameter json selects.' },
+    collection: COLLECTION,
     expiresAtMs: { type: 'integer' },
     stamp: { type: 'string' },
     error: { type: 'object' },
@@ -200,7 +203,7 @@ function shown(found: FoundValue | undefined, json: JsonForm): object {
   const { kind, bytes, expiryMs, stamp } = found
   return {
     found: true,
-    value: json.ofField(kind, bytes),
+    ...valueField(json, kind, bytes),
     ...(expiryMs !== 0 && { expiresAtMs: expiryMs }),
     // A value that the atomic batch itself has set gets its stamp only when the batch is committed.
     ...(stamp.length > 0 && { stamp: formatStamp(stamp, 0) }),

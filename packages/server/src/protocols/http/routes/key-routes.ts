@@ -1,5 +1,6 @@
 import {
   ConsistencyLevel,
+  checkNotOmitted,
   EXPIRY_MS_MAX,
   formatStamp,
   type SerialAnswer,
@@ -47,7 +48,7 @@ const UNCHANGED = { doc: 'The condition is not met. ETag is the current version.
 /** `/v1/keys/{key}`: reads and writes of a single key. */
 export function keyRoutes(services: HttpServices): readonly Route[] {
   const { node } = services
-  const { keyService } = node
+  const { keyService, collections } = node
 
   const get = route({
     method: 'GET',
@@ -63,6 +64,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
       304: { doc: 'The client already has this version: If-None-Match.' },
       404: { doc: 'The key has no value.' },
       412: { doc: "The key's version is not in If-Match." },
+      413: { doc: 'The value is a collection above 4 MiB. /v1/items has its items.' },
     },
     async run(exchange, { consistency = 'QUORUM', timeout, json }) {
       const key = keyIn(exchange)
@@ -70,11 +72,10 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
       // This is a function of its own, because a waiting function keeps all its variables. So the
       // value is not kept in memory, and is read again when there is space for it.
       const sendIfItFits = async () => {
-        const found =
-          consistency === SERIAL
-            ? await keyService.readLatest(key, deadlineMs)
-            : await keyService.read(key, ConsistencyLevel[consistency], deadlineMs)
+        const level = consistency === SERIAL ? SERIAL : ConsistencyLevel[consistency]
+        const found = await collections.read(key, level, deadlineMs)
         if (found === undefined) throw new HttpProblem(404, 'the key has no value')
+        checkNotOmitted(found.kind, found.bytes, 'GET /v1/items/{key}')
         if (!exchange.session.hasBudgetFor(found.bytes.length)) return false
         sendValue(exchange, found, jsonForm(json))
         return true

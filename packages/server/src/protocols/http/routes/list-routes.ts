@@ -11,10 +11,9 @@ import {
   type PackedScanPage,
   type ScanCursor,
   type ScanParams,
-  type ValueKind,
 } from '@cassiopeia/protocol'
 import { PAGE_BYTES_MAX, PAGE_CELLS_MAX } from '../../../replication/replica/page-reader'
-import { JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'
+import { COLLECTION, JSON_FORM, type JsonForm, jsonForm, valueField } from '../exchange/json-forms'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, LEVEL, TIMEOUT } from '../exchange/services'
 
@@ -104,6 +103,7 @@ const KEY_LINE = Object.freeze({
   properties: {
     key: { description: 'Text, or {"$bytes": BASE64}.' },
     value: { description: 'In the form that the parameter json selects.' },
+    collection: COLLECTION,
     expiresAtMs: { type: 'integer' },
     stamp: { type: 'string' },
   },
@@ -119,9 +119,7 @@ function linesOf(cells: Buffer, keysOnly: boolean, limit: number, json: JsonForm
     const expiresAtMs = cellExpiryMs(cells, at)
     const line = {
       key: keyNotation(cellKey(cells, at)),
-      ...(!keysOnly && {
-        value: json.ofField(cellKind(cells, at) as ValueKind, cellValue(cells, at)),
-      }),
+      ...(!keysOnly && valueField(json, cellKind(cells, at), cellValue(cells, at))),
       ...(expiresAtMs > 0 && { expiresAtMs }),
       stamp: formatStamp(cells, at + CELL_STAMP_AT),
     }

@@ -8,7 +8,6 @@ import {
   formatStamp,
   isTombstone,
   keyNotation,
-  type ValueKind,
 } from '@cassiopeia/protocol'
 import { decodeCursor } from '../../../replication/watch/cursor'
 import { parseFilter, prefixesOf, readableFilter } from '../../../replication/watch/filter'
@@ -16,7 +15,7 @@ import type { WatchBatch, WatchEvent, Watcher } from '../../../replication/watch
 import { EVENTS, eventText } from '../exchange/event-stream'
 import type { Exchange } from '../exchange/exchange'
 import { CallerGone } from '../exchange/http-session'
-import { JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'
+import { COLLECTION, JSON_FORM, type JsonForm, jsonForm, valueField } from '../exchange/json-forms'
 import { INVALID } from '../exchange/parameters'
 import { type Headers, HttpProblem, problemDocument, problemOf } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
@@ -177,6 +176,7 @@ const EVENT_LINE = Object.freeze({
       description:
         'In the form that the parameter json selects. Absent if the key was deleted, or overwritten in the meantime.',
     },
+    collection: COLLECTION,
     deleted: { const: true },
     expired: { const: true, description: 'Only with values=present: why the key was deleted.' },
     overwritten: { const: true },
@@ -213,7 +213,7 @@ function formatEvent(event: WatchEvent, writing: EventFormat, cursor: string | u
   if (isTombstone(cell, 0)) return writing.line('change', { ...known, deleted: true }, cursor)
   const value = isOverwritten
     ? { overwritten: true }
-    : { value: writing.json.ofField(cellKind(cell, 0) as ValueKind, cellValue(cell, 0)) }
+    : valueField(writing.json, cellKind(cell, 0), cellValue(cell, 0))
   const expiry = expiresAtMs > 0 && { expiresAtMs }
   return writing.line('change', { ...known, ...value, ...expiry }, cursor)
 }
