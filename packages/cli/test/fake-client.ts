@@ -2,6 +2,7 @@ import type {
   Coordination,
   Entry,
   IncrementOptions,
+  ItemsPage,
   KeyLocation,
   LeaseInfo,
   LeaseListOptions,
@@ -122,6 +123,12 @@ export class FakeClient implements VerbClient {
   async has(key: TextOrBytes, options: unknown): Promise<boolean> {
     await this.note('has', options)
     return this.stored.has(keyOf(key))
+  }
+
+  async *itemPages(key: TextOrBytes, options: unknown): AsyncGenerator<ItemsPage> {
+    await this.note('itemPages', options)
+    const items = this.stored.get(keyOf(key))?.value as unknown[] | undefined
+    if (items !== undefined) yield { items, isChanged: false }
   }
 
   async ttl(key: TextOrBytes, options: unknown): Promise<number | undefined> {

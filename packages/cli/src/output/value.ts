@@ -1,8 +1,21 @@
+import { type CollectionInfo, describeCollection } from '@cassiopeia/protocol'
+
 /**
  * Formats keys and values so that their type can be seen: strings as JSON strings, bytes as b"…",
  * and the rest as in JavaScript. Control characters and those that change the direction of text are
  * escaped, so that stored bytes cannot control the terminal. Pure.
  */
+
+/** The value of an entry of a scan or watch, as text and as fields for `--json`. */
+export function showValue(entry: {
+  readonly value: unknown
+  readonly error?: Error
+  readonly collection?: CollectionInfo
+}): { readonly text: string; readonly json: object } {
+  const { value, error, collection } = entry
+  if (collection) return { text: `(${describeCollection(collection)})`, json: { collection } }
+  return { text: renderValue(error ?? value), json: { value: toJson(error ?? value) } }
+}
 
 export function renderValue(value: unknown): string {
   if (typeof value === 'string') return renderText(value)

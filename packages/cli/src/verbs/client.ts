@@ -5,6 +5,8 @@ import type {
   Coordination,
   Entry,
   IncrementOptions,
+  ItemsOptions,
+  ItemsPage,
   KeyLocation,
   LeaseInfo,
   LeaseListOptions,
@@ -88,6 +90,7 @@ export interface VerbClient {
   readonly sql: ClientSql
   touch(key: TextOrBytes, options: TouchRequest): Promise<boolean>
   getEntry(key: TextOrBytes, options: RequestOptions): Promise<Entry | undefined>
+  itemPages(key: TextOrBytes, options: ItemsOptions): AsyncIterable<ItemsPage>
   has(key: TextOrBytes, options: RequestOptions): Promise<boolean>
   ttl(key: TextOrBytes, options: RequestOptions): Promise<number | undefined>
   getMany(keys: readonly TextOrBytes[], options: RequestOptions): Promise<unknown[]>

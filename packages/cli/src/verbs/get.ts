@@ -1,4 +1,5 @@
 import type { Entry } from '@cassiopeia/client'
+import { type CassioError, omittedError } from '@cassiopeia/protocol'
 import { renderStamp } from '../output/explain'
 import { formatDuration } from '../output/units'
 import { renderValue, toJson } from '../output/value'
@@ -17,11 +18,19 @@ export const get: Verb = {
   examples: ['get ryan', 'get ryan --consistency ONE', 'get "user 7" --entry'],
   notes:
     'Text is printed as a JSON string, bytes as b"…", and other values as in JavaScript. For a key ' +
-    'without a value it prints (not found).',
+    'without a value it prints (not found). A collection above 4 MiB is refused: use items.',
   takesConsistency: true,
   async run(call) {
     const client = await call.connect()
-    const entry = await client.getEntry(call.input.operands[0]!, call.request)
+    const key = call.input.operands[0]!
+    const entry = await client.getEntry(key, call.request).catch(async (error: CassioError) => {
+      if (error.code !== 'CASSIO_VALUE_TOO_LARGE') throw error
+      // The SDK's error names its own call.
+      for await (const { collection } of client.itemPages(key, { ...call.request, pageSize: 1 })) {
+        if (collection !== undefined) throw omittedError(collection, 'the command items')
+      }
+      throw error
+    })
     if (call.input.flag('raw')) return printRaw(call, entry)
     await printEntry(call, entry)
     return entry === undefined ? 'missing' : 'found'

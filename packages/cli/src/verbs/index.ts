@@ -8,6 +8,7 @@ import { lead, leader, lock, once, semaphore } from './hold'
 import { hotKeys } from './hot-keys'
 import { importVerb } from './import'
 import { incr } from './incr'
+import { items } from './items'
 import { leases } from './leases'
 import { barrier, event, gate, workers } from './meet'
 import { members } from './members'
@@ -32,6 +33,7 @@ export const VERBS: readonly Verb[] = Object.freeze([
   ttl,
   touch,
   incr,
+  items,
   scan,
   watch,
   sql,

@@ -1,4 +1,4 @@
-import { renderValue, toJson } from '../output/value'
+import { renderValue, showValue, toJson } from '../output/value'
 import { textOrBytes } from '../shell/parse'
 import type { ScanRequest } from './client'
 import type { Verb, VerbCall, VerbInput } from './verb'
@@ -51,12 +51,10 @@ export const scan: Verb = {
       noteOnPattern(call, count)
       return 'found'
     }
-    for await (const { key: bytes, value, error } of client.scan(options)) {
-      const key = textOrBytes(bytes)
-      await print(`${renderValue(key)}\t${renderValue(error ?? value)}`, {
-        key: toJson(key),
-        value: toJson(error ?? value),
-      })
+    for await (const entry of client.scan(options)) {
+      const key = textOrBytes(entry.key)
+      const { text, json } = showValue(entry)
+      await print(`${renderValue(key)}\t${text}`, { key: toJson(key), ...json })
       if (++count >= limit) break
     }
     noteOnPattern(call, count)

@@ -1,5 +1,5 @@
 import { renderStamp } from '../output/explain'
-import { renderValue, toJson } from '../output/value'
+import { renderValue, showValue, toJson } from '../output/value'
 import { textOrBytes } from '../shell/parse'
 import { invalid, type Verb } from './verb'
 
@@ -50,13 +50,13 @@ export const watch: Verb = {
         continue
       }
       const name = textOrBytes(event.key)
-      const isSet = event.type === 'set'
-      const value = isSet ? renderValue(event.error ?? event.value) : '(deleted)'
+      const { text, json } =
+        event.type === 'set' ? showValue(event) : { text: '(deleted)', json: {} }
       const more = input.flag('entry') ? `\t${renderStamp(event.stamp)}\t${place}` : ''
-      await print(`${renderValue(name)}\t${value}${more}`, {
+      await print(`${renderValue(name)}\t${text}${more}`, {
         type: event.type,
         key: toJson(name),
-        ...(isSet && { value: toJson(event.error ?? event.value) }),
+        ...json,
         stamp: event.stamp,
         place,
       })

@@ -1,3 +1,4 @@
+import type { Collection } from './collection'
 import type { KeyName } from './key-name'
 
 /** A change of a key, as `GET /v1/watch` sends it. */
@@ -6,6 +7,8 @@ export interface Change {
   readonly stamp: string
   /** Absent if the key was deleted, or has been overwritten since. */
   readonly value?: unknown
+  /** In place of a value that is a large collection. */
+  readonly collection?: Collection
   readonly expiresAtMs?: number
   readonly deleted?: true
   readonly overwritten?: true

@@ -1,4 +1,5 @@
 import { ask } from './ask'
+import type { Collection } from './collection'
 import { type JsonLines, readJsonLines } from './json-lines'
 import { escapeKey, type KeyName } from './key-name'
 
@@ -7,6 +8,8 @@ export interface KeyLine {
   readonly key: KeyName
   /** Absent if the values of the page were too large to be sent with it. */
   readonly value?: unknown
+  /** In place of a value that is a large collection. */
+  readonly collection?: Collection
   readonly expiresAtMs?: number
   readonly stamp: string
 }

@@ -1,6 +1,9 @@
 import { ask } from './ask'
+import type { Collection } from './collection'
+import { readItems } from './items'
 import { escapeKey, type KeyName } from './key-name'
 import { Problem } from './problem'
+import { previewOfCollection } from './value-preview'
 
 export type ValueForm = 'text' | 'json' | 'bytes'
 
@@ -16,17 +19,33 @@ export interface KeyValue {
    */
   readonly etag: string
   readonly expiresAtMs: number | undefined
+  /** Set if the value is a collection that can only be read in pages. `text` describes it then. */
+  readonly collection?: Collection
 }
 
 /** @returns undefined where the key has no value. @throws Problem. */
-export async function readKey(key: KeyName, signal?: AbortSignal): Promise<KeyValue | undefined> {
-  const response = await ask(`/v1/keys/${escapeKey(key)}`, signal && { signal }).catch(
-    (problem: unknown) => {
+export function readKey(key: KeyName, signal?: AbortSignal): Promise<KeyValue | undefined> {
+  return readWhole(key, signal)
+    .catch((problem: unknown) => {
+      if (problem instanceof Problem && problem.status === 413) return readSize(key, signal)
+      throw problem
+    })
+    .catch((problem: unknown) => {
       if (problem instanceof Problem && problem.status === 404) return undefined
       throw problem
-    },
-  )
-  if (response === undefined) return undefined
+    })
+}
+
+async function readSize(key: KeyName, signal?: AbortSignal): Promise<KeyValue | undefined> {
+  const { collection, stamp, expiresAtMs } = await readItems(key, '', 1, signal)
+  if (collection === undefined) return undefined
+  const { kind, text } = previewOfCollection(collection)
+  const known = { bytes: collection.bytes, etag: `"${stamp}"`, expiresAtMs, collection }
+  return { kind: 'dataType', form: 'text', text: `${kind}, ${text}`, ...known }
+}
+
+async function readWhole(key: KeyName, signal?: AbortSignal): Promise<KeyValue> {
+  const response = await ask(`/v1/keys/${escapeKey(key)}`, signal && { signal })
   const bytes = new Uint8Array(await response.arrayBuffer())
   const expires = response.headers.get('cassio-expires-at-ms')
   return {

@@ -1,4 +1,5 @@
 import { plural } from '../format'
+import type { Collection } from './collection'
 
 /**
  * Shows stored values as short text. Their JSON notation is described in docs/internals/formats/export.md.
@@ -13,12 +14,18 @@ export interface Preview {
 
 /** This many fit on the widest page; the stylesheet cuts off the rest. */
 const BYTES_SHOWN = 64
+const TYPES = ['hash', 'list', 'set', 'sortedSet', 'stream'] as const
 
 /** A value on one line of a list, shortened to `lengthMax` characters. */
 export function previewOf(value: unknown, lengthMax = 200): Preview {
   const { kind, text } = describe(value)
   const short = text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text
   return { kind, text: short.replaceAll(/\r?\n/g, '↵') }
+}
+
+export function previewOfCollection({ type, count }: Omit<Collection, 'bytes'>): Preview {
+  const kind = `Redis ${type === 'sortedSet' ? 'sorted set' : type}`
+  return { kind, text: plural(count, type === 'hash' ? 'field' : 'item') }
 }
 
 function describe(value: unknown): Preview {
@@ -37,14 +44,15 @@ function describe(value: unknown): Preview {
  * Reads the type and the number of items from the header that docs/internals/formats/data-types.md describes.
  */
 function describeItems(bytes: string): Preview {
-  const kind = ['', 'hash', 'list', 'set', 'sorted set', 'stream'][bytes.charCodeAt(1)] ?? ''
+  const type = TYPES[bytes.charCodeAt(1) - 1]
+  if (type === undefined) return { kind: 'bytes', text: hexOf(bytes) }
   const items = Array.from(bytes.slice(4, 8)).reduce(
     (sum, byte) => sum * 256 + byte.charCodeAt(0),
     0,
   )
   // A hash has two items for each field; a stream has one item besides its entries.
-  const count = kind === 'hash' ? items / 2 : kind === 'stream' ? items - 1 : items
-  return { kind: `Redis ${kind}`, text: plural(count, kind === 'hash' ? 'field' : 'item') }
+  const count = type === 'hash' ? items / 2 : type === 'stream' ? items - 1 : items
+  return previewOfCollection({ type, count })
 }
 
 function hexOf(bytes: string): string {

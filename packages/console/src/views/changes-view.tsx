@@ -2,7 +2,7 @@ import { useEffect, useState } from 'preact/hooks'
 import type { Change } from '../api/change'
 import { type KeyName, showKey } from '../api/key-name'
 import type { Problem } from '../api/problem'
-import { previewOf } from '../api/value-preview'
+import { previewOf, previewOfCollection } from '../api/value-preview'
 import { watchKeys } from '../api/watch'
 import { addToLog, EMPTY_LOG, type Reported } from '../changes-log'
 import { formatTime, plural, stampMs } from '../format'
@@ -122,7 +122,7 @@ interface ChangeRowProps {
 }
 
 function ChangeRow({ change, onKey }: ChangeRowProps) {
-  const { key, stamp, value, deleted, overwritten } = change
+  const { key, stamp, value, collection, deleted, overwritten } = change
   return (
     <li>
       <span class="time">{formatTime(stampMs(stamp))}</span>
@@ -132,7 +132,9 @@ function ChangeRow({ change, onKey }: ChangeRowProps) {
       {deleted || overwritten ? (
         <span class="quiet">{deleted ? 'deleted' : 'set, and overwritten since'}</span>
       ) : (
-        <span class="key preview">{previewOf(value).text}</span>
+        <span class="key preview">
+          {(collection ? previewOfCollection(collection) : previewOf(value)).text}
+        </span>
       )}
     </li>
   )

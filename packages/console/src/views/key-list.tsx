@@ -1,6 +1,6 @@
 import { escapeKey, isSameKey, type KeyName, showKey } from '../api/key-name'
 import type { KeyLine } from '../api/keys'
-import { previewOf } from '../api/value-preview'
+import { previewOf, previewOfCollection } from '../api/value-preview'
 import { formatTime, NONE, stampMs } from '../format'
 import { ScrollBox } from '../parts/scroll-box'
 
@@ -23,8 +23,10 @@ export function KeyList({ lines, selected, onSelect }: KeyListProps) {
           </tr>
         </thead>
         <tbody onKeyDown={moveFocus}>
-          {lines.map(({ key, value, stamp, expiresAtMs }) => {
-            const { kind, text } = previewOf(value ?? null)
+          {lines.map(({ key, value, collection, stamp, expiresAtMs }) => {
+            const { kind, text } = collection
+              ? previewOfCollection(collection)
+              : previewOf(value ?? null)
             const isSelected = isSameKey(key, selected)
             return (
               <tr key={escapeKey(key)} class={isSelected ? 'selected' : ''}>
@@ -39,7 +41,7 @@ export function KeyList({ lines, selected, onSelect }: KeyListProps) {
                   </button>
                 </th>
                 <td>
-                  {value === undefined ? (
+                  {value === undefined && collection === undefined ? (
                     <span class="quiet">large: open the key to see it</span>
                   ) : (
                     <span class="preview">

@@ -7,6 +7,7 @@ import { ProblemNote } from '../parts/problem-note'
 import { useAnswer } from '../parts/use-answer'
 import { useChange } from '../parts/use-change'
 import { ValueText } from '../parts/value-text'
+import { CollectionPages } from './collection-pages'
 import { DeleteDialog } from './delete-dialog'
 import { KeyEditor } from './key-editor'
 import { Replicas } from './replicas'
@@ -76,6 +77,14 @@ export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: Key
       {answer !== undefined && work !== 'edit' && (
         <>
           <ValueText value={answer} />
+          {answer.collection !== undefined && (
+            <CollectionPages
+              key={id}
+              name={name}
+              type={answer.collection.type}
+              etag={answer.etag}
+            />
+          )}
           <Facts value={answer} />
         </>
       )}
