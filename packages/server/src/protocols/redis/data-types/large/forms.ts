@@ -1,11 +1,13 @@
 import { DataType } from '@cassiopeia/protocol'
 import type { CollectionForm } from '../../../../services/keys/collection-form'
 import { MEMBER_FORM } from './member-pages'
+import { SORTED_SET_FORM } from './sorted-set/form'
 
 /** The forms by `DataType`. */
 const FORMS: Readonly<Record<number, CollectionForm>> = {
   [DataType.hash]: MEMBER_FORM,
   [DataType.set]: MEMBER_FORM,
+  [DataType.sortedSet]: SORTED_SET_FORM,
 }
 
 export function formOf(type: number): CollectionForm | undefined {
