@@ -1,10 +1,12 @@
 import { DataType } from '@cassiopeia/protocol'
 import type { CollectionForm } from '../../../../services/keys/collection-form'
+import { LIST_FORM } from './list-form'
 import { MEMBER_FORM } from './member-pages'
 import { SORTED_SET_FORM } from './sorted-set/form'
 
 /** The forms by `DataType`. */
 const FORMS: Readonly<Record<number, CollectionForm>> = {
+  [DataType.list]: LIST_FORM,
   [DataType.hash]: MEMBER_FORM,
   [DataType.set]: MEMBER_FORM,
   [DataType.sortedSet]: SORTED_SET_FORM,

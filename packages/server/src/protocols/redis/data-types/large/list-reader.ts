@@ -11,6 +11,8 @@ import { decodeNode, elementName, nodeName, type Part } from './list-encoding'
 
 /** From this many consecutive cells on, one range costs less than reading each by its name. */
 const RANGE_ELEMENTS_MIN = 8
+/** Shorter runs are read together with their neighbours, since each read may be a round trip. */
+const LONG_RUN_ELEMENTS = 64
 /** One read by names takes no further runs once those that it has are this large. */
 const NAMED_BYTES_MAX = 1024 * 1024
 
@@ -128,7 +130,7 @@ export class ListReader {
       if (run === undefined || run.height > 0) break
       const first = i === at ? index : isReverse ? run.count - 1 : 0
       const count = Math.min(limit - names.length, isReverse ? first + 1 : run.count - first)
-      if (count >= RANGE_ELEMENTS_MIN) {
+      if (count >= (count === limit ? RANGE_ELEMENTS_MIN : LONG_RUN_ELEMENTS)) {
         if (i === at) return yield* this.range(run, first, count, isReverse)
         break
       }
