@@ -319,7 +319,7 @@ export interface ReplicaVote {
   readonly verdict: 'newest' | 'stale' | 'silent'
   /** The stamp of its version; null if it has none. */
   readonly stamp: string | null
-  /** The size of its value. */
+  /** The size of its value; for a large collection, that of its items. */
   readonly valueBytes: number
   /** When its value expires, in milliseconds since the Unix epoch; 0 for never. */
   readonly expiryMs: number

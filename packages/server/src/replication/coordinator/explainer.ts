@@ -3,12 +3,15 @@ import {
   CassioError,
   CellFlag,
   ConsistencyLevel,
+  cellKind,
   cellValue,
   checkSizes,
+  collectionSizeOf,
   compareStamps,
   type ExplainParams,
   type Explanation,
   formatStamp,
+  HEADER_KIND,
   keyHash,
   type PurgeState,
   type ReplicaVote,
@@ -78,7 +81,9 @@ export class Explainer {
           }
           const vote = Buffer.alloc(VOTE_BYTES)
           writeVote(vote, 0, cell, at)
-          resolve({ vote, valueBytes: cellValue(cell, at).length })
+          const value = cellValue(cell, at)
+          const isHeader = cellKind(cell, at) === HEADER_KIND && value.length > 0
+          resolve({ vote, valueBytes: isHeader ? collectionSizeOf(value).bytes : value.length })
         },
         onReadFailed(_token: number, error: CassioError): void {
           reject(error)

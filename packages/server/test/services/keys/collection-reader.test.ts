@@ -1,0 +1,232 @@
+import { isDeepStrictEqual } from 'node:util'
+import { type CassioClient, StoredValue } from '@cassiopeia/client'
+import { omittedValue } from '@cassiopeia/protocol'
+import type { SimulatedCluster } from '../../../src'
+import { KeyService } from '../../../src/services/keys/key-service'
+import { connectClient, failure, withCluster } from '../../node/support'
+import { ask, linesOf } from '../../protocols/http/http-client'
+import { RespClient } from '../../protocols/redis/resp-client'
+
+const TOO_LARGE = 'CASSIO_VALUE_TOO_LARGE'
+/** Above `smallCollectionBytesMax`. */
+const MEDIUM = hashOf(40, 300)
+/** Above the limit of a value. */
+const HUGE = hashOf(9, 500_000)
+const HUGE_SIZE = { type: 'hash', count: 9 }
+
+function hashOf(fields: number, bytes: number): Record<string, string> {
+  const names = Array.from({ length: fields }, (_, i) => `field ${i}`)
+  return Object.fromEntries(names.map((name) => [name, name.padEnd(bytes, '.')]))
+}
+
+interface World {
+  readonly cluster: SimulatedCluster
+  readonly client: CassioClient
+  redis(...args: string[]): Promise<unknown>
+  all<Item>(source: AsyncIterable<Item>): Promise<Item[]>
+  fill(key: string, hash: Record<string, string>): Promise<void>
+}
+
+async function withWorld(nodes: number, body: (world: World) => Promise<void>): Promise<void> {
+  await withCluster({ nodes, seed: 'collection reader' }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const connection = await RespClient.dial(cluster)
+    const redis = (...args: string[]) => cluster.run(connection.ask(...args))
+    const collect = async <Item>(source: AsyncIterable<Item>) => {
+      const items: Item[] = []
+      for await (const item of source) items.push(item)
+      return items
+    }
+    const fill = async (key: string, hash: Record<string, string>) => {
+      const pairs = Object.entries(hash)
+      const commands = hash === HUGE ? pairs : [pairs.flat()]
+      for (const each of commands) expect(await redis('HSET', key, ...each)).toBeGreaterThan(0)
+    }
+    await body({ cluster, client, redis, fill, all: (source) => cluster.run(collect(source)) })
+  })
+}
+
+describe('large collections as values', () => {
+  test('collections: up to the limit of a value: each way to read gives the value', async () => {
+    await withWorld(3, async ({ cluster, client, redis, fill, all }) => {
+      const run = <Result>(work: Promise<Result>) => cluster.run(work)
+      const watch = client.watch({ key: 'h' })
+      await run(watch.started)
+      await fill('h', MEDIUM)
+      const entry = (await run(client.getEntry('h')))!
+      expect(entry.value).toEqual(MEDIUM)
+      expect((await run(watch.next())).value).toMatchObject(entry)
+      // Only the large form has several pages.
+      const [first] = await all(client.itemPages('h', { pageSize: 30 }))
+      expect(first!.cursor).toBeDefined()
+      const { votes } = await run(client.explain('h'))
+      expect(votes[0]!.valueBytes).toBe(first!.collection!.bytes)
+      for (const consistency of ['ONE', 'ALL', 'SERIAL'] as const) {
+        expect(await run(client.getEntry('h', { consistency }))).toEqual(entry)
+      }
+      expect(await all(client.scan())).toEqual([{ key: 'h', ...entry }])
+      expect(await all(client.keys())).toEqual(['h'])
+      expect(await run(client.transaction((keys) => keys.get('h')))).toEqual(MEDIUM)
+      expect(await run(client.update('h', () => undefined))).toEqual(MEDIUM)
+      for (const node of [0, 1, 2]) {
+        const other = await connectClient(cluster, { name: `client ${node}` })
+        expect((await run(other.set('h', 1, { ifAbsent: true }))).current).toEqual(entry)
+        expect(JSON.parse((await ask(cluster, 'GET', '/v1/keys/h', { node })).body)).toEqual(MEDIUM)
+      }
+      expect((await failure(run(client.increment('h')))).code).toBe('CASSIO_INVALID')
+      for (const path of ['/v1/batch?json=plain', '/v1/batch?json=plain&atomic']) {
+        const answer = await ask(cluster, 'POST', path, { body: '{"do":"get","key":"h"}' })
+        expect(linesOf(answer)).toEqual([{ found: true, ...entry }])
+      }
+
+      const mirror = client.mirror('h')
+      await run(mirror.ready)
+      expect(await run(client.touch('h', { ttlMs: 60_000 }))).toBe(true)
+      await redis('HSET', 'h', 'new', 'value')
+      await cluster.advance(1_000)
+      expect(mirror.get('h')).toEqual({ ...MEDIUM, new: 'value' })
+      expect(await run(client.ttl('h'))).toBeGreaterThan(50_000)
+
+      const stored = await run(client.get<StoredValue>('h', { valueEncoding: 'stored' }))
+      await run(client.set('copy', stored))
+      expect(await redis('HLEN', 'copy')).toBe(41)
+      const { stamp } = (await run(client.getEntry('h')))!
+      expect((await run(client.del('h', { ifStamp: stamp }))).applied).toBe(true)
+    })
+  })
+
+  test('collections: above the limit: reads name type and count, and the rest goes on', async () => {
+    await withWorld(1, async ({ cluster, client, redis, fill, all }) => {
+      const run = <Result>(work: Promise<Result>) => cluster.run(work)
+      await fill('h', HUGE)
+      await redis('EXPIRE', 'h', '1000')
+      await run(client.set('i', 1))
+      const reads = [
+        () => client.get('h'),
+        () => client.get('h', { valueEncoding: 'stored' }),
+        () => client.get('h', { consistency: 'SERIAL' }),
+        () => client.update('h', () => 1),
+        () => client.transaction((keys) => keys.get('h')),
+      ]
+      const message = 'a hash of 9 fields is too large for one value; use client.items(key)'
+      for (const read of reads) {
+        expect(await failure(run(read()))).toMatchObject({ code: TOO_LARGE, message })
+      }
+      expect(await run(client.has('h'))).toBe(true)
+      expect(await run(client.ttl('h'))).toBeGreaterThan(900_000)
+      expect((await run(client.set('h', 1, { ifAbsent: true }))).applied).toBe(false)
+      const omitted = { key: 'h', value: undefined, collection: HUGE_SIZE }
+      expect(await all(client.scan({ order: 'key' }))).toMatchObject([omitted, { value: 1 }])
+      expect(Object.fromEntries(await all(client.items<string[]>('h')))).toEqual(HUGE)
+
+      expect((await ask(cluster, 'GET', '/v1/keys/h')).status).toBe(413)
+      const [line] = linesOf(await ask(cluster, 'GET', '/v1/keys?prefix=h'))
+      expect(line).toMatchObject({ collection: HUGE_SIZE })
+      expect(line).not.toHaveProperty('value')
+
+      const [watch, mirror] = [client.watch({ key: 'h' }), client.mirror('')]
+      await run(Promise.all([watch.started, mirror.ready]))
+      const reading = jest.spyOn(KeyService.prototype, 'readInPlace')
+      await redis('HSET', 'h', 'new', 'value')
+      const changed = { collection: { type: 'hash', count: 10 }, error: { code: TOO_LARGE } }
+      expect((await run(watch.next())).value).toMatchObject(changed)
+      await cluster.advance(1_000)
+      expect(mirror.getEntry('h')).toMatchObject(changed)
+      expect(reading).not.toHaveBeenCalled()
+      reading.mockRestore()
+
+      const copy = new StoredValue('dataType', omittedValue({ type: 1, count: 9, bytes: 9 }))
+      for (const options of [{}, { ifAbsent: true }]) {
+        expect((await failure(run(client.set('j', copy, options)))).code).toBe('CASSIO_INVALID')
+      }
+    })
+  })
+
+  test('collections: values fill more than a page of a scan: each key comes once', async () => {
+    await withWorld(1, async ({ cluster, client, fill, all }) => {
+      const hash = hashOf(2, 200_000)
+      const keys = ['a', 'b', 'c', 'd', 'e']
+      for (const key of keys) await fill(key, hash)
+      await cluster.run(client.set('bb', 1))
+      for (const order of ['key', 'partition'] as const) {
+        const entries = await all(client.scan({ order }))
+        expect(entries.map(({ key }) => key).sort()).toEqual([...keys, 'bb'].sort())
+        expect(
+          entries.filter(({ value }) => isDeepStrictEqual({ ...(value as object) }, hash)),
+        ).toHaveLength(5)
+      }
+    })
+  })
+
+  test('collections: changes during the pages: are reported, and a cursor goes on', async () => {
+    await withWorld(3, async ({ cluster, client, redis, fill, all }) => {
+      await fill('h', MEDIUM)
+      const pagesFrom = (from?: string) =>
+        all(client.itemPages<string[]>('h', { pageSize: 15, from }))
+      const pages = await pagesFrom()
+      expect(pages.map(({ items, isChanged }) => [items.length, isChanged])).toEqual([
+        [15, false],
+        [15, false],
+        [10, false],
+      ])
+      const { items, cursor } = pages[0]!
+      await redis('HDEL', 'h', items[0]![0]!)
+      const rest = await pagesFrom(cursor)
+      expect(rest.map(({ isChanged }) => isChanged)).toEqual([true, true])
+      const pairs = [...items, ...rest.flatMap((page) => page.items)]
+      expect(Object.fromEntries(pairs)).toEqual(MEDIUM)
+      const { body } = await ask(cluster, 'GET', `/v1/items/h?limit=15&from=${cursor}`)
+      expect(JSON.parse(body)).toMatchObject({ items: rest[0]!.items, changed: true })
+
+      await redis('DEL', 'h')
+      expect(await pagesFrom(cursor)).toEqual([{ items: [], isChanged: true }])
+      await fill('h', MEDIUM)
+      expect(await pagesFrom(cursor)).toEqual([{ items: [], isChanged: true }])
+    })
+  })
+
+  test('collections: a busy key: each value that is read belongs to its stamp', async () => {
+    await withWorld(3, async ({ cluster, client, fill }) => {
+      await fill('h', MEDIUM)
+      const watch = client.watch<Record<string, string>>({ key: 'h' })
+      await cluster.run(watch.started)
+      const writer = await RespClient.dial(cluster, 1, 'writer')
+      const write = async () => {
+        for (let i = 1; i <= 10; i += 1) await writer.ask('HSET', 'h', 'a', i, 'z', i)
+      }
+      const byStamp = new Map<string, string | undefined>()
+      const note = ({ stamp, value }: { stamp: string; value: Record<string, string> }) => {
+        expect(value.a).toBe(value.z)
+        if (byStamp.has(stamp)) expect(value.a).toBe(byStamp.get(stamp))
+        byStamp.set(stamp, value.a)
+        return value.a === '10'
+      }
+      const read = async (consistency: 'QUORUM' | 'SERIAL') => {
+        while (!note((await client.getEntry('h', { consistency })) as never));
+      }
+      const follow = async () => {
+        for await (const event of watch) {
+          if (event.type !== 'set') throw new Error(`unexpected ${event.type}`)
+          expect(event.error).toBeUndefined()
+          if (event.value !== undefined && note({ ...event, value: event.value })) return
+        }
+      }
+      await cluster.run(Promise.all([write(), read('QUORUM'), read('SERIAL'), follow()]))
+      expect(byStamp.size).toBeGreaterThan(3)
+    })
+  })
+
+  test('collections: keyspace notifications: know the type, and read no value', async () => {
+    await withWorld(1, async ({ cluster, redis, fill }) => {
+      const subscriber = await RespClient.dial(cluster, 0, 'subscriber')
+      await redis('CONFIG', 'SET', 'notify-keyspace-events', 'Eh')
+      await cluster.run(subscriber.ask('SUBSCRIBE', '__keyevent@0__:set'))
+      const reading = jest.spyOn(KeyService.prototype, 'readInPlace')
+      await redis('SADD', 's', ...Object.values(MEDIUM))
+      await fill('h', MEDIUM)
+      expect(String(await cluster.run(subscriber.next()))).toBe('message,__keyevent@0__:set,h')
+      expect(reading).not.toHaveBeenCalled()
+      reading.mockRestore()
+    })
+  })
+})
