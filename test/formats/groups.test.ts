@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { decodeValue, ValueKind } from '@cassiopeia/protocol'
-import { findGroup } from '../../packages/server/src/protocols/redis/data-types/stream-groups'
+import { StoredStream } from '../../packages/server/src/protocols/redis/data-types/stored-stream'
 
 test('formats: a stream with consumer groups, version 2: entries and what is pending', () => {
   const file = join(__dirname, 'groups.json')
@@ -12,7 +12,7 @@ test('formats: a stream with consumer groups, version 2: entries and what is pen
     { id: '6-0', fields: { a: '2' } },
     { id: '7-0', fields: { a: '3' } },
   ])
-  const { group } = findGroup(bytes, Buffer.from('workers'))!
+  const group = new StoredStream(bytes).group(Buffer.from('workers'))!
   const deliveredMs = Date.UTC(2026, 0, 1)
   expect(group.consumers).toEqual([{ name: Buffer.from('ann'), seenMs: deliveredMs }])
   expect([group.lastId, group.entriesRead]).toEqual([{ ms: 6n, sequence: 0n }, 2n])

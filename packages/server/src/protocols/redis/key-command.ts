@@ -28,6 +28,8 @@ export interface PlanContext {
   readonly unit: () => number
   /** Whether all nodes support consumer groups. Other nodes refuse streams that have any. */
   readonly canGroup: boolean
+  /** Whether collections may take the large form, and so have no size limit. */
+  readonly canBeLarge: boolean
   /**
    * Called with the number of entries that were removed only because a stream had reached its size
    * limit.

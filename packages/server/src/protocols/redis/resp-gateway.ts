@@ -210,8 +210,8 @@ export class RespGateway {
   planContextWith(unit: PlanContext['unit']): PlanContext {
     const { node, onSqueezed } = this
     const { valueBytesMax } = node.settings
-    const { canGroup } = this.keyService
-    return { wallMs: node.wallMs(), valueBytesMax, unit, canGroup, onSqueezed }
+    const { canGroup, hasLargeCollections: canBeLarge } = this.keyService
+    return { wallMs: node.wallMs(), valueBytesMax, unit, canGroup, canBeLarge, onSqueezed }
   }
 
   private readonly unit = (): number => this.random.unit()

@@ -133,7 +133,7 @@ describe('resp: hashes, lists, sets and sorted sets', () => {
   })
 
   test('resp: lists may exceed the value limit; an approximately trimmed stream is never full', async () => {
-    await withCluster({ nodes: 1, seed: 11 }, async (cluster) => {
+    await withCluster({ nodes: 1, seed: 11, node: { featureLevelMax: 2 } }, async (cluster) => {
       const client = await RespClient.dial(cluster)
       const large = 'x'.repeat(1_000_000)
       for (let i = 1; i <= 4; i += 1) {

@@ -1,5 +1,4 @@
 import { ValueKind, valueBytesMax } from '@cassiopeia/protocol'
-import type { StreamEntry } from '../data-types/stored-stream'
 import type { Trim, WantedId } from '../data-types/stream'
 import {
   after,
@@ -11,6 +10,7 @@ import {
   ID_PART_MAX,
   type StreamId,
 } from '../data-types/stream-id'
+import type { StreamEntry } from '../data-types/stream-port'
 import { refusal, shown, syntaxError } from '../protocol/refusals'
 import { type Reply, ReplyError } from '../protocol/reply'
 import { argument, block, oneOf, optional, word } from './command-arguments'
@@ -29,9 +29,9 @@ export const TRIM = block(
 )
 
 /**
- * With `MAXLEN ~`, a stream fills at most this share of its size limit. The rest is for entries
- * that are added without MAXLEN. BullMQ adds entries in both ways, and would stop working if the
- * second kind were refused.
+ * While streams cannot have the large form, one with `MAXLEN ~` fills at most this share of its
+ * size limit. The rest is for entries that are added without MAXLEN. BullMQ adds entries in both
+ * ways, and would stop working if the second kind were refused.
  */
 const ROUGH_SHARE = 3 / 4
 const TILDE = 0x7e
@@ -86,7 +86,7 @@ export function parseWantedId(text: Buffer): WantedId {
 
 export function parseTrim(
   args: readonly Buffer[],
-  plainBytesMax: number,
+  limits: { readonly valueBytesMax: number; readonly canBeLarge: boolean },
 ): {
   readonly trim: Trim | undefined
   readonly rest: readonly Buffer[]
@@ -109,8 +109,8 @@ export function parseTrim(
   if (strategy === 'MINID') return { trim: { minId: parseIdArgument(threshold), roughMost }, rest }
   const maxLength = parseIndex(threshold)
   if (maxLength < 0) throw refusal('The MAXLEN argument must be >= 0.')
-  if (!isRough) return { trim: { maxLength }, rest }
-  const roughBytesMax = valueBytesMax(ValueKind.dataType, plainBytesMax) * ROUGH_SHARE
+  if (!isRough || limits.canBeLarge) return { trim: { maxLength, roughMost }, rest }
+  const roughBytesMax = valueBytesMax(ValueKind.dataType, limits.valueBytesMax) * ROUGH_SHARE
   return { trim: { maxLength, roughMost, roughBytesMax }, rest }
 }
 

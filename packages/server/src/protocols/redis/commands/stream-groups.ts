@@ -15,20 +15,23 @@ import {
 import type { CommandSpec } from '../command'
 import type { Change } from '../data-types/change'
 import { UNKNOWN } from '../data-types/group-progress'
-import type { StreamEntry } from '../data-types/stored-stream'
+import type { StreamValue } from '../data-types/stored-stream'
 import {
   type Claim,
+  consumersByName,
   createGroup,
   findGroup,
   idleMs,
   type StreamGroup,
 } from '../data-types/stream-groups'
-import { compareIds, formatId, type StreamId } from '../data-types/stream-id'
-import { changing, type KeyPlan, keyCommand, reading } from '../key-command'
+import { formatId, ID_MIN, type StreamId } from '../data-types/stream-id'
+import type { StreamEntry } from '../data-types/stream-port'
+import { type KeyPlan, keyCommand } from '../key-command'
 import { parseInteger } from '../protocol/integers'
 import { ownRefusal, refusal, shown, syntaxError, wrongUse } from '../protocol/refusals'
 import { NO_ARRAY, OK, type Reply, ReplyError } from '../protocol/reply'
 import { type KeySubcommand, keyFamily } from './key-family'
+import { changingStream, readingStream } from './stream-operations'
 
 const GROUP = argument('group')
 const CONSUMER = argument('consumer')
@@ -47,7 +50,7 @@ const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
     summary: 'Creates a group that begins after an entry; $: after the last one.',
     plan: ([name, id, ...options], { canGroup }) => {
       const { makesStream, entriesRead } = parseOptions(options, 'CREATE')
-      return changing(
+      return changingStream(
         (present) => {
           if (present === undefined && !makesStream) throw noStream()
           if (!canGroup)
@@ -83,7 +86,7 @@ const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
     arguments: [GROUP],
     summary: 'Deletes a group and its pending entries.',
     plan: ([name]) =>
-      changing((present) => {
+      changingStream((present) => {
         if (present === undefined) throw noStream()
         return findGroup(present, name!)?.destroy() ?? { next: undefined, reply: 0 }
       }, same),
@@ -127,7 +130,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandSpec[] = [
   command('xack', -4, '5.0.0', ['write', 'fast'], [GROUP, many(ID)], {
     summary: 'Acknowledges entries, which are then no longer pending.',
     plan: ([name, ...ids]) =>
-      changing((present) => {
+      changingStream((present) => {
         const group = present && findGroup(present, name!)
         if (group === undefined) return { next: undefined, reply: 0 }
         return group.acknowledge(ids.map((id) => parseIdArgument(id)))
@@ -150,7 +153,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandSpec[] = [
       summary: 'Returns the entries that consumers have received and not acknowledged.',
       plan: ([name, ...options], { wallMs }, key) => {
         const range = options.length === 0 ? undefined : parseRange(options)
-        return reading((present) => {
+        return readingStream((present) => {
           const found = findGroup(present, name!)
           if (found === undefined) throw noGroup(key, name!)
           return range === undefined ? pendingSummary(found) : pendingIn(found, range, wallMs)
@@ -178,7 +181,7 @@ export const STREAM_GROUP_COMMANDS: readonly CommandSpec[] = [
     {
       summary: 'Transfers pending entries to another consumer.',
       plan: ([name, consumer, idle, ...rest], { wallMs }, key) =>
-        changing((present) => {
+        changingStream((present) => {
           const group = findGroup(present, name!)
           if (group === undefined) throw noGroup(key, name!)
           const { ids, how } = parseClaim(idle!, rest, Math.floor(wallMs))
@@ -237,18 +240,18 @@ function same(reply: Reply): Reply {
  */
 function inGroup<Result>(
   name: Buffer,
-  missing: (present: Buffer | undefined) => ReplyError,
+  missing: (present: StreamValue) => ReplyError,
   operation: (group: StreamGroup) => Change<Result>,
   replyOf: (result: Result) => Reply,
 ): KeyOperation<Reply> {
-  return changing((present) => {
+  return changingStream((present) => {
     const group = findGroup(present, name)
     if (group === undefined) throw missing(present)
     return operation(group)
   }, replyOf)
 }
 
-function noneFor(present: Buffer | undefined, key: Buffer, name: Buffer): ReplyError {
+function noneFor(present: StreamValue, key: Buffer, name: Buffer): ReplyError {
   return present === undefined ? noStream() : noGroupFor(key, name)
 }
 
@@ -286,15 +289,14 @@ function parseOptions(options: readonly Buffer[], subcommand: 'CREATE' | 'SETID'
 }
 
 function pendingSummary({ group }: StreamGroup): Reply {
-  const { pending, consumers } = group
-  if (pending.count === 0) return [0, null, null, NO_ARRAY]
-  const counts = group.pendingCounts()
-  const holders = group.inOrder().filter((number) => counts[number]! > 0)
+  if (group.pendingCount === 0) return [0, null, null, NO_ARRAY]
+  const [first] = group.pendingIn({ from: ID_MIN, count: 1 })
+  const holders = consumersByName(group).filter(({ pendingCount }) => pendingCount > 0)
   return [
-    pending.count,
-    formatId(pending.at(0).id),
-    formatId(pending.at(pending.count - 1).id),
-    holders.map((number) => [consumers[number]!.name, String(counts[number])]),
+    group.pendingCount,
+    formatId(first!.id),
+    formatId(group.lastPending()!.id),
+    holders.map(({ name, pendingCount }) => [name, String(pendingCount)]),
   ]
 }
 
@@ -307,21 +309,15 @@ interface PendingRange {
 }
 
 function pendingIn({ group }: StreamGroup, range: PendingRange, wallMs: number): Reply {
-  const { pending, consumers } = group
-  const owner = range.consumer && group.find(range.consumer)
-  const found: Reply[] = []
-  for (
-    let i = pending.indexFrom(range.from);
-    i < pending.count && found.length < range.count;
-    i += 1
-  ) {
-    const each = pending.at(i)
-    if (compareIds(each.id, range.to) > 0) break
-    const idle = idleMs(each, wallMs)
-    if (idle < range.minIdleMs || (owner !== undefined && owner !== each.owner)) continue
-    found.push([formatId(each.id), consumers[each.owner]!.name, idle, each.times])
-  }
-  return found
+  const { from, to, count, minIdleMs, consumer } = range
+  const owner = consumer && group.consumer(consumer)?.number
+  if (consumer !== undefined && owner === undefined) return []
+  const deliveredMsMax = minIdleMs > 0 ? Math.floor(wallMs) - minIdleMs : undefined
+  const pending = group.pendingIn({ from, to, count, owner, deliveredMsMax })
+  const owners = group.ownersOf(pending)
+  return pending.map((each) => {
+    return [formatId(each.id), owners.get(each.owner)!.name, idleMs(each, wallMs), each.times]
+  })
 }
 
 /** Parses the arguments of XPENDING: `[IDLE ms] start end count [consumer]`. */

@@ -3,15 +3,16 @@ import { argument, block, optional, word } from '../arguments/command-arguments'
 import { parseIndex } from '../arguments/data-arguments'
 import { COUNT, entryReply, noGroupFor, wordOf } from '../arguments/stream-arguments'
 import type { CommandSpec } from '../command'
-import type { ConsumerGroup } from '../data-types/consumer-group'
 import { factsOf, lagOf, type StreamFacts, UNKNOWN } from '../data-types/group-progress'
-import { StoredStream } from '../data-types/stored-stream'
-import { findGroup, groupsOf } from '../data-types/stream-groups'
-import { formatId } from '../data-types/stream-id'
-import { reading } from '../key-command'
+import { ReadLimit } from '../data-types/large/read-limit'
+import { streamIn } from '../data-types/stored-stream'
+import { consumersByName } from '../data-types/stream-groups'
+import { formatId, ID_MAX, ID_MIN } from '../data-types/stream-id'
+import type { Group, Stream } from '../data-types/stream-port'
 import { refusal, wrongUse } from '../protocol/refusals'
 import type { Reply } from '../protocol/reply'
 import { type KeySubcommand, keyFamily } from './key-family'
+import { readingStream } from './stream-operations'
 
 /** The default of XINFO STREAM FULL for the number of entries, and of pending ones. */
 const SHOWN = 10
@@ -20,6 +21,8 @@ const SHOWN = 10
  * tools expect its figures.
  */
 const NODE_ENTRIES = 100
+/** FULL shows a pending entry for its group and for its consumer, with this many items in all. */
+const PENDING_ITEMS = 7
 
 const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
   stream: {
@@ -39,7 +42,7 @@ const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
     plan: () =>
       describing((stream) => {
         const facts = factsOf(stream)
-        return groupsOf(stream).map((group) => groupInfo(facts, group))
+        return stream.groups().map((group) => groupInfo(facts, group))
       }),
   },
   consumers: {
@@ -47,10 +50,10 @@ const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
     arguments: [argument('group')],
     summary: 'Returns information about the consumers of a group.',
     plan: ([name], { wallMs }, key) =>
-      describing((_stream, present) => {
-        const found = findGroup(present, name!)
-        if (found === undefined) throw noGroupFor(key, name!)
-        return consumersInfo(found.group, wallMs)
+      describing((stream) => {
+        const group = stream.group(name!)
+        if (group === undefined) throw noGroupFor(key, name!)
+        return consumersInfo(group, wallMs)
       }),
   },
 }
@@ -67,12 +70,10 @@ export const STREAM_INFO_COMMANDS: readonly CommandSpec[] = [
   }),
 ]
 
-function describing(
-  describe: (stream: StoredStream, present: Buffer) => Reply,
-): KeyOperation<Reply> {
-  return reading((present) => {
+function describing(describe: (stream: Stream) => Reply): KeyOperation<Reply> {
+  return readingStream((present) => {
     if (present === undefined) throw refusal('no such key')
-    return describe(new StoredStream(present), present)
+    return describe(streamIn(present))
   })
 }
 
@@ -89,7 +90,7 @@ function parseFull(options: readonly Buffer[]): number | undefined {
   return given < 0 ? SHOWN : given
 }
 
-function heading(stream: StoredStream, facts: StreamFacts): [string, Reply][] {
+function heading(stream: Stream, facts: StreamFacts): [string, Reply][] {
   const treeKeys = Math.ceil(stream.length / NODE_ENTRIES)
   return [
     ['length', stream.length],
@@ -102,29 +103,33 @@ function heading(stream: StoredStream, facts: StreamFacts): [string, Reply][] {
   ]
 }
 
-function brief(stream: StoredStream): Reply {
-  const { length, end } = stream
-  return new Map<string, Reply>([
-    ...heading(stream, factsOf(stream)),
-    ['groups', stream.count - end],
-    ['first-entry', length === 0 ? null : entryReply(stream.entryAt(1))],
-    ['last-entry', length === 0 ? null : entryReply(stream.entryAt(end - 1))],
-  ])
-}
-
-function full(stream: StoredStream, shown: number): Reply {
+function brief(stream: Stream): Reply {
   const facts = factsOf(stream)
-  const entries = Array.from({ length: Math.min(shown, stream.length) }, (_, i) =>
-    entryReply(stream.entryAt(i + 1)),
-  )
+  const [first, last] = stream.entriesOf([stream.firstId, stream.topId])
   return new Map<string, Reply>([
     ...heading(stream, facts),
-    ['entries', entries],
-    ['groups', groupsOf(stream).map((group) => fullGroup(facts, group, shown))],
+    ['groups', facts.groups],
+    ['first-entry', first === undefined ? null : entryReply(first)],
+    ['last-entry', last === undefined ? null : entryReply(last)],
   ])
 }
 
-function progress(facts: StreamFacts, group: ConsumerGroup): [string, Reply][] {
+function full(stream: Stream, shown: number): Reply {
+  const facts = factsOf(stream)
+  const groups = stream.groups()
+  const limit = new ReadLimit('ask for a lower COUNT')
+  for (const { consumerCount, pendingCount } of groups) {
+    const listed = Math.min(pendingCount, shown * (consumerCount + 1))
+    limit.take(0, consumerCount + PENDING_ITEMS * listed)
+  }
+  return new Map<string, Reply>([
+    ...heading(stream, facts),
+    ['entries', stream.range({ from: ID_MIN, to: ID_MAX, count: shown }, entryReply)],
+    ['groups', groups.map((group) => fullGroup(facts, group, shown))],
+  ])
+}
+
+function progress(facts: StreamFacts, group: Group): [string, Reply][] {
   const { lastId, entriesRead } = group
   return [
     ['last-delivered-id', formatId(lastId)],
@@ -133,50 +138,45 @@ function progress(facts: StreamFacts, group: ConsumerGroup): [string, Reply][] {
   ]
 }
 
-function groupInfo(facts: StreamFacts, group: ConsumerGroup): Reply {
+function groupInfo(facts: StreamFacts, group: Group): Reply {
   return new Map<string, Reply>([
     ['name', group.name],
-    ['consumers', group.consumers.length],
-    ['pending', group.pending.count],
+    ['consumers', group.consumerCount],
+    ['pending', group.pendingCount],
     ...progress(facts, group),
   ])
 }
 
-function consumersInfo(group: ConsumerGroup, wallMs: number): Reply {
-  const counts = group.pendingCounts()
-  return group.inOrder().map((number) => {
-    const { name, seenMs } = group.consumers[number]!
+function consumersInfo(group: Group, wallMs: number): Reply {
+  return consumersByName(group).map(({ name, seenMs, pendingCount }) => {
     return new Map<string, Reply>([
       ['name', name],
-      ['pending', counts[number]!],
+      ['pending', pendingCount],
       ['idle', Math.max(0, Math.floor(wallMs) - seenMs)],
     ])
   })
 }
 
-function fullGroup(facts: StreamFacts, group: ConsumerGroup, shown: number): Reply {
-  const { pending, consumers } = group
-  const all: Reply[] = []
-  const own: Reply[][] = consumers.map(() => [])
-  for (let i = 0; i < pending.count; i += 1) {
-    const { id, deliveredMs, times, owner } = pending.at(i)
-    const name = formatId(id)
-    if (all.length < shown) all.push([name, consumers[owner]!.name, deliveredMs, times])
-    if (own[owner]!.length < shown) own[owner]!.push([name, deliveredMs, times])
-  }
-  const counts = group.pendingCounts()
-  const holders = group.inOrder().map((number) => {
+function fullGroup(facts: StreamFacts, group: Group, shown: number): Reply {
+  const pending = group.pendingIn({ from: ID_MIN, count: shown })
+  const owners = group.ownersOf(pending)
+  const all = pending.map(({ id, deliveredMs, times, owner }) => {
+    return [formatId(id), owners.get(owner)!.name, deliveredMs, times]
+  })
+  const holders = consumersByName(group).map(({ name, number, seenMs, pendingCount }) => {
+    const count = Math.min(shown, pendingCount)
+    const own = count === 0 ? [] : group.pendingIn({ from: ID_MIN, count, owner: number })
     return new Map<string, Reply>([
-      ['name', consumers[number]!.name],
-      ['seen-time', consumers[number]!.seenMs],
-      ['pel-count', counts[number]!],
-      ['pending', own[number]!],
+      ['name', name],
+      ['seen-time', seenMs],
+      ['pel-count', pendingCount],
+      ['pending', own.map(({ id, deliveredMs, times }) => [formatId(id), deliveredMs, times])],
     ])
   })
   return new Map<string, Reply>([
     ['name', group.name],
     ...progress(facts, group),
-    ['pel-count', pending.count],
+    ['pel-count', group.pendingCount],
     ['pending', all],
     ['consumers', holders],
   ])

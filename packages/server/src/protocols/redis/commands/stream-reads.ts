@@ -1,4 +1,4 @@
-import type { ConsistencyCode } from '@cassiopeia/protocol'
+import { type ConsistencyCode, HEADER_KIND } from '@cassiopeia/protocol'
 import { NotForwarded } from '../../../replication/transactions/forwarding'
 import type { FoundValue, KeyOperation } from '../../../services/keys/key-operation'
 import { argument, block, KEY, many, optional, word } from '../arguments/command-arguments'
@@ -12,13 +12,16 @@ import {
   wordOf,
 } from '../arguments/stream-arguments'
 import type { CommandSpec } from '../command'
+import type { Change } from '../data-types/change'
+import { type StreamValue, streamIn } from '../data-types/stored-stream'
 import * as stream from '../data-types/stream'
 import { type DeliveredEntry, findGroup } from '../data-types/stream-groups'
 import { after, compareIds, formatId, ID_MAX, type StreamId } from '../data-types/stream-id'
 import { changeKey, type Forwarder, forwarderFor } from '../forwarding'
 import { forEach, ReplySizeLimit } from '../key-batch'
-import { changing, dataOf, typeOf } from '../key-command'
+import { typeOf } from '../key-command'
 import type { MultiKeyOperation } from '../multi-key-command'
+import { isLong } from '../protocol/long-reply'
 import { refusal, syntaxError } from '../protocol/refusals'
 import {
   Encoded,
@@ -30,6 +33,7 @@ import {
 } from '../protocol/reply'
 import type { RespSession } from '../resp-session'
 import { seemsToHold, waitUntil } from './blocking'
+import { changingStream, streamOf } from './stream-operations'
 
 const BLOCK = optional(argument('milliseconds', 'integer', 'BLOCK'))
 const STREAMS = { ...block('streams', many(KEY), many(ID)), token: 'STREAMS' }
@@ -43,6 +47,7 @@ const NO_DOLLAR =
   'The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a ' +
   'proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.'
 const IN_XREADGROUP = ' in XREADGROUP with GROUP option'
+const NOTHING_NEW: Change<readonly DeliveredEntry[]> = { next: undefined, reply: [] }
 
 interface ReadRequest {
   readonly count: number | undefined
@@ -74,7 +79,7 @@ const XREAD: CommandSpec = {
     const { count, keys, ids } = parseRequest(args, false)
     return (at) => {
       const found = keys.flatMap((key, i) => {
-        const value = dataOf(at.find(key))
+        const value = streamOf(at.find(key))
         return entriesAfter(key, value, idOf(ids[i]!, value), count)
       })
       return answer(found, version) ?? NO_ARRAY
@@ -87,7 +92,7 @@ const XREAD: CommandSpec = {
     const from = await forEach(session, [...ids.entries()], async ([i, text]) => {
       if (!is(text, '$')) return idOf(text, undefined)
       return keyService.readInPlace(keys[i]!, session.level, (borrowed) =>
-        idOf(text, dataOf(borrowed)),
+        idOf(text, streamOf(borrowed)),
       )
     })
     const find = async (attempt: number, level: ConsistencyCode): Promise<Reply> => {
@@ -96,15 +101,19 @@ const XREAD: CommandSpec = {
       const size = keys.length > 1 ? new ReplySizeLimit(session) : undefined
       for (const [i, key] of keys.entries()) {
         const has = (borrowed: FoundValue | undefined) =>
-          isStream(borrowed) && entriesAfter(key, borrowed!.bytes, from[i]!, 1).length > 0
+          isStream(borrowed) && hasAfter(streamOf(borrowed), from[i]!)
         if (attempt > 0 && !(await seemsToHold(session, key, level, has))) continue
-        const read = (borrowed: FoundValue | undefined) =>
-          entriesAfter(key, dataOf(borrowed), from[i]!, countMax).map(([, entries]): Found => {
-            const encoded = session.writer.encode(entries)
-            size?.take(encoded.length)
-            return [key, new Encoded(encoded)]
-          })
-        found.push(...(await keyService.readInPlace(key, session.level, read)))
+        const read = (borrowed: FoundValue | undefined) => {
+          const [, entries] = entriesAfter(key, streamOf(borrowed), from[i]!, countMax)[0] ?? []
+          // Elements stay valid, so the writer can take its time.
+          const isLater = size === undefined && borrowed?.kind === HEADER_KIND && isLong(entries)
+          return entries === undefined || isLater
+            ? entries
+            : new Encoded(session.writer.encode(entries))
+        }
+        const entries = await keyService.readInPlace(key, session.level, read)
+        if (entries instanceof Encoded) size?.take(entries.bytes.length)
+        if (entries !== undefined) found.push([key, entries])
       }
       return answer(found, session.version)
     }
@@ -163,17 +172,21 @@ function answer(found: readonly Found[], version: RespVersion): Reply {
 
 function entriesAfter(
   key: Buffer,
-  value: Buffer | undefined,
+  value: StreamValue,
   id: StreamId,
   count: number | undefined,
 ): Found[] {
-  if (compareIds(id, ID_MAX) === 0) return []
-  const entries = stream.xrange(value, after(id), ID_MAX, count)
-  return entries.length > 0 ? [[key, entries.map(entryReply)]] : []
+  if (!hasAfter(value, id)) return []
+  const range = { from: after(id), to: ID_MAX, count: count ?? Number.POSITIVE_INFINITY }
+  return [[key, streamIn(value).range(range, entryReply)]]
+}
+
+function hasAfter(value: StreamValue, id: StreamId): boolean {
+  return compareIds(streamIn(value).topId, id) > 0
 }
 
 /** Parses an id for XREAD. */
-function idOf(text: Buffer, value: Buffer | undefined): StreamId {
+function idOf(text: Buffer, value: StreamValue): StreamId {
   if (is(text, '$')) return stream.lastId(value)
   if (!is(text, '>')) return parseIdArgument(text)
   throw refusal(
@@ -261,8 +274,9 @@ function readGroupOperation(
   wallMs: number,
 ): KeyOperation<Reply> {
   const countMax = attempt === 0 ? count : (count ?? COUNT_AFTER_WAITING)
-  const operation = changing(
+  const operation = changingStream(
     (present) => {
+      if (is(idText, '>') && streamIn(present).isKnownIdle(group)) return NOTHING_NEW
       const found = findGroup(present, group)
       if (found === undefined)
         throw attempt === 0 ? noGroup(key, group, IN_XREADGROUP) : lostGroup()
@@ -294,8 +308,11 @@ async function mayHaveMore(
   level: ConsistencyCode,
 ): Promise<boolean> {
   for (const key of keys) {
-    const hasMore = (borrowed: FoundValue | undefined) =>
-      !isStream(borrowed) || findGroup(borrowed!.bytes, group)?.hasNew !== false
+    const hasMore = (borrowed: FoundValue | undefined) => {
+      if (!isStream(borrowed)) return true
+      const found = streamIn(streamOf(borrowed))
+      return !found.isKnownIdle(group) && findGroup(found, group)?.hasNew !== false
+    }
     if (await seemsToHold(session, key, level, hasMore)) return true
   }
   return false

@@ -12,12 +12,14 @@ import {
   wordOf,
 } from '../arguments/stream-arguments'
 import type { CommandSpec } from '../command'
+import { streamIn } from '../data-types/stored-stream'
 import * as stream from '../data-types/stream'
 import { compareIds, formatId, ID_MIN, type StreamId } from '../data-types/stream-id'
-import { changing, type KeyPlan, keyCommand, reading } from '../key-command'
+import { type KeyPlan, keyCommand } from '../key-command'
 import { parseInteger } from '../protocol/integers'
 import { refusal, syntaxError, wrongCount } from '../protocol/refusals'
 import { NO_ARRAY, OK, type Reply } from '../protocol/reply'
+import { changingStream, readingStream } from './stream-operations'
 
 export const STREAM_COMMANDS: readonly CommandSpec[] = [
   command(
@@ -31,10 +33,11 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
       many(block('data', argument('field'), VALUE)),
     ],
     'Adds an entry. Returns its id.',
-    (args, { wallMs, valueBytesMax, onSqueezed }) => {
+    (args, context) => {
+      const { wallMs, onSqueezed } = context
       const isKept = wordOf(args[0]) === 'NOMKSTREAM'
       const given = isKept ? args.slice(1) : args
-      const { trim, rest } = parseTrim(given, valueBytesMax)
+      const { trim, rest } = parseTrim(given, context)
       const [idText, ...fields] = rest
       if (idText === undefined) throw wrongCount('xadd')
       const wanted = parseWantedId(idText)
@@ -42,7 +45,7 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
       if (wanted.ms === 0n && wanted.sequence === 0n) {
         throw refusal('The ID specified in XADD must be greater than 0-0')
       }
-      const add = changing(
+      const add = changingStream(
         (present) => stream.xadd(present, wanted, fields, wallMs, trim),
         ({ id, squeezed }) => {
           if (squeezed > 0) onSqueezed(squeezed)
@@ -55,21 +58,21 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
     },
   ),
   command('xlen', 2, ['readonly', 'fast'], [], 'Returns the number of entries.', () =>
-    reading(stream.xlen),
+    readingStream(stream.xlen),
   ),
   ranging('xrange', false, 'Returns the entries between two ids.'),
   ranging('xrevrange', true, 'Returns the entries between two ids, the newest first.'),
   command('xdel', -3, ['write', 'fast'], [many(ID)], 'Deletes entries.', (args) => {
-    const remove = changing((present) => {
+    const remove = changingStream((present) => {
       const ids = args.map((text) => parseIdArgument(text))
       return stream.xdel(present, ids)
     }, same)
     return (found, changed) => (found === undefined ? { reply: 0 } : remove(found, changed))
   }),
   command('xtrim', -4, ['write'], [TRIM], 'Deletes the oldest entries.', (args, context) => {
-    const { trim, rest } = parseTrim(args, context.valueBytesMax)
+    const { trim, rest } = parseTrim(args, context)
     if (trim === undefined || rest.length > 0) throw syntaxError()
-    return changing(
+    return changingStream(
       (present) => stream.xtrim(present, trim),
       ({ removed, squeezed }) => {
         if (squeezed > 0) context.onSqueezed(squeezed)
@@ -90,7 +93,7 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
     ([idText, ...options], { canGroup }) => {
       const id = parseIdArgument(idText!)
       const counters = parseCounters(id, options)
-      return changing(
+      return changingStream(
         (present) => {
           if (present === undefined) throw refusal('no such key')
           return stream.xsetid(present, id, counters, canGroup)
@@ -123,9 +126,10 @@ function ranging(name: string, reverse: boolean, summary: string): CommandSpec {
     const [low, high] = reverse ? [last!, first!] : [first!, last!]
     const [from, to] = [parseBound(low, true), parseBound(high, false)]
     const count = parseCount(options)
-    return reading((present) => {
+    return readingStream((present) => {
       if (present !== undefined && count !== undefined && count <= 0) return NO_ARRAY
-      return stream.xrange(present, from, to, count, reverse).map(entryReply)
+      const range = { from, to, count: count ?? Number.POSITIVE_INFINITY, isReverse: reverse }
+      return streamIn(present).range(range, entryReply)
     })
   })
 }

@@ -1,12 +1,14 @@
 import { fault } from './items'
-import { PendingEntries, readTime, TIME_BYTES, writeTime } from './pending-entries'
+import {
+  type Pending,
+  PendingEntries,
+  type PendingQuery,
+  readTime,
+  TIME_BYTES,
+  writeTime,
+} from './pending-entries'
 import { ID_BYTES, readIdAt, type StreamId, writeId } from './stream-id'
-
-export interface Consumer {
-  readonly name: Buffer
-  /** When the consumer last requested entries and there were any. */
-  readonly seenMs: number
-}
+import type { Consumer, CountedConsumer, Group, NumberedConsumer } from './stream-port'
 
 const LENGTH_BYTES = 4
 const COUNT_BYTES = 8
@@ -14,12 +16,8 @@ const COUNT_BYTES = 8
 /**
  * A consumer group, decoded for a command that changes it. It is stored as an item of its stream.
  */
-export class ConsumerGroup {
-  /** The last entry that was delivered to a consumer. */
+export class ConsumerGroup implements Group {
   lastId: StreamId
-  /**
-   * How many of the stream's entries, including deleted ones, come up to `lastId`; -1 if unknown.
-   */
   entriesRead: bigint
   /** A consumer's index is its number, to which pending entries refer. */
   consumers: Consumer[]
@@ -60,26 +58,38 @@ export class ConsumerGroup {
     return new ConsumerGroup(name, lastId, entriesRead, consumers, pending)
   }
 
-  /** Returns a consumer's number; -1 if there is no such consumer. */
-  find(name: Buffer): number {
-    return this.consumers.findIndex((each) => each.name.equals(name))
+  get consumerCount(): number {
+    return this.consumers.length
   }
 
-  /**
-   * Records that a consumer has requested something, and creates it if it is new.
-   * @returns its number.
-   */
+  get pendingCount(): number {
+    return this.pending.count
+  }
+
+  consumer(name: Buffer): NumberedConsumer | undefined {
+    const number = this.consumers.findIndex((each) => each.name.equals(name))
+    return number < 0 ? undefined : { name, seenMs: this.consumers[number]!.seenMs, number }
+  }
+
+  allConsumers(): CountedConsumer[] {
+    const counts = this.pendingCounts()
+    return this.consumers.map((each, number) => ({
+      ...each,
+      number,
+      pendingCount: counts[number]!,
+    }))
+  }
+
+  ownersOf(): Map<number, Consumer> {
+    return new Map(this.consumers.entries())
+  }
+
   see(name: Buffer, seenMs: number): number {
-    const found = this.find(name)
-    const number = found < 0 ? this.consumers.length : found
+    const number = this.consumer(name)?.number ?? this.consumers.length
     this.consumers[number] = { name, seenMs }
     return number
   }
 
-  /**
-   * Removes a consumer and its pending entries.
-   * @returns how many entries were pending.
-   */
   forget(number: number): number {
     const before = this.pending.count
     this.pending.reassign((index) => {
@@ -98,12 +108,31 @@ export class ConsumerGroup {
     return counts
   }
 
-  /** Returns the consumers' numbers, sorted by name. */
-  inOrder(): number[] {
-    const { consumers } = this
-    return consumers
-      .map((_, number) => number)
-      .sort((a, b) => Buffer.compare(consumers[a]!.name, consumers[b]!.name))
+  pendingIn(query: PendingQuery): Pending[] {
+    return this.pending.select(query)
+  }
+
+  lastPending(): Pending | undefined {
+    const { pending } = this
+    return pending.count === 0 ? undefined : pending.at(pending.count - 1)
+  }
+
+  pendingOf(ids: readonly StreamId[]): (Pending | undefined)[] {
+    return ids.map((id) => {
+      const index = this.pending.find(id)
+      return index === undefined ? undefined : this.pending.at(index)
+    })
+  }
+
+  putPending(pending: readonly Pending[]): void {
+    for (const each of pending) this.pending.put(each)
+  }
+
+  removePending(ids: readonly StreamId[]): number {
+    const indexes = new Set(ids.map((id) => this.pending.find(id)))
+    indexes.delete(undefined)
+    this.pending.remove([...(indexes as Set<number>)].sort((a, b) => a - b))
+    return indexes.size
   }
 
   /** Encodes the group as an item of its stream. */

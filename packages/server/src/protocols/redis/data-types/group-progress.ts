@@ -1,6 +1,5 @@
-import type { ConsumerGroup } from './consumer-group'
-import type { StoredStream, StreamHead } from './stored-stream'
 import { compareIds, ID_MIN, type StreamId } from './stream-id'
+import type { Group, Stream, StreamHead } from './stream-port'
 
 /**
  * How many entries a consumer group has read and has still to read. As in Redis, this is computed
@@ -16,9 +15,9 @@ export interface StreamFacts extends StreamHead {
   readonly firstId: StreamId
 }
 
-export function factsOf(stream: StoredStream): StreamFacts {
-  const { length, head } = stream
-  return { ...head, length: BigInt(length), firstId: length === 0 ? ID_MIN : stream.idAt(1) }
+export function factsOf(stream: Stream): StreamFacts {
+  const { length, head, firstId } = stream
+  return { ...head, length: BigInt(length), firstId }
 }
 
 /** How many entries a group has read after it reads the entry `id`, which is the next one. */
@@ -31,7 +30,7 @@ export function readWith(facts: StreamFacts, entriesRead: bigint, id: StreamId):
  * How many entries a group has still to read.
  * @returns null if this is unknown because entries were deleted.
  */
-export function lagOf(facts: StreamFacts, group: ConsumerGroup): bigint | null {
+export function lagOf(facts: StreamFacts, group: Group): bigint | null {
   if (facts.added === 0n) return 0n
   if (group.entriesRead !== UNKNOWN && !hasGapFrom(facts, group.lastId)) {
     return facts.added - group.entriesRead

@@ -1,5 +1,5 @@
 import { fault } from './items'
-import { ID_BYTES, idBytes, readIdAt, type StreamId, writeId } from './stream-id'
+import { ID_BYTES, ID_MAX, idBytes, readIdAt, type StreamId, writeId } from './stream-id'
 
 /**
  * A record contains the entry's id, when and how often it was delivered, and its consumer's number.
@@ -7,7 +7,7 @@ import { ID_BYTES, idBytes, readIdAt, type StreamId, writeId } from './stream-id
 const DELIVERED_AT = ID_BYTES
 const TIMES_AT = DELIVERED_AT + 8
 const OWNER_AT = TIMES_AT + 8
-const RECORD_BYTES = OWNER_AT + 4
+export const RECORD_BYTES: number = OWNER_AT + 4
 /** A time in milliseconds occupies 8 bytes, of which only the lower 6 are used. */
 export const TIME_BYTES = 8
 const TIME_USED_BYTES = 6
@@ -29,6 +29,62 @@ export interface Pending {
   readonly times: bigint
   /** The consumer's number in its group. */
   readonly owner: number
+}
+
+export function readPending(records: Buffer, at: number): Pending {
+  return {
+    id: readIdAt(records, at),
+    deliveredMs: deliveredMsAt(records, at),
+    times: records.readBigUInt64BE(at + TIMES_AT),
+    owner: ownerAt(records, at),
+  }
+}
+
+export function writePending(records: Buffer, at: number, pending: Pending): void {
+  writeId(records, at, pending.id)
+  writeTime(records, at + DELIVERED_AT, pending.deliveredMs)
+  records.writeBigUInt64BE(pending.times, at + TIMES_AT)
+  records.writeUInt32BE(pending.owner, at + OWNER_AT)
+}
+
+export function ownerAt(records: Buffer, at: number): number {
+  return records.readUInt32BE(at + OWNER_AT)
+}
+
+function deliveredMsAt(records: Buffer, at: number): number {
+  return readTime(records, at + DELIVERED_AT)
+}
+
+/** Selects the first `count` pending entries that match. */
+export interface PendingQuery {
+  readonly from: StreamId
+  /** Included. Default: the highest id. */
+  readonly to?: StreamId
+  readonly count: number
+  readonly owner?: number | undefined
+  /** Leaves out entries that were delivered later. */
+  readonly deliveredMsMax?: number | undefined
+}
+
+/** Collects the answer to a query from the records that follow its `from`. */
+export class PendingSelection {
+  readonly found: Pending[] = []
+  private readonly to: Buffer | undefined
+
+  constructor(private readonly query: PendingQuery) {
+    this.to = query.to === undefined || query.to === ID_MAX ? undefined : idBytes(query.to)
+  }
+
+  /** @returns whether a later record may be wanted. */
+  offer(records: Buffer, at: number): boolean {
+    const { found, to } = this
+    const { count, owner, deliveredMsMax } = this.query
+    if (found.length >= count) return false
+    if (to !== undefined && to.compare(records, at, at + ID_BYTES) < 0) return false
+    if (owner !== undefined && ownerAt(records, at) !== owner) return true
+    if (deliveredMsMax !== undefined && deliveredMsAt(records, at) > deliveredMsMax) return true
+    return found.push(readPending(records, at)) < count
+  }
 }
 
 /**
@@ -55,18 +111,18 @@ export class PendingEntries {
   }
 
   at(index: number): Pending {
-    const { records } = this
-    const at = index * RECORD_BYTES
-    return {
-      id: readIdAt(records, at),
-      deliveredMs: readTime(records, at + DELIVERED_AT),
-      times: records.readBigUInt64BE(at + TIMES_AT),
-      owner: this.ownerAt(index),
-    }
+    return readPending(this.records, index * RECORD_BYTES)
   }
 
   ownerAt(index: number): number {
-    return this.records.readUInt32BE(index * RECORD_BYTES + OWNER_AT)
+    return ownerAt(this.records, index * RECORD_BYTES)
+  }
+
+  select(query: PendingQuery): Pending[] {
+    const selection = new PendingSelection(query)
+    let index = this.indexFrom(query.from)
+    while (index < this.count && selection.offer(this.records, index * RECORD_BYTES)) index += 1
+    return selection.found
   }
 
   /** Returns the index of the first record whose id is not below `id`. */
@@ -99,10 +155,7 @@ export class PendingEntries {
       records.copyWithin(at + RECORD_BYTES, at, this.count * RECORD_BYTES)
       this.count += 1
     }
-    writeId(records, at, pending.id)
-    writeTime(records, at + DELIVERED_AT, pending.deliveredMs)
-    records.writeBigUInt64BE(pending.times, at + TIMES_AT)
-    records.writeUInt32BE(pending.owner, at + OWNER_AT)
+    writePending(records, at, pending)
   }
 
   /**

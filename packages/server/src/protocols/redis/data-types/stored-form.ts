@@ -2,8 +2,9 @@ import { distinct } from './arguments'
 import { change } from './change'
 import { DataType, Items } from './items'
 import { compareScored, type ScoredMember, scoredItem } from './scored-items'
-import { type StreamEntry, streamItem } from './stored-stream'
+import { streamItem } from './stored-stream'
 import { idBytes, type StreamId } from './stream-id'
+import type { StreamEntry } from './stream-port'
 
 /**
  * Builds whole values. The bytes are the same as if commands had added the contents one after the

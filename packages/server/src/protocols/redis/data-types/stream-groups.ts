@@ -1,10 +1,15 @@
-import { GROUPS_VERSION } from '@cassiopeia/protocol'
-import { type Change, change, type Edit } from './change'
-import { ConsumerGroup, groupName } from './consumer-group'
+import type { Change } from './change'
 import { factsOf, readWith, UNKNOWN } from './group-progress'
 import type { Pending } from './pending-entries'
-import { headItem, StoredStream, type StreamEntry } from './stored-stream'
-import { after, compareIds, ID_MIN, type StreamId } from './stream-id'
+import { type StreamValue, streamIn } from './stored-stream'
+import { after, compareIds, formatId, ID_MAX, ID_MIN, type StreamId } from './stream-id'
+import {
+  type CountedConsumer,
+  type Group,
+  type Stream,
+  type StreamEntry,
+  sameEntry,
+} from './stream-port'
 
 /**
  * Consumer groups deliver each entry of a stream to one consumer, and keep it pending until it is
@@ -49,33 +54,21 @@ const SEEN_EVERY_MS = 1000
  * @returns false if the group already exists.
  */
 export function createGroup(
-  present: Buffer | undefined,
+  present: StreamValue,
   name: Buffer,
   from: StreamId | undefined,
   entriesRead = UNKNOWN,
 ): Change<boolean> {
-  const stream = new StoredStream(present)
-  const { head, end, count } = stream
-  let at = end
-  while (at < count && Buffer.compare(groupName(stream.at(at)), name) < 0) at += 1
-  if (at < count && groupName(stream.at(at)).equals(name)) return { next: undefined, reply: false }
-  const group = new ConsumerGroup(name, from ?? head.lastId, entriesRead)
-  const next = headItem({ ...head, groups: head.groups + 1 }, true)
-  const edits: Edit[] = [
-    { at: 0, removed: Math.min(1, count), added: [next] },
-    { at, removed: 0, added: [group.encode()] },
-  ]
-  return change(stream, edits, true, GROUPS_VERSION)
+  const stream = streamIn(present)
+  if (stream.group(name) !== undefined) return { next: undefined, reply: false }
+  return { next: stream.addGroup(name, from ?? stream.head.lastId, entriesRead), reply: true }
 }
 
 /** @returns undefined if there is no such group. */
-export function findGroup(present: Buffer | undefined, name: Buffer): StreamGroup | undefined {
-  const stream = new StoredStream(present)
-  for (let at = stream.end; at < stream.count; at += 1) {
-    const item = stream.at(at)
-    if (groupName(item).equals(name)) return new StreamGroup(stream, at, ConsumerGroup.read(item))
-  }
-  return undefined
+export function findGroup(present: StreamValue, name: Buffer): StreamGroup | undefined {
+  const stream = streamIn(present)
+  const group = stream.group(name)
+  return group && new StreamGroup(stream, group)
 }
 
 /**
@@ -86,34 +79,24 @@ export function idleMs({ deliveredMs }: Pick<Pending, 'deliveredMs'>, nowMs: num
   return Math.max(0, Math.floor(nowMs) - deliveredMs)
 }
 
-/** Returns all groups, sorted by name. */
-export function groupsOf(stream: StoredStream): ConsumerGroup[] {
-  return stream.slice(stream.end).map(ConsumerGroup.read)
+export function consumersByName(group: Group): CountedConsumer[] {
+  return group.allConsumers().toSorted((a, b) => Buffer.compare(a.name, b.name))
 }
 
 /** A group together with its stream, for the duration of one command. */
 export class StreamGroup {
   constructor(
-    readonly stream: StoredStream,
-    private readonly index: number,
-    readonly group: ConsumerGroup,
+    readonly stream: Stream,
+    readonly group: Group,
   ) {}
 
   /** Whether there are entries that were not delivered to any consumer yet. */
   get hasNew(): boolean {
-    const { stream, group } = this
-    return stream.indexFrom(after(group.lastId)) < stream.end
+    return compareIds(this.stream.topId, this.group.lastId) > 0
   }
 
   destroy(): Change<number> {
-    const { stream, index } = this
-    const { head } = stream
-    const next = headItem({ ...head, groups: head.groups - 1 }, true)
-    const edits: Edit[] = [
-      { at: 0, removed: 1, added: [next] },
-      { at: index, removed: 1, added: [] },
-    ]
-    return change(stream, edits, 1)
+    return { next: this.stream.removeGroup(this.group), reply: 1 }
   }
 
   /**
@@ -128,16 +111,16 @@ export class StreamGroup {
 
   createConsumer(name: Buffer, nowMs: number): Change<number> {
     const { group } = this
-    if (group.find(name) >= 0) return { next: undefined, reply: 0 }
+    if (group.consumer(name) !== undefined) return { next: undefined, reply: 0 }
     group.see(name, nowMs)
     return this.save(1)
   }
 
   /** @returns how many entries were pending for the consumer. */
   deleteConsumer(name: Buffer): Change<number> {
-    const number = this.group.find(name)
-    if (number < 0) return { next: undefined, reply: 0 }
-    return this.save(this.group.forget(number))
+    const found = this.group.consumer(name)
+    if (found === undefined) return { next: undefined, reply: 0 }
+    return this.save(this.group.forget(found.number))
   }
 
   /**
@@ -149,21 +132,23 @@ export class StreamGroup {
     count: number | undefined,
     addsPending: boolean,
     nowMs: number,
-  ): Change<StreamEntry[]> {
+  ): Change<readonly StreamEntry[]> {
     const { stream, group } = this
-    const from = stream.indexFrom(after(group.lastId))
-    const to = Math.min(stream.end, from + (count ?? Number.POSITIVE_INFINITY))
-    if (from >= to) return { next: undefined, reply: [] }
+    if (!this.hasNew) return { next: undefined, reply: [] }
+    const range = {
+      from: after(group.lastId),
+      to: ID_MAX,
+      count: count ?? Number.POSITIVE_INFINITY,
+    }
+    const entries = stream.range(range, sameEntry)
     const facts = factsOf(stream)
     const owner = group.see(consumer, nowMs)
-    const entries: StreamEntry[] = []
-    for (let at = from; at < to; at += 1) {
-      const entry = stream.entryAt(at)
-      const { id } = entry
-      entries.push(entry)
+    for (const { id } of entries) {
       group.entriesRead = readWith(facts, group.entriesRead, id)
       group.lastId = id
-      if (addsPending) group.pending.put({ id, deliveredMs: nowMs, times: 1n, owner })
+    }
+    if (addsPending) {
+      group.putPending(entries.map(({ id }) => ({ id, deliveredMs: nowMs, times: 1n, owner })))
     }
     return this.save(entries)
   }
@@ -176,35 +161,26 @@ export class StreamGroup {
     nowMs: number,
   ): Change<DeliveredEntry[]> {
     const { stream, group } = this
-    const { pending } = group
-    const seenMs = group.consumers[group.find(consumer)]?.seenMs ?? 0
+    const known = group.consumer(consumer)
+    const pending = known
+      ? group.pendingIn({ from: after(afterId), count, owner: known.number })
+      : []
+    const entries = stream.entriesOf(pending.map(({ id }) => id))
+    const found = pending.map(({ id }, i) => entries[i] ?? { id, fields: null })
+    const delivered = pending.filter((_, i) => entries[i] !== undefined)
+    const isSeen = nowMs < (known?.seenMs ?? 0) + SEEN_EVERY_MS
+    if (delivered.length === 0 && isSeen) return { next: undefined, reply: found }
     const owner = group.see(consumer, nowMs)
-    const found: DeliveredEntry[] = []
-    let isChanged = nowMs >= seenMs + SEEN_EVERY_MS
-    for (
-      let i = pending.indexFrom(after(afterId));
-      i < pending.count && found.length < count;
-      i += 1
-    ) {
-      if (pending.ownerAt(i) !== owner) continue
-      const { id, times } = pending.at(i)
-      const at = stream.indexOf(id)
-      found.push(at === undefined ? { id, fields: null } : stream.entryAt(at))
-      if (at === undefined) continue
-      pending.put({ id, deliveredMs: nowMs, times: times + 1n, owner })
-      isChanged = true
-    }
-    return isChanged ? this.save(found) : { next: undefined, reply: found }
+    group.putPending(
+      delivered.map(({ id, times }) => ({ id, deliveredMs: nowMs, times: times + 1n, owner })),
+    )
+    return this.save(found)
   }
 
   /** @returns how many of the entries were pending. */
   acknowledge(ids: readonly StreamId[]): Change<number> {
-    const { pending } = this.group
-    const indexes = new Set(ids.map((id) => pending.find(id)))
-    indexes.delete(undefined)
-    if (indexes.size === 0) return { next: undefined, reply: 0 }
-    pending.remove([...(indexes as Set<number>)].sort((a, b) => a - b))
-    return this.save(indexes.size)
+    const count = this.group.removePending(ids)
+    return count === 0 ? { next: undefined, reply: 0 } : this.save(count)
   }
 
   /**
@@ -218,23 +194,25 @@ export class StreamGroup {
     nowMs: number,
   ): Change<StreamEntry[]> {
     const { stream, group } = this
-    const { pending } = group
     const { lastId = ID_MIN, isForced = false } = how
-    let isChanged = compareIds(lastId, group.lastId) > 0
-    if (isChanged) group.lastId = lastId
+    const pending = group.pendingOf(ids)
+    const stored = stream.entriesOf(ids)
     const entries: StreamEntry[] = []
-    for (const id of ids) {
-      const index = pending.find(id)
-      const at = stream.indexOf(id)
-      if (at === undefined && index !== undefined) pending.remove([index])
-      isChanged ||= at === undefined && index !== undefined
-      if (at === undefined || (index === undefined && !isForced)) continue
-      const found = index === undefined ? undefined : pending.at(index)
+    const gone: StreamId[] = []
+    // An id may be given twice. It is then claimed twice.
+    const claimed = new Map<string, Delivery>()
+    for (const [i, id] of ids.entries()) {
+      const entry = stored[i]
+      const found = claimed.get(formatId(id)) ?? pending[i]
+      if (entry === undefined && found !== undefined) gone.push(id)
+      if (entry === undefined || (found === undefined && !isForced)) continue
       if (found !== undefined && idleMs(found, nowMs) < how.minIdleMs) continue
-      this.assign(id, found, consumer, how, nowMs)
-      entries.push(stream.entryAt(at))
-      isChanged = true
+      claimed.set(formatId(id), deliveryOf(id, found, how))
+      entries.push(entry)
     }
+    const isMoved = compareIds(lastId, group.lastId) > 0
+    if (isMoved) group.lastId = lastId
+    const isChanged = this.transfer([...claimed.values()], gone, consumer, nowMs) || isMoved
     return isChanged ? this.save(entries) : { next: undefined, reply: entries }
   }
 
@@ -247,44 +225,56 @@ export class StreamGroup {
     nowMs: number,
   ): Change<AutoClaimed> {
     const { stream, group } = this
-    const { pending } = group
     const entries: StreamEntry[] = []
-    const gone: number[] = []
-    const first = pending.indexFrom(from)
-    const end = Math.min(pending.count, first + count * EXAMINED_PER_ENTRY)
-    let i = first
-    for (; i < end && entries.length + gone.length < count; i += 1) {
-      const found = pending.at(i)
-      const at = stream.indexOf(found.id)
-      if (at === undefined) gone.push(i)
+    const claimed: Delivery[] = []
+    const deleted: StreamId[] = []
+    const examinedMax = count * EXAMINED_PER_ENTRY
+    const pending = group.pendingIn({ from, count: examinedMax + 1 })
+    const end = Math.min(pending.length, examinedMax)
+    let stored: readonly (StreamEntry | undefined)[] = []
+    let i = 0
+    for (; i < end && entries.length + deleted.length < count; i += 1) {
+      // Usually the first `count` entries are enough.
+      if (i % count === 0)
+        stored = stream.entriesOf(pending.slice(i, i + count).map(({ id }) => id))
+      const [found, entry] = [pending[i]!, stored[i % count]]
+      if (entry === undefined) deleted.push(found.id)
       else if (idleMs(found, nowMs) >= how.minIdleMs) {
-        this.assign(found.id, found, consumer, how, nowMs)
-        entries.push(stream.entryAt(at))
+        claimed.push(deliveryOf(found.id, found, how))
+        entries.push(entry)
       }
     }
-    const next = i < pending.count ? pending.at(i).id : ID_MIN
-    const deleted = gone.map((index) => pending.at(index).id)
-    pending.remove(gone)
-    const reply = { next, entries, deleted }
-    return entries.length + gone.length > 0 ? this.save(reply) : { next: undefined, reply }
+    const reply = { next: pending[i]?.id ?? ID_MIN, entries, deleted }
+    const isChanged = this.transfer(claimed, deleted, consumer, nowMs)
+    return isChanged ? this.save(reply) : { next: undefined, reply }
   }
 
-  private assign(
-    id: StreamId,
-    found: Pending | undefined,
+  /** @returns whether anything has changed. */
+  private transfer(
+    claimed: readonly Delivery[],
+    gone: readonly StreamId[],
     consumer: Buffer,
-    { deliveredMs, times, isJustId }: Claim,
     nowMs: number,
-  ): void {
+  ): boolean {
     const { group } = this
-    // Redis counts one earlier delivery for an entry that was not pending.
-    const before = found?.times ?? 1n
+    group.removePending(gone)
+    if (claimed.length === 0) return gone.length > 0
     const owner = group.see(consumer, nowMs)
-    group.pending.put({ id, deliveredMs, times: times ?? (isJustId ? before : before + 1n), owner })
+    group.putPending(claimed.map((each) => ({ ...each, owner })))
+    return true
   }
 
   private save<Reply>(reply: Reply): Change<Reply> {
-    const edit = { at: this.index, removed: 1, added: [this.group.encode()] }
-    return change(this.stream, [edit], reply)
+    return { next: this.stream.saveGroup(this.group), reply }
   }
+}
+
+type Delivery = Omit<Pending, 'owner'>
+
+/** Returns the record of an entry after it was claimed. */
+function deliveryOf(id: StreamId, found: Delivery | undefined, how: Claim): Delivery {
+  // Redis counts one earlier delivery for an entry that was not pending.
+  const before = found?.times ?? 1n
+  const times = how.times ?? (how.isJustId ? before : before + 1n)
+  return { id, deliveredMs: how.deliveredMs, times }
 }

@@ -1,13 +1,11 @@
-import { GROUPS_VERSION } from '@cassiopeia/protocol'
 import { refusal } from '../protocol/refusals'
-import { type Change, change, type Edit } from './change'
-import { headItem, StoredStream, type StreamEntry, streamItem } from './stored-stream'
+import type { Change } from './change'
+import { type StreamValue, streamIn } from './stored-stream'
 import { after, compareIds, ID_MAX, ID_MIN, ID_PART_MAX, type StreamId } from './stream-id'
+import type { Stream, StreamEntry } from './stream-port'
 
 /** Redis stores entries in groups of this size. A trim with `~` removes only whole groups. */
-const ROUGH_STEP = 100
-/** The bytes that each entry adds to the table of a large value. */
-const TABLE_ENTRY_BYTES = 4
+export const ROUGH_STEP = 100
 
 /** The entries of streams. Functions have the names of Redis commands. */
 
@@ -38,67 +36,45 @@ export interface Added {
 }
 
 export function xadd(
-  present: Buffer | undefined,
+  present: StreamValue,
   wanted: WantedId,
   fields: readonly Buffer[],
   wallMs: number,
   trim: Trim = {},
 ): Change<Added> {
-  const stream = new StoredStream(present)
-  const { head, isCounted, end } = stream
+  const stream = streamIn(present)
+  const { head, length } = stream
   const id = nextId(head.lastId, wanted, BigInt(Math.floor(wallMs)))
-  const trimCount = trimmed(stream, trim, 1)
-  const entry = streamItem({ id, fields })
-  const { maxLength = 1, minId = ID_MIN, roughBytesMax } = trim
-  const removedCount = squeezed(stream, trimCount, entry.length, roughBytesMax)
+  const entry = { id, fields }
+  const { maxLength = 1, minId = ID_MIN } = trim
+  const trimmed = countToRemove(stream, trim, entry)
   // The new entry itself may be beyond the trim's limits.
   const isKept = trim.roughMost !== undefined || (maxLength > 0 && compareIds(id, minId) >= 0)
   const { deletedId, groups } = head
-  const next = headItem({ lastId: id, added: head.added + 1n, deletedId, groups }, isCounted)
-  const edits: Edit[] = [{ at: 0, removed: Math.min(1, stream.count), added: [next] }]
-  if (removedCount > 0) edits.push({ at: 1, removed: removedCount, added: [] })
-  if (isKept) edits.push({ at: end, removed: 0, added: [entry] })
-  return change(stream, edits, { id, squeezed: missing(stream.length + 1, removedCount, trim) })
+  const next = stream.edit({
+    head: { lastId: id, added: head.added + 1n, deletedId, groups },
+    trimmed,
+    added: isKept ? entry : undefined,
+  })
+  return { next, reply: { id, squeezed: missing(length + 1, trimmed, trim) } }
 }
 
-export function xlen(present: Buffer | undefined): number {
-  return new StoredStream(present).length
-}
-
-/**
- * Returns the entries from `from` to `to`, both included.
- * @param count Undefined means all.
- */
-export function xrange(
-  present: Buffer | undefined,
-  from: StreamId,
-  to: StreamId,
-  count = Number.POSITIVE_INFINITY,
-  reverse = false,
-): StreamEntry[] {
-  const stream = new StoredStream(present)
-  const first = stream.indexFrom(from)
-  const end = compareIds(to, ID_MAX) === 0 ? stream.end : stream.indexFrom(after(to))
-  const size = Math.max(0, Math.min(count, end - first))
-  const indexes = Array.from({ length: size }, (_, i) => (reverse ? end - 1 - i : first + i))
-  return indexes.map((index) => stream.entryAt(index))
+export function xlen(present: StreamValue): number {
+  return streamIn(present).length
 }
 
 /** @returns how many of the entries existed. */
-export function xdel(present: Buffer | undefined, ids: readonly StreamId[]): Change<number> {
-  const stream = new StoredStream(present)
-  const indexes = new Set(ids.map((id) => stream.indexOf(id)))
-  indexes.delete(undefined)
-  const inOrder = [...(indexes as Set<number>)].sort((a, b) => a - b)
-  if (inOrder.length === 0) return { next: undefined, reply: 0 }
-  const edits: Edit[] = inOrder.map((at) => ({ at, removed: 1, added: [] }))
-  const { head, isCounted } = stream
-  const last = stream.idAt(inOrder.at(-1)!)
-  if (isCounted && compareIds(last, head.deletedId) > 0) {
-    const added = [headItem({ ...head, deletedId: last }, true)]
-    edits.unshift({ at: 0, removed: 1, added })
-  }
-  return change(stream, edits, inOrder.length)
+export function xdel(present: StreamValue, ids: readonly StreamId[]): Change<number> {
+  const stream = streamIn(present)
+  const distinct = ids
+    .toSorted(compareIds)
+    .filter((id, i, all) => i === 0 || compareIds(id, all[i - 1]!) !== 0)
+  const deleted = stream.entriesOf(distinct).filter((entry) => entry !== undefined)
+  if (deleted.length === 0) return { next: undefined, reply: 0 }
+  const { head } = stream
+  const last = deleted.at(-1)!.id
+  const deletedId = compareIds(last, head.deletedId) > 0 ? last : head.deletedId
+  return { next: stream.edit({ head: { ...head, deletedId }, deleted }), reply: deleted.length }
 }
 
 export interface Trimmed {
@@ -107,12 +83,11 @@ export interface Trimmed {
   readonly squeezed: number
 }
 
-export function xtrim(present: Buffer | undefined, trim: Trim): Change<Trimmed> {
-  const stream = new StoredStream(present)
-  const wanted = trimmed(stream, trim, 0)
-  const removed = squeezed(stream, wanted, 0, trim.roughBytesMax)
-  const edits = removed === 0 ? [] : [{ at: 1, removed, added: [] }]
-  return change(stream, edits, { removed, squeezed: missing(stream.length, removed, trim) })
+export function xtrim(present: StreamValue, trim: Trim): Change<Trimmed> {
+  const stream = streamIn(present)
+  const removed = countToRemove(stream, trim)
+  const reply = { removed, squeezed: missing(stream.length, removed, trim) }
+  return { next: removed === 0 ? undefined : stream.edit({ trimmed: removed }), reply }
 }
 
 /** The counters that XSETID may set, for entries that no longer exist. */
@@ -126,14 +101,14 @@ export interface Counters {
  * @param canCount Whether all nodes support the counters.
  */
 export function xsetid(
-  present: Buffer,
+  present: StreamValue,
   id: StreamId,
   { added, deletedId }: Counters,
   canCount: boolean,
 ): Change<null> {
-  const stream = new StoredStream(present)
+  const stream = streamIn(present)
   const { length, head } = stream
-  if (length > 0 && compareIds(id, stream.idAt(stream.end - 1)) < 0) {
+  if (length > 0 && compareIds(id, stream.topId) < 0) {
     throw refusal('The ID specified in XSETID is smaller than the target stream top item')
   }
   if (length > 0 && added !== undefined && added < length) {
@@ -147,13 +122,12 @@ export function xsetid(
     deletedId: deletedId ?? head.deletedId,
     groups: head.groups,
   }
-  const edit = { at: 0, removed: 1, added: [headItem(next, isCounted)] }
-  return change(stream, [edit], null, isCounted ? GROUPS_VERSION : stream.version)
+  return { next: stream.edit({ head: next, isCounted }), reply: null }
 }
 
 /** Returns the highest id that the stream ever had. */
-export function lastId(present: Buffer | undefined): StreamId {
-  return new StoredStream(present).head.lastId
+export function lastId(present: StreamValue): StreamId {
+  return streamIn(present).head.lastId
 }
 
 function nextId(last: StreamId, { ms, sequence }: WantedId, nowMs: bigint): StreamId {
@@ -170,31 +144,11 @@ function nextId(last: StreamId, { ms, sequence }: WantedId, nowMs: bigint): Stre
   throw refusal('The ID specified in XADD is equal or smaller than the target stream top item')
 }
 
-/**
- * How many of the oldest entries to remove so that a new one fits.
- * @param removedCount How many are removed in any case.
- * @param bytes The size of the new entry.
- * @returns `removedCount` if removing more would not help.
- */
-function squeezed(
-  stream: StoredStream,
-  removedCount: number,
-  bytes: number,
-  bytesMax = Number.POSITIVE_INFINITY,
-): number {
-  const excessBytes = stream.bytes.length + bytes + TABLE_ENTRY_BYTES - bytesMax
-  if (excessBytes <= 0) return removedCount
-  const freed = (count: number) => stream.sizeOf(1, 1 + count) + count * TABLE_ENTRY_BYTES
-  const { length } = stream
-  if (length === 0 || freed(removedCount) >= excessBytes || freed(length) < excessBytes)
-    return removedCount
-  let [low, high] = [removedCount, length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (freed(middle) < excessBytes) low = middle + 1
-    else high = middle
-  }
-  return low
+/** How many of the oldest entries to remove, for the trim's own limit and for its size limit. */
+function countToRemove(stream: Stream, trim: Trim, added?: StreamEntry): number {
+  const count = countBeyond(stream, trim, added === undefined ? 0 : 1)
+  const { roughBytesMax } = trim
+  return roughBytesMax === undefined ? count : stream.countToFit(roughBytesMax, count, added)
 }
 
 /** How many of the entries that MAXLEN permits are missing after `removedCount` removals. */
@@ -208,13 +162,13 @@ function missing(length: number, removedCount: number, { maxLength }: Trim): num
  * How many of the oldest entries a trim removes.
  * @param more How many entries are about to be added.
  */
-function trimmed(stream: StoredStream, trim: Trim, more: number): number {
+function countBeyond(stream: Stream, trim: Trim, more: number): number {
   const { maxLength, minId, roughMost } = trim
   if (maxLength === undefined && minId === undefined) return 0
   const { length } = stream
   const beyond =
     maxLength === undefined
-      ? Math.max(0, stream.indexFrom(minId!) - 1)
+      ? stream.countBelow(minId!)
       : Math.min(length, Math.max(0, length + more - maxLength))
   if (roughMost === undefined) return beyond
   return Math.floor(Math.min(beyond, roughMost) / ROUGH_STEP) * ROUGH_STEP

@@ -1,5 +1,5 @@
-import { xadd, xlen, xrange, xtrim } from '../../../../src/protocols/redis/data-types/stream'
-import { ID_MAX, ID_MIN } from '../../../../src/protocols/redis/data-types/stream-id'
+import { xadd, xlen, xtrim } from '../../../../src/protocols/redis/data-types/stream'
+import { entriesIn } from './stream-entries'
 
 const BYTES_MAX = 100_000
 const field = Buffer.from('data')
@@ -25,8 +25,8 @@ describe('data types: a stream that is full', () => {
     expect([xlen(whole.value), whole.squeezed]).toEqual([500, 0])
     const { value, squeezed } = fill(BYTES_MAX)
     expect(xlen(value) + squeezed).toBe(500)
-    const newest = xrange(whole.value, ID_MIN, ID_MAX).slice(-xlen(value))
-    expect(xrange(value, ID_MIN, ID_MAX)).toEqual(newest)
+    const newest = entriesIn(whole.value).slice(-xlen(value))
+    expect(entriesIn(value)).toEqual(newest)
     // One more would have been too much.
     expect(value.length).toBeGreaterThan(BYTES_MAX - 1_000)
   })

@@ -3,13 +3,10 @@ import { decodeValue, ValueKind } from '@cassiopeia/protocol'
 import { amount, chooseSeed } from '../../../../../../test/seed'
 import { factsOf, lagOf } from '../../../../src/protocols/redis/data-types/group-progress'
 import { StoredStream } from '../../../../src/protocols/redis/data-types/stored-stream'
-import { xadd, xdel, xrange } from '../../../../src/protocols/redis/data-types/stream'
-import {
-  createGroup,
-  findGroup,
-  groupsOf,
-} from '../../../../src/protocols/redis/data-types/stream-groups'
-import { ID_MAX, ID_MIN } from '../../../../src/protocols/redis/data-types/stream-id'
+import { xadd, xdel } from '../../../../src/protocols/redis/data-types/stream'
+import { createGroup, findGroup } from '../../../../src/protocols/redis/data-types/stream-groups'
+import { ID_MIN } from '../../../../src/protocols/redis/data-types/stream-id'
+import { entriesIn } from './stream-entries'
 
 const DAMAGED = amount(1_500)
 const seed = chooseSeed()
@@ -25,16 +22,16 @@ function makeStream(): Buffer {
 }
 
 const USES: readonly ((value: Buffer) => unknown)[] = [
-  (value) => xrange(value, ID_MIN, ID_MAX),
+  (value) => entriesIn(value),
   (value) => xadd(value, {}, [group, consumer], 99, { maxLength: 4 }),
   (value) => findGroup(value, group)?.readNew(consumer, undefined, true, 9),
   (value) => findGroup(value, group)?.readAgain(consumer, ID_MIN, undefined, 9_999),
   (value) => findGroup(value, group)?.autoClaim(group, ID_MIN, 9, claim, 9_999),
   (value) => findGroup(value, group)?.deleteConsumer(consumer),
-  (value) => groupsOf(new StoredStream(value)).map((each) => [each.pendingCounts(), each.encode()]),
+  (value) => new StoredStream(value).groups().map((each) => [each.pendingCounts(), each.encode()]),
   (value) => {
     const stream = new StoredStream(value)
-    return groupsOf(stream).map((each) => lagOf(factsOf(stream), each))
+    return stream.groups().map((each) => lagOf(factsOf(stream), each))
   },
   (value) => decodeValue(ValueKind.dataType, value),
 ]

@@ -13,7 +13,8 @@ export const ElementKind = Object.freeze({
   entry: 5,
   group: 6,
   pending: 7,
-  consumerPending: 8,
+  consumer: 8,
+  sweep: 9,
 })
 
 /** A longer name of a user is cut off in an element's name, and followed by its SHA-256. */

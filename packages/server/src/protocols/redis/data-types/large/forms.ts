@@ -3,6 +3,7 @@ import type { CollectionForm } from '../../../../services/keys/collection-form'
 import { LIST_FORM } from './list-form'
 import { MEMBER_FORM } from './member-pages'
 import { SORTED_SET_FORM } from './sorted-set/form'
+import { STREAM_FORM } from './stream-form'
 
 /** The forms by `DataType`. */
 const FORMS: Readonly<Record<number, CollectionForm>> = {
@@ -10,6 +11,7 @@ const FORMS: Readonly<Record<number, CollectionForm>> = {
   [DataType.hash]: MEMBER_FORM,
   [DataType.set]: MEMBER_FORM,
   [DataType.sortedSet]: SORTED_SET_FORM,
+  [DataType.stream]: STREAM_FORM,
 }
 
 export function formOf(type: number): CollectionForm | undefined {

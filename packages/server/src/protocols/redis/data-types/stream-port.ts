@@ -1,0 +1,137 @@
+import type { Pending, PendingQuery } from './pending-entries'
+import type { StreamId } from './stream-id'
+
+/**
+ * A stream as commands see it, in either form. Their decisions are in `stream.ts` and
+ * `stream-groups.ts`. An object serves one command, which reads first, and changes it once.
+ */
+export interface Stream {
+  readonly length: number
+  readonly head: StreamHead
+  /** Whether the counters of the head are stored. */
+  readonly isCounted: boolean
+  /** The id of the first entry; the lowest possible id if there is none. */
+  readonly firstId: StreamId
+  /** The id of the last entry; the lowest possible id if there is none. */
+  readonly topId: StreamId
+
+  /**
+   * Returns the entries of a range, converted. A large stream does that page by page.
+   * @param convert A function that has a name of its own, and depends on nothing else.
+   */
+  range<Item>(range: EntryRange, convert: (entry: StreamEntry) => Item): readonly Item[]
+  entriesOf(ids: readonly StreamId[]): readonly (StreamEntry | undefined)[]
+  countBelow(id: StreamId): number
+  /**
+   * Returns how many of the oldest entries to remove so that the value stays within `bytesMax`.
+   * @param trimmed How many are removed in any case. It is the result if more would not help.
+   */
+  countToFit(bytesMax: number, trimmed: number, added?: StreamEntry): number
+  edit(edit: StreamEdit): NextStream
+
+  group(name: Buffer): Group | undefined
+  /** Returns all groups, sorted by name. */
+  groups(): readonly Group[]
+  /** True only if the group exists and has no new entries. It reads nothing, and may not know. */
+  isKnownIdle(name: Buffer): boolean
+  addGroup(name: Buffer, lastId: StreamId, entriesRead: bigint): NextStream
+  saveGroup(group: Group): NextStream
+  removeGroup(group: Group): NextStream
+}
+
+/** The next value of a small stream. A large one is changed in place, and returns undefined. */
+export type NextStream = Buffer | undefined
+
+export interface StreamEntry {
+  readonly id: StreamId
+  /** Names and values alternate. */
+  readonly fields: readonly Buffer[]
+}
+
+/** Up to `count` entries from `from` to `to`, both included. */
+export interface EntryRange {
+  readonly from: StreamId
+  readonly to: StreamId
+  readonly count: number
+  readonly isReverse?: boolean
+}
+
+/** The conversion for `Stream.range` that converts nothing. */
+export function sameEntry(entry: StreamEntry): StreamEntry {
+  return entry
+}
+
+/** What a stream stores besides its entries. */
+export interface StreamHead {
+  /** The highest id that the stream ever had. */
+  readonly lastId: StreamId
+  /**
+   * How many entries were ever added. A stream without groups does not store this count, and
+   * reports its current number of entries instead.
+   */
+  readonly added: bigint
+  /** The highest id that XDEL has removed. Without groups, the lowest possible id. */
+  readonly deletedId: StreamId
+  readonly groups: number
+}
+
+export interface StreamEdit {
+  readonly head?: StreamHead
+  /** Default: as before. */
+  readonly isCounted?: boolean
+  /** How many of the oldest entries to remove. */
+  readonly trimmed?: number
+  /** Existing entries to remove, sorted by id. Not together with `trimmed`. */
+  readonly deleted?: readonly StreamEntry[]
+  readonly added?: StreamEntry | undefined
+}
+
+/** A consumer group. Its changes take effect with `Stream.saveGroup`. */
+export interface Group {
+  readonly name: Buffer
+  /** The last entry that was delivered to a consumer. */
+  lastId: StreamId
+  /** How many entries, including deleted ones, come up to `lastId`; -1 if unknown. */
+  entriesRead: bigint
+  readonly consumerCount: number
+  readonly pendingCount: number
+
+  consumer(name: Buffer): NumberedConsumer | undefined
+  /** Returns all consumers, in the order of their creation. */
+  allConsumers(): readonly CountedConsumer[]
+  /** Returns the consumers of pending entries, by their numbers. */
+  ownersOf(pending: readonly Pending[]): ReadonlyMap<number, Consumer>
+  /**
+   * Records that a consumer has requested something, and creates it if it is new.
+   * @returns its number.
+   */
+  see(name: Buffer, seenMs: number): number
+  /**
+   * Removes a consumer and its pending entries.
+   * @returns how many entries were pending.
+   */
+  forget(number: number): number
+
+  pendingIn(query: PendingQuery): readonly Pending[]
+  lastPending(): Pending | undefined
+  pendingOf(ids: readonly StreamId[]): readonly (Pending | undefined)[]
+  /** Adds entries, or replaces those with the same ids. */
+  putPending(pending: readonly Pending[]): void
+  /** @returns how many of the entries were pending. */
+  removePending(ids: readonly StreamId[]): number
+}
+
+export interface Consumer {
+  readonly name: Buffer
+  /** When the consumer last requested entries and there were any. */
+  readonly seenMs: number
+}
+
+export interface NumberedConsumer extends Consumer {
+  /** Pending entries refer to this. */
+  readonly number: number
+}
+
+export interface CountedConsumer extends NumberedConsumer {
+  readonly pendingCount: number
+}

@@ -1,0 +1,122 @@
+import { HEADER_KIND, ValueKind } from '@cassiopeia/protocol'
+import { STREAM_GROUP_COMMANDS } from '../../../../../src/protocols/redis/commands/stream-groups'
+import { STREAM_INFO_COMMANDS } from '../../../../../src/protocols/redis/commands/stream-info'
+import { STREAM_READ_COMMANDS } from '../../../../../src/protocols/redis/commands/stream-reads'
+import { STREAM_COMMANDS } from '../../../../../src/protocols/redis/commands/streams'
+import { STREAM_FORM } from '../../../../../src/protocols/redis/data-types/large/stream-form'
+import { storedStream } from '../../../../../src/protocols/redis/data-types/stored-form'
+import { ID_MIN } from '../../../../../src/protocols/redis/data-types/stream-id'
+import {
+  type KeyCommandSpec,
+  nextOf,
+  type PlanContext,
+} from '../../../../../src/protocols/redis/key-command'
+import { encodeReply, ReplyError } from '../../../../../src/protocols/redis/protocol/reply'
+import type { RespSession } from '../../../../../src/protocols/redis/resp-session'
+import type { Collection } from '../../../../../src/replication/headers/collection'
+import type { CollectionPage } from '../../../../../src/services/keys/collection-form'
+import type { TransactionKeys } from '../../../../../src/services/keys/transaction-keys'
+import {
+  MemoryCollections,
+  type MemoryCollectionsOptions,
+} from '../../../../replication/headers/memory-collections'
+
+export type Words = readonly (string | number)[]
+
+const COMMANDS = new Map(
+  [
+    ...STREAM_COMMANDS,
+    ...STREAM_GROUP_COMMANDS,
+    ...STREAM_INFO_COMMANDS,
+    ...STREAM_READ_COMMANDS,
+  ].map((command) => [command.name.toUpperCase(), command]),
+)
+const ALL = Number.POSITIVE_INFINITY
+const KEY = Buffer.from('s')
+
+/** Runs Redis' stream commands on the key `s`, in memory. */
+export class StreamRunner {
+  readonly memory: MemoryCollections
+  wallMs = 1_000_000
+
+  constructor(options: MemoryCollectionsOptions = {}) {
+    this.memory = new MemoryCollections(options)
+  }
+
+  /** Runs a command. @returns its reply in RESP2, or its error. */
+  async ask(...words: Words): Promise<string> {
+    return (await this.transact([words]))[0]!
+  }
+
+  transact(commands: readonly Words[]): Promise<string[]> {
+    return this.memory.transact((keys) => commands.map((words) => this.run(keys, words)))
+  }
+
+  /** Sets the key to a small stream, which then takes the large form if it must. */
+  set(bytes: Buffer): Promise<null> {
+    const next = { kind: ValueKind.dataType, bytes, expiryMs: 0 }
+    return this.memory.update(KEY, () => ({ next, reply: null }))
+  }
+
+  /** Makes a stream with the ids `1-0` to `count-0`. */
+  fill(count: number): Promise<null> {
+    const fields = [Buffer.from('a'), Buffer.from('b')]
+    const ids = Array.from({ length: count }, (_, i) => ({ ms: BigInt(i + 1), sequence: 0n }))
+    return this.set(
+      storedStream(
+        ids.at(-1) ?? ID_MIN,
+        ids.map((id) => ({ id, fields })),
+      ),
+    )
+  }
+
+  change<Result>(use: (collection: Collection) => Result): Promise<Result> {
+    return this.memory.update(KEY, (found) => {
+      const collection = found!.open!()
+      const reply = use(collection)
+      return { ...nextOf(collection, found!), reply }
+    })
+  }
+
+  tidy(): Promise<boolean> {
+    return this.change((collection) => STREAM_FORM.tidy!(collection))
+  }
+
+  page(cursor: Buffer | undefined, count = ALL, bytes = ALL): Promise<CollectionPage> {
+    return this.memory.read(KEY, (source) =>
+      source.scan(['page'], () => STREAM_FORM.page(source, cursor, { count, bytes })),
+    )
+  }
+
+  /** Returns the stream in the small form. */
+  async whole(): Promise<Buffer | undefined> {
+    const stored = this.memory.values.get('s')
+    return stored?.kind === HEADER_KIND ? (await this.page(undefined)).value : stored?.bytes
+  }
+
+  private run(keys: TransactionKeys, [name, ...words]: Words): string {
+    const command = COMMANDS.get(String(name))!
+    const args = words.map((word) => Buffer.from(String(word)))
+    const planContext: PlanContext = {
+      wallMs: this.wallMs,
+      valueBytesMax: 1024 * 1024,
+      unit: () => 0,
+      canGroup: true,
+      canBeLarge: true,
+      onSqueezed: () => {},
+    }
+    const session = { gateway: { planContext }, version: 2 } as RespSession
+    try {
+      const reply =
+        command.multiKey?.(session, args)(keys) ??
+        keys.update(
+          KEY,
+          (command as unknown as KeyCommandSpec).plan(args.slice(1), planContext, KEY),
+        )
+      return encodeReply(reply, 2).toString('latin1')
+    } catch (error) {
+      if (error instanceof ReplyError) return error.message
+      throw error
+    }
+  }
+}
