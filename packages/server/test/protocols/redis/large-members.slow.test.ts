@@ -153,6 +153,7 @@ describe('large hashes and sets through Redis', () => {
       await ask('SADD', 'a', ...names(0, 9_000))
       await ask('SADD', 'b', ...names(6_000, 12_000))
       expect(((await ask('SMEMBERS', 'a')) as string[]).sort()).toEqual(names(0, 9_000).sort())
+      expect(await ask('EVAL', "return #redis.call('SMEMBERS', 'b')", 0)).toBe(6_000)
       expect(await ask('SORT', 'a', 'ALPHA', 'DESC', 'LIMIT', 0, 2)).toEqual(['m999', 'm998'])
       expect(await ask('SUNIONSTORE', 'union', 'a', 'b')).toBe(12_000)
       expect(await ask('SDIFFSTORE', 'union', 'union', 'a')).toBe(3_000)

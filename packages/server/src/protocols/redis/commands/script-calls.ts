@@ -11,6 +11,7 @@ import type { PlanContext } from '../key-command'
 import { ownRefusal, refusal } from '../protocol/refusals'
 import { type Reply, ReplyError, Status } from '../protocol/reply'
 import { replyErrorOf } from '../protocol/reply-errors'
+import { unpacked } from '../protocol/strings-reply'
 import { checkChannelSize } from '../pubsub/channels'
 import type { RespSession } from '../resp-session'
 import { checkUsageOptions, usageOf } from './memory'
@@ -123,7 +124,7 @@ export function callsOn(
     try {
       const own = OWN.get(name)
       if (own !== undefined) return own(keys, session, args)
-      return runOn(keys, session, spec, args, unit)
+      return unpacked(runOn(keys, session, spec, args, unit))
     } catch (error) {
       return replyErrorOf(error as Error)
     }

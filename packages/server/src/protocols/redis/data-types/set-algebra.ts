@@ -6,6 +6,8 @@ import {
   type Steps,
 } from '../../../replication/headers/collection'
 import type { PageLimits } from '../../../services/keys/collection-form'
+import type { Reply } from '../protocol/reply'
+import { StringsReply } from '../protocol/strings-reply'
 import { DataType, Items } from './items'
 import { MemberTable, memberOf, NOTHING, sortKeyAfter } from './large/member-table'
 import { ReadLimit } from './large/read-limit'
@@ -72,8 +74,8 @@ export class CombinedSets {
   }
 
   /** @throws CassioError beyond the `ReadLimit`. */
-  members(alternative: string): Set<Buffer> {
-    return this.run(['members'], () => this.collect(alternative))
+  members(alternative: string): Reply {
+    return this.run(['members'], () => this.list(alternative))
   }
 
   /** @returns the result as a small set; undefined if it is empty. @throws as `members`. */
@@ -94,26 +96,31 @@ export class CombinedSets {
     return runSteps(this.large, [this.how, ...inputs, ...this.sources], steps)
   }
 
-  private *collect(alternative: string): Steps<Set<Buffer>> {
+  private *collect(alternative: string, add: (member: Buffer) => void): Steps<void> {
     const limit = this.large && new ReadLimit(alternative)
     if (this.how === 'sunion') for (const set of this.read) checkFits(set, alternative)
     const seen = this.read.length > 1 ? new Set<string>() : undefined
-    const result = new Set<Buffer>()
     for (let cursor: PartCursor | undefined = FIRST_PART; cursor !== undefined; ) {
       const part: Part = yield* this.partAt(cursor)
       for (const member of part.members) {
         if (seen !== undefined && seen.size === seen.add(member.toString('latin1')).size) continue
         limit?.take(member.length)
         // A view would keep a whole page, of which few members may be in the result.
-        result.add(limit === undefined ? member : Buffer.from(member))
+        add(limit === undefined ? member : Buffer.from(member))
       }
       cursor = part.next
     }
-    return result
+  }
+
+  private *list(alternative: string): Steps<Reply> {
+    const reply = new StringsReply('set')
+    yield* this.collect(alternative, (member) => reply.add(member))
+    return reply.finish()
   }
 
   private *build(alternative: string): Steps<Buffer | undefined> {
-    const members = [...(yield* this.collect(alternative))]
+    const members: Buffer[] = []
+    yield* this.collect(alternative, (member) => members.push(member))
     if (members.length === 0) return undefined
     return storedItems(DataType.set, yield* sortInSteps(this.large, members, Buffer.compare))
   }

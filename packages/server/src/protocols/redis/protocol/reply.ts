@@ -33,6 +33,18 @@ export {
   Verbatim,
 } from '@cassiopeia/protocol'
 
+/** An array, set or map of strings that are encoded already, which is the same in both versions. */
+export class PackedStrings extends MultipleReplies {
+  /** @param count The number of strings. Each entry of a map has two. */
+  constructor(
+    readonly shape: 'array' | 'set' | 'map',
+    readonly count: number,
+    override readonly replies: readonly Encoded[],
+  ) {
+    super(replies)
+  }
+}
+
 export const OK = new Status('OK')
 
 /**
@@ -114,6 +126,7 @@ function collect(reply: Reply, version: RespVersion): void {
     else collect(Number(reply.holds), version)
   } else if (reply instanceof Push) collectItems(version === 3 ? PUSH : STAR, reply.items, version)
   else if (reply instanceof MultipleReplies) {
+    if (reply instanceof PackedStrings) collectHead(reply, version)
     for (const each of reply.replies) collect(each, version)
   } else if (reply instanceof Pairs) {
     collect(version === 3 ? reply.pairs : reply.pairs.flat(), version)
@@ -131,6 +144,12 @@ function collect(reply: Reply, version: RespVersion): void {
 function collectItems(type: number, items: readonly Reply[], version: RespVersion): void {
   out.line(type, items.length)
   for (const item of items) collect(item, version)
+}
+
+function collectHead({ shape, count }: PackedStrings, version: RespVersion): void {
+  if (version === 2 || shape === 'array') out.line(STAR, count)
+  else if (shape === 'set') out.line(SET, count)
+  else out.line(MAP, count / 2)
 }
 
 function collectDouble(text: string, version: RespVersion): void {

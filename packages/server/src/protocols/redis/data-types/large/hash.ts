@@ -1,4 +1,6 @@
 import type { Collection, Element } from '../../../../replication/headers/collection'
+import type { Reply } from '../../protocol/reply'
+import { StringsReply } from '../../protocol/strings-reply'
 import { distinct } from '../arguments'
 import { floatSum, integerSum, parseIncrement } from '../hash'
 import { pickElements } from './member-picks'
@@ -35,20 +37,23 @@ export function hmget(hash: Collection, fields: readonly Buffer[]): (Buffer | nu
   return new MemberTable(hash).getAll(fields).map((value) => value ?? null)
 }
 
-export function hgetall(hash: Collection): Map<Buffer, Buffer> {
+export function hgetall(hash: Collection): Reply {
   return hash.scan(['hgetall'], function* () {
     new ReadLimit(ALTERNATIVE).take(hash.bytes, 2 * hash.count)
-    const all = new Map<Buffer, Buffer>()
-    yield* new MemberTable(hash).visitAll((each) => all.set(memberOf(each), valueOfField(each)))
-    return all
+    const all = new StringsReply('map')
+    yield* new MemberTable(hash).visitAll((each) => {
+      all.add(memberOf(each))
+      all.add(valueOfField(each))
+    })
+    return all.finish()
   })
 }
 
-export function hkeys(hash: Collection): Buffer[] {
+export function hkeys(hash: Collection): Reply {
   return listOf(hash, 'hkeys', memberOf)
 }
 
-export function hvals(hash: Collection): Buffer[] {
+export function hvals(hash: Collection): Reply {
   return listOf(hash, 'hvals', valueOfField)
 }
 
@@ -80,17 +85,17 @@ export function hrandfield(
   return picked.flatMap((element) => [memberOf(element), valueOfField(element)])
 }
 
-function listOf(hash: Collection, name: string, itemOf: (element: Element) => Buffer): Buffer[] {
+function listOf(hash: Collection, name: string, itemOf: (element: Element) => Buffer): Reply {
   return hash.scan([name], function* () {
     const limit = new ReadLimit(ALTERNATIVE)
     limit.take(0, hash.count)
-    const items: Buffer[] = []
+    const items = new StringsReply('array')
     yield* new MemberTable(hash).visitAll((element) => {
       const item = itemOf(element)
       limit.take(item.length, 0)
       // A view would keep the whole page, with the half that the limit does not count.
-      items.push(Buffer.from(item))
+      items.add(Buffer.from(item))
     })
-    return items
+    return items.finish()
   })
 }

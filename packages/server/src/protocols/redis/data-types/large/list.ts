@@ -1,4 +1,6 @@
 import type { Collection, Steps } from '../../../../replication/headers/collection'
+import type { Reply } from '../../protocol/reply'
+import { StringsReply } from '../../protocol/strings-reply'
 import { type Span, spanOf } from '../arguments'
 import {
   indexIn,
@@ -40,9 +42,15 @@ export function rotate(collection: Collection, from: Side, to: Side): Buffer {
   return elements[0]!
 }
 
-export function lrange(collection: Collection, first: number, last: number): Buffer[] {
+export function lrange(collection: Collection, first: number, last: number): Reply {
   const span = spanOf(first, last, collection.count)
-  return elementsIn(new LargeList(collection), span, false, 'read it in pages with LRANGE')
+  const [list, advice] = [new LargeList(collection), 'read it in pages with LRANGE']
+  if (span.to - span.from <= 1) return elementsIn(list, span, false, advice)
+  return collection.scan(['lrange', span.from, span.to], function* () {
+    const reply = new StringsReply('array')
+    yield* collect(list, span, false, advice, (element) => reply.add(element))
+    return reply.finish()
+  })
 }
 
 export function lindex(collection: Collection, index: number): Buffer | null {
@@ -135,19 +143,32 @@ function take(list: LargeList, side: Side, count: number): Buffer[] {
 function elementsIn(list: LargeList, span: Span, isReverse: boolean, advice: string): Buffer[] {
   const { from, to } = span
   if (from === to) return []
-  const reader = list.reader()
-  if (to - from === 1) return [reader.elementAt(reader.locate(from))]
+  if (to - from === 1) {
+    const reader = list.reader()
+    return [reader.elementAt(reader.locate(from))]
+  }
   return list.collection.scan(['list elements', from, to, isReverse], function* () {
-    const limit = new ReadLimit(advice)
-    limit.take(0, to - from)
     const elements: Buffer[] = []
-    const collect = (element: Buffer) => {
-      limit.take(element.length, 0)
-      elements.push(element)
-    }
-    yield* reader.visit(span, collect, { isReverse })
+    yield* collect(list, span, isReverse, advice, (element) => elements.push(element))
     return elements
   })
+}
+
+/** Visits elements for a reply, within the `ReadLimit`. */
+function* collect(
+  list: LargeList,
+  span: Span,
+  isReverse: boolean,
+  advice: string,
+  add: (element: Buffer) => void,
+): Steps<void> {
+  const limit = new ReadLimit(advice)
+  limit.take(0, span.to - span.from)
+  const visit = (element: Buffer) => {
+    limit.take(element.length, 0)
+    add(element)
+  }
+  yield* list.reader().visit(span, visit, { isReverse })
 }
 
 /** Returns the point before an element. It reads the shorter side of the run that this lies in. */

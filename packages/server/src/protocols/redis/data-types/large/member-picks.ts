@@ -3,6 +3,7 @@ import { pick, pickCounted, seededUnit, type Unit } from '../picks'
 import { POSITIONS } from '../scan-items'
 import { type MemberTable, NOTHING, sizeOf, sortKeyAt } from './member-table'
 import { ReadLimit } from './read-limit'
+import { pause } from './steps'
 
 /**
  * Random members of a large hash or set. A pick reads a window of members from a random position,
@@ -18,6 +19,9 @@ const WINDOW_FACTOR = 4
 const WINDOWS_MAX = 16
 /** A table of at most this many members is read whole. */
 const WHOLE_MAX = 32
+
+/** A step of a scan makes this many picks. */
+const STEP_PICKS = 8_192
 
 const ALTERNATIVE = 'ask for fewer at a time'
 
@@ -39,15 +43,17 @@ function* repeated(table: MemberTable, count: number, unit: Unit): Steps<Element
   const indexes = pickCounted(table.count, count, unit)
   const unused = yield* different(table, new Set(indexes).size, unit)
   const byIndex = new Map<number, Element>()
-  return indexes.map((index) => {
+  const picked: Element[] = []
+  for (const index of indexes) {
     if (!byIndex.has(index)) {
       const at = pick(unused.length, unit)
       byIndex.set(index, unused[at]!)
       unused[at] = unused.at(-1)!
       unused.pop()
     }
-    return byIndex.get(index)!
-  })
+    if (picked.push(byIndex.get(index)!) % STEP_PICKS === 0) yield* pause(table.collection)
+  }
+  return picked
 }
 
 function* different(table: MemberTable, count: number, unit: Unit): Steps<Element[]> {

@@ -1,4 +1,6 @@
 import type { Collection, Steps } from '../../../../replication/headers/collection'
+import type { Reply } from '../../protocol/reply'
+import { StringsReply } from '../../protocol/strings-reply'
 import { distinct } from '../arguments'
 import { pickElements } from './member-picks'
 import { MemberTable, memberOf, NOTHING } from './member-table'
@@ -28,12 +30,12 @@ export function removeMembers(collection: Collection, members: readonly Buffer[]
   return existing.length
 }
 
-export function smembers(set: Collection): Set<Buffer> {
+export function smembers(set: Collection): Reply {
   return set.scan(['smembers'], function* () {
     new ReadLimit('read the set in pages with SSCAN').take(set.bytes, set.count)
-    const members = new Set<Buffer>()
+    const members = new StringsReply('set')
     yield* forEachMember(set, (member) => members.add(member))
-    return members
+    return members.finish()
   })
 }
 
