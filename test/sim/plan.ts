@@ -36,6 +36,7 @@ export interface PlannedNodeOptions {
   readonly memtableBytes: number
   readonly diskReserveBytes: number
   readonly inlineWriteBytesMax: number
+  readonly smallCollectionBytesMax?: number
   readonly readInPlace: boolean
   readonly rewriteLivePercentMax: number
   readonly valueFileBytesMin: number

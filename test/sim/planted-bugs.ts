@@ -7,6 +7,7 @@
 import { ACCESS_BUGS } from './planted/access'
 import { ATOMIC_BUGS } from './planted/atomic'
 import { CLOCK_BUGS } from './planted/clocks'
+import { COLLECTION_BUGS } from './planted/collections'
 import { CONTENTION_BUGS } from './planted/contention'
 import { CONVERGENCE_BUGS } from './planted/convergence'
 import { FILE_BUGS } from './planted/files'
@@ -36,6 +37,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...SERIAL_BUGS,
   ...TRANSACTION_BUGS,
   ...CONTENTION_BUGS,
+  ...COLLECTION_BUGS,
   ...WATCH_BUGS,
   ...FILE_BUGS,
   ...LEASE_BUGS,

@@ -24,6 +24,9 @@ const LEFT_OUT: readonly FaultKind[] = [
 const CALM_SHARE = 0.4
 /** The share of runs with two workloads instead of one. */
 const PAIR_SHARE = 0.3
+/** The share of runs in which collections become large with their first element, or after a few. */
+const LARGE_SHARE = 0.5
+const SMALL_COLLECTION_BYTES = 24
 const WORKERS = [2, 6] as const
 const PAUSE_MS = { min: 10, max: 200 }
 const CHAOS_MS_MAX = 8_000
@@ -39,6 +42,8 @@ export function withProtocols(plan: Plan): Plan {
   const workers = Math.round(random.between(...WORKERS))
   const pauseMs = Math.round(PAUSE_MS.min * (PAUSE_MS.max / PAUSE_MS.min) ** random.unit())
   const isCalm = plan.mood === 'calm' || (plan.mood !== 'members' && random.chance(CALM_SHARE))
+  const isLarge = random.chance(LARGE_SHARE) || names.includes('collections')
+  const smallCollectionBytesMax = random.below(2) * SMALL_COLLECTION_BYTES
   const isKept = (kind: FaultKind) => !isCalm && !LEFT_OUT.includes(kind)
   const chaosMs = Math.min(plan.chaosMs, CHAOS_MS_MAX)
   const { staysDead, ...rest } = plan
@@ -51,7 +56,12 @@ export function withProtocols(plan: Plan): Plan {
     buggify: plan.buggify && !isCalm,
     chaosMs,
     quietMs: 0,
-    node: { ...plan.node, memtableBytes: 256 * 1024, memoryBytesMax: 16 * MIB },
+    node: {
+      ...plan.node,
+      memtableBytes: 256 * 1024,
+      memoryBytesMax: 16 * MIB,
+      ...(isLarge && { smallCollectionBytesMax }),
+    },
     client: isCalm ? { ...plan.client, timeoutMs: 5_000 } : plan.client,
     keys: plan.keys.slice(0, 1),
     operations: plan.operations.map((calls) =>

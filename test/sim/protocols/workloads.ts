@@ -1,4 +1,5 @@
 import { bank } from './bank'
+import { collections } from './collections'
 import { counters } from './counters'
 import { followers } from './followers'
 import { locks } from './locks'
@@ -26,4 +27,5 @@ export const WORKLOADS: Readonly<Record<string, (scene: Scene) => Workload>> = O
   outages,
   timestamps,
   tables,
+  collections,
 })

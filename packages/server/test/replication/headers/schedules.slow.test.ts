@@ -1,0 +1,240 @@
+import { CassioError, ConsistencyLevel, HEADER_KIND } from '@cassiopeia/protocol'
+import { listedBytesOf } from '../../../src/replication/headers/header'
+import type { ClusterOptions } from '../../../src/testing/cluster-options'
+import type { SimulatedCluster } from '../../../src/testing/simulated-cluster'
+import { withCluster } from '../../node/support'
+import { RespClient } from '../../protocols/redis/resp-client'
+
+const KEY = 'hash'
+const LONG = 'x'.repeat(10_000)
+type Words = readonly (string | number)[]
+
+/** A cluster in which every collection is large, and a test can delay slices and mutations. */
+class Scene {
+  constructor(
+    readonly cluster: SimulatedCluster,
+    readonly clients: RespClient[],
+  ) {}
+
+  ask(node: number, ...words: Words) {
+    return this.cluster.run(this.clients[node]!.ask(...words))
+  }
+
+  /** Sets fields, and gives their cells the time to be written. */
+  async set(node: number, ...words: Words) {
+    expect(await this.ask(node, 'HSET', KEY, ...words)).toEqual(expect.any(Number))
+    await this.cluster.advance(50)
+  }
+
+  async all(node: number) {
+    const words = (await this.ask(node, 'HGETALL', KEY)) as string[]
+    expect(await this.ask(node, 'HLEN', KEY)).toBe(words.length / 2)
+    return Object.fromEntries(
+      words.flatMap((word, i) => (i % 2 === 0 ? [[word, words[i + 1]]] : [])),
+    )
+  }
+
+  async stored(node: number) {
+    const { keyService } = this.cluster.node(node).context
+    return (await this.cluster.run(keyService.read(Buffer.from(KEY), ConsistencyLevel.QUORUM)))!
+  }
+
+  /** Replaces a node's next call. */
+  once(node: number, name: 'slice' | 'mutate', instead: (call: () => Promise<never>) => unknown) {
+    const partitions = this.cluster.node(node).coordinator.partitions
+    const original = partitions[name] as (...given: unknown[]) => Promise<never>
+    Object.assign(partitions, {
+      [name]: (...given: unknown[]) => {
+        Object.assign(partitions, { [name]: original })
+        return instead(() => original.apply(partitions, given))
+      },
+    })
+  }
+
+  /** Holds a node's next call, or its answer. @returns a function that lets it go on. */
+  hold(node: number, name: 'slice' | 'mutate', what: 'call' | 'answer' = 'call') {
+    let release!: () => void
+    const released = new Promise<void>((resolve) => {
+      release = resolve
+    })
+    this.once(node, name, (call) =>
+      what === 'call' ? released.then(call) : call().then((answer) => released.then(() => answer)),
+    )
+    return async () => {
+      release()
+      await this.cluster.advance(50)
+    }
+  }
+}
+
+function scenario(name: string, options: ClusterOptions, run: (scene: Scene) => Promise<void>) {
+  const node = { smallCollectionBytesMax: 0, hintBytesMax: 0, partitionBits: 10, ...options.node }
+  test(`large collections: ${name}`, () =>
+    withCluster({ seed: 1, nodes: 3, ...options, node }, async (cluster) => {
+      const clients: RespClient[] = []
+      for (let i = 0; i < cluster.contactPoints.length; i += 1) {
+        clients.push(await RespClient.dial(cluster, i))
+      }
+      const scene = new Scene(cluster, clients)
+      await scene.set(0, 'first', 0)
+      await run(scene)
+    }))
+}
+
+scenario('a coordinator dies before it writes the cells: the next one does', {}, async (scene) => {
+  scene.hold(0, 'mutate')
+  await scene.set(0, 'a', 1)
+  scene.cluster.kill(0)
+  await scene.set(1, 'b', 2)
+  await scene.set(1, 'c', 3)
+  expect(await scene.all(2)).toEqual({ first: '0', a: '1', b: '2', c: '3' })
+})
+
+scenario('a mutation reaches one replica: its changes stay listed', {}, async (scene) => {
+  const { cluster } = scene
+  const release = scene.hold(0, 'mutate')
+  await scene.set(0, 'a', 1)
+  cluster.kill(1)
+  cluster.kill(2)
+  await release()
+  await cluster.run(Promise.all([cluster.restart(1), cluster.restart(2)]))
+  await cluster.advance(1_500)
+  await scene.set(0, 'b', 2)
+  cluster.kill(0)
+  scene.clients[1] = await RespClient.dial(cluster, 1)
+  expect(await scene.all(1)).toEqual({ first: '0', a: '1', b: '2' })
+})
+
+scenario('a mutation arrives after later ones: it overwrites nothing', {}, async (scene) => {
+  scene.once(0, 'mutate', () => Promise.reject(new CassioError('CASSIO_TIMEOUT', 'late')))
+  await scene.set(0, 'a', 1)
+  await scene.set(1, 'a', 2)
+  await scene.set(1, 'b', 3)
+  await scene.cluster.advance(500)
+  expect(await scene.all(2)).toEqual({ first: '0', a: '2', b: '3' })
+})
+
+scenario('changes get new stamps while a script runs: it runs again', {}, async (scene) => {
+  scene.once(0, 'mutate', () => Promise.reject(new CassioError('CASSIO_STAMP_OLD', 'refused')))
+  await scene.set(0, 'a', LONG)
+  const release = scene.hold(1, 'slice')
+  const script = "redis.call('HGET', KEYS[1], 'first') return redis.call('HSET', KEYS[1], 'a', 2)"
+  const answer = scene.clients[1]!.ask('EVAL', script, 1, KEY)
+  await scene.cluster.advance(400)
+  await release()
+  expect(await scene.cluster.run(answer)).toBe(0)
+  await scene.cluster.advance(50)
+  await scene.set(1, 'b', 3)
+  expect(await scene.all(2)).toEqual({ first: '0', a: '2', b: '3' })
+})
+
+scenario(
+  'a listed change is older than the repair cutoff: the next change renews it',
+  { node: { repairLagMs: 200, repairIntervalMs: 1_000 } },
+  async (scene) => {
+    scene.hold(0, 'mutate')
+    await scene.set(0, 'a', 1)
+    await scene.cluster.advance(5_000)
+    await scene.set(1, 'b', LONG)
+    await scene.cluster.advance(300)
+    expect(listedBytesOf((await scene.stored(1)).bytes)).toBe(0)
+    expect(await scene.all(2)).toEqual({ first: '0', a: '1', b: LONG })
+  },
+)
+
+scenario(
+  'cells are written during a slice: the node remembers the later ones',
+  {},
+  async (scene) => {
+    await scene.set(0, 'a', 1)
+    await scene.set(0, 'b', 1)
+    const write = scene.hold(1, 'mutate')
+    await scene.set(1, 'a', 2)
+    const answer = scene.hold(1, 'slice', 'answer')
+    const read = scene.clients[1]!.ask('EVAL', "return #redis.call('HKEYS', KEYS[1])", 1, KEY)
+    await scene.cluster.advance(50)
+    await write()
+    await answer()
+    expect(await scene.cluster.run(read)).toBe(3)
+    expect(await scene.ask(1, 'HINCRBY', KEY, 'a', 1)).toBe(3)
+  },
+)
+
+scenario(
+  'a collection changes between header and elements: the read begins again',
+  {},
+  async (scene) => {
+    await scene.set(0, 'b', 1)
+    await scene.set(0, 'a', 1)
+    const release = scene.hold(1, 'slice')
+    const answer = scene.clients[1]!.ask('HMGET', KEY, 'a', 'b')
+    await scene.cluster.advance(50)
+    await scene.set(0, 'a', 2, 'b', 2)
+    await release()
+    expect(await scene.cluster.run(answer)).toEqual(['2', '2'])
+  },
+)
+
+scenario('a key rests: its header becomes short, and keeps its version', {}, async (scene) => {
+  await scene.set(0, 'a', LONG)
+  const before = await scene.stored(1)
+  expect(listedBytesOf(before.bytes)).toBeGreaterThan(LONG.length)
+  await scene.cluster.advance(300)
+  const after = await scene.stored(1)
+  expect(after).toMatchObject({ kind: HEADER_KIND, stamp: before.stamp })
+  expect(listedBytesOf(after.bytes)).toBe(0)
+  expect((await scene.all(2)).a).toBe(LONG)
+})
+
+scenario(
+  'a header lists too much: commands wait for its cells',
+  { tuning: { 'collections.waiting-bytes': 1_000 } },
+  async (scene) => {
+    const release = scene.hold(0, 'mutate')
+    await scene.set(0, 'a', LONG)
+    let reply: unknown
+    void scene.clients[0]!.ask('HSET', KEY, 'b', 1).then((answer) => {
+      reply = answer
+    })
+    await scene.cluster.advance(500)
+    expect(reply).toBeUndefined()
+    await release()
+    expect(reply).toBe(1)
+  },
+)
+
+scenario("one replica's disk is full: the others have the elements", {}, async (scene) => {
+  scene.cluster.machine(2).disk.faults.quotaBytes = 1
+  for (let i = 0; i < 4; i += 1) await scene.set(i % 2, i, LONG)
+  expect(Object.keys(await scene.all(2))).toEqual(['0', '1', '2', '3', 'first'])
+})
+
+scenario('a sole replica finds listed changes: it writes them too', { nodes: 1 }, async (scene) => {
+  const { headers } = scene.cluster.node(0).coordinator.shared.serial as never
+  Object.assign(headers, { writesTogether: false })
+  scene.hold(0, 'mutate')
+  await scene.set(0, 'a', 1)
+  Object.assign(headers, { writesTogether: true })
+  await scene.set(0, 'b', 2)
+  expect(listedBytesOf((await scene.stored(0)).bytes)).toBe(0)
+  expect(await scene.all(0)).toEqual({ first: '0', a: '1', b: '2' })
+})
+
+scenario(
+  'a sole replica is killed during a write: it has all of it or nothing',
+  { nodes: 1 },
+  async (scene) => {
+    const { cluster } = scene
+    for (let step = 0; step < 12; step += 1) {
+      const { counters } = cluster.node(0)
+      const before = counters.cellsTaken
+      void scene.clients[0]!.ask('HSET', KEY, step, step)
+      await cluster.simulation.runUntil(() => counters.cellsTaken > before, 5_000)
+      await cluster.advance(step / 8)
+      cluster.kill(0)
+      await cluster.run(cluster.restart(0))
+      scene.clients[0] = await RespClient.dial(cluster, 0)
+      await scene.all(0)
+    }
+  },
+)
