@@ -7,6 +7,8 @@ import { bytesOf, OpenCollection } from './open-collection'
 /** A scan that reads more elements or bytes continues in the background. */
 export const SHORT_SCAN_ELEMENTS = 2_048
 const SHORT_SCAN_BYTES = 2 * 1024 * 1024
+/** A read of no names is a pause between computations, which count like this many elements. */
+const PAUSE_ELEMENTS = 512
 /** The limit for the results that one operation keeps. Each counts by what its scan has read. */
 const RESULTS_BYTES_MAX = 4 * VALUE_BYTES_MAX
 /** A node runs this many long scans at a time. Each may collect `VALUE_BYTES_MAX`. */
@@ -78,7 +80,8 @@ export class LongScans {
       const isLong = elements > this.ports.shortScanElements || bytes > SHORT_SCAN_BYTES
       if (isLong && this.misses < MISSES_MAX) break
       const found = readNow(step.value)
-      if (!(step.value.collection as OpenCollection).isNew) {
+      if ('names' in step.value && found.length === 0) elements += PAUSE_ELEMENTS
+      else if (!(step.value.collection as OpenCollection).isNew) {
         elements += found.length
         bytes += bytesIn(step.value, found)
       }

@@ -1,6 +1,5 @@
 import { CassioError, ConsistencyLevel, HEADER_KIND } from '@cassiopeia/protocol'
 import { listedBytesOf } from '../../../src/replication/headers/header'
-import type { ClusterOptions } from '../../../src/testing/cluster-options'
 import type { SimulatedCluster } from '../../../src/testing/simulated-cluster'
 import { withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
@@ -67,7 +66,11 @@ class Scene {
   }
 }
 
-function scenario(name: string, options: ClusterOptions, run: (scene: Scene) => Promise<void>) {
+function scenario(
+  name: string,
+  options: Parameters<typeof withCluster>[0],
+  run: (scene: Scene) => Promise<void>,
+) {
   const node = { smallCollectionBytesMax: 0, hintBytesMax: 0, partitionBits: 10, ...options.node }
   test(`large collections: ${name}`, () =>
     withCluster({ seed: 1, nodes: 3, ...options, node }, async (cluster) => {

@@ -1,0 +1,90 @@
+import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
+import { Redis } from 'ioredis'
+import { CASSIO, type NodeProcess } from '../integration/processes'
+import { Cleanup, until } from '../integration/world'
+import { exchangeProgram, releasedClient, startMixedCluster } from './mixed-cluster'
+
+const cleanup = new Cleanup()
+afterEach(() => cleanup.run())
+
+const numbers = (count: number) => Array.from({ length: count }, (_, i) => i)
+const job = (i: number) => `job ${i} `.padEnd(1_000, '.')
+/** The list has almost 4 MiB, the others more than 8 KiB. */
+const JOBS = 4_000
+const ITEMS = 1_000
+
+async function fill(redis: Redis): Promise<void> {
+  await redis.rpush('c/list', ...numbers(JOBS).map(job))
+  await redis.hset('c/hash', ...numbers(ITEMS).flatMap((i) => [`field ${i}`, i]))
+  await redis.sadd('c/set', ...numbers(ITEMS).map((i) => `member ${i}`))
+  await redis.zadd('c/ranks', ...numbers(ITEMS).flatMap((i) => [i, `member ${i}`]))
+  const stream = redis.multi()
+  for (const i of numbers(300)) stream.xadd('c/stream', `${i + 1}-0`, 'text', `entry ${i}`)
+  await stream.xgroup('CREATE', 'c/stream', 'group', 0).exec()
+  await redis.xreadgroup('GROUP', 'group', 'first', 'COUNT', 5, 'STREAMS', 'c/stream', '>')
+}
+
+test('processes: collections of f8d857f6 become large under load, and its SDK sees no difference', async () => {
+  const plan = { release: 'f8d857f6', flags: ['--partition-bits', '10'] } as const
+  const mixed = await startMixedCluster(cleanup, 3, plan)
+  const { cluster } = mixed
+  const redisAt = ({ address }: NodeProcess) => {
+    // A command whose connection is lost fails, and is not sent again.
+    const options = { autoResendUnfulfilledCommands: false, commandTimeout: 3_000 }
+    const redis = new Redis(`redis://${address}`, options).on('error', () => {})
+    cleanup.add(() => redis.disconnect())
+    return redis
+  }
+  const all = cluster.nodes.map(redisAt)
+  const [redis] = all as [Redis]
+  await fill(redis)
+  const old = await releasedClient(mixed, cleanup)
+  const mirror = old.mirror<Record<string, string>>('c/hash')
+  cleanup.add(() => mirror.close())
+  const before = await old.getMany(['c/list', 'c/set', 'c/ranks', 'c/stream'])
+
+  const acknowledged: string[] = []
+  let isOver = false
+  const workers = all.map(async (each, node) => {
+    for (let i = 0; !isOver; i += 1) {
+      const field = `load ${node} ${i}`
+      if (await each.hset('c/hash', field, 1).catch(() => 0)) acknowledged.push(field)
+    }
+  })
+  const callsGoOn = async () => {
+    const { length } = acknowledged
+    await until('calls go on', () => acknowledged.length >= length + 20)
+  }
+  for (const node of cluster.nodes) await exchangeProgram(cluster, node, CASSIO, callsGoOn)
+  const client = await cluster.client()
+  for (const address of cluster.addresses) {
+    const hasLevel = async () => (await client.status(address)).featureLevel === FEATURE_LEVEL_MAX
+    await until(`${address} has the latest level`, hasLevel)
+  }
+  await callsGoOn()
+  isOver = true
+  await Promise.all(workers)
+
+  // Each of these pairs makes its collection large, and leaves the same contents.
+  const watch = old.watch({ key: 'c/set' })
+  await watch.started
+  await redis.rpush('c/list', 'one more').then(() => redis.rpop('c/list'))
+  await redis.zadd('c/ranks', 1.5, 'new').then(() => redis.zrem('c/ranks', 'new'))
+  await redis.xack('c/stream', 'group', '1-0')
+  await redis.multi().sadd('c/set', 'new').srem('c/set', 'new').exec()
+  expect(await old.getMany(['c/list', 'c/set', 'c/ranks', 'c/stream'])).toEqual(before)
+  for await (const change of watch) {
+    expect(change).toMatchObject({ type: 'set', value: before[1] })
+    break
+  }
+  expect(await redis.xpending('c/stream', 'group')).toEqual([4, '2-0', '5-0', [['first', '4']]])
+  const hash = await redis.hgetall('c/hash')
+  expect(acknowledged.filter((field) => hash[field] !== '1')).toEqual([])
+  expect(await redis.hlen('c/hash')).toBe(Object.keys(hash).length)
+  expect(await old.get('c/hash')).toEqual(hash)
+  const mirrored = () => Object.keys(mirror.get('c/hash') ?? {}).length
+  await until('the mirror has all fields', () => mirrored() === Object.keys(hash).length)
+
+  expect(await redis.rpush('c/list', ...numbers(1_000).map(job))).toBe(JOBS + 1_000)
+  expect(await redis.lindex('c/list', JOBS - 1)).toBe(job(JOBS - 1))
+}, 180_000)
