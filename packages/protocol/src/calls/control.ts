@@ -246,7 +246,8 @@ export interface RepairStatus {
   /** How many partitions were never verified. */
   readonly neverVerified: number
   /**
-   * How many partitions are to be compared first, because a hint was dropped or damage was found.
+   * How many partitions are to be compared first, because a hint was dropped, damage was found,
+   * or reads have passed many tombstones.
    */
   readonly marked: number
   /**
@@ -432,6 +433,8 @@ export interface PageParams extends KeyBounds {
   readonly keysOnly: boolean
   /** Asks for a `PackedPage`. Nodes that do not know it answer with a `PageResult`. */
   readonly packed?: boolean
+  /** Includes `HIDDEN_KEYS`, for a copy of whole partitions. Earlier releases leave them out. */
+  readonly withHidden?: boolean
 }
 
 export interface PageResult {

@@ -58,29 +58,33 @@ export class PairedCopy {
       const cursor = afterKey === undefined ? {} : { afterKey }
       const theirs = await other.peer.list({ ...call, leaves, ...cursor })
       const mine = await this.listOwn({ ...call, leaves, ...cursor }, theirs.until)
-      const entries = splitEntries(theirs.entries)
-      this.roster.watch.onCompared?.(mine.length + entries.length)
-      const differences = compareEntries(mine, entries)
+      const entries = splitEntries(theirs.entries).filter((entry) => !isAfter(entry, mine.until))
+      this.roster.watch.onCompared?.(mine.entries.length + entries.length)
+      const differences = compareEntries(mine.entries, entries)
       await this.exchange(work, other, differences)
-      afterKey = theirs.until
+      afterKey = mine.until
     } while (afterKey !== undefined)
   }
 
-  /** This node's entries up to and including the key `until`; all of them if it is undefined. */
+  /**
+   * This node's entries up to and including the key `until`; all of them if it is undefined. The
+   * other replica may lack millions of them, so the result may end at an earlier key.
+   */
   private async listOwn(
     call: Parameters<RepairPeer['list']>[0],
     until: Buffer | undefined,
-  ): Promise<Buffer[]> {
+  ): Promise<{ entries: Buffer[]; until: Buffer | undefined }> {
     const entries: Buffer[] = []
     let cursor = call
     for (;;) {
       const page = await this.roster.own.peer.list(cursor)
       for (const entry of splitEntries(page.entries)) {
-        if (until !== undefined && Buffer.compare(entryKey(entry), until) > 0) return entries
+        if (isAfter(entry, until)) return { entries, until }
         entries.push(entry)
       }
-      if (page.until === undefined) return entries
-      if (until !== undefined && Buffer.compare(page.until, until) >= 0) return entries
+      if (page.until === undefined) return { entries, until }
+      if (until !== undefined && Buffer.compare(page.until, until) >= 0) return { entries, until }
+      if (entries.length >= this.roster.sizes.examinedCells) return { entries, until: page.until }
       cursor = { ...call, afterKey: page.until }
     }
   }
@@ -97,6 +101,10 @@ export class PairedCopy {
     const lacking = differences.filter(({ push }) => push).map(({ key }) => key)
     await this.copier.transfer(work, this.roster.own, [other], lacking)
   }
+}
+
+function isAfter(entry: Buffer, until: Buffer | undefined): boolean {
+  return until !== undefined && Buffer.compare(entryKey(entry), until) > 0
 }
 
 /** One bit for each leaf that differs; undefined if none does. */

@@ -40,7 +40,7 @@ export async function readPage(
   const ends: number[] = []
   let until: PackedPage['until']
   let last = -1
-  const except = wantsHiddenKeys(params) ? undefined : HIDDEN_KEYS
+  const except = params.withHidden === true || wantsHiddenKeys(params) ? undefined : HIDDEN_KEYS
   const wanted = { ...spanOf(params), partitions, afterKey, withoutValues: keysOnly, except }
   await store.scanRange(wanted, (cell, at, partition) => {
     const isTooLarge = cells.bytes + packedSize(cell, at, keysOnly) > bytesMax

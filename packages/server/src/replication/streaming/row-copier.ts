@@ -81,6 +81,7 @@ export class RowCopier {
         limit: this.pageCellsMax,
         keysOnly: false,
         packed: true,
+        withHidden: true,
       }
       const startedMs = clock.monotonicMs()
       const answer = await calls.call(peer, 'page', request, PAGE_MS_MAX)
