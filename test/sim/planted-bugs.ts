@@ -16,6 +16,7 @@ import { LEASE_BUGS } from './planted/leases'
 import { LEVEL_BUGS } from './planted/levels'
 import { MEMBER_BUGS } from './planted/members'
 import { OVERLOAD_BUGS } from './planted/overload'
+import { PARTITION_BUGS } from './planted/partitions'
 import type { PlantedBug } from './planted/planted-bug'
 import { QUORUM_BUGS } from './planted/quorums'
 import { READ_BUGS } from './planted/reads'
@@ -28,6 +29,7 @@ import { WRITE_BUGS } from './planted/writes'
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...WRITE_BUGS,
   ...READ_BUGS,
+  ...PARTITION_BUGS,
   ...QUORUM_BUGS,
   ...CLOCK_BUGS,
   ...STORAGE_BUGS,

@@ -2,12 +2,14 @@ import { type Logger, nodePorts, type Ports, tuningOf } from '@cassiopeia/env'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   type CassioError,
+  COLOCATED_KEY_PREFIX,
   formatAddress,
   nodeTag,
   stampMs,
   whitespaceIn,
 } from '@cassiopeia/protocol'
 import {
+  type BeginningRule,
   type CellStore,
   checkFeatureLevelMax,
   InlineWrites,
@@ -41,6 +43,15 @@ import { RepairCutoffs } from '../replication/replica/repair-cutoffs'
 import { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import { ChangeJournal } from '../replication/watch/change-journal'
 import { SpareSpace } from './spare-space'
+
+/**
+ * No scan looks for a prefix of colocated keys, so one beginning is enough to skip them. As text,
+ * their binary names would take 5 bytes each in the outlines of tables.
+ */
+const BEGINNINGS: readonly BeginningRule[] = [
+  { prefix: Buffer.alloc(0), lengths: [], text: true },
+  { prefix: COLOCATED_KEY_PREFIX, lengths: [1], text: false },
+]
 
 /**
  * A shorter secret gets a warning: every caller receives an HMAC of the secret, and can test
@@ -288,6 +299,7 @@ export function openNodeStore(
       partitions: 2 ** settings.partitionBits,
       partitionOf: (hash, bytes, from, to) =>
         partitionOfKeyAt(bytes, from, to, hash, settings.partitionBits),
+      beginnings: BEGINNINGS,
       proof,
       ...hooks,
     },

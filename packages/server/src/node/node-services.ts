@@ -152,6 +152,13 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
   })
   const mover = openMover(repair, settings.moveBytesPerSecondMax)
   carrier.onHintDropped = (partition) => repair.markDirty(partition)
+  const { tombstones } = coordinator.shared
+  parts.serial.headers.onTombstones = (partition, count) =>
+    tombstones.note(partition, count, time.nowMs)
+  tombstones.onPile = (partition) => {
+    counters.tombstonePiles += 1
+    repair.markDirty(partition)
+  }
   carrier.onHintsLost = () => repair.markAllDirty()
   return { coordinator, replica, repair, mover }
 }

@@ -6,6 +6,7 @@ import {
   FEATURE_LEVEL_MAX,
   FRAME_HEADER_BYTES,
   FrameWriter,
+  HEADER_KIND,
   MessageType,
   NONCE_BYTES,
   PREAMBLE,
@@ -413,6 +414,7 @@ describe('client session', () => {
         [() => wire.get(1, 'k', { deadline: wire.deadline(-1) }), 'CASSIO_TIMEOUT'],
         [() => wire.get(1, 'k', { level: ConsistencyLevel.TWO }), 'CASSIO_UNAVAILABLE'],
         [() => wire.put(1, damaged), 'CASSIO_INVALID'],
+        [() => wire.put(1, cellOf('k', 'v').fill(HEADER_KIND, 7, 8)), 'CASSIO_INVALID'],
         [() => wire.put(1, Buffer.alloc(0)), 'CASSIO_INVALID'],
         [() => wire.call(1, 'drop'), 'CASSIO_INVALID'],
         [() => wire.call(1, 'page', { epoch: 1, partitions: [1], limit: 1 }), 'CASSIO_INVALID'],
@@ -619,14 +621,15 @@ describe('peer session', () => {
     return wire
   }
 
-  it('peer session: truncated WRITE and READ bodies: refused or ignored, the node continues', async () => {
+  it('peer session: truncated requests to a replica: refused or ignored, the node continues', async () => {
     await withCluster({ nodes: 3, seed: 6 }, async (cluster) => {
       const wire = await peer(cluster)
       const body = Buffer.alloc(ReplicaRequest.rest + CELL_HEADER_BYTES + 10)
       body.writeUInt32BE(1, ReplicaRequest.version)
       body.writeDoubleBE(wire.deadline(), ReplicaRequest.deadline)
       cellOf('key', 'value').copy(body, ReplicaRequest.rest)
-      for (const type of [MessageType.WRITE, MessageType.READ]) {
+      const { WRITE, READ, MUTATE, SLICE } = MessageType
+      for (const type of [WRITE, READ, MUTATE, SLICE]) {
         for (let length = 0; length <= body.length; length += 1) {
           wire.writer.write(type, body.subarray(0, length))
         }
@@ -636,7 +639,7 @@ describe('peer session', () => {
       expect([wire.closed, cluster.isRunning(0)]).toEqual([false, true])
       const acks = wire.messages.filter(({ type }) => type === MessageType.WRITE_ACK)
       // Nothing shorter than a slot and a sequence can be answered.
-      expect(acks.length).toBe(body.length + 1 - 8)
+      expect(acks.length).toBe(2 * (body.length + 1 - 8))
     })
   })
 

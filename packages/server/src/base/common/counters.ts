@@ -12,6 +12,8 @@ export class Counters {
   mutations = 0
   /** How often a replica was asked for the cells of a slice, because their hash had differed. */
   sliceMismatches = 0
+  /** How often a partition was marked for repair, because reads had passed many tombstones. */
+  tombstonePiles = 0
   /** Cells that this node has taken as a replica. */
   cellsTaken = 0
   readRepairs = 0

@@ -45,6 +45,7 @@ import {
 import { OperationTable } from './operation-table'
 import type { SerialWrites } from './plain-operations'
 import { TimedRequester } from './timed-requester'
+import { TombstonePiles } from './tombstone-piles'
 
 export interface CoordinationOptions {
   readonly operationsMax: number
@@ -73,6 +74,7 @@ const WHEEL_SLOTS = 1024
 /** The state that reads and writes share: the operations in flight and their deadlines. */
 export class Coordination {
   readonly operations = new OperationTable()
+  readonly tombstones = new TombstonePiles()
   readonly times: RequestTimes
   readonly slow: SlowRequests
   readonly hotKeys: HotKeys

@@ -2,6 +2,7 @@ import {
   CassioError,
   type ConsistencyCode,
   invariant,
+  isTombstone,
   ReadMode,
   ReplicaAnswer,
   ReplicaOutcome,
@@ -209,6 +210,8 @@ export class SliceCoordinator {
       this.giveUp(read, 'CASSIO_UNAVAILABLE')
       return
     }
+    const { tombstones, ports } = this.shared
+    tombstones.note(read.partition, tombstonesIn(core.answer!), ports.time.nowMs)
     this.shared.end(read)
     resolve(core.answer!)
   }
@@ -270,4 +273,10 @@ export class SliceCoordinator {
       shared.fail(read, shortfall(code, what, received, required, { causes }))
     }
   }
+}
+
+function tombstonesIn({ pages }: SliceAnswer): number {
+  let count = 0
+  for (const { cells } of pages) for (const cell of cells) count += Number(isTombstone(cell, 0))
+  return count
 }

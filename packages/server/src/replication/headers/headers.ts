@@ -97,6 +97,8 @@ const KICK_MS = 5_000
 export class Headers implements SessionHost {
   /** Set once the node has a coordinator. */
   partitions!: PartitionAccess
+  /** Called when a read of this node's replica has passed tombstones. */
+  onTombstones: (partition: number, count: number) => void = () => {}
   readonly timers: Timers
   readonly time: { refresh(): number }
   readonly turns = new ScanTurns()
@@ -121,7 +123,7 @@ export class Headers implements SessionHost {
     }
     this.guesses = usesShortcut(ports, 'collections.guesses')
     this.writesTogether = usesShortcut(ports, 'collections.sole-writes')
-    this.own = new OwnCells(parts.store)
+    this.own = new OwnCells(parts.store, (partition, count) => this.onTombstones(partition, count))
     this.memory = new GenerationMemory(
       tuning.threshold('collections.memory-bytes', MEMORY_BYTES, KIB),
       usesShortcut(ports, 'collections.known-elements'),

@@ -16,7 +16,11 @@ export class OwnCells implements ReadSink, RangeSink {
   private cell: Buffer | null | undefined
   private cells: SlicePage | undefined
 
-  constructor(private readonly store: Pick<CellStore, 'readNow' | 'readRangeNow'>) {}
+  /** @param onTombstones Called with the number of tombstones that a page has skipped. */
+  constructor(
+    private readonly store: Pick<CellStore, 'readNow' | 'readRangeNow'>,
+    private readonly onTombstones: (partition: number, count: number) => void,
+  ) {}
 
   /** @returns null if the key has no cell; undefined if it cannot be read now. */
   get(partition: number, key: Buffer): Buffer | null | undefined {
@@ -31,7 +35,7 @@ export class OwnCells implements ReadSink, RangeSink {
     const { lower, upper, isReverse: reverse, cellsMax } = range
     const bytesMax = PAGE_BYTES_MAX
     const wanted = { partition, lower, upper, reverse, cellsMax, bytesMax, withTombstones }
-    this.store.readRangeNow(wanted, this, 0)
+    this.store.readRangeNow(wanted, this, partition)
     const { cells } = this
     this.cells = undefined
     return cells
@@ -41,7 +45,8 @@ export class OwnCells implements ReadSink, RangeSink {
     this.cell = cell === undefined ? null : Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
   }
 
-  onRange(_token: number, { cells, bytes, count, isComplete }: RangePage): void {
+  onRange(partition: number, { cells, bytes, count, skipped, isComplete }: RangePage): void {
+    if (skipped > 0) this.onTombstones(partition, skipped)
     if (count === 0 && !isComplete) return
     const copy = Buffer.from(cells.subarray(0, bytes))
     const found: Buffer[] = []

@@ -67,6 +67,26 @@ export const CLUSTER_METRICS: readonly Metric[] = [
     ({ status }) => status.counters.readRepairs,
   ),
   counter(
+    'cassiopeia_slices',
+    'Reads of several elements of a large collection that this node has coordinated.',
+    ({ status }) => status.counters.slices,
+  ),
+  counter(
+    'cassiopeia_slice_mismatches',
+    'Slices in which a replica had to send its elements, because their hash differed.',
+    ({ status }) => status.counters.sliceMismatches,
+  ),
+  counter(
+    'cassiopeia_mutations',
+    'Writes of several elements of a large collection that this node has coordinated.',
+    ({ status }) => status.counters.mutations,
+  ),
+  counter(
+    'cassiopeia_tombstone_piles',
+    'Partitions that were compared early, because reads had passed 10,000 tombstones there.',
+    ({ status }) => status.counters.tombstonePiles,
+  ),
+  counter(
     'cassiopeia_write_restamps',
     'Writes that needed a new stamp, above a newer version.',
     ({ status }) => status.counters.restamps,

@@ -1,4 +1,5 @@
 import { ConsistencyLevel, cellValue, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
+import { applyChange } from '../../../src/cluster/topology/map-change'
 import type { ClusterOptions } from '../../../src/testing/cluster-options'
 import type { SimulatedCluster } from '../../../src/testing/simulated-cluster'
 import { failure, withCluster } from '../../node/support'
@@ -18,16 +19,12 @@ async function withPartition(
   )
 }
 
-function sleep(cluster: SimulatedCluster, ms: number): Promise<void> {
-  return new Promise((resolve) => cluster.clientPorts().timers.after(ms, resolve))
-}
-
 /** Runs `work` while one node is down, and waits until all nodes see it again. */
 async function without(cluster: SimulatedCluster, node: number, work: () => Promise<void>) {
   cluster.kill(node)
   await work()
   await cluster.restart(node)
-  await sleep(cluster, 1_500)
+  await cluster.simulation.sleep(1_500)
 }
 
 describe('slices and mutations', () => {
@@ -45,7 +42,7 @@ describe('slices and mutations', () => {
           [[], true],
         ])
       }
-      await sleep(cluster, 100)
+      await cluster.simulation.sleep(100)
       expect(cluster.node(0).coordinator.size).toBe(0)
     })
   })
@@ -125,7 +122,7 @@ describe('slices and mutations', () => {
       const node = cluster.node(0)
       const old = cells.cell(node, 'a', 'old')
       const cutoffMs = node.coordinator.shared.ports.clock.wallMs() + 5
-      await sleep(cluster, 10)
+      await cluster.simulation.sleep(10)
       for (const i of [1, 2]) {
         cluster.node(i).coordinator.shared.local.cutoffs.raise(PARTITION, cutoffMs)
       }
@@ -133,6 +130,37 @@ describe('slices and mutations', () => {
       expect(error).toMatchObject({ code: 'CASSIO_STAMP_OLD' })
       for (const i of [1, 2]) expect(await cells.stored(cluster.node(i))).toEqual([])
       await cells.mutate(node, [old], ONE)
+    })
+  })
+
+  it('mutation: the disk of one replica is full: the others are enough, unless all must', async () => {
+    await withPartition({ nodes: 3 }, async (cluster, cells) => {
+      const { disk } = cluster.machine(2)
+      disk.faults.quotaBytes = disk.usedBytes + 1_000
+      const values = { a: 'x'.repeat(700), b: 'x'.repeat(700) }
+      await cells.write(cluster.node(0), values)
+      const error = await failure(cells.write(cluster.node(0), values, ALL))
+      expect(error).toMatchObject({ applied: 'unknown', causes: [{ code: 'CASSIO_DISK_FULL' }] })
+      expect(await cells.stored(cluster.node(2))).toEqual([])
+      expect(await cells.read(cluster.node(2))).toHaveLength(2)
+      disk.faults.quotaBytes = Number.POSITIVE_INFINITY
+      await cluster.simulation.sleep(8_000)
+      expect(await cells.stored(cluster.node(2))).toHaveLength(2)
+    })
+  })
+
+  it('partitions: the replicas change meanwhile: the present ones are asked again', async () => {
+    await withPartition({ nodes: 3 }, async (cluster, cells) => {
+      const node = cluster.node(0)
+      cluster.pause(2)
+      const waiting = Promise.all([cells.write(node, { a: '1' }, ALL), cells.read(node, ALL)])
+      await cluster.simulation.sleep(50)
+      const { map } = node.coordinator.shared.view!
+      const holders = [0, 1].map((i) => map.seats.indexOf(cluster.node(i).nodeId))
+      const rows = [[PARTITION, { holders, factor: 2 }]] as const
+      node.offerMap(applyChange(map, { epoch: map.epoch, rows }))
+      expect((await waiting)[1]).toEqual(['a=1'])
+      cluster.resume(2)
     })
   })
 
