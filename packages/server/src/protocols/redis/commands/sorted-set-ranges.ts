@@ -1,8 +1,7 @@
 import { argument, block, oneOf, optional, word } from '../arguments/command-arguments'
 import { parseIndex, parseLexRange, parseScoreRange } from '../arguments/data-arguments'
 import type { CommandSpec } from '../command'
-import { ReadLimit } from '../data-types/large/read-limit'
-import { pickCounted, seededUnit, seedOnce } from '../data-types/picks'
+import { seedOnce } from '../data-types/picks'
 import type { ScoredMember } from '../data-types/scored-items'
 import type { SortedMembers } from '../data-types/sorted-members'
 import * as ranges from '../data-types/sorted-set-ranges'
@@ -178,15 +177,9 @@ function randomMembers(
   const withScores = option !== undefined
   if (withScores && option.toString('latin1').toUpperCase() !== 'WITHSCORES') throw syntaxError()
   if (more.length > 0) throw syntaxError()
-  // Each run of the command must pick the same indexes, or it would always read other pages.
   const seed = seedOnce(unit)
   return readingSorted((set) => {
-    const wanted = count ?? 1
-    new ReadLimit('ask for fewer at a time').take(0, Math.max(0, Math.min(wanted, set.count)))
-    const found =
-      wanted >= set.count
-        ? set.scored(0, set.count)
-        : set.scoredAt(pickCounted(set.count, wanted, seededUnit(seed())))
+    const found = set.random(count ?? 1, seed())
     return count === undefined ? (found[0]?.member ?? null) : scored(found, withScores)
   })
 }

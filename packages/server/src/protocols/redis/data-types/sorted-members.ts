@@ -1,5 +1,6 @@
 import type { Span } from './arguments'
 import { type Change, change } from './change'
+import { pickCounted, seededUnit } from './picks'
 import { compareScored, ScoredItems, type ScoredMember, scoredItem } from './scored-items'
 
 /** The new bytes of a small sorted set. A large one changes in place, and returns undefined. */
@@ -24,7 +25,11 @@ export interface SortedMembers {
   indexAfterMember(bound: Buffer, isEqualBefore: boolean): number
   /** Returns a new array of the members from `from` to before `to`. */
   scored(from: number, to: number): ScoredMember[]
-  scoredAt(indexes: readonly number[]): readonly ScoredMember[]
+  /**
+   * Picks members as `pickCounted` picks indexes.
+   * @param seed Must be the same in each run of a command, so that it reads the same elements.
+   */
+  random(count: number, seed: number): readonly ScoredMember[]
   /** @param states Of different members. */
   update(states: readonly MemberState[]): Next
   remove(span: Span): Next
@@ -73,7 +78,8 @@ class SmallSortedSet extends ScoredItems implements SortedMembers {
     })
   }
 
-  scoredAt(indexes: readonly number[]): ScoredMember[] {
+  random(count: number, seed: number): ScoredMember[] {
+    const indexes = pickCounted(this.count, count, seededUnit(seed))
     return indexes.map((index) => ({ member: this.memberOf(index), score: this.scoreOf(index) }))
   }
 

@@ -243,6 +243,14 @@ describe('large sorted sets', () => {
     expect(keys.liveElements('z')).toBeLessThanOrEqual(22 + 5)
   })
 
+  test('ZRANDMEMBER of very many: they differ, and come from all parts', async () => {
+    const keys = new Keys({ guesses: 'none' })
+    await keys.load('z', 10_000, String)
+    const picked = ((await keys.run('ZRANDMEMBER', 'z', 9_000)) as Buffer[]).map(Number)
+    expect(new Set(picked).size).toBe(9_000)
+    expect(Math.abs(picked.filter((each) => each >= 5_000).length - 4_500)).toBeLessThan(100)
+  })
+
   test('pages: a cursor survives changes, and other bytes are refused', async () => {
     const keys = new Keys()
     await keys.load('z', 1_000)

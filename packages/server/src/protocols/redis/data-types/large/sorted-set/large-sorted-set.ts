@@ -6,17 +6,19 @@ import {
 } from '../../../../../replication/headers/collection'
 import { TIDY_ELEMENTS_MAX } from '../../../../../services/keys/collection-form'
 import type { Span } from '../../arguments'
+import { seededUnit } from '../../picks'
 import { POSITIONS, type ScanPage, type ScanRequest, wantedOf } from '../../scan-items'
 import type { ScoredMember } from '../../scored-items'
 import type { MemberState, SortedMembers } from '../../sorted-members'
 import { visitPage } from '../member-pages'
 import { MemberTable, memberOf, type TableState, valueOfField } from '../member-table'
 import { ITEM_BYTES, READ_BYTES_MAX, ReadLimit } from '../read-limit'
-import { pause, sortInSteps } from '../steps'
+import { pause } from '../steps'
 import { compareEntries, type Entry, entryOf, SCORE_BYTES, scoredOf, sizeOf } from './entries'
 import { OrderReader, runNow } from './order-reader'
 import type { OrderTree } from './order-tree'
 import { OrderWriter } from './order-writer'
+import { pickMembers } from './picks'
 import { storeSummary, summaryOf } from './summary'
 
 /** A read of more members than this, or of more bytes, is a scan. A larger removal is a trim. */
@@ -115,10 +117,11 @@ export class LargeSortedSet implements SortedMembers {
     return this.collection.scan(['range', from, to], () => this.readLong(span)).slice()
   }
 
-  scoredAt(indexes: readonly number[]): readonly ScoredMember[] {
-    if (indexes.length === 1) return [scoredOf(runNow(this.reader.at(indexes[0]!)))]
-    const input = Buffer.from(Float64Array.from(indexes).buffer)
-    return this.collection.scan(['at', input], () => this.readAt(indexes))
+  random(count: number, seed: number): readonly ScoredMember[] {
+    if (count >= this.count) return this.scored(0, this.count)
+    return this.collection.scan(['random', count, seed], () =>
+      pickMembers(this.newReader(), count, seededUnit(seed)),
+    )
   }
 
   update(states: readonly StoredState[]): undefined {
@@ -228,22 +231,6 @@ export class LargeSortedSet implements SortedMembers {
       return true
     })
     return found
-  }
-
-  private *readAt(indexes: readonly number[]): Steps<ScoredMember[]> {
-    const { collection } = this
-    const limit = new ReadLimit('ask for fewer at a time')
-    const reader = this.newReader()
-    const found = new Map<number, ScoredMember>()
-    for (const index of yield* sortInSteps(collection, indexes, (a, b) => a - b)) {
-      if (found.has(index)) continue
-      const { member, score } = scoredOf(yield* reader.at(index))
-      limit.take(member.length)
-      // A view would keep the whole page in memory, which the limit does not count.
-      found.set(index, { member: Buffer.from(member), score })
-      if (found.size % SEARCHES_MAX === 0) yield* pause(collection)
-    }
-    return indexes.map((index) => found.get(index)!)
   }
 
   private *readPage(request: ScanRequest): Steps<ScanPage> {
