@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { CassioClient } from '@cassiopeia/client'
 import { makeToken } from '@cassiopeia/protocol'
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
+import { Redis } from 'ioredis'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
 import { describeWithChromium, startChromium } from './chromium'
 
@@ -106,6 +107,29 @@ describeWithChromium('console', () => {
     for (const address of cluster.contactPoints) {
       await members.getByRole('rowheader', { name: address }).waitFor()
     }
+  })
+
+  test('console: a list above 4 MiB: is shown in pages, and can be deleted', async () => {
+    const redis = new Redis(`redis://:${encodeURIComponent(SECRET)}@${cluster.contactPoints[0]}`)
+    try {
+      await redis.rpush('jobs', ...Array.from({ length: 60 }, (_, i) => `job ${i}`))
+      for (let i = 0; i < 9; i += 1) await redis.rpush('jobs', 'x'.repeat(500_000))
+    } finally {
+      redis.disconnect()
+    }
+    await logIn()
+    await openKey('jobs')
+    await page.getByRole('region', { name: 'Table of keys' }).getByText('69 items').waitFor()
+    await page.getByText('Redis list, 69 items').waitFor()
+    await page.getByRole('cell', { name: 'job 49' }).waitFor()
+    const pages = page.getByRole('navigation', { name: 'Pages of items' })
+    await pages.getByRole('button', { name: 'Next' }).click()
+    await page.getByRole('cell', { name: 'job 50' }).waitFor()
+    await pages.getByRole('button', { name: 'Previous' }).click()
+    await page.getByRole('cell', { name: 'job 0' }).waitFor()
+    await page.getByRole('button', { name: 'Delete…' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: /^Delete/ }).click()
+    await page.getByText('The key is deleted.').waitFor()
   })
 
   test('console: a key: set, found, edited and deleted; markup in it stays text', async () => {

@@ -47,3 +47,9 @@ export function keyHeldBy(client: CassioClient, address: string, isHeld = true):
   }
   throw new Error('no such key')
 }
+
+export async function collect<Item>(source: AsyncIterable<Item>): Promise<Item[]> {
+  const items: Item[] = []
+  for await (const item of source) items.push(item)
+  return items
+}

@@ -20,7 +20,6 @@ import {
   ValueKind,
   writeCell,
 } from '@cassiopeia/protocol'
-import type { PageLimits } from './collection-form'
 import type { FoundValue } from './key-operation'
 import type { KeyService } from './key-service'
 import type { RequestBudget } from './request-budget'
@@ -32,7 +31,6 @@ export type ReadLevel = ConsistencyCode | 'SERIAL'
 export const ASSEMBLY_BYTES_MAX: number = 16 * 1024 * 1024
 /** While it is assembled, an element takes about this much memory besides twice its bytes. */
 const ELEMENT_BYTES = 200
-const WHOLE: PageLimits = { count: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY }
 
 /**
  * Reads keys for clients that want one value: the SDK, HTTP, watches and SQL. These never get a
@@ -123,7 +121,10 @@ export class CollectionReader {
     if (this.isTooLarge(bytes)) return omitted(found)
     const collection = found.open!()
     const form = this.keys.forms(collection.type)!
-    const { value } = collection.scan(['whole'], () => form.page(collection, undefined, WHOLE))
+    // A header does not count a stream's groups, so they need a bound. Forms count bytes roughly.
+    const limits = { count: Number.POSITIVE_INFINITY, bytes: 2 * this.bytesMax }
+    const page = collection.scan(['whole'], () => form.page(collection, undefined, limits))
+    const value = page.next === undefined ? page.value : undefined
     if (value === undefined || value.length > this.bytesMax) return omitted(found)
     return { kind: ValueKind.dataType, bytes: value, expiryMs, stamp }
   }

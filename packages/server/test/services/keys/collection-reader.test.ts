@@ -3,7 +3,7 @@ import { type CassioClient, StoredValue } from '@cassiopeia/client'
 import { omittedValue } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
 import { KeyService } from '../../../src/services/keys/key-service'
-import { connectClient, failure, withCluster } from '../../node/support'
+import { collect, connectClient, failure, withCluster } from '../../node/support'
 import { ask, linesOf } from '../../protocols/http/http-client'
 import { RespClient } from '../../protocols/redis/resp-client'
 
@@ -32,11 +32,6 @@ async function withWorld(nodes: number, body: (world: World) => Promise<void>): 
     const client = await connectClient(cluster)
     const connection = await RespClient.dial(cluster)
     const redis = (...args: string[]) => cluster.run(connection.ask(...args))
-    const collect = async <Item>(source: AsyncIterable<Item>) => {
-      const items: Item[] = []
-      for await (const item of source) items.push(item)
-      return items
-    }
     const fill = async (key: string, hash: Record<string, string>) => {
       const pairs = Object.entries(hash)
       const commands = hash === HUGE ? pairs : [pairs.flat()]
@@ -93,6 +88,36 @@ describe('large collections as values', () => {
       const { stamp } = (await run(client.getEntry('h')))!
       expect((await run(client.del('h', { ifStamp: stamp }))).applied).toBe(true)
     })
+  })
+
+  test('collections: each type: has the same bytes in both forms, and pages', async () => {
+    const names = Array.from({ length: 12 }, (_, i) => `${(i * 7) % 12}`)
+    const read = async (smallCollectionBytesMax: number) => {
+      const found: unknown[] = []
+      const options = { nodes: 1, seed: 'both forms', node: { smallCollectionBytesMax } }
+      await withCluster(options, async (cluster) => {
+        const client = await connectClient(cluster)
+        const redis = await RespClient.dial(cluster)
+        const commands = names.flatMap((name, i) => [
+          ['HSET', 'hash', name, i],
+          ['LPUSH', 'list', name],
+          ['SADD', 'set', name],
+          ['ZADD', 'sorted', i % 3, name],
+          ['XADD', 'stream', `1-${i}`, name, i],
+        ])
+        commands.push(['XGROUP', 'CREATE', 'stream', 'group', '0'])
+        await cluster.run(Promise.all(commands.map((command) => redis.ask(...command))))
+        for (const key of ['hash', 'list', 'set', 'sorted', 'stream']) {
+          const stored = await cluster.run(client.get(key, { valueEncoding: 'stored' }))
+          const pages = await cluster.run(collect(client.itemPages(key, { pageSize: 5 })))
+          expect([key, pages.length > 1]).toEqual([key, smallCollectionBytesMax === 0])
+          const items = pages.flatMap((page) => page.items.map((item) => JSON.stringify(item)))
+          found.push(stored, key === 'hash' || key === 'set' ? items.sort() : items)
+        }
+      })
+      return found
+    }
+    expect(await read(0)).toEqual(await read(8_192))
   })
 
   test('collections: above the limit: reads name type and count, and the rest goes on', async () => {

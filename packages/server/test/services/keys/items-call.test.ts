@@ -1,15 +1,10 @@
 import type { SimulatedCluster } from '../../../src'
-import { connectClient, failure, withCluster } from '../../node/support'
+import { collect, connectClient, failure, withCluster } from '../../node/support'
 import { ask } from '../../protocols/http/http-client'
 import { RespClient } from '../../protocols/redis/resp-client'
 
 function all<Item>(cluster: SimulatedCluster, source: AsyncIterable<Item>): Promise<Item[]> {
-  const collect = async () => {
-    const items: Item[] = []
-    for await (const item of source) items.push(item)
-    return items
-  }
-  return cluster.run(collect())
+  return cluster.run(collect(source))
 }
 
 describe('items', () => {

@@ -2,7 +2,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import type { Steps } from '../../../../replication/headers/collection'
 import { type CollectionForm, TIDY_ELEMENTS_MAX } from '../../../../services/keys/collection-form'
 import { DataType, Items } from '../items'
-import { storedList } from '../stored-form'
+import { ItemCollector } from '../item-collector'
 import { LargeList } from './large-list'
 import { push } from './list'
 import type { ListReader } from './list-reader'
@@ -19,16 +19,14 @@ export const LIST_FORM: CollectionForm = {
     const reader = new LargeList(source).reader()
     const from = cursor === undefined ? 0 : yield* indexAt(reader, source.count, cursor)
     const to = Math.min(source.count, from + Math.max(1, limits.count))
-    const elements: Buffer[] = []
-    let bytes = 0
+    const elements = new ItemCollector()
     yield* reader.visit({ from, to }, (element) => {
-      elements.push(element)
-      bytes += element.length
-      return bytes < limits.bytes
+      elements.add(element)
+      return elements.bytes < limits.bytes
     })
-    const end = from + elements.length
+    const end = from + elements.count
     return {
-      value: elements.length === 0 ? undefined : storedList(elements),
+      value: elements.toValue(DataType.list),
       next: end < source.count ? yield* cursorAt(reader, end) : undefined,
     }
   },

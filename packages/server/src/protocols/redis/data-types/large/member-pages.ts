@@ -7,7 +7,7 @@ import type {
 } from '../../../../services/keys/collection-form'
 import { fault, Items } from '../items'
 import { POSITIONS, type ScanPage, type ScanRequest, wantedOf } from '../scan-items'
-import { storedItems } from '../stored-form'
+import { ItemCollector } from '../item-collector'
 import {
   MemberTable,
   memberOf,
@@ -19,7 +19,10 @@ import {
   valueOfField,
 } from './member-table'
 import { ITEM_BYTES, READ_BYTES_MAX } from './read-limit'
-import { sortInSteps } from './steps'
+import { pause, sortInSteps } from './steps'
+
+/** A step copies this many items into a page: about a millisecond. */
+const STEP_ITEMS = 8_192
 
 /** The form of hashes and of sets. A page's cursor is a position, as that of HSCAN and SSCAN. */
 export const MEMBER_FORM: CollectionForm = Object.freeze({ append, page })
@@ -82,12 +85,13 @@ function* page(
   )
   const next = position === 0 ? undefined : sortKeyAt(position)
   if (entries.length === 0) return { value: undefined, next }
-  const items: Buffer[] = []
+  const items = new ItemCollector()
   for (const entry of yield* sortInSteps(source, entries, (a, b) => Buffer.compare(a[0], b[0]))) {
-    items.push(entry[0])
-    if (source.type === DataType.hash) items.push(entry[1])
+    items.add(entry[0])
+    if (source.type === DataType.hash) items.add(entry[1])
+    if (items.count % STEP_ITEMS === 0) yield* pause(source)
   }
-  return { value: storedItems(source.type as DataType, items), next }
+  return { value: items.toValue(source.type as DataType), next }
 }
 
 /**

@@ -1,13 +1,13 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, DataType } from '@cassiopeia/protocol'
 import type { Collection, Steps } from '../../../../../replication/headers/collection'
 import type {
   CollectionForm,
   CollectionPage,
   PageLimits,
 } from '../../../../../services/keys/collection-form'
-import { ScoredItems, type ScoredMember, scoredItem } from '../../scored-items'
+import { ScoredItems, scoredItem } from '../../scored-items'
 import { zadd } from '../../sorted-set'
-import { storedSortedSet } from '../../stored-form'
+import { ItemCollector } from '../../item-collector'
 import {
   compareEntries,
   type Entry,
@@ -43,7 +43,7 @@ function* page(
   const start = cursor && parseCursor(cursor)
   const before = start && (yield* reader.search((entry) => compareEntries(entry, start) < 0))
   const from = before?.count ?? 0
-  const members: ScoredMember[] = []
+  const members = new ItemCollector()
   let bytes = 0
   let last: Entry | undefined
   let next: Buffer | undefined
@@ -51,17 +51,17 @@ function* page(
   const to = Math.min(source.count, from + Math.max(1, limits.count) + 1)
   yield* reader.visitSpan({ from, to }, (entries) => {
     for (const entry of entries) {
-      if (last !== undefined && (members.length >= limits.count || bytes >= limits.bytes)) {
+      if (last !== undefined && (members.count >= limits.count || bytes >= limits.bytes)) {
         next = scoredItem(scoredOf(separatorOf(last, entry)))
         return false
       }
-      members.push(scoredOf(entry))
+      members.add(scoredItem(scoredOf(entry)))
       bytes += sizeOf(entry)
       last = entry
     }
     return true
   })
-  return { value: members.length === 0 ? undefined : storedSortedSet(members), next }
+  return { value: members.toValue(DataType.sortedSet), next }
 }
 
 function parseCursor(cursor: Buffer): Entry {
