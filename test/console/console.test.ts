@@ -128,7 +128,10 @@ describeWithChromium('console', () => {
     await pages.getByRole('button', { name: 'Previous' }).click()
     await page.getByRole('cell', { name: 'job 0' }).waitFor()
     await page.getByRole('button', { name: 'Delete…' }).click()
-    await page.getByRole('dialog').getByRole('button', { name: /^Delete/ }).click()
+    await page
+      .getByRole('dialog')
+      .getByRole('button', { name: /^Delete/ })
+      .click()
     await page.getByText('The key is deleted.').waitFor()
   })
 

@@ -226,6 +226,11 @@ describe('transfer: JSON', () => {
     await expect(read(`{"key":"a","stamp":"${stamp}"}`)).rejects.toThrow('a key without its value')
   })
 
+  test('a line with only the size of a collection: is refused', async () => {
+    const line = '{"key":"a","collection":{"type":"list","count":9,"bytes":5000000}}\n'
+    await expect(read(line.repeat(2))).rejects.toThrow('only the size of a large collection')
+  })
+
   test('comments: are ignored', async () => {
     const file =
       '# ours\n/* all * of ** them */\n{ // "a"\n"a": "http://x/#y\\"//", "b": 2 /**/ }//'

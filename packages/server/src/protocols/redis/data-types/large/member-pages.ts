@@ -5,9 +5,9 @@ import type {
   CollectionPage,
   PageLimits,
 } from '../../../../services/keys/collection-form'
+import { ItemCollector } from '../item-collector'
 import { fault, Items } from '../items'
 import { POSITIONS, type ScanPage, type ScanRequest, wantedOf } from '../scan-items'
-import { ItemCollector } from '../item-collector'
 import {
   MemberTable,
   memberOf,

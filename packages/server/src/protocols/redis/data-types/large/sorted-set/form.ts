@@ -5,9 +5,9 @@ import type {
   CollectionPage,
   PageLimits,
 } from '../../../../../services/keys/collection-form'
+import { ItemCollector } from '../../item-collector'
 import { ScoredItems, scoredItem } from '../../scored-items'
 import { zadd } from '../../sorted-set'
-import { ItemCollector } from '../../item-collector'
 import {
   compareEntries,
   type Entry,
