@@ -191,6 +191,11 @@ const WORKLOADS = {
     { nodes: 3, callers: 1 },
     (redis, serial) => (serial % 20 === 0 ? redis.incr('n') : redis.set('n', 0, 'NX')),
   ),
+  'paxos.immediate-changes': pipelinedWords(
+    'SETRANGE of many keys',
+    ':1\r\n'.length,
+    (chunk, i) => [...['SETRANGE', `k${chunk}.${i}`, '0', 'v']],
+  ),
   'paxos.known-cells': manyLargeHashes,
   'paxos.leaders': {
     what: 'increment of one key; 6 SDK clients, 24 at a time, 3 nodes',
@@ -233,6 +238,11 @@ const WORKLOADS = {
     'a script on two keys of its own',
     { nodes: 1, callers: 8 },
     (redis, _, caller) => redis.eval(TWO_KEYS, 2, `a${caller}`, `b${caller}`),
+  ),
+  'redis.change-chains': pipelinedWords(
+    'SETRANGE of one key in each pipeline',
+    ':1\r\n'.length,
+    (chunk) => [...['SETRANGE', `k${chunk}`, '0', 'v']],
   ),
   'redis.gathered-reads': pipelined('GET', 100, 64),
   'redis.lent-values': pipelined('GET', 8 * KIB * KIB, 1),

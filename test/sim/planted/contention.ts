@@ -1,5 +1,9 @@
 import { CassioError, editLine, type LineEdit } from '@cassiopeia/protocol'
 import { SharedLine } from '../../../packages/client/src/coordination/shared-line'
+import {
+  type Chain,
+  ChangeChains,
+} from '../../../packages/server/src/protocols/redis/change-chains'
 import { OtherNodes } from '../../../packages/server/src/protocols/redis/other-nodes'
 import { RecordSlots } from '../../../packages/server/src/replication/transactions/record-slots'
 import type { Batch } from '../../../packages/server/src/replication/transactions/transaction-batches'
@@ -18,6 +22,23 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
     suites: ['packages/server/test/replication/transactions/large-readers'],
     tests: 'locks are broken',
     plant: () => replace(RecordSlots, 'hasKeptLocks', () => async () => true),
+  },
+  {
+    name: 'a command joins a chain of changes in front of earlier ones',
+    workload: 'pipelines',
+    needs: [],
+    seedsMax: 12,
+    rules: ['pipeline-order'],
+    plant: () =>
+      replace(
+        ChangeChains,
+        'add',
+        (add) =>
+          function (this: ChangeChains, chain: Chain | undefined, ...rest: unknown[]) {
+            add.call(this, chain, ...rest)
+            chain?.links.unshift(chain.links.pop()!)
+          },
+      ),
   },
   {
     name: 'a script is passed on while an earlier one of its connection stays',

@@ -1,6 +1,7 @@
 import type { DraftedKeys } from '../../../packages/client/src/transactions/draft'
 import { GroupDraft } from '../../../packages/client/src/transactions/group-draft'
 import { ReadCoordinator } from '../../../packages/server/src/replication/coordinator/read-coordinator'
+import { ImmediateChanges } from '../../../packages/server/src/replication/paxos/immediate-changes'
 import { SoleReplica } from '../../../packages/server/src/replication/paxos/sole-replica'
 import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
 import { KeyLocks } from '../../../packages/server/src/replication/transactions/key-locks'
@@ -28,6 +29,23 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     seedsMax: 40,
     rules: RULES,
     plant: () => replace(Committer, 'isPending', () => () => false),
+  },
+  {
+    // Few seeds have one node, Redis clients and a kill.
+    rig: 'tests',
+    name: 'an immediate change is answered before it is durable',
+    suites: ['packages/server/test/replication/paxos/immediate-changes'],
+    plant: () =>
+      replace(
+        ImmediateChanges,
+        'run',
+        (run) =>
+          function (this: { pending: { onWritten(): void }[] }, ...given: unknown[]) {
+            const result = run.apply(this, given)
+            this.pending.at(-1)?.onWritten()
+            return result
+          },
+      ),
   },
   {
     name: 'a transaction of a single node is answered before it is durable',

@@ -6,6 +6,8 @@ import { nextWave } from './waves'
 /** The list to which all connections append. */
 const LOG = 'pipelines:log'
 const STEPS_MAX = 4
+/** This share of the pipelines only pushes, up to this many items. They form chains. */
+const CHAINS = { share: 0.3, stepsMax: 12 }
 const PADDING_BYTES_MAX = 2_000
 /** The share of runs without faults in which some answers are too large for a link of nodes. */
 const FLOOD_SHARE = 0.25
@@ -21,6 +23,10 @@ const FAILING = `${APPEND} return redis.error_reply('ERR on purpose')`
 /** The ways to append an item to the log. */
 const APPENDS: Record<string, (item: string, scene: Scene) => readonly Command[]> = {
   rpush: (item) => [['RPUSH', LOG, item]],
+  trimmed: (item) => [
+    ['LTRIM', LOG, 0, -1],
+    ['RPUSH', LOG, item],
+  ],
   script: (item, { random }) => [['EVAL', PADDED, 1, LOG, item, random.below(PADDING_BYTES_MAX)]],
   scanning: (item) => [['EVAL', SCANNING, 1, LOG, item]],
   undeclared: (item) => [['EVAL', UNDECLARED, 0, item]],
@@ -31,6 +37,7 @@ const APPENDS: Record<string, (item: string, scene: Scene) => readonly Command[]
 /** The ways to set a key of the connection's own. */
 const SETS: Record<string, (key: string, value: string) => readonly Command[]> = {
   set: (key, value) => [['SET', key, value]],
+  expiring: (key, value) => [['SET', key, value, 'EX', 3_600]],
   getset: (key, value) => [['GETSET', key, value]],
   mset: (key, value) => [['MSET', key, value, `${key}:copy`, value]],
   script: (key, value) => [['EVAL', "redis.call('SET', KEYS[1], ARGV[1])", 2, key, LOG, value]],
@@ -48,12 +55,13 @@ export function pipelines(scene: Scene): Workload {
 
   async function appendSome(redis: RedisClient, worker: number): Promise<void> {
     const connection = redis.connections + Number(!redis.isConnected)
+    const isChain = scene.random.chance(CHAINS.share)
     const items = Array.from(
-      { length: 1 + scene.random.below(STEPS_MAX) },
+      { length: 1 + scene.random.below(isChain ? CHAINS.stepsMax : STEPS_MAX) },
       () => `${worker}.${connection}:${scene.unique()}`,
     )
     const steps = items.map((item): Step => {
-      const way = scene.pick(Object.keys(APPENDS))
+      const way = scene.pick(isChain ? ['rpush', 'trimmed'] : Object.keys(APPENDS))
       return { what: `${way} ${item}`, commands: APPENDS[way]!(item, scene) }
     })
     const attempts = await attemptPipeline(scene, redis, steps)

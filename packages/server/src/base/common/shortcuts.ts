@@ -14,6 +14,7 @@ export const SHORTCUTS = [
   'paxos.busy-keys',
   'paxos.cell-differences',
   'paxos.idle-keys',
+  'paxos.immediate-changes',
   'paxos.known-cells',
   'paxos.leaders',
   'paxos.peer-batches',
@@ -33,6 +34,7 @@ export const SHORTCUTS = [
   'collections.sole-writes',
 
   // Redis clients
+  'redis.change-chains',
   'redis.gathered-reads',
   'redis.lent-values',
   'redis.plain-mset',

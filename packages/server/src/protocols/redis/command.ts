@@ -1,4 +1,5 @@
 import { keyHash } from '@cassiopeia/protocol'
+import type { UpdateOptions } from '../../services/keys/key-service'
 import type { CommandArgument } from './arguments/command-arguments'
 import type { KeyPlan } from './key-command'
 import type { MultiKeyOperation } from './multi-key-command'
@@ -79,6 +80,11 @@ export interface CommandSpec {
   readonly forwardedAs?: (caller: Caller, args: readonly Buffer[]) => readonly Buffer[] | undefined
   /** For commands on one key: returns the command's effect as a function of the key's value. */
   readonly plan?: KeyPlan
+  /**
+   * Set if `run` does nothing but change the key by `plan`, with these options. The command may then
+   * run as a part of a chain instead: see `change-chains.ts`.
+   */
+  readonly update?: Pick<UpdateOptions, 'mayBeIdle'> | undefined
   /**
    * @param args The arguments without the name. The command may keep and change the array.
    * @throws ReplyError, CassioError

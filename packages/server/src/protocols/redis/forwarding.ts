@@ -150,12 +150,12 @@ export function forwarderFor(caller: Caller, spec: CommandSpec, args: Words): Fo
 /**
  * Changes one key. It forwards the change if the key is contended, and else runs it on this node.
  */
-export function changeKey(
+export function changeKey<Result = Reply>(
   { gateway }: Caller,
   key: Buffer,
-  forwarder: Forwarder,
-  runLocally: () => Promise<Reply>,
-): Promise<Reply> {
+  forwarder: (deadlineMs: number) => Promise<Result> | undefined,
+  runLocally: () => Promise<Result>,
+): Promise<Result> {
   const forwarded = gateway.keyService.passing(key, forwarder)
   if (forwarded === undefined) return runLocally()
   return forwarded.catch((error) => {

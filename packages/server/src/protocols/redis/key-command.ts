@@ -74,6 +74,7 @@ export function keyCommand(spec: KeyCommandSpec): CommandSpec {
     ...spec,
     keys: ONE_KEY,
     arguments: [KEY, ...args],
+    update: spec.flags.includes('write') ? { mayBeIdle } : undefined,
     run: (session, fullArgs) => {
       const [key, ...rest] = fullArgs
       const operation = plan(rest, session.gateway.planContext, key!)

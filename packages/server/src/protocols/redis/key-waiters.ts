@@ -13,6 +13,11 @@ export class KeyWaiters {
 
   constructor(private readonly timers: Timers) {}
 
+  /** Whether a blocked command waits for this key. */
+  has(key: Buffer): boolean {
+    return this.byKey.size > 0 && this.byKey.has(key.toString('latin1'))
+  }
+
   /** Call this when a key was changed through this node. */
   wake(key: Buffer): void {
     if (this.byKey.size === 0) return

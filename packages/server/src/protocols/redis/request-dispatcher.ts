@@ -1,5 +1,6 @@
 import type { Requester } from '../../replication/coordinator/operation'
 import type { BudgetWaiter } from '../../services/keys/request-budget'
+import { ChangeChains } from './change-chains'
 import { checkCommand, checkKeyNames } from './check-command'
 import { Command, NO_KEY } from './command'
 import { BeginResult, KeyRequests } from './key-requests'
@@ -37,11 +38,12 @@ const NEVER_REFUSED: ReadonlySet<string> = new Set([...NEVER_QUEUED, 'unwatch', 
 
 /**
  * Starts the request that a connection's reader holds, and passes its result to the writer. Plain
- * GETs, SETs and MSETs go to `KeyRequests`. All others are commands from `commands/`, which run now
- * or are queued until EXEC.
+ * GETs, SETs and MSETs go to `KeyRequests`. All others are commands from `commands/`, which run now,
+ * join a chain of changes of their key, or are queued until EXEC.
  */
 export class RequestDispatcher implements Requester, BudgetWaiter {
   readonly keys: KeyRequests
+  readonly chains: ChangeChains
   private readonly gateway: RespGateway
   private readonly auth: SessionLogin
   private readonly writer: ReplyWriter
@@ -59,6 +61,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     this.auth = session.auth
     this.writer = session.writer
     this.keys = new KeyRequests(this, this.writer.order, this.gateway)
+    this.chains = new ChangeChains(session)
     this.turn = new SessionTurn(this.gateway, serve)
   }
 
@@ -143,8 +146,11 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const isQueued = found instanceof Command && this.shouldQueue(found)
     const hash = found instanceof Error || isQueued ? NO_KEY : found.hashOf(reader)
     const isCrowded = this.gateway.keyService.values.isShort && order.head < order.tail
-    if (isCrowded || writer.pendingBytes > TURN_ANSWER_BYTES || !order.admits(hash)) return false
+    if (isCrowded || writer.pendingBytes > TURN_ANSWER_BYTES) return false
     const spec = found instanceof Command && !isQueued ? found.spec : undefined
+    const isChained = spec?.update !== undefined && this.gateway.usesChains
+    const chain = isChained ? this.chains.find(spec, hash, reader) : undefined
+    if (chain === undefined ? !order.admits(hash) : order.isFull) return false
     if (spec !== undefined && takesTurn(spec) && !this.turn.allows(spec)) return false
     const refusal = this.turn.takeRefusal(spec)
     const number = order.begin(hash, reader.bytes)
@@ -161,6 +167,10 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
       const args = reader.argumentsAfter(1)
       if (!isQueued && !this.auth.login.isUnchecked) this.auth.check(found.spec, args)
       else if (!isQueued) checkKeyNames(found.spec, args)
+      if (isChained) {
+        this.chains.add(chain, hash, number, found.spec, args)
+        return true
+      }
       const reply = isQueued ? this.enqueue(found, args) : found.run(session, args)
       if (reply instanceof Promise) {
         if (this.auth.checkBlocked !== undefined) this.auth.endCheckWith(reply)

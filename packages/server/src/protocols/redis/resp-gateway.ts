@@ -20,6 +20,7 @@ import { WaitQueue } from '../../replication/coordinator/wait-queue'
 import type { KeyService } from '../../services/keys/key-service'
 import type { NodeContext } from '../../services/keys/node-context'
 import { RequestBudget } from '../../services/keys/request-budget'
+import { CHAIN_BYTES_MAX } from './change-chains'
 import type { Command } from './command'
 import { FORWARDED_BYTES_MAX } from './forwarding'
 import { PARALLEL_KEYS_MAX } from './key-batch'
@@ -119,6 +120,8 @@ export class RespGateway {
   readonly usesPlainRequests: boolean
   /** An MSET with up to this many keys takes it, too. */
   readonly plainKeysMax: number
+  /** A command joins a chain whose requests have fewer bytes. 0 if there are no chains. */
+  readonly chainBytesMax: number
   /** Values of this size are sent from the store's memory. Infinity if none are. */
   readonly lentBytesMin: number
   /** How many keys of one command are read or written at the same time. */
@@ -142,6 +145,9 @@ export class RespGateway {
     const gatheredMax = tuning.threshold('redis.gathered-keys', GATHERED_MAX, 2)
     this.gathered = new GatheredReads(usesShortcut(ports, 'redis.gathered-reads') ? gatheredMax : 1)
     this.usesPlainRequests = usesShortcut(ports, 'redis.plain-requests')
+    this.chainBytesMax = usesShortcut(ports, 'redis.change-chains')
+      ? tuning.threshold('redis.chain-bytes', CHAIN_BYTES_MAX, 64)
+      : 0
     this.lentBytesMin = usesShortcut(ports, 'redis.lent-values')
       ? tuning.threshold('redis.lent-bytes', LENT_BYTES_MIN, 1)
       : Number.POSITIVE_INFINITY
@@ -195,6 +201,11 @@ export class RespGateway {
 
   get store(): CellStore {
     return this.node.coordinator.shared.store
+  }
+
+  /** Whether commands that change one key run in chains, which need atomic operations. */
+  get usesChains(): boolean {
+    return this.chainBytesMax > 0 && this.keyService.isAtomic
   }
 
   /** The deadline of a request that begins now. */

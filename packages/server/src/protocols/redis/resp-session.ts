@@ -287,7 +287,7 @@ export class RespSession
         answers.mustDrain = true
       }
       const isBusy = this.isHeld || this.paused || answers.isBehind || this.reader.assembling
-      if (isBusy) this.serve()
+      if (isBusy || this.dispatcher.chains.isWaiting) this.serve()
       else if (this.input.bytes > 0) this.countInput()
     }
   }
@@ -301,12 +301,13 @@ export class RespSession
 
   /** Executes the requests that have arrived, as far as they may begin now. */
   private serve(): void {
-    const { keys } = this.dispatcher
+    const { keys, chains } = this.dispatcher
     const { answers } = this.writer
     this.isServing = true
     if (answers.isBehind) keys.readPostponed(this.level, answers)
     const mayRead = this.serveRequests()
     keys.readGathered(this.level)
+    chains.start()
     this.reader.settle(this.isHeld)
     this.setReading(this.countInput() && mayRead)
     this.isServing = false

@@ -28,7 +28,14 @@ import type { Requester } from './operation'
 
 export type SerialWrites = Pick<
   SerialService,
-  'run' | 'runUnlessIdle' | 'read' | 'reach' | 'awaitCell' | 'hasEarlierMember' | 'isContended'
+  | 'run'
+  | 'runImmediately'
+  | 'runUnlessIdle'
+  | 'read'
+  | 'reach'
+  | 'awaitCell'
+  | 'hasEarlierMember'
+  | 'isContended'
 >
 
 /** @param key A copy that is not changed any more. */

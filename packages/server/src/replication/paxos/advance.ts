@@ -470,6 +470,10 @@ export class Histories {
   private readonly histories = new Map<string, History>()
   private operations = 0
 
+  get size(): number {
+    return this.histories.size
+  }
+
   get(name: string): History | undefined {
     return this.histories.get(name)
   }

@@ -40,6 +40,10 @@ export class LastCells {
     return last?.version === version ? last : undefined
   }
 
+  get size(): number {
+    return this.cells.size
+  }
+
   has(name: string): boolean {
     return this.cells.has(name)
   }

@@ -38,6 +38,8 @@ export interface PaxosTuning {
 
   /** A key's only replica needs neither promises nor locks. */
   readonly usesSoleReplica: boolean
+  /** There, an operation on a key that is not in use needs no queue either. */
+  readonly runsImmediately: boolean
   /** A busy key is read first if the last operation on it changed nothing. */
   readonly remembersIdleKeys: boolean
   /** The SDK's operations are passed to the first live replica of their key. */
@@ -70,6 +72,7 @@ export function paxosTuning(ports: Pick<Ports, 'tuning'>): PaxosTuning {
     batchCalls: tuning.threshold('paxos.batch-calls', 256, 2),
     batchBytes: tuning.threshold('paxos.batch-bytes', MIB, KIB),
     usesSoleReplica: usesShortcut(ports, 'paxos.sole-replica'),
+    runsImmediately: usesShortcut(ports, 'paxos.immediate-changes'),
     remembersIdleKeys: usesShortcut(ports, 'paxos.idle-keys'),
     hasLeaders: usesShortcut(ports, 'paxos.leaders'),
     roundOperations: tuning.threshold('paxos.round-operations', REMEMBERED_MAX, 1),

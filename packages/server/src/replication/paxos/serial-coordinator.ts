@@ -131,6 +131,16 @@ export class SerialCoordinator {
     return this.queues.has(name) || this.lastCells.has(name)
   }
 
+  /** Whether rounds are changing the key, or have left anything that its next round must know. */
+  hasRounds(key: Buffer): boolean {
+    const { queues, lastCells, histories } = this
+    const { headers } = this.parts
+    if (queues.size + lastCells.size + histories.size + (headers?.inFlight ?? 0) === 0) return false
+    const name = key.toString('latin1')
+    if (queues.has(name) || lastCells.has(name)) return true
+    return histories.get(name) !== undefined || headers?.whenShort(name) !== undefined
+  }
+
   /** The number of keys with operations in progress. */
   get size(): number {
     return this.queues.size

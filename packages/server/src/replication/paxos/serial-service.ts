@@ -31,6 +31,7 @@ import { type KeyState, keyStateOf, type Task } from './advance'
 import { awaitReplicas } from './await-replicas'
 import { ContendedKeys } from './contended-keys'
 import { electorateOf } from './electorate'
+import { ImmediateChanges } from './immediate-changes'
 import { KnownCells } from './known-cells'
 import { type PaxosTuning, paxosTuning } from './paxos-tuning'
 import { PeerBatches } from './peer-batches'
@@ -108,6 +109,7 @@ export class SerialService {
   private view: ClusterView | undefined
   private readonly own: SerialPeer
   private readonly coordinator: SerialCoordinator
+  private readonly immediate: ImmediateChanges
   private readonly batches: PeerBatches
   private readonly known: KnownCells
   private readonly contended: ContendedKeys
@@ -169,6 +171,16 @@ export class SerialService {
         local.promises.of(hash, key)?.ballot.equals(ballot) === true,
       onRefused: (key) => this.noteContended(key),
       onLocked: (key, lock) => this.onLocked(key, lock),
+    })
+    this.immediate = new ImmediateChanges({
+      sole: this.sole,
+      headers: this.headers,
+      stamper,
+      hasRounds: (key) => this.coordinator.hasRounds(key),
+      enqueue: (key, operation, deadlineMs) => this.run(key, operation, deadlineMs),
+      timers: ports.timers,
+      time,
+      wallMs: () => ports.clock.wallMs(),
     })
     this.watch()
   }
@@ -248,6 +260,22 @@ export class SerialService {
       run: operation,
     }
     return this.coordinator.run(key, partition, task, deadlineMs)
+  }
+
+  /**
+   * Like `run` without options, for a valid key: see `ImmediateChanges`.
+   * @returns undefined if the caller must use `run`. Nothing has changed then.
+   */
+  runImmediately(
+    key: Buffer,
+    operation: Task['run'],
+    deadlineMs: number,
+  ): Promise<unknown> | undefined {
+    if (!this.tuning.runsImmediately || this.view === undefined) return undefined
+    const hash = keyHash(key, 0, key.length)
+    const partition = partitionOfKeyAt(key, 0, key.length, hash, this.view.table.partitionBits)
+    if (this.soleReplica(partition) === undefined) return undefined
+    return this.immediate.run(key, partition, hash, operation, deadlineMs)
   }
 
   /**
@@ -373,7 +401,7 @@ export class SerialService {
    */
   get inFlight(): number {
     const background = this.spares.size + this.headers.inFlight
-    return this.coordinator.size + this.passedOn + this.awaiting + background
+    return this.coordinator.size + this.immediate.size + this.passedOn + this.awaiting + background
   }
 
   /**
@@ -560,6 +588,7 @@ export class SerialService {
     this.closed = true
     this.timer?.cancel()
     this.coordinator.close()
+    this.immediate.close()
     this.spares.close()
     this.headers.close()
     this.closing ??= this.parts.log.close()

@@ -6,9 +6,9 @@ import {
   isLocked,
   isSameByStamp,
   keyHash,
-  type Moment,
-  momentOf,
-  stampText,
+  type ReplicaOutcome,
+  stampCounter,
+  stampMs,
 } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink, WriteSink } from '@cassiopeia/storage'
 import type { LocalReplica, PlacedCell } from '../replica/local-replica'
@@ -104,8 +104,6 @@ export class SoleReplica {
    * are durable, and rejects with a CassioError if they are not.
    */
   write(cells: readonly PlacedCell[]): Promise<void> | undefined {
-    const { store, local } = this.parts
-    invariant(cells.length > 0, 'a group has cells')
     let sink!: WriteSink
     const written = new Promise<void>((resolve, reject) => {
       let left = cells.length
@@ -119,15 +117,24 @@ export class SoleReplica {
         onWriteFailed: (_token, error) => reject(error),
       }
     })
-    const refusal = local.writeTogether(store, cells, sink)
-    if (refusal === undefined) {
-      for (const { cell } of cells) this.written.keep(cell)
-      return written
-    }
+    const refusal = this.give(cells, sink)
+    if (refusal === undefined) return written
     if (refusal instanceof CassioError && refusal.code !== 'CASSIO_OVERLOADED') {
       return Promise.reject(refusal)
     }
     return undefined
+  }
+
+  /**
+   * Like `write`, but `sink` gets an answer for each cell, after this call.
+   * @returns why the cells are refused, if they are.
+   */
+  give(cells: readonly PlacedCell[], sink: WriteSink): ReplicaOutcome | CassioError | undefined {
+    const { store, local } = this.parts
+    invariant(cells.length > 0, 'a group has cells')
+    const refusal = local.writeTogether(store, cells, sink)
+    if (refusal === undefined) for (const { cell } of cells) this.written.keep(cell)
+    return refusal
   }
 
   private read(key: Buffer, partition: number, hash: number): Promise<Buffer | undefined> {
@@ -149,9 +156,7 @@ function copyOf(cell: Buffer, at: number): Buffer {
 
 /** Whether a ballot may follow a cell. The moments of a key's stamps must rise. */
 export function mayFollow(ballot: Buffer, { cell }: OwnCell): boolean {
-  return cell === undefined || momentAt(cell, CELL_STAMP_AT) < momentAt(ballot, 0)
-}
-
-function momentAt(stamps: Buffer, at: number): Moment {
-  return momentOf(stampText(stamps, at))
+  if (cell === undefined) return true
+  const laterMs = stampMs(ballot, 0) - stampMs(cell, CELL_STAMP_AT)
+  return (laterMs || stampCounter(ballot, 0) - stampCounter(cell, CELL_STAMP_AT)) > 0
 }

@@ -1,9 +1,9 @@
 import { type CassioError, invariant, keyHash, NEVER } from '@cassiopeia/protocol'
 import type { Headers } from '../headers/headers'
 import type { PlacedCell } from '../replica/local-replica'
-import { advance, type Task } from './advance'
+import { type Advance, type AdvanceInput, advance, type Task } from './advance'
 import { forgottenBy, type RoundPorts, type RoundResult, type RoundWork, refusedBy } from './round'
-import { mayFollow, type SoleReplica } from './sole-replica'
+import { mayFollow, type OwnCell, type SoleReplica } from './sole-replica'
 
 export interface SoleRoundPorts extends Pick<RoundPorts, 'wallMs'> {
   /** Called several times, because others may have become replicas meanwhile. */
@@ -40,28 +40,10 @@ export async function runSoleRound(
       return tasks && refusedBy(BUSY, () => true)
     }
     const newest = found.cell
-    const fenceMs = newest === undefined ? sole.forgottenMs(partition, hash) : 0
-    let cells: readonly PlacedCell[] = []
     tasks ??= work.tasks().map(withoutMemory)
-    const done = advance({
-      key,
-      newest,
-      forgotten: newest === undefined ? forgottenBy([{ fenceMs }]) : NEVER,
-      ballot,
-      tasks,
-      wallMs: ports.wallMs(),
-      shouldContinue,
-      history,
-      elements,
-      toStored: (value) => {
-        const together = elements?.isConfirmed && ports.headers?.withCells(key, value, elements)
-        if (!together) return value
-        cells = together.cells
-        return together.value
-      },
-    })
-    const { cell, outcomes, hasEffect } = done
-    invariant(cell !== undefined, 'a key without a lock keeps no operation waiting')
+    const input = { key, ballot, tasks, wallMs: ports.wallMs(), shouldContinue, history, elements }
+    const { done, cells } = advanceAlone(sole, partition, hash, found, input, ports.headers)
+    const { outcomes, hasEffect } = done
     if (elements?.isConfirmed === false) {
       // Elements must be read from files. The key may change meanwhile, so the operations run again
       // even if they have guessed right.
@@ -74,7 +56,7 @@ export async function runSoleRound(
     }
     const result = { state: 'decided', last: undefined, outcomes, lock: undefined } as const
     if (!hasEffect) return { ...result, history, decided: { cell: newest } }
-    const written = sole.write([{ cell, partition, hash }, ...cells])
+    const written = sole.write(cells)
     if (written === undefined) return refusedBy(BUSY, () => true)
     try {
       await written
@@ -83,6 +65,43 @@ export async function runSoleRound(
       return refusedBy(error as CassioError, () => (error as CassioError).applied === 'none')
     }
   }
+}
+
+/**
+ * Runs operations on the cell that a sole replica has found.
+ * @returns their outcomes, and the cells that must be stored together if they have an effect.
+ */
+export function advanceAlone(
+  sole: SoleReplica,
+  partition: number,
+  hash: number,
+  { cell: newest }: OwnCell,
+  input: Omit<AdvanceInput, 'newest' | 'forgotten' | 'held' | 'toStored'>,
+  headers: SoleRoundPorts['headers'],
+): { readonly done: Advance; readonly cells: readonly PlacedCell[] } {
+  const { key, ballot, tasks, wallMs, shouldContinue, history, elements } = input
+  const fenceMs = newest === undefined ? sole.forgottenMs(partition, hash) : 0
+  let others: readonly PlacedCell[] = []
+  const done = advance({
+    key,
+    newest,
+    forgotten: fenceMs === 0 ? NEVER : forgottenBy([{ fenceMs }]),
+    ballot,
+    tasks,
+    wallMs,
+    shouldContinue,
+    history,
+    elements,
+    toStored: (value) => {
+      const together = elements?.isConfirmed && headers?.withCells(key, value, elements)
+      if (!together) return value
+      others = together.cells
+      return together.value
+    },
+  })
+  const { cell } = done
+  invariant(cell !== undefined, 'a key without a lock keeps no operation waiting')
+  return { done, cells: [{ cell, partition, hash }, ...others] }
 }
 
 /**

@@ -45,6 +45,7 @@ import type {
   TransactionOptions,
 } from '../../replication/transactions/transaction-coordinator'
 import type { TransactionView } from '../../replication/transactions/transaction-view'
+import { inSequence, RESULT_BYTES_MAX } from './change-sequence'
 import type { CollectionForms } from './collection-form'
 import { OUTDATED, readElements } from './collection-reads'
 import { type FoundValue, foundIn, foundWith, type KeyOperation, versionIn } from './key-operation'
@@ -124,6 +125,7 @@ export class KeyService {
   readonly forms: CollectionForms
   private readonly valueBytesMax: number
   private readonly nextValues: NextValues
+  private readonly resultBytesMax: number
 
   constructor(private readonly owner: KeyServiceParts) {
     const { settings, transport } = owner
@@ -140,6 +142,11 @@ export class KeyService {
       mayEnlarge: () => this.hasLargeCollections,
       forms: owner.forms,
     })
+    this.resultBytesMax = tuningOf(transport).threshold(
+      'keyspace.result-bytes',
+      RESULT_BYTES_MAX,
+      1,
+    )
     const changeBytes = tuningOf(transport).threshold(
       'keyspace.change-bytes',
       CHANGE_BYTES_MAX,
@@ -326,7 +333,25 @@ export class KeyService {
     const untilMs = deadlineMs ?? this.deadlineMs()
     if (serial?.hasEarlierMember === true && mayRace)
       return this.race(key, operation, level, untilMs)
-    return this.applyTo(key, operation, untilMs, mayBeIdle)
+    return this.apply(key, this.changeOf(key, operation), untilMs, mayBeIdle) as Promise<Reply>
+  }
+
+  /**
+   * Like `update`, for operations that run one after the other and take effect together. Only the
+   * first few may run, at least one: see `inSequence`. Call it only if `isAtomic`.
+   * @param bytesOf Returns the approximate size of a reply.
+   * @returns the reply or the error of each operation that has run. @throws CassioError.
+   */
+  updateInOrder<Reply>(
+    key: Buffer,
+    operations: readonly KeyOperation<Reply>[],
+    bytesOf: (reply: Reply) => number,
+    mayBeIdle: boolean,
+  ): Promise<readonly (Reply | Error)[]> {
+    const changes = operations.map((operation) => this.changeOf(key, operation))
+    const { resultBytesMax, owner } = this
+    const change = inSequence(changes, { bytesOf, resultBytesMax, time: owner.transport.time })
+    return this.apply(key, change, this.deadlineMs(), mayBeIdle) as Promise<(Reply | Error)[]>
   }
 
   /** Carries out an atomic operation of the SDK. @throws CassioError. */
@@ -351,8 +376,12 @@ export class KeyService {
     key: Buffer,
     elsewhere: NonNullable<TransactOptions<Reply>['elsewhere']>,
   ): Promise<Reply> | undefined {
-    const isContended = this.owner.coordinator.shared.serial?.isContended(key) === true
-    return isContended ? elsewhere(this.deadlineMs()) : undefined
+    return this.isContended(key) ? elsewhere(this.deadlineMs()) : undefined
+  }
+
+  /** Whether several nodes have recently changed a key at the same time. */
+  isContended(key: Buffer): boolean {
+    return this.owner.coordinator.shared.serial?.isContended(key) === true
   }
 
   /**
@@ -459,27 +488,33 @@ export class KeyService {
     throw new CassioError('CASSIO_OVERLOADED', why, { applied })
   }
 
-  private async applyTo<Reply>(
-    key: Buffer,
-    operation: KeyOperation<Reply>,
-    deadlineMs: number,
-    mayBeIdle: boolean,
-  ): Promise<Reply> {
-    const { coordinator } = this.owner
-    const { times } = coordinator.shared
-    const serial = coordinator.shared.serial!
-    // Refuses an invalid key with the same error as all other commands.
-    this.check(key)
-    const change: Task['run'] = (keyState, _, elements) => {
+  private changeOf<Reply>(key: Buffer, operation: KeyOperation<Reply>): Task['run'] {
+    return (keyState, _, elements) => {
       const found = foundWith(elements!, key, keyState)
       this.values.observe(valueBytesOf(found))
       const { next, reply } = operation(found, keyState.changed)
       if (next === undefined) return { result: reply }
       return { next: next && this.nextValues.toStored(key, next, found, elements!), result: reply }
     }
-    const run = mayBeIdle ? 'runUnlessIdle' : 'run'
-    const work = () => serial[run](key, change, deadlineMs)
-    return (await this.values.hold(() => times.watch(Verb.atomic, SERIAL, key, work))) as Reply
+  }
+
+  private apply(
+    key: Buffer,
+    change: Task['run'],
+    deadlineMs: number,
+    mayBeIdle: boolean,
+  ): Promise<unknown> {
+    const { serial, times } = this.owner.coordinator.shared
+    try {
+      // Refuses an invalid key with the same error as all other commands.
+      this.check(key)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+    const work = () =>
+      serial!.runImmediately(key, change, deadlineMs) ??
+      serial![mayBeIdle ? 'runUnlessIdle' : 'run'](key, change, deadlineMs)
+    return this.values.hold(() => times.watch(Verb.atomic, SERIAL, key, work))
   }
 
   private put(

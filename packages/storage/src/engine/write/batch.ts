@@ -7,6 +7,8 @@ import { SeparableCells } from './separable-cells'
 const CAPACITY_MIN = 256
 /** A batch that grew beyond this many cells releases its memory afterwards. */
 const CAPACITY_KEPT = 65_536
+/** Several times the cells of a usual batch, so that few searches get past the marks. */
+const MARKS = 4_096
 
 /**
  * The writes of one batch in parallel arrays: for each cell its address in the arena, and the sink
@@ -27,6 +29,9 @@ export class Batch {
   tokens = new Float64Array(CAPACITY_MIN)
   readonly sinks: (WriteSink | undefined)[] = []
   readonly separable: SeparableCells = new SeparableCells()
+  /** A filter of the first `marked` hashes. Only `has` fills it, so plain writes do not pay. */
+  private readonly marks = new Uint8Array(MARKS)
+  private marked = 0
 
   add(
     chunk: number,
@@ -52,8 +57,10 @@ export class Batch {
   /** Whether a cell with this hash has not been answered yet. */
   has(hash: number): boolean {
     if (this.answered === this.count) return false
-    const index = this.hashes.indexOf(hash, this.answered)
-    return index >= 0 && index < this.count
+    const { hashes, marks, count } = this
+    for (; this.marked < count; this.marked += 1) marks[hashes[this.marked]! & (MARKS - 1)] = 1
+    if (marks[hash & (MARKS - 1)] === 0) return false
+    return hashes.lastIndexOf(hash, count - 1) >= this.answered
   }
 
   /** Answers all remaining writes with an error, and empties the batch. */
@@ -74,6 +81,8 @@ export class Batch {
       // Do not keep sinks in memory that are no longer needed.
       this.sinks.fill(undefined, 0, this.count)
     }
+    if (this.marked > 0) this.marks.fill(0)
+    this.marked = 0
     this.count = 0
     this.separable.clear()
     this.bytes = 0

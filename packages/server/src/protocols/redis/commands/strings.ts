@@ -227,6 +227,7 @@ function withPlainWrite(spec: KeyCommandSpec): CommandSpec {
   const command = keyCommand({ ...spec, mayRace: true, mayBeIdle: true })
   return {
     ...command,
+    update: undefined,
     run: (session, args) => {
       const [key, ...rest] = args
       const hasOptions = spec.name === 'set' && rest.length > 1

@@ -19,7 +19,8 @@ export const IN_ORDER = -2
 /**
  * The unanswered requests of one connection, in order. Their answers may arrive in any order, and
  * are sent in the order of the requests. Two requests for the same key are never in progress
- * together, so a client that pipelines reads what it has just written. Pure.
+ * together, unless they are in one chain (`change-chains.ts`). So a client that pipelines reads what
+ * it has just written. Pure.
  */
 export class ReplyOrder {
   /**
@@ -33,6 +34,11 @@ export class ReplyOrder {
   private readonly hashes = new Float64Array(IN_FLIGHT_MAX)
   private readonly sizes = new Float64Array(IN_FLIGHT_MAX)
   private readonly answers: (Buffer | undefined)[] = new Array(IN_FLIGHT_MAX).fill(undefined)
+
+  /** Whether no further request may begin, whatever its key is. */
+  get isFull(): boolean {
+    return this.tail - this.head >= IN_FLIGHT_MAX
+  }
 
   /**
    * Whether a request may begin now.

@@ -1,0 +1,146 @@
+import type { KeyOperation } from '../../services/keys/key-operation'
+import type { CommandSpec } from './command'
+import { changeKey, forward, wordsOf } from './forwarding'
+import { bytesIn, type Reply } from './protocol/reply'
+import { replyErrorOf } from './protocol/reply-errors'
+import type { RequestReader } from './protocol/request-reader'
+import type { RespSession } from './resp-session'
+
+/**
+ * The commands of a pipeline that change the same key form a chain. A chain is one atomic operation
+ * (`KeyService.updateInOrder`), so its commands share a round and a sync:
+ *
+ * 1. A chain is open while its connection begins the requests that have arrived. A command joins the
+ *    open chain of its key. All other requests for that key wait, as `ReplyOrder` says.
+ * 2. Then the chain starts, on this node or on the one that changes contended keys.
+ * 3. The operation may end early, because of its time or the size of its replies. The rest of the
+ *    chain starts when all earlier answers are written and the client reads them.
+ * 4. If the operation fails, all commands that have no answer yet fail with it.
+ *
+ * A connection never has two operations on one key in progress. So its commands keep their order
+ * whatever happens to a round. Rejected: an operation for each command, in the key's queue. That
+ * queue lets an operation overtake one that waits for a lock, a later ballot or memory.
+ */
+
+/** No command joins a chain whose requests have this size, because a header lists their changes. */
+export const CHAIN_BYTES_MAX: number = 256 * 1024
+
+interface Link {
+  /** The request's number in the `ReplyOrder`. */
+  readonly number: number
+  readonly spec: CommandSpec
+  readonly args: readonly Buffer[]
+  readonly operation: KeyOperation<Reply>
+}
+
+export interface Chain {
+  readonly key: Buffer
+  readonly hash: number
+  /** The commands that have no answer yet. */
+  readonly links: Link[]
+  bytes: number
+}
+
+/** The chains of one connection. See the top of this file. */
+export class ChangeChains {
+  private readonly open: Chain[] = []
+  /** Chains whose operation has ended early. */
+  private readonly cut: Chain[] = []
+
+  constructor(private readonly session: RespSession) {}
+
+  /** Whether `start` must be called again when answers have been sent. */
+  get isWaiting(): boolean {
+    return this.cut.length > 0
+  }
+
+  /** Returns the chain that a request may join; undefined if it needs one of its own. */
+  find(
+    spec: CommandSpec,
+    hash: number,
+    { source, starts, ends }: RequestReader,
+  ): Chain | undefined {
+    const { chainBytesMax, waiters } = this.session.gateway
+    for (const chain of this.open) {
+      if (chain.hash !== hash || chain.key.compare(source, starts[1], ends[1]) !== 0) continue
+      // A pop must not take an element for which a blocked client has waited.
+      const overtakes = spec.update!.mayBeIdle === true && waiters.has(chain.key)
+      return chain.bytes >= chainBytesMax || overtakes ? undefined : chain
+    }
+    return undefined
+  }
+
+  /**
+   * Adds a command that has `update`. It is answered through the session's writer.
+   * @param found The result of `find`.
+   * @throws ReplyError for wrong arguments.
+   */
+  add(found: Chain | undefined, hash: number, number: number, spec: CommandSpec, args: Buffer[]) {
+    const key = args[0]!
+    const operation = spec.plan!(args.slice(1), this.session.gateway.planContext, key)
+    const chain = found ?? { key, hash, links: [], bytes: 0 }
+    if (found === undefined) this.open.push(chain)
+    chain.links.push({ number, spec, args, operation })
+    for (const { length } of args) chain.bytes += length
+  }
+
+  /** Starts the open chains, and the rest of one that has ended early. Call it before the event ends. */
+  start(): void {
+    const { open, cut } = this
+    if (open.length > 0) for (const chain of open.splice(0)) this.run(chain)
+    const { order, answers } = this.session.writer
+    if (cut.length === 0 || answers.mustDrain) return
+    const next = cut.findIndex(({ links }) => links[0]!.number === order.head)
+    if (next >= 0) this.run(cut.splice(next, 1)[0]!)
+  }
+
+  private run(chain: Chain): void {
+    const { session } = this
+    const { key, links } = chain
+    const { keyService, waiters } = session.gateway
+    if (links.length === 1 && !keyService.isContended(key)) {
+      this.runSingle(key, links[0]!)
+      return
+    }
+    const runLocally = () => {
+      const operations = links.map(({ operation }) => operation)
+      const mayBeIdle = links.every(({ spec }) => spec.update!.mayBeIdle === true)
+      return keyService.updateInOrder(key, operations, bytesIn, mayBeIdle)
+    }
+    const forwarder = (deadlineMs: number) => {
+      const commands = links.map(({ spec, args }) => wordsOf(session, spec, args))
+      return forward(session, commands, [], deadlineMs) as Promise<readonly Reply[]> | undefined
+    }
+    changeKey<readonly (Reply | Error)[]>(session, key, forwarder, runLocally).then(
+      (replies) => {
+        waiters.wake(key)
+        this.answer(chain, replies)
+      },
+      (error: Error) => this.answer(chain, new Array(links.length).fill(error)),
+    )
+  }
+
+  private runSingle(key: Buffer, { number, spec, operation }: Link): void {
+    const { gateway, writer } = this.session
+    gateway.keyService.update(key, operation, spec.update).then(
+      (reply) => {
+        gateway.waiters.wake(key)
+        writer.answerInTurns(number, reply)
+      },
+      (error: Error) => writer.answer(number, replyErrorOf(error)),
+    )
+  }
+
+  private answer(chain: Chain, replies: readonly (Reply | Error)[]): void {
+    const { links } = chain
+    const { writer } = this.session
+    for (let i = 0; i < replies.length; i += 1) {
+      const reply = replies[i]
+      writer.answerInTurns(links[i]!.number, reply instanceof Error ? replyErrorOf(reply) : reply)
+    }
+    if (replies.length === links.length) return
+    links.splice(0, replies.length)
+    this.cut.push(chain)
+    this.session.goOn()
+  }
+}

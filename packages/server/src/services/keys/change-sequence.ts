@@ -1,0 +1,58 @@
+import { NEVER, type StoredValue } from '@cassiopeia/protocol'
+import { valueBytesOf } from '../../replication/headers/header'
+import type { Task } from '../../replication/paxos/advance'
+
+/** A sequence ends once its results have this size, so that their client reads them first. */
+export const RESULT_BYTES_MAX: number = 256 * 1024
+/** It also ends once it has changed a large value this often, or read and listed this much. */
+const WORK_BYTES_MAX = 4 * 1024 * 1024
+/** It also ends after this time, because the node serves nothing else meanwhile. */
+const WORK_MS = 10
+
+export interface SequenceLimits<Result> {
+  readonly bytesOf: (result: Result) => number
+  readonly resultBytesMax: number
+  readonly time: { refresh(): number }
+}
+
+/**
+ * Combines changes of one key into one atomic operation. Each finds what those before have left. One
+ * that throws changes nothing, and its error is its result.
+ *
+ * The operation may end after any change, so its result lists those of the first few, at least one.
+ * The changes may only use `next` and `result` of their `Effect`.
+ */
+export function inSequence<Result>(
+  changes: readonly Task['run'][],
+  { bytesOf, resultBytesMax, time }: SequenceLimits<Result>,
+): Task['run'] {
+  return (found, stamp, elements) => {
+    const results: (Result | Error)[] = []
+    const endMs = time.refresh() + WORK_MS
+    let keyState = found
+    let next: StoredValue | null | undefined
+    let resultBytes = 0
+    let valueBytes = 0
+    for (const change of changes) {
+      try {
+        elements?.beginOperation()
+        const effect = change(keyState, stamp, elements)
+        results.push(effect.result as Result)
+        resultBytes += bytesOf(effect.result as Result)
+        if (effect.next !== undefined) {
+          next = effect.next
+          keyState = { ...keyState, value: next ?? undefined, changed: stamp }
+          valueBytes += valueBytesOf(next)
+        }
+      } catch (error) {
+        results.push(error as Error)
+      }
+      // A key with a fence records that it was deleted before it was created again.
+      if (next === null && found.fence !== NEVER) break
+      const workBytes = valueBytes + (elements?.readBytes ?? 0)
+      if (resultBytes >= resultBytesMax || workBytes >= WORK_BYTES_MAX) break
+      if (time.refresh() >= endMs) break
+    }
+    return next === undefined ? { result: results } : { next, result: results }
+  }
+}
