@@ -27,8 +27,8 @@ export interface CollectionForm {
    */
   page(source: Collection, cursor: Buffer | undefined, limits: PageLimits): Steps<CollectionPage>
   /**
-   * Deletes up to `TIDY_ELEMENTS_MAX` elements that a trim has left outside the collection's bounds.
-   * Commands see the same items afterwards. If there are none, it reads and changes nothing.
+   * Deletes up to `TIDY_ELEMENTS_MAX` elements that a trim has left behind. Commands see the same
+   * items afterwards. If there are none, it reads and changes nothing.
    * @returns whether more are left.
    */
   tidy?(collection: Collection): boolean

@@ -14,12 +14,12 @@ import { ListReader, locationIn } from './list-reader'
 import { ListTree, type Point, runOf } from './list-tree'
 
 /** A run takes no more pushes at these sizes. A trim reads at most half a run for its size. */
-export const RUN_ELEMENTS_MAX = 1_024
+const RUN_ELEMENTS_MAX = 1_024
 const RUN_BYTES_MAX = 1024 * 1024
 /** A command deletes the cells of this many elements that it removes. Others are deleted later. */
-export const OWN_DELETES_MAX = 1_024
+const OWN_DELETES_MAX = 1_024
 /** Each change also deletes this many cells of earlier ones. A script may make thousands. */
-export const LATER_DELETES = 16
+const LATER_DELETES = 16
 /** A push deletes a cell for each that it adds, up to this number, so that the space is bounded. */
 const PUSH_DELETES_MAX = 65_536
 

@@ -30,8 +30,8 @@ export interface ListSummary {
 }
 
 /**
- * The position of a new list's first element. Ids, which count from 1, never get this far, and twice
- * the distance of any two positions is a safe integer.
+ * The position of a new list's first element. Ids, which count from 1, never get this far, and
+ * twice the distance of any two positions is a safe integer.
  */
 export const ORIGIN: number = 2 ** 51
 const PART_NUMBERS = 5

@@ -16,7 +16,7 @@ import { LargeList } from './large-list'
 import type { Point } from './list-tree'
 import { ReadLimit } from './read-limit'
 
-/** The commands of `../list.ts` on a large list, which is never empty. They return their replies. */
+/** The commands of `../list.ts` on a large list, which is never empty. */
 
 export function push(collection: Collection, side: Side, elements: readonly Buffer[]): number {
   const list = new LargeList(collection)
