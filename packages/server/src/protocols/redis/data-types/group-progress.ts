@@ -16,8 +16,9 @@ export interface StreamFacts extends StreamHead {
 }
 
 export function factsOf(stream: Stream): StreamFacts {
-  const { length, head, firstId } = stream
-  return { ...head, length: BigInt(length), firstId }
+  const { lastId, added, deletedId, groups } = stream.head
+  const { length, firstId } = stream
+  return { lastId, added, deletedId, groups, length: BigInt(length), firstId }
 }
 
 /** How many entries a group has read after it reads the entry `id`, which is the next one. */
