@@ -110,7 +110,8 @@ test.each<[string, (i: number) => (string | number)[]]>([
   ['a queue', (i) => (i % 2 === 0 ? ['LPUSH', 'list', `${i}`.padEnd(200)] : ['RPOP', 'list'])],
   ['a stream', (i) => ['XADD', 'stream', '*', 'n', i]],
 ])('spare replicas: %s changes at both ends: replicas get only differences', async (_, words) => {
-  await withCluster(THREE, async (cluster) => {
+  // Above this level, both would take the large form.
+  await withCluster({ ...THREE, node: { ...THREE.node, featureLevelMax: 2 } }, async (cluster) => {
     const client = await RespClient.dial(cluster)
     const texts = Array.from({ length: 200 }, (_, i) => `old ${i}`.padEnd(200))
     await cluster.run(client.ask('RPUSH', 'list', ...texts))
