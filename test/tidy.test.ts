@@ -34,7 +34,7 @@ const SERVER_LAYERS = {
     ...['replica', 'hints', 'repair', 'headers', 'paxos', 'transactions'],
     ...['coordinator', 'streaming', 'watch'],
   ],
-  services: ['reports', 'keys', 'files', 'leases', 'sql/thread', 'sql'],
+  services: ['reports', 'keys', 'collections', 'files', 'leases', 'sql/thread', 'sql'],
   protocols: [
     'native',
     ...['redis/protocol', 'redis/data-types', 'redis/data-types/large'],

@@ -11,6 +11,7 @@ import { COLLECTION_BUGS } from './planted/collections'
 import { CONTENTION_BUGS } from './planted/contention'
 import { CONVERGENCE_BUGS } from './planted/convergence'
 import { FILE_BUGS } from './planted/files'
+import { GENERATION_BUGS } from './planted/generations'
 import { GOSSIP_BUGS } from './planted/gossip'
 import { LEASE_BUGS } from './planted/leases'
 import { LEVEL_BUGS } from './planted/levels'
@@ -40,6 +41,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...TRANSACTION_BUGS,
   ...CONTENTION_BUGS,
   ...COLLECTION_BUGS,
+  ...GENERATION_BUGS,
   ...WATCH_BUGS,
   ...FILE_BUGS,
   ...LEASE_BUGS,

@@ -52,6 +52,7 @@ import { checkDeletable } from './keys/deletable'
 import { type ItemsOptions, type ItemsPage, itemsOf, readPages } from './keys/items'
 import { encodeBound, encodeKey, type Key } from './keys/keys'
 import { beginScan, readKey, readScanEntry, type ScanCaller, type ScanEntry } from './keys/scan'
+import { STAGED_ID_BYTES, StagedCollection } from './keys/staged-collection'
 import { type TouchOptions, touchParams } from './keys/touch'
 import { tombstoneCell, valueCell } from './keys/values'
 import { ClientLeases } from './leases/client-leases'
@@ -327,6 +328,19 @@ export class CassioClient {
     } catch (error) {
       throw explainUnsupported(error, 'touch')
     }
+  }
+
+  /**
+   * Begins to write a hash, list, set, sorted set or stream of any size, page by page. The key
+   * keeps its value until `commit`. It sends no request yet.
+   * @example
+   * const copy = client.stage('jobs:copy')
+   * for await (const { stored } of client.itemPages('jobs')) if (stored) await copy.append(stored)
+   * await (copy.pages > 0 ? copy.commit() : copy.discard())
+   */
+  stage(key: Key): StagedCollection {
+    const id = this.session.waitPorts.random.bytes(STAGED_ID_BYTES)
+    return new StagedCollection(this.caller, Buffer.from(encodeKey(key)), id)
   }
 
   /**

@@ -17,6 +17,7 @@ import type { DeletionReport } from './keys/batch'
 import type { ItemsOptions, ItemsPage } from './keys/items'
 import { decodeTextKey, encodeBound, type Key } from './keys/keys'
 import { mapEach, type ScanEntry } from './keys/scan'
+import type { StagedCollection } from './keys/staged-collection'
 import type { TouchOptions } from './keys/touch'
 import type { ClientLeases, LeaseScope } from './leases/client-leases'
 import type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './leases/lease'
@@ -139,6 +140,11 @@ export class PrefixedClient {
       }
       return body(transaction)
     }, options)
+  }
+
+  /** Begins to write a collection page by page, like `client.stage`. */
+  stage(key: Key): StagedCollection {
+    return this.client.stage(this.whole(key))
   }
 
   /** Changes when a value expires, like `client.touch`. */

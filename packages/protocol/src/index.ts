@@ -181,6 +181,7 @@ export type {
 export * from './calls/serial-calls'
 export type * from './calls/sql-calls'
 export * from './calls/sql-wire'
+export * from './calls/stage-call'
 export { type PlainConnections, readTlsStatus, type TlsStatus } from './calls/tls-status'
 export type {
   ClusterTraffic,

@@ -13,6 +13,7 @@ import type {
   RepairReport,
   RepairSummary,
   ScanEntry,
+  StagedCollection,
   WatchEvent,
   WriteReceipt,
 } from '@cassiopeia/client'
@@ -88,6 +89,7 @@ export interface VerbClient {
   readonly files: Pick<ClientFiles, 'put' | 'get' | 'info' | 'list' | 'delete'>
   readonly access: Pick<ClientAccess, keyof ClientAccess>
   readonly sql: ClientSql
+  stage(key: TextOrBytes): StagedCollection
   touch(key: TextOrBytes, options: TouchRequest): Promise<boolean>
   getEntry(key: TextOrBytes, options: RequestOptions): Promise<Entry | undefined>
   itemPages(key: TextOrBytes, options: ItemsOptions): AsyncIterable<ItemsPage>

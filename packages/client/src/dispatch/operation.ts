@@ -71,6 +71,7 @@ export type WaitingFor = 'connection' | 'map' | 'pause' | 'window'
 /** Control calls that write, and may be sent twice. */
 const CHANGING: ReadonlySet<ControlMethod> = new Set([
   'touch',
+  'stage',
   'serial',
   'access',
   'lease-take',

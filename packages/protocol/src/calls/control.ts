@@ -22,6 +22,7 @@ import type { TlsStatus } from './tls-status'
  * | explain     | `ExplainParams`     | `Explanation`                                         |
  * | traffic     | null                | `NodeTraffic`; for clients `ClusterTraffic`           |
  * | hot-keys    | null                | `HotKeysReport`: of one node, or for clients of all   |
+ * | stage       | `StageParams`       | `StageAnswer`                                         |
  * | touch       | `TouchParams`       | `TouchResult`                                         |
  * | items       | `ItemsParams`       | `ItemsAnswer`                                         |
  * | serial      | `SerialParams`      | `SerialAnswer`                                        |
@@ -54,6 +55,7 @@ export type ControlMethod =
   | 'scan'
   | 'touch'
   | 'items'
+  | 'stage'
   | 'scan-by-key'
   | 'page'
   | 'page-by-key'

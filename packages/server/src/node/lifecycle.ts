@@ -18,6 +18,7 @@ import type { RespGateway } from '../protocols/redis/resp-gateway'
 import type { Coordinator } from '../replication/coordinator/coordinator'
 import type { SerialService } from '../replication/paxos/serial-service'
 import type { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
+import type { GenerationService } from '../services/collections/generation-service'
 import type { FileSweeper } from '../services/files/file-sweeper'
 import type { LeaseLoader } from '../services/leases/lease-loader'
 import type { NodeReports } from '../services/reports/node-reports'
@@ -126,6 +127,7 @@ export class Lifecycle {
     services.gate.open()
     services.watches.close()
     services.leases.close()
+    services.generations.close()
     const sql = services.sql.service
     sql?.endStreams()
     if (!this.failed) await drain({ ...services, serial, transactions, sql, timers, time })
@@ -217,6 +219,7 @@ interface RegularWorkParts {
   readonly members: MembersService
   readonly reports: NodeReports
   readonly files: FileSweeper
+  readonly generations: GenerationService
   readonly leases: LeaseLoader
   readonly access: AccessControl
   readonly tls: NodeTls | undefined
@@ -238,6 +241,7 @@ function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
     every(1_000, 500, () => identity.diskMark.tick(time.nowMs, counters.cellsTaken)),
     every(1_000, 500, () => access.tick()),
     every(1_000, 500, () => parts.leases.tick()),
+    every(1_000, 500, () => parts.generations.tick(time.nowMs)),
     // The sweeper removes something at most once an hour.
     every(60_000, 1_000, () => files.tick(time.nowMs)),
   ]

@@ -116,6 +116,7 @@ export class NodeCalls {
     if (method === 'touch' && settings.readOnly) throw readOnlyError()
     if (method === 'touch') return touch(keyService, params, node.wallMs(), deadlineMs)
     if (method === 'items') return answerItems(keyService, params, deadlineMs)
+    if (method === 'stage') return loadStageCall().answerStage(node, params, deadlineMs)
     if (method === 'watch') return node.watches.answer(params, login)
     if (method === 'watch-hurry') return node.watches.answerHurry(params)
     if (method === 'explain') return this.explainer.explain(view, params, deadlineMs)
@@ -315,6 +316,10 @@ function describeChange(method: string, params: unknown): string | undefined {
   const details = [action, wish, address].filter((each) => each !== undefined)
   const text = JSON.stringify(details, (_, each) => (typeof each === 'bigint' ? `${each}` : each))
   return `${method} ${text.slice(0, DESCRIPTION_LENGTH_MAX)}`
+}
+
+function loadStageCall(): typeof import('../services/collections/stage-call') {
+  return require('../services/collections/stage-call')
 }
 
 function unknownMethod(method: string): never {

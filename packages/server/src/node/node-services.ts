@@ -26,6 +26,7 @@ import { ReplicaService } from '../replication/replica/replica-service'
 import { sliceLimitsOf } from '../replication/replica/slice-reader'
 import { type Mover, openMover } from '../replication/streaming/mover'
 import type { Watches } from '../replication/watch/watches'
+import { GenerationService } from '../services/collections/generation-service'
 import { FileSweeper } from '../services/files/file-sweeper'
 import { NodeFileStore } from '../services/files/node-file-store'
 import { clientBudgets } from '../services/keys/client-budgets'
@@ -73,6 +74,7 @@ interface KeyServices {
   readonly access: AccessControl
   readonly context: NodeContext
   readonly files: FileSweeper
+  readonly generations: GenerationService
   readonly leases: LeaseLoader
   readonly sql: SqlLoader
 }
@@ -292,7 +294,35 @@ function connectKeyServices(
   const files = new FileSweeper(filesOwner, parts.time.nowMs)
   const { nodeId } = parts.identity
   const leases = new LeaseLoader({ node: context, store, serial, calls, nodeId })
-  return { watches, access, context, files, leases, sql: new SqlLoader(context, ports) }
+  const generations = connectGenerations(parts, context)
+  return {
+    watches,
+    access,
+    context,
+    files,
+    generations,
+    leases,
+    sql: new SqlLoader(context, ports),
+  }
+}
+
+function connectGenerations(parts: NodeParts, node: NodeContext): GenerationService {
+  const { settings, store, local, stamper, counters, serial, time, ports } = parts
+  const { coordinator, keyService, transport } = node
+  return new GenerationService({
+    ...{ settings, store, local, stamper, counters, serial, keyService },
+    headers: serial.headers,
+    partitions: coordinator.partitions,
+    clock: ports.clock,
+    timers: ports.timers,
+    monotonicMs: () => time.refresh(),
+    deadlineMs: () => time.refresh() + settings.respTimeoutMs,
+    view: () => coordinator.shared.view,
+    onFailed: ({ message }) =>
+      transport.repeatedLines.warn('cannot free the space of deleted collections now', {
+        reason: message,
+      }),
+  })
 }
 
 function connectProtocols(

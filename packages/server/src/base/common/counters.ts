@@ -25,6 +25,10 @@ export class Counters {
   serialReads = 0
   /** Entries that were removed from full streams, although MAXLEN ~ N allows them. */
   entriesSqueezed = 0
+  /** Large collections that this node has found dead, their deleted cells, and finished removals. */
+  generationsEnded = 0
+  elementsRemoved = 0
+  generationsRemoved = 0
   timeouts = 0
   unavailables = 0
   overloads = 0

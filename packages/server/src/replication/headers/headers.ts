@@ -1,5 +1,5 @@
 import { type Ports, type Timers, tuningOf } from '@cassiopeia/env'
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CELL_HEADER_BYTES,
   type ConsistencyCode,
@@ -235,7 +235,7 @@ export class Headers implements SessionHost {
 
   newGeneration(key: Buffer, moment: string): Generation {
     const { partitionBits } = this.parts.view().table
-    const partition = partitionOf(keyHash(key, 0, key.length), partitionBits)
+    const partition = partitionOfKey(key, partitionBits)
     const id = Buffer.from(moment + NO_STAMP.slice(moment.length), 'hex')
     for (let at = moment.length / 2; at < id.length; at += 4) {
       id.writeUInt32BE(this.parts.ports.random.u32(), at)

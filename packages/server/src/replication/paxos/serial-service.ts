@@ -409,9 +409,14 @@ export class SerialService {
    * time, or if the key is locked. @throws as `run`.
    */
   async lookUp(key: Buffer, deadlineMs: number): Promise<KeyState | undefined> {
-    const agreed = await this.coordinator.lookUp(key, this.partitionOf(key), deadlineMs)
+    const agreed = await this.lookUpCell(key, deadlineMs)
     const keyState = agreed && keyStateOf(agreed.cell, this.parts.ports.clock.wallMs())
     return keyState?.lock === undefined ? keyState : undefined
+  }
+
+  /** Like `lookUp`, but returns the cell as it is stored, even if it has expired or is locked. */
+  lookUpCell(key: Buffer, deadlineMs: number): ReturnType<SerialCoordinator['lookUp']> {
+    return this.coordinator.lookUp(key, this.partitionOf(key), deadlineMs)
   }
 
   /**

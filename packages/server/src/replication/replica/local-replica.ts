@@ -50,6 +50,8 @@ export class LocalReplica {
    * The record of purges. Without it, every tombstone up to the repair cutoff may have been purged.
    */
   purges: PurgeRecord | undefined
+  /** Called with each cell that is passed to the store. The cell is valid during the call only. */
+  onCell: (cell: Buffer, at: number, partition: number, hash: number) => void = () => {}
   /** The promise for which a cell was last refused. */
   private keptOut: OpenPromise | undefined
 
@@ -147,6 +149,7 @@ export class LocalReplica {
     invariant(promise === undefined || !keepsOut(promise, cell, at), 'promises are kept')
     this.cutoffs.arrivals[partition]! += 1
     this.counters.cellsTaken += 1
+    this.onCell(cell, at, partition, hash)
     let receiver = sink
     if (isLocked(cell, at)) receiver = this.locking(promise, cell, at, partition, hash, sink)
     else if (promise !== undefined) receiver = this.lifting(promise, sink)

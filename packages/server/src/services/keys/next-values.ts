@@ -2,6 +2,7 @@ import {
   checkSizes,
   HEADER_KIND,
   ITEMS_TYPE_AT,
+  invariant,
   type StoredValue,
   ValueKind,
 } from '@cassiopeia/protocol'
@@ -31,7 +32,12 @@ export class NextValues {
     elements: ElementSession,
   ): StoredValue {
     if (next.kind === HEADER_KIND) {
-      return next instanceof HeaderValue ? next : new HeaderValue(headerOf(next), next.expiryMs)
+      const header = headerOf(next)
+      const { generation } = header.fields
+      const isOwn =
+        found?.kind === HEADER_KIND && headerOf(found).fields.generation.id === generation.id
+      invariant(isOwn || elements.hasCreated(generation), 'only `move` gives a header another key')
+      return next instanceof HeaderValue ? next : new HeaderValue(header, next.expiryMs)
     }
     const large = this.isTooLarge(next, found) ? this.enlarged(key, next, elements) : undefined
     if (large === undefined) checkSizes(key, next.bytes, next.kind, this.parts.valueBytesMax)

@@ -1,6 +1,20 @@
-import { CassioError, checkSizes } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  checkSizes,
+  HEADER_KIND,
+  isColocatedKey,
+  type StoredValue,
+} from '@cassiopeia/protocol'
+import { firstCellValue } from '../../replication/headers/generation'
+import { HeaderValue, headerOf } from '../../replication/headers/header'
 import { nameOf, type TransactionView } from '../../replication/transactions/transaction-view'
-import { type FoundValue, foundWith, type KeyOperation, versionIn } from './key-operation'
+import {
+  type FoundCollection,
+  type FoundValue,
+  foundWith,
+  type KeyOperation,
+  versionIn,
+} from './key-operation'
 import type { NextValues } from './next-values'
 
 /** The limit for the messages of one transaction. Each counts `MESSAGE_BYTES` besides its own. */
@@ -22,6 +36,14 @@ export interface AtomicKeys {
    *   then.
    */
   update<Result>(key: Buffer, operation: KeyOperation<Result>): Result
+  /**
+   * Moves a value to another key. A header must not get there in any other way: the generation's
+   * first cell must name that key from the same moment on, or its elements would be removed.
+   * @param value The value that `from` has, or its next one. @throws as `update`.
+   */
+  move(from: Buffer, to: Buffer, value: StoredValue): void
+  /** Begins a large collection without elements, which `update` may then store under the key. */
+  create(key: Buffer, type: number): FoundCollection
   /**
    * Publishes a message once all changes have taken effect.
    * @throws CassioError CASSIO_VALUE_TOO_LARGE if the messages of the transaction are too large.
@@ -84,9 +106,35 @@ export class TransactionKeys implements AtomicKeys {
     const found = foundWith(elements, key, state)
     const { next, reply } = operation(found, state.changed)
     if (next !== undefined) {
-      this.view.change(key, next && this.values.toStored(key, next, found, elements), name)
-      this.changed.set(name, key)
+      this.change(key, next && this.values.toStored(key, next, found, elements), name)
     }
     return reply
+  }
+
+  move(from: Buffer, to: Buffer, value: StoredValue): void {
+    checkSizes(to)
+    // A script may catch an error and go on, so either all keys change or none.
+    this.attempt(() => {
+      if (value.kind === HEADER_KIND) {
+        const header = headerOf(value)
+        this.change(to, new HeaderValue(header, value.expiryMs))
+        this.setOwner(header.fields.generation.firstCellKey, to)
+      } else this.update(to, () => ({ next: value, reply: undefined }))
+      this.change(from, null)
+    })
+  }
+
+  create(key: Buffer, type: number): FoundCollection {
+    return this.view.elements!.create(key, type)
+  }
+
+  private setOwner(firstCellKey: Buffer, key: Buffer): void {
+    this.change(firstCellKey, firstCellValue(key))
+  }
+
+  private change(key: Buffer, next: StoredValue | null, name: string = nameOf(key)): void {
+    this.view.change(key, next, name)
+    // No client waits for a colocated key, and KEYS in a script must not list one.
+    if (!isColocatedKey(key)) this.changed.set(name, key)
   }
 }

@@ -97,6 +97,17 @@ export const CLUSTER_METRICS: readonly Metric[] = [
     ({ status }) => status.counters.entriesSqueezed,
   ),
   counter(
+    'cassiopeia_dead_collections',
+    'Large collections that were deleted, replaced or have expired: found, and removed for good.',
+    ({ status: { counters } }) =>
+      by('step', { found: counters.generationsEnded!, removed: counters.generationsRemoved! }),
+  ),
+  counter(
+    'cassiopeia_dead_collection_cells',
+    'Cells of such collections that this node has deleted.',
+    ({ status }) => status.counters.elementsRemoved,
+  ),
+  counter(
     'cassiopeia_replica_refusals',
     'Requests from other nodes that this replica has refused.',
     ({ status }) => status.counters.refusals,

@@ -9,6 +9,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   get: 'read',
   put: 'write',
   touch: 'write',
+  stage: 'write',
   explain: 'read',
   items: 'read',
   // Its command 'get' needs only 'read'. Others may answer with the value that they found.

@@ -50,6 +50,14 @@ class ReadKeys implements AtomicKeys {
     return reply
   }
 
+  move(): void {
+    invariant(false, 'a command that reads moves nothing')
+  }
+
+  create(): never {
+    invariant(false, 'a command that reads creates nothing')
+  }
+
   publish(): void {
     invariant(false, 'a command that reads publishes nothing')
   }

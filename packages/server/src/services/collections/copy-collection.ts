@@ -1,0 +1,148 @@
+import { CassioError, ConsistencyLevel, HEADER_KIND } from '@cassiopeia/protocol'
+import type { Collection, Steps } from '../../replication/headers/collection'
+import type { CollectionForm, CollectionForms, PageLimits } from '../keys/collection-form'
+import type { FoundValue } from '../keys/key-operation'
+import type { KeyService } from '../keys/key-service'
+import type { AtomicKeys } from '../keys/transaction-keys'
+import { Staging, type StagingParts } from './staging'
+
+/** Adding a page of this size takes some milliseconds. */
+const COPY_PAGE: PageLimits = Object.freeze({ count: 1_024, bytes: 512 * 1024 })
+/** A transaction copies at most this many bytes of pages, and only if a header can list them. */
+const TRANSACTION_BYTES_MAX = 8 * 1024 * 1024
+/** A copy in pages is begun at most this often. */
+const ATTEMPTS_MAX = 3
+
+/**
+ * Copies a large collection within a transaction. The copy is a new generation.
+ * @param limit Whether it may have one page, or as much as a header can list.
+ * @throws CopyLimitError.
+ */
+export function copyInTransaction(
+  keys: AtomicKeys,
+  forms: CollectionForms,
+  found: FoundValue,
+  to: Buffer,
+  limit: 'page' | 'whole',
+): void {
+  const source = found.open!()
+  const bytesMax = limit === 'page' ? COPY_PAGE.bytes : TRANSACTION_BYTES_MAX
+  if (source.bytes > bytesMax || (limit === 'page' && source.count > COPY_PAGE.count)) {
+    throw new CopyLimitError()
+  }
+  const form = forms(source.type)!
+  const pages = source.scan(['copy', bytesMax], () => allPages(form, source, bytesMax))
+  const copy = keys.create(to, source.type)
+  try {
+    for (const page of pages) form.append(copy, page)
+  } catch (error) {
+    throw (error as CassioError).code === 'CASSIO_VALUE_TOO_LARGE' ? new CopyLimitError() : error
+  }
+  keys.update(to, () => ({ next: copy.toValue(found.expiryMs), reply: undefined }))
+}
+
+function* allPages(form: CollectionForm, source: Collection, bytesMax: number): Steps<Buffer[]> {
+  const pages: Buffer[] = []
+  let bytes = 0
+  for (let cursor: Buffer | undefined; ; ) {
+    const { value, next } = yield* form.page(source, cursor, COPY_PAGE)
+    if (value !== undefined) pages.push(value)
+    bytes += value?.length ?? 0
+    if (bytes > bytesMax) throw new CopyLimitError()
+    if (next === undefined) return pages
+    cursor = next
+  }
+}
+
+/** A collection is too large to be copied within a transaction. */
+export class CopyLimitError extends CassioError {
+  constructor() {
+    const limit = `a transaction or script can copy about ${TRANSACTION_BYTES_MAX} bytes`
+    super('CASSIO_VALUE_TOO_LARGE', `${limit} of a collection; send COPY as a command of its own`)
+  }
+}
+
+export interface CopyParts extends StagingParts {
+  readonly keyService: Pick<KeyService, 'transact' | 'update' | 'readInPlace' | 'forms'>
+}
+
+export interface CopyCaller {
+  /** Returns bytes that differ in each call on each node. */
+  readonly newId: () => Buffer
+  /** Whether the client still waits. */
+  readonly isWanted: () => boolean
+}
+
+export interface CopyOrder {
+  readonly from: Buffer
+  readonly to: Buffer
+  readonly isReplacing: boolean
+}
+
+/**
+ * Copies a large collection of any size through a `Staging`. Each page has its own time limit. The
+ * copy takes effect in a transaction that finds the source unchanged since the first page.
+ *
+ * @returns whether it was copied: not if the target has a value that must stay. Undefined if the
+ *   source has changed in each attempt, or is no large collection any more.
+ * @throws CassioError.
+ */
+export async function copyInPages(
+  parts: CopyParts,
+  order: CopyOrder,
+  caller: CopyCaller,
+): Promise<boolean | undefined> {
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+    const staging = new Staging(parts, order.to, caller.newId())
+    let isCopied: boolean | undefined
+    try {
+      isCopied = await copyOnce(parts, order, caller, staging)
+      if (isCopied !== undefined) return isCopied
+    } finally {
+      // If this fails, the pages expire.
+      if (isCopied !== true) void staging.discard().catch(() => {})
+    }
+  }
+  return undefined
+}
+
+async function copyOnce(
+  { keyService }: CopyParts,
+  { from, to, isReplacing }: CopyOrder,
+  { isWanted }: CopyCaller,
+  staging: Staging,
+): Promise<boolean | undefined> {
+  let version: Buffer | undefined
+  let cursor: Buffer | undefined
+  let pages = 0
+  const isSame = (found: FoundValue | undefined): found is FoundValue =>
+    found?.kind === HEADER_KIND && (version === undefined || version.equals(found.stamp))
+  const readPage = (found: FoundValue | undefined) => {
+    if (!isSame(found)) return undefined
+    const source = found.open!()
+    const form = keyService.forms(source.type)!
+    const page = source.scan(['page', cursor], () => form.page(source, cursor, COPY_PAGE))
+    return { ...page, stamp: found.stamp }
+  }
+  do {
+    if (!isWanted()) throw new CassioError('CASSIO_CLOSED', 'the client has disconnected')
+    const page = await keyService.readInPlace(from, ConsistencyLevel.QUORUM, readPage)
+    if (page === undefined) return undefined
+    if (page.value !== undefined) await staging.append(pages++, page.value).catch(unapplied)
+    version = page.stamp
+    cursor = page.next
+  } while (cursor !== undefined)
+  const commit = (keys: AtomicKeys): boolean | undefined => {
+    const found = keys.find(from)
+    if (!isSame(found)) return undefined
+    if (!isReplacing && keys.find(to) !== undefined) return false
+    staging.commit(keys, pages, found.expiryMs)
+    return true
+  }
+  return keyService.transact(commit, [from, to, staging.hiddenKey])
+}
+
+/** A page that may have been added has changed none of the user's keys. */
+function unapplied({ code, message, causes }: CassioError): never {
+  throw new CassioError(code, message, { causes, applied: 'none' })
+}

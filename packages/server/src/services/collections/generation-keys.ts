@@ -1,0 +1,69 @@
+import {
+  COLOCATED_KEY_PREFIX,
+  COLOCATED_REST_AT,
+  COLOCATED_TOKEN_AT,
+  colocatedKey,
+  HeaderField,
+  partitionOfToken,
+  STAMP_BYTES,
+} from '@cassiopeia/protocol'
+
+/** Names a generation: the bytes with which the keys of all its cells begin. */
+export type GenerationPrefix = Buffer
+
+export const PREFIX_BYTES: number = COLOCATED_REST_AT + STAMP_BYTES
+const FIRST_NAME = Buffer.of(0)
+const MARK_NAME = Buffer.of(0, 0)
+const LOWEST_ELEMENT = Buffer.of(1)
+
+const TABLE = colocatedKey(0, Buffer.alloc(0)).subarray(0, COLOCATED_TOKEN_AT)
+/** The keys of all generations. */
+export const GENERATION_KEYS: { readonly lower: Buffer; readonly upper: Buffer } = Object.freeze({
+  lower: TABLE,
+  upper: keyAbove(TABLE),
+})
+
+export function prefixOf(header: Buffer): GenerationPrefix {
+  const generation = header.subarray(HeaderField.generation, HeaderField.generation + STAMP_BYTES)
+  return colocatedKey(header.readUInt32BE(HeaderField.token), generation)
+}
+
+/** Whether the header at `bytes[at]` refers to a generation. */
+export function refersTo(bytes: Buffer, at: number, prefix: GenerationPrefix): boolean {
+  // The token and the generation are adjacent in a header, as they are in a key.
+  const shift = at + HeaderField.token - COLOCATED_TOKEN_AT
+  for (let i = COLOCATED_TOKEN_AT; i < PREFIX_BYTES; i += 1) {
+    if (bytes[shift + i] !== prefix[i]) return false
+  }
+  return true
+}
+
+export function partitionOfPrefix(prefix: GenerationPrefix, partitionBits: number): number {
+  return partitionOfToken(prefix.readUInt32BE(COLOCATED_TOKEN_AT), partitionBits)
+}
+
+export function firstKeyOf(prefix: GenerationPrefix): Buffer {
+  return Buffer.concat([prefix, FIRST_NAME])
+}
+
+/** Whether the key at `bytes[at]` may be that of a first cell. It is quick, but not exact. */
+export function mayBeFirstKey(bytes: Buffer, at: number, length: number): boolean {
+  return length === PREFIX_BYTES + FIRST_NAME.length && bytes[at] === COLOCATED_KEY_PREFIX[0]
+}
+
+/** The key of the cell which says that a dead generation's elements were deleted once. */
+export function markKeyOf(prefix: GenerationPrefix): Buffer {
+  return Buffer.concat([prefix, MARK_NAME])
+}
+
+export function elementKeysOf(prefix: GenerationPrefix): { lower: Buffer; upper: Buffer } {
+  return { lower: Buffer.concat([prefix, LOWEST_ELEMENT]), upper: keyAbove(prefix) }
+}
+
+/** Returns the lowest key above all keys that begin with `prefix`. */
+export function keyAbove(prefix: Buffer): Buffer {
+  const last = prefix.findLastIndex((byte) => byte !== 0xff)
+  const above = Buffer.from(prefix.subarray(0, last + 1))
+  above[last]! += 1
+  return above
+}

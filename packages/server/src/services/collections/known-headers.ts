@@ -1,0 +1,102 @@
+import {
+  CELL_HEADER_BYTES,
+  cellExpiryMs,
+  cellKey,
+  cellKeyLength,
+  cellKind,
+  cellValue,
+  compareKeyOf,
+  HEADER_KIND,
+  HeaderField,
+  readUint48,
+} from '@cassiopeia/protocol'
+import { type GenerationPrefix, prefixOf, refersTo } from './generation-keys'
+
+/** At most this many headers are remembered, and as many again of very large collections. */
+const HEADERS_MAX = 8_192
+const VERY_LARGE_BYTES = 1024 * 1024
+/** Longer keys are not remembered, so that all entries together take a few megabytes. */
+const KEY_BYTES_MAX = 512
+/** The bits of a hash that V8 keeps in a map without allocating a number. */
+const HASH_BITS = 0x3fff_ffff
+
+interface KnownHeader {
+  readonly key: Buffer
+  readonly partition: number
+  readonly prefix: GenerationPrefix
+  expiryMs: number
+}
+
+/**
+ * Remembers which keys of this node's replica have headers, to notice when one is deleted, replaced
+ * or expires. A plain write does not read what it replaces, so nothing else knows that. This is only
+ * a hint: the regular search finds what it misses. Pure.
+ */
+export class KnownHeaders {
+  private readonly byHash = new Map<number, KnownHeader>()
+  private earliestExpiryMs = Number.POSITIVE_INFINITY
+
+  /** @param onEnded Gets a generation that may have ended, and the partition of its header. */
+  constructor(private readonly onEnded: (prefix: GenerationPrefix, partition: number) => void) {}
+
+  /** Called with every cell that the replica takes. */
+  onCell(cell: Buffer, at: number, partition: number, hash: number): void {
+    const isHeader = cellKind(cell, at) === HEADER_KIND
+    if (!isHeader && this.byHash.size === 0) return
+    const slot = hash & HASH_BITS
+    const known = this.byHash.get(slot)
+    if (known !== undefined) {
+      if (compareKeyOf(cell, at, known.key) !== 0) return
+      const valueAt = at + CELL_HEADER_BYTES + known.key.length
+      if (isHeader && refersTo(cell, valueAt, known.prefix)) {
+        this.setExpiry(known, cellExpiryMs(cell, at))
+        return
+      }
+      this.end(slot, known)
+    }
+    if (isHeader) this.add(slot, cell, at, partition)
+  }
+
+  /** Reports the headers that have expired by then. */
+  expire(passedMs: number): void {
+    if (this.earliestExpiryMs > passedMs) return
+    this.earliestExpiryMs = Number.POSITIVE_INFINITY
+    for (const [slot, known] of this.byHash) {
+      if (known.expiryMs > 0 && known.expiryMs <= passedMs) this.end(slot, known)
+      else this.setExpiry(known, known.expiryMs)
+    }
+  }
+
+  get hasExpiring(): boolean {
+    return this.earliestExpiryMs !== Number.POSITIVE_INFINITY
+  }
+
+  private add(slot: number, cell: Buffer, at: number, partition: number): void {
+    const { size } = this.byHash
+    if (size >= 2 * HEADERS_MAX || cellKeyLength(cell, at) > KEY_BYTES_MAX) return
+    const header = cellValue(cell, at)
+    if (header.length < HeaderField.summary) return
+    if (size >= HEADERS_MAX && readUint48(header, HeaderField.bytes) < VERY_LARGE_BYTES) return
+    const key = unpooled(cellKey(cell, at))
+    const known = { key, partition, prefix: unpooled(prefixOf(header)), expiryMs: 0 }
+    this.setExpiry(known, cellExpiryMs(cell, at))
+    this.byHash.set(slot, known)
+  }
+
+  private setExpiry(known: KnownHeader, expiryMs: number): void {
+    known.expiryMs = expiryMs
+    if (expiryMs > 0 && expiryMs < this.earliestExpiryMs) this.earliestExpiryMs = expiryMs
+  }
+
+  private end(slot: number, { prefix, partition }: KnownHeader): void {
+    this.byHash.delete(slot)
+    this.onEnded(prefix, partition)
+  }
+}
+
+/** Returns a copy that does not keep a part of Node's pool alive. */
+function unpooled(bytes: Buffer): Buffer {
+  const copy = Buffer.allocUnsafeSlow(bytes.length)
+  copy.set(bytes)
+  return copy
+}

@@ -1,0 +1,81 @@
+import { cellKey, cellSize, cellValue, isTombstone, keyHash } from '@cassiopeia/protocol'
+import type { CellStore, RangePage } from '@cassiopeia/storage'
+import {
+  firstKeyOf,
+  GENERATION_KEYS,
+  type GenerationPrefix,
+  keyAbove,
+  markKeyOf,
+  PREFIX_BYTES,
+} from './generation-keys'
+
+/** Enough for the longest two keys of elements. */
+const PAGE_BYTES = 16 * 1024
+
+/** A generation as this node's replica has it. A quorum may have something newer. */
+export interface LocalGeneration {
+  readonly prefix: GenerationPrefix
+  /** The key that the first cell names. Undefined if there is no first cell. */
+  readonly key: Buffer | undefined
+  /** The mark, without its value. */
+  readonly mark: Buffer | undefined
+}
+
+/** Finds the generations in this node's store. It takes one seek for each, whatever its size. */
+export class LocalGenerations {
+  constructor(private readonly store: Pick<CellStore, 'read' | 'readRange'>) {}
+
+  /** @throws CassioError as the store's reads do. */
+  async *of(partition: number): AsyncGenerator<LocalGeneration, void> {
+    for (let { lower } = GENERATION_KEYS; ; ) {
+      const [first, second] = await this.twoCells(partition, lower)
+      if (first === undefined) return
+      const prefix = cellKey(first, 0).subarray(0, PREFIX_BYTES)
+      const firstKey = firstKeyOf(prefix)
+      const cell = isLiveCellOf(firstKey, first) ? await this.read(firstKey, partition) : undefined
+      const key = isLiveCellOf(firstKey, cell) ? cellValue(cell!, 0) : undefined
+      const mark = isLiveCellOf(markKeyOf(prefix), second) ? second : undefined
+      yield { prefix, key: key?.length === 0 ? undefined : key, mark }
+      lower = keyAbove(prefix)
+    }
+  }
+
+  /** Returns a copy of a key's cell. @throws CassioError. */
+  read(key: Buffer, partition: number): Promise<Buffer | undefined> {
+    return new Promise((resolve, reject) => {
+      const sink = {
+        onRead: (_token: number, cell: Buffer | undefined, at: number) =>
+          resolve(cell && copyOf(cell, at)),
+        onReadFailed: (_token: number, error: Error) => reject(error),
+      }
+      this.store.read(key, 0, key.length, partition, keyHash(key, 0, key.length), sink, 0)
+    })
+  }
+
+  /** Tombstones count as cells here, so that a deleted generation is skipped and not walked. */
+  private twoCells(partition: number, lower: Buffer): Promise<Buffer[]> {
+    const { upper } = GENERATION_KEYS
+    const limits = { cellsMax: 2, bytesMax: PAGE_BYTES, withTombstones: true, keysOnly: true }
+    return new Promise((resolve, reject) => {
+      const sink = {
+        onRange: (_token: number, page: RangePage) => resolve(cellsOf(page)),
+        onRangeFailed: (_token: number, error: Error) => reject(error),
+      }
+      this.store.readRange({ partition, lower, upper, ...limits }, sink, 0)
+    })
+  }
+}
+
+function isLiveCellOf(key: Buffer, cell: Buffer | undefined): boolean {
+  return cell !== undefined && !isTombstone(cell, 0) && cellKey(cell, 0).equals(key)
+}
+
+function cellsOf({ cells, bytes }: RangePage): Buffer[] {
+  const copies: Buffer[] = []
+  for (let at = 0; at < bytes; at += cellSize(cells, at)) copies.push(copyOf(cells, at))
+  return copies
+}
+
+function copyOf(cell: Buffer, at: number): Buffer {
+  return Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
+}

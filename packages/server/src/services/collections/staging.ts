@@ -1,0 +1,141 @@
+import { partitionOfKey } from '@cassiopeia/placement'
+import {
+  CassioError,
+  colocatedKey,
+  DataType,
+  HEADER_KIND,
+  ITEMS_TYPE_AT,
+  STAMP_BYTES,
+  sha256Hex,
+  tokenOfPartition,
+} from '@cassiopeia/protocol'
+import { headerOf } from '../../replication/headers/header'
+import type { FoundCollection, FoundValue } from '../keys/key-operation'
+import type { KeyService } from '../keys/key-service'
+import type { AtomicKeys } from '../keys/transaction-keys'
+
+/**
+ * Builds a collection that is too large for one transaction:
+ *
+ * 1. Its pages are appended one by one, under a hidden key. That key lies in the partition of the
+ *    user's key, so the elements do too. It expires an hour after the last page.
+ * 2. One transaction renames it to the user's key. Clients see the old value or all of the new one.
+ *
+ * An abandoned collection is an expired key like any other, so its removal needs no rule of its own.
+ * The number of pages is kept in an element, so that a page which is sent twice is added once.
+ */
+
+const STAGED_MS = 3_600_000
+/** The name of the element that counts the pages. No data type uses this kind. */
+const PAGES = Buffer.of(255)
+/** A hidden key has this in place of a generation. No generation has the time 0. */
+const NO_GENERATION = Buffer.alloc(STAMP_BYTES)
+
+export interface StagingParts {
+  readonly keyService: Pick<KeyService, 'transact' | 'update' | 'forms'>
+  readonly settings: { readonly partitionBits: number }
+  wallMs(): number
+}
+
+/** One collection that is being built for a key. It keeps no state, so any node can go on. */
+export class Staging {
+  readonly hiddenKey: Buffer
+
+  /** @param id Differs from that of all other collections that are built for this key. */
+  constructor(
+    private readonly parts: StagingParts,
+    private readonly key: Buffer,
+    id: Buffer,
+  ) {
+    const { partitionBits } = parts.settings
+    const partition = partitionOfKey(key, partitionBits)
+    // The user's key is part of the name, so the permission to write it covers the hidden key.
+    const name = Buffer.from(sha256Hex(`${sha256Hex(key)} ${id.toString('hex')}`), 'hex')
+    const token = tokenOfPartition(partition, partitionBits)
+    this.hiddenKey = colocatedKey(token, Buffer.concat([NO_GENERATION, name]))
+  }
+
+  /**
+   * Adds a page, unless it was added before.
+   * @param number Pages are numbered from 0, and must come in order.
+   * @param page A small collection, as from `CollectionForm.page`.
+   * @returns the id of the generation.
+   * @throws CassioError CASSIO_INVALID if the page is invalid or cannot follow, and as `transact`.
+   */
+  append(number: number, page: Buffer, deadlineMs?: number): Promise<string> {
+    const { keyService } = this.parts
+    const { hiddenKey } = this
+    const type = page[ITEMS_TYPE_AT] ?? 0
+    const expiryMs = Math.floor(this.parts.wallMs()) + STAGED_MS
+    const operation = (keys: AtomicKeys) =>
+      keys.update(hiddenKey, (found) => {
+        const form = keyService.forms(type)
+        if (form === undefined) throw invalidPage(number, `unknown type ${type}`)
+        if (found === undefined && number > 0) throw gone()
+        const staged = found?.open?.() ?? keys.create(hiddenKey, type)
+        if (staged.type !== type) throw invalidPage(number, 'the pages before have another type')
+        const pages = pagesOf(staged)
+        if (number < pages) return { reply: generationOf(found)! }
+        if (number > pages) throw invalidPage(number, `page ${pages} is missing`)
+        try {
+          form.append(staged, page)
+        } catch (error) {
+          throw error instanceof RangeError ? invalidPage(number, error.message) : error
+        }
+        staged.put(PAGES, Buffer.from(String(number + 1)))
+        const next = staged.toValue(expiryMs)
+        return { next, reply: headerOf(next).fields.generation.id }
+      })
+    return keyService.transact(
+      operation,
+      [hiddenKey],
+      deadlineMs === undefined ? {} : { deadlineMs },
+    )
+  }
+
+  /**
+   * Replaces the key's value by the collection, as part of a transaction.
+   * @param pages How many pages were added.
+   * @throws CassioError CASSIO_INVALID if the collection has expired, or has other pages.
+   */
+  commit(keys: AtomicKeys, pages: number, expiryMs: number): void {
+    const { hiddenKey, key } = this
+    const staged = keys.find(hiddenKey)?.open?.()
+    if (staged === undefined) throw gone()
+    const added = pagesOf(staged)
+    if (added !== pages) {
+      throw new CassioError('CASSIO_INVALID', `the collection has ${added} pages, not ${pages}`)
+    }
+    staged.delete(PAGES)
+    if (staged.count > 0 || staged.type === DataType.stream) {
+      keys.move(hiddenKey, key, staged.toValue(expiryMs))
+    } else for (const each of [hiddenKey, key]) keys.update(each, deletion)
+  }
+
+  /** Frees the space now instead of in an hour. @throws CassioError like all writes. */
+  async discard(): Promise<void> {
+    await this.parts.keyService.update(this.hiddenKey, deletion, { mayBeIdle: true })
+  }
+}
+
+/** Returns the id of a value's generation; undefined unless the value is a header. */
+export function generationOf(found: FoundValue | undefined): string | undefined {
+  return found?.kind === HEADER_KIND ? headerOf(found).fields.generation.id : undefined
+}
+
+function pagesOf(staged: FoundCollection): number {
+  return Number(staged.get(PAGES)?.toString() ?? 0)
+}
+
+function deletion(found: FoundValue | undefined): { next?: null; reply: undefined } {
+  return found === undefined ? { reply: undefined } : { next: null, reply: undefined }
+}
+
+function invalidPage(number: number, why: string): CassioError {
+  return new CassioError('CASSIO_INVALID', `page ${number} of the collection is invalid: ${why}`)
+}
+
+function gone(): CassioError {
+  const message = 'the earlier pages of the collection are gone: they are kept for one hour'
+  return new CassioError('CASSIO_INVALID', message, { advice: 'Begin again with the first page.' })
+}

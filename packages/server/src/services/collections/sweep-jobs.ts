@@ -1,0 +1,107 @@
+import { invariant } from '@cassiopeia/protocol'
+
+/** At most this many generations wait or are worked on. The search pauses beyond that. */
+export const JOBS_MAX = 16_384
+/** Small generations take several syncs each, so this many are worked on at a time. */
+const LANES = 8
+/** A job that has failed this often is left to the next search. */
+const FAILURES_MAX = 3
+
+/** One step of the work on a generation. @returns what follows; undefined if it is done. */
+export type SweepStep = () => Promise<NextStep | undefined>
+
+export interface NextStep {
+  readonly step: SweepStep
+  /** Whether it must wait for the delay. */
+  readonly isDelayed?: boolean
+}
+
+interface Job {
+  step: SweepStep
+  dueMs: number
+  failures: number
+}
+
+export interface SweepJobsParts {
+  /** The delay, also after a failure, by the clock `nowMs`. */
+  readonly delayMs: number
+  readonly nowMs: () => number
+  /** Runs a step, and then rests for as long as the node needs. */
+  readonly paced: <Result>(step: () => Promise<Result>) => Promise<Result>
+  readonly onFailed: (error: Error) => void
+}
+
+/**
+ * The generations that are being worked on, with one job for each. Jobs take turns after each step,
+ * so a huge generation does not keep the others waiting.
+ */
+export class SweepJobs {
+  private readonly names = new Set<string>()
+  /** Both have the oldest job first. */
+  private readonly ready = new Map<string, Job>()
+  private readonly delayed = new Map<string, Job>()
+  private running = 0
+  private closed = false
+
+  constructor(private readonly parts: SweepJobsParts) {}
+
+  get size(): number {
+    return this.names.size
+  }
+
+  /** Does nothing if the generation has a job, or if there are `JOBS_MAX`. */
+  add(name: string, step: SweepStep): void {
+    if (this.names.has(name) || this.size >= JOBS_MAX) return
+    this.names.add(name)
+    this.ready.set(name, { step, dueMs: 0, failures: 0 })
+    this.start()
+  }
+
+  /** Call this regularly. */
+  tick(): void {
+    if (this.delayed.size === 0) return
+    const nowMs = this.parts.nowMs()
+    for (const [name, job] of this.delayed) {
+      if (job.dueMs >= nowMs) break
+      this.delayed.delete(name)
+      this.ready.set(name, job)
+    }
+    this.start()
+  }
+
+  close(): void {
+    this.closed = true
+  }
+
+  private start(): void {
+    for (const [name, job] of this.ready) {
+      if (this.running >= LANES || this.closed) return
+      this.ready.delete(name)
+      void this.run(name, job)
+    }
+  }
+
+  private async run(name: string, job: Job): Promise<void> {
+    const { paced, onFailed, nowMs, delayMs } = this.parts
+    this.running += 1
+    let next: NextStep | undefined
+    try {
+      next = await paced(job.step)
+      job.failures = 0
+    } catch (error) {
+      job.failures += 1
+      if (job.failures < FAILURES_MAX) next = { step: job.step, isDelayed: true }
+      else if (!this.closed) onFailed(error as Error)
+    }
+    this.running -= 1
+    if (next === undefined) this.names.delete(name)
+    else {
+      job.step = next.step
+      job.dueMs = nowMs() + delayMs
+      ;(next.isDelayed === true ? this.delayed : this.ready).set(name, job)
+    }
+    const jobs = this.ready.size + this.delayed.size + this.running
+    invariant(jobs === this.size, 'each job is ready, delayed or running')
+    this.start()
+  }
+}

@@ -1,0 +1,45 @@
+import { ConsistencyLevel, HEADER_KIND, HeaderField } from '@cassiopeia/protocol'
+import { Header } from '../../replication/headers/header'
+import type { Headers } from '../../replication/headers/headers'
+import type { KeyOperation } from '../keys/key-operation'
+import type { KeyService } from '../keys/key-service'
+
+/** One change of a key runs `tidy` this often, so that a long trim takes few rounds. */
+const TIDIES_MAX = 4
+
+export interface TrimmedCellsParts {
+  readonly keyService: Pick<KeyService, 'update' | 'forms'>
+  readonly headers: Pick<Headers, 'begin'>
+}
+
+/**
+ * Deletes the cells that a trim has left outside a collection's bounds. Later commands do that too,
+ * but there may be none. Each step is a change of the key, because it lists deletes under new stamps.
+ */
+export class TrimmedCells {
+  constructor(private readonly parts: TrimmedCellsParts) {}
+
+  /** Whether a header has such cells. It sends no request. */
+  areLeft(key: Buffer, header: Buffer): boolean {
+    const { keyService, headers } = this.parts
+    const form = keyService.forms(header[HeaderField.type]!)
+    if (form?.tidy === undefined) return false
+    // The session is dropped, so its guesses need not be right.
+    const collection = headers.begin(ConsistencyLevel.ONE).open(key, Header.decode(header))
+    return form.tidy(collection) || collection.isChanged
+  }
+
+  /** Deletes some of them. @returns whether more are left. @throws CassioError. */
+  remove(key: Buffer): Promise<boolean> {
+    const { keyService } = this.parts
+    const operation: KeyOperation<boolean> = (found) => {
+      if (found?.kind !== HEADER_KIND) return { reply: false }
+      const collection = found.open!()
+      const form = keyService.forms(collection.type)
+      let reply = true
+      for (let i = 0; i < TIDIES_MAX && reply; i += 1) reply = form?.tidy?.(collection) === true
+      return collection.isChanged ? { next: collection.toValue(found.expiryMs), reply } : { reply }
+    }
+    return keyService.update(key, operation)
+  }
+}
