@@ -1,5 +1,6 @@
 import { readdir, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { KeyedRandom } from '@cassiopeia/env'
 import { type Child, Cluster, startCassio } from '../integration/processes'
 import { Cleanup, until } from '../integration/world'
@@ -122,6 +123,49 @@ describe('import: from a running Redis', () => {
   )
 
   testWith('redis-server')(
+    'collections above 4 MiB, and consumer groups of small and large streams: all is copied',
+    async () => {
+      await start()
+      const fill = `
+        local text = string.rep('x', 1900)
+        for i = 1, 2300 do
+          redis.call('rpush', 'list', text .. i)
+          redis.call('hset', 'hash', i, text)
+          redis.call('xadd', 'large', i .. '-1', 'f', text)
+          if i < 9 then redis.call('xadd', 'small', i .. '-1', 'f', 'v') end
+        end
+        for _, key in ipairs({ 'large', 'small' }) do
+          redis.call('xgroup', 'create', key, 'idle', '$')
+          redis.call('xgroup', 'create', key, 'workers', '0')
+          redis.call('xgroup', 'createconsumer', key, 'workers', 'new')
+          redis.call('xreadgroup', 'group', 'workers', 'ann', 'count', 3, 'streams', key, '>')
+          redis.call('xreadgroup', 'group', 'workers', 'bob', 'count', 2100, 'streams', key, '>')
+          redis.call('xclaim', key, 'workers', 'bob', 0, '2-1', 'idle', 3600000)
+          redis.call('xack', key, 'workers', '1-1')
+          redis.call('xdel', key, '3-1')
+        end
+        redis.call('expire', 'list', 5000)`
+      await redis.ask('EVAL', fill, 0)
+      const url = `redis://${address}`
+      const { code, stdout } = await importing(url, '--once', '--json').exited
+      expect([code, JSON.parse(stdout)]).toMatchObject([0, { imported: 4, leftBehind: [] }])
+      expect(isDeepStrictEqual(await contents(ours), await contents(redis))).toBe(true)
+      for (const key of ['large', 'small']) {
+        for (const words of [
+          ['XINFO', 'GROUPS', key],
+          ['XPENDING', key, 'workers'],
+          ['XAUTOCLAIM', key, 'workers', 'eve', 3_000_000, '0', 'COUNT', 1],
+        ]) {
+          expect([words, await ours.ask(...words)]).toEqual([words, await redis.ask(...words)])
+        }
+      }
+      await ours.ask('XACK', 'large', 'workers', '2100-1')
+      const verified = await importing(url, '--verify').exited
+      expect(verified.stdout).toMatch(/^value {4}"large"\ncompared 4 keys: 1 differ\n$/)
+    },
+  )
+
+  testWith('redis-server')(
     'keys that cannot be copied are named, and Redis need not report changes',
     async () => {
       await start(['--requirepass', PASSWORD])
@@ -151,11 +195,11 @@ describe('import: from a running Redis', () => {
       expect([code, JSON.parse(stdout)]).toMatchObject([1, { imported: 2 }])
       const left = (JSON.parse(stdout) as { leftBehind: { reason: string }[] }).leftBehind
       expect(left.toSorted((a, b) => (a.reason < b.reason ? -1 : 1))).toEqual([
-        { reason: 'groups', keys: 1, examples: ['stream'] },
         { reason: 'key', keys: 1, examples: [''] },
         { reason: 'large', keys: 1, examples: ['large'] },
       ])
       expect(await ours.ask('XRANGE', 'stream', '-', '+')).toEqual([['5-1', ['a', 'b']]])
+      expect(await ours.ask('XPENDING', 'stream', 'workers')).toEqual([0, null, null, null])
       await ours.ask('SET', 'ryan', 'other')
       const verified = await importing(url, '--verify', '--password-file', file).exited
       expect([verified.code, verified.stdout]).toEqual([

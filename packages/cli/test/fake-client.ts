@@ -125,6 +125,10 @@ export class FakeClient implements VerbClient {
     return this.stored.has(keyOf(key))
   }
 
+  stage(): never {
+    throw new Error('this client has no large collections')
+  }
+
   async *itemPages(key: TextOrBytes, options: unknown): AsyncGenerator<ItemsPage> {
     await this.note('itemPages', options)
     const items = this.stored.get(keyOf(key))?.value as unknown[] | undefined

@@ -16,11 +16,14 @@ export { type FoundedNode, readFoundedNode } from './cluster/topology/node-ident
 export type { Node } from './node/node'
 export { startNode } from './node/start-node'
 export {
+  type StoredGroup,
+  storedGroup,
   storedHash,
   storedList,
   storedSet,
   storedSortedSet,
   storedStream,
+  storedStreamWithGroups,
 } from './protocols/redis/data-types/stored-form'
 export type { ClusterOptions, SimulatedClusterOptions } from './testing/cluster-options'
 export type { LoopbackCluster } from './testing/loopback-cluster'

@@ -1,4 +1,11 @@
-import type { ClientFiles, Entry, ScanEntry, WriteReceipt } from '@cassiopeia/client'
+import type {
+  ClientFiles,
+  Entry,
+  ItemsPage,
+  ScanEntry,
+  StagedCollection,
+  WriteReceipt,
+} from '@cassiopeia/client'
 import type { ClusterMap, ConsistencyLevel } from '@cassiopeia/protocol'
 
 export interface TransferRequest {
@@ -24,11 +31,18 @@ export interface TransferScan extends StoredRequest {
   readonly after?: string | Buffer
 }
 
+export interface TransferPages extends TransferRequest {
+  readonly pageSize?: number
+  readonly from?: string
+}
+
 /** The methods of `CassioClient` that transfers need. */
 export interface TransferClient {
   set(key: string | Buffer, value: unknown, options: TransferWrite): Promise<WriteReceipt>
   getEntry(key: string | Buffer, options: StoredRequest): Promise<Entry | undefined>
   scan(options: TransferScan): AsyncIterable<ScanEntry<unknown, Buffer>>
+  itemPages(key: string | Buffer, options: TransferPages): AsyncIterable<ItemsPage>
+  stage(key: string | Buffer): Pick<StagedCollection, keyof StagedCollection>
   where(key: string | Buffer): { readonly partition: number }
   clusterMap(): Pick<ClusterMap, 'clusterId' | 'partitionBits'>
 }
@@ -39,7 +53,9 @@ export interface FilesClient {
 }
 
 /** The methods of `CassioClient` that an import from Redis needs. */
-export interface CopyTarget extends Pick<TransferClient, 'set' | 'getEntry'> {
+export interface CopyTarget
+  extends Pick<TransferClient, 'set' | 'getEntry' | 'itemPages' | 'stage'> {
+  clusterMap(): Pick<ClusterMap, 'clusterId' | 'featureLevel'>
   del(key: Buffer, options: TransferRequest): Promise<unknown>
   keys(options: {
     readonly keyEncoding: 'buffer'

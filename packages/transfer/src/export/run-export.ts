@@ -3,7 +3,14 @@ import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import { isTransient } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest } from '../common/client'
 import type { Progress } from '../common/progress'
-import { type ExportHeader, formatEntry, LineSum } from '../formats/lines'
+import {
+  type ExportHeader,
+  endsKey,
+  formatEntry,
+  LineSum,
+  type StoredEntry,
+} from '../formats/lines'
+import { collectionLines } from './collection-lines'
 import type { ExportCheckpoint, ExportTarget } from './export-file'
 
 /** Lines are written in blocks of this size. */
@@ -25,6 +32,8 @@ export interface ExportOptions {
 export interface ExportTotals {
   readonly keys: number
   readonly bytes: number
+  /** Collections that changed while this run read their pages. */
+  readonly changing: number
   /** False if the export was interrupted. */
   readonly complete: boolean
 }
@@ -44,7 +53,7 @@ export async function runExport(
     const complete = await run.copy()
     if (complete) await target.finish(run.lastLine())
     else await target.suspend()
-    return { ...run.totals(), complete }
+    return { ...run.totals(), changing: run.changing, complete }
   } catch (error) {
     await target.suspend().catch(() => {})
     throw error
@@ -58,6 +67,12 @@ class ExportRun {
   private lastKey: Buffer | undefined
   private lines: string[] = []
   private length = 0
+  /** The number of keys that `lines` complete. */
+  private keys = 0
+  /** The key that is being copied. */
+  private currentKey: Buffer | undefined
+  private readonly retryPolicy: RetryPolicy
+  changing = 0
   /** A block was lost, so this run cannot continue. */
   private isBroken = false
 
@@ -67,6 +82,7 @@ class ExportRun {
     private readonly options: ExportOptions,
   ) {
     const { checkpoint } = options
+    this.retryPolicy = new RetryPolicy(options.clock, isTransient)
     this.partitions = 2 ** client.clusterMap().partitionBits
     this.sum = new LineSum(checkpoint?.keys, checkpoint?.crc)
     this.bytes = checkpoint?.bytes ?? 0
@@ -75,7 +91,7 @@ class ExportRun {
   }
 
   totals(): { keys: number; bytes: number } {
-    return { keys: this.sum.keys + this.lines.length, bytes: this.bytes }
+    return { keys: this.sum.keys + this.keys, bytes: this.bytes }
   }
 
   lastLine(): Buffer {
@@ -84,9 +100,9 @@ class ExportRun {
 
   /** @returns false if the export was interrupted. */
   async copy(): Promise<boolean> {
-    const { header, checkpoint, signal, clock } = this.options
+    const { header, checkpoint, signal } = this.options
+    const { retryPolicy } = this
     if (checkpoint === undefined) await this.write(`${JSON.stringify(header)}\n`, 0)
-    const retryPolicy = new RetryPolicy(clock, isTransient)
     for (let attempt = 1; ; attempt += 1) {
       const from = this.lastKey
       try {
@@ -105,7 +121,7 @@ class ExportRun {
   }
 
   private async walk(): Promise<void> {
-    const { request, prefix, signal, header, onProgress } = this.options
+    const { request, prefix, signal, onProgress } = this.options
     const entries = this.client.scan({
       ...request,
       valueEncoding: 'stored',
@@ -115,13 +131,10 @@ class ExportRun {
     })
     try {
       for await (const entry of entries) {
-        if (entry.error !== undefined) throw entry.error
-        const value = entry.value as StoredValue
-        const line = formatEntry({ ...entry, value }, header.stamps)
-        this.lines.push(line)
-        this.length += line.length
-        this.bytes += entry.key.length + value.bytes.length
-        this.lastKey = entry.key
+        this.currentKey = entry.key
+        if (entry.collection !== undefined) await this.addCollection(entry.key)
+        else if (entry.error !== undefined) throw entry.error
+        else this.add({ ...entry, value: entry.value as StoredValue })
         if (signal.aborted) break
         if (this.lines.length % PROGRESS_EVERY === 0) onProgress(this.progress)
         if (this.length >= BLOCK_LENGTH) await this.flush()
@@ -131,12 +144,36 @@ class ExportRun {
     }
   }
 
+  private add(entry: StoredEntry): void {
+    const line = formatEntry(entry, this.options.header.stamps)
+    this.lines.push(line)
+    this.length += line.length
+    this.bytes += entry.value.bytes.length
+    if (!endsKey(entry)) return
+    this.bytes += entry.key.length
+    this.keys += 1
+    this.lastKey = entry.key
+    if (entry.changing === true) this.changing += 1
+  }
+
+  /** If this is interrupted, the next run begins the collection again. */
+  private async addCollection(key: Buffer): Promise<void> {
+    const { request, signal, onProgress } = this.options
+    for await (const entry of collectionLines(this.client, key, request, this.retryPolicy)) {
+      this.add(entry)
+      onProgress(this.progress)
+      if (signal.aborted) return
+      if (this.length >= BLOCK_LENGTH) await this.flush()
+    }
+  }
+
   private async flush(): Promise<void> {
-    const { lines } = this
+    const { lines, keys } = this
     if (lines.length === 0) return
     this.lines = []
     this.length = 0
-    await this.write(lines.join(''), lines.length)
+    this.keys = 0
+    await this.write(lines.join(''), keys)
   }
 
   private async write(text: string, keys: number): Promise<void> {
@@ -155,7 +192,7 @@ class ExportRun {
 
   /** The scan follows the order of partitions, which are about the same size. */
   private readonly progress = (): Progress => {
-    const share = this.client.where(this.lastKey!).partition / this.partitions
+    const share = this.client.where(this.currentKey!).partition / this.partitions
     return { ...this.totals(), share }
   }
 }

@@ -33,6 +33,8 @@ export interface TableTotals {
   readonly longestCell: number
   /** Texts that got an apostrophe, so that spreadsheets do not take them for formulas. */
   readonly apostrophes: number
+  /** Collections that were left out, because they are too large for one value. */
+  readonly omitted: number
   /** False if the export was interrupted. */
   readonly complete: boolean
 }
@@ -51,10 +53,13 @@ export async function writeTable(
   // Where people write 1,5, spreadsheets expect semicolons as separators, and would read 1.5 as a
   // date.
   const layout = new TableLayout(separator === ';' ? ',' : '.')
-  const totals = { rows: 0, longestCell: 0, apostrophes: 0, complete: false }
+  const totals = { rows: 0, longestCell: 0, apostrophes: 0, omitted: 0, complete: false }
   for await (const entries of read()) {
     if (signal.aborted) return totals
-    for (const entry of entries) layout.add(entry)
+    for (const entry of entries) {
+      if (entry.page === undefined) layout.add(entry)
+      else if (entry.last === true) totals.omitted += 1
+    }
   }
   let bytes = 0
   let text = BYTE_ORDER_MARK + lineOf(layout.header(), separator)
@@ -72,6 +77,7 @@ export async function writeTable(
   for await (const entries of read()) {
     if (signal.aborted) return totals
     for (const entry of entries) {
+      if (entry.page !== undefined) continue
       const cells = layout.cells(entry)
       for (const cell of cells) {
         totals.longestCell = Math.max(totals.longestCell, cell.length)

@@ -12,13 +12,16 @@ import { readNotation, toNotation } from './notation'
 
 /**
  * The lines of an export: a header, one line for each key, and a last line with their number and
- * checksum. Pure.
+ * checksum. A collection that is too large for one value has a line for each page. Pure.
  *
  * @see docs/internals/formats/export.md
  */
 
 export const FORMAT = 'cassiopeia-export'
+/** The version in the first line. An earlier release can read the file unless it has pages. */
 export const VERSION = 1
+/** The version in each line that has a page of a collection. */
+const PAGES_VERSION = 2
 
 export interface ExportHeader {
   readonly format: typeof FORMAT
@@ -43,6 +46,17 @@ export interface TransferEntry {
   readonly value: unknown
   readonly expiresAtMs?: number | undefined
   readonly stamp?: string | undefined
+  /** Set if the value is a page of a collection: its number, from 0. */
+  readonly page?: number | undefined
+  /** Whether this is the last page. Only that has the expiry and the stamp. */
+  readonly last?: boolean | undefined
+  /** Only in the last page: whether the collection has changed since the first one was read. */
+  readonly changing?: boolean | undefined
+}
+
+/** Whether a line completes a key. Pages that no last one follows count for nothing. */
+export function endsKey({ page, last }: Pick<TransferEntry, 'page' | 'last'>): boolean {
+  return page === undefined || last === true
 }
 
 export interface StoredEntry extends TransferEntry {
@@ -75,17 +89,25 @@ export function formatEntry(entry: StoredEntry, withStamp: boolean): string {
   const key = JSON.stringify(keyNotation(entry.key))
   const value = JSON.stringify(toNotation(entry.value))
   const expiry = entry.expiresAtMs === undefined ? '' : `,"expiresAtMs":${entry.expiresAtMs}`
-  const stamp = withStamp ? `,"stamp":"${entry.stamp}"` : ''
-  return `{"key":${key},"value":${value}${expiry}${stamp}}\n`
+  const stamp = withStamp && endsKey(entry) ? `,"stamp":"${entry.stamp}"` : ''
+  const rest = `"value":${value}${expiry}${stamp}}\n`
+  if (entry.page === undefined) return `{"key":${key},${rest}`
+  const flags = (entry.last ? '"last":true,' : '') + (entry.changing ? '"changing":true,' : '')
+  return `{"version":${PAGES_VERSION},"key":${key},"page":${entry.page},${flags}${rest}`
 }
 
 const FIELDS = new Set(['key', 'value', 'expiresAtMs', 'stamp'])
+const PAGE_FIELDS = new Set([...FIELDS, 'version', 'page', 'last', 'changing'])
 
 /** @throws RangeError or TypeError that says what is wrong with the line. */
 export function readEntryLine(line: Readonly<Record<string, unknown>>): TransferEntry {
+  const { version, expiresAtMs, stamp } = line
+  if (version !== undefined && version !== PAGES_VERSION) {
+    throw new RangeError(`it has version ${abbreviate(version)}, which needs a newer cassio`)
+  }
+  const fields = version === undefined ? FIELDS : PAGE_FIELDS
   for (const name in line)
-    if (!FIELDS.has(name)) throw new RangeError(`unknown field ${abbreviate(name)}`)
-  const { expiresAtMs, stamp } = line
+    if (!fields.has(name)) throw new RangeError(`unknown field ${abbreviate(name)}`)
   if (line.value === undefined) throw new RangeError('the line has no value')
   if (expiresAtMs !== undefined && !Number.isSafeInteger(expiresAtMs)) {
     throw new RangeError(
@@ -93,12 +115,29 @@ export function readEntryLine(line: Readonly<Record<string, unknown>>): Transfer
     )
   }
   if (stamp !== undefined) parseStamp(String(stamp))
-  return {
+  const entry = {
     key: readKeyNotation(line.key),
     value: readNotation(line.value),
     expiresAtMs: expiresAtMs as number | undefined,
     stamp: stamp as string | undefined,
   }
+  return version === undefined ? entry : { ...entry, ...readPageFields(line, entry.value) }
+}
+
+function readPageFields(
+  { page, last = false, changing = false }: Readonly<Record<string, unknown>>,
+  value: string | StoredValue,
+): Pick<TransferEntry, 'page' | 'last' | 'changing'> {
+  if (!Number.isSafeInteger(page) || Number(page) < 0) {
+    throw new RangeError(`page must be a whole number from 0, not ${abbreviate(page)}`)
+  }
+  if (typeof last !== 'boolean' || typeof changing !== 'boolean') {
+    throw new RangeError('last and changing must be true or false')
+  }
+  if (typeof value === 'string' || value.kind !== 'dataType') {
+    throw new RangeError('the value of a page must be a collection')
+  }
+  return { page: page as number, last, changing }
 }
 
 /**

@@ -4,11 +4,13 @@ import { invalid } from '../common/errors'
 import {
   type ExportEnd,
   type ExportHeader,
+  endsKey,
   FORMAT,
   LineSum,
   type RecordBatches,
   readEntryLine,
   readHeader,
+  type TransferEntry,
   type TransferRecord,
 } from './lines'
 
@@ -40,7 +42,7 @@ export function readExport(
 }
 
 /** Like `readExport`, but `read` parses each line. @param read Gets a line's text and number. */
-export async function* readExportLines<Entry>(
+export async function* readExportLines<Entry extends Pick<TransferEntry, 'page' | 'last'>>(
   chunks: AsyncIterable<Buffer>,
   { unchecked, onHeader }: ExportReadOptions,
   read: (text: string, line: number) => Entry,
@@ -56,7 +58,7 @@ export async function* readExportLines<Entry>(
       if (line === 1) onHeader(readHeader(text)!)
       else entries.push(read(text, line))
     }
-    sum.add(lines, entries.length)
+    sum.add(lines, entries.filter(endsKey).length)
     return entries
   }
   for await (const { lines, isTorn } of wholeLines(chunks)) {

@@ -44,6 +44,9 @@ export interface EntryInNotation {
   readonly key: unknown
   readonly value: unknown
   readonly expiresAtMs?: number | undefined
+  /** See `TransferEntry`. */
+  readonly page?: number | undefined
+  readonly last?: boolean | undefined
 }
 
 /**

@@ -40,6 +40,17 @@ export class ImportChecksums {
     if (this.count % KEEP_EVERY === 0) this.checkpoints.push({ done: this.count, crc: this.crc })
   }
 
+  /**
+   * Adds a page of a collection. All its pages together count as one entry, so no checkpoint lies
+   * between them. One follows the last page, because the collection may have taken long.
+   */
+  addPage(key: string | Buffer, page: StoredValue, isLast: boolean): void {
+    this.crc = crc32(page.bytes, crc32(toBuffer(key), this.crc))
+    if (!isLast) return
+    this.count += 1
+    this.checkpoints.push({ done: this.count, crc: this.crc })
+  }
+
   /** Whether the entries read so far match `checkpoint`. Call it after `done` entries. */
   agreesWith(checkpoint: ImportCheckpoint): boolean {
     return checkpoint.crc === undefined || checkpoint.crc === this.crc

@@ -2,10 +2,12 @@ import { StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import { abbreviate, CassioError, isTransient } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest, TransferWrite } from '../common/client'
+import { StagedWrite } from '../common/collection-pages'
 import { invalid } from '../common/errors'
 import { KeySet } from '../common/key-set'
 import type { RecordBatches, TransferRecord } from '../formats/lines'
 import { stored } from '../formats/notation'
+import { PageSequence } from '../formats/page-sequence'
 import { type CheckpointFile, type ImportCheckpoint, ImportChecksums } from './checkpoint'
 import { InFlightCalls, keyId } from './in-flight-calls'
 
@@ -108,6 +110,9 @@ class ImportRun {
    */
   private latest: Map<string, TransferRecord> | undefined
   private number = 0
+  private readonly sequence = new PageSequence()
+  /** The collection whose pages are being written. */
+  private staged: StagedWrite | undefined
   /** Whether the source has changed since the run that `skip` describes. */
   private isChanged = false
 
@@ -136,7 +141,7 @@ class ImportRun {
       if (this.seen !== undefined) this.latest = this.latestOf(records)
       for (const record of records) {
         if (signal.aborted) return
-        const started = this.take(record)
+        const started = record.page === undefined ? this.take(record) : this.takePage(record)
         if (started !== undefined) await started
       }
       this.retryPolicy.succeeded()
@@ -155,6 +160,7 @@ class ImportRun {
     const { state } = this.options
     this.retryPolicy.stop()
     await this.inFlight.settled().catch(() => {})
+    await this.staged?.abandon()
     if (this.totals.complete) await state?.remove()
     else await state?.save(this.checkpoint())
   }
@@ -221,6 +227,43 @@ class ImportRun {
     if (!this.inFlight.mayStart(id)) return this.inFlight.untilMayStart(id).then(start)
     start()
     return undefined
+  }
+
+  /** Pages are written one after the other. A later run begins again at the first one. */
+  private async takePage(record: TransferRecord): Promise<void> {
+    const { client, totals, sums, retryPolicy } = this
+    const { skip, prefix, request, withStamps, ttlMs } = this.options
+    const key = prefixed(record.key, prefix)
+    const page = record.value as StoredValue
+    const isSkipped = skip !== undefined && this.number < skip.done
+    this.sequence.check(record)
+    sums?.addPage(key, page, record.last === true)
+    try {
+      if (!isSkipped && client !== undefined) {
+        if (record.page === 0) {
+          await this.staged?.abandon()
+          this.staged = new StagedWrite(client.stage(key), request, retryPolicy)
+        }
+        await this.staged!.append(page)
+      }
+      if (!isSkipped) totals.bytes += page.bytes.length
+      if (record.last !== true) return
+      if (isSkipped) totals.skipped += 1
+      else if (this.isExpired(record)) totals.expired += 1
+      else {
+        const { expiresAtMs, stamp } = record
+        const expiry = expiresAtMs === undefined ? { ttlMs } : { expiresAtMs }
+        const unlessNewerThan = withStamps ? stamp : undefined
+        const receipt = await this.staged?.commit({ ...expiry, unlessNewerThan })
+        this.countWritten(receipt ?? { superseded: false })
+      }
+    } catch (error) {
+      throw explained(error, record)
+    }
+    await this.staged?.abandon()
+    this.number += 1
+    if (this.number === skip?.done && !sums!.agreesWith(skip)) this.refuse(record.location())
+    this.inFlight.skip(this.number)
   }
 
   private start(

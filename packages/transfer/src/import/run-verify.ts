@@ -2,9 +2,13 @@ import { StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import { isTransient } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest } from '../common/client'
+import { CollectionDigest } from '../common/collection-digest'
+import { digestOfKey, PAGE_BYTES, readEntry } from '../common/collection-pages'
+import { invalid } from '../common/errors'
 import { KeySet } from '../common/key-set'
 import type { RecordBatches, TransferRecord } from '../formats/lines'
 import { isSameStored, isSameValue } from '../formats/notation'
+import { PageSequence } from '../formats/page-sequence'
 import { InFlightCalls, keyId } from './in-flight-calls'
 import { packedValue, prefixed } from './run-import'
 
@@ -72,6 +76,9 @@ class VerifyRun {
   /** Differences by key, while a later entry may still replace them. */
   private held: Map<string, Difference> | undefined
   private number = 0
+  private readonly sequence = new PageSequence()
+  /** The pages of the current collection so far. */
+  private digest: CollectionDigest | undefined
 
   constructor(
     private readonly client: TransferClient,
@@ -94,6 +101,7 @@ class VerifyRun {
       const latest = this.held && new Map(records.map((record) => [keyId(keyOf(record)), record]))
       for (const record of records) {
         if (signal.aborted) return
+        if (record.page !== undefined && !this.addPage(record)) continue
         const key = keyOf(record)
         const id = keyId(key)
         // Requests for the same key wait for each other, so only the last entry of the batch is
@@ -126,8 +134,28 @@ class VerifyRun {
     }
   }
 
+  /** @returns whether the collection is complete. */
+  private addPage(record: TransferRecord): boolean {
+    const { bytes } = record.value as StoredValue
+    this.sequence.check(record)
+    if (record.page === 0) this.digest = new CollectionDigest()
+    try {
+      this.digest!.add(bytes)
+    } catch (error) {
+      throw invalid(`${record.location()}: ${(error as Error).message}`)
+    }
+    this.totals.bytes += bytes.length
+    return record.last === true
+  }
+
   private start(id: string, key: string | Buffer, record: TransferRecord): void {
     this.number += 1
+    if (record.page !== undefined) {
+      const { digest } = this
+      const compare = () => this.compareItems(key, digest!, record)
+      this.inFlight.start(id, this.number, PAGE_BYTES, compare)
+      return
+    }
     const value = packedValue(record)
     const isStored = value instanceof StoredValue
     const expected = isStored ? value : new StoredValue('text', Buffer.from(value))
@@ -139,28 +167,60 @@ class VerifyRun {
   private async compare(
     key: string | Buffer,
     expected: StoredValue,
-    { expiresAtMs, stamp }: TransferRecord,
+    record: TransferRecord,
   ): Promise<void> {
-    const { request, withStamps, hasUniqueKeys, knowsExpiry, wallMs } = this.options
-    const entry = await this.client.getEntry(key, { ...request, valueEncoding: 'stored' })
-    if (entry === undefined) {
-      // The key may have expired during the request.
-      if (expiresAtMs === undefined || expiresAtMs > wallMs()) this.report({ kind: 'missing', key })
-      return
+    const { request, withStamps, hasUniqueKeys } = this.options
+    const { stamp } = record
+    const entry = await readEntry(this.client, key, request)
+    if (entry === undefined) return this.reportMissing(key, record)
+    const file = `${expected.kind}, ${expected.bytes.length} bytes`
+    if (entry === 'large') {
+      if (expected.kind === 'dataType') {
+        return this.compareItems(key, new CollectionDigest().add(expected.bytes), record)
+      }
+      return this.report({ kind: 'value', key, file, cluster: 'a large collection' })
     }
     const found = entry.value as StoredValue
     // In a table an object's fields have the order of the columns.
     const isSame = hasUniqueKeys() ? isSameStored : isSameValue
     if (!isSame(found, expected)) {
       const { kind, bytes } = found
-      const file = `${expected.kind}, ${expected.bytes.length} bytes`
       this.report({ kind: 'value', key, file, cluster: `${kind}, ${bytes.length} bytes` })
-    } else if (entry.expiresAtMs !== expiresAtMs && (expiresAtMs !== undefined || knowsExpiry())) {
-      const [file, cluster] = [timeText(expiresAtMs), timeText(entry.expiresAtMs)]
-      this.report({ kind: 'expiry', key, file, cluster })
-    } else if (withStamps && !isStampOf(entry.stamp, stamp)) {
+    } else if (this.compareExpiry(key, entry.expiresAtMs, record) && withStamps) {
+      if (isStampOf(entry.stamp, stamp)) return
       this.report({ kind: 'stamp', key, file: stamp, cluster: entry.stamp })
     }
+  }
+
+  /** Stamps are not compared, because an import cannot keep that of a collection in pages. */
+  private async compareItems(
+    key: string | Buffer,
+    expected: CollectionDigest,
+    record: TransferRecord,
+  ): Promise<void> {
+    const found = await digestOfKey(this.client, key, this.options.request, this.retryPolicy)
+    if (found === undefined) this.reportMissing(key, record)
+    else if (found.digest.equals(expected)) this.compareExpiry(key, found.expiresAtMs, record)
+    else this.report({ kind: 'value', key, file: expected.text, cluster: found.digest.text })
+  }
+
+  /** @returns whether the times agree. */
+  private compareExpiry(
+    key: string | Buffer,
+    foundMs: number | undefined,
+    { expiresAtMs }: TransferRecord,
+  ): boolean {
+    const isSame =
+      foundMs === expiresAtMs || (expiresAtMs === undefined && !this.options.knowsExpiry())
+    if (isSame) return true
+    this.report({ kind: 'expiry', key, file: timeText(expiresAtMs), cluster: timeText(foundMs) })
+    return false
+  }
+
+  private reportMissing(key: string | Buffer, { expiresAtMs }: TransferRecord): void {
+    // The key may have expired during the request.
+    if (expiresAtMs !== undefined && expiresAtMs <= this.options.wallMs()) return
+    this.report({ kind: 'missing', key })
   }
 
   private report(difference: Difference): void {

@@ -1,17 +1,26 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { StoredValue } from '@cassiopeia/client'
+import { StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
-import { CassioError, isTransient } from '@cassiopeia/protocol'
+import { CassioError, FeatureLevel, featureLevelOf, isTransient } from '@cassiopeia/protocol'
 import type { CopyTarget, TransferRequest } from '../common/client'
+import { StagedWrite } from '../common/collection-pages'
 import type { Progress } from '../common/progress'
+import { retried } from '../common/retried'
 import { prefixed } from '../import/run-import'
 import { ChangeFeed } from './changes'
+import { compareKey } from './compare-key'
 import { type Login, RedisErrorReply } from './connection'
 import type { CopiedKeys } from './copied-keys'
 import { findDeleted, hasLostItsData } from './deleted-keys'
 import { KeyQueue, type Work } from './key-queue'
 import { type Reason, SkippedKeys } from './skipped-keys'
-import { RedisSource, SCAN_START, type SourceValue } from './source'
+import {
+  isReplaced,
+  RedisSource,
+  SCAN_START,
+  type SourceCollection,
+  type SourceValue,
+} from './source'
 
 /**
  * Copies a Redis into the cluster while clients write to it.
@@ -26,6 +35,9 @@ import { RedisSource, SCAN_START, type SourceValue } from './source'
  * (`CopiedKeys`), as it may have been deleted.
  *
  * If Redis does not report changes, such passes are repeated.
+ *
+ * A large collection is read in pages, which are not of one moment. If it changes meanwhile, step 3
+ * copies it again, so the copy is exact once Redis' clients have stopped writing to it.
  */
 export interface RedisCopyOptions {
   readonly login: Login
@@ -99,6 +111,8 @@ export class RedisCopy {
   private isFinishing = false
   private listed = 0
   private size = 0
+  /** The size of the pages of collections that are still being copied. */
+  private pagedBytes = 0
 
   constructor(
     private readonly target: CopyTarget,
@@ -268,7 +282,7 @@ export class RedisCopy {
       isReserved = true
       return reserve(bytes)
     }
-    await this.retry(() => this.copy(key, isChange, reserveOnce))
+    await this.retry(() => whileReplaced(() => this.copy(key, isChange, reserveOnce)))
   }
 
   private async copy(
@@ -276,8 +290,8 @@ export class RedisCopy {
     isChange: boolean,
     reserve: (bytes: number) => Promise<void> | undefined,
   ): Promise<void> {
-    const { copied, request, prefix } = this.options
-    const found = await this.source.read(key, reserve)
+    const { copied, prefix } = this.options
+    const found = await this.source.read(key, reserve, takesPages(this.target))
     const name = prefixed(key, prefix) as Buffer
     const wasCopied = copied.has(key)
     if (found === undefined || 'left' in found) {
@@ -289,16 +303,13 @@ export class RedisCopy {
     }
     await copied.add(key)
     if (!isChange && this.mayHaveCopies && (await this.isSame(name, found))) {
-      this.left.note(key, found.lacks)
+      this.left.note(key, undefined)
       this.totals.same += 1
       return
     }
-    const { value, expiresAtMs } = found
+    let bytes: number | undefined
     try {
-      await this.target.set(name, value, {
-        ...request,
-        ...(expiresAtMs === undefined ? {} : { expiresAtMs }),
-      })
+      bytes = await this.write(name, found)
     } catch (error) {
       const reason = reasonOf(error)
       if (reason === undefined) throw error
@@ -307,11 +318,12 @@ export class RedisCopy {
       if (wasCopied) await this.remove(name)
       return
     }
-    this.left.note(key, found.lacks)
+    if (bytes === undefined) return
+    this.left.note(key, undefined)
     if (isChange) this.totals.changes += 1
     else {
       this.totals.keys += 1
-      this.totals.bytes += key.length + value.bytes.length
+      this.totals.bytes += key.length + bytes
     }
   }
 
@@ -320,14 +332,40 @@ export class RedisCopy {
     this.totals.changes += 1
   }
 
-  private async isSame(name: Buffer, { value, expiresAtMs }: SourceValue): Promise<boolean> {
-    const entry = await this.target.getEntry(name, {
-      ...this.options.request,
-      valueEncoding: 'stored',
-    })
-    if (entry === undefined || entry.expiresAtMs !== expiresAtMs) return false
-    const { kind, bytes } = entry.value as StoredValue
-    return kind === value.kind && bytes.equals(value.bytes)
+  private async isSame(name: Buffer, found: SourceValue | SourceCollection): Promise<boolean> {
+    const there = await compareKey(this.target, name, found, this.options.request, this.retryPolicy)
+    return there?.isSameValue === true && there.expiresAtMs === found.expiresAtMs
+  }
+
+  /** @returns the size of what was written. Undefined if the import was interrupted. */
+  private async write(
+    name: Buffer,
+    found: SourceValue | SourceCollection,
+  ): Promise<number | undefined> {
+    const { target, retryPolicy } = this
+    const { request } = this.options
+    const { expiresAtMs } = found
+    if ('value' in found) {
+      await target.set(name, found.value, { ...request, ...(expiresAtMs && { expiresAtMs }) })
+      return found.value.bytes.length
+    }
+    const staged = new StagedWrite(target.stage(name), request, retryPolicy)
+    let bytes = 0
+    try {
+      for await (const page of found.pages()) {
+        if (this.isCancelled() && !this.totals.complete) return undefined
+        await staged.append(new StoredValue('dataType', page))
+        bytes += page.length
+        this.pagedBytes += page.length
+        if (!this.totals.complete) this.options.onProgress(this.progress)
+      }
+      // Without any page, the key was deleted just now.
+      await (bytes > 0 ? staged.commit({ expiresAtMs }) : target.del(name, request))
+      return bytes
+    } finally {
+      this.pagedBytes -= bytes
+      await staged.abandon()
+    }
   }
 
   private retry<Result>(call: () => Promise<Result>): Promise<Result> {
@@ -338,7 +376,26 @@ export class RedisCopy {
     const { keys, same, bytes } = this.totals
     const done = Math.max(0, this.listed - this.work.size)
     const share = Math.min(1, done / Math.max(1, this.size))
-    return { keys: keys + same, bytes, share }
+    return { keys: keys + same, bytes: bytes + this.pagedBytes, share }
+  }
+}
+
+/** Whether the cluster can have collections that are too large for one value. */
+export function takesPages(target: CopyTarget): boolean {
+  return featureLevelOf(target.clusterMap()) >= FeatureLevel.largeCollections
+}
+
+/** A key that is replaced while its pages are read is begun at most this often. */
+const REPLACEMENTS_MAX = 16
+
+/** Repeats work on a key that is replaced in Redis meanwhile. */
+export async function whileReplaced<Result>(work: () => Promise<Result>): Promise<Result> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await work()
+    } catch (error) {
+      if (!isReplaced(error) || attempt === REPLACEMENTS_MAX) throw error
+    }
   }
 }
 
@@ -350,19 +407,11 @@ export function reasonOf(error: unknown): Reason | undefined {
 }
 
 /** Repeats a call as long as its errors may pass. @throws CassioError */
-export async function retry<Result>(
+export function retry<Result>(
   retryPolicy: RetryPolicy,
   call: () => Promise<Result>,
 ): Promise<Result> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      const result = await call()
-      retryPolicy.succeeded()
-      return result
-    } catch (error) {
-      await retryPolicy.afterFailure(readable(error), attempt)
-    }
-  }
+  return retried(retryPolicy, call, readable)
 }
 
 /** Turns a final refusal by Redis into an error with a code. */

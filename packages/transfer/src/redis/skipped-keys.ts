@@ -1,7 +1,7 @@
-/** Why a key of a Redis was not copied, or only partly. */
+/** Why a key of a Redis was not copied. */
 export type Reason =
   | { readonly what: 'type'; readonly type: string }
-  | { readonly what: 'large' | 'key' | 'groups' | 'denied' | 'moved' }
+  | { readonly what: 'large' | 'key' | 'denied' | 'moved' }
 
 const EXAMPLES_MAX = 3
 /** Further keys are only counted, perhaps more than once. */

@@ -1,22 +1,22 @@
 import { StoredValue } from '@cassiopeia/client'
-import { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
-import {
-  storedHash,
-  storedList,
-  storedSet,
-  storedSortedSet,
-  storedStream,
-} from '@cassiopeia/server'
+import { DATA_TYPE_BYTES_MAX, EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
+import { PAGE_BYTES } from '../common/collection-pages'
 import { type Login, RedisConnection, RedisErrorReply, type Reply } from './connection'
 import type { Reason } from './skipped-keys'
+import { COLLECTION_TYPES, sourcePages } from './source-pages'
+import { SourceStream } from './source-stream'
 
 /** A value that was read from Redis. */
 export interface SourceValue {
   readonly value: StoredValue
   /** Milliseconds since 1970 by the clock of this machine. */
   readonly expiresAtMs: number | undefined
-  /** The part of the value that cannot be copied, if any. */
-  readonly lacks: Reason | undefined
+}
+
+/** A collection that is too large for one value. It has not been read yet. */
+export interface SourceCollection extends Pick<SourceValue, 'expiresAtMs'> {
+  /** @throws RedisErrorReply; see `isReplaced`. */
+  pages(): AsyncIterable<Buffer>
 }
 
 /** Why a key cannot be copied at all. */
@@ -34,6 +34,10 @@ export const SCAN_START = '0'
 const PAGE_KEYS = '1000'
 /** In the memory of Redis, small items take many times their size. */
 const READ_BYTES_MAX = 16 * VALUE_BYTES_MAX
+/** A collection that takes more of the memory of Redis is read in pages, if that is possible. */
+const WHOLE_BYTES_MAX = 4 * DATA_TYPE_BYTES_MAX
+/** An item is assumed to take this much of it if Redis does not say. */
+const ITEM_BYTES = 128
 /** Smaller differences between the clocks are ignored, as a request may take that long. */
 const SAME_CLOCK_MS = 1_000
 
@@ -92,34 +96,46 @@ export class RedisSource {
 
   /**
    * @param reserve Waits until a value of about this size fits into memory.
+   * @param mayPage Whether the caller can take a collection in pages.
    *
    * @returns undefined when the key does not exist.
    */
   async read(
     key: Buffer,
     reserve: (bytes: number) => Promise<void> | undefined,
-  ): Promise<SourceValue | Unreadable | undefined> {
+    mayPage: boolean,
+  ): Promise<SourceValue | SourceCollection | Unreadable | undefined> {
     try {
-      const [type, expiresAtMs, bytes] = await Promise.all([
+      const [reply, expiresAtMs, bytes] = await Promise.all([
         this.call('TYPE', key),
         this.expiryOf(key),
         this.memoryOf(key),
       ])
+      const type = reply as string
       if (type === 'none' || expiresAtMs === null) return undefined
+      const isCollection = type === 'stream' || COLLECTION_TYPES.has(type)
+      if (!isCollection && type !== 'string') return { left: { what: 'type', type } }
+      const paged =
+        isCollection && mayPage
+          ? { expiresAtMs, pages: () => sourcePages(this, key, type) }
+          : undefined
+      if (paged !== undefined && (await this.sizeOf(key, type, bytes)) > WHOLE_BYTES_MAX) {
+        await reserve(4 * PAGE_BYTES)
+        return paged
+      }
       if (bytes > READ_BYTES_MAX) return { left: { what: 'large' } }
       await reserve(bytes)
-      const found = await this.valueOf(key, type as string)
-      if (found === undefined || 'left' in found) return found
-      if (found.value.bytes.length > VALUE_BYTES_MAX) return { left: { what: 'large' } }
-      return { ...found, expiresAtMs }
+      const value = await this.valueOf(key, type)
+      if (value === undefined) return undefined
+      if (paged !== undefined && value.bytes.length > DATA_TYPE_BYTES_MAX) return paged
+      if (value.bytes.length > VALUE_BYTES_MAX) return { left: { what: 'large' } }
+      return { value, expiresAtMs }
     } catch (error) {
-      const { word, message } = error as RedisErrorReply
+      const { word } = error as RedisErrorReply
       if (!(error instanceof RedisErrorReply)) throw error
-      // The key has been replaced by one of another type: read it again.
-      if (word === 'WRONGTYPE') return this.read(key, () => undefined)
+      if (isReplaced(error)) return this.read(key, () => undefined, mayPage)
       if (word === 'MOVED' || word === 'ASK') return { left: { what: 'moved' } }
       if (word === 'NOPERM') return { left: { what: 'denied' } }
-      if (message.includes('no such key')) return undefined
       throw error
     }
   }
@@ -189,74 +205,30 @@ export class RedisSource {
     }
   }
 
-  private async valueOf(
-    key: Buffer,
-    type: string,
-  ): Promise<Omit<SourceValue, 'expiresAtMs'> | Unreadable | undefined> {
-    const data = (items: Reply, store: (items: readonly Buffer[]) => Buffer) => {
-      const found = items as readonly Buffer[]
-      if (found.length === 0) return undefined
-      return { value: new StoredValue('dataType', store(found)), lacks: undefined }
-    }
-    switch (type) {
-      case 'string': {
-        const bytes = (await this.call('GET', key)) as Buffer | null
-        return bytes === null
-          ? undefined
-          : { value: new StoredValue('untyped', bytes), lacks: undefined }
-      }
-      case 'hash':
-        return data(await this.call('HGETALL', key), storedHash)
-      case 'list':
-        return data(await this.call('LRANGE', key, '0', '-1'), storedList)
-      case 'set':
-        return data(await this.call('SMEMBERS', key), storedSet)
-      case 'zset':
-        return data(await this.call('ZRANGE', key, '0', '-1', 'WITHSCORES'), sortedSetOf)
-      case 'stream':
-        return this.streamOf(key)
-      default:
-        return { left: { what: 'type', type } }
-    }
+  /** Without MEMORY USAGE, the size is estimated from the number of items. */
+  private async sizeOf(key: Buffer, type: string, memoryBytes: number): Promise<number> {
+    if (this.hasMemoryUsage) return memoryBytes
+    const command = COLLECTION_TYPES.get(type)?.count ?? 'XLEN'
+    return ITEM_BYTES * ((await this.call(command, key).catch(ifRefused(0))) as number)
   }
 
-  private async streamOf(key: Buffer): Promise<Omit<SourceValue, 'expiresAtMs'>> {
-    const [info, found] = await Promise.all([
-      this.call('XINFO', 'STREAM', key),
-      this.call('XRANGE', key, '-', '+'),
-    ])
-    const facts = info as readonly Reply[]
-    const fact = (name: string) => facts[facts.findIndex((each) => String(each) === name) + 1]
-    const entries = (found as [Buffer, Buffer[]][]).map(([id, fields]) => ({
-      id: streamId(id),
-      fields,
-    }))
-    const highest = streamId(fact('last-generated-id'))
-    // An entry may have been added between the two replies.
-    const last = entries.at(-1)?.id ?? highest
-    const isBehind =
-      last.ms > highest.ms || (last.ms === highest.ms && last.sequence > highest.sequence)
-    const bytes = storedStream(isBehind ? last : highest, entries)
-    const lacks = (fact('groups') as number) > 0 ? ({ what: 'groups' } as const) : undefined
-    return { value: new StoredValue('dataType', bytes), lacks }
+  private async valueOf(key: Buffer, type: string): Promise<StoredValue | undefined> {
+    if (type === 'string') {
+      const bytes = (await this.call('GET', key)) as Buffer | null
+      return bytes === null ? undefined : new StoredValue('untyped', bytes)
+    }
+    if (type === 'stream')
+      return new StoredValue('dataType', await new SourceStream(this, key).whole())
+    const { whole, store } = COLLECTION_TYPES.get(type)!
+    const parts = (await this.call(whole[0], key, ...whole.slice(1))) as readonly Buffer[]
+    return parts.length === 0 ? undefined : new StoredValue('dataType', store(parts))
   }
 }
 
-function sortedSetOf(items: readonly Buffer[]): Buffer {
-  const members = items.filter((_, i) => i % 2 === 0)
-  return storedSortedSet(
-    members.map((member, i) => ({ member, score: scoreOf(items[2 * i + 1]!.toString()) })),
-  )
-}
-
-function scoreOf(text: string): number {
-  if (text === 'inf') return Number.POSITIVE_INFINITY
-  return text === '-inf' ? Number.NEGATIVE_INFINITY : Number(text)
-}
-
-function streamId(text: Reply | undefined): { ms: bigint; sequence: bigint } {
-  const [ms, sequence] = String(text).split('-')
-  return { ms: BigInt(ms!), sequence: BigInt(sequence!) }
+/** Whether a command has failed because its key or consumer group has just been replaced. */
+export function isReplaced(error: unknown): boolean {
+  if (!(error instanceof RedisErrorReply)) return false
+  return ['WRONGTYPE', 'NOGROUP'].includes(error.word) || error.message.includes('no such key')
 }
 
 function wallMsOf(time: Reply): number {

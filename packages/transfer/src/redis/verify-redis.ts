@@ -1,16 +1,17 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
-import { isTransient, VALUE_BYTES_DEFAULT } from '@cassiopeia/protocol'
+import { isTransient, VALUE_BYTES_DEFAULT, ValueKind, valueBytesMax } from '@cassiopeia/protocol'
 import type { CopyTarget, TransferRequest } from '../common/client'
+import { readEntry } from '../common/collection-pages'
 import { KeySet } from '../common/key-set'
 import type { Progress } from '../common/progress'
 import { prefixed } from '../import/run-import'
+import { compareKey } from './compare-key'
 import type { Login } from './connection'
-import { reasonOf, retry } from './copy-redis'
+import { reasonOf, retry, takesPages, whileReplaced } from './copy-redis'
 import { KeyQueue, type Work } from './key-queue'
 import { SkippedKeys } from './skipped-keys'
-import { RedisSource, SCAN_START, type SourceValue } from './source'
+import { RedisSource, SCAN_START } from './source'
 
 export type RedisDifference = 'missing' | 'value' | 'expiry' | 'extra'
 
@@ -117,7 +118,8 @@ export class RedisVerify {
   }
 
   private async attempt(...[key, , reserve]: Parameters<Work>): Promise<void> {
-    const difference = await this.retry(() => this.compare(key, reserve)).catch((error) => {
+    const compare = () => whileReplaced(() => this.compare(key, reserve))
+    const difference = await this.retry(compare).catch((error) => {
       const reason = reasonOf(error)
       if (reason === undefined) throw error
       this.left.note(key, reason)
@@ -134,24 +136,26 @@ export class RedisVerify {
   ): Promise<RedisDifference | undefined> {
     const { request, prefix } = this.options
     const name = prefixed(key, prefix)
-    const found = await this.source.read(key, reserve)
-    const entry = await this.target.getEntry(name, { ...request, valueEncoding: 'stored' })
-    if (found === undefined) return entry === undefined ? undefined : 'extra'
+    const { target } = this
+    const found = await this.source.read(key, reserve, takesPages(target))
+    if (found === undefined) return (await readEntry(target, name, request)) && 'extra'
     if ('left' in found) {
       this.left.note(key, found.left)
       return undefined
     }
-    this.left.note(key, found.lacks)
-    if (entry === undefined) {
-      if (found.value.bytes.length <= VALUE_BYTES_DEFAULT) return 'missing'
+    this.left.note(key, undefined)
+    const there = await compareKey(target, name, found, request, this.retryPolicy)
+    if (there === undefined) {
+      if (!('value' in found)) return 'missing'
+      const { kind, bytes } = found.value
+      if (bytes.length <= valueBytesMax(ValueKind[kind], VALUE_BYTES_DEFAULT)) return 'missing'
       // Nodes accept values of this size only if they are configured to.
       this.left.note(key, { what: 'large' })
       return undefined
     }
-    const { kind, bytes } = entry.value as StoredValue
-    this.bytes += bytes.length
-    if (kind !== found.value.kind || !bytes.equals(found.value.bytes)) return 'value'
-    return isSameExpiry(found, entry.expiresAtMs) ? undefined : 'expiry'
+    this.bytes += there.bytes
+    if (!there.isSameValue) return 'value'
+    return isSameExpiry(found.expiresAtMs, there.expiresAtMs) ? undefined : 'expiry'
   }
 
   private retry<Result>(call: () => Promise<Result>): Promise<Result> {
@@ -159,7 +163,7 @@ export class RedisVerify {
   }
 }
 
-function isSameExpiry({ expiresAtMs }: SourceValue, there: number | undefined): boolean {
+function isSameExpiry(expiresAtMs: number | undefined, there: number | undefined): boolean {
   if (expiresAtMs === undefined || there === undefined) return expiresAtMs === there
   return Math.abs(expiresAtMs - there) <= SAME_EXPIRY_MS
 }

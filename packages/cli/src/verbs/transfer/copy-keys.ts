@@ -52,6 +52,12 @@ export async function copyKeys(
   if (!totals.complete) {
     throw interrupted(call, canResume ? `${renderKeys(totals.keys)} were exported` : undefined)
   }
+  if (totals.changing > 0) {
+    call.note(
+      `Changed during the export: ${renderKeys(totals.changing)} with a large collection. ` +
+        'Items may be missing from these, or come twice; their last lines have "changing":true.',
+    )
+  }
   return { ...totals, elapsedMs: meter.elapsedMs }
 }
 

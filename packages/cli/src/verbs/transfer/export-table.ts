@@ -17,6 +17,7 @@ import {
   type TransferClient,
   writeTable,
 } from '@cassiopeia/transfer'
+import { renderKeys } from '../../output/transfer'
 import { invalid, type VerbCall } from '../verb'
 import { type CopyTotals, copyKeys, headerOf, openExport, streamTarget, termsOf } from './copy-keys'
 import { interrupted, meterOf } from './progress'
@@ -143,8 +144,14 @@ async function* entriesOf(path: string): AsyncGenerator<readonly EntryInNotation
   yield* readExportLines(chunks, reading, (text) => JSON.parse(text) as EntryInNotation)
 }
 
-function remark({ rows, longestCell, apostrophes }: TableTotals, { note }: VerbCall): void {
+function remark(totals: TableTotals, { note }: VerbCall): void {
+  const { rows, longestCell, apostrophes, omitted } = totals
   const number = (count: number) => count.toLocaleString('en')
+  if (omitted > 0) {
+    note(
+      `Left out: ${renderKeys(omitted)} with a collection above 4 MiB. To export them, omit --format csv.`,
+    )
+  }
   if (apostrophes > 0) {
     note(
       `${number(apostrophes)} texts begin with an added apostrophe, as spreadsheets would take them for formulas. ` +

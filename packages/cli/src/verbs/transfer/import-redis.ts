@@ -33,13 +33,9 @@ export async function runRedisImport(call: VerbCall): Promise<VerbOutcome> {
   checkOptions(call)
   const address = readSourceUrl(String(input.operands[0]))
   const login = { address, password: passwordOf(call) }
-  const target = (await call.connect()) as unknown as CopyTarget & ClusterOf
+  const target = (await call.connect()) as unknown as CopyTarget
   await inspectSource(call, login)
   return input.flag('verify') ? verify(call, login, target) : copy(call, login, target)
-}
-
-interface ClusterOf {
-  clusterMap(): { readonly clusterId: string }
 }
 
 function checkOptions({ input }: VerbCall): void {
@@ -99,11 +95,7 @@ async function inspectSource({ note }: VerbCall, login: Login): Promise<void> {
   }
 }
 
-async function copy(
-  call: VerbCall,
-  login: Login,
-  target: CopyTarget & ClusterOf,
-): Promise<VerbOutcome> {
+async function copy(call: VerbCall, login: Login, target: CopyTarget): Promise<VerbOutcome> {
   const { input, request, note, print, showProgress, isWatched, environment } = call
   const { signal, ...writeRequest } = request
   const prefix = input.text('prefix') ?? ''
@@ -244,7 +236,6 @@ async function verify(call: VerbCall, login: Login, target: CopyTarget): Promise
 const REASON_TEXTS = Object.freeze({
   large: 'with a value that is too large; see --value-bytes-max of the nodes',
   key: 'with a name that is empty or longer than 65,535 bytes',
-  groups: 'with consumer groups, which are not copied (the entries are)',
   denied: 'that this user of Redis may not read',
   moved: 'that have moved to another node of the Redis Cluster; import that node, too',
 })

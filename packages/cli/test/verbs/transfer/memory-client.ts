@@ -54,6 +54,14 @@ export class MemoryClient implements TransferClient {
     }
   }
 
+  itemPages(): never {
+    throw new Error('this client has no large collections')
+  }
+
+  stage(): never {
+    return this.itemPages()
+  }
+
   where(): { partition: number } {
     return { partition: 512 }
   }

@@ -1,0 +1,132 @@
+import type { Entry, ItemsPage, StagedCommitOptions, StoredValue } from '@cassiopeia/client'
+import type { RetryPolicy } from '@cassiopeia/env'
+import { type CassioError, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
+import type { TransferClient, TransferRequest } from './client'
+import { CollectionDigest } from './collection-digest'
+import { retried } from './retried'
+
+/** A page has at most this many items, so that a node adds it in some tens of milliseconds. */
+export const PAGE_ITEMS = 2_000
+/** A page ends with the item that reaches this size. */
+export const PAGE_BYTES: number = 1024 * 1024
+/** Pages expire by themselves, so a run does not wait long to discard them. */
+const DISCARD_MS = 2_000
+
+type Reader = Pick<TransferClient, 'getEntry' | 'itemPages'>
+
+/** Splits items into groups for pages. An item that would make its group too large begins one. */
+export function* groupsOf<Item>(
+  items: readonly Item[],
+  bytesOf: (item: Item) => number,
+): Generator<Item[], void> {
+  let [from, bytes] = [0, 0]
+  for (const [i, item] of items.entries()) {
+    const more = bytesOf(item)
+    if (i > from && (bytes + more > 2 * PAGE_BYTES || i - from === 2 * PAGE_ITEMS)) {
+      yield items.slice(from, i)
+      ;[from, bytes] = [i, 0]
+    }
+    bytes += more
+  }
+  if (from < items.length) yield items.slice(from)
+}
+
+export function bytesOf(parts: readonly Buffer[]): number {
+  return parts.reduce((sum, { length }) => sum + length, 0)
+}
+
+/** Reads a key as it is stored. @returns 'large' for a collection that must be read in pages. */
+export function readEntry(
+  client: Reader,
+  key: string | Buffer,
+  request: TransferRequest,
+): Promise<Entry | 'large' | undefined> {
+  return client.getEntry(key, { ...request, valueEncoding: 'stored' }).catch((error) => {
+    if ((error as CassioError).code === 'CASSIO_VALUE_TOO_LARGE') return 'large' as const
+    throw error
+  })
+}
+
+/**
+ * Reads the pages of a collection. After an error that may pass, it continues where it was.
+ * @throws CassioError CASSIO_INVALID if the value is no collection.
+ */
+export async function* readPages(
+  client: Reader,
+  key: string | Buffer,
+  request: TransferRequest,
+  retryPolicy: RetryPolicy,
+): AsyncGenerator<ItemsPage, void> {
+  let from: string | undefined
+  const nextPage = async (pageSize = PAGE_ITEMS): Promise<ItemsPage | undefined> => {
+    const options = { ...request, pageSize, ...(from !== undefined && { from }) }
+    for await (const page of client.itemPages(key, options)) {
+      // A huge last item may make a page larger than an import could send.
+      const isTooLarge = (page.stored?.bytes.length ?? 0) > DATA_TYPE_BYTES_MAX
+      return isTooLarge && pageSize > 1 ? nextPage(pageSize >>> 1) : page
+    }
+    return undefined
+  }
+  do {
+    const page = await retried(retryPolicy, () => nextPage())
+    if (page === undefined) return
+    yield page
+    from = page.cursor
+  } while (from !== undefined)
+}
+
+/**
+ * Reads a key's collection for a comparison. Any other value has the digest of no pages.
+ * @returns undefined if the key has no value, or loses it meanwhile.
+ */
+export async function digestOfKey(
+  client: Reader,
+  key: string | Buffer,
+  request: TransferRequest,
+  retryPolicy: RetryPolicy,
+): Promise<{ digest: CollectionDigest; expiresAtMs: number | undefined } | undefined> {
+  const digest = new CollectionDigest()
+  let last: ItemsPage | undefined
+  try {
+    for await (const page of readPages(client, key, request, retryPolicy)) {
+      if (page.stored !== undefined) digest.add(page.stored.bytes)
+      last = page
+    }
+  } catch (error) {
+    if ((error as CassioError).code !== 'CASSIO_INVALID' || last !== undefined) throw error
+    return { digest, expiresAtMs: undefined }
+  }
+  return last?.collection && { digest, expiresAtMs: last.expiresAtMs }
+}
+
+/** Writes a collection page by page, and repeats each step as long as its errors may pass. */
+export class StagedWrite {
+  private readonly options: Pick<TransferRequest, 'timeoutMs' | 'signal'>
+  private isOver = false
+
+  constructor(
+    private readonly staged: ReturnType<TransferClient['stage']>,
+    { consistency: _, ...options }: TransferRequest,
+    private readonly retryPolicy: RetryPolicy,
+  ) {
+    this.options = options
+  }
+
+  append(page: StoredValue): Promise<void> {
+    return retried(this.retryPolicy, () => this.staged.append(page, this.options))
+  }
+
+  async commit(options: StagedCommitOptions): Promise<{ readonly superseded: boolean }> {
+    const commit = () => this.staged.commit({ ...this.options, ...options })
+    const receipt = await retried(this.retryPolicy, commit)
+    this.isOver = true
+    return receipt
+  }
+
+  /** Frees the space of the pages, unless they were committed. Never fails. */
+  async abandon(): Promise<void> {
+    if (this.isOver) return
+    this.isOver = true
+    await this.staged.discard({ timeoutMs: DISCARD_MS }).catch(() => {})
+  }
+}

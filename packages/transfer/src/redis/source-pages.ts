@@ -1,0 +1,88 @@
+import { storedHash, storedList, storedSet, storedSortedSet } from '@cassiopeia/server'
+import { bytesOf, groupsOf, PAGE_BYTES, PAGE_ITEMS } from '../common/collection-pages'
+import type { RedisSource } from './source'
+import { SourceStream } from './source-stream'
+
+/** The size of items is unknown at first, so the first request asks for few. */
+const FIRST_ITEMS = 8
+const GROWTH = 4
+
+interface CollectionType {
+  /** The command that reads it whole, without the key. */
+  readonly whole: readonly [string, ...string[]]
+  /** The command that counts its items. */
+  readonly count: string
+  /** The command that reads it by a cursor. Lists have none. */
+  readonly scan?: string
+  /** How many parts of a reply make one item. */
+  readonly step: number
+  readonly store: (parts: readonly Buffer[]) => Buffer
+}
+
+/** The collections of Redis by the name of their type, except for streams. */
+export const COLLECTION_TYPES: ReadonlyMap<string, CollectionType> = new Map<
+  string,
+  CollectionType
+>([
+  ['hash', { whole: ['HGETALL'], count: 'HLEN', scan: 'HSCAN', step: 2, store: storedHash }],
+  ['list', { whole: ['LRANGE', '0', '-1'], count: 'LLEN', step: 1, store: storedList }],
+  ['set', { whole: ['SMEMBERS'], count: 'SCARD', scan: 'SSCAN', step: 1, store: storedSet }],
+  // ZSCAN would return the members in no order, and each would change other counts of ranks.
+  [
+    'zset',
+    { whole: ['ZRANGE', '0', '-1', 'WITHSCORES'], count: 'ZCARD', step: 2, store: sortedSetOf },
+  ],
+])
+
+/**
+ * Reads a collection in pages, each a small collection. If it changes meanwhile, items may be
+ * missing or come twice. HSCAN and SSCAN may also repeat items while Redis resizes a table.
+ */
+export async function* sourcePages(
+  source: Pick<RedisSource, 'call'>,
+  key: Buffer,
+  typeName: string,
+): AsyncGenerator<Buffer, void> {
+  const type = COLLECTION_TYPES.get(typeName)
+  if (type === undefined) return yield* new SourceStream(source, key).pages(nextCount)
+  const { whole, scan, step, store } = type
+  for (let count = nextCount(), cursor = '0'; ; ) {
+    let parts: readonly Buffer[]
+    if (scan === undefined) {
+      const end = Number(cursor) + count
+      const range = [cursor, String(end - 1), ...whole.slice(3)]
+      parts = (await source.call(whole[0], key, ...range)) as Buffer[]
+      cursor = parts.length < count * step ? '0' : String(end)
+    } else {
+      const reply = await source.call(scan, key, cursor, 'COUNT', String(count))
+      parts = (reply as [Buffer, Buffer[]])[1]
+      cursor = String((reply as Buffer[])[0])
+    }
+    const items = parts.flatMap((_, i) => (i % step === 0 ? [parts.slice(i, i + step)] : []))
+    for (const group of groupsOf(items, bytesOf)) {
+      const page = store(group.flat())
+      count = nextCount(page, group.length, count)
+      yield page
+    }
+    if (cursor === '0') return
+  }
+}
+
+/** Returns how many items to ask for next, so that they take about `PAGE_BYTES`. */
+function nextCount(page?: Buffer, items = 0, asked = items): number {
+  if (page === undefined) return FIRST_ITEMS
+  const fitting = Math.ceil((items * PAGE_BYTES) / page.length)
+  return Math.max(1, Math.min(PAGE_ITEMS, fitting, GROWTH * asked))
+}
+
+function sortedSetOf(items: readonly Buffer[]): Buffer {
+  const members = items.filter((_, i) => i % 2 === 0)
+  return storedSortedSet(
+    members.map((member, i) => ({ member, score: scoreOf(items[2 * i + 1]!.toString()) })),
+  )
+}
+
+function scoreOf(text: string): number {
+  if (text === 'inf') return Number.POSITIVE_INFINITY
+  return text === '-inf' ? Number.NEGATIVE_INFINITY : Number(text)
+}
