@@ -1,4 +1,11 @@
-import { cellFault, cellSize, copyBytes, readUint32, writeUint32 } from '@cassiopeia/protocol'
+import {
+  cellFault,
+  cellSize,
+  copyBytes,
+  KEY_BYTES_MAX,
+  readUint32,
+  writeUint32,
+} from '@cassiopeia/protocol'
 import type { Slice, SliceAnswer, SlicePage, SliceRange } from './slice'
 
 /**
@@ -97,7 +104,8 @@ export function decodeSlice(source: Buffer, from: number, to: number): Slice | u
   while (ranges.length < rangeCount) {
     ranges.push({ isReverse: word() === 1, cellsMax: word(), lower: key(), upper: key() })
   }
-  const isValid = at === to && ranges.every(({ cellsMax }) => cellsMax > 0)
+  const areKeys = keys.every(({ length }) => length > 0 && length <= KEY_BYTES_MAX)
+  const isValid = at === to && areKeys && ranges.every(({ cellsMax }) => cellsMax > 0)
   return isValid ? { partition, keys, ranges } : undefined
 }
 

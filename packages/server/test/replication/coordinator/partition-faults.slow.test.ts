@@ -187,7 +187,10 @@ async function underLoad(
       const faults = disturb(world, cluster).finally(() => {
         world.isOver = true
       })
-      await Promise.all([faults, ...workers])
+      // A failure waits for the faults to end, because nodes may not be able to stop before.
+      for (const each of await Promise.allSettled([faults, ...workers])) {
+        if (each.status === 'rejected') throw each.reason
+      }
       cluster.simulation.buggify.enabled = false
       await world.sleep(8_000)
       await world.checkAll()
@@ -207,6 +210,6 @@ testSeeds('partitions: replicas move under load: no read goes back', 1, (seed) =
     await world.layFault()
     await cluster.add()
     await world.sleep(500)
-    await cluster.remove(seed % 4)
+    await cluster.drain(seed % 4)
   }),
 )

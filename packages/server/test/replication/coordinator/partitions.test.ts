@@ -128,6 +128,7 @@ describe('slices and mutations', () => {
       }
       const error = await failure(cells.mutate(node, [cells.cell(node, 'b', 'new'), old]))
       expect(error).toMatchObject({ code: 'CASSIO_STAMP_OLD' })
+      await cluster.simulation.sleep(100)
       for (const i of [1, 2]) expect(await cells.stored(cluster.node(i))).toEqual([])
       await cells.mutate(node, [old], ONE)
     })
