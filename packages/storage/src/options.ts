@@ -5,7 +5,7 @@ import {
   parseOptionTable,
 } from '@cassiopeia/protocol'
 import { PROVEN_ALONE, type TombstoneProof } from './delete-log/tombstone-proof'
-import type { PartitionOf } from './store'
+import type { PartitionOf } from './memtable/key-bytes'
 import { areBeginningRules, type BeginningRule, TEXT_KEYS } from './table/beginnings'
 import type { Compression } from './table/table-info'
 

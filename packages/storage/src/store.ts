@@ -5,9 +5,6 @@ import type { RangeSink, ShortRange } from './engine/range/short-range'
 import type { ScanRange } from './engine/scan/scan-span'
 import type { TableDamage, VerifyResult } from './jobs/job'
 
-/** Maps the key `bytes[from..to)`, whose `keyHash` is `hash`, to its partition. */
-export type PartitionOf = (hash: number, bytes: Uint8Array, from: number, to: number) => number
-
 /** Tells a scan how to continue after a cell. */
 export const Visit = Object.freeze({ next: 0, nextPartition: 1, stop: 2 })
 export type Visit = (typeof Visit)[keyof typeof Visit]

@@ -1,8 +1,8 @@
 import type { Clock, Timers } from '@cassiopeia/env'
 import { CELL_HEADER_BYTES, cellKeyLength, cellSize, keyHash } from '@cassiopeia/protocol'
 import type { VerifyResult } from '../jobs/job'
-import { cellPartition } from '../memtable/key-bytes'
-import type { CellStore, PartitionOf, StoreStats } from '../store'
+import { cellPartition, type PartitionOf } from '../memtable/key-bytes'
+import type { CellStore, StoreStats } from '../store'
 import {
   type BatchOperation,
   type Bytes,

@@ -1,6 +1,7 @@
 import type { Clock } from '@cassiopeia/env'
 import { type CassioError, keyHash } from '@cassiopeia/protocol'
-import type { CellStore, PartitionOf, ReadSink } from '../store'
+import type { PartitionOf } from '../memtable/key-bytes'
+import type { CellStore, ReadSink } from '../store'
 import { copyOfValue, isLive } from './pending-reads'
 
 /** How many reads of one `getMany` may wait for the disk at the same time. */

@@ -1,5 +1,4 @@
 import { CELL_HEADER_BYTES, cellKeyLength, keyHash } from '@cassiopeia/protocol'
-import type { PartitionOf } from '../store'
 
 /** Below this size a JavaScript loop is quicker than a call into native code. */
 const LOOP_BYTES_MAX = 64
@@ -86,6 +85,9 @@ export function compareCellKeys(a: Buffer, aAt: number, b: Buffer, bAt: number):
   if (looped === common) return aLength - bLength
   return a.compare(b, bFrom + looped, bFrom + bLength, aFrom + looped, aFrom + aLength)
 }
+
+/** Maps the key `bytes[from..to)`, whose `keyHash` is `hash`, to its partition. */
+export type PartitionOf = (hash: number, bytes: Uint8Array, from: number, to: number) => number
 
 /** The partition of a cell whose key has this hash. */
 export function cellPartition(

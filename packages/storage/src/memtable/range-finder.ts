@@ -1,6 +1,5 @@
 import { CELL_HEADER_BYTES, cellKeyLength, compareKeyOf, keyHash } from '@cassiopeia/protocol'
-import type { PartitionOf } from '../store'
-import { commonPrefix } from './key-bytes'
+import { commonPrefix, type PartitionOf } from './key-bytes'
 import type { Memtable } from './memtable'
 import { PAGE_SLOTS, type PageBounds } from './page-bounds'
 

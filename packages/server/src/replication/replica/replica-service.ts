@@ -123,7 +123,11 @@ export class ReplicaService implements WriteSink, ReadSink {
   onMutateRequest(link: Link, buffer: Buffer, from: number, to: number): void {
     const partitionAt = from + ReplicaRequest.rest
     const cells = decodeCells(buffer, partitionAt + PARTITION_BYTES, to)
-    if (cells === undefined || cells.length === 0) {
+    if (
+      cells === undefined ||
+      cells.length === 0 ||
+      !this.exists(readUint32(buffer, partitionAt))
+    ) {
       this.refuse(link, MessageType.WRITE_ACK, buffer, from, to, ReplicaOutcome.invalid)
       return
     }
@@ -150,7 +154,7 @@ export class ReplicaService implements WriteSink, ReadSink {
   /** SLICE. The buffer is not used again, so the keys need no copies. */
   onSliceRequest(link: Link, buffer: Buffer, from: number, to: number): void {
     const slice = decodeSlice(buffer, from + ReplicaRequest.rest, to)
-    if (slice === undefined) {
+    if (slice === undefined || !this.exists(slice.partition)) {
       this.refuse(link, MessageType.READ_ACK, buffer, from, to, ReplicaOutcome.invalid)
       return
     }
@@ -307,6 +311,11 @@ export class ReplicaService implements WriteSink, ReadSink {
       : partitionOfKeyAt(bytes, from, to, hash, view.table.partitionBits)
   }
 
+  /** Whether a partition that a request names exists. True while there is no cluster map. */
+  private exists(partition: number): boolean {
+    return this.view === undefined || partition < this.view.table.partitionCount
+  }
+
   private refusalOf(
     buffer: Buffer,
     from: number,
@@ -315,7 +324,6 @@ export class ReplicaService implements WriteSink, ReadSink {
   ): ReplicaOutcome | undefined {
     const { view } = this
     if (view === undefined) return ReplicaOutcome.staleMap
-    if (partition >= view.map.versions.length) return ReplicaOutcome.invalid
     const { version, readReplicas, move } = view.rowOf(partition)
     if (readUint32(buffer, from + ReplicaRequest.version) !== version)
       return ReplicaOutcome.staleMap

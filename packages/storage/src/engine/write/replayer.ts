@@ -1,9 +1,8 @@
 import { CELL_HEADER_BYTES, cellKeyLength, cellSize, crc32, keyHash } from '@cassiopeia/protocol'
 import type { ReplayTarget } from '../../commit-log/replay'
 import type { ChunkPool } from '../../memtable/chunk-pool'
-import { cellPartition } from '../../memtable/key-bytes'
+import { cellPartition, type PartitionOf } from '../../memtable/key-bytes'
 import { PREFETCH_MAX } from '../../memtable/memtable'
-import type { PartitionOf } from '../../store'
 import { isSeparable } from '../../values/reference'
 import { MemtableWithLog } from '../memtable-with-log'
 
