@@ -1,11 +1,11 @@
 import type { Collection, Steps } from '../../replication/headers/collection'
 
 /** A part of a collection, encoded as a small collection of the same type (`ValueKind.dataType`). */
-export interface CollectionPage {
+export interface CollectionPage<Cursor = Buffer> {
   /** Undefined if the page has no items. */
   readonly value: Buffer | undefined
   /** The cursor of the next page; undefined after the last one. */
-  readonly next: Buffer | undefined
+  readonly next: Cursor | undefined
 }
 
 /** Converts between the two forms of a data type: one value, and a header with elements. */

@@ -1,5 +1,10 @@
 import { DataType, HEADER_KIND, KEY_BYTES_MAX } from '@cassiopeia/protocol'
 import type { Login } from '../../../cluster/access/login'
+import {
+  type Collection,
+  PAGE_ELEMENTS_MAX,
+  type Steps,
+} from '../../../replication/headers/collection'
 import type { FoundValue } from '../../../services/keys/key-operation'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { argument, block, KEY, many, oneOf, optional, word } from '../arguments/command-arguments'
@@ -8,12 +13,14 @@ import { checkKey } from '../check-command'
 import type { CommandSpec } from '../command'
 import { hget } from '../data-types/hash'
 import { hget as hgetLarge } from '../data-types/large/hash'
-import { runSteps } from '../data-types/large/steps'
+import { pause, runSteps } from '../data-types/large/steps'
 import { readSortSource, type SortSource, sorted, sortSourceOf } from '../data-types/sorting'
 import { storedList } from '../data-types/stored-form'
 import { dataOf, dataValue, largeOf, textOf, typeOf } from '../key-command'
 import { FIRST_KEY, type MultiKeyOperation, multiKeyCommand } from '../multi-key-command'
 import { ownRefusal, syntaxError } from '../protocol/refusals'
+import type { Reply } from '../protocol/reply'
+import { StringsReply } from '../protocol/strings-reply'
 import { readAndRun } from './reading-command'
 
 interface SortRequest {
@@ -129,9 +136,21 @@ function sort(request: SortRequest, login: Login): MultiKeyOperation {
         return keys.find(name)
       },
     }
-    const elements = inOrder(keys.find(key), referred, request)
+    const source = keys.find(key)
+    const large = source?.kind === HEADER_KIND ? source.open!() : undefined
+    const elements = inOrder(source, large, referred, request)
     const offset = Math.max(0, limit.offset)
     const end = limit.count < 0 ? elements.count : Math.min(elements.count, offset + limit.count)
+    const { by, isText, isDescending } = request
+    if (
+      large !== undefined &&
+      gets.length === 0 &&
+      destination === undefined &&
+      !by?.includes(STAR)
+    ) {
+      const inputs = ['reply', by, isText, isDescending, offset, end]
+      return large.scan(inputs, () => replyInSteps(large, elements, offset, end))
+    }
     const wanted: Buffer[] = []
     for (let i = offset; i < end; i += 1) wanted.push(elements.at(i))
     if (gets.length > 1 && wanted.length * gets.length > RESULTS_MAX) {
@@ -148,13 +167,30 @@ function sort(request: SortRequest, login: Login): MultiKeyOperation {
   }
 }
 
+function* replyInSteps(
+  large: Collection,
+  elements: SortSource,
+  from: number,
+  to: number,
+): Steps<Reply> {
+  const reply = new StringsReply('array')
+  for (let i = from; i < to; i += 1) {
+    reply.add(elements.at(i))
+    if ((i + 1) % PAGE_ELEMENTS_MAX === 0) yield* pause(large)
+  }
+  return reply.finish()
+}
+
 function inOrder(
   found: FoundValue | undefined,
+  large: Collection | undefined,
   referred: Finder,
   { by, isText, isDescending }: SortRequest,
 ): SortSource {
-  const large = found?.kind === HEADER_KIND ? found.open!() : undefined
-  const source = large?.scan(['sort'], () => readSortSource(large)) ?? sortSourceOf(dataOf(found))
+  const isOrdered = by !== undefined
+  const source =
+    large?.scan(['sort', isOrdered], () => readSortSource(large, isOrdered)) ??
+    sortSourceOf(dataOf(found))
   if (by !== undefined && !by.includes(STAR)) {
     // There is nothing to sort by. Only lists and sorted sets have an order that can be reversed.
     if (!isDescending || found === undefined || typeOf(found) === 'set') return source

@@ -5,14 +5,14 @@ import {
   type ScanInput,
   type Steps,
 } from '../../../replication/headers/collection'
-import type { PageLimits } from '../../../services/keys/collection-form'
+import type { CollectionPage, PageLimits } from '../../../services/keys/collection-form'
 import type { Reply } from '../protocol/reply'
 import { StringsReply } from '../protocol/strings-reply'
+import { ItemCollector } from './item-collector'
 import { DataType, Items } from './items'
 import { MemberTable, memberOf, NOTHING, sortKeyAfter } from './large/member-table'
 import { ReadLimit } from './large/read-limit'
-import { pause, runSteps, sortInSteps } from './large/steps'
-import { storedItems } from './stored-form'
+import { compareTexts, pause, runSteps, sortInSteps } from './large/steps'
 
 /**
  * Union, intersection and difference of sets in any form. An intersection reads its smallest set,
@@ -32,13 +32,17 @@ export interface PartCursor {
   readonly from: Buffer
 }
 
-export const FIRST_PART: PartCursor = Object.freeze({ set: 0, count: 0, from: NOTHING })
+const FIRST_PART: PartCursor = Object.freeze({ set: 0, count: 0, from: NOTHING })
 
-export interface Part {
+interface Part {
   /** May be empty. Those of a union may also be in other parts. */
   readonly members: readonly Buffer[]
   readonly next: PartCursor | undefined
 }
+
+/** A page of a result ends at one of these limits, which keep adding it to a few milliseconds. */
+const PAGE: PageLimits = Object.freeze({ count: 1_024, bytes: 512 * 1024 })
+const PAGE_PARTS_MAX = 32
 
 type AnySet = Items | MemberTable
 
@@ -63,14 +67,14 @@ export class CombinedSets {
     this.read = sets
   }
 
-  /** Whether the result certainly stays within these limits. */
-  isWithin(limits: PageLimits): boolean {
+  /** Whether the sets are so large that a transaction on all members would delay other clients. */
+  get isLong(): boolean {
     let [count, bytes] = [0, 0]
     for (const set of this.read) {
       count += set.count
       bytes += set instanceof Items ? set.bytes.length : set.collection.bytes
     }
-    return count <= limits.count && bytes <= limits.bytes
+    return this.large !== undefined && (count > 2 * PAGE.count || bytes > 2 * PAGE.bytes)
   }
 
   /** @throws CassioError beyond the `ReadLimit`. */
@@ -88,8 +92,9 @@ export class CombinedSets {
     return this.run(['count', limit], () => this.countUpTo(limit))
   }
 
-  part(cursor: PartCursor): Part {
-    return this.run(['part', cursor.set, cursor.count], () => this.partAt(cursor))
+  /** Returns a page of the result. The pages of a union may have members in common. */
+  page(cursor: PartCursor = FIRST_PART): CollectionPage<PartCursor> {
+    return this.run(['page', cursor.set, cursor.count], () => this.pageAt(cursor))
   }
 
   private run<Result>(inputs: readonly ScanInput[], steps: () => Steps<Result>): Result {
@@ -119,10 +124,37 @@ export class CombinedSets {
   }
 
   private *build(alternative: string): Steps<Buffer | undefined> {
-    const members: Buffer[] = []
-    yield* this.collect(alternative, (member) => members.push(member))
+    const members: string[] = []
+    yield* this.collect(alternative, (member) => members.push(member.toString('latin1')))
+    return yield* this.toValue(members)
+  }
+
+  /** Gathers several parts if few of their members are in the result. */
+  private *pageAt(first: PartCursor): Steps<CollectionPage<PartCursor>> {
+    const members = new Set<string>()
+    let next: PartCursor | undefined = first
+    for (let [parts, bytes] = [0, 0]; next !== undefined && parts < PAGE_PARTS_MAX; parts += 1) {
+      if (members.size >= PAGE.count || bytes >= PAGE.bytes) break
+      const part: Part = yield* this.partAt(next)
+      for (const member of part.members) {
+        members.add(member.toString('latin1'))
+        bytes += member.length
+      }
+      next = part.next
+    }
+    return { value: yield* this.toValue([...members]), next }
+  }
+
+  /** @param members In latin1, without duplicates. */
+  private *toValue(members: readonly string[]): Steps<Buffer | undefined> {
     if (members.length === 0) return undefined
-    return storedItems(DataType.set, yield* sortInSteps(this.large, members, Buffer.compare))
+    const { large } = this
+    const items = new ItemCollector()
+    for (const member of yield* sortInSteps(large, members, compareTexts)) {
+      items.add(Buffer.from(member, 'latin1'))
+      if (large !== undefined && items.count % PAGE_ELEMENTS_MAX === 0) yield* pause(large)
+    }
+    return items.toValue(DataType.set)
   }
 
   private *countUpTo(limit: number): Steps<number> {

@@ -19,7 +19,7 @@ import {
   valueOfField,
 } from './member-table'
 import { ITEM_BYTES, READ_BYTES_MAX } from './read-limit'
-import { pause, sortInSteps } from './steps'
+import { compareTexts, pause, sortInSteps } from './steps'
 
 /** A step copies this many items into a page: about a millisecond. */
 const STEP_ITEMS = 8_192
@@ -73,22 +73,20 @@ function* page(
   if (cursor !== undefined && cursor.length !== 4) {
     throw new CassioError('CASSIO_INVALID', 'the cursor does not belong to a hash or set')
   }
-  const entries: (readonly [Buffer, Buffer])[] = []
-  const position = yield* visitPage(
-    new MemberTable(source),
-    cursor?.readUInt32BE(0) ?? 0,
-    limits,
-    (element) => {
-      entries.push([memberOf(element), valueOfField(element)])
-      return sizeOf(element)
-    },
-  )
+  const entries: (readonly [member: string, value: Buffer | undefined])[] = []
+  const isHash = source.type === DataType.hash
+  const visit = (element: Element) => {
+    entries.push([memberOf(element).toString('latin1'), isHash ? valueOfField(element) : undefined])
+    return sizeOf(element)
+  }
+  const from = cursor?.readUInt32BE(0) ?? 0
+  const position = yield* visitPage(new MemberTable(source), from, limits, visit)
   const next = position === 0 ? undefined : sortKeyAt(position)
   if (entries.length === 0) return { value: undefined, next }
   const items = new ItemCollector()
-  for (const entry of yield* sortInSteps(source, entries, (a, b) => Buffer.compare(a[0], b[0]))) {
-    items.add(entry[0])
-    if (source.type === DataType.hash) items.add(entry[1])
+  for (const entry of yield* sortInSteps(source, entries, (a, b) => compareTexts(a[0], b[0]))) {
+    items.add(Buffer.from(entry[0], 'latin1'))
+    if (entry[1] !== undefined) items.add(entry[1])
     if (items.count % STEP_ITEMS === 0) yield* pause(source)
   }
   return { value: items.toValue(source.type as DataType), next }

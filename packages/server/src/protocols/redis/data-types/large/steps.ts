@@ -55,6 +55,11 @@ export function* sortInSteps<Item>(
   return runs[0]!
 }
 
+/** Orders texts by their characters. For latin1 that is the order of the bytes, and faster. */
+export function compareTexts(a: string, b: string): number {
+  return a < b ? -1 : Number(a > b)
+}
+
 function* merge<Item>(
   collection: Collection,
   left: readonly Item[],
