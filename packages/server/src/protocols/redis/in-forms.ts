@@ -1,10 +1,11 @@
-import type { DataType } from '@cassiopeia/protocol'
+import { type DataType, ITEMS_TYPE_AT } from '@cassiopeia/protocol'
 import type { Collection } from '../../replication/headers/collection'
 import type { KeyOperation } from '../../services/keys/key-operation'
 import { parseScan } from './arguments/data-arguments'
 import type { Change } from './data-types/change'
+import { wrongType } from './data-types/items'
 import type { ScanPage, ScanRequest } from './data-types/scan-items'
-import { changing, inBothForms, reading, scanning } from './key-command'
+import { changing, dataOf, inBothForms, reading, scanning } from './key-command'
 import type { Reply } from './protocol/reply'
 
 /** Builds operations like their namesakes in key-command.ts, from a function for each form. */
@@ -31,10 +32,18 @@ export function inForms(type: DataType): FormOperations {
       inBothForms(type, changing(small, replyOf), (collection) => replyOf(large(collection))),
     reading: (small, large) => inBothForms(type, reading(small), large),
     scanning: (args, small, large) =>
-      inBothForms(type, scanning(args, small), (collection) => {
+      inBothForms(type, typeFirst(type, scanning(args, small)), (collection) => {
         const { next, items } = large(collection, parseScan(args), args)
         return [String(next), items]
       }),
+  }
+}
+
+/** As in Redis, a wrong type is reported before wrong options. */
+function typeFirst(type: DataType, operation: KeyOperation<Reply>): KeyOperation<Reply> {
+  return (found, changed) => {
+    if ((dataOf(found)?.[ITEMS_TYPE_AT] ?? type) !== type) throw wrongType()
+    return operation(found, changed)
   }
 }
 

@@ -4,14 +4,18 @@ import type { CollectionForm, CollectionForms, PageLimits } from '../keys/collec
 import type { FoundValue } from '../keys/key-operation'
 import type { KeyService } from '../keys/key-service'
 import type { AtomicKeys } from '../keys/transaction-keys'
-import { Staging, type StagingParts } from './staging'
+import {
+  inAttempts,
+  type Staging,
+  type StagingCaller,
+  type StagingParts,
+  unapplied,
+} from './staging'
 
 /** Adding a page of this size takes some milliseconds. */
 const COPY_PAGE: PageLimits = Object.freeze({ count: 1_024, bytes: 512 * 1024 })
 /** A transaction copies at most this many bytes of pages, and only if a header can list them. */
 const TRANSACTION_BYTES_MAX = 8 * 1024 * 1024
-/** A copy in pages is begun at most this often. */
-const ATTEMPTS_MAX = 3
 
 /**
  * Copies a large collection within a transaction. The copy is a new generation.
@@ -66,13 +70,6 @@ export interface CopyParts extends StagingParts {
   readonly keyService: Pick<KeyService, 'transact' | 'update' | 'readInPlace' | 'forms'>
 }
 
-export interface CopyCaller {
-  /** Returns bytes that differ in each call on each node. */
-  readonly newId: () => Buffer
-  /** Whether the client still waits. */
-  readonly isWanted: () => boolean
-}
-
 export interface CopyOrder {
   readonly from: Buffer
   readonly to: Buffer
@@ -87,29 +84,18 @@ export interface CopyOrder {
  *   source has changed in each attempt, or is no large collection any more.
  * @throws CassioError.
  */
-export async function copyInPages(
+export function copyInPages(
   parts: CopyParts,
   order: CopyOrder,
-  caller: CopyCaller,
+  caller: StagingCaller,
 ): Promise<boolean | undefined> {
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
-    const staging = new Staging(parts, order.to, caller.newId())
-    let isCopied: boolean | undefined
-    try {
-      isCopied = await copyOnce(parts, order, caller, staging)
-      if (isCopied !== undefined) return isCopied
-    } finally {
-      // If this fails, the pages expire.
-      if (isCopied !== true) void staging.discard().catch(() => {})
-    }
-  }
-  return undefined
+  return inAttempts(parts, order.to, caller, (staging) => copyOnce(parts, order, caller, staging))
 }
 
 async function copyOnce(
   { keyService }: CopyParts,
   { from, to, isReplacing }: CopyOrder,
-  { isWanted }: CopyCaller,
+  { isWanted }: StagingCaller,
   staging: Staging,
 ): Promise<boolean | undefined> {
   let version: Buffer | undefined
@@ -140,9 +126,4 @@ async function copyOnce(
     return true
   }
   return keyService.transact(commit, [from, to, staging.hiddenKey])
-}
-
-/** A page that may have been added has changed none of the user's keys. */
-function unapplied({ code, message, causes }: CassioError): never {
-  throw new CassioError(code, message, { causes, applied: 'none' })
 }

@@ -26,6 +26,8 @@ import type { AtomicKeys } from '../keys/transaction-keys'
  */
 
 const STAGED_MS = 3_600_000
+/** `inAttempts` begins a collection at most this often. */
+const ATTEMPTS_MAX = 3
 /** The name of the element that counts the pages. No data type uses this kind. */
 const PAGES = Buffer.of(255)
 /** A hidden key has this in place of a generation. No generation has the time 0. */
@@ -116,6 +118,41 @@ export class Staging {
   async discard(): Promise<void> {
     await this.parts.keyService.update(this.hiddenKey, deletion, { mayBeIdle: true })
   }
+}
+
+export interface StagingCaller {
+  /** Returns bytes that differ in each call on each node. */
+  readonly newId: () => Buffer
+  /** Whether the client still waits. */
+  readonly isWanted: () => boolean
+}
+
+/**
+ * Builds a collection for a key, and begins again as long as `attempt` returns undefined.
+ * @returns undefined if it has done so each time.
+ */
+export async function inAttempts<Result>(
+  parts: StagingParts,
+  key: Buffer,
+  caller: StagingCaller,
+  attempt: (staging: Staging) => Promise<Result | undefined>,
+): Promise<Result | undefined> {
+  for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts += 1) {
+    const staging = new Staging(parts, key, caller.newId())
+    try {
+      const result = await attempt(staging)
+      if (result !== undefined) return result
+    } finally {
+      // After a commit nothing is left to discard. If this fails, the pages expire.
+      void staging.discard().catch(() => {})
+    }
+  }
+  return undefined
+}
+
+/** A page that may have been added has changed none of the user's keys. */
+export function unapplied({ code, message, causes }: CassioError): never {
+  throw new CassioError(code, message, { causes, applied: 'none' })
 }
 
 /** Returns the id of a value's generation; undefined unless the value is a header. */

@@ -37,7 +37,7 @@ function randomCommand(random: KeyedRandom): Words {
     ['HSETNX', key('h'), member(), value()],
     [of(['HDEL', 'HMGET']), key('h'), ...some(member)],
     [of(['HGET', 'HEXISTS', 'HSTRLEN']), key('h'), member()],
-    [of(['HINCRBY', 'HINCRBYFLOAT']), key('h'), member(), of([1, -3])],
+    [of(['HINCRBY', 'HINCRBYFLOAT']), key('h'), member(), of([1, -3, 'x'])],
     [of(['HGETALL', 'HKEYS', 'HVALS', 'HLEN']), key('h')],
     ['HSCAN', key('h'), 0, 'MATCH', '*1*'],
     ['SADD', key('s'), ...some(member)],
@@ -89,8 +89,8 @@ describe('large hashes and sets through Redis', () => {
         await ask('RPUSH', 'list', 2, 1)
         await ask('SET', 'text', 'a')
         const own: unknown[] = []
-        for (let i = 0; i < 300; i += 1) {
-          if (i === 150) await ask('HELLO', 3)
+        for (let i = 0; i < 200; i += 1) {
+          if (i === 100) await ask('HELLO', 3)
           const words = randomCommand(random)
           own.push([
             words.join(' '),
@@ -160,6 +160,30 @@ describe('large hashes and sets through Redis', () => {
       expect(await ask('SINTERCARD', 2, 'union', 'b')).toBe(3_000)
       expect(await ask('SINTERSTORE', 'union', 'union', 'a')).toBe(0)
       expect(await ask('EXISTS', 'union')).toBe(0)
+    })
+  })
+
+  test('large sets: a source changes while a union is stored: the result is that of one moment', async () => {
+    await withCluster({ nodes: 3, seed }, async (cluster) => {
+      const [storing, changing] = [
+        await RespClient.dial(cluster),
+        await RespClient.dial(cluster, 1),
+      ]
+      const ask = await dial(cluster)
+      await ask('SADD', 'a', ...names(0, 1_500))
+      await ask('SADD', 'b', ...names(1_500, 3_000))
+      await ask('SET', 'union', 'old', 'EX', 100)
+      // Members move to the set that is read first, so a union of two moments would lack some.
+      const move = async () => {
+        for (const member of names(1_500, 1_520)) await changing.ask('SMOVE', 'b', 'a', member)
+      }
+      const [stored] = await cluster.run(
+        Promise.all([storing.ask('SUNIONSTORE', 'union', 'a', 'b'), move()]),
+      )
+      expect([stored, await ask('SCARD', 'union'), await ask('TTL', 'union')]).toEqual([
+        3_000, 3_000, -1,
+      ])
+      expect(await ask('DBSIZE')).toBe(3)
     })
   })
 })

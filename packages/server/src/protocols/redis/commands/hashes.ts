@@ -117,11 +117,14 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
     '2.6.0',
     [FIELD, argument('increment', 'double')],
     'Adds a floating-point number to the number in a field.',
-    ([field, by]) =>
-      changing(
+    ([field, by]) => {
+      // A wrong increment is reported before a wrong type.
+      const increment = hash.parseIncrement(by!)
+      return changing(
         (present) => hash.hincrbyfloat(present, field!, by!),
-        (found) => large.hincrbyfloat(found, field!, by!),
-      ),
+        (found) => large.hincrbyfloat(found, field!, increment),
+      )
+    },
   ),
   command(
     'hrandfield',

@@ -2,14 +2,14 @@ import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { argument, KEY, many, optional } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
 import { DataType } from '../data-types/items'
-import { scard } from '../data-types/set'
 import { type Combination, CombinedSets } from '../data-types/set-algebra'
-import { dataOf, dataValue, largeOf } from '../key-command'
-import { countedKeys, multiKeyCommand } from '../multi-key-command'
+import { dataOf, largeOf } from '../key-command'
+import { countedKeys } from '../multi-key-command'
 import { refusal } from '../protocol/refusals'
 import { parsePositive } from './pop-operations'
 import { readingCommand } from './reading-command'
 import { parseLimit } from './sorted-set-algebra'
+import { storingCommand } from './storing-command'
 
 export const SET_ALGEBRA_COMMANDS: readonly CommandSpec[] = [
   ...combining('sinter', 'Returns the members that all sets contain.'),
@@ -65,23 +65,19 @@ function combining(name: Combination, summary: string): readonly CommandSpec[] {
       multiKey: (_session, names) => (keys) =>
         combined(name, keys, names).members('read the sets in pages with SSCAN'),
     }),
-    multiKeyCommand({
-      name: `${name}store`,
-      arity: -3,
-      flags: ['write', 'denyoom'],
-      keys: { first: 1, last: -1, step: 1 },
-      group: 'set',
-      since: '1.0.0',
-      arguments: [{ name: 'destination', type: 'key' }, many(KEY)],
-      summary: `Like ${name.toUpperCase()}, but stores the result under a key. Returns the number of members.`,
-      multiKey:
-        (_session, [destination, ...names]) =>
-        (keys) => {
-          const value = combined(name, keys, names).value('read the sets in pages with SSCAN')
-          const next = value === undefined ? null : dataValue(value)
-          return keys.update(destination!, () => ({ next, reply: scard(value) }))
-        },
-    }),
+    storingCommand(
+      {
+        name: `${name}store`,
+        arity: -3,
+        flags: ['write', 'denyoom'],
+        keys: { first: 1, last: -1, step: 1 },
+        group: 'set',
+        since: '1.0.0',
+        arguments: [{ name: 'destination', type: 'key' }, many(KEY)],
+        summary: `Like ${name.toUpperCase()}, but stores the result under a key. Returns the number of members.`,
+      },
+      ([to, ...sources]) => ({ to: to!, sources, open: (keys) => combined(name, keys, sources) }),
+    ),
   ]
 }
 

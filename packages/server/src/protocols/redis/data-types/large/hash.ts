@@ -2,7 +2,8 @@ import type { Collection, Element } from '../../../../replication/headers/collec
 import type { Reply } from '../../protocol/reply'
 import { StringsReply } from '../../protocol/strings-reply'
 import { distinct } from '../arguments'
-import { floatSum, integerSum, parseIncrement } from '../hash'
+import { floatSum, integerSum } from '../hash'
+import type { LongDouble } from '../long-double'
 import { pickElements } from './member-picks'
 import { MemberTable, memberOf, valueOfField } from './member-table'
 import { ReadLimit } from './read-limit'
@@ -65,10 +66,10 @@ export function hincrby(hash: Collection, field: Buffer, by: bigint): bigint {
   return sum
 }
 
-export function hincrbyfloat(hash: Collection, field: Buffer, by: Buffer): Buffer {
+export function hincrbyfloat(hash: Collection, field: Buffer, by: LongDouble): Buffer {
   const table = new MemberTable(hash)
   const before = table.get(field)
-  const sum = floatSum(before, parseIncrement(by))
+  const sum = floatSum(before, by)
   table.set(field, sum, before)
   return sum
 }

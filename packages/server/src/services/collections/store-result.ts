@@ -1,0 +1,73 @@
+import { CassioError } from '@cassiopeia/protocol'
+import type { CollectionPage } from '../keys/collection-form'
+import type { TransactionKeys } from '../keys/transaction-keys'
+import {
+  inAttempts,
+  type Staging,
+  type StagingCaller,
+  type StagingParts,
+  unapplied,
+} from './staging'
+
+/** Says how to compute a collection from other keys. */
+export interface ResultOrder<Cursor> {
+  readonly to: Buffer
+  /** All keys that the result depends on. */
+  readonly sources: readonly Buffer[]
+  /** Computes a page. It gets a cursor only while no source has changed since the first page. */
+  page(keys: TransactionKeys, cursor: Cursor | undefined): CollectionPage<Cursor>
+  /** Stores a result that has at most one page. @returns its number of items. */
+  store(keys: TransactionKeys, value: Buffer | undefined): number
+}
+
+/**
+ * Stores a result of any size through a `Staging`. Each page has its own time limit. The result
+ * appears in a transaction that finds all sources unchanged since the first page.
+ *
+ * @returns the number of its items; undefined if a source has changed in each attempt.
+ * @throws the errors of `order`; CassioError.
+ */
+export function storeInPages<Cursor>(
+  parts: StagingParts,
+  order: ResultOrder<Cursor>,
+  caller: StagingCaller,
+): Promise<number | undefined> {
+  return inAttempts(parts, order.to, caller, (staging) => storeOnce(parts, order, caller, staging))
+}
+
+async function storeOnce<Cursor>(
+  { keyService }: StagingParts,
+  order: ResultOrder<Cursor>,
+  { isWanted }: StagingCaller,
+  staging: Staging,
+): Promise<number | undefined> {
+  const { to, sources } = order
+  const versionsIn = (keys: TransactionKeys) => sources.map((key) => keys.versionOf(key)).join()
+  let versions: string | undefined
+  let cursor: Cursor | undefined
+  const readPage = (keys: TransactionKeys) => {
+    const present = versionsIn(keys)
+    return present === (versions ?? present) ? { ...order.page(keys, cursor), present } : undefined
+  }
+  let pages = 0
+  const append = (value: Buffer) => staging.append(pages++, value).catch(unapplied)
+  // A page is kept until another one follows, so that a small result takes the small form.
+  let last: Buffer | undefined
+  do {
+    if (!isWanted()) throw new CassioError('CASSIO_CLOSED', 'the client has disconnected')
+    const page = await keyService.transact(readPage, sources)
+    if (page === undefined) return undefined
+    if (page.value !== undefined && last !== undefined) await append(last)
+    last = page.value ?? last
+    versions = page.present
+    cursor = page.next
+  } while (cursor !== undefined)
+  if (pages > 0) await append(last!)
+  const commit = (keys: TransactionKeys): number | undefined => {
+    if (versionsIn(keys) !== versions) return undefined
+    if (pages === 0) return order.store(keys, last)
+    staging.commit(keys, pages, 0)
+    return keys.find(to)!.open!().count
+  }
+  return keyService.transact(commit, [...sources, to, staging.hiddenKey])
+}
