@@ -244,6 +244,15 @@ const WORKLOADS = {
     ':1\r\n'.length,
     (chunk) => [...['SETRANGE', `k${chunk}`, '0', 'v']],
   ),
+  'collections.kept-values': bySdk(
+    'get of a list of 1,000 elements',
+    {
+      nodes: 1,
+      callers: 1,
+      fill: (_, side) => side.redis().rpush('list', ...Array(1_000).fill('x'.repeat(100))),
+    },
+    (client) => client.get('list', { valueEncoding: 'stored' }),
+  ),
   'redis.gathered-reads': pipelined('GET', 100, 64),
   'redis.lent-values': pipelined('GET', 8 * KIB * KIB, 1),
   'redis.plain-mset': pipelinedWords('MSET of 10 keys', '+OK\r\n'.length, (chunk, i) => [

@@ -2,6 +2,7 @@ import type { Ports } from '@cassiopeia/env'
 import { Files } from '@cassiopeia/files'
 import { ValueKind, valueBytesMax } from '@cassiopeia/protocol'
 import { SharedTimer } from '../base/common/shared-timer'
+import { usesShortcut } from '../base/common/shortcuts'
 import { Acceptor, type AcceptorOwner } from '../base/transport/acceptor'
 import { type TransportPorts, transportPorts } from '../base/transport/transport-ports'
 import { AccessCalls, type EditDecision } from '../cluster/access/access-calls'
@@ -29,9 +30,10 @@ import type { Watches } from '../replication/watch/watches'
 import { GenerationService } from '../services/collections/generation-service'
 import { FileSweeper } from '../services/files/file-sweeper'
 import { NodeFileStore } from '../services/files/node-file-store'
+import { AssembledValues } from '../services/keys/assembled-values'
 import { clientBudgets } from '../services/keys/client-budgets'
 import type { CollectionForm } from '../services/keys/collection-form'
-import { ASSEMBLY_BYTES_MAX, CollectionReader } from '../services/keys/collection-reader'
+import { ASSEMBLY_SHARE, CollectionReader } from '../services/keys/collection-reader'
 import { KeyService } from '../services/keys/key-service'
 import { NodeContext } from '../services/keys/node-context'
 import { RequestBudget } from '../services/keys/request-budget'
@@ -253,10 +255,12 @@ function connectKeyServices(
     transport,
     notFormed,
   })
+  const assemblyBytes = settings.memory.limits.answers * ASSEMBLY_SHARE
   const collections = new CollectionReader(
     keyService,
     valueBytesMax(ValueKind.dataType, settings.valueBytesMax),
-    new RequestBudget(ASSEMBLY_BYTES_MAX, ports.timers, () => parts.time.refresh()),
+    new RequestBudget(assemblyBytes, ports.timers, () => parts.time.refresh()),
+    usesShortcut(ports, 'collections.kept-values') ? new AssembledValues(assemblyBytes) : undefined,
   )
   const watches = openWatches(parts, coordinator.reads, collections, view)
   const access = new AccessControl({

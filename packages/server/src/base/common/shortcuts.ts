@@ -30,6 +30,7 @@ export const SHORTCUTS = [
 
   // Large collections
   'collections.guesses',
+  'collections.kept-values',
   'collections.known-elements',
   'collections.sole-writes',
 

@@ -1,7 +1,6 @@
 import {
   CELL_STAMP_AT,
   CellFlag,
-  type CollectionSize,
   type ConsistencyCode,
   ConsistencyLevel,
   cellBytes,
@@ -20,6 +19,7 @@ import {
   ValueKind,
   writeCell,
 } from '@cassiopeia/protocol'
+import type { AssembledValues } from './assembled-values'
 import type { FoundValue } from './key-operation'
 import type { KeyService } from './key-service'
 import type { RequestBudget } from './request-budget'
@@ -27,8 +27,11 @@ import type { RequestBudget } from './request-budget'
 /** A consistency level, or a read that also sees atomic operations in progress. */
 export type ReadLevel = ConsistencyCode | 'SERIAL'
 
-/** Collections that are being assembled take at most this much memory, unless one alone does. */
-export const ASSEMBLY_BYTES_MAX: number = 16 * 1024 * 1024
+/**
+ * Collections that are being assembled take at most this share of the memory for answers, unless
+ * one alone does. Values that are kept afterwards take as much again.
+ */
+export const ASSEMBLY_SHARE: number = 1 / 8
 /** While it is assembled, an element takes about this much memory besides twice its bytes. */
 const ELEMENT_BYTES = 200
 
@@ -50,6 +53,8 @@ export class CollectionReader {
     /** The limit for an assembled value. */
     private readonly bytesMax: number,
     private readonly budget: RequestBudget,
+    /** Undefined if the shortcut is off. */
+    private readonly kept: AssembledValues | undefined,
   ) {}
 
   /** Like `KeyService.read`. @throws CassioError like all reads. */
@@ -74,7 +79,7 @@ export class CollectionReader {
   ): Promise<FoundValue | undefined> {
     if (this.isTooLarge(header.bytes)) return omitted(header)
     const use = (found: FoundValue | undefined) => found && this.valueOf(found)
-    return this.readWithin(key, collectionSizeOf(header.bytes), level, deadlineMs, use)
+    return this.readWithin(key, header, level, deadlineMs, use)
   }
 
   /**
@@ -85,11 +90,10 @@ export class CollectionReader {
    */
   async assembleVersion(cell: Buffer, deadlineMs: number): Promise<Buffer | undefined> {
     const key = cellKey(cell, 0)
-    const stamp = cell.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
+    const header = headerIn(cell, 0)
     const use = (found: FoundValue | undefined) =>
-      found?.stamp.equals(stamp) ? this.valueOf(found) : undefined
-    const size = collectionSizeOf(cellValue(cell, 0))
-    const found = await this.readWithin(key, size, ConsistencyLevel.QUORUM, deadlineMs, use)
+      found?.stamp.equals(header.stamp) ? this.valueOf(found) : undefined
+    const found = await this.readWithin(key, header, ConsistencyLevel.QUORUM, deadlineMs, use)
     return found && cellOf(key, found)
   }
 
@@ -136,25 +140,44 @@ export class CollectionReader {
     return bytes + items * itemsWidthFor(bytes) > this.bytesMax
   }
 
+  /** Reads a collection again, as soon as there is memory for the size that `header` shows. */
   private async readWithin(
     key: Buffer,
-    { count, bytes }: CollectionSize,
+    header: FoundValue,
     level: ReadLevel,
     deadlineMs: number | undefined,
     use: (found: FoundValue | undefined) => FoundValue | undefined,
   ): Promise<FoundValue | undefined> {
+    const known = this.kept?.get(key, header.stamp)
+    if (known !== undefined) return known
+    const { count, bytes } = collectionSizeOf(header.bytes)
     const memoryBytes = 2 * bytes + count * ELEMENT_BYTES
     await this.budget.enter(memoryBytes, deadlineMs)
     try {
-      if (level !== 'SERIAL') {
-        const bytesOf = (value: FoundValue | undefined) => value?.bytes.length ?? 0
-        return await this.keys.readInPlace(key, level, use, bytesOf, deadlineMs)
+      // Another read may have assembled it while this one waited.
+      const value =
+        this.kept?.get(key, header.stamp) ?? (await this.readAgain(key, level, deadlineMs, use))
+      // One replica may have old elements, and a later version may be one inside a round.
+      if (level !== ConsistencyLevel.ONE && value?.stamp.equals(header.stamp)) {
+        this.kept?.set(key, value)
       }
-      const options = { mayBeIdle: true, ...(deadlineMs !== undefined && { deadlineMs }) }
-      return await this.keys.update(key, (found) => ({ reply: use(found) }), options)
+      return value
     } finally {
       this.budget.give(memoryBytes)
     }
+  }
+
+  private readAgain(
+    key: Buffer,
+    level: ReadLevel,
+    deadlineMs: number | undefined,
+    use: (found: FoundValue | undefined) => FoundValue | undefined,
+  ): Promise<FoundValue | undefined> {
+    if (level !== 'SERIAL') {
+      return this.keys.readInPlace(key, level, use, (value) => value?.bytes.length ?? 0, deadlineMs)
+    }
+    const options = { mayBeIdle: true, ...(deadlineMs !== undefined && { deadlineMs }) }
+    return this.keys.update(key, (found) => ({ reply: use(found) }), options)
   }
 }
 

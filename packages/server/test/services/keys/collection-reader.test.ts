@@ -27,8 +27,12 @@ interface World {
   fill(key: string, hash: Record<string, string>): Promise<void>
 }
 
-async function withWorld(nodes: number, body: (world: World) => Promise<void>): Promise<void> {
-  await withCluster({ nodes, seed: 'collection reader' }, async (cluster) => {
+async function withWorld(
+  nodes: number,
+  body: (world: World) => Promise<void>,
+  node: { shortcutsOff?: string[] } = {},
+): Promise<void> {
+  await withCluster({ nodes, seed: 'collection reader', node }, async (cluster) => {
     const client = await connectClient(cluster)
     const connection = await RespClient.dial(cluster)
     const redis = (...args: string[]) => cluster.run(connection.ask(...args))
@@ -43,50 +47,74 @@ async function withWorld(nodes: number, body: (world: World) => Promise<void>): 
 
 describe('large collections as values', () => {
   test('collections: up to the limit of a value: each way to read gives the value', async () => {
-    await withWorld(3, async ({ cluster, client, redis, fill, all }) => {
-      const run = <Result>(work: Promise<Result>) => cluster.run(work)
-      const watch = client.watch({ key: 'h' })
-      await run(watch.started)
+    await withWorld(
+      3,
+      async ({ cluster, client, redis, fill, all }) => {
+        const run = <Result>(work: Promise<Result>) => cluster.run(work)
+        const watch = client.watch({ key: 'h' })
+        await run(watch.started)
+        await fill('h', MEDIUM)
+        const entry = (await run(client.getEntry('h')))!
+        expect(entry.value).toEqual(MEDIUM)
+        expect((await run(watch.next())).value).toMatchObject(entry)
+        // Only the large form has several pages.
+        const [first] = await all(client.itemPages('h', { pageSize: 30 }))
+        expect(first!.cursor).toBeDefined()
+        const { votes } = await run(client.explain('h'))
+        expect(votes[0]!.valueBytes).toBe(first!.collection!.bytes)
+        for (const consistency of ['ONE', 'ALL', 'SERIAL'] as const) {
+          expect(await run(client.getEntry('h', { consistency }))).toEqual(entry)
+        }
+        expect(await all(client.scan())).toEqual([{ key: 'h', ...entry }])
+        expect(await all(client.keys())).toEqual(['h'])
+        expect(await run(client.transaction((keys) => keys.get('h')))).toEqual(MEDIUM)
+        expect(await run(client.update('h', () => undefined))).toEqual(MEDIUM)
+        for (const node of [0, 1, 2]) {
+          const other = await connectClient(cluster, { name: `client ${node}` })
+          expect((await run(other.set('h', 1, { ifAbsent: true }))).current).toEqual(entry)
+          expect(JSON.parse((await ask(cluster, 'GET', '/v1/keys/h', { node })).body)).toEqual(
+            MEDIUM,
+          )
+        }
+        expect((await failure(run(client.increment('h')))).code).toBe('CASSIO_INVALID')
+        for (const path of ['/v1/batch?json=plain', '/v1/batch?json=plain&atomic']) {
+          const answer = await ask(cluster, 'POST', path, { body: '{"do":"get","key":"h"}' })
+          expect(linesOf(answer)).toEqual([{ found: true, ...entry }])
+        }
+
+        const mirror = client.mirror('h')
+        await run(mirror.ready)
+        expect(await run(client.touch('h', { ttlMs: 60_000 }))).toBe(true)
+        await redis('HSET', 'h', 'new', 'value')
+        await cluster.advance(1_000)
+        expect(mirror.get('h')).toEqual({ ...MEDIUM, new: 'value' })
+        expect(await run(client.ttl('h'))).toBeGreaterThan(50_000)
+
+        const stored = await run(client.get<StoredValue>('h', { valueEncoding: 'stored' }))
+        await run(client.set('copy', stored))
+        expect(await redis('HLEN', 'copy')).toBe(41)
+        const { stamp } = (await run(client.getEntry('h')))!
+        expect((await run(client.del('h', { ifStamp: stamp }))).applied).toBe(true)
+      },
+      { shortcutsOff: ['collections.kept-values'] },
+    )
+  })
+
+  test('collections: read again: the elements are read only after a change', async () => {
+    await withWorld(1, async ({ cluster, client, redis, fill }) => {
       await fill('h', MEDIUM)
-      const entry = (await run(client.getEntry('h')))!
-      expect(entry.value).toEqual(MEDIUM)
-      expect((await run(watch.next())).value).toMatchObject(entry)
-      // Only the large form has several pages.
-      const [first] = await all(client.itemPages('h', { pageSize: 30 }))
-      expect(first!.cursor).toBeDefined()
-      const { votes } = await run(client.explain('h'))
-      expect(votes[0]!.valueBytes).toBe(first!.collection!.bytes)
-      for (const consistency of ['ONE', 'ALL', 'SERIAL'] as const) {
-        expect(await run(client.getEntry('h', { consistency }))).toEqual(entry)
+      const reading = jest.spyOn(KeyService.prototype, 'readInPlace')
+      for (const value of ['a', 'b']) {
+        await redis('HSET', 'h', 'new', value)
+        for (const consistency of ['QUORUM', 'SERIAL', 'ONE'] as const) {
+          const hash = await cluster.run(client.get('h', { consistency }))
+          expect(hash).toEqual({ ...MEDIUM, new: value })
+        }
       }
-      expect(await all(client.scan())).toEqual([{ key: 'h', ...entry }])
-      expect(await all(client.keys())).toEqual(['h'])
-      expect(await run(client.transaction((keys) => keys.get('h')))).toEqual(MEDIUM)
-      expect(await run(client.update('h', () => undefined))).toEqual(MEDIUM)
-      for (const node of [0, 1, 2]) {
-        const other = await connectClient(cluster, { name: `client ${node}` })
-        expect((await run(other.set('h', 1, { ifAbsent: true }))).current).toEqual(entry)
-        expect(JSON.parse((await ask(cluster, 'GET', '/v1/keys/h', { node })).body)).toEqual(MEDIUM)
-      }
-      expect((await failure(run(client.increment('h')))).code).toBe('CASSIO_INVALID')
-      for (const path of ['/v1/batch?json=plain', '/v1/batch?json=plain&atomic']) {
-        const answer = await ask(cluster, 'POST', path, { body: '{"do":"get","key":"h"}' })
-        expect(linesOf(answer)).toEqual([{ found: true, ...entry }])
-      }
-
-      const mirror = client.mirror('h')
-      await run(mirror.ready)
-      expect(await run(client.touch('h', { ttlMs: 60_000 }))).toBe(true)
-      await redis('HSET', 'h', 'new', 'value')
-      await cluster.advance(1_000)
-      expect(mirror.get('h')).toEqual({ ...MEDIUM, new: 'value' })
-      expect(await run(client.ttl('h'))).toBeGreaterThan(50_000)
-
-      const stored = await run(client.get<StoredValue>('h', { valueEncoding: 'stored' }))
-      await run(client.set('copy', stored))
-      expect(await redis('HLEN', 'copy')).toBe(41)
-      const { stamp } = (await run(client.getEntry('h')))!
-      expect((await run(client.del('h', { ifStamp: stamp }))).applied).toBe(true)
+      expect(reading).toHaveBeenCalledTimes(2)
+      reading.mockRestore()
+      await redis('PEXPIRE', 'h', '5000')
+      expect(await cluster.run(client.ttl('h'))).toBeLessThanOrEqual(5_000)
     })
   })
 
