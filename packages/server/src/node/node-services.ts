@@ -409,8 +409,7 @@ export class SqlLoader {
 
 /** Loads the large forms of the data types when a collection first needs one. */
 function formOf(type: number): CollectionForm | undefined {
-  forms ??= require('../protocols/redis/data-types/large/forms') as typeof forms
-  return forms!.formOf(type)
+  const forms =
+    require('../protocols/redis/data-types/large/forms') as typeof import('../protocols/redis/data-types/large/forms')
+  return forms.formOf(type)
 }
-
-let forms: typeof import('../protocols/redis/data-types/large/forms') | undefined
