@@ -1,4 +1,4 @@
-import { ConsistencyLevel, HEADER_KIND, HeaderField } from '@cassiopeia/protocol'
+import { type CassioError, ConsistencyLevel, HEADER_KIND, HeaderField } from '@cassiopeia/protocol'
 import { Header } from '../../replication/headers/header'
 import type { Headers } from '../../replication/headers/headers'
 import type { KeyOperation } from '../keys/key-operation'
@@ -26,7 +26,13 @@ export class TrimmedCells {
     if (form?.tidy === undefined) return false
     // The session is dropped, so its guesses need not be right.
     const collection = headers.begin(ConsistencyLevel.ONE).open(key, Header.decode(header))
-    return form.tidy(collection) || collection.isChanged
+    try {
+      return form.tidy(collection) || collection.isChanged
+    } catch (error) {
+      // `tidy` reads only if there is work, and this node may lack the cells that it asks for.
+      if ((error as CassioError).code === 'CASSIO_CORRUPT') return true
+      throw error
+    }
   }
 
   /** Deletes some of them. @returns whether more are left. @throws CassioError. */

@@ -5,13 +5,14 @@ import { parseIndex, parseScore } from '../arguments/data-arguments'
 import type { CommandSpec } from '../command'
 import type { ScoredMember } from '../data-types/scored-items'
 import * as algebra from '../data-types/sorted-set-algebra'
-import { storedSortedSet } from '../data-types/stored-form'
-import { dataOf, dataValue } from '../key-command'
-import { countedKeys, FIRST_KEY, multiKeyCommand } from '../multi-key-command'
+import { dataOf } from '../key-command'
+import { countedKeys, FIRST_KEY } from '../multi-key-command'
 import { parseInteger } from '../protocol/integers'
 import { refusal, syntaxError } from '../protocol/refusals'
-import { Double, Pairs, type Reply } from '../protocol/reply'
+import { Double, Pairs } from '../protocol/reply'
 import { readingCommand } from './reading-command'
+import { storingScored } from './sorted-set-store'
+import { storingCommand } from './storing-command'
 
 type Combine = (
   sources: readonly algebra.Operand[],
@@ -113,40 +114,26 @@ function combining(
         }
       },
     }),
-    multiKeyCommand({
-      name: store,
-      arity: -4,
-      flags: ['write', 'denyoom', MOVABLE],
-      keys: FIRST_KEY,
-      keysIn: (args) => [args[0]!, ...countedKeys(args, 1)],
-      alone: true,
-      group: 'sorted-set',
-      since,
-      arguments: [DESTINATION, ...SOURCES, ...weighting],
-      summary: `Like ${name.toUpperCase()}, but stores the result under a key. Returns the number of members.`,
-      multiKey: (_session, [destination, ...args]) => {
+    storingCommand(
+      {
+        name: store,
+        arity: -4,
+        flags: ['write', 'denyoom', MOVABLE],
+        keys: FIRST_KEY,
+        keysIn: (args) => [args[0]!, ...countedKeys(args, 1)],
+        alone: true,
+        group: 'sorted-set',
+        since,
+        arguments: [DESTINATION, ...SOURCES, ...weighting],
+        summary: `Like ${name.toUpperCase()}, but stores the result under a key. Returns the number of members.`,
+      },
+      ([destination, ...args]) => {
         const { names, rest } = parseSources(store, args)
         const options = parseOptions(rest, names.length, allowed)
-        return (keys) => {
-          const found = combine(readAll(keys, names), options)
-          return storeScored(keys, destination!, found)
-        }
+        return storingScored(destination!, names, (keys) => combine(readAll(keys, names), options))
       },
-    }),
+    ),
   ]
-}
-
-/**
- * Replaces the value of a key. Without members, the key is deleted.
- * @returns the number of members.
- */
-export function storeScored(
-  keys: AtomicKeys,
-  key: Buffer,
-  members: readonly ScoredMember[],
-): Reply {
-  const next = members.length === 0 ? null : dataValue(storedSortedSet(members))
-  return keys.update(key, () => ({ next, reply: members.length }))
 }
 
 function readAll(keys: AtomicKeys, names: readonly Buffer[]): algebra.Operand[] {

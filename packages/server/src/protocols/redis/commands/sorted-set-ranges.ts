@@ -6,12 +6,12 @@ import type { ScoredMember } from '../data-types/scored-items'
 import type { SortedMembers } from '../data-types/sorted-members'
 import * as ranges from '../data-types/sorted-set-ranges'
 import { type KeyPlan, keyCommand } from '../key-command'
-import { multiKeyCommand } from '../multi-key-command'
 import { refusal, syntaxError } from '../protocol/refusals'
 import { Double, Pairs, type Reply } from '../protocol/reply'
 import { TWO_KEYS } from './list-moves'
-import { storeScored } from './sorted-set-algebra'
 import { readingSorted, sortedSetIn } from './sorted-set-operations'
+import { storingScored } from './sorted-set-store'
+import { storingCommand } from './storing-command'
 
 type By = 'rank' | 'score' | 'lex'
 
@@ -40,26 +40,28 @@ export const RANGE_COMMANDS: readonly CommandSpec[] = [
     'Returns the members in a range of indexes or scores, or in a lexicographical range.',
     ([first, last, ...options]) => members(first!, last!, parseRequest(options, ALL_OPTIONS)),
   ),
-  multiKeyCommand({
-    name: 'zrangestore',
-    arity: -5,
-    flags: ['write', 'denyoom'],
-    keys: TWO_KEYS,
-    group: 'sorted-set',
-    since: '6.2.0',
-    arguments: [
-      { name: 'dst', type: 'key' },
-      { name: 'src', type: 'key' },
-      argument('min'),
-      argument('max'),
-      ...ORDERING,
-    ],
-    summary: 'Like ZRANGE, but stores the result under a key. Returns the number of members.',
-    multiKey: (_session, [destination, source, first, last, ...options]) => {
-      const find = finding(first!, last!, parseRequest(options, STORE_OPTIONS))
-      return (keys) => storeScored(keys, destination!, find(sortedSetIn(keys.find(source!))))
+  storingCommand(
+    {
+      name: 'zrangestore',
+      arity: -5,
+      flags: ['write', 'denyoom'],
+      keys: TWO_KEYS,
+      group: 'sorted-set',
+      since: '6.2.0',
+      arguments: [
+        { name: 'dst', type: 'key' },
+        { name: 'src', type: 'key' },
+        argument('min'),
+        argument('max'),
+        ...ORDERING,
+      ],
+      summary: 'Like ZRANGE, but stores the result under a key. Returns the number of members.',
     },
-  }),
+    ([destination, source, first, last, ...options]) => {
+      const find = finding(first!, last!, parseRequest(options, STORE_OPTIONS))
+      return storingScored(destination!, [source!], (keys) => find(sortedSetIn(keys.find(source!))))
+    },
+  ),
   older('zrevrange', 'rank', true, '1.2.0'),
   older('zrangebyscore', 'score', false, '1.0.5'),
   older('zrevrangebyscore', 'score', true, '2.2.0'),
