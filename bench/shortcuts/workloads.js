@@ -254,6 +254,15 @@ const WORKLOADS = {
     (client) => client.get('list', { valueEncoding: 'stored' }),
   ),
   'redis.gathered-reads': pipelined('GET', 100, 64),
+  'redis.known-replies': byRedis(
+    'LRANGE of the first 100 of 2,000 elements',
+    {
+      nodes: 1,
+      callers: 16,
+      fill: (_, side) => side.redis().rpush('list', ...new Array(2_000).fill('v'.repeat(100))),
+    },
+    (redis) => redis.lrangeBuffer('list', 0, 99),
+  ),
   'redis.lent-values': pipelined('GET', 8 * KIB * KIB, 1),
   'redis.plain-mset': pipelinedWords('MSET of 10 keys', '+OK\r\n'.length, (chunk, i) => [
     'MSET',

@@ -4,6 +4,7 @@ import {
   type Chain,
   ChangeChains,
 } from '../../../packages/server/src/protocols/redis/change-chains'
+import { KnownReplies } from '../../../packages/server/src/protocols/redis/known-replies'
 import { OtherNodes } from '../../../packages/server/src/protocols/redis/other-nodes'
 import { RecordSlots } from '../../../packages/server/src/replication/transactions/record-slots'
 import type { Batch } from '../../../packages/server/src/replication/transactions/transaction-batches'
@@ -37,6 +38,21 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
           function (this: ChangeChains, chain: Chain | undefined, ...rest: unknown[]) {
             add.call(this, chain, ...rest)
             chain?.links.unshift(chain.links.pop()!)
+          },
+      ),
+  },
+  {
+    // Few seeds make the log of their pipelines a large collection.
+    rig: 'tests',
+    name: 'a known reply is given though its collection has changed',
+    suites: ['packages/server/test/protocols/redis/known-replies'],
+    plant: () =>
+      replace(
+        KnownReplies,
+        'get',
+        () =>
+          function (this: { replies: Map<string, { encoded: Buffer }> }, name: string) {
+            return this.replies.get(name)?.encoded
           },
       ),
   },

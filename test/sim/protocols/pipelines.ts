@@ -8,6 +8,8 @@ const LOG = 'pipelines:log'
 const STEPS_MAX = 4
 /** This share of the pipelines only pushes, up to this many items. They form chains. */
 const CHAINS = { share: 0.3, stepsMax: 12 }
+/** The share of pipelines after which their connection reads the log. */
+const READ_SHARE = 0.2
 const PADDING_BYTES_MAX = 2_000
 /** The share of runs without faults in which some answers are too large for a link of nodes. */
 const FLOOD_SHARE = 0.25
@@ -66,6 +68,17 @@ export function pipelines(scene: Scene): Workload {
     })
     const attempts = await attemptPipeline(scene, redis, steps)
     for (const [i, item] of items.entries()) added.set(item, attempts[i]!.outcome)
+    const last = items.findLast((item) => added.get(item) === 'ok')
+    // During a flood, a node may refuse large answers.
+    if (last === undefined || floods || !scene.random.chance(READ_SHARE)) return
+    await findInLog(redis, last)
+  }
+
+  /** All connections read by the same words, so a node may know the reply. */
+  async function findInLog(redis: RedisClient, item: string): Promise<void> {
+    const { outcome, value } = await scene.attempt('read', () => redis.call('LRANGE', LOG, 0, -1))
+    if (outcome !== 'ok' || (value as string[]).includes(item)) return
+    scene.wrong('read-your-writes', `${item} was appended, but a read after that lacks it`)
   }
 
   async function setAndGet(redis: RedisClient, worker: number): Promise<void> {

@@ -37,6 +37,7 @@ export const SHORTCUTS = [
   // Redis clients
   'redis.change-chains',
   'redis.gathered-reads',
+  'redis.known-replies',
   'redis.lent-values',
   'redis.plain-mset',
   'redis.plain-requests',

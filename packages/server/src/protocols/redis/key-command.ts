@@ -1,4 +1,5 @@
 import {
+  ConsistencyLevel,
   DataType,
   HEADER_KIND,
   ITEMS_TYPE_AT,
@@ -99,20 +100,10 @@ export function runOnKey(
   key: Buffer,
   operation: KeyOperation<Reply>,
   options: Pick<UpdateOptions, 'mayRace' | 'mayBeIdle'> = {},
-): Promise<Reply> {
+): Reply | Promise<Reply> {
+  if (!command.flags.includes('write')) return readKey(session, command, fullArgs, key, operation)
   const { keyService, waiters } = session.gateway
   const { level } = session
-  if (!command.flags.includes('write')) {
-    const answer = (borrowed: FoundValue | undefined) => {
-      const { reply } = operation(borrowed, '')
-      // Elements stay valid, so the writer can take its time.
-      if (borrowed?.kind === HEADER_KIND && isLong(reply)) return reply
-      // The reply may refer to the value's bytes, which are not copied. It is encoded here because
-      // it is usually only a small part of a large value.
-      return borrowed === undefined ? reply : new Encoded(session.writer.encode(reply))
-    }
-    return keyService.readInPlace(key, level, answer, encodedBytes)
-  }
   const runLocally = () => keyService.update(key, operation, { level, ...options })
   return changeKey(session, key, forwarderFor(session, command, fullArgs), runLocally).then(
     (reply) => {
@@ -120,6 +111,53 @@ export function runOnKey(
       return reply
     },
   )
+}
+
+/**
+ * Returns the reply itself if this node has the key at hand. The next request for that key can then
+ * begin in the same turn, and their answers share a system call.
+ */
+function readKey(
+  { gateway, writer, level, version }: RespSession,
+  command: CommandSpec,
+  fullArgs: readonly Buffer[],
+  key: Buffer,
+  operation: KeyOperation<Reply>,
+): Reply | Promise<Reply> {
+  const { keyService, knownReplies } = gateway
+  /** Set once a header is found, if the reply may be kept. */
+  let name: string | undefined
+  /** The header on which the last run has worked. */
+  let header: FoundValue | undefined
+  /** A reply that needs no elements, and so is final. */
+  let final: Encoded | undefined
+  const recall = (found: FoundValue) => {
+    name = knownReplies.nameOf(command.name, fullArgs, version)
+    const known = name === undefined ? undefined : knownReplies.get(name, found.stamp)
+    final = known && new Encoded(writer.encode(new Encoded(known)))
+    return final
+  }
+  const answer = (borrowed: FoundValue | undefined) => {
+    header = borrowed?.kind === HEADER_KIND ? borrowed : undefined
+    const { reply } = operation(borrowed, '')
+    // Elements stay valid, so the writer can take its time.
+    if (borrowed === undefined || (header !== undefined && isLong(reply))) return reply
+    // The reply may refer to the value's bytes, which are not copied. It is encoded here because
+    // it is usually only a small part of a large value.
+    const encoded = new Encoded(writer.encode(reply))
+    if (header === undefined) final = encoded
+    return encoded
+  }
+  const read = keyService.readInPlace(key, level, answer, encodedBytes, undefined, recall)
+  if (final !== undefined) return final
+  // One replica may have old elements, which later reads must not get.
+  if (level === ConsistencyLevel.ONE || !knownReplies.covers(command.name)) return read
+  return read.then((reply) => {
+    if (name !== undefined && header !== undefined && reply instanceof Encoded) {
+      knownReplies.keep(name, header.stamp, reply.bytes)
+    }
+    return reply
+  })
 }
 
 /**

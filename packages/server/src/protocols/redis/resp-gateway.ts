@@ -27,6 +27,7 @@ import { PARALLEL_KEYS_MAX } from './key-batch'
 import type { PlanContext } from './key-command'
 import { GATHERED_MAX, GatheredReads, PLAIN_KEYS_MAX } from './key-requests'
 import { KeyWaiters } from './key-waiters'
+import { KNOWN_BYTES_MAX, KnownReplies } from './known-replies'
 import type { OtherNodes } from './other-nodes'
 import type { ReplyError } from './protocol/reply'
 import { ReplyPages } from './protocol/reply-buffer'
@@ -106,6 +107,7 @@ export class RespGateway {
   readonly outputBudget: OutputBudget
   readonly lentMemory: LentMemory
   readonly waiters: KeyWaiters
+  readonly knownReplies: KnownReplies
   readonly settings = new Settings()
   readonly scripts: ScriptCache
   readonly keyspaceEvents: KeyspaceEvents
@@ -167,6 +169,9 @@ export class RespGateway {
     this.outputBudget = outputBudget
     this.lentMemory = new LentMemory(outputBudget.bytesMax * LENT_SHARE)
     this.repeatedLines = repeatedLines
+    this.knownReplies = new KnownReplies(
+      usesShortcut(ports, 'redis.known-replies') ? KNOWN_BYTES_MAX : 0,
+    )
     this.waiters = new KeyWaiters(timers)
     this.channels = new Channels(
       timers,

@@ -174,6 +174,7 @@ export class KeyService {
    * @param use Gets the value as it is in memory. The bytes are valid only until `use` returns. With
    *   a large collection it may be called several times, and the last call counts.
    * @param bytesOf How many bytes of the value the result contains, if that may be many.
+   * @param recall Gets the header of a large collection first. If it has a result, no element is read.
    */
   readInPlace<Result>(
     key: Buffer,
@@ -181,16 +182,19 @@ export class KeyService {
     use: (borrowed: FoundValue | undefined) => Result,
     bytesOf: (result: Result) => number = () => 0,
     deadlineMs?: number,
+    recall?: (header: FoundValue) => Result | undefined,
   ): Promise<Result> {
-    const answer = (borrowed: FoundValue | undefined) => {
-      const result = use(borrowed)
+    const counted = (result: Result) => {
       this.values.observe(bytesOf(result))
       return result
     }
-    const answerOrRead = (borrowed: FoundValue | undefined) =>
-      borrowed?.kind === HEADER_KIND
-        ? this.readLarge(key, level, borrowed, answer, deadlineMs)
-        : answer(borrowed)
+    const answer = (borrowed: FoundValue | undefined) => counted(use(borrowed))
+    const answerOrRead = (borrowed: FoundValue | undefined) => {
+      if (borrowed?.kind !== HEADER_KIND) return answer(borrowed)
+      const known = recall?.(borrowed)
+      if (known !== undefined) return counted(known)
+      return this.readLarge(key, level, borrowed, answer, deadlineMs)
+    }
     return this.values.hold(
       () => this.find(key, level, answerOrRead, deadlineMs) as Promise<Result>,
     )
