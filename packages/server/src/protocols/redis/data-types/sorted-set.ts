@@ -7,8 +7,8 @@ import { ScoredItems, type ScoredMember } from './scored-items'
 import { type MemberState, type Present, sortedMembersOf } from './sorted-members'
 
 /**
- * Sorted sets in both forms, except for ranges, which are in `sorted-set-ranges`. Functions have the
- * names of Redis commands.
+ * Sorted sets in both forms, except for ranges, which are in `sorted-set-ranges`. Functions have
+ * the names of Redis commands.
  */
 export interface AddOptions {
   /** Only adds new members. */

@@ -1,5 +1,4 @@
 import { sha256Hex } from '@cassiopeia/protocol'
-import { positionOf } from '../scan-items'
 
 /**
  * The first byte of an element's name. 0 is the generation's first cell.
@@ -19,28 +18,12 @@ export const ElementKind = Object.freeze({
 
 /** A longer name of a user is cut off in an element's name, and followed by its SHA-256. */
 export const WHOLE_NAME_BYTES_MAX = 1_024
-/** The offset of the user's name in the name of a `member`. */
-const MEMBER_AT = 5
 
 /** Returns a user's name as it appears in the names of elements. */
 export function shortName(name: Buffer): Buffer {
   if (name.length <= WHOLE_NAME_BYTES_MAX) return name
   const digest = Buffer.from(sha256Hex(name), 'hex')
   return Buffer.concat([name.subarray(0, WHOLE_NAME_BYTES_MAX), digest])
-}
-
-/**
- * Returns the element's name for a hash's field or a member of a set or sorted set. These are
- * ordered by the position that a scan of the small form gives them, so a cursor stays valid when
- * the collection becomes large.
- */
-export function memberName(member: Buffer): Buffer {
-  const short = shortName(member)
-  const name = Buffer.allocUnsafe(MEMBER_AT + short.length)
-  name[0] = ElementKind.member
-  name.writeUInt32BE(positionOf(member), 1)
-  name.set(short, MEMBER_AT)
-  return name
 }
 
 /** Returns the element's value for a member's data. It begins with the member if that is long. */
@@ -52,15 +35,15 @@ export function memberValue(member: Buffer, data: Buffer): Buffer {
 }
 
 /**
- * Returns the member that `memberName` and `memberValue` were given.
+ * Returns the member that `shortName` and `memberValue` were given.
  * @param at The offset of the member's `shortName`, which ends the name.
  */
-export function memberIn(name: Buffer, value: Buffer, at: number = MEMBER_AT): Buffer {
+export function memberIn(name: Buffer, value: Buffer, at: number): Buffer {
   return isCutOff(name, at) ? value.subarray(4, 4 + value.readUInt32BE(0)) : name.subarray(at)
 }
 
 /** Returns the data that `memberValue` was given. */
-export function dataIn(name: Buffer, value: Buffer, at: number = MEMBER_AT): Buffer {
+export function dataIn(name: Buffer, value: Buffer, at: number): Buffer {
   return isCutOff(name, at) ? value.subarray(4 + value.readUInt32BE(0)) : value
 }
 

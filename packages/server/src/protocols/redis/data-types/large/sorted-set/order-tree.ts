@@ -27,13 +27,13 @@ import {
  * into its page. So about thirty commands share the reading and writing of one page on each level.
  * A reader takes the pending changes along on its way down, and applies them to the leaf.
  *
- * A subtree's `count` and `bytes` include its own pending changes, but not those above it. No stored
- * subtree has the count 0.
+ * A subtree's `count` and `bytes` include its own pending changes, but not those above it. No
+ * stored subtree has the count 0.
  *
  * Rejected: one element for each entry, with counts for blocks of them. That writes a count on each
- * level for each change. Its ranges pass the tombstones of removed members, and bounds in the summary
- * help only at the ends: one old job would keep the lower bound of a queue in place. And a name
- * cannot hold a long member, so such members would lose their order. Pages are read by name only.
+ * level for each change. Its ranges pass the tombstones of removed members, and bounds in the
+ * summary help only at the ends: one old job would keep the lower bound of a queue in place. And a
+ * name cannot hold a long member, so such members would lose their order.
  *
  * @see Brodal and Fagerberg, "Lower bounds for external memory dictionaries", SODA 2003
  * @see docs/internals/formats/collections.md

@@ -6,7 +6,7 @@ import { pause, sortInSteps } from '../steps'
 import { scoredOf } from './entries'
 import type { OrderReader } from './order-reader'
 
-/** `pickCounted` cannot be suspended. It picks this many different indexes in a few milliseconds. */
+/** `pickCounted` cannot be suspended. It picks this many indexes in a few milliseconds. */
 const AT_ONCE_MAX = 8_192
 /** A step reads this many members, or decides on this many indexes. */
 const STEP_MEMBERS = 512
