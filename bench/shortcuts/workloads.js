@@ -10,6 +10,10 @@ const ONE_KEY = "return redis.call('INCR', KEYS[1])"
 const CHAIN = `local key = KEYS[1]
   for i = 1, 8 do key = redis.call('GET', key) end
   return redis.call('INCR', 'n')`
+const FIELD_CHAIN = `local field = ARGV[1]
+  for i = 1, 8 do field = redis.call('HGET', KEYS[1], field) end
+  return field`
+const FIELDS = 50_000
 const PERIODIC = ['--sync', 'periodic']
 const nodesText = (nodes) => (nodes === 1 ? 'one node' : `${nodes} nodes`)
 
@@ -33,6 +37,12 @@ function loop(callers, call, weight = 1) {
     await Promise.all(Array.from({ length: callers }, work))
     return counts
   }
+}
+
+/** Makes a large hash, in which each field names another one. */
+function fillChains(_, side) {
+  const fields = Array.from({ length: FIELDS }, (_, i) => [i, (i + 1) % FIELDS])
+  return side.redis().hset('hash', Object.fromEntries(fields))
 }
 
 /** Calls of one SDK client. */
@@ -243,6 +253,21 @@ const WORKLOADS = {
     'SETRANGE of one key in each pipeline',
     ':1\r\n'.length,
     (chunk) => [...['SETRANGE', `k${chunk}`, '0', 'v']],
+  ),
+  'collections.guesses': byRedis(
+    'a script that follows a chain of eight fields of a large hash',
+    { nodes: 3, callers: 1, fill: fillChains },
+    (redis, serial) => redis.eval(FIELD_CHAIN, 1, 'hash', (serial * 7_919) % FIELDS),
+  ),
+  'collections.known-elements': byRedis(
+    'HINCRBY of a few fields of a large hash',
+    { nodes: 3, callers: 1, flags: PERIODIC, fill: fillChains },
+    (redis, serial) => redis.hincrby('hash', serial % 16, 1),
+  ),
+  'collections.sole-writes': byRedis(
+    'HSET on a large hash',
+    { nodes: 1, callers: 1, flags: PERIODIC, fill: fillChains },
+    (redis, serial) => redis.hset('hash', serial % FIELDS, serial),
   ),
   'collections.kept-values': bySdk(
     'get of a list of 1,000 elements',
