@@ -38,6 +38,7 @@ const SERVER_LAYERS = {
   protocols: [
     'native',
     ...['redis/protocol', 'redis/data-types', 'redis/data-types/large'],
+    ...['redis/data-types/large/sorted-set', 'redis/data-types/any-form'],
     ...['redis/arguments', 'redis/pubsub'],
     ...['redis', 'redis/commands'],
     ...['http/exchange', 'http/routes', 'http/files', 'http'],

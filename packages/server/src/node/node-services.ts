@@ -410,6 +410,6 @@ export class SqlLoader {
 /** Loads the large forms of the data types when a collection first needs one. */
 function formOf(type: number): CollectionForm | undefined {
   const forms =
-    require('../protocols/redis/data-types/large/forms') as typeof import('../protocols/redis/data-types/large/forms')
+    require('../protocols/redis/data-types/any-form/forms') as typeof import('../protocols/redis/data-types/any-form/forms')
   return forms.formOf(type)
 }

@@ -6,7 +6,7 @@ import {
   type StoredValue,
   VALUE_BYTES_DEFAULT,
 } from '@cassiopeia/protocol'
-import { formOf } from '../../../src/protocols/redis/data-types/large/forms'
+import { formOf } from '../../../src/protocols/redis/data-types/any-form/forms'
 import { ChangeList } from '../../../src/replication/headers/change-list'
 import type { Collection } from '../../../src/replication/headers/collection'
 import { ElementSession, type SessionHost } from '../../../src/replication/headers/element-session'

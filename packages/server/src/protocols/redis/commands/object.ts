@@ -2,7 +2,7 @@ import { HEADER_KIND, ITEMS_TYPE_AT, stampMs, ValueKind } from '@cassiopeia/prot
 import type { FoundValue } from '../../../services/keys/key-operation'
 import { KEY } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
-import { itemsEncoding, largeEncoding, textEncoding } from '../data-types/encoding'
+import { itemsEncoding, largeEncoding, textEncoding } from '../data-types/any-form/encoding'
 import type { DataType } from '../data-types/items'
 import { textOf } from '../key-command'
 import { refusal } from '../protocol/refusals'

@@ -11,10 +11,15 @@ import { argument, block, KEY, many, oneOf, optional, word } from '../arguments/
 import { parseIndex, parseScore } from '../arguments/data-arguments'
 import { checkKey } from '../check-command'
 import type { CommandSpec } from '../command'
+import {
+  readSortSource,
+  type SortSource,
+  sorted,
+  sortSourceOf,
+} from '../data-types/any-form/sorting'
 import { hget } from '../data-types/hash'
 import { hget as hgetLarge } from '../data-types/large/hash'
 import { pause, runSteps } from '../data-types/large/steps'
-import { readSortSource, type SortSource, sorted, sortSourceOf } from '../data-types/sorting'
 import { storedList } from '../data-types/stored-form'
 import { dataOf, dataValue, largeOf, textOf, typeOf } from '../key-command'
 import { FIRST_KEY, type MultiKeyOperation, multiKeyCommand } from '../multi-key-command'

@@ -1,11 +1,11 @@
 import { ITEMS_TYPE_AT } from '@cassiopeia/protocol'
-import type { Collection, ScanInput, Steps } from '../../../replication/headers/collection'
-import { DataType } from './items'
-import { ReadLimit } from './large/read-limit'
-import { largeSource, type Source } from './large/sorted-set/sources'
-import { runSteps, sortInSteps } from './large/steps'
-import { compareScored, ScoredItems, type ScoredMember } from './scored-items'
-import { smembers } from './set'
+import type { Collection, ScanInput, Steps } from '../../../../replication/headers/collection'
+import { DataType } from '../items'
+import { ReadLimit } from '../large/read-limit'
+import { largeSource, type Source } from '../large/sorted-set/sources'
+import { runSteps, sortInSteps } from '../large/steps'
+import { compareScored, ScoredItems, type ScoredMember } from '../scored-items'
+import { smembers } from '../set'
 
 /**
  * Union, intersection and difference of sorted sets. Sources may also be sets, whose members have

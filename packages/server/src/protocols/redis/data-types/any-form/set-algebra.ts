@@ -4,15 +4,15 @@ import {
   PAGE_ELEMENTS_MAX,
   type ScanInput,
   type Steps,
-} from '../../../replication/headers/collection'
-import type { CollectionPage, PageLimits } from '../../../services/keys/collection-form'
-import type { Reply } from '../protocol/reply'
-import { StringsReply } from '../protocol/strings-reply'
-import { ItemCollector } from './item-collector'
-import { DataType, Items } from './items'
-import { MemberTable, memberOf, NOTHING, sortKeyAfter } from './large/member-table'
-import { ReadLimit } from './large/read-limit'
-import { compareTexts, pause, runSteps, sortInSteps } from './large/steps'
+} from '../../../../replication/headers/collection'
+import type { CollectionPage, PageLimits } from '../../../../services/keys/collection-form'
+import type { Reply } from '../../protocol/reply'
+import { StringsReply } from '../../protocol/strings-reply'
+import { ItemCollector } from '../item-collector'
+import { DataType, Items } from '../items'
+import { MemberTable, memberOf, NOTHING, sortKeyAfter } from '../large/member-table'
+import { ReadLimit } from '../large/read-limit'
+import { compareTexts, pause, runSteps, sortInSteps } from '../large/steps'
 
 /**
  * Union, intersection and difference of sets in any form. An intersection reads its smallest set,

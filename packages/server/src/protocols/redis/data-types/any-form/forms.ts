@@ -1,9 +1,9 @@
 import { DataType } from '@cassiopeia/protocol'
 import type { CollectionForm } from '../../../../services/keys/collection-form'
-import { LIST_FORM } from './list-form'
-import { MEMBER_FORM } from './member-pages'
-import { SORTED_SET_FORM } from './sorted-set/form'
-import { STREAM_FORM } from './stream-form'
+import { LIST_FORM } from '../large/list-form'
+import { MEMBER_FORM } from '../large/member-pages'
+import { SORTED_SET_FORM } from '../large/sorted-set/form'
+import { STREAM_FORM } from '../large/stream-form'
 
 /** The forms by `DataType`. */
 const FORMS: Readonly<Record<number, CollectionForm>> = {

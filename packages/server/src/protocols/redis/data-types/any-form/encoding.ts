@@ -1,7 +1,7 @@
-import type { Collection } from '../../../replication/headers/collection'
-import { DataType, Items } from './items'
-import { wholeValue } from './large/whole-value'
-import { ScoredItems } from './scored-items'
+import type { Collection } from '../../../../replication/headers/collection'
+import { DataType, Items } from '../items'
+import { ScoredItems } from '../scored-items'
+import { wholeValue } from './whole-value'
 
 /** Redis stores collections up to these sizes in a compact form, with its default settings. */
 const FIELDS_MAX = 512

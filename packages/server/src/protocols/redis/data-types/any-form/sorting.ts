@@ -3,13 +3,13 @@ import {
   type Collection,
   PAGE_ELEMENTS_MAX,
   type Steps,
-} from '../../../replication/headers/collection'
-import { DataType, Items, wrongType } from './items'
-import { ReadLimit } from './large/read-limit'
-import { forEachMember } from './large/set'
-import { compareTexts, pause, sortInSteps } from './large/steps'
-import { wholeValue } from './large/whole-value'
-import { ScoredItems } from './scored-items'
+} from '../../../../replication/headers/collection'
+import { DataType, Items, wrongType } from '../items'
+import { ReadLimit } from '../large/read-limit'
+import { forEachMember } from '../large/set'
+import { compareTexts, pause, sortInSteps } from '../large/steps'
+import { ScoredItems } from '../scored-items'
+import { wholeValue } from './whole-value'
 
 /** An element, and what it is sorted by. Strings hold bytes as latin1. */
 interface Sortable {
