@@ -148,7 +148,8 @@ describe('import: from a running Redis', () => {
       await redis.ask('EVAL', fill, 0)
       const url = `redis://${address}`
       const { code, stdout } = await importing(url, '--once', '--json').exited
-      expect([code, JSON.parse(stdout)]).toMatchObject([0, { imported: 4, leftBehind: [] }])
+      const totals = JSON.parse(stdout.trim().split('\n').at(-1)!)
+      expect([code, totals]).toMatchObject([0, { imported: 4, leftBehind: [] }])
       expect(isDeepStrictEqual(await contents(ours), await contents(redis))).toBe(true)
       for (const key of ['large', 'small']) {
         for (const words of [

@@ -51,7 +51,7 @@ export const GENERATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'the elements of a dead generation are not deleted again after the proof',
     rig: 'tests',
-    suites: [`${FOLDER}/generation-sweeper.slow`],
+    suites: [`${FOLDER}/generation-sweeper`],
     tests: 'minority',
     plant: () => {
       let isMarked = false

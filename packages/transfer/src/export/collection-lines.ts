@@ -55,8 +55,14 @@ async function* pageLines(
       return true
     }
   } catch (error) {
+    const { code, message } = error as CassioError
+    if (code === 'CASSIO_CORRUPT') {
+      const advice = 'Restore or delete this key, then continue with --resume.'
+      const text = `${abbreviate(key.toString())}: ${message}`
+      throw new CassioError(code, text, { advice }, { cause: error })
+    }
     // The key has a value of another kind by now.
-    if ((error as CassioError).code !== 'CASSIO_INVALID' || held !== undefined) throw error
+    if (code !== 'CASSIO_INVALID' || held !== undefined) throw error
   }
   return false
 }

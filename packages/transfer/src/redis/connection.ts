@@ -169,3 +169,8 @@ export class RedisConnection {
     this.onLost()
   }
 }
+
+/** Sends commands to a Redis. */
+export interface RedisCaller {
+  call(...words: readonly (string | Buffer)[]): Promise<Reply>
+}

@@ -1,6 +1,6 @@
 import { storedHash, storedList, storedSet, storedSortedSet } from '@cassiopeia/server'
 import { bytesOf, groupsOf, PAGE_BYTES, PAGE_ITEMS } from '../common/collection-pages'
-import type { RedisSource } from './source'
+import type { RedisCaller } from './connection'
 import { SourceStream } from './source-stream'
 
 /** The size of items is unknown at first, so the first request asks for few. */
@@ -39,7 +39,7 @@ export const COLLECTION_TYPES: ReadonlyMap<string, CollectionType> = new Map<
  * missing or come twice. HSCAN and SSCAN may also repeat items while Redis resizes a table.
  */
 export async function* sourcePages(
-  source: Pick<RedisSource, 'call'>,
+  source: RedisCaller,
   key: Buffer,
   typeName: string,
 ): AsyncGenerator<Buffer, void> {

@@ -1,7 +1,6 @@
 import { type StoredGroup, storedStream, storedStreamWithGroups } from '@cassiopeia/server'
 import { bytesOf, groupsOf, PAGE_ITEMS } from '../common/collection-pages'
-import type { Reply } from './connection'
-import type { RedisSource } from './source'
+import type { RedisCaller, Reply } from './connection'
 
 type StreamId = StoredGroup['lastId']
 type Entries = Parameters<typeof storedStream>[1]
@@ -13,7 +12,7 @@ const NO_ID: StreamId = Object.freeze({ ms: 0n, sequence: 0n })
 /** Reads a stream of a Redis, with its consumer groups, whole or in parts. */
 export class SourceStream {
   constructor(
-    private readonly source: Pick<RedisSource, 'call'>,
+    private readonly source: RedisCaller,
     private readonly key: Buffer,
   ) {}
 

@@ -149,7 +149,8 @@ function remark(totals: TableTotals, { note }: VerbCall): void {
   const number = (count: number) => count.toLocaleString('en')
   if (omitted > 0) {
     note(
-      `Left out: ${renderKeys(omitted)} with a collection above 4 MiB. To export them, omit --format csv.`,
+      `Left out: ${renderKeys(omitted)} with a collection above 4 MiB. ` +
+        'To export them, omit --format csv.',
     )
   }
   if (apostrophes > 0) {

@@ -70,7 +70,7 @@ describe('transfer: collections above 4 MiB', () => {
     rmSync(folder, { recursive: true })
   })
 
-  test('export, import and verification: equal, also after an error between two pages', async () => {
+  test('export, import and verification: equal, also after a failed page', async () => {
     before('itemPages', 3, () => Promise.reject(new CassioError('CASSIO_TIMEOUT', 'late')))
     expect(await said('export @/all --prefix a/')).toMatchObject({ exported: 2 })
     expect(fieldsOf('all').filter((line) => line !== 'a/plain')).toEqual([
@@ -115,7 +115,7 @@ describe('transfer: collections above 4 MiB', () => {
     expect(await client.get('e/d')).toBe('text')
   })
 
-  test('the fixture of version 2: an import that fails between two collections goes on', async () => {
+  test('the fixture of version 2: a failed import goes on after the last collection', async () => {
     writeFileSync(join(folder, 'fixture'), readFileSync(FIXTURE))
     before('stage', 4, () => {
       throw new CassioError('CASSIO_REFUSED', 'not now')

@@ -25,7 +25,7 @@ export class Counters {
   serialReads = 0
   /** Entries that were removed from full streams, although MAXLEN ~ N allows them. */
   entriesSqueezed = 0
-  /** Large collections that this node has found dead, their deleted cells, and finished removals. */
+  /** Generations that this node has found dead, their deleted cells, and finished removals. */
   generationsEnded = 0
   elementsRemoved = 0
   generationsRemoved = 0

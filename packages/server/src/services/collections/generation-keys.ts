@@ -46,9 +46,10 @@ export function firstKeyOf(prefix: GenerationPrefix): Buffer {
   return Buffer.concat([prefix, FIRST_NAME])
 }
 
-/** Whether the key at `bytes[at]` may be that of a first cell. It is quick, but not exact. */
+/** Whether the key at `bytes[at]` may be that of a first cell or mark. Quick, but not exact. */
 export function mayBeFirstKey(bytes: Buffer, at: number, length: number): boolean {
-  return length === PREFIX_BYTES + FIRST_NAME.length && bytes[at] === COLOCATED_KEY_PREFIX[0]
+  const isColocated = bytes[at] === COLOCATED_KEY_PREFIX[0] && length > PREFIX_BYTES
+  return isColocated && bytes[at + PREFIX_BYTES] === FIRST_NAME[0]
 }
 
 /** The key of the cell which says that a dead generation's elements were deleted once. */

@@ -111,7 +111,7 @@ export class GenerationSweeper {
     let [isEmpty, areSettled] = [true, true]
     let fromMs = monotonicMs()
     for await (const generation of this.local.of(partition)) {
-      if (generation.key !== undefined) {
+      if (generation.key !== undefined || generation.mark !== undefined) {
         isEmpty = false
         if (!(await this.visit(generation, partition))) areSettled = false
       }

@@ -29,8 +29,8 @@ interface KnownHeader {
 
 /**
  * Remembers which keys of this node's replica have headers, to notice when one is deleted, replaced
- * or expires. A plain write does not read what it replaces, so nothing else knows that. This is only
- * a hint: the regular search finds what it misses. Pure.
+ * or expires. A plain write does not read what it replaces, so nothing else knows that. This is
+ * only a hint: the regular search finds what it misses. Pure.
  */
 export class KnownHeaders {
   private readonly byHash = new Map<number, KnownHeader>()

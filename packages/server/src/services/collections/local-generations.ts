@@ -17,7 +17,7 @@ export interface LocalGeneration {
   readonly prefix: GenerationPrefix
   /** The key that the first cell names. Undefined if there is no first cell. */
   readonly key: Buffer | undefined
-  /** The mark, without its value. */
+  /** It may outlast the first cell, if a second node has written it late. */
   readonly mark: Buffer | undefined
 }
 
@@ -34,7 +34,7 @@ export class LocalGenerations {
       const firstKey = firstKeyOf(prefix)
       const cell = isLiveCellOf(firstKey, first) ? await this.read(firstKey, partition) : undefined
       const key = isLiveCellOf(firstKey, cell) ? cellValue(cell!, 0) : undefined
-      const mark = isLiveCellOf(markKeyOf(prefix), second) ? second : undefined
+      const mark = [first, second].find((each) => isLiveCellOf(markKeyOf(prefix), each))
       yield { prefix, key: key?.length === 0 ? undefined : key, mark }
       lower = keyAbove(prefix)
     }

@@ -21,7 +21,7 @@ import type { AtomicKeys } from '../keys/transaction-keys'
  *    user's key, so the elements do too. It expires an hour after the last page.
  * 2. One transaction renames it to the user's key. Clients see the old value or all of the new one.
  *
- * An abandoned collection is an expired key like any other, so its removal needs no rule of its own.
+ * An abandoned collection is an expired key like any other, so its removal needs no further rule.
  * The number of pages is kept in an element, so that a page which is sent twice is added once.
  */
 

@@ -1,4 +1,4 @@
-import { type CassioError, ConsistencyLevel, HEADER_KIND, HeaderField } from '@cassiopeia/protocol'
+import { ConsistencyLevel, HEADER_KIND, HeaderField } from '@cassiopeia/protocol'
 import { Header } from '../../replication/headers/header'
 import type { Headers } from '../../replication/headers/headers'
 import type { KeyOperation } from '../keys/key-operation'
@@ -14,7 +14,7 @@ export interface TrimmedCellsParts {
 
 /**
  * Deletes the cells that a trim has left outside a collection's bounds. Later commands do that too,
- * but there may be none. Each step is a change of the key, because it lists deletes under new stamps.
+ * but there may be none. Each step is a change of the key, because its deletes have new stamps.
  */
 export class TrimmedCells {
   constructor(private readonly parts: TrimmedCellsParts) {}
@@ -24,14 +24,14 @@ export class TrimmedCells {
     const { keyService, headers } = this.parts
     const form = keyService.forms(header[HeaderField.type]!)
     if (form?.tidy === undefined) return false
-    // The session is dropped, so its guesses need not be right.
-    const collection = headers.begin(ConsistencyLevel.ONE).open(key, Header.decode(header))
     try {
+      // The session is dropped, so its guesses need not be right.
+      const collection = headers.begin(ConsistencyLevel.ONE).open(key, Header.decode(header))
       return form.tidy(collection) || collection.isChanged
-    } catch (error) {
-      // `tidy` reads only if there is work, and this node may lack the cells that it asks for.
-      if ((error as CassioError).code === 'CASSIO_CORRUPT') return true
-      throw error
+    } catch {
+      // This node may lack the cells that `tidy` asks for, or the collection is damaged. Neither
+      // may stop the search for other generations.
+      return true
     }
   }
 
@@ -44,7 +44,8 @@ export class TrimmedCells {
       const form = keyService.forms(collection.type)
       let reply = true
       for (let i = 0; i < TIDIES_MAX && reply; i += 1) reply = form?.tidy?.(collection) === true
-      return collection.isChanged ? { next: collection.toValue(found.expiryMs), reply } : { reply }
+      if (!collection.isChanged) return { reply: false }
+      return { next: collection.toValue(found.expiryMs), reply }
     }
     return keyService.update(key, operation)
   }

@@ -7,6 +7,7 @@ import { unstampedCell } from '../../replication/coordinator/partition-cells'
 import { askerOf, colocatedKeysOf, counted, expectCells, numbered, QUICK } from './support'
 
 const SEED = chooseSeed()
+const MIB = 1024 * 1024
 
 describe('generation sweeper', () => {
   test.each([1, 3])('%i nodes: DEL, SET, expiry, RENAME and FLUSHALL: all cells go', (nodes) =>
@@ -66,6 +67,22 @@ describe('generation sweeper', () => {
       await expectCells(cluster, 0)
     }))
 
+  test('the disk is full: the elements of a deleted collection are deleted all the same', () =>
+    withCluster(
+      { nodes: 1, seed: 6, node: { ...QUICK, diskReserveBytes: 8 * MIB } },
+      async (cluster) => {
+        await (await askerOf(cluster))('SADD', 'a', ...numbered(100))
+        await cluster.advance(100)
+        const { disk } = cluster.machine(0)
+        disk.faults.quotaBytes = disk.usedBytes + 7 * MIB
+        await cluster.run(cluster.restart(0))
+        const ask = await askerOf(cluster)
+        expect(await ask('SET', 'b', 'v')).toMatch(/CASSIO_DISK_FULL/)
+        expect(await ask('DEL', 'a')).toBe(1)
+        await expectCells(cluster, 1, 15_000)
+      },
+    ))
+
   test('a list was trimmed and then rests: the cells outside it go', () =>
     withCluster({ nodes: 1, seed: 4, node: QUICK }, async (cluster) => {
       const ask = await askerOf(cluster)
@@ -89,7 +106,7 @@ describe('generation sweeper', () => {
       expect(limits).toEqual([2, 2])
     }))
 
-  test(`renames, deletes and kills at random (seed ${SEED}): only the cells of live sets stay`, () =>
+  test(`renames, deletes and kills at random (seed ${SEED}): only live cells stay`, () =>
     withCluster({ nodes: 4, seed: SEED, node: QUICK }, async (cluster) => {
       const random = new KeyedRandom(String(SEED), 'generations')
       const ask = await askerOf(cluster)
