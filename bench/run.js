@@ -10,6 +10,7 @@ const ROOT = join(__dirname, '..')
  * opens the file, unless it `printsHelp` itself. `needs` names an npm script to run after the build.
  */
 const BENCHMARKS = {
+  backlog: { about: 'a million jobs of BullMQ, Celery or Sidekiq while a node is killed' },
   'cold-gets': { about: 'bytes read for a GET with up to 1,000 times more data than memory' },
   collections: { about: 'commands on up to ten million elements; a queue after many jobs' },
   compare: { about: 'nodes beside Redis, etcd and Cassandra', printsHelp: true },

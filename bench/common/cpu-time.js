@@ -8,8 +8,8 @@ const OF_CHILDREN = 15
 /** @returns microseconds that a process has worked so far; NaN where there is no /proc. */
 const cpuMicros = (pid) => micros(pid, OWN)
 
-/** @returns the same of all children of this process that have ended. */
-const childrenCpuMicros = () => micros('self', OF_CHILDREN)
+/** @returns the same of all children of a process that have ended. */
+const childrenCpuMicros = (pid = 'self') => micros(pid, OF_CHILDREN)
 
 /** @returns the sum for all live threads of these processes, exact enough for short runs. */
 function threadMicros(pids) {

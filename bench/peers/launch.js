@@ -20,7 +20,7 @@ function pinned(cpus, command, args) {
 
 /**
  * Starts one server. What it prints goes to `<directory>/<name>.log`.
- * @returns its child process, with `startedMs` and `logPath`
+ * @returns its child process, with `startedMs`, `logPath` and `launchAgain()`
  */
 function launch(name, command, args, { cpus, directory, cwd = directory, env }) {
   const logPath = join(directory, `${name}.log`)
@@ -36,8 +36,11 @@ function launch(name, command, args, { cpus, directory, cwd = directory, env }) 
   child.once('error', () => {})
   alive.add(child)
   child.once('exit', () => alive.delete(child))
-  return Object.assign(child, { startedMs, logPath })
+  const launchAgain = () => launch(name, command, args, { cpus, directory, cwd, env })
+  return Object.assign(child, { startedMs, logPath, launchAgain })
 }
+
+const logTail = ({ logPath }) => readFileSync(logPath, 'utf8').slice(-LOG_TAIL_BYTES)
 
 /** For the end of this process, when there is no time to ask. */
 function killAll() {
@@ -59,9 +62,7 @@ async function firstAnswer(children, request) {
       const ended = children.find(({ pid, exitCode }) => pid === undefined || exitCode !== null)
       const late = performance.now() - startedMs > START_MS_MAX
       if (ended !== undefined || late) {
-        const { logPath } = ended ?? children[0]
-        const tail = readFileSync(logPath, 'utf8').slice(-LOG_TAIL_BYTES)
-        throw new Error(`it does not start: ${error.message}\n${tail}`)
+        throw new Error(`it does not start: ${error.message}\n${logTail(ended ?? children[0])}`)
       }
     }
     // Who starts slowly is not slowed further by being asked all the time.
@@ -72,13 +73,15 @@ async function firstAnswer(children, request) {
 
 /**
  * What a peer's `start` returns, once `request` has been answered; nothing is left when it fails.
- * `described` has `version`, `settings` and `addresses`.
+ * `described` has `version`, `settings` and `addresses`. A child that is put into the array
+ * that `children()` returns is stopped with the others.
  */
 async function running(children, request, described) {
   const stop = () => stopAll(children)
   try {
     const startMs = await firstAnswer(children, request)
-    return { ...described, pids: children.map(({ pid }) => pid), startMs, stop }
+    const pids = children.map(({ pid }) => pid)
+    return { ...described, pids, children: () => children, startMs, stop }
   } catch (error) {
     await stop()
     throw error
@@ -149,4 +152,4 @@ function outputOf(command, args) {
   })
 }
 
-module.exports = { killAll, launch, outputOf, pinned, respRequest, running, withServers }
+module.exports = { killAll, launch, logTail, outputOf, pinned, respRequest, running, withServers }

@@ -72,4 +72,4 @@ async function runJobs({ address, count, name = randomUUID() }) {
   return result
 }
 
-module.exports = { addBacklog, runJobs }
+module.exports = { addBacklog, connectionTo, runJobs }

@@ -36,4 +36,4 @@ class Celery {
   }
 }
 
-module.exports = { Celery, celeryVersion }
+module.exports = { Celery, celeryVersion, PYTHON }
