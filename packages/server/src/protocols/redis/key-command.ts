@@ -63,6 +63,8 @@ export interface KeyCommandSpec extends Omit<CommandSpec, 'run' | 'keys'> {
   readonly mayBeIdle?: boolean
 }
 
+/** After a read of a larger value, which may take long, the next request for its key waits a turn. */
+const QUICK_BYTES_MAX = 2 * 1024
 const ONE_KEY = Object.freeze({ first: 1, last: 1, step: 1 })
 
 /**
@@ -114,7 +116,7 @@ export function runOnKey(
 }
 
 /**
- * Returns the reply itself if this node has the key at hand. The next request for that key can then
+ * Returns the reply itself if this node has a small value at hand. The next request for that key can then
  * begin in the same turn, and their answers share a system call.
  */
 function readKey(
@@ -145,7 +147,7 @@ function readKey(
     // The reply may refer to the value's bytes, which are not copied. It is encoded here because
     // it is usually only a small part of a large value.
     const encoded = new Encoded(writer.encode(reply))
-    if (header === undefined) final = encoded
+    if (header === undefined && borrowed.bytes.length <= QUICK_BYTES_MAX) final = encoded
     return encoded
   }
   const read = keyService.readInPlace(key, level, answer, encodedBytes, undefined, recall)
