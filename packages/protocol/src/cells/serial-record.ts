@@ -1,3 +1,4 @@
+import { copyBytes } from '../common/bytes'
 import { spaceAround } from '../values/value-memory'
 import {
   becomePlain,
@@ -187,7 +188,7 @@ export function makeSerialCell(parts: SerialCellParts): Buffer {
   writeCell(cell, 0, key, around === undefined && value ? value : NOTHING, flags, isDead ? 0 : kind)
   setCellSize(cell, 0, cell.length)
   cell.set(recordBytes, recordAt)
-  stamp.copy(cell, CELL_STAMP_AT, 0, STAMP_BYTES)
+  copyBytes(stamp, 0, STAMP_BYTES, cell, CELL_STAMP_AT)
   if (expires) setCellExpiryMs(cell, 0, expiryMs)
   setCellRecordBytes(cell, 0, recordBytes.length)
   return cell

@@ -387,6 +387,7 @@ function liveValue(cell: Buffer | undefined, wallMs: number): StoredValue | unde
 
 function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord {
   const { changed, fence, isFenceInherited, lock, done } = record
+  if (done.length === 0) return record
   const oldestMs = Math.max(0, msOf(at) - REMEMBERED_MS)
   // The oldest are first.
   let from = Math.max(0, done.length - max)

@@ -11,7 +11,8 @@ import {
 import type { WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import type { Headers } from '../headers/headers'
-import type { Advance, Task, TaskOutcome } from './advance'
+import type { PlacedCell } from '../replica/local-replica'
+import type { Task } from './advance'
 import { late } from './round-work'
 import { mayFollow, type SoleReplica } from './sole-replica'
 import { advanceAlone } from './sole-round'
@@ -54,6 +55,7 @@ export class ImmediateChanges {
 
   /**
    * @param partition This node must be its only replica.
+   * @param operation It may only use `next` and `result` of its `Effect`.
    * @returns undefined if the operation needs the queue. Otherwise as `SerialService.run`.
    */
   run(
@@ -87,10 +89,10 @@ export class ImmediateChanges {
     if (outcome.state === 'refused') return Promise.reject(outcome.error)
     invariant(outcome.state === 'done', 'a new operation on a key without a lock is carried out')
     if (!done.hasEffect) {
-      if (found.cell !== undefined) this.onDecided(found.cell, false)
+      this.onDecided(asHeader(found.cell), false)
       return Promise.resolve(outcome.result)
     }
-    const pending = new PendingChange(this, key, operation, deadlineMs, done, cells.length)
+    const pending = new PendingChange(this, key, operation, deadlineMs, outcome.result, cells)
     if (sole.give(cells, pending) !== undefined) return undefined
     this.pending.push(pending)
     this.size += 1
@@ -105,10 +107,9 @@ export class ImmediateChanges {
     }
   }
 
-  onDecided(cell: Buffer, isChanged: boolean): void {
-    if (cellKind(cell, 0) !== HEADER_KIND) return
-    // The caller's key may be a view of memory that is used again.
-    this.parts.headers.onDecided(cellKey(cell, 0), cell, isChanged)
+  /** The header's own key is used, because the caller's may be memory that is used again. */
+  onDecided(header: Buffer | undefined, isChanged: boolean): void {
+    if (header !== undefined) this.parts.headers.onDecided(cellKey(header, 0), header, isChanged)
   }
 
   /** Called once for each pending change, when its caller gets an answer. */
@@ -133,6 +134,8 @@ export class ImmediateChanges {
 class PendingChange implements WriteSink {
   readonly result: Promise<unknown>
   isOver = false
+  private cellsLeft: number
+  private readonly header: Buffer | undefined
   private resolve!: (result: unknown) => void
   private reject!: (error: Error) => void
 
@@ -141,9 +144,11 @@ class PendingChange implements WriteSink {
     private readonly key: Buffer,
     private readonly operation: Task['run'],
     readonly deadlineMs: number,
-    private readonly done: Advance,
-    private cellsLeft: number,
+    private readonly answer: unknown,
+    cells: readonly PlacedCell[],
   ) {
+    this.cellsLeft = cells.length
+    this.header = asHeader(cells[0]!.cell)
     this.result = new Promise((resolve, reject) => {
       this.resolve = resolve
       this.reject = reject
@@ -154,9 +159,8 @@ class PendingChange implements WriteSink {
   onWritten(): void {
     this.cellsLeft -= 1
     if (this.cellsLeft > 0) return
-    const { cell, isChanged = false, outcomes } = this.done
-    this.owner.onDecided(cell!, isChanged)
-    if (this.end()) this.resolve((outcomes[0] as TaskOutcome & { state: 'done' }).result)
+    this.owner.onDecided(this.header, true)
+    if (this.end()) this.resolve(this.answer)
   }
 
   onWriteFailed(_token: number, { code, message, applied }: CassioError): void {
@@ -176,4 +180,8 @@ class PendingChange implements WriteSink {
     this.owner.onEnded()
     return true
   }
+}
+
+function asHeader(cell: Buffer | undefined): Buffer | undefined {
+  return cell !== undefined && cellKind(cell, 0) === HEADER_KIND ? cell : undefined
 }

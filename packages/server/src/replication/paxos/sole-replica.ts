@@ -2,6 +2,7 @@ import {
   CassioError,
   CELL_STAMP_AT,
   cellSize,
+  copyBytes,
   invariant,
   isLocked,
   isSameByStamp,
@@ -151,7 +152,9 @@ export class SoleReplica {
 }
 
 function copyOf(cell: Buffer, at: number): Buffer {
-  return Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
+  const copy = Buffer.allocUnsafe(cellSize(cell, at))
+  copyBytes(cell, at, at + copy.length, copy, 0)
+  return copy
 }
 
 /** Whether a ballot may follow a cell. The moments of a key's stamps must rise. */
