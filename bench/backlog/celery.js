@@ -2,6 +2,7 @@ const { execFile } = require('node:child_process')
 const { randomUUID } = require('node:crypto')
 const { join } = require('node:path')
 const { promisify } = require('node:util')
+const { patiently } = require('../common/patiently')
 const { celeryVersion, PYTHON } = require('../queues/celery')
 
 const PROGRAM = ['-W', 'ignore', join(__dirname, 'celery_worker.py')]
@@ -27,7 +28,7 @@ function messageLike(model, number) {
 module.exports = {
   name: 'Celery',
   needs: 'CASSIO_TEST_PYTHON names no Python that has celery and redis',
-  workers: 4,
+  workers: 12,
   concurrency: 1,
   lists: [QUEUE],
   version: celeryVersion,
@@ -45,7 +46,7 @@ module.exports = {
     for (let from = 1; from < jobs; from += PUSHED_TOGETHER) {
       const length = Math.min(PUSHED_TOGETHER, jobs - from)
       const messages = Array.from({ length }, (_, i) => messageLike(model, from + i))
-      await client.lpush(QUEUE, messages)
+      await patiently(() => client.lpush(QUEUE, messages))
     }
   },
 

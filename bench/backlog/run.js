@@ -19,6 +19,8 @@ const START_AGAIN_AT = 0.3
 /** BullMQ takes up to a minute to give a stalled job to a worker again. */
 const IDLE_SECONDS_MAX = 75
 const WORKERS_END_MS_MAX = 40_000
+/** Includes the time that the killed node needs to start. */
+const ANSWER_MS_MAX = 180_000
 const PAGE_JOBS = 1_000
 
 const nowSeconds = () => performance.now() / 1_000
@@ -62,7 +64,7 @@ async function runBacklog(library, server, settings) {
 }
 
 async function withClient(address, use) {
-  const client = new Redis(connectionTo(address))
+  const client = new Redis({ ...connectionTo(address), commandTimeout: ANSWER_MS_MAX })
   // It connects again by itself, and a command that fails is rejected.
   client.on('error', () => {})
   try {

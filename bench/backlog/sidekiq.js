@@ -18,8 +18,7 @@ module.exports = {
 
   async fill({ address, jobs }) {
     const env = { ...process.env, BACKLOG_ADDRESS: address }
-    const code = `RecordJob.perform_bulk(Array.new(${jobs}) { |number| [number] })`
-    await promisify(execFile)(RUBY, ['-r', PROGRAM, '-e', code], { env })
+    await promisify(execFile)(RUBY, ['-r', PROGRAM, '-e', `fill(${jobs})`], { env })
   },
 
   worker: ({ concurrency }) => [

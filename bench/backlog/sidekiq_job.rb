@@ -21,3 +21,17 @@ class RecordJob
     LEDGER.syswrite("#{number}\n")
   end
 end
+
+# Repeats a bulk that is refused because of the load, as common/patiently.js does.
+def fill(jobs)
+  jobs.times.each_slice(1_000) do |numbers|
+    attempts = 0
+    begin
+      RecordJob.perform_bulk(numbers.map { |number| [number] })
+    rescue => error
+      raise if !error.message.include?("CASSIO_OVERLOADED") || (attempts += 1) == 600
+      sleep 0.1
+      retry
+    end
+  end
+end

@@ -9,7 +9,9 @@ async function patiently(call) {
     try {
       return await call()
     } catch (error) {
-      if (error.code !== 'CASSIO_OVERLOADED' || attempt === ATTEMPTS_MAX) throw error
+      // Redis clients have the code in the message.
+      const isRefused = String(error.code ?? error.message).includes('CASSIO_OVERLOADED')
+      if (!isRefused || attempt === ATTEMPTS_MAX) throw error
     }
     await sleep(PAUSE_MS)
   }
