@@ -126,6 +126,7 @@ export class Lifecycle {
     this.settleFormed.reject(new CassioError('CASSIO_CLOSED', 'the node was stopped'))
     services.gate.open()
     services.watches.close()
+    services.context.collections.close()
     services.leases.close()
     services.generations.close()
     const sql = services.sql.service

@@ -31,6 +31,7 @@ import { GenerationService } from '../services/collections/generation-service'
 import { FileSweeper } from '../services/files/file-sweeper'
 import { NodeFileStore } from '../services/files/node-file-store'
 import { AssembledValues } from '../services/keys/assembled-values'
+import { AssemblyTurns } from '../services/keys/assembly-turns'
 import { clientBudgets } from '../services/keys/client-budgets'
 import type { CollectionForm } from '../services/keys/collection-form'
 import { ASSEMBLY_SHARE, CollectionReader } from '../services/keys/collection-reader'
@@ -251,17 +252,21 @@ function connectKeyServices(
     transactions,
     headers: parts.serial.headers,
     forms: formOf,
+    isFollowed: (key) => parts.journal.isFollowed(key),
     settings,
     transport,
     notFormed,
   })
   const assemblyBytes = settings.memory.limits.answers * ASSEMBLY_SHARE
-  const collections = new CollectionReader(
-    keyService,
-    valueBytesMax(ValueKind.dataType, settings.valueBytesMax),
-    new RequestBudget(assemblyBytes, ports.timers, () => parts.time.refresh()),
-    usesShortcut(ports, 'collections.kept-values') ? new AssembledValues(assemblyBytes) : undefined,
-  )
+  const nowMs = () => parts.time.refresh()
+  const keepsValues = usesShortcut(ports, 'collections.kept-values')
+  const collections = new CollectionReader({
+    keys: keyService,
+    bytesMax: valueBytesMax(ValueKind.dataType, settings.valueBytesMax),
+    budget: new RequestBudget(assemblyBytes, ports.timers, nowMs),
+    turns: new AssemblyTurns(ports.timers, nowMs),
+    kept: keepsValues ? new AssembledValues(assemblyBytes) : undefined,
+  })
   const watches = openWatches(parts, coordinator.reads, collections, view)
   const access = new AccessControl({
     trust: parts.tls?.trust,

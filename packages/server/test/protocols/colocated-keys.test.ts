@@ -50,6 +50,11 @@ describe('colocated keys', () => {
         () => client.explain(KEY),
         () => client.transaction(async (keys) => void keys.set(KEY, 1)),
         () => client.transaction((keys) => keys.get(KEY)),
+        () => client.touch(KEY, { ttlMs: 1 }),
+        () => client.itemPages(KEY).next(),
+        () => client.stage(KEY).discard(),
+        () => client.watch({ key: KEY }).started,
+        async () => (await client.lease('lease')).set(KEY, 1),
       ]
       for (const call of calls) {
         const { code, message } = await cluster.run(failure(call()))

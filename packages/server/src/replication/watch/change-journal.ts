@@ -49,7 +49,7 @@ const BYTES_MAX = 16 * 1024 * 1024
 /** A recorded change takes this much memory besides its cell. */
 const OVERHEAD_BYTES = 100
 /** Larger cells are kept without their values, which are read when they are needed. */
-const CELL_BYTES_MAX = 64 * 1024
+export const JOURNAL_CELL_BYTES_MAX: number = 64 * 1024
 /**
  * If no node has asked for the changes of a filter in this time, they are no longer recorded. A
  * node that follows them asks all the time.
@@ -349,7 +349,7 @@ function recentChangeIn(
   if (cellKind(plain, 0) === HEADER_KIND) {
     return { cell: withFixedPart(plain), marks: marks | ChangeMark.valueless, round }
   }
-  if (plain.length <= CELL_BYTES_MAX) return { cell: plain, marks, round }
+  if (plain.length <= JOURNAL_CELL_BYTES_MAX) return { cell: plain, marks, round }
   return { cell: cellWithoutValue(plain, 0), marks: marks | ChangeMark.valueless, round }
 }
 

@@ -20,6 +20,7 @@ import {
   writeCell,
 } from '@cassiopeia/protocol'
 import type { AssembledValues } from './assembled-values'
+import type { AssemblyTurns } from './assembly-turns'
 import type { FoundValue } from './key-operation'
 import type { KeyService } from './key-service'
 import type { RequestBudget } from './request-budget'
@@ -34,6 +35,30 @@ export type ReadLevel = ConsistencyCode | 'SERIAL'
 export const ASSEMBLY_SHARE: number = 1 / 8
 /** While it is assembled, an element takes about this much memory besides twice its bytes. */
 const ELEMENT_BYTES = 200
+/** An assembly that needs no more memory takes a few milliseconds at most, and waits for no turn. */
+const QUICK_BYTES_MAX = 256 * 1024
+
+export interface CollectionReaderParts {
+  readonly keys: Pick<
+    KeyService,
+    'read' | 'readLatest' | 'readInPlace' | 'update' | 'forms' | 'deadlineMs'
+  >
+  /** The limit for an assembled value. */
+  readonly bytesMax: number
+  readonly budget: RequestBudget
+  readonly turns: AssemblyTurns<FoundValue | undefined>
+  /** Undefined if the shortcut is off. */
+  readonly kept: AssembledValues | undefined
+}
+
+/** A read that follows one which has found a header. */
+interface SecondRead {
+  readonly key: Buffer
+  readonly header: FoundValue
+  readonly level: ReadLevel
+  /** Whether only the header's version will do. */
+  readonly isExact: boolean
+}
 
 /**
  * Reads keys for clients that want one value: the SDK, HTTP, watches and SQL. These never get a
@@ -42,27 +67,17 @@ const ELEMENT_BYTES = 200
  *
  * A first read finds the header, which shows whether the collection can fit and how much memory it
  * needs. A second one reads header and elements together, so value and stamp are of one version.
- * That version may be a later one.
+ * That version may be a later one. Long reads take turns: see `AssemblyTurns`.
  */
 export class CollectionReader {
-  constructor(
-    private readonly keys: Pick<
-      KeyService,
-      'read' | 'readLatest' | 'readInPlace' | 'update' | 'forms'
-    >,
-    /** The limit for an assembled value. */
-    private readonly bytesMax: number,
-    private readonly budget: RequestBudget,
-    /** Undefined if the shortcut is off. */
-    private readonly kept: AssembledValues | undefined,
-  ) {}
+  constructor(private readonly parts: CollectionReaderParts) {}
 
   /** Like `KeyService.read`. @throws CassioError like all reads. */
   async read(key: Buffer, level: ReadLevel, deadlineMs?: number): Promise<FoundValue | undefined> {
     const found =
       level === 'SERIAL'
-        ? await this.keys.readLatest(key, deadlineMs)
-        : await this.keys.read(key, level, deadlineMs)
+        ? await this.parts.keys.readLatest(key, deadlineMs)
+        : await this.parts.keys.read(key, level, deadlineMs)
     return found?.kind === HEADER_KIND ? this.assemble(key, found, level, deadlineMs) : found
   }
 
@@ -75,11 +90,10 @@ export class CollectionReader {
     key: Buffer,
     header: FoundValue,
     level: ReadLevel,
-    deadlineMs?: number,
+    deadlineMs: number = this.parts.keys.deadlineMs(),
   ): Promise<FoundValue | undefined> {
     if (this.isTooLarge(header.bytes)) return omitted(header)
-    const use = (found: FoundValue | undefined) => found && this.valueOf(found)
-    return this.readWithin(key, header, level, deadlineMs, use)
+    return this.readInTurn({ key, header, level, isExact: false }, deadlineMs)
   }
 
   /**
@@ -90,10 +104,8 @@ export class CollectionReader {
    */
   async assembleVersion(cell: Buffer, deadlineMs: number): Promise<Buffer | undefined> {
     const key = cellKey(cell, 0)
-    const header = headerIn(cell, 0)
-    const use = (found: FoundValue | undefined) =>
-      found?.stamp.equals(header.stamp) ? this.valueOf(found) : undefined
-    const found = await this.readWithin(key, header, ConsistencyLevel.QUORUM, deadlineMs, use)
+    const read = { key, header: headerIn(cell, 0), level: ConsistencyLevel.QUORUM, isExact: true }
+    const found = await this.readInTurn(read, deadlineMs)
     return found && cellOf(key, found)
   }
 
@@ -124,12 +136,12 @@ export class CollectionReader {
     if (kind !== HEADER_KIND) return { kind, bytes: Buffer.from(bytes), expiryMs, stamp }
     if (this.isTooLarge(bytes)) return omitted(found)
     const collection = found.open!()
-    const form = this.keys.forms(collection.type)!
+    const form = this.parts.keys.forms(collection.type)!
     // A header does not count a stream's groups, so they need a bound. Forms count bytes roughly.
-    const limits = { count: Number.POSITIVE_INFINITY, bytes: 2 * this.bytesMax }
+    const limits = { count: Number.POSITIVE_INFINITY, bytes: 2 * this.parts.bytesMax }
     const page = collection.scan(['whole'], () => form.page(collection, undefined, limits))
     const value = page.next === undefined ? page.value : undefined
-    if (value === undefined || value.length > this.bytesMax) return omitted(found)
+    if (value === undefined || value.length > this.parts.bytesMax) return omitted(found)
     return { kind: ValueKind.dataType, bytes: value, expiryMs, stamp }
   }
 
@@ -137,48 +149,73 @@ export class CollectionReader {
   isTooLarge(header: Buffer): boolean {
     const { type, count, bytes } = collectionSizeOf(header)
     const items = type === DataType.hash ? 2 * count : count
-    return bytes + items * itemsWidthFor(bytes) > this.bytesMax
+    return bytes + items * itemsWidthFor(bytes) > this.parts.bytesMax
   }
 
-  /** Reads a collection again, as soon as there is memory for the size that `header` shows. */
-  private async readWithin(
-    key: Buffer,
-    header: FoundValue,
-    level: ReadLevel,
-    deadlineMs: number | undefined,
-    use: (found: FoundValue | undefined) => FoundValue | undefined,
-  ): Promise<FoundValue | undefined> {
-    const known = this.kept?.get(key, header.stamp)
+  /** Lets reads that wait for their turn go on, because the node stops. */
+  close(): void {
+    this.parts.turns.close()
+  }
+
+  private async readInTurn(read: SecondRead, deadlineMs: number): Promise<FoundValue | undefined> {
+    const { kept, turns } = this.parts
+    const { key, header, level, isExact } = read
+    let known = kept?.get(key, header.stamp)
     if (known !== undefined) return known
-    const { count, bytes } = collectionSizeOf(header.bytes)
-    const memoryBytes = 2 * bytes + count * ELEMENT_BYTES
-    await this.budget.enter(memoryBytes, deadlineMs)
+    if (memoryBytesOf(header) <= QUICK_BYTES_MAX) return this.readWithinBudget(read, deadlineMs)
+    // The assembly that is running may be of this version.
+    await turns.running(key)
+    known = kept?.get(key, header.stamp)
+    if (known !== undefined) return known
+    const shared = await turns.take(key, {
+      name: isExact ? header.stamp.toString('hex') : String(level),
+      deadlineMs,
+      run: (untilMs) => this.readWithinBudget(read, untilMs),
+      // A watch asks again after each change. Others rest only if a change has overtaken them.
+      isBusy: (value) => isExact || value?.stamp.equals(header.stamp) !== true,
+    })
+    return shared && { ...shared, bytes: Buffer.from(shared.bytes) }
+  }
+
+  /** Reads as soon as there is memory for the size that the header shows. */
+  private async readWithinBudget(
+    read: SecondRead,
+    deadlineMs: number,
+  ): Promise<FoundValue | undefined> {
+    const { budget, kept } = this.parts
+    const { key, header, level } = read
+    const memoryBytes = memoryBytesOf(header)
+    await budget.enter(memoryBytes, deadlineMs)
     try {
-      // Another read may have assembled it while this one waited.
-      const value =
-        this.kept?.get(key, header.stamp) ?? (await this.readAgain(key, level, deadlineMs, use))
+      const value = await this.readAgain(read, deadlineMs)
       // One replica may have old elements, and a later version may be one inside a round.
-      if (level !== ConsistencyLevel.ONE && value?.stamp.equals(header.stamp)) {
-        this.kept?.set(key, value)
-      }
+      if (level !== ConsistencyLevel.ONE && value?.stamp.equals(header.stamp)) kept?.set(key, value)
       return value
     } finally {
-      this.budget.give(memoryBytes)
+      budget.give(memoryBytes)
     }
   }
 
   private readAgain(
-    key: Buffer,
-    level: ReadLevel,
-    deadlineMs: number | undefined,
-    use: (found: FoundValue | undefined) => FoundValue | undefined,
+    { key, header, level, isExact }: SecondRead,
+    deadlineMs: number,
   ): Promise<FoundValue | undefined> {
-    if (level !== 'SERIAL') {
-      return this.keys.readInPlace(key, level, use, (value) => value?.bytes.length ?? 0, deadlineMs)
+    const { keys, kept } = this.parts
+    const use = (found: FoundValue | undefined) => {
+      if (found === undefined || (isExact && !found.stamp.equals(header.stamp))) return undefined
+      // Another read may have assembled it while this one waited.
+      return kept?.get(key, found.stamp) ?? this.valueOf(found)
     }
-    const options = { mayBeIdle: true, ...(deadlineMs !== undefined && { deadlineMs }) }
-    return this.keys.update(key, (found) => ({ reply: use(found) }), options)
+    if (level !== 'SERIAL') {
+      return keys.readInPlace(key, level, use, (value) => value?.bytes.length ?? 0, deadlineMs)
+    }
+    return keys.update(key, (found) => ({ reply: use(found) }), { mayBeIdle: true, deadlineMs })
   }
+}
+
+function memoryBytesOf(header: FoundValue): number {
+  const { count, bytes } = collectionSizeOf(header.bytes)
+  return 2 * bytes + count * ELEMENT_BYTES
 }
 
 /** Returns the value that stands for a header's collection. */

@@ -84,6 +84,8 @@ export interface KeyServiceParts {
   >
   readonly headers: Headers
   readonly forms: CollectionForms
+  /** See `NextValuesParts`. */
+  readonly isFollowed: (key: Buffer) => boolean
   readonly transport: Pick<TransportPorts, 'outputBudget' | 'time' | 'timers' | 'tuning'>
   readonly notFormed: () => CassioError
 }
@@ -140,6 +142,7 @@ export class KeyService {
         0,
       ),
       mayEnlarge: () => this.hasLargeCollections,
+      isFollowed: owner.isFollowed,
       forms: owner.forms,
     })
     this.resultBytesMax = tuningOf(transport).threshold(
@@ -563,7 +566,8 @@ export class KeyService {
     return view
   }
 
-  private deadlineMs(): number {
+  /** Returns the deadline of a request that begins now and names none. */
+  deadlineMs(): number {
     const { settings, transport } = this.owner
     return transport.time.nowMs + settings.respTimeoutMs
   }

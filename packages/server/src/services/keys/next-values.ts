@@ -8,8 +8,16 @@ import {
 } from '@cassiopeia/protocol'
 import type { ElementSession } from '../../replication/headers/element-session'
 import { HeaderValue, headerOf } from '../../replication/headers/header'
+import { JOURNAL_CELL_BYTES_MAX } from '../../replication/watch/change-journal'
 import type { CollectionForms } from './collection-form'
 import type { FoundValue } from './key-operation'
+
+/**
+ * While a watch follows its key, a collection stays one value up to this many times the usual size,
+ * but only as long as journals record its value. Each event then has one, however soon the next
+ * change comes.
+ */
+const FOLLOWED_FACTOR = 8
 
 export interface NextValuesParts {
   readonly valueBytesMax: number
@@ -17,6 +25,8 @@ export interface NextValuesParts {
   readonly smallCollectionBytesMax: number
   /** Whether the cluster has the feature level for that. */
   readonly mayEnlarge: () => boolean
+  /** Whether this node's journal records the key's changes. */
+  readonly isFollowed: (key: Buffer) => boolean
   readonly forms: CollectionForms
 }
 
@@ -39,18 +49,23 @@ export class NextValues {
       invariant(isOwn || elements.hasCreated(generation), 'only `move` gives a header another key')
       return next instanceof HeaderValue ? next : new HeaderValue(header, next.expiryMs)
     }
-    const large = this.isTooLarge(next, found) ? this.enlarged(key, next, elements) : undefined
+    const large = this.isTooLarge(key, next, found) ? this.enlarged(key, next, elements) : undefined
     if (large === undefined) checkSizes(key, next.bytes, next.kind, this.parts.valueBytesMax)
     return large ?? next
   }
 
   /** A value that only gets another expiry, or moves to another key, keeps its form. */
-  private isTooLarge(next: StoredValue, found: FoundValue | undefined): boolean {
-    const { smallCollectionBytesMax, mayEnlarge } = this.parts
+  private isTooLarge(key: Buffer, next: StoredValue, found: FoundValue | undefined): boolean {
+    const { smallCollectionBytesMax, mayEnlarge, isFollowed } = this.parts
     if (next.kind !== ValueKind.dataType || next.bytes.length <= smallCollectionBytesMax)
       return false
     const isKept = 'stamp' in next || (found?.kind === next.kind && found.bytes === next.bytes)
-    return !isKept && mayEnlarge()
+    if (isKept || !mayEnlarge()) return false
+    const followedBytesMax = Math.min(
+      FOLLOWED_FACTOR * smallCollectionBytesMax,
+      JOURNAL_CELL_BYTES_MAX,
+    )
+    return next.bytes.length > followedBytesMax || !isFollowed(key)
   }
 
   /** @returns undefined if the value is damaged, or has more items than a header can list. */

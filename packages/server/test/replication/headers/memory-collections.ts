@@ -126,7 +126,13 @@ export class MemoryCollections {
     }
     const valueBytesMax = VALUE_BYTES_DEFAULT
     const mayEnlarge = () => true
-    this.next = new NextValues({ valueBytesMax, smallCollectionBytesMax, mayEnlarge, forms })
+    this.next = new NextValues({
+      valueBytesMax,
+      smallCollectionBytesMax,
+      mayEnlarge,
+      forms,
+      isFollowed: () => false,
+    })
   }
 
   /** Like `KeyService.update`. */

@@ -51,9 +51,12 @@ describe('large collections as values', () => {
       3,
       async ({ cluster, client, redis, fill, all }) => {
         const run = <Result>(work: Promise<Result>) => cluster.run(work)
+        await fill('h', MEDIUM)
         const watch = client.watch({ key: 'h' })
         await run(watch.started)
-        await fill('h', MEDIUM)
+        await redis('HSET', 'h', 'gone', '')
+        await run(watch.next())
+        await redis('HDEL', 'h', 'gone')
         const entry = (await run(client.getEntry('h')))!
         expect(entry.value).toEqual(MEDIUM)
         expect((await run(watch.next())).value).toMatchObject(entry)
@@ -269,14 +272,82 @@ describe('large collections as values', () => {
     })
   })
 
+  test('collections: watched, up to 64 KiB: each event has its value', async () => {
+    await withWorld(3, async ({ cluster, client, redis, fill, all }) => {
+      const watch = client.watch<Record<string, string>>({ key: 'h' })
+      await cluster.run(watch.started)
+      const hash = hashOf(200, 300)
+      await fill('h', hash)
+      for (let i = 1; i <= 10; i += 1) await redis('HSET', 'h', 'a', String(i))
+      for (let i = 0; i <= 10; i += 1) {
+        const value = i === 0 ? hash : { ...hash, a: String(i) }
+        expect((await cluster.run(watch.next())).value).toMatchObject({ value })
+      }
+      await redis('HSET', 'h', 'more', 'x'.repeat(5_000))
+      expect(await all(client.itemPages('h', { pageSize: 150 }))).toHaveLength(2)
+    })
+  })
+
+  test('collections: mirrors and readers of a busy key: take turns, and rest', async () => {
+    await withWorld(3, async ({ cluster, fill }) => {
+      const hash = hashOf(20, 10_000)
+      await fill('h', hash)
+      const client = await connectClient(cluster, { name: 'reader' })
+      const mirror = client.mirror<Record<string, string>>('h')
+      await cluster.run(mirror.ready)
+      const busyMs = new Map<KeyService, number>()
+      const nowMs = () => cluster.node(0).coordinator.shared.ports.time.refresh()
+      const { readInPlace } = KeyService.prototype
+      const reading = jest.spyOn(KeyService.prototype, 'readInPlace')
+      reading.mockImplementation(function (this: KeyService, ...args) {
+        const fromMs = nowMs()
+        const count = () => busyMs.set(this, (busyMs.get(this) ?? 0) + nowMs() - fromMs)
+        return readInPlace.apply(this, args).finally(count)
+      })
+      const writer = await RespClient.dial(cluster, 1, 'writer')
+      let written = 0
+      const write = async () => {
+        for (; written < 60; written += 1) await writer.ask('HSET', 'h', 'a', written + 1)
+      }
+      const read = async () => {
+        while (written < 60) {
+          const before = written
+          const found = await client.get<Record<string, string>>('h')
+          expect(Number(found!.a ?? 0)).toBeGreaterThanOrEqual(before)
+        }
+      }
+      const fromMs = nowMs()
+      await cluster.run(Promise.all([write(), read(), read(), read()]))
+      reading.mockRestore()
+      expect(Math.max(...busyMs.values()) / (nowMs() - fromMs)).toBeLessThan(0.5)
+      await cluster.advance(2_000)
+      expect(mirror.get('h')).toEqual({ ...hash, a: '60' })
+    })
+  })
+
+  test('collections: a lease: ends its key, which has become a large collection', async () => {
+    await withWorld(1, async ({ cluster, client, redis, fill }) => {
+      await fill('small', { a: '1' })
+      const stored = await cluster.run(client.get('small', { valueEncoding: 'stored' }))
+      const lease = await cluster.run(client.lease('owner'))
+      await cluster.run(lease.set('h', stored))
+      await fill('h', MEDIUM)
+      expect(await cluster.run(client.get('h'))).toEqual({ ...MEDIUM, a: '1' })
+      await cluster.run(lease.release())
+      expect(await redis('EXISTS', 'h')).toBe(0)
+    })
+  })
+
   test('collections: keyspace notifications: know the type, and read no value', async () => {
     await withWorld(1, async ({ cluster, redis, fill }) => {
       const subscriber = await RespClient.dial(cluster, 0, 'subscriber')
+      await redis('SADD', 's', ...Object.values(MEDIUM))
+      await fill('h', MEDIUM)
       await redis('CONFIG', 'SET', 'notify-keyspace-events', 'Eh')
       await cluster.run(subscriber.ask('SUBSCRIBE', '__keyevent@0__:set'))
       const reading = jest.spyOn(KeyService.prototype, 'readInPlace')
-      await redis('SADD', 's', ...Object.values(MEDIUM))
-      await fill('h', MEDIUM)
+      await redis('SADD', 's', 'new')
+      await redis('HSET', 'h', 'new', 'value')
       expect(String(await cluster.run(subscriber.next()))).toBe('message,__keyevent@0__:set,h')
       expect(reading).not.toHaveBeenCalled()
       reading.mockRestore()

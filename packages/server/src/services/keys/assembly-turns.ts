@@ -1,0 +1,128 @@
+import { Sleeper, type Timers } from '@cassiopeia/env'
+
+/** A rest lasts this many times as long as the read before it. */
+const RESTS = 3
+/** No rest is longer, so that watches and mirrors stay within seconds of the writers. */
+export const REST_MS_MAX = 1_000
+
+/** One read of all elements of a collection. */
+export interface Assembly<Result> {
+  /** Assemblies of one key with the same name share a run, if none of them has begun. */
+  readonly name: string
+  readonly deadlineMs: number
+  /** @param deadlineMs The latest of all that share the run. */
+  run(deadlineMs: number): Promise<Result>
+  /** Whether more changes and assemblies are likely to follow. After a failure they always are. */
+  isBusy(result: Result): boolean
+}
+
+interface Turn<Result> {
+  deadlineMs: number
+  readonly result: Promise<Result>
+}
+
+interface KeyTurns<Result> {
+  /** The turns that have not begun, by their assemblies' names. */
+  readonly waiting: Map<string, Turn<Result>>
+  /** These resolve when the running turn and the last one have ended. They never reject. */
+  running: Promise<unknown> | undefined
+  last: Promise<unknown>
+}
+
+/**
+ * Keeps the readers of a busy collection from starving its writers. Each change would make every
+ * watch and mirror read all elements again, and a read's last attempt holds the key's queue.
+ *
+ * 1. A key has one assembly at a time.
+ * 2. Readers that wait share the next one. It begins after all of them, so its value is current.
+ * 3. A busy key rests after each. The rests of all keys add up, so together they leave the node
+ *    most of its time. A reader rests for at most half of the time that it has left.
+ */
+export class AssemblyTurns<Result> {
+  /** Both are by the key's bytes as latin1. The rest that ends first comes first. */
+  private readonly keys = new Map<string, KeyTurns<Result>>()
+  private readonly restsUntilMs = new Map<string, number>()
+  private lastRestUntilMs = Number.NEGATIVE_INFINITY
+  private readonly sleepers = new Set<Sleeper>()
+  private closed = false
+
+  /** @param nowMs Reads the monotonic clock. */
+  constructor(
+    private readonly timers: Pick<Timers, 'after'>,
+    private readonly nowMs: () => number,
+  ) {}
+
+  /** Returns a promise while an assembly of the key runs. It never rejects. */
+  running(key: Buffer): Promise<unknown> | undefined {
+    return this.keys.get(key.toString('latin1'))?.running
+  }
+
+  /** @throws the errors of the run. */
+  take(key: Buffer, assembly: Assembly<Result>): Promise<Result> {
+    const keyName = key.toString('latin1')
+    const turns = this.keys.get(keyName) ?? noTurns<Result>()
+    this.keys.set(keyName, turns)
+    const shared = turns.waiting.get(assembly.name)
+    if (shared !== undefined) {
+      shared.deadlineMs = Math.max(shared.deadlineMs, assembly.deadlineMs)
+      return shared.result
+    }
+    const result = turns.last.then(() => this.run(keyName, turns, assembly))
+    turns.waiting.set(assembly.name, { deadlineMs: assembly.deadlineMs, result })
+    turns.last = result.catch(() => {})
+    return result
+  }
+
+  /** Ends all rests, now and from now on. */
+  close(): void {
+    this.closed = true
+    for (const sleeper of this.sleepers) sleeper.wake()
+  }
+
+  private async run(keyName: string, turns: KeyTurns<Result>, assembly: Assembly<Result>) {
+    await this.rest(keyName, assembly.deadlineMs)
+    const { deadlineMs } = turns.waiting.get(assembly.name)!
+    turns.waiting.delete(assembly.name)
+    const fromMs = this.nowMs()
+    let isBusy = true
+    try {
+      const running = assembly.run(deadlineMs)
+      turns.running = running.catch(() => {})
+      const result = await running
+      isBusy = assembly.isBusy(result)
+      return result
+    } finally {
+      turns.running = undefined
+      if (turns.waiting.size === 0) this.keys.delete(keyName)
+      if (isBusy) this.beginRest(keyName, this.nowMs() - fromMs)
+    }
+  }
+
+  private beginRest(keyName: string, tookMs: number): void {
+    const nowMs = this.nowMs()
+    const { restsUntilMs } = this
+    for (const [each, untilMs] of restsUntilMs) {
+      if (untilMs > nowMs) break
+      restsUntilMs.delete(each)
+    }
+    const untilMs = Math.max(this.lastRestUntilMs, nowMs) + RESTS * tookMs
+    this.lastRestUntilMs = Math.min(untilMs, nowMs + REST_MS_MAX)
+    restsUntilMs.delete(keyName)
+    restsUntilMs.set(keyName, this.lastRestUntilMs)
+  }
+
+  private async rest(keyName: string, deadlineMs: number): Promise<void> {
+    const nowMs = this.nowMs()
+    const untilMs = this.restsUntilMs.get(keyName) ?? nowMs
+    const ms = Math.min(untilMs - nowMs, (deadlineMs - nowMs) / 2)
+    if (ms < 1 || this.closed) return
+    const sleeper = new Sleeper(this.timers)
+    this.sleepers.add(sleeper)
+    await sleeper.sleep(ms)
+    this.sleepers.delete(sleeper)
+  }
+}
+
+function noTurns<Result>(): KeyTurns<Result> {
+  return { waiting: new Map(), running: undefined, last: Promise.resolve() }
+}
