@@ -1,4 +1,4 @@
-import type { StampText } from '@cassiopeia/protocol'
+import { type StampText, sha256Hex } from '@cassiopeia/protocol'
 import { type NameRange, SortedNames } from './sorted-names'
 
 /** A change of one element. */
@@ -38,6 +38,7 @@ export class ChangeList {
   private readonly last = new Map<string, Change>()
   /** Built when a range is first read. */
   private sorted: SortedNames | undefined
+  private digest: { readonly from: number; readonly text: string } | undefined
 
   get(name: string): Change | undefined {
     return this.last.get(name)
@@ -49,6 +50,19 @@ export class ChangeList {
     if (before === undefined) this.sorted?.add(change.name)
     this.last.set(change.name, change)
     this.log.push(change)
+    this.digest = undefined
+  }
+
+  /** Returns a hash of the log from an index on, without its stamps. */
+  digestFrom(from: number): string {
+    if (this.digest?.from === from) return this.digest.text
+    const parts: Buffer[] = []
+    for (const { name, value } of this.log.slice(from)) {
+      parts.push(Buffer.from(`${name.length} ${value?.length} ${name}`, 'latin1'))
+      if (value !== undefined) parts.push(value)
+    }
+    this.digest = { from, text: sha256Hex(Buffer.concat(parts)) }
+    return this.digest.text
   }
 
   /** Returns the list as it was when its log had this length. */

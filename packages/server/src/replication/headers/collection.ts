@@ -122,6 +122,11 @@ export function* forEachElement(
   }
 }
 
+/** Returns the size of the elements' names and values. */
+export function bytesOf(elements: readonly Element[]): number {
+  return elements.reduce((sum, { name, value }) => sum + name.length + value.length, 0)
+}
+
 const ZERO = Buffer.alloc(1)
 
 /** Returns the lowest name above this one. */

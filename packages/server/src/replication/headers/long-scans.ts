@@ -1,8 +1,8 @@
 import type { Timers } from '@cassiopeia/env'
-import { CassioError, sha256Hex, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
-import type { Element, ScanInput, ScanRead, Steps } from './collection'
+import { CassioError, DATA_TYPE_BYTES_MAX, sha256Hex, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
+import { bytesOf, type Element, type ScanInput, type ScanRead, type Steps } from './collection'
 import { ElementReader } from './element-reader'
-import { bytesOf, OpenCollection } from './open-collection'
+import { OpenCollection, type ScanInputs } from './open-collection'
 
 /** A scan that reads more elements or bytes continues in the background. */
 export const SHORT_SCAN_ELEMENTS = 2_048
@@ -18,6 +18,11 @@ const RUNNING_MAX = 2
  * chance or time. Scans then run immediately, however long they are.
  */
 const MISSES_MAX = 3
+/**
+ * Each long scan costs a script another run, and voids the later ones if it leads to a change. So
+ * after this many scans of a collection that would fit into one value, the others run immediately.
+ */
+const REPEATS_MAX = 4
 
 type Outcome = { readonly bytes: number } & ({ result: unknown } | { error: unknown })
 
@@ -57,6 +62,10 @@ export class LongScans {
   private used = new Map<string, Outcome>()
   private readonly wanted = new Map<string, () => Steps<unknown>>()
   private misses = 0
+  /** The `outline` of each collection that a long scan has begun with. */
+  private readonly outlines = new Set<string>()
+  /** The number of long scans of each generation. */
+  private readonly repeats = new Map<string, number>()
 
   constructor(private readonly ports: ScanPorts) {}
 
@@ -65,20 +74,23 @@ export class LongScans {
     return this.wanted.size > 0
   }
 
-  scan<Result>(inputs: readonly ScanInput[], steps: () => Steps<Result>): Result {
-    const name = this.outcomes.size > 0 ? nameOf(inputs) : undefined
+  scan<Result>(inputs: ScanInputs, steps: () => Steps<Result>): Result {
+    const [collection] = inputs
+    const mayBeKnown = this.outcomes.size > 0 && this.outlines.has(collection.outline)
+    const name = mayBeKnown ? nameOf(inputs) : undefined
     const outcome = name === undefined ? undefined : this.outcomes.get(name)
     if (outcome !== undefined) {
       this.used.set(name!, outcome)
       if ('error' in outcome) throw outcome.error
       return outcome.result as Result
     }
+    const mayWait = this.misses < MISSES_MAX && !this.isRepeated(inputs)
     const running = steps()
     let [elements, bytes] = [0, 0]
     for (let step = running.next(); ; ) {
       if (step.done === true) return step.value
       const isLong = elements > this.ports.shortScanElements || bytes > SHORT_SCAN_BYTES
-      if (isLong && this.misses < MISSES_MAX) break
+      if (isLong && mayWait) break
       const found = readNow(step.value)
       if ('names' in step.value && found.length === 0) elements += PAUSE_ELEMENTS
       else if (!(step.value.collection as OpenCollection).isNew) {
@@ -87,7 +99,11 @@ export class LongScans {
       }
       step = running.next(found)
     }
+    const { id } = collection.generation
+    const before = this.wanted.size
     this.wanted.set(name ?? nameOf(inputs), steps)
+    this.repeats.set(id, (this.repeats.get(id) ?? 0) + this.wanted.size - before)
+    this.outlines.add(collection.outline)
     throw new CassioError('CASSIO_OVERLOADED', 'the command must wait for a scan')
   }
 
@@ -110,6 +126,11 @@ export class LongScans {
       bytes += outcome.bytes
       this.outcomes.set(name, outcome)
     }
+  }
+
+  private isRepeated(inputs: ScanInputs): boolean {
+    if (this.repeats.size === 0) return false
+    return (this.repeats.get(inputs[0].generation.id) ?? 0) >= REPEATS_MAX && inputs.every(isModest)
   }
 
   private async run(running: Steps<unknown>, deadlineMs: number): Promise<Outcome> {
@@ -137,6 +158,11 @@ export class LongScans {
       found = page
     }
   }
+}
+
+/** Whether an input is no collection, or would fit into one value, with 4 bytes for each item. */
+function isModest(input: ScanInput): boolean {
+  return !(input instanceof OpenCollection) || input.bytes + 4 * input.count <= DATA_TYPE_BYTES_MAX
 }
 
 function readNow(read: ScanRead, reader?: ElementReader): readonly unknown[] {

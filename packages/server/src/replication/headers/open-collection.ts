@@ -6,8 +6,16 @@ import {
   VALUE_BYTES_MAX,
 } from '@cassiopeia/protocol'
 import type { ChangeList } from './change-list'
-import type { Collection, Element, ElementRange, ScanInput, Steps } from './collection'
+import {
+  bytesOf,
+  type Collection,
+  type Element,
+  type ElementRange,
+  type ScanInput,
+  type Steps,
+} from './collection'
 import { type ElementReader, rangeBeyond } from './element-reader'
+import type { Generation } from './generation'
 import { Header, type HeaderFields, HeaderValue } from './header'
 import { PAGE_BYTES_MAX } from './known-elements'
 import type { NameRange } from './sorted-names'
@@ -16,6 +24,11 @@ import type { NameRange } from './sorted-names'
 export const LISTED_BYTES_MAX: number = VALUE_BYTES_MAX - 1024 * 1024
 /** The most elements that are asked of the cells at a time. */
 const PAGE_ELEMENTS_MAX = 2_048
+/** A page that the run has read before counts with this share, because it only takes time. */
+const REREAD_SHARE = 1 / 16
+
+/** The collection that is scanned, and all else that the result depends on. */
+export type ScanInputs = readonly [OpenCollection, ...ScanInput[]]
 
 /** What all versions of a collection share that one session derives from a stored header. */
 export interface Lineage {
@@ -28,7 +41,7 @@ export interface Lineage {
   /** Counts elements that were read from cells. @throws CassioError if they are too many. */
   readonly onRead: (elements: number, bytes: number) => void
   readonly onChanged: (header: Header) => void
-  readonly scan: <Result>(inputs: readonly ScanInput[], steps: () => Steps<Result>) => Result
+  readonly scan: <Result>(inputs: ScanInputs, steps: () => Steps<Result>) => Result
 }
 
 /** A collection under one header: the listed changes lie over the cells (rules 1 and 4). */
@@ -109,15 +122,19 @@ export class OpenCollection implements Collection {
 
   /** A text that two collections share only if they have the same contents. */
   get version(): string {
+    const changes = this.changes.digestFrom(this.lineage.storedChanges)
+    return `${this.outline} ${changes} ${sha256Hex(this.summary)}`
+  }
+
+  /** The part of `version` that needs no hashing. */
+  get outline(): string {
     const { storedLatest, storedChanges } = this.lineage
-    const { count, bytes, summary } = this
-    const fields = `${storedLatest} ${count} ${bytes} ${summary.length} `
-    const parts = [Buffer.from(fields), summary, this.before.generation.prefix]
-    for (const { name, value } of this.changes.log.slice(storedChanges)) {
-      parts.push(Buffer.from(`${name.length} ${value?.length} ${name}`, 'latin1'))
-      if (value !== undefined) parts.push(value)
-    }
-    return sha256Hex(Buffer.concat(parts))
+    const { generation, count, bytes, length } = this
+    return `${generation.id} ${storedLatest} ${count} ${bytes} ${length - storedChanges}`
+  }
+
+  get generation(): Generation {
+    return this.before.generation
   }
 
   private get changes(): ChangeList {
@@ -170,18 +187,16 @@ export class OpenCollection implements Collection {
   private *stored(range: NameRange, missing: () => number, reader: ElementReader) {
     if (this.isNew) return
     for (let rest = range, more = 0; rest.lower < rest.upper; more = 4 * more + 4) {
-      const { elements, isComplete } = reader.page(
-        rest,
-        Math.min(missing() + more, PAGE_ELEMENTS_MAX),
-      )
-      if (reader === this.lineage.reader) this.lineage.onRead(elements.length, bytesOf(elements))
+      const limit = Math.min(missing() + more, PAGE_ELEMENTS_MAX)
+      const again = reader.pageAgain(rest, limit)
+      const { elements, isComplete } = again ?? reader.page(rest, limit)
+      if (reader === this.lineage.reader) {
+        const share = again === undefined ? 1 : REREAD_SHARE
+        this.lineage.onRead(share * elements.length, share * bytesOf(elements))
+      }
       yield* elements
       if (isComplete) return
       rest = rangeBeyond(rest, elements.at(-1)!.name.toString('latin1'))
     }
   }
-}
-
-export function bytesOf(elements: readonly Element[]): number {
-  return elements.reduce((sum, { name, value }) => sum + name.length + value.length, 0)
 }

@@ -117,6 +117,25 @@ test('large collections: a long scan: runs once, between two runs of its command
   expect(world.counts.runs).toBe(2)
 })
 
+test.each(['sole', 'wrong', 'none'] as const)(
+  'large collections: a script with 100 long scans and changes, guesses %s: few runs and reads',
+  async (guesses) => {
+    const world = await filled({ guesses, shortScanElements: 100 }, 1_100)
+    const sizes = await world.transact((keys) =>
+      Array.from({ length: 100 }, (_, i) =>
+        change(keys, (collection) => {
+          const { length } = collection.scan(['all'], () => everything(collection))
+          collection.delete(nameOf(i))
+          return length
+        }),
+      ),
+    )
+    expect(sizes).toEqual(Array.from({ length: 100 }, (_, i) => 1_100 - i))
+    expect(world.counts.runs).toBeLessThan(15)
+    expect(world.counts.cellsRead).toBeLessThan(40 * 1_100)
+  },
+)
+
 test('large collections: a scan whose inputs differ in each run: ends all the same', async () => {
   const world = await filled({}, 5_000)
   let runs = 0
