@@ -9,7 +9,12 @@ import { RawRedis, startRedis, testWith } from './redis-tools'
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-const REQUESTS = amount(1_500)
+/** The limit for small collections, and the number of requests. With 0 all collections are large. */
+const RUNS = [
+  ['8KiB', amount(1_500)],
+  ['0', amount(1_000)],
+  ['30', amount(1_000)],
+] as const
 const SEED = String(chooseSeed())
 
 /** What these commands tell is each server's own, or in another order, as after EXEC; errors, and the type of the answer, are not. */
@@ -31,17 +36,18 @@ function namesOtherMistake([name]: readonly string[], theirs: string, ours: stri
 }
 
 describe('conformance: odd requests', () => {
-  testWith('redis-server')(
-    'conformance: random requests, most of them odd: answered as Redis does, to the byte',
-    async () => {
-      const plan = { nodes: 1, rf: 1, flags: ['--sync', 'none'] }
+  testWith('redis-server').each(RUNS)(
+    'conformance: random requests, most of them odd, small collections up to %s: answered as Redis does, to the byte',
+    async (bytesMax, requests) => {
+      const flags = ['--sync', 'none', '--small-collection-bytes-max', bytesMax]
+      const plan = { nodes: 1, rf: 1, flags }
       const cluster = await Cluster.start(cleanup, plan)
       const redis = await RawRedis.open(await startRedis(cleanup))
       const ours = await RawRedis.open(cluster.addresses[0]!)
       cleanup.add(() => [redis, ours].map((connection) => connection.close()))
       const random = new KeyedRandom(SEED, 'odd requests')
       const found: unknown[] = []
-      for (let i = 0; i < REQUESTS && found.length < 20; i += 1) {
+      for (let i = 0; i < requests && found.length < 20; i += 1) {
         const words = oddRequest(random)
         if (overflows(words)) continue
         const pair = await Promise.all([redis, ours].map((each) => each.reply(...words)))

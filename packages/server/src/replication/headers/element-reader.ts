@@ -1,7 +1,8 @@
 import { type ConsistencyCode, invariant } from '@cassiopeia/protocol'
 import type { PartitionAccess, SliceAnswer, SliceRange } from '../replica/slice'
-import { bytesOf, type Element } from './collection'
+import type { Element } from './collection'
 import type { Generation } from './generation'
+import { KeptReads } from './kept-reads'
 import { KnownElements, type StoredPage } from './known-elements'
 import { elementsIn, nameIn, type OwnCells, valueIn } from './own-cells'
 import type { NameRange } from './sorted-names'
@@ -35,21 +36,16 @@ const SLICE_RANGES_MAX = 128
 const SLICE_CELLS_MAX = 4_096
 /** Shared elements are read this far ahead, because queues will soon ask for the next ones. */
 const READ_AHEAD_CELLS = 32
-/** A run keeps the pages of at least this many elements, because a script may search them often. */
-const KEPT_ELEMENTS_MIN = 32
-/** The limit for the memory of these pages, and what an element takes besides its bytes. */
-const KEPT_BYTES_MAX = 64 * 1024 * 1024
-const KEPT_ELEMENT_BYTES = 200
 
 /**
  * Reads the cells of one generation without waiting. It answers from what is known, and otherwise
  * guesses. `confirm` then reads all guessed cells together.
  */
 export class ElementReader {
+  /** Its user fills it. It may have guesses, so it is forgotten with them. */
+  readonly kept = new KeptReads()
   private readonly guessed = new Map<string, Buffer | undefined>()
   private guessedRanges: RangeGuess[] = []
-  private kept: Map<string, StoredPage> | undefined
-  private keptBytes = 0
   private readonly isShared: boolean
 
   /** @param known Elements that other operations use too. */
@@ -79,20 +75,6 @@ export class ElementReader {
 
   /** Returns up to `limit` elements of a range that is not empty. */
   page(range: NameRange, limit: number): StoredPage {
-    const page = this.readPage(range, limit)
-    if (page.elements.length < KEPT_ELEMENTS_MIN || this.keptBytes >= KEPT_BYTES_MAX) return page
-    this.keptBytes += bytesOf(page.elements) + page.elements.length * KEPT_ELEMENT_BYTES
-    this.kept ??= new Map()
-    this.kept.set(pageName(range, limit), page)
-    return page
-  }
-
-  /** Returns what `page` has returned in this run, if it was kept. */
-  pageAgain(range: NameRange, limit: number): StoredPage | undefined {
-    return this.kept?.get(pageName(range, limit))
-  }
-
-  private readPage(range: NameRange, limit: number): StoredPage {
     const known = this.known?.page(range, limit)
     if (known !== undefined) return known
     const { own, partition, isOwnEnough, onCell } = this.source
@@ -135,8 +117,7 @@ export class ElementReader {
   forget(): void {
     this.guessed.clear()
     this.guessedRanges = []
-    this.kept = undefined
-    this.keptBytes = 0
+    this.kept.clear()
   }
 
   /**
@@ -212,10 +193,6 @@ function truthOf(known: KnownElements, { range, page }: RangeGuess): Element[] |
     rest = rangeBeyond(rest, elements.at(-1)!.name.toString('latin1'))
   }
   return elements
-}
-
-function pageName({ lower, upper, isReverse }: NameRange, limit: number): string {
-  return `${limit} ${isReverse} ${lower.length} ${lower}${upper}`
 }
 
 function isRight({ elements }: StoredPage, truth: readonly Element[] | undefined): boolean {

@@ -17,15 +17,15 @@ import {
 import { type ElementReader, rangeBeyond } from './element-reader'
 import type { Generation } from './generation'
 import { Header, type HeaderFields, HeaderValue } from './header'
-import { PAGE_BYTES_MAX } from './known-elements'
+import { PAGE_BYTES_MAX, type StoredPage } from './known-elements'
 import type { NameRange } from './sorted-names'
 
 /** A header lists at most this many bytes of changes. The rest of a cell is for its other fields. */
 export const LISTED_BYTES_MAX: number = VALUE_BYTES_MAX - 1024 * 1024
 /** The most elements that are asked of the cells at a time. */
 const PAGE_ELEMENTS_MAX = 2_048
-/** A page that the run has read before counts with this share, because it only takes time. */
-const REREAD_SHARE = 1 / 16
+/** The elements of a kept page count with this share, because they only take a little time. */
+const KEPT_SHARE = 1 / 16
 
 /** The collection that is scanned, and all else that the result depends on. */
 export type ScanInputs = readonly [OpenCollection, ...ScanInput[]]
@@ -84,8 +84,11 @@ export class OpenCollection implements Collection {
     const text = name.toString('latin1')
     const change = this.changes.get(text)
     if (change !== undefined || this.isNew) return change?.value
-    const value = reader.get(text)
-    if (reader === this.lineage.reader) this.lineage.onRead(1, value?.length ?? 0)
+    if (reader !== this.lineage.reader) return reader.get(text)
+    const kept = reader.kept.value(text)
+    const value = kept ?? reader.get(text)
+    if (kept === undefined) reader.kept.keepValue(text, value)
+    this.lineage.onRead(1, kept === undefined ? (value?.length ?? 0) : 0)
     return value
   }
 
@@ -188,15 +191,23 @@ export class OpenCollection implements Collection {
     if (this.isNew) return
     for (let rest = range, more = 0; rest.lower < rest.upper; more = 4 * more + 4) {
       const limit = Math.min(missing() + more, PAGE_ELEMENTS_MAX)
-      const again = reader.pageAgain(rest, limit)
-      const { elements, isComplete } = again ?? reader.page(rest, limit)
-      if (reader === this.lineage.reader) {
-        const share = again === undefined ? 1 : REREAD_SHARE
-        this.lineage.onRead(share * elements.length, share * bytesOf(elements))
-      }
+      const { elements, isComplete } = this.storedPage(rest, limit, reader)
       yield* elements
       if (isComplete) return
       rest = rangeBeyond(rest, elements.at(-1)!.name.toString('latin1'))
     }
+  }
+
+  private storedPage(range: NameRange, limit: number, reader: ElementReader): StoredPage {
+    if (reader !== this.lineage.reader) return reader.page(range, limit)
+    const kept = reader.kept.page(range, limit)
+    if (kept !== undefined) {
+      this.lineage.onRead(KEPT_SHARE * kept.elements.length, 0)
+      return kept
+    }
+    const page = reader.page(range, limit)
+    reader.kept.keepPage(range, limit, page)
+    this.lineage.onRead(page.elements.length, bytesOf(page.elements))
+    return page
   }
 }

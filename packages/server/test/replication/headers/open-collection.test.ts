@@ -143,6 +143,19 @@ test('large collections: a scan whose inputs differ in each run: ends all the sa
   expect(found).toHaveLength(5_000)
 })
 
+test('large collections: a long element that one transaction reads 200 times: counts once', async () => {
+  const world = await empty({})
+  const value = Buffer.alloc(1024 * 1024)
+  await world.transact((keys) => change(keys, (each) => each.put(nameOf(0), value)))
+  const sizes = await world.read(KEY, (each) =>
+    Array.from({ length: 100 }, () => [
+      each.get(nameOf(0))!.length,
+      each.range(ALL)[0]!.value.length,
+    ]),
+  )
+  expect(new Set(sizes.flat())).toEqual(new Set([value.length]))
+})
+
 test('large collections: more changes than a header lists: are refused with the limit', async () => {
   const world = await empty({})
   const value = Buffer.alloc(1024 * 1024)

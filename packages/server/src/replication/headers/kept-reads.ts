@@ -1,0 +1,55 @@
+import { bytesOf } from './collection'
+import type { StoredPage } from './known-elements'
+import type { NameRange } from './sorted-names'
+
+/** Shorter pages and values are cheap to read again. */
+const PAGE_ELEMENTS_MIN = 32
+const VALUE_BYTES_MIN = 1_024
+/** The limit for the memory in use, and what an element takes besides its bytes. */
+const BYTES_MAX = 64 * 1024 * 1024
+const ELEMENT_BYTES = 200
+
+/**
+ * The long pages and values that one run has read from cells. A script or transaction may search
+ * one list hundreds of times, or pass the root of one tree thousands of times.
+ */
+export class KeptReads {
+  private pages: Map<string, StoredPage> | undefined
+  private values: Map<string, Buffer> | undefined
+  private bytes = 0
+
+  page(range: NameRange, limit: number): StoredPage | undefined {
+    return this.pages?.get(pageName(range, limit))
+  }
+
+  value(name: string): Buffer | undefined {
+    return this.values?.get(name)
+  }
+
+  keepPage(range: NameRange, limit: number, page: StoredPage): void {
+    const { elements } = page
+    if (this.bytes >= BYTES_MAX) return
+    const bytes = bytesOf(elements)
+    if (elements.length < PAGE_ELEMENTS_MIN && bytes < PAGE_ELEMENTS_MIN * VALUE_BYTES_MIN) return
+    this.bytes += bytes + elements.length * ELEMENT_BYTES
+    this.pages ??= new Map()
+    this.pages.set(pageName(range, limit), page)
+  }
+
+  keepValue(name: string, value: Buffer | undefined): void {
+    if (value === undefined || value.length < VALUE_BYTES_MIN || this.bytes >= BYTES_MAX) return
+    this.bytes += value.length + ELEMENT_BYTES
+    this.values ??= new Map()
+    this.values.set(name, value)
+  }
+
+  clear(): void {
+    this.pages = undefined
+    this.values = undefined
+    this.bytes = 0
+  }
+}
+
+function pageName({ lower, upper, isReverse }: NameRange, limit: number): string {
+  return `${limit} ${isReverse} ${lower.length} ${lower}${upper}`
+}
