@@ -243,6 +243,24 @@ describe('large sorted sets', () => {
     expect(keys.liveElements('z')).toBeLessThanOrEqual(22 + 5)
   })
 
+  test('a sliding window with long trims: additions delete the trimmed cells', async () => {
+    const keys = new Keys({ guesses: 'wrong' })
+    for (let job = 0; job < 6_000; job += 50) {
+      const jobs = Array.from({ length: 50 }, (_, i) => [job + i, `member:${job + i}`])
+      await keys.run('ZADD', 'z', ...jobs.flat())
+      if (job % 500 === 0) await keys.run('ZREMRANGEBYSCORE', 'z', 0, job - 100)
+    }
+    expect(keys.liveElements('z')).toBeLessThan(1_200)
+    expect(await keys.scanAll('z')).toHaveLength(599)
+  })
+
+  test('ZSCAN after a long trim: reads each page of the order about once', async () => {
+    const keys = new Keys()
+    await keys.load('z', 12_000)
+    await keys.run('ZPOPMIN', 'z', 300)
+    expect((await keys.cost('ZSCAN', 'z', 0, 'COUNT', 12_000)).read).toBeLessThan(16_000)
+  })
+
   test('ZRANDMEMBER of very many: they differ, and come from all parts', async () => {
     const keys = new Keys({ guesses: 'none' })
     await keys.load('z', 10_000, String)

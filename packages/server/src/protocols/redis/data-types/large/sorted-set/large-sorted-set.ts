@@ -13,7 +13,7 @@ import type { MemberState, SortedMembers } from '../../sorted-members'
 import { visitPage } from '../member-pages'
 import { MemberTable, memberOf, type TableState, valueOfField } from '../member-table'
 import { ITEM_BYTES, READ_BYTES_MAX, ReadLimit } from '../read-limit'
-import { pause } from '../steps'
+import { pause, sortInSteps } from '../steps'
 import { compareEntries, type Entry, entryOf, SCORE_BYTES, scoredOf, sizeOf } from './entries'
 import { OrderReader, runNow } from './order-reader'
 import type { OrderTree } from './order-tree'
@@ -26,6 +26,12 @@ const SHORT_MEMBERS_MAX = 256
 const SHORT_BYTES_MAX = 256 * 1024
 /** A scan finds this many members in the order tree before it gives way to other work. */
 const SEARCHES_MAX = 512
+/**
+ * Additions pay for a step of `tidy` with this many bytes, which is less than a leaf has. So the
+ * table of a sliding window does not grow. One command makes at most `TIDIES_MAX` steps.
+ */
+const TIDY_EVERY_BYTES = 1_024
+const TIDIES_MAX = 4
 
 /**
  * A large sorted set has two parts: a table from each member to its score (`member-table`), and a
@@ -127,6 +133,8 @@ export class LargeSortedSet implements SortedMembers {
   update(states: readonly StoredState[]): undefined {
     const changes: Entry[] = []
     const removed: Buffer[] = []
+    const paid = () => Math.floor(this.tableState.bytes / TIDY_EVERY_BYTES)
+    const paidBefore = paid()
     for (const { member, stored, scoreBefore, score } of states) {
       if (score === scoreBefore) continue
       if (scoreBefore !== undefined) changes.push(entryOf(scoreBefore, member, -1))
@@ -136,7 +144,10 @@ export class LargeSortedSet implements SortedMembers {
         this.table.set(member, scoreBytes(score), stored)
       }
     }
-    if (changes.length > 0) this.change(changes, removed)
+    if (changes.length === 0) return
+    let tidies = Math.min(paid() - paidBefore, TIDIES_MAX)
+    this.change(changes, removed)
+    while (tidies > 0 && this.tidy()) tidies -= 1
   }
 
   remove(span: Span): undefined {
@@ -265,12 +276,15 @@ function* untrimmed(
   members: readonly Buffer[],
   scores: readonly (number | undefined)[],
 ): Steps<(number | undefined)[]> {
-  const found: (number | undefined)[] = []
-  for (const [i, score] of scores.entries()) {
-    const isPresent =
-      score !== undefined && (yield* reader.indexOf(entryOf(score, members[i]!))) >= 0
-    found.push(isPresent ? score : undefined)
-    if (found.length % SEARCHES_MAX === 0) yield* pause(reader.collection)
+  const { collection } = reader
+  const found = [...scores]
+  const stored = [...scores.keys()].filter((i) => scores[i] !== undefined)
+  const compare = (a: number, b: number) =>
+    scores[a]! - scores[b]! || Buffer.compare(members[a]!, members[b]!)
+  // In the order of the tree, one search after the other finds its pages decoded already.
+  for (const [done, i] of (yield* sortInSteps(collection, stored, compare)).entries()) {
+    if ((yield* reader.indexOf(entryOf(scores[i]!, members[i]!))) < 0) found[i] = undefined
+    if ((done + 1) % SEARCHES_MAX === 0) yield* pause(collection)
   }
   return found
 }
