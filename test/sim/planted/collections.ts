@@ -9,7 +9,6 @@ import { Header, HeaderValue } from '../../../packages/server/src/replication/he
 import { Headers } from '../../../packages/server/src/replication/headers/headers'
 import { KnownElements } from '../../../packages/server/src/replication/headers/known-elements'
 import { SoleReplica } from '../../../packages/server/src/replication/paxos/sole-replica'
-import type { FaultKind } from '../faults'
 import { type PlantedBug, replace } from './planted-bug'
 
 // biome-ignore lint/suspicious/noExplicitAny: bugs reach into private members
@@ -17,11 +16,11 @@ type Inside = any
 
 const RULES = ['elements', 'time-travel', 'counted-once', 'acknowledged-write-lost', 'not-applied']
 
-function bySeeds(name: string, needs: FaultKind[], seedsMax: number, plant: () => () => void) {
-  return { name, workload: 'collections', needs, seedsMax, rules: RULES, plant }
+function bySeeds(name: string, seedsMax: number, plant: () => () => void): PlantedBug {
+  return { name, workload: 'collections', needs: [], seedsMax, rules: RULES, plant }
 }
 
-/** For bugs that need one exact schedule. */
+/** A schedule finds a bug sooner than seeds do. */
 function byTests(name: string, plant: () => () => void): PlantedBug {
   const suites = ['packages/server/test/replication/headers/schedules']
   return { rig: 'tests', name, suites, plant }
@@ -45,7 +44,7 @@ function around(
 
 /** Bugs in the rules of `replication/headers/headers.ts`. */
 export const COLLECTION_BUGS: readonly PlantedBug[] = [
-  bySeeds('elements are written before their header is decided', [], 10, () =>
+  byTests('elements are written before their header is decided', () =>
     around(ElementSession, 'open', (session, open, key, header) => {
       const collection = open(key, header)
       const toValue = collection.toValue.bind(collection)
@@ -71,7 +70,7 @@ export const COLLECTION_BUGS: readonly PlantedBug[] = [
       memory.touch(fields.generation.id, fields.latest),
     ),
   ),
-  bySeeds('a node remembers the last written stamp, but not its generation', [], 10, () =>
+  byTests('a node remembers the last written stamp, but not its generation', () =>
     around(GenerationMemory, 'touch', (_, touch, __, written) => touch('', written)),
   ),
   byTests('the cell of a change gets a new stamp', () =>
@@ -83,7 +82,7 @@ export const COLLECTION_BUGS: readonly PlantedBug[] = [
       return write(key, Header.of(header.fields, changes))
     }),
   ),
-  bySeeds("a change is stamped by its node's clock alone", [], 40, () =>
+  byTests("a change is stamped by its node's clock alone", () =>
     around(ElementSession, 'stampAbove', (_, stampAbove, state) => stampAbove(state, NO_STAMP)),
   ),
   byTests('new stamps for listed changes do not count as a change of the key', () =>
@@ -92,13 +91,13 @@ export const COLLECTION_BUGS: readonly PlantedBug[] = [
       return effect.next === undefined ? effect : { ...effect, isSilent: true }
     }),
   ),
-  bySeeds("elements are taken from this node's replica alone", [], 10, () =>
+  bySeeds("elements are taken from this node's replica alone", 12, () =>
     around(ElementReader, 'confirm', async (reader) => {
       reader.forget()
       return true
     }),
   ),
-  bySeeds('elements that were read before the header are used after it', [], 10, () =>
+  byTests('elements that were read before the header are used after it', () =>
     around(GenerationMemory, 'touch', (memory, touch, id, written) => {
       const known = memory.states.get(id)?.known
       const state = touch(id, written)
@@ -116,7 +115,7 @@ export const COLLECTION_BUGS: readonly PlantedBug[] = [
       return source
     }),
   ),
-  bySeeds('a new collection under a deleted key continues the old generation', [], 20, () =>
+  byTests('a new collection under a deleted key continues the old generation', () =>
     around(Headers, 'newGeneration', (_, make, key, moment) => {
       const id = key.toString('latin1').slice(-16).padStart(16, '\0')
       return new Generation(make(key, moment).token, id)
@@ -132,8 +131,14 @@ export const COLLECTION_BUGS: readonly PlantedBug[] = [
     }),
   ),
   byTests('a sole replica writes a header and its cells in two groups', () =>
-    around(SoleReplica, 'write', (_, write, [header, ...cells]) =>
-      write([header])?.then(() => cells.length > 0 && write(cells)),
+    around(SoleReplica, 'give', (_, give, [header, ...cells], sink) =>
+      give([header], {
+        onWritten(token: number) {
+          sink.onWritten(token)
+          if (cells.length > 0) void Promise.resolve().then(() => give(cells, sink))
+        },
+        onWriteFailed: sink.onWriteFailed.bind(sink),
+      }),
     ),
   ),
 ]

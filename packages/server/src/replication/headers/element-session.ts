@@ -8,6 +8,7 @@ import {
   STAMP_COUNTER_MAX,
   type StampText,
   type StoredValue,
+  sha256Hex,
   stampText,
 } from '@cassiopeia/protocol'
 import { ChangeList } from './change-list'
@@ -50,6 +51,8 @@ export type SessionMode = 'change' | ConsistencyCode
 /** One operation reads at most this much besides long scans. An element counts `ELEMENT_BYTES`. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
 const ELEMENT_BYTES = 48
+/** See `isOvertaken`. */
+const SLOW_ATTEMPTS_MAX = 3
 const NOTHING = Buffer.alloc(0)
 const NO_TAG = NO_STAMP.slice(momentOf(NO_STAMP).length)
 
@@ -73,6 +76,11 @@ export class ElementSession {
   listedBytes = 0
   /** What the current run has read, and how much of it earlier operations have. */
   readBytes = 0
+  /** Whether earlier attempts have failed so often, or after so much work, that a lock is better. */
+  readonly isOvertaken: boolean
+  /** How many earlier attempts have waited for elements, and whether this one has. */
+  private readonly slowAttempts: number
+  private isSlow = false
   private readBefore = 0
   private state: SessionState | undefined
 
@@ -83,6 +91,8 @@ export class ElementSession {
     earlier?: ElementSession,
   ) {
     const scans = earlier?.isOutdated === false ? earlier.state?.scans : undefined
+    this.slowAttempts = earlier === undefined ? 0 : earlier.slowAttempts + Number(earlier.isSlow)
+    this.isOvertaken = this.slowAttempts >= SLOW_ATTEMPTS_MAX || scans?.hasRun === true
     scans?.forget()
     if (scans !== undefined) this.state = new SessionState(scans)
   }
@@ -91,6 +101,14 @@ export class ElementSession {
   get isConfirmed(): boolean {
     const { state } = this
     return state === undefined || !(state.scans.isWanted || state.readers.some(hasGuessed))
+  }
+
+  /**
+   * Whether the current run needs a long scan. No further operation should begin then: it would not
+   * find the changes that follow from the scan, and its own scans would be in vain.
+   */
+  get hasLongScan(): boolean {
+    return this.state?.scans.isUsed === true
   }
 
   /** Call it before each operation, so that each has its own limit for reads. */
@@ -131,15 +149,21 @@ export class ElementSession {
 
   /**
    * Reads what the current run has guessed, and does the scans that it has asked for.
+   * @param onPage Called for each page of a scan.
    * @returns whether the run's results count. Otherwise the operations must run again.
    * @throws CassioError like all reads.
    */
-  async confirm(deadlineMs: number): Promise<boolean> {
+  async confirm(deadlineMs: number, onPage?: () => void): Promise<boolean> {
     const { readers, scans } = this.use()
+    this.isSlow = true
     const checks = readers.filter(hasGuessed).map((reader) => reader.confirm(deadlineMs))
     const isRight = (await Promise.all(checks)).every((each) => each)
     if (isRight && !scans.isWanted) return true
-    if (isRight && !this.isOutdated) await scans.runWanted(deadlineMs)
+    const goesOn = () => {
+      onPage?.()
+      return !this.isOutdated
+    }
+    if (isRight) await scans.runWanted(deadlineMs, goesOn)
     this.rewind()
     return false
   }
@@ -179,10 +203,14 @@ export class ElementSession {
       }
       header = Header.of({ ...stored.fields, written }, changes)
     }
+    let digest: string | undefined
     const lineage: Lineage = {
       reader,
       stamp,
-      storedLatest,
+      storedDigest: () => {
+        digest ??= sha256Hex(stored.encoded)
+        return digest
+      },
       storedChanges: header.changes.log.length,
       onRead: (elements, bytes) => this.count(elements * ELEMENT_BYTES + bytes),
       onChanged: (changed) => {

@@ -74,6 +74,16 @@ export class LongScans {
     return this.wanted.size > 0
   }
 
+  /** Whether the current run has asked for a long scan, or has used the result of one. */
+  get isUsed(): boolean {
+    return this.wanted.size + this.used.size > 0
+  }
+
+  /** Whether a long scan has run to its end. */
+  get hasRun(): boolean {
+    return this.outcomes.size > 0
+  }
+
   scan<Result>(inputs: ScanInputs, steps: () => Steps<Result>): Result {
     const [collection] = inputs
     const mayBeKnown = this.outcomes.size > 0 && this.outlines.has(collection.outline)
@@ -113,15 +123,19 @@ export class LongScans {
     this.used = new Map()
   }
 
-  /** Runs the scans that were asked for. @throws CassioError like all reads. */
-  async runWanted(deadlineMs: number): Promise<void> {
+  /**
+   * Runs the scans that were asked for.
+   * @param goesOn Called before each page. If it returns false, no result may be used afterwards.
+   * @throws CassioError like all reads.
+   */
+  async runWanted(deadlineMs: number, goesOn: () => boolean): Promise<void> {
     this.misses = this.used.size < this.outcomes.size ? this.misses + 1 : 0
     this.outcomes = new Map(this.used)
     let bytes = [...this.outcomes.values()].reduce((sum, each) => sum + each.bytes, 0)
     for (const [name, steps] of [...this.wanted]) {
       const outcome =
         bytes < RESULTS_BYTES_MAX
-          ? await this.ports.turns.run(() => this.run(steps(), deadlineMs))
+          ? await this.ports.turns.run(() => this.run(steps(), deadlineMs, goesOn))
           : { bytes: 0, error: tooManyResults() }
       bytes += outcome.bytes
       this.outcomes.set(name, outcome)
@@ -133,11 +147,16 @@ export class LongScans {
     return (this.repeats.get(inputs[0].generation.id) ?? 0) >= REPEATS_MAX && inputs.every(isModest)
   }
 
-  private async run(running: Steps<unknown>, deadlineMs: number): Promise<Outcome> {
+  private async run(
+    running: Steps<unknown>,
+    deadlineMs: number,
+    goesOn: () => boolean,
+  ): Promise<Outcome> {
     const { timers, time } = this.ports
     let found: unknown
     for (let bytes = 0; ; ) {
       if (time.refresh() >= deadlineMs) throw tooSlow()
+      if (!goesOn()) return { bytes: 0, error: tooSlow() }
       let step: IteratorResult<ScanRead, unknown>
       try {
         step = running.next(found)

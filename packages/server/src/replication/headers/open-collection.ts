@@ -35,8 +35,12 @@ export interface Lineage {
   readonly reader: ElementReader
   /** The stamp of the session's changes. */
   readonly stamp: () => StampText
-  /** The stored header's latest change, and how many of the listed changes come from it. */
-  readonly storedLatest: StampText
+  /**
+   * A hash of the stored header. Its latest stamp would not do: a header that was never decided may
+   * have the same one.
+   */
+  readonly storedDigest: () => string
+  /** How many of the listed changes come from the stored header. */
   readonly storedChanges: number
   /** Counts elements that were read from cells. @throws CassioError if they are too many. */
   readonly onRead: (elements: number, bytes: number) => void
@@ -125,15 +129,16 @@ export class OpenCollection implements Collection {
 
   /** A text that two collections share only if they have the same contents. */
   get version(): string {
-    const changes = this.changes.digestFrom(this.lineage.storedChanges)
-    return `${this.outline} ${changes} ${sha256Hex(this.summary)}`
+    const { storedDigest, storedChanges } = this.lineage
+    const changes = this.changes.digestFrom(storedChanges)
+    return `${this.outline} ${storedDigest()} ${changes} ${sha256Hex(this.summary)}`
   }
 
   /** The part of `version` that needs no hashing. */
   get outline(): string {
-    const { storedLatest, storedChanges } = this.lineage
+    const { storedChanges } = this.lineage
     const { generation, count, bytes, length } = this
-    return `${generation.id} ${storedLatest} ${count} ${bytes} ${length - storedChanges}`
+    return `${generation.id} ${count} ${bytes} ${length - storedChanges}`
   }
 
   get generation(): Generation {

@@ -37,7 +37,7 @@ export function mayBeDone(job: Pick<Job, 'mayBeDone' | 'isUndone'>): boolean {
 export class KeyQueue {
   /** Called when an operation arrives that need not wait for locks. */
   onUrgent = () => {}
-  /** The elements of the last round, if it was refused. Its long scans need not be repeated. */
+  /** The elements of the last round, if it was refused. See `ElementSession`. */
   refusedElements: ElementSession | undefined
   private jobs: Job[] = []
 

@@ -68,6 +68,7 @@ export class Work implements RoundWork {
 
   readonly shouldContinue = (): boolean => {
     const { elements } = this
+    if (elements?.hasLongScan === true) return false
     const bytes = elements === undefined ? 0 : elements.readBytes + elements.listedBytes
     return bytes < ELEMENT_BYTES_MAX && this.time.refresh() < this.endMs
   }

@@ -62,8 +62,8 @@ export async function lockInOrder<Found>(
 const RENEWALS_PER_PATIENCE = 3
 
 /**
- * Renews the locks of a transaction that takes long because it has many keys. Only progress leads
- * to a renewal, so other nodes still end a transaction that is stuck.
+ * Renews the locks of a transaction that takes long because it has many keys or a long scan. Only
+ * progress leads to a renewal, so other nodes still end a transaction that is stuck.
  */
 export class LockRenewal {
   private dueMs: number | undefined

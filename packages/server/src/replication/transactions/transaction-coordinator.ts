@@ -28,7 +28,13 @@ import {
   tooManyBytes,
   tooManyKeys,
 } from './transaction-view'
-import { all, type CommitPorts, KeyFailure, TwoPhaseCommit } from './two-phase-commit'
+import {
+  all,
+  type CommitPorts,
+  type HeldKeys,
+  KeyFailure,
+  TwoPhaseCommit,
+} from './two-phase-commit'
 
 export type { TransactionOptions }
 
@@ -109,7 +115,7 @@ export class TransactionCoordinator {
     program: Program<Result>,
     keys: readonly Buffer[],
     deadlineMs: number,
-    { elsewhere, line, supplyFor }: TransactionOptions<Result> = {},
+    { elsewhere, line, supplyFor, locksFirst }: TransactionOptions<Result> = {},
   ): Promise<Result> {
     const { timers, time } = this.ports
     return new Promise<Result>((resolve, reject) => {
@@ -136,6 +142,7 @@ export class TransactionCoordinator {
         elsewhere,
         line,
         supplyFor,
+        locksFirst,
         resolve: end(resolve as (result: unknown) => void),
         reject: end<Error>(reject),
       }
@@ -250,8 +257,6 @@ export class TransactionCoordinator {
   /** @returns whether the whole batch is done. False: another change came between. */
   private async attempt(batch: Batch<Job>, attempts: number): Promise<boolean> {
     const isLocalRead = attempts === 0 && this.readsAtHand
-    // While the keys are locked, no other node can change them.
-    const locksFirst = attempts >= this.optimisticAttempts
     const { headers } = this.serial
     for (const { keys } of headers.inFlight > 0 ? batch.jobs : []) {
       for (const name of keys.keys()) {
@@ -261,6 +266,11 @@ export class TransactionCoordinator {
     }
     const elements = headers.begin('change', this.lastElements.get(batch))
     this.lastElements.set(batch, elements)
+    // While the keys are locked, no other node can change them.
+    const locksFirst =
+      attempts >= this.optimisticAttempts ||
+      elements.isOvertaken ||
+      batch.jobs.some((job) => job.locksFirst)
     const mayBeAlone = this.usesSoleCommit && !locksFirst
     const alone = mayBeAlone ? await this.attemptAlone(batch, elements) : undefined
     if (alone !== undefined) return alone
@@ -273,7 +283,7 @@ export class TransactionCoordinator {
     const held = locksFirst ? await this.commits.hold(keysOf(batch), view, endOf(batch)) : undefined
     if (locksFirst) view.expire(this.ports.clock.wallMs())
     else if (!isLocalRead) await this.load(keysOf(batch), view, endOf(batch))
-    const outcomes = await this.perform(batch, view).catch(async (error) => {
+    const outcomes = await this.perform(batch, view, held).catch(async (error) => {
       if (held !== undefined) await this.commits.giveUp(held)
       throw error
     })
@@ -362,7 +372,9 @@ export class TransactionCoordinator {
   private async perform(
     batch: Batch<Job>,
     view: TransactionView,
+    held: HeldKeys | undefined,
   ): Promise<readonly ProgramOutcome[]> {
+    const onPage = () => held?.renewal.onStep(undefined)
     for (;;) {
       batch.jobs = batch.jobs.filter(({ isOver }) => !isOver)
       if (batch.jobs.length === 0) return []
@@ -374,7 +386,9 @@ export class TransactionCoordinator {
       this.leaveRest(batch, run)
       const elements = view.elements!
       if (run.isSpoiled) await this.load(keysOf(batch), view, endOf(batch))
-      else if (elements.isConfirmed || (await elements.confirm(endOf(batch)))) return run.outcomes
+      else if (elements.isConfirmed || (await elements.confirm(endOf(batch), onPage))) {
+        return run.outcomes
+      }
       view.reset()
     }
   }
@@ -416,6 +430,7 @@ export class TransactionCoordinator {
       }
       if (outcome.isLarge === true && outcomes.length > 0) return true
       outcomes.push(outcome)
+      if (view.elements!.hasLongScan) return true
       if (this.ports.time.refresh() >= endMs) return outcomes.length === jobs.length
     }
     return true

@@ -19,6 +19,8 @@ export interface TransactionOptions<Result> {
    * a function that supplies it. The program is then run again.
    */
   readonly supplyFor?: ((error: Error) => (() => Promise<void>) | undefined) | undefined
+  /** Other changes would come between, so even the first attempt locks the keys before it reads. */
+  readonly locksFirst?: boolean
 }
 
 /** A transaction, from its call until the caller has an answer. */
@@ -35,6 +37,7 @@ export interface Job {
   elsewhere: ((deadlineMs: number) => Promise<unknown> | undefined) | undefined
   readonly line: object | undefined
   readonly supplyFor: TransactionOptions<unknown>['supplyFor']
+  readonly locksFirst?: boolean | undefined
   resolve(result: unknown): void
   reject(error: Error): void
 }

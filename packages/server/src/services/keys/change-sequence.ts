@@ -51,7 +51,7 @@ export function inSequence<Result>(
       if (next === null && found.fence !== NEVER) break
       const workBytes = valueBytes + (elements?.readBytes ?? 0)
       if (resultBytes >= resultBytesMax || workBytes >= WORK_BYTES_MAX) break
-      if (time.refresh() >= endMs) break
+      if (elements?.hasLongScan === true || time.refresh() >= endMs) break
     }
     return next === undefined ? { result: results } : { next, result: results }
   }

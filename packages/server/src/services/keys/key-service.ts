@@ -51,6 +51,7 @@ import { OUTDATED, readElements } from './collection-reads'
 import { type FoundValue, foundIn, foundWith, type KeyOperation, versionIn } from './key-operation'
 import { NextValues } from './next-values'
 import { RequestBudget } from './request-budget'
+import { runInRoundsOrLocked, runLocked } from './slow-operations'
 import { TransactionKeys } from './transaction-keys'
 import { ValueBudget } from './value-budget'
 
@@ -215,16 +216,17 @@ export class KeyService {
     let found = copyOf(borrowed)
     for (let attempts = 1; found?.kind === HEADER_KIND; attempts += 1) {
       const state = { value: found, changed: found.stamp.toString('hex') }
-      const run = (elements: ElementSession) => use(foundWith(elements, own, state))
+      let isLong = false
+      const run = (elements: ElementSession) => {
+        try {
+          return use(foundWith(elements, own, state))
+        } finally {
+          isLong ||= elements.hasLongScan
+        }
+      }
       const result = await this.readElements(attempts > 1 ? QUORUM : level, deadlineMs, run)
       if (result !== OUTDATED) return result
-      if (attempts === READ_ATTEMPTS_MAX) {
-        const inRound: Task['run'] = (keyState, _, elements) => ({
-          result: use(foundWith(elements!, own, keyState)),
-        })
-        const { serial } = this.owner.coordinator.shared
-        return (await serial!.run(own, inRound, deadlineMs, { mayRepeat: true })) as Result
-      }
+      if (attempts === READ_ATTEMPTS_MAX) return this.readAtomically(own, use, isLong, deadlineMs)
       found = await this.find(
         own,
         level === ConsistencyLevel.ONE ? QUORUM : level,
@@ -233,6 +235,26 @@ export class KeyService {
       )
     }
     return use(found)
+  }
+
+  /** Reads a large collection while its changes wait. */
+  private readAtomically<Result>(
+    key: Buffer,
+    use: (found: FoundValue | undefined) => Result,
+    isLong: boolean,
+    deadlineMs: number,
+  ): Promise<Result> {
+    const { coordinator, transactions } = this.owner
+    const operation: Task['run'] = (keyState, _, elements) => ({
+      result: use(foundWith(elements!, key, keyState)),
+    })
+    const slow = { key, operation, deadlineMs }
+    if (isLong && !this.check(key).isSole(this.locate(key).partition)) {
+      return runLocked(transactions, slow) as Promise<Result>
+    }
+    return runInRoundsOrLocked(transactions, slow, (each) =>
+      coordinator.shared.serial!.run(key, each, deadlineMs, { mayRepeat: true }),
+    ) as Promise<Result>
   }
 
   /**
@@ -520,7 +542,9 @@ export class KeyService {
     }
     const work = () =>
       serial!.runImmediately(key, change, deadlineMs) ??
-      serial![mayBeIdle ? 'runUnlessIdle' : 'run'](key, change, deadlineMs)
+      runInRoundsOrLocked(this.owner.transactions, { key, operation: change, deadlineMs }, (each) =>
+        serial![mayBeIdle ? 'runUnlessIdle' : 'run'](key, each, deadlineMs),
+      )
     return this.values.hold(() => times.watch(Verb.atomic, SERIAL, key, work))
   }
 

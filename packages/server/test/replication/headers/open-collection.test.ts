@@ -136,6 +136,25 @@ test.each(['sole', 'wrong', 'none'] as const)(
   },
 )
 
+test('large collections: two headers with the same stamp and size: share no scan', async () => {
+  const world = await filled({}, 5_000)
+  const firstAfterPut = (keys: TransactionKeys, value: string) => {
+    let found: string[] = []
+    const undone = () => {
+      change(keys, (collection) => collection.put(nameOf(0), Buffer.from(value)))
+      // As bytes, it is like a header that a refused round has left on a replica.
+      const { kind, bytes } = keys.find(KEY)!
+      keys.update(KEY, () => ({ next: { kind, bytes, expiryMs: 0 }, reply: undefined }))
+      found = change(keys, (each) => each.scan(['all'], () => everything(each)))
+      throw new Error('undone')
+    }
+    expect(() => keys.attempt(undone)).toThrow()
+    return found[0]
+  }
+  const found = await world.transact((keys) => ['a', 'b'].map((each) => firstAfterPut(keys, each)))
+  expect(found).toEqual(['0=a', '0=b'])
+})
+
 test('large collections: a scan whose inputs differ in each run: ends all the same', async () => {
   const world = await filled({}, 5_000)
   let runs = 0

@@ -1,5 +1,7 @@
+import { sleep, type Timers } from '@cassiopeia/env'
 import { CassioError, ConsistencyLevel, HEADER_KIND } from '@cassiopeia/protocol'
 import { listedBytesOf } from '../../../src/replication/headers/header'
+import type { SerialService } from '../../../src/replication/paxos/serial-service'
 import type { SimulatedCluster } from '../../../src/testing/simulated-cluster'
 import { withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
@@ -10,13 +12,21 @@ type Words = readonly (string | number)[]
 
 /** A cluster in which every collection is large, and a test can delay slices and mutations. */
 class Scene {
+  private readonly timers: Timers
+
   constructor(
     readonly cluster: SimulatedCluster,
     readonly clients: RespClient[],
-  ) {}
+  ) {
+    this.timers = cluster.clientPorts('pauses').timers
+  }
 
   ask(node: number, ...words: Words) {
     return this.cluster.run(this.clients[node]!.ask(...words))
+  }
+
+  serial(node: number) {
+    return this.cluster.node(node).coordinator.shared.serial as SerialService
   }
 
   /** Sets fields, and gives their cells the time to be written. */
@@ -36,6 +46,46 @@ class Scene {
   async stored(node: number) {
     const { keyService } = this.cluster.node(node).context
     return (await this.cluster.run(keyService.read(Buffer.from(KEY), ConsistencyLevel.QUORUM)))!
+  }
+
+  /**
+   * Repeats a command through a node, with short pauses.
+   * @returns a function that stops, and returns the replies.
+   */
+  async repeat(node: number, wordsOf: (turn: number) => Words, pauseMs = 20) {
+    const client = await RespClient.dial(this.cluster, node)
+    const replies: unknown[] = []
+    let isRunning = true
+    const counted = (async () => {
+      while (isRunning) {
+        replies.push(await client.ask(...wordsOf(replies.length)))
+        await sleep(this.timers, pauseMs)
+      }
+      return replies
+    })()
+    return () => {
+      isRunning = false
+      return this.cluster.run(counted)
+    }
+  }
+
+  /** Otherwise the nodes soon agree on one of them for all further changes of a contended key. */
+  stopForwarding() {
+    for (let i = 0; i < this.clients.length; i += 1) {
+      this.serial(i).noteContended = () => {}
+    }
+  }
+
+  /** Records a call for each long scan of a node. */
+  countScans(node: number) {
+    return jest.spyOn(this.serial(node).headers.turns, 'run')
+  }
+
+  /** Delays all slices of a node. */
+  slowSlices(node: number, ms: number) {
+    const { partitions } = this.cluster.node(node).coordinator
+    const slice = partitions.slice.bind(partitions)
+    partitions.slice = (...given) => sleep(this.timers, ms).then(() => slice(...given))
   }
 
   /** Replaces a node's next call. */
@@ -178,6 +228,56 @@ scenario(
   },
 )
 
+scenario('a command fails before its header is decided: it leaves no cell', {}, async (scene) => {
+  await scene.set(0, 'b', 1)
+  scene.once(1, 'slice', () => Promise.reject(new CassioError('CASSIO_UNAVAILABLE', 'down')))
+  expect(await scene.ask(1, 'HINCRBY', KEY, 'first', 1)).toBeInstanceOf(Error)
+  await scene.cluster.advance(50)
+  expect(await scene.all(2)).toEqual({ first: '0', b: '1' })
+})
+
+scenario("a node writes another collection's cells: this one's stay listed", {}, async (scene) => {
+  scene.hold(1, 'mutate')
+  await scene.set(1, 'a', 1)
+  await scene.ask(0, 'HSET', 'other', 'x', 1)
+  await scene.cluster.advance(50)
+  await scene.set(0, 'b', 2)
+  expect(await scene.all(2)).toEqual({ first: '0', a: '1', b: '2' })
+})
+
+scenario("a node's clock is behind: its changes are the newest all the same", {}, async (scene) => {
+  const { headers } = scene.serial(1)
+  const earlierMs = headers.stampTimeMs() - 500
+  headers.stampTimeMs = () => earlierMs
+  await scene.set(1, 'first', 1)
+  await scene.set(1, 'b', 2)
+  expect(await scene.all(2)).toEqual({ first: '1', b: '2' })
+})
+
+scenario('a replica has missed cells: its guesses are corrected', {}, async (scene) => {
+  const { cluster } = scene
+  cluster.kill(2)
+  await scene.set(0, 'first', 5)
+  await scene.set(0, 'b', 1)
+  await cluster.run(cluster.restart(2))
+  scene.clients[2] = await RespClient.dial(cluster, 2)
+  expect(await scene.ask(2, 'HINCRBY', KEY, 'first', 1)).toBe(6)
+})
+
+scenario('another node has written cells: the remembered ones are forgotten', {}, async (scene) => {
+  await scene.set(1, 'first', 5)
+  await scene.set(1, 'b', 1)
+  expect(await scene.ask(0, 'HINCRBY', KEY, 'first', 1)).toBe(6)
+})
+
+scenario('a key is deleted and made again: no element comes back', {}, async (scene) => {
+  await scene.ask(0, 'DEL', KEY)
+  await scene.set(1, 'a', 1)
+  await scene.set(1, 'b', 2)
+  expect(await scene.ask(2, 'HSET', KEY, 'first', 3)).toBe(1)
+  expect(await scene.all(2)).toEqual({ a: '1', b: '2', first: '3' })
+})
+
 scenario('a key rests: its header becomes short, and keeps its version', {}, async (scene) => {
   await scene.set(0, 'a', LONG)
   const before = await scene.stored(1)
@@ -213,7 +313,7 @@ scenario("one replica's disk is full: the others have the elements", {}, async (
 })
 
 scenario('a sole replica finds listed changes: it writes them too', { nodes: 1 }, async (scene) => {
-  const { headers } = scene.cluster.node(0).coordinator.shared.serial as never
+  const { headers } = scene.serial(0)
   Object.assign(headers, { writesTogether: false })
   scene.hold(0, 'mutate')
   await scene.set(0, 'a', 1)
@@ -241,3 +341,97 @@ scenario(
     }
   },
 )
+
+const counting = (replies: readonly unknown[]) => replies.map((_, i) => i + 1)
+const LONG_SCANS = { tuning: { 'collections.short-scan': 0, 'transactions.patience-ms': 400 } }
+/** They fill several pages of a scan. */
+const ITEMS = Array.from({ length: 5_000 }, (_, i) => `item${i}`)
+
+scenario(
+  'another node keeps writing: a change with a slow slice gets its turn',
+  {},
+  async (scene) => {
+    await scene.set(0, 'b', 1)
+    scene.stopForwarding()
+    const stop = await scene.repeat(0, () => ['HINCRBY', KEY, 'a', 1])
+    scene.slowSlices(1, 100)
+    await scene.cluster.advance(20)
+    expect(await scene.ask(1, 'HINCRBY', KEY, 'b', 1)).toBe(2)
+    const replies = await stop()
+    expect(replies).toEqual(counting(replies))
+  },
+)
+
+scenario('another node keeps writing: a long read ends', LONG_SCANS, async (scene) => {
+  await scene.set(0, ...ITEMS.flatMap((item) => [item, 0]))
+  await scene.cluster.advance(300)
+  scene.slowSlices(1, 300)
+  const stop = await scene.repeat(0, (turn) => ['HINCRBY', KEY, ITEMS[turn]!, 1])
+  expect(await scene.ask(1, 'HKEYS', KEY)).toHaveLength(1 + ITEMS.length)
+  expect(new Set(await stop())).toEqual(new Set([1]))
+})
+
+scenario(
+  'another node keeps writing: a script with a long scan keeps its lock',
+  LONG_SCANS,
+  async (scene) => {
+    await scene.set(0, ...ITEMS.flatMap((item) => [item, 0]))
+    await scene.cluster.advance(300)
+    scene.slowSlices(1, 300)
+    scene.stopForwarding()
+    const stop = await scene.repeat(0, () => ['HINCRBY', KEY, 'first', 1])
+    const script = "return redis.call('HINCRBY', KEYS[1], 'count', #redis.call('HKEYS', KEYS[1]))"
+    const scans = [0, 1, 2].map((node) => scene.countScans(node))
+    expect(await scene.ask(1, 'EVAL', script, 1, KEY)).toBe(1 + ITEMS.length)
+    expect(scans.map(({ mock }) => mock.calls.length)).toEqual([0, 2, 0])
+    const replies = await stop()
+    expect(replies).toEqual(counting(replies))
+  },
+)
+
+scenario(
+  'commands with long scans wait together: each scans once',
+  { nodes: 1, ...LONG_SCANS },
+  async (scene) => {
+    await scene.ask(0, 'RPUSH', 'list', ...ITEMS)
+    const scans = scene.countScans(0)
+    const removed = ITEMS.slice(-4).map((item) => scene.clients[0]!.ask('LREM', 'list', 0, item))
+    expect(await scene.cluster.run(Promise.all(removed))).toEqual([1, 1, 1, 1])
+    expect(scans).toHaveBeenCalledTimes(4)
+  },
+)
+
+scenario(
+  'the replication factor falls to 1 and rises again: no change is lost',
+  {},
+  async (scene) => {
+    const { cluster } = scene
+    const stops = [
+      await scene.repeat(0, () => ['HINCRBY', KEY, 'a', 1], 100),
+      await scene.repeat(1, () => ['HINCRBY', KEY, 'b', 1], 100),
+      await scene.repeat(2, (turn) => ['HSET', KEY, `field${turn}`, turn], 100),
+    ]
+    for (const replicationFactor of [1, 3]) {
+      await cluster.run(cluster.members.change({ replicationFactor }))
+      await cluster.advance(200)
+    }
+    const [a, b, fields] = [await stops[0]!(), await stops[1]!(), await stops[2]!()]
+    expect([a, b, fields]).toEqual([counting(a), counting(b), fields.map(() => 1)])
+    const all = await scene.all(0)
+    expect(all).toMatchObject({ a: `${a.length}`, b: `${b.length}` })
+    expect(Object.keys(all)).toHaveLength(3 + fields.length)
+  },
+)
+
+scenario('a replica is replaced: the new one has all elements', {}, async (scene) => {
+  const { cluster } = scene
+  scene.hold(1, 'mutate')
+  await scene.set(1, 'listed', 1)
+  const stop = await scene.repeat(0, (turn) => ['HSET', KEY, `field${turn}`, turn], 100)
+  const heir = await cluster.run(cluster.replace(1))
+  const fields = await stop()
+  expect(fields).toEqual(fields.map(() => 1))
+  cluster.kill(0)
+  scene.clients[0] = await RespClient.dial(cluster, heir)
+  expect(Object.keys(await scene.all(0))).toHaveLength(2 + fields.length)
+})

@@ -1,0 +1,54 @@
+import { HEADER_KIND, NEVER, NO_STAMP } from '@cassiopeia/protocol'
+import type { Task } from '../../replication/paxos/advance'
+import type { TransactionCoordinator } from '../../replication/transactions/transaction-coordinator'
+import type { TransactionView } from '../../replication/transactions/transaction-view'
+
+/**
+ * A round that reads elements takes longer than one that does not, and keeps only this node's
+ * changes waiting. So a node that keeps changing the key could have every such round refused. An
+ * operation to which that happens becomes a transaction that locks the key before it reads.
+ */
+
+/** The result of an operation that has left its round, and has changed nothing. */
+const NEEDS_LOCK: unique symbol = Symbol('needs a lock')
+
+export interface SlowOperation {
+  readonly key: Buffer
+  /** It may only use `next` and `result` of its `Effect`. */
+  readonly operation: Task['run']
+  readonly deadlineMs: number
+}
+
+/**
+ * Runs an operation in rounds, and with a lock once these are overtaken.
+ * @param inRounds Runs an operation in the key's queue.
+ * @returns the operation's result. @throws its errors; CassioError.
+ */
+export function runInRoundsOrLocked(
+  transactions: TransactionCoordinator,
+  slow: SlowOperation,
+  inRounds: (operation: Task['run']) => Promise<unknown>,
+): Promise<unknown> {
+  // If a refused round has carried it out after all, the key's record answers before this runs.
+  const unlessOvertaken: Task['run'] = (keyState, stamp, elements) =>
+    elements!.isOvertaken && keyState.value?.kind === HEADER_KIND
+      ? { result: NEEDS_LOCK }
+      : slow.operation(keyState, stamp, elements)
+  return inRounds(unlessOvertaken).then((result) =>
+    result === NEEDS_LOCK ? runLocked(transactions, slow) : result,
+  )
+}
+
+/** @returns the operation's result. @throws its errors; CassioError. */
+export function runLocked(
+  transactions: TransactionCoordinator,
+  { key, operation, deadlineMs }: SlowOperation,
+): Promise<unknown> {
+  const program = (view: TransactionView): unknown => {
+    const { value, changed } = view.find(key)
+    const { next, result } = operation({ value, changed, fence: NEVER }, NO_STAMP, view.elements)
+    if (next !== undefined) view.change(key, next)
+    return result
+  }
+  return transactions.run(program, [key], deadlineMs, { locksFirst: true })
+}
