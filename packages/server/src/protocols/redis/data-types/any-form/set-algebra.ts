@@ -102,7 +102,7 @@ export class CombinedSets {
   }
 
   private *collect(alternative: string, add: (member: Buffer) => void): Steps<void> {
-    const limit = this.large && new ReadLimit(alternative)
+    const limit = this.large && new ReadLimit(alternative, this.read.length)
     if (this.how === 'sunion') for (const set of this.read) checkFits(set, alternative)
     const seen = this.read.length > 1 ? new Set<string>() : undefined
     for (let cursor: PartCursor | undefined = FIRST_PART; cursor !== undefined; ) {

@@ -136,7 +136,9 @@ function collect(
   find: (sources: Source[], add: (member: Buffer, score: number) => Combined) => Steps<unknown>,
 ): readonly ScoredMember[] {
   return run([name, aggregate, weights.length, ...weights], operands, function* (sources, large) {
-    const limit = large && new ReadLimit('combine smaller sets, or read them in pages with ZSCAN')
+    const limit =
+      large &&
+      new ReadLimit('combine smaller sets, or read them in pages with ZSCAN', sources.length)
     const found: Combined[] = []
     yield* find(sources, (member, score) => {
       limit?.take(member.length)
