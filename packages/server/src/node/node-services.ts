@@ -256,6 +256,7 @@ function connectKeyServices(
     settings,
     transport,
     notFormed,
+    wallMs: () => clock.wallMs(),
   })
   const assemblyBytes = settings.memory.limits.answers * ASSEMBLY_SHARE
   const nowMs = () => parts.time.refresh()

@@ -11,7 +11,8 @@ import type { RespSession } from './resp-session'
  * (`KeyService.updateInOrder`), so its commands share a round and a sync:
  *
  * 1. A chain is open while its connection begins the requests that have arrived. A command joins the
- *    open chain of its key. All other requests for that key wait, as `ReplyOrder` says.
+ *    open chain of its key, unless that would hide a change from a watch or a blocked client. All
+ *    other requests for that key wait, as `ReplyOrder` says.
  * 2. Then the chain starts, on this node or on the one that changes contended keys.
  * 3. The operation may end early, because of its time or the size of its replies. The rest of the
  *    chain starts when all earlier answers are written and the client reads them.
@@ -24,6 +25,8 @@ import type { RespSession } from './resp-session'
 
 /** No command joins a chain whose requests have this size, because a header lists their changes. */
 export const CHAIN_BYTES_MAX: number = 256 * 1024
+/** These commands remove elements, like pops, but do not have `mayBeIdle`. */
+const STREAM_REMOVALS: ReadonlySet<string> = new Set(['xdel', 'xtrim'])
 
 interface Link {
   /** The request's number in the `ReplyOrder`. */
@@ -60,12 +63,9 @@ export class ChangeChains {
     hash: number,
     { source, starts, ends }: RequestReader,
   ): Chain | undefined {
-    const { chainBytesMax, waiters } = this.session.gateway
     for (const chain of this.open) {
       if (chain.hash !== hash || chain.key.compare(source, starts[1], ends[1]) !== 0) continue
-      // A pop must not take an element for which a blocked client has waited.
-      const overtakes = spec.update!.mayBeIdle === true && waiters.has(chain.key)
-      return chain.bytes >= chainBytesMax || overtakes ? undefined : chain
+      return this.mayJoin(chain, spec) ? chain : undefined
     }
     return undefined
   }
@@ -92,6 +92,15 @@ export class ChangeChains {
     if (cut.length === 0 || answers.mustDrain) return
     const next = cut.findIndex(({ links }) => links[0]!.number === order.head)
     if (next >= 0) this.run(cut.splice(next, 1)[0]!)
+  }
+
+  private mayJoin({ key, bytes }: Chain, { name, update }: CommandSpec): boolean {
+    const { chainBytesMax, keyService, waiters } = this.session.gateway
+    // A chain stores only its last value, so it would have one event for all its commands.
+    if (bytes >= chainBytesMax || keyService.isFollowed(key)) return false
+    // A command must not remove an element for which a blocked client has waited.
+    const mayRemove = update!.mayBeIdle === true || STREAM_REMOVALS.has(name)
+    return !(mayRemove && waiters.has(key))
   }
 
   private run(chain: Chain): void {

@@ -63,7 +63,7 @@ export interface KeyCommandSpec extends Omit<CommandSpec, 'run' | 'keys'> {
   readonly mayBeIdle?: boolean
 }
 
-/** After a read of a larger value, which may take long, the next request for its key waits a turn. */
+/** A read of a larger value may take long, so the next request for its key waits a turn. */
 const QUICK_BYTES_MAX = 2 * 1024
 const ONE_KEY = Object.freeze({ first: 1, last: 1, step: 1 })
 
@@ -116,8 +116,8 @@ export function runOnKey(
 }
 
 /**
- * Returns the reply itself if this node has a small value at hand. The next request for that key can then
- * begin in the same turn, and their answers share a system call.
+ * Returns the reply itself if this node has a small value at hand. The next request for that key
+ * can then begin in the same turn, and their answers share a system call.
  */
 function readKey(
   { gateway, writer, level, version }: RespSession,

@@ -240,6 +240,9 @@ export function advance(input: AdvanceInput): Advance {
         ? { state: 'unknown' }
         : { state: 'done', result: ifForgotten }
     }
+    // An earlier operation of this round may have left a value that has expired already.
+    const expiryMs = keyState.value?.expiryMs ?? 0
+    if (expiryMs > 0 && expiryMs <= wallMs) keyState = { ...keyState, value: undefined }
     try {
       input.elements?.beginOperation()
       const effect = task.run(keyState, stamp, input.elements)

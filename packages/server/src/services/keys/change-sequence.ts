@@ -13,6 +13,7 @@ export interface SequenceLimits<Result> {
   readonly bytesOf: (result: Result) => number
   readonly resultBytesMax: number
   readonly time: { refresh(): number }
+  readonly wallMs: () => number
 }
 
 /**
@@ -24,7 +25,7 @@ export interface SequenceLimits<Result> {
  */
 export function inSequence<Result>(
   changes: readonly Task['run'][],
-  { bytesOf, resultBytesMax, time }: SequenceLimits<Result>,
+  { bytesOf, resultBytesMax, time, wallMs }: SequenceLimits<Result>,
 ): Task['run'] {
   return (found, stamp, elements) => {
     const results: (Result | Error)[] = []
@@ -49,6 +50,8 @@ export function inSequence<Result>(
       }
       // A key with a fence records that it was deleted before it was created again.
       if (next === null && found.fence !== NEVER) break
+      // The next change must not find a value that has expired already.
+      if (next && next.expiryMs > 0 && next.expiryMs <= wallMs()) break
       const workBytes = valueBytes + (elements?.readBytes ?? 0)
       if (resultBytes >= resultBytesMax || workBytes >= WORK_BYTES_MAX) break
       if (elements?.hasLongScan === true || time.refresh() >= endMs) break

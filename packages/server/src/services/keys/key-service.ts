@@ -89,6 +89,7 @@ export interface KeyServiceParts {
   readonly isFollowed: (key: Buffer) => boolean
   readonly transport: Pick<TransportPorts, 'outputBudget' | 'time' | 'timers' | 'tuning'>
   readonly notFormed: () => CassioError
+  readonly wallMs: () => number
 }
 
 /**
@@ -378,8 +379,9 @@ export class KeyService {
     mayBeIdle: boolean,
   ): Promise<readonly (Reply | Error)[]> {
     const changes = operations.map((operation) => this.changeOf(key, operation))
-    const { resultBytesMax, owner } = this
-    const change = inSequence(changes, { bytesOf, resultBytesMax, time: owner.transport.time })
+    const { resultBytesMax } = this
+    const { transport, wallMs } = this.owner
+    const change = inSequence(changes, { bytesOf, resultBytesMax, time: transport.time, wallMs })
     return this.apply(key, change, this.deadlineMs(), mayBeIdle) as Promise<(Reply | Error)[]>
   }
 
@@ -411,6 +413,11 @@ export class KeyService {
   /** Whether several nodes have recently changed a key at the same time. */
   isContended(key: Buffer): boolean {
     return this.owner.coordinator.shared.serial?.isContended(key) === true
+  }
+
+  /** Whether this node records a key's changes for a watch or for keyspace notifications. */
+  isFollowed(key: Buffer): boolean {
+    return this.owner.isFollowed(key)
   }
 
   /**

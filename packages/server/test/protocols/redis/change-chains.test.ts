@@ -104,6 +104,52 @@ describe('change chains', () => {
     })
   })
 
+  test.each([
+    ['XDEL', 's', '1-1'],
+    ['XTRIM', 's', 'MAXLEN', 0],
+  ])(
+    'change chains: XADD and %s while a client is blocked: it gets the entry',
+    async (...removal) => {
+      await withCluster({ nodes: 1, seed: 7 }, async (cluster) => {
+        const [client, blocked] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
+        const read = blocked.ask('XREAD', 'BLOCK', 1_000, 'STREAMS', 's', '$')
+        await cluster.advance(50)
+        await cluster.run(pipeline(client, [['XADD', 's', '1-1', 'a', 'b'], removal]))
+        expect(await cluster.run(read)).toEqual([['s', [['1-1', ['a', 'b']]]]])
+      })
+    },
+  )
+
+  test('change chains: keyspace notifications: each command has its own', async () => {
+    await withCluster({ nodes: 3, seed: 8 }, async (cluster) => {
+      const [client, listener] = [await RespClient.dial(cluster), await RespClient.dial(cluster, 1)]
+      await cluster.run(listener.ask('SUBSCRIBE', '__keyspace@0__:list'))
+      await cluster.run(
+        pipeline(client, [...times(2, (i) => ['RPUSH', 'list', i]), ['LPOP', 'list', 2]]),
+      )
+      for (const event of ['set', 'set', 'del']) {
+        expect(await cluster.run(listener.next())).toEqual([
+          'message',
+          '__keyspace@0__:list',
+          event,
+        ])
+      }
+    })
+  })
+
+  test('change chains: a time in the past: later commands find no value, and their change stays', async () => {
+    await withCluster({ nodes: 3, seed: 6 }, async (cluster) => {
+      const client = await RespClient.dial(cluster)
+      const commands = [
+        ['SET', 'k', 10],
+        ['GETEX', 'k', 'PXAT', 1],
+        ['INCR', 'k'],
+        ['GET', 'k'],
+      ]
+      expect(await cluster.run(pipeline(client, commands))).toEqual(['OK', '10', 1, '1'])
+    })
+  })
+
   test('change chains: a timeout: the whole chain fails, and never overtakes later commands', async () => {
     await withCluster({ nodes: 3, seed: 4 }, async (cluster) => {
       const client = await RespClient.dial(cluster)

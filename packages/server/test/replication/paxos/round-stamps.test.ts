@@ -103,3 +103,9 @@ test('a ballot above the stored one by its tag alone: is not used, as fences wou
   const decided = await runRound(KEY, electorate, ballotOf(2_001), work, ports)
   expect(decided.state).toBe('decided')
 })
+
+test('operations of one round: one leaves a value that has expired: the next finds none', () => {
+  const value = { bytes: Buffer.from('a'), kind: 1, expiryMs: 1_000 } as const
+  const { answers } = round(undefined, 2_000, { do: 'set', value }, { do: 'get' })
+  expect(answers[1]).toEqual({ applied: false, stamp: answers[0]!.stamp })
+})
