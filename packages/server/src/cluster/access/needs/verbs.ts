@@ -16,6 +16,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   incr: 'update',
   // These two leave out the keys that the user may not read.
   scan: 'read',
+  items: 'read',
   watch: 'read',
   // It needs this on each table. Changed rows, and sql/.schema with --schema, need 'update'.
   sql: 'read',
