@@ -3,10 +3,13 @@
  * pipeline and with one of 16. Then 300 pushes to one list in one pipeline, beside 300 SETs.
  *
  *   npm run bench -- redis-commands [--small] [--only set,incr,one-key] [--depths 1,16] [--nodes 1]
- *     [--rounds 3] [--repository DIRECTORY] [--out bench/results/redis-commands] [--json]
+ *     [--rounds 3] [--times 10] [--repository DIRECTORY] [--out bench/results/redis-commands]
+ *     [--json]
  *
  * Rows: set, get, set-ex, mset, incr, lpush, lpop, lrange, sadd, hset, zadd, xadd, one-key.
- * `--repository` measures another version, built in that directory. It needs Linux.
+ * `--times` multiplies the requests of a run. With 1, a collection stays within the 4 MiB of earlier
+ * versions, and V8 is still compiling when the last round ends. `--repository` measures another
+ * version, built in that directory. It needs Linux.
  */
 const { resolve } = require('node:path')
 const { tmpdir } = require('node:os')
@@ -27,15 +30,17 @@ const flags = readFlags({
   depths: { type: 'string', default: '1,16' },
   nodes: { type: 'string', default: '1' },
   rounds: { type: 'string' },
+  times: { type: 'string', default: '10' },
 })
 const rounds = Number(flags.rounds ?? (flags.small ? 1 : 3))
+const times = flags.small ? 0 : Number(flags.times)
 const chosen = flags.only.split(',')
 const ours = { peer: cassio, nodes: Number(flags.nodes), checkout: resolve(flags.repository) }
 
 async function main() {
   const unknown = chosen.find((name) => !Object.hasOwn(ROWS, name) && name !== 'one-key')
   if (unknown !== undefined) throw new Error(`There is no row '${unknown}': see --help`)
-  const results = { machine: describeMachine(tmpdir()), rounds, settings: [], commands: [] }
+  const results = { machine: describeMachine(tmpdir()), rounds, times, settings: [], commands: [] }
   const names = chosen.filter((name) => name !== 'one-key')
   const missing = (await redis.unavailable()) ?? (await redisBenchmark.unavailable())
   if (names.length > 0 && missing !== undefined) console.error(`Redis is left out: ${missing}`)
@@ -67,7 +72,7 @@ async function compare(servers, names) {
     console.error(round === 0 ? 'warm-up' : `round ${round} of ${rounds}`)
     for (const { name, depth, pairs } of rows) {
       const pair = []
-      for (const server of servers) pair.push(await measure(server, ROWS[name], depth, flags.small))
+      for (const server of servers) pair.push(await measure(server, ROWS[name], depth, times))
       if (round > 0) pairs.push(pair)
     }
   }
@@ -95,7 +100,7 @@ function markdownOf({ machine, settings, commands, oneKey }) {
     ])
     parts.push(
       settings.map((line) => `- ${line}`).join('\n'),
-      `Medians of ${rounds} rounds. µs are the processor time of all threads for one request.`,
+      `Medians of ${rounds} rounds, with --times ${times}. µs are the processor time of all threads for one request.`,
       table(head, rows),
     )
   }

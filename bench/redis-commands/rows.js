@@ -8,7 +8,7 @@ const VALUE = 'v'.repeat(100)
 const RANDOM = '__rand_int__'
 const KEYS = 100_000
 const KEY = `key:${RANDOM}`
-/** A collection grows to this many elements in a run, or begins with them. */
+/** A collection grows by this many elements in the shortest run, or begins with them. */
 const ELEMENTS = 2_000
 const PUSHED_TOGETHER = 500
 
@@ -47,12 +47,12 @@ const ROWS = {
 }
 
 /** @returns requests a second, and the server's processor time for each. */
-async function measure({ addresses: [address], pids }, row, depth, isSmall) {
+async function measure({ addresses: [address], pids }, row, depth, times) {
   // redis-benchmark sends whole pipelines on all connections, however few requests it should send.
   const wave = CONNECTIONS * depth
-  const wanted = isSmall ? 0 : row.requests[depth === 1 ? 0 : 1]
+  const wanted = times * row.requests[depth === 1 ? 0 : 1]
   const operations = Math.max(1, Math.floor(wanted / wave)) * wave
-  await row.prepare?.(Number(address.split(':')[1]), Math.max(operations, isSmall ? 0 : ELEMENTS))
+  await row.prepare?.(Number(address.split(':')[1]), Math.max(operations, times > 0 ? ELEMENTS : 0))
   const fromMicros = threadMicros(pids)
   const { rate } = await repeatCommand({ address, words: row.words, depth, keys: KEYS, operations })
   return { rate, micros: (threadMicros(pids) - fromMicros) / operations }
