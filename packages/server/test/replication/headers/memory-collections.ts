@@ -110,7 +110,7 @@ export class MemoryCollections {
         generation,
         level,
         partition: 0,
-        own: guesses === 'none' ? undefined : own,
+        own: options.guesses === 'none' ? undefined : own,
         isOwnEnough: () => guesses === 'sole',
         partitions: {
           mutate: () => Promise.reject(new Error('sessions do not write')),

@@ -269,6 +269,17 @@ describe('large sorted sets', () => {
     expect(Math.abs(picked.filter((each) => each >= 5_000).length - 4_500)).toBeLessThan(100)
   })
 
+  test('a long ZADD without guesses: the missing pages of a level share a slice', async () => {
+    const options: { guesses: 'sole' | 'none' } = { guesses: 'sole' }
+    const keys = new Keys(options)
+    await keys.load('z', 8_000, (i) => `${i}`.padEnd(400, '.'))
+    options.guesses = 'none'
+    keys.counts.runs = 0
+    const entries = Array.from({ length: 2_000 }, (_, i) => [i * 4 + 0.5, `${i}`.padEnd(400)])
+    expect(await keys.run('ZADD', 'z', ...entries.flat())).toBe(2_000)
+    expect(keys.counts.runs).toBeLessThan(7)
+  })
+
   test('pages: a cursor survives changes, and other bytes are refused', async () => {
     const keys = new Keys()
     await keys.load('z', 1_000)

@@ -1,3 +1,4 @@
+import type { CassioError } from '@cassiopeia/protocol'
 import type { Collection } from '../../../../../replication/headers/collection'
 import type { Span } from '../../arguments'
 import {
@@ -94,14 +95,12 @@ export class OrderWriter {
   }
 
   private pushAll(parts: readonly Part[]): Subtree[] {
-    const due = parts.filter(isDue)
-    // A missing page ends the command. Asking for all of them first lets them share a round trip.
-    if (due.length > 1) for (const { subtree } of due) this.read(subtree.page)
+    const pushed = this.pushEach(parts)
     const subtrees: Subtree[] = []
     let wasWritten = false
-    for (const part of parts) {
-      const isWritten = due.includes(part)
-      const next = this.push(part)
+    for (const [i, part] of parts.entries()) {
+      const isWritten = isDue(part)
+      const next = pushed[i]!
       const last = subtrees.at(-1)
       if ((isWritten || wasWritten) && last && next.length === 1 && areSparse(last, next[0]!)) {
         subtrees.splice(-1, 1, ...this.join(last, next[0]!))
@@ -109,6 +108,25 @@ export class OrderWriter {
       wasWritten = isWritten
     }
     return subtrees
+  }
+
+  /**
+   * A missing page ends the command, which then runs again. The other parts are tried first, so that
+   * all missing pages of a level share one round trip.
+   */
+  private pushEach(parts: readonly Part[]): Subtree[][] {
+    let missing: unknown
+    const pushed = parts.map((part) => {
+      try {
+        return this.push(part)
+      } catch (error) {
+        if ((error as CassioError).code !== 'CASSIO_CORRUPT') throw error
+        missing = error
+        return []
+      }
+    })
+    if (missing !== undefined) throw missing
+    return pushed
   }
 
   private join(left: Subtree, right: Subtree): Subtree[] {
