@@ -1,6 +1,6 @@
 /**
- * What a command costs in collections of several sizes, how long the event loop pauses meanwhile,
- * and whether a queue is as fast and as small after many jobs as when it was new.
+ * Measures what a command costs in collections of several sizes, how long the event loop pauses
+ * meanwhile, and whether a queue is as fast and as small after many jobs as when it was new.
  *
  *   npm run bench -- collections [--small] [--only commands,queue] [--sizes 100,100000,1000000]
  *     [--jobs 1000000] [--nodes 1] [--rounds 5] [--repository DIRECTORY]

@@ -7,9 +7,9 @@
  *     [--json]
  *
  * Rows: set, get, set-ex, mset, incr, lpush, lpop, lrange, sadd, hset, zadd, xadd, one-key.
- * `--times` multiplies the requests of a run. With 1, a collection stays within the 4 MiB of earlier
- * versions, and V8 is still compiling when the last round ends. `--repository` measures another
- * version, built in that directory. It needs Linux.
+ * `--times` multiplies the requests of a run. With 1, a collection stays within the 4 MiB of
+ * earlier versions, and V8 is still compiling when the last round ends. `--repository` measures
+ * another version, built in that directory. It needs Linux.
  */
 const { resolve } = require('node:path')
 const { tmpdir } = require('node:os')

@@ -9,7 +9,9 @@ import { RawRedis, startRedis, testWith } from './redis-tools'
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-/** The limit for small collections, and the number of requests. With 0 all collections are large. */
+/**
+ * The limit for small collections, and the number of requests. With 0 all collections are large.
+ */
 const RUNS = [
   ['8KiB', amount(1_500)],
   ['0', amount(1_000)],

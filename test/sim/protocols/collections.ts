@@ -75,7 +75,7 @@ const COUNTERS = ['a', 'b', 'c']
 export function collections(scene: Scene): Workload {
   const kind = KINDS[scene.pick(Object.keys(KINDS))]!
   const script = `local k, n = KEYS[1], 1 ${kind.next} local old = n - ${WINDOW} ${kind.slide} return n`
-  /** For the steady key and each counter: the highest number that a call has returned. */
+  /** The highest number that a call has returned, of the steady key and of each counter. */
   const seen = new Map<string, number>()
   const given = new Set<string>()
   const attempts = new Map<string, Record<Outcome, number>>()

@@ -153,8 +153,8 @@ function readFound(shape: AnswerShape, cell: Buffer, at: number): unknown {
 }
 
 /**
- * @throws CassioError CASSIO_CORRUPT when the stored value cannot be decoded; CASSIO_VALUE_TOO_LARGE
- *   for an omitted collection.
+ * @throws CassioError CASSIO_CORRUPT when the stored value cannot be decoded;
+ *   CASSIO_VALUE_TOO_LARGE for an omitted collection.
  */
 export function readValue(cell: Buffer, at: number): unknown {
   try {

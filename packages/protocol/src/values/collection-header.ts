@@ -19,7 +19,7 @@ export const HeaderField = Object.freeze({
   summary: 70,
 })
 
-/** What a header says about its collection without any element. */
+/** The type and size of a collection, as its header gives them. */
 export interface CollectionSize {
   /** A `DataType`. */
   readonly type: number

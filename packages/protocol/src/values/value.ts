@@ -73,7 +73,8 @@ function decodeDataType(bytes: Buffer): unknown {
 
 /**
  * Decodes the items of a data type: `[name, value]` for a hash, `[member, score]` for a sorted set,
- * `{ id, fields }` for a stream, otherwise the elements. UTF-8 becomes text, anything else a Buffer.
+ * `{ id, fields }` for a stream, otherwise the elements. UTF-8 becomes text, anything else a
+ * Buffer.
  * @throws RangeError when the bytes are damaged.
  */
 export function decodeItems(bytes: Buffer): unknown[] {

@@ -138,8 +138,8 @@ export type WriteMode = (typeof WriteMode)[keyof typeof WriteMode]
  * READ_ACK: u32 slot, u32 sequence, u8 outcome. After `cell` follows the cell, after `vote` the 28
  * bytes of `writeVote`.
  *
- * The answer to MUTATE is `applied` or a refusal, without a stamp. In the answer to SLICE, `cell` is
- * followed by the slice's cells, and `vote` by their SHA-256.
+ * The answer to MUTATE is `applied` or a refusal, without a stamp. In the answer to SLICE, `cell`
+ * is followed by the slice's cells, and `vote` by their SHA-256.
  */
 export const ReplicaAnswer = Object.freeze({ slot: 0, sequence: 4, outcome: 8, rest: 9 })
 export const ReplicaOutcome = Object.freeze({

@@ -10,9 +10,9 @@ import type { RespSession } from './resp-session'
  * The commands of a pipeline that change the same key form a chain. A chain is one atomic operation
  * (`KeyService.updateInOrder`), so its commands share a round and a sync:
  *
- * 1. A chain is open while its connection begins the requests that have arrived. A command joins the
- *    open chain of its key, unless that would hide a change from a watch or a blocked client. All
- *    other requests for that key wait, as `ReplyOrder` says.
+ * 1. A chain is open while its connection begins the requests that have arrived. A command joins
+ *    the open chain of its key, unless that would hide a change from a watch or a blocked client.
+ *    All other requests for that key wait, as `ReplyOrder` says.
  * 2. Then the chain starts, on this node or on the one that changes contended keys.
  * 3. The operation may end early, because of its time or the size of its replies. The rest of the
  *    chain starts when all earlier answers are written and the client reads them.
@@ -84,7 +84,10 @@ export class ChangeChains {
     for (const { length } of args) chain.bytes += length
   }
 
-  /** Starts the open chains, and the rest of one that has ended early. Call it before the event ends. */
+  /**
+   * Starts the open chains, and the rest of one that has ended early. Call it before the event
+   * ends.
+   */
   start(): void {
     const { open, cut } = this
     if (open.length > 0) for (const chain of open.splice(0)) this.run(chain)

@@ -81,8 +81,8 @@ export interface CommandSpec {
   /** For commands on one key: returns the command's effect as a function of the key's value. */
   readonly plan?: KeyPlan
   /**
-   * Set if `run` does nothing but change the key by `plan`, with these options. The command may then
-   * run as a part of a chain instead: see `change-chains.ts`.
+   * Set if `run` does nothing but change the key by `plan`, with these options. The command may
+   * then run as a part of a chain instead: see `change-chains.ts`.
    */
   readonly update?: Pick<UpdateOptions, 'mayBeIdle'> | undefined
   /**

@@ -39,7 +39,7 @@ export function inForms(type: DataType): FormOperations {
   }
 }
 
-/** As in Redis, a wrong type is reported before wrong options. */
+/** A wrong type is reported before wrong options, as in Redis. */
 function typeFirst(type: DataType, operation: KeyOperation<Reply>): KeyOperation<Reply> {
   return (found, changed) => {
     if ((dataOf(found)?.[ITEMS_TYPE_AT] ?? type) !== type) throw wrongType()

@@ -28,7 +28,9 @@ export const BeginResult = Object.freeze({
 })
 export type BeginResult = (typeof BeginResult)[keyof typeof BeginResult]
 
-/** An MSET takes this path with at most this many keys, because it compares each with all others. */
+/**
+ * An MSET takes this path with at most this many keys, because it compares each with all others.
+ */
 export const PLAIN_KEYS_MAX = 64
 /** The cells of a larger MSET wait for the budget one by one. */
 const MANY_BYTES_MAX = 256 * 1024

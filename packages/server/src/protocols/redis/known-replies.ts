@@ -20,8 +20,8 @@ interface KnownReply {
 }
 
 /**
- * The latest replies to reads of large collections. Many clients ask for the same page of a timeline
- * or a ranking between two changes, and each would read a cell for each element.
+ * The latest replies to reads of large collections. Many clients ask for the same page of a
+ * timeline or a ranking between two changes, and each would read a cell for each element.
  *
  * Such a read still reads the header at its level. Every change of an element gives the header a
  * new stamp, so the reply holds as long as that stamp is found. Pure.

@@ -38,8 +38,8 @@ const NEVER_REFUSED: ReadonlySet<string> = new Set([...NEVER_QUEUED, 'unwatch', 
 
 /**
  * Starts the request that a connection's reader holds, and passes its result to the writer. Plain
- * GETs, SETs and MSETs go to `KeyRequests`. All others are commands from `commands/`, which run now,
- * join a chain of changes of their key, or are queued until EXEC.
+ * GETs, SETs and MSETs go to `KeyRequests`. All others are commands from `commands/`, which run
+ * now, join a chain of changes of their key, or are queued until EXEC.
  */
 export class RequestDispatcher implements Requester, BudgetWaiter {
   readonly keys: KeyRequests
@@ -122,8 +122,8 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
   }
 
   /**
-   * Whether the use of the key in this word is allowed, and neither audited nor limited. The general
-   * path deals with the others.
+   * Whether the use of the key in this word is allowed, and neither audited nor limited. The
+   * general path deals with the others.
    */
   private mayUseFastPath(name: PlainName, index: number): boolean {
     const { login } = this.auth

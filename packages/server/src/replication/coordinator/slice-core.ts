@@ -13,7 +13,7 @@ import { mergeAnswers, plainCellsOf } from './slice-merge'
  * 3. Write back, if their cells differ. Each voter gets the merged cells that it lacks, and any
  *    other replica gets all of them, until as many replicas hold them as the level requires.
  *
- * So after a cell was read at QUORUM, no later read at QUORUM returns an older one. While the
+ * Hence, after a cell was read at QUORUM, no later read at QUORUM returns an older one. While the
  * replicas of a partition change, the current ones vote, and the cells must also reach the level
  * among the next ones (`ReplicaQuorum`).
  *

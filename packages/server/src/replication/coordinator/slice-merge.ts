@@ -5,7 +5,7 @@ import type { Slice, SliceAnswer, SlicePage, SliceRange } from '../replica/slice
 /** The result of merging the answers of several replicas. */
 export interface MergedSlice {
   readonly answer: SliceAnswer
-  /** For each of the answers: the merged cells that it lacks, and that may be written back. */
+  /** The merged cells that each of the answers lacks, and that may be written back. */
   readonly missing: readonly (readonly Buffer[])[]
 }
 

@@ -6,8 +6,8 @@ import { CassioError } from '@cassiopeia/protocol'
  *
  * Commands are synchronous, but elements lie on other nodes. So **a command may be given guesses**:
  * what this node's replica has, or nothing at all. Afterwards the guesses are compared with a
- * quorum's cells. If one was wrong, the result is discarded, even if it is an error, and the command
- * runs again. Three rules follow for commands:
+ * quorum's cells. If one was wrong, the result is discarded, even if it is an error, and the
+ * command runs again. Three rules follow for commands:
  *
  * 1. A command has no effect but on its collections and its result.
  * 2. It ends on any elements. If they contradict the count or each other, it throws `inconsistent`.

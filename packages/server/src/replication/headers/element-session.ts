@@ -20,7 +20,7 @@ import { LongScans, type ScanPorts } from './long-scans'
 import { type Lineage, OpenCollection } from './open-collection'
 import { nameIn } from './own-cells'
 
-/** What this node remembers of a generation. */
+/** This node's memory of a generation. */
 export interface Remembered {
   /** A quorum has the cells of all changes up to this stamp. */
   readonly written: StampText
@@ -74,9 +74,11 @@ export class ElementSession {
   isOutdated = false
   /** The most bytes of changes that one of its headers lists. */
   listedBytes = 0
-  /** What the current run has read, and how much of it earlier operations have. */
+  /** The bytes that the current run has read, and the share of its earlier operations. */
   readBytes = 0
-  /** Whether earlier attempts have failed so often, or after so much work, that a lock is better. */
+  /**
+   * Whether earlier attempts have failed so often, or after so much work, that a lock is better.
+   */
   readonly isOvertaken: boolean
   /** How many earlier attempts have waited for elements, and whether this one has. */
   private readonly slowAttempts: number
@@ -249,7 +251,9 @@ export class ElementSession {
     return source
   }
 
-  /** Returns the stamp for changes that follow `latest`. It does not depend on a ballot (rule 1). */
+  /**
+   * Returns the stamp for changes that follow `latest`. It does not depend on a ballot (rule 1).
+   */
   private stampAbove(state: SessionState, latest: StampText): StampText {
     state.nowMs ??= Math.floor(this.host.stampTimeMs())
     let ms = Number.parseInt(latest.slice(0, 12), 16)
@@ -271,7 +275,7 @@ export class ElementSession {
 
 /** Most sessions meet no large collection, and need none of this. */
 class SessionState {
-  /** For each header that was opened or made: the header that commands use, and its lineage. */
+  /** Maps each header that was opened or made to the one that commands use, and its lineage. */
   readonly derived = new Map<Header, [Header, Lineage]>()
   readonly decoded = new Map<Buffer, Header>()
   readonly sources = new Map<string, Source>()

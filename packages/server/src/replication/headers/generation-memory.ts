@@ -4,7 +4,7 @@ import type { Generation } from './generation'
 import type { Header } from './header'
 import { KnownElements } from './known-elements'
 
-/** What this node knows of one generation. */
+/** This node's knowledge of one generation. */
 export interface GenerationState {
   /** A quorum has the cells of all changes up to this stamp. */
   written: StampText

@@ -38,8 +38,8 @@ import { ScanTurns, SHORT_SCAN_ELEMENTS } from './long-scans'
 import { OwnCells } from './own-cells'
 
 /**
- * A large collection is a header under its key, and one plain cell for each element. Replicas decide
- * on the header as on any key, and know nothing of collections.
+ * A large collection is a header under its key, and one plain cell for each element. Replicas
+ * decide on the header as on any key, and know nothing of collections.
  *
  * 1. An operation lists its changes in the header, with a stamp above the header's latest one
  *    (`OpenCollection`).

@@ -34,7 +34,7 @@ export class KnownElements {
   private readonly names = new SortedNames()
   /** Sorted; they neither overlap nor touch. */
   private readonly spans: Span[] = []
-  /** For each slice in progress, the changes that were written since it began. */
+  /** The changes that were written since each slice in progress began. */
   private readonly loads = new Set<(readonly Change[])[]>()
 
   /** @returns null if the element does not exist; undefined if that is unknown. */
@@ -105,8 +105,8 @@ export class KnownElements {
   }
 
   /**
-   * Waits for a slice, and records its cells by `keep`. The slice may lack changes that were written
-   * while it was in progress, so those are applied again.
+   * Waits for a slice, and records its cells by `keep`. The slice may lack changes that were
+   * written while it was in progress, so those are applied again.
    */
   async load<Answer>(slice: () => Promise<Answer>, keep: (answer: Answer) => void): Promise<void> {
     const missed: (readonly Change[])[] = []

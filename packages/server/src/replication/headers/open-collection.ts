@@ -20,7 +20,9 @@ import { Header, type HeaderFields, HeaderValue } from './header'
 import { PAGE_BYTES_MAX, type StoredPage } from './known-elements'
 import type { NameRange } from './sorted-names'
 
-/** A header lists at most this many bytes of changes. The rest of a cell is for its other fields. */
+/**
+ * A header lists at most this many bytes of changes. The rest of a cell is for its other fields.
+ */
 export const LISTED_BYTES_MAX: number = VALUE_BYTES_MAX - 1024 * 1024
 /** The most elements that are asked of the cells at a time. */
 const PAGE_ELEMENTS_MAX = 2_048
@@ -30,7 +32,7 @@ const KEPT_SHARE = 1 / 16
 /** The collection that is scanned, and all else that the result depends on. */
 export type ScanInputs = readonly [OpenCollection, ...ScanInput[]]
 
-/** What all versions of a collection share that one session derives from a stored header. */
+/** The state shared by all versions that one session derives from a stored header. */
 export interface Lineage {
   readonly reader: ElementReader
   /** The stamp of the session's changes. */

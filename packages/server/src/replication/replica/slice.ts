@@ -30,7 +30,7 @@ export interface SlicePage {
  * follow only when all keys are covered.
  */
 export interface SliceAnswer {
-  /** For each key its cell, which may be a tombstone; undefined if it has none. */
+  /** Each key's cell, which may be a tombstone; undefined if it has none. */
   readonly cells: readonly (Buffer | undefined)[]
   readonly pages: readonly SlicePage[]
 }

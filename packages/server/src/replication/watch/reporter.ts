@@ -20,7 +20,9 @@ export interface ReporterPorts {
   read(key: Buffer, proposed?: StampText): Promise<Buffer>
   /** Whether a header's collection is too large to be one value. */
   isTooLarge(header: Buffer): boolean
-  /** Returns a header's cell with the collection's value. Undefined if the key has changed since. */
+  /**
+   * Returns a header's cell with the collection's value. Undefined if the key has changed since.
+   */
   assemble(cell: Buffer): Promise<Buffer | undefined>
 }
 

@@ -46,7 +46,7 @@ export class GenerationService {
   /** The partitions that may have first cells. Before the first search, the store may have more. */
   private readonly populated = new Set<number>()
   private hasListed = false
-  /** For partitions that a search found settled: how many cells had arrived before. */
+  /** The number of cells that had arrived in each partition that a search found settled. */
   private readonly settledAt = new Map<number, number>()
   private sweeper: GenerationSweeper | undefined
   private nextSearchMs: number

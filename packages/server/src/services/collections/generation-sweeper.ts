@@ -56,7 +56,7 @@ export interface SweeperParts
   readonly onFailed: (error: Error) => void
 }
 
-/** What a search has found in a partition. 'settled': nothing can end without a write to it. */
+/** The result of a search in a partition. 'settled': nothing can end without a write to it. */
 export type Finding = 'empty' | 'settled' | 'unsettled'
 
 /** The search rests after this many generations, for `SEARCH_RESTS` times as long as they took. */

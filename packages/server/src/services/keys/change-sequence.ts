@@ -17,8 +17,8 @@ export interface SequenceLimits<Result> {
 }
 
 /**
- * Combines changes of one key into one atomic operation. Each finds what those before have left. One
- * that throws changes nothing, and its error is its result.
+ * Combines changes of one key into one atomic operation. Each finds what those before have left.
+ * One that throws changes nothing, and its error is its result.
  *
  * The operation may end after any change, so its result lists those of the first few, at least one.
  * The changes may only use `next` and `result` of their `Effect`.

@@ -1,6 +1,8 @@
 import type { Collection, Steps } from '../../replication/headers/collection'
 
-/** A part of a collection, encoded as a small collection of the same type (`ValueKind.dataType`). */
+/**
+ * A part of a collection, encoded as a small collection of the same type (`ValueKind.dataType`).
+ */
 export interface CollectionPage<Cursor = Buffer> {
   /** Undefined if the page has no items. */
   readonly value: Buffer | undefined
@@ -19,8 +21,8 @@ export interface CollectionForm {
   append(target: Collection, small: Buffer): void
   /**
    * Reads a page. With no cursor and no limits it returns the value that the commands would have
-   * built in the small form. A cursor stays valid when the collection changes: an item that is there
-   * from the first page to the last is returned, unless it was moved.
+   * built in the small form. A cursor stays valid when the collection changes: an item that is
+   * there from the first page to the last is returned, unless it was moved.
    * @param cursor Comes from a client, so it may be any bytes.
    * @param limits The page ends with the item that reaches one of them.
    * @throws CassioError CASSIO_INVALID for a cursor that no page has returned.

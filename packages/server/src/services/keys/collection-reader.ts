@@ -35,7 +35,9 @@ export type ReadLevel = ConsistencyCode | 'SERIAL'
 export const ASSEMBLY_SHARE: number = 1 / 8
 /** While it is assembled, an element takes about this much memory besides twice its bytes. */
 const ELEMENT_BYTES = 200
-/** An assembly that needs no more memory takes a few milliseconds at most, and waits for no turn. */
+/**
+ * An assembly that needs no more memory takes a few milliseconds at most, and waits for no turn.
+ */
 const QUICK_BYTES_MAX = 256 * 1024
 
 export interface CollectionReaderParts {

@@ -9,7 +9,8 @@ export interface FoundValue extends StoredValue {
   readonly stamp: Buffer
   /**
    * Opens a large collection. Set if the value is a header, and an operation gets it: in
-   * `KeyService.update`, `transact`, `readInPlace` and `readKeys`. Each call begins from this value.
+   * `KeyService.update`, `transact`, `readInPlace` and `readKeys`. Each call begins from this
+   * value.
    */
   readonly open?: (() => FoundCollection) | undefined
 }

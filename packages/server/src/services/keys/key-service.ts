@@ -176,10 +176,11 @@ export class KeyService {
 
   /**
    * Like `read`, for commands that need only a little of a large value, which is not copied.
-   * @param use Gets the value as it is in memory. The bytes are valid only until `use` returns. With
-   *   a large collection it may be called several times, and the last call counts.
+   * @param use Gets the value as it is in memory. The bytes are valid only until `use` returns.
+   *   With a large collection it may be called several times, and the last call counts.
    * @param bytesOf How many bytes of the value the result contains, if that may be many.
-   * @param recall Gets the header of a large collection first. If it has a result, no element is read.
+   * @param recall Gets the header of a large collection first. If it has a result, no element is
+   * read.
    */
   readInPlace<Result>(
     key: Buffer,

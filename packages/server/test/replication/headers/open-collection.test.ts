@@ -142,7 +142,7 @@ test('large collections: two headers with the same stamp and size: share no scan
     let found: string[] = []
     const undone = () => {
       change(keys, (collection) => collection.put(nameOf(0), Buffer.from(value)))
-      // As bytes, it is like a header that a refused round has left on a replica.
+      // Its bytes are like those of a header that a refused round has left on a replica.
       const { kind, bytes } = keys.find(KEY)!
       keys.update(KEY, () => ({ next: { kind, bytes, expiryMs: 0 }, reply: undefined }))
       found = change(keys, (each) => each.scan(['all'], () => everything(each)))

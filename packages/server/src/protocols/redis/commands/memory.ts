@@ -15,7 +15,9 @@ import type { Reply } from '../protocol/reply'
 import type { RespSession } from '../resp-session'
 import { runSubcommand, type Subcommands } from '../subcommands'
 
-/** An element's cell without the user's bytes: its key has a generation, a kind and 8 bytes more. */
+/**
+ * An element's cell without the user's bytes: its key has a generation, a kind and 8 bytes more.
+ */
 const ELEMENT_BYTES = cellBytes(COLOCATED_REST_AT + STAMP_BYTES + 9, 0)
 
 const SUBCOMMANDS: Subcommands = {

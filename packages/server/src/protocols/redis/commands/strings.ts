@@ -28,9 +28,9 @@ const TIMES = [
   argument('unix-time-milliseconds', 'unix-time', 'PXAT'),
 ]
 /**
- * Most GETs, SETs, SETEXs and MSETs do not reach these commands: `KeyRequests` answers them directly
- * from the bytes of the request. These handle the rest: requests with conditions, and keys and
- * values that must be refused.
+ * Most GETs, SETs, SETEXs and MSETs do not reach these commands: `KeyRequests` answers them
+ * directly from the bytes of the request. These handle the rest: requests with conditions, and keys
+ * and values that must be refused.
  */
 export const STRING_COMMANDS: readonly CommandSpec[] = [
   keyCommand({

@@ -7,8 +7,8 @@ import { compareScored, ScoredItems, type ScoredMember, scoredItem } from './sco
 export type Next = Change<unknown>['next']
 
 /**
- * What commands need from a sorted set, in either form. A member's index is the number of members
- * before it.
+ * The operations that commands need from a sorted set, in either form. A member's index is the
+ * number of members before it.
  */
 export interface SortedMembers {
   readonly count: number

@@ -61,7 +61,7 @@ export function sameEntry(entry: StreamEntry): StreamEntry {
   return entry
 }
 
-/** What a stream stores besides its entries. */
+/** The fields that a stream stores besides its entries. */
 export interface StreamHead {
   /** The highest id that the stream ever had. */
   readonly lastId: StreamId

@@ -19,8 +19,8 @@ export const IN_ORDER = -2
 /**
  * The unanswered requests of one connection, in order. Their answers may arrive in any order, and
  * are sent in the order of the requests. Two requests for the same key are never in progress
- * together, unless they are in one chain (`change-chains.ts`). So a client that pipelines reads what
- * it has just written. Pure.
+ * together, unless they are in one chain (`change-chains.ts`). So a client that pipelines reads
+ * what it has just written. Pure.
  */
 export class ReplyOrder {
   /**

@@ -1,6 +1,8 @@
 import { Encoded, encodeReply, MultipleReplies, PackedStrings, type Reply } from './reply'
 
-/** Up to this many strings stay objects. An even number, so that they are whole entries of a map. */
+/**
+ * Up to this many strings stay objects. An even number, so that they are whole entries of a map.
+ */
 const RUN_STRINGS = 1_024
 const CR = 13
 

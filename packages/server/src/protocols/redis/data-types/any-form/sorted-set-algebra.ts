@@ -193,7 +193,7 @@ function aggregated(a: number, b: number, aggregate: Aggregate): number {
   return aggregate === 'min' ? Math.min(a, b) : Math.max(a, b)
 }
 
-/** As in Redis, infinity times 0 and infinity minus infinity are 0. */
+/** Infinity times 0 and infinity minus infinity are 0, as in Redis. */
 function orZero(score: number): number {
   return Number.isNaN(score) ? 0 : score
 }

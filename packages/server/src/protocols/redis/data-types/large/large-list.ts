@@ -33,7 +33,7 @@ const PUSH_DELETES_MAX = 65_536
  *   never hits a later element, and a push never uncovers an earlier one.
  * - An insert splits a run, and adds one with a single cell that is named by a new id.
  *
- * So no element ever moves. Counting the gaps in fixed blocks of positions was rejected: an insert
+ * No element ever moves. Counting the gaps in fixed blocks of positions was rejected: an insert
  * would move elements, a trim would read all that it removes for their size, and one stuck job
  * would keep a count for every block that its queue has passed since.
  */

@@ -32,7 +32,8 @@ import { ReadLimit } from './read-limit'
  *                              bound ->
  *
  * The bound says in which lap a member is, so a lookup reads one cell even during a sweep. On
- * average a removal pays for a third of a move, and a range passes a few tombstones for each member.
+ * average a removal pays for a third of a move, and a range passes a few tombstones for each
+ * member.
  *
  * Rejected: a dense array of the members beside the table. It makes random picks exact, but every
  * addition would write two cells and every removal four, and scans would still pass the tombstones.

@@ -111,8 +111,8 @@ export class OrderWriter {
   }
 
   /**
-   * A missing page ends the command, which then runs again. The other parts are tried first, so that
-   * all missing pages of a level share one round trip.
+   * A missing page ends the command, which then runs again. The other parts are tried first, so
+   * that all missing pages of a level share one round trip.
    */
   private pushEach(parts: readonly Part[]): Subtree[][] {
     let missing: unknown
