@@ -2,8 +2,11 @@ import { NEVER, type StoredValue } from '@cassiopeia/protocol'
 import { valueBytesOf } from '../../replication/headers/header'
 import type { Task } from '../../replication/paxos/advance'
 
-/** A sequence ends once its results have this size, so that their client reads them first. */
-export const RESULT_BYTES_MAX: number = 256 * 1024
+/**
+ * A sequence ends once its results have this size, so that their client reads them first. It is
+ * small, because `ValueBudget` has reserved memory for only one value.
+ */
+export const RESULT_BYTES_MAX: number = 32 * 1024
 /** It also ends once it has changed a large value this often, or read and listed this much. */
 const WORK_BYTES_MAX = 4 * 1024 * 1024
 /** It also ends after this time, because the node serves nothing else meanwhile. */
