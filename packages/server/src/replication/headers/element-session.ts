@@ -76,9 +76,7 @@ export class ElementSession {
   listedBytes = 0
   /** The bytes that the current run has read, and the share of its earlier operations. */
   readBytes = 0
-  /**
-   * Whether earlier attempts have failed so often, or after so much work, that a lock is better.
-   */
+  /** Whether a lock is better, because several attempts have failed, or one after a long scan. */
   readonly isOvertaken: boolean
   /** How many earlier attempts have waited for elements, and whether this one has. */
   private readonly slowAttempts: number
