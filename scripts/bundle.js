@@ -50,6 +50,8 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
     legalComments: 'none',
     alias: Object.fromEntries(
       [
+        'backup',
+        'bucket',
         'client',
         'env',
         'files',

@@ -11,16 +11,18 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   placement: ['protocol'],
   raft: [],
   files: ['protocol'],
+  bucket: ['env', 'protocol'],
   mirror: ['env', 'protocol'],
   sql: ['env', 'mirror', 'protocol'],
   storage: ['env', 'protocol'],
   lua: ['env', 'protocol'],
-  server: ['env', 'files', 'lua', 'mirror', 'placement', 'protocol', 'raft', 'sql', 'storage'],
+  server: ['bucket', 'env', 'files', 'lua', 'mirror', 'placement', 'protocol', 'raft', 'sql', 'storage'],
   client: ['env', 'files', 'mirror', 'placement', 'protocol', 'sql'],
   agent: ['client', 'env', 'mirror', 'protocol'],
-  transfer: ['client', 'env', 'protocol', 'server', 'sql'],
+  backup: ['bucket', 'client', 'env', 'files', 'protocol', 'server'],
+  transfer: ['backup', 'client', 'env', 'protocol', 'server', 'sql'],
   console: ['protocol'],
-  cli: ['agent', 'client', 'env', 'placement', 'protocol', 'server', 'transfer'],
+  cli: ['agent', 'backup', 'bucket', 'client', 'env', 'placement', 'protocol', 'server', 'transfer'],
 }
 
 /**

@@ -28,10 +28,9 @@ const SETTINGS = {
     ...commitDefine(),
   },
   alias: Object.fromEntries(
-    ['env', 'files', 'lua', 'mirror', 'placement', 'protocol', 'sql', 'storage'].map((name) => [
-      `@cassiopeia/${name}`,
-      source(name),
-    ]),
+    ['bucket', 'env', 'files', 'lua', 'mirror', 'placement', 'protocol', 'sql', 'storage'].map(
+      (name) => [`@cassiopeia/${name}`, source(name)],
+    ),
   ),
 }
 

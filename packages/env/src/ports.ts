@@ -1,5 +1,6 @@
 import type { Clock } from './clock'
 import type { Disk } from './disk'
+import type { HttpClient } from './http-client'
 import type { Logger } from './logger'
 import type { Network } from './network'
 import type { Random } from './random'
@@ -17,6 +18,8 @@ export interface Ports {
   readonly network: Network
   readonly workers: Workers
   readonly logger: Logger
+  /** Sends requests to other programs, such as an S3 server. The SDK's ports do not have it. */
+  readonly http?: HttpClient
   /** Hashes a password off the event loop. If this is absent, hashing blocks the event loop. */
   readonly scrypt?: (
     password: Buffer,

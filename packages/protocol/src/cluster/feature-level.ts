@@ -35,10 +35,16 @@ export const FeatureLevel = Object.freeze({
   colocatedKeys: 3,
   /** A large collection is a header and one cell for each element. */
   largeCollections: 3,
+  /** Nodes hold and pin their stores for a backup, and keep tombstones for its next increment. */
+  cuts: 4,
+  /** The content of files may lie in a bucket. */
+  filesInBucket: 4,
+  /** Nodes pass the context of a trace on to each other. */
+  traces: 4,
 })
 
 /** The highest level that this release supports. */
-export const FEATURE_LEVEL_MAX: number = FeatureLevel.largeCollections
+export const FEATURE_LEVEL_MAX: number = FeatureLevel.cuts
 
 /** The manifest has two bytes for a level. */
 const LEVEL_LIMIT = 0xffff

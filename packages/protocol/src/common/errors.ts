@@ -42,6 +42,8 @@ export const ERROR_CODES = Object.freeze({
     'Stored bytes are damaged. Other replicas have the keys, too: ' +
     'export them, and import them into a new cluster.',
   CASSIO_STORAGE: 'A disk operation failed; the node stops, as it cannot know what was stored.',
+  CASSIO_BUCKET_UNAVAILABLE: 'The bucket is down or too slow; check its server, and try again.',
+  CASSIO_BUCKET_REFUSED: 'The bucket refuses requests; check address, credentials and permissions.',
   CASSIO_INTERNAL: 'This is a bug; please report it with the log.',
 } as const)
 

@@ -1,0 +1,45 @@
+/**
+ * The cells of a cluster at one moment, or those that changed since an earlier moment. A cut is
+ * one, and so is a saved point.
+ *
+ * Cells are as the replicas store them: with tombstones, expired values, locks and hidden keys.
+ * Locks are resolved only after a chain's points are merged, because a transaction's record and
+ * the keys that it has locked may be in different points.
+ *
+ * Each method may be called several times, and starts from the beginning each time.
+ */
+export interface CellSource {
+  /** The cluster has 2 to this power of partitions. They decide the order of the cells. */
+  readonly partitionBits: number
+  /** The records of transactions, which a reader needs before it meets a lock. */
+  records(): AsyncIterable<CellPage>
+  /** All other cells. */
+  cells(options?: CellsOptions): AsyncIterable<CellPage>
+}
+
+export interface CellsOptions {
+  /** Leaves out the partitions below this one. */
+  readonly fromPartition?: number | undefined
+}
+
+/**
+ * Cells in ascending order of partition and key, also from one page to the next. A page has about
+ * 1 MiB, unless one cell is larger. The reader may keep its buffer.
+ */
+export interface CellPage {
+  /** One cell after the other, as `CellPacker` writes them. Never empty. */
+  readonly cells: Buffer
+  /** The partitions of the first and the last cell. */
+  readonly firstPartition: number
+  readonly lastPartition: number
+}
+
+/** What is known about the moment of a cut, besides its cells. */
+export interface Moment {
+  readonly clusterId: string
+  /** The cluster's clock when the stores were held. It names the point, and orders no writes. */
+  readonly takenAtMs: number
+  readonly featureLevel: number
+  /** The users, their grants and limits, as the cluster map encodes them. Absent without users. */
+  readonly access?: Buffer | undefined
+}

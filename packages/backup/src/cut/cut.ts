@@ -1,0 +1,26 @@
+import type { CellSource, Moment } from '../cells/cell-source'
+
+/**
+ * The pinned stores of a cluster at one moment, read from a quorum of each partition's replicas.
+ * The pins stay until `close`, or until the process ends.
+ */
+export interface Cut extends CellSource, Moment {
+  /** Whether the cut has only the cells that changed since `CutOptions.since`. */
+  readonly isIncrement: boolean
+  /** Why the cut is a full one although `since` was given, as a sentence for the user. */
+  readonly fullBecause?: string | undefined
+  /** The `since` of the next increment. It is opaque, and is saved with the point. */
+  readonly next: Buffer
+  /** The longest time for which a node held its writes. */
+  readonly heldMs: number
+  /** Ends the pins. It may be called twice, and never rejects. */
+  close(): Promise<void>
+}
+
+export interface CutOptions {
+  /** The `next` of the previous point, to get an increment. */
+  readonly since?: Buffer | undefined
+  /** Whether the cluster keeps tombstones for an increment after this cut. An export needs none. */
+  readonly keepsTombstones?: boolean | undefined
+  readonly signal?: AbortSignal | undefined
+}

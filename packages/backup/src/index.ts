@@ -1,0 +1,3 @@
+export * from './cells/cell-source'
+export * from './cut/cut'
+export * from './repository/saved-point'

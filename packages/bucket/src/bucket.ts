@@ -1,0 +1,44 @@
+/**
+ * Named objects that are written whole: a part of an S3 bucket, or a directory.
+ *
+ * A name has parts separated by '/', and is relative to `address`. Each method repeats its request
+ * while the failure may pass, and then rejects with a `CassioError` that says what to do:
+ * CASSIO_BUCKET_UNAVAILABLE if a later attempt may succeed, CASSIO_BUCKET_REFUSED if credentials,
+ * permissions or the address are wrong. A `put` or `delete` that failed may still take effect.
+ *
+ * A bucket may return other bytes than it was given, so callers check what they read.
+ */
+export interface Bucket {
+  /** The address for messages: s3://BUCKET/PREFIX, or a path. */
+  readonly address: string
+  /** Stores an object durably and atomically. It replaces an object of the same name. */
+  put(name: string, bytes: Buffer, options?: BucketCallOptions): Promise<void>
+  /** Returns an object or a range of it, or undefined if there is no such object. */
+  get(name: string, options?: GetOptions): Promise<Buffer | undefined>
+  /** Lists the objects in a folder and all its subfolders. `folder` is '' or ends with '/'. */
+  list(folder: string, options?: BucketCallOptions): AsyncIterable<ListedObject>
+  /** Lists the folders directly in `folder`, by their full names, which end with '/'. */
+  folders(folder: string, options?: BucketCallOptions): AsyncIterable<string>
+  /** Removes an object. It is no error if there is none. */
+  delete(name: string, options?: BucketCallOptions): Promise<void>
+}
+
+export interface BucketCallOptions {
+  readonly signal?: AbortSignal | undefined
+  /** The time for all attempts together. Default: five minutes. */
+  readonly timeoutMs?: number | undefined
+}
+
+export interface GetOptions extends BucketCallOptions {
+  /** The bytes to read. The result is shorter, or empty, if the object ends earlier. */
+  readonly range?: { readonly offset: number; readonly length: number } | undefined
+}
+
+/** An entry of a listing. The order of entries is not specified. */
+export interface ListedObject {
+  readonly name: string
+  readonly bytes: number
+}
+
+/** The largest object. It is far below the 5 GiB from which S3 needs a multipart upload. */
+export const OBJECT_BYTES_MAX = 64 * 1024 * 1024
