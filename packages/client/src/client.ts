@@ -3,6 +3,7 @@ import {
   CassioError,
   type ClusterMap,
   type ConsistencyCode,
+  type ControlMethod,
   consistencyName,
   type Explanation,
   type HotKeysReport,
@@ -745,6 +746,18 @@ export class CassioClient {
       return entry.then((found) => found?.value as T)
     } catch (error) {
       return Promise.reject(error)
+    }
+  }
+
+  /** The calls that the project's own tools need besides the public ones. @internal */
+  get control() {
+    const { caller, session } = this
+    return {
+      call: (method: ControlMethod, params: unknown, options?: CallOptions) =>
+        caller.call(method, params, -1, options),
+      get valueBytesMax(): number {
+        return session.valueBytesMax
+      },
     }
   }
 

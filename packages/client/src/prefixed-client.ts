@@ -42,7 +42,7 @@ type Whole =
   | 'files'
   | 'access'
   | 'sql'
-type KeyCalls = Omit<CassioClient, Whole | typeof Symbol.asyncDispose>
+type KeyCalls = Omit<CassioClient, Whole | 'control' | typeof Symbol.asyncDispose>
 
 /** The scan options that are keys, or beginnings of keys. */
 const KEY_OPTIONS = ['after', 'from', 'to'] as const

@@ -96,6 +96,15 @@ export {
   TOKEN_RANDOM_BYTES,
 } from './access/token-id'
 export {
+  type BackupReport,
+  type BackupStatus,
+  RESTORE_REPORT_MS,
+  RESTORE_SILENCE_MS,
+  type RestoreAnswer,
+  type RestoreReport,
+  type RestoreStatus,
+} from './calls/backup-state-calls'
+export {
   Call,
   type ControlMethod,
   decodeCall,
@@ -282,6 +291,12 @@ export {
 } from './cells/stamp'
 export { VOTE_BYTES, votesAgree, writeVote } from './cells/vote'
 export { formatAddress, type HostPort, isLoopbackHost, parseAddress } from './cluster/address'
+export {
+  type ClusterBackups,
+  isClusterBackups,
+  type RepositoryRecord,
+  type RestoreRecord,
+} from './cluster/cluster-backups'
 export {
   type ClusterMap,
   type ClusterMember,

@@ -5,6 +5,7 @@ import type { LevelBlocker } from '../cluster/feature-level'
 import type { MemberRole, MoveProgress } from '../cluster/members'
 import { type CassioError, errorFromWire, errorToWire, type WireError } from '../common/errors'
 import { pack, unpack } from '../values/message-pack'
+import type { BackupStateMethod, BackupStatus, RestoreStatus } from './backup-state-calls'
 import type { LeaseMethod } from './lease-calls'
 import type { Problem } from './problem'
 import type { RepairMethod } from './repair-calls'
@@ -40,6 +41,7 @@ import type { TlsStatus } from './tls-status'
  * | move-*      | see `members.ts`; node to node | |
  * | repair-*    | see `repair-calls.ts`; node to node | |
  * | access, …   | see `access/access-calls.ts` | |
+ * | backup-report, restore-report | see `backup-state-calls.ts` | |
  * | lease-*, leases | see `lease-calls.ts` | |
  * | sql-*       | see `sql-wire.ts` | |
  * | watch       | `WatchParams`       | `WatchAnswer`                                         |
@@ -87,6 +89,7 @@ export type ControlMethod =
   | 'poll'
   | RepairMethod
   | AccessMethod
+  | BackupStateMethod
   | LeaseMethod
   | SqlMethod
 
@@ -225,6 +228,10 @@ export interface NodeStatus {
   readonly move?: MoveProgress | null
   /** Problems that an operator should fix; undefined from nodes of earlier versions. */
   readonly problems?: readonly Problem[]
+  /** The last backup to each repository; absent if the cluster knows of none. */
+  readonly backups?: readonly BackupStatus[]
+  /** A full restore that has not ended, so that the data is incomplete; absent otherwise. */
+  readonly restore?: RestoreStatus
 }
 
 /** The writes that a node keeps for replicas that missed them. */

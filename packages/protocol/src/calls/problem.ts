@@ -11,6 +11,8 @@ export type ProblemKind =
   | 'moving'
   | 'certificate'
   | 'tls-off'
+  | 'backup-late'
+  | 'restoring'
 
 /** A problem that an operator should fix, as one node sees it. */
 export interface Problem {

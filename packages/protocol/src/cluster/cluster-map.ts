@@ -1,6 +1,7 @@
 import { type ClusterAccess, parseStoredAccess, storedAccess } from '../access/cluster-access'
 import { pack, unpack } from '../values/message-pack'
 import { parseAddress } from './address'
+import { type ClusterBackups, isClusterBackups } from './cluster-backups'
 import { isFeatureLevel } from './feature-level'
 import { MOVE_STAGES, packRows, type ReplicaRow } from './replica-rows'
 
@@ -91,6 +92,8 @@ export interface ClusterMap {
   readonly before?: TargetPlacement
   /** Absent until the first user is added, or TLS is required. */
   readonly access?: ClusterAccess
+  /** The state of backups and restores. Absent before the first one, and in the maps of clients. */
+  readonly backups?: ClusterBackups
   /** The feature level, which every member supports. It never falls. Absent while it is 0. */
   readonly featureLevel?: number
 }
@@ -106,6 +109,7 @@ export interface MapChange {
   /** null: there is no longer a change that could be cancelled. */
   readonly before?: TargetPlacement | null
   readonly access?: ClusterAccess
+  readonly backups?: ClusterBackups
   /** Has no effect if the map has a higher one. */
   readonly featureLevel?: number
   /** New replicas of partitions. Each of these partitions gets a new version. */
@@ -204,6 +208,7 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
       ? {}
       : { before: parseTarget(map.before as Fields<TargetPlacement>) }),
     ...(hasAccess ? { access: parseAccess(map.access) } : {}),
+    ...parseBackups(map),
   }
 }
 
@@ -236,6 +241,7 @@ export function decodeMapChange(bytes: Buffer, map: ClusterMap): MapChange {
       : { before: before === null ? null : parseTarget(before as Fields<TargetPlacement>) }),
     ...(rows === undefined ? {} : { rows: parseRows(rows, map.versions.length, seats) }),
     ...(access === undefined ? {} : { access: parseAccess(access) }),
+    ...parseBackups(change!),
     ...(featureLevel === undefined ? {} : { featureLevel: parseLevel(featureLevel) }),
   }
 }
@@ -293,6 +299,12 @@ function parseAccess(stored: unknown): ClusterAccess {
   const access = parseStoredAccess(stored)
   if (access === undefined) throw invalidField('access')
   return access
+}
+
+function parseBackups({ backups }: Fields<MapChange>): Pick<ClusterMap, 'backups'> {
+  if (backups === undefined) return {}
+  if (!isClusterBackups(backups)) throw invalidField('backups')
+  return { backups }
 }
 
 function parseLevel(level: unknown): number {

@@ -312,7 +312,7 @@ function readableKeys(report: HotKeysReport, { permissions }: Login): HotKeysRep
 /** Describes a call for the audit log. @returns undefined if it changes nothing. */
 function describeChange(method: string, params: unknown): string | undefined {
   const { action, wish, address } = (params ?? {}) as Readonly<Record<string, unknown>>
-  if (action === 'plan' || action === 'progress') return undefined
+  if (['plan', 'progress', 'read', 'report'].includes(action as string)) return undefined
   const details = [action, wish, address].filter((each) => each !== undefined)
   const text = JSON.stringify(details, (_, each) => (typeof each === 'bigint' ? `${each}` : each))
   return `${method} ${text.slice(0, DESCRIPTION_LENGTH_MAX)}`

@@ -13,6 +13,7 @@ import type { NodeTls } from '../../base/transport/node-tls'
 import type { GossipCore } from '../gossip/gossip-core'
 import { acceptLossCommand, describeLosses, pastLossesOf } from '../members/losses'
 import type { Membership } from '../topology/membership'
+import { findBackupProblems } from './backup-health'
 import { type ClusterState, findClusterProblems } from './cluster-problems'
 import { type Finding, findOwnProblems, findTlsProblems } from './own-problems'
 import type { PartitionWatch } from './partition-states'
@@ -83,7 +84,11 @@ export class NodeHealth {
     const { epoch } = view.map
     const loss = partitions.unavailable === 0 ? undefined : this.lossOf(view.map)
     const state = { members, partitions, epoch, loss, move: this.parts.move() }
-    this.cluster.update([...findClusterProblems(state), ...this.joining(nowMs)], nowMs)
+    const ofBackups = findBackupProblems(view.map.backups, stamper.reading.wallMs)
+    this.cluster.update(
+      [...findClusterProblems(state), ...this.joining(nowMs), ...ofBackups],
+      nowMs,
+    )
   }
 
   /** The problems of this node only, for its heartbeats. */
@@ -180,7 +185,7 @@ export class ProblemWatch {
   /** @param nowMs By the monotonic clock. */
   problems(nowMs: number): readonly Problem[] {
     return Array.from(this.known.values(), ({ finding, noticedMs }) => {
-      return { ...finding, sinceMs: Math.round(nowMs - noticedMs) }
+      return { ...finding, sinceMs: finding.sinceMs ?? Math.round(nowMs - noticedMs) }
     })
   }
 

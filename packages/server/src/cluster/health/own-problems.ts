@@ -4,8 +4,8 @@ import type { StoreStats } from '@cassiopeia/storage'
 import { CLOCK_ADVICE } from '../../base/clock/clock-check'
 import type { NodeTls } from '../../base/transport/node-tls'
 
-/** A problem without its duration. */
-export type Finding = Omit<Problem, 'sinceMs'>
+/** A problem. Unless it has a duration, that counts from the moment at which it is noticed. */
+export type Finding = Omit<Problem, 'sinceMs'> & Partial<Pick<Problem, 'sinceMs'>>
 
 export interface OwnState {
   readonly address: string

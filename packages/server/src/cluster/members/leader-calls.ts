@@ -1,10 +1,13 @@
 import type {
   AccessEdit,
+  BackupReport,
   EditId,
   JoinParams,
   MembersAnswer,
   MembersParams,
   MoveReport,
+  RestoreAnswer,
+  RestoreReport,
 } from '@cassiopeia/protocol'
 import type { EditDecision } from '../access/access-calls'
 import type { HashedPassword } from '../access/edit-access'
@@ -20,6 +23,8 @@ export interface Leader {
   join(call: JoinParams): Promise<Buffer>
   /** Changes users, revoked tokens or the TLS mode. */
   access(call: AccessEdit<HashedPassword> & EditId): Promise<EditDecision>
+  'backup-report'(call: BackupReport): Promise<{ readonly epoch: number }>
+  'restore-report'(call: RestoreReport): Promise<RestoreAnswer>
   /** These rows are ready for their next stage. */
   'move-report'(call: MoveReport): Promise<null>
   /** The sender has lost data of these partitions. */
@@ -42,6 +47,8 @@ export const LEADER = new PeerInterface<Leader>(
       isAnswer: (answer) => answer instanceof Uint8Array,
     },
     access: { method: 'access', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
+    'backup-report': { method: 'backup-report', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
+    'restore-report': { method: 'restore-report', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
     'move-report': { method: 'move-report', timeoutMs: TIMEOUT_MS, isCall: isReport },
     'move-damage': { method: 'move-damage', timeoutMs: TIMEOUT_MS, isCall: isReport },
   },

@@ -2,14 +2,17 @@ import { type Disk, type Logger, sleep, type Timers, type Tuning, tuningOf } fro
 import {
   type AccessEdit,
   CassioError,
+  type ClusterBackups,
   type ClusterMap,
   type EditId,
   encodeClusterMap,
+  FeatureLevel,
   type JoinParams,
   type MapChange,
   type MembersAnswer,
   type MembersParams,
   type MoveReport,
+  type RestoreAnswer,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
@@ -27,6 +30,7 @@ import type { NodeIdentity } from '../topology/node-identity'
 import { chooseVoters, votersOf } from '../topology/voters'
 import type { DamageWatch } from './damaged-replicas'
 import { DamagedReplicas } from './damaged-replicas'
+import { NO_BACKUPS, withBackupReport, withRestoreReport } from './edit-backups'
 import { LevelRaiser } from './feature-level-raiser'
 import { isFulfilled } from './fulfilled'
 import { joinedMap } from './join'
@@ -59,7 +63,7 @@ export interface MembersServiceParts {
   readonly timers: Timers
   readonly time: LoopTime
   readonly logger: Logger
-  readonly stamper: Pick<Stamper, 'passedMs'>
+  readonly stamper: Pick<Stamper, 'passedMs' | 'reading'>
   readonly tuning?: Tuning | undefined
 }
 
@@ -132,7 +136,8 @@ export class MembersService {
     const { hops = 0, by = from } = forwarded ?? {}
     const { isRepeat = false, action } = (params ?? {}) as Partial<MembersParams>
     const passed: Passed = { from: by, hops, isUnclear: isRepeat }
-    const mayChange = method !== 'access' && action !== 'plan' && action !== 'progress'
+    const isRepeatable = ['access', 'backup-report', 'restore-report'].includes(method)
+    const mayChange = !isRepeatable && action !== 'plan' && action !== 'progress'
     for (;;) {
       try {
         return await this.toLeader(method, params, passed)
@@ -246,6 +251,10 @@ export class MembersService {
       members: (call) => this.members(call),
       join: (call) => this.join(call),
       access: (call) => this.access(call),
+      'backup-report': async (call) => {
+        return { epoch: (await this.editBackups(withBackupReport, call)).epoch }
+      },
+      'restore-report': (call) => this.editBackups(withRestoreReport, call),
       'move-report': (call) => this.onReport(this.rebalancer, from, call),
       'move-damage': (call) => this.onReport(this.damaged, from, call),
     }
@@ -286,6 +295,21 @@ export class MembersService {
       return { epoch: map.epoch, access: edited.access }
     })
     return { epoch, changed }
+  }
+
+  private async editBackups<Report>(
+    edit: (before: ClusterBackups, report: Report, nowMs: number) => ClusterBackups,
+    report: Report,
+  ): Promise<RestoreAnswer> {
+    const { membership, stamper } = this.parts
+    membership.features.require(FeatureLevel.cuts, 'backups and restores')
+    const nowMs = Math.floor(stamper.reading.wallMs)
+    const map = await this.change(({ epoch, backups: before = NO_BACKUPS }) => {
+      const backups = edit(before, report ?? ({} as Report), nowMs)
+      return backups === before ? undefined : { epoch, backups }
+    })
+    const { repositories: _, ...restores } = map.backups ?? NO_BACKUPS
+    return { epoch: map.epoch, nowMs, ...restores }
   }
 
   private async members(params: MembersParams): Promise<MembersAnswer> {
@@ -346,7 +370,7 @@ export class MembersService {
         const changed = await authority.propose(
           map.voters.length > 0 ? change : { ...change, voters },
         )
-        if (change.access === undefined) this.goalEpoch = changed.epoch
+        if ((change.access ?? change.backups) === undefined) this.goalEpoch = changed.epoch
         return changed
       } catch (error) {
         if ((error as CassioError).code !== 'CASSIO_STALE_MAP' || attempt >= ATTEMPTS) throw error

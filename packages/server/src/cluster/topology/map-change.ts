@@ -37,6 +37,7 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
   }
   const before = change.before === undefined ? map.before : change.before
   const access = change.access ?? map.access
+  const backups = change.backups ?? map.backups
   const featureLevel = Math.max(featureLevelOf(map), featureLevelOf(change))
   return {
     clusterId: map.clusterId,
@@ -52,6 +53,7 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
     versions,
     ...(before ? { before } : {}),
     ...(access ? { access } : {}),
+    ...(backups ? { backups } : {}),
     ...(featureLevel > 0 ? { featureLevel } : {}),
   }
 }

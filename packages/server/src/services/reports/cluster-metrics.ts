@@ -12,6 +12,12 @@ function samplesByPeer(
     .map((member) => ({ labels: { peer: member.address }, value: read(member) }))
 }
 
+function secondsByRepository(status: NodeStatus, field: 'ageMs' | 'everyMs'): readonly Sample[] {
+  return (status.backups ?? []).flatMap(({ to, [field]: ms }) =>
+    ms === null ? [] : [{ labels: { repository: to }, value: ms / 1000 }],
+  )
+}
+
 /** Metrics of the cluster as a node sees it, and of the work that keeps replicas equal. */
 export const CLUSTER_METRICS: readonly Metric[] = [
   gauge(
@@ -184,6 +190,21 @@ export const CLUSTER_METRICS: readonly Metric[] = [
     'cassiopeia_moved_bytes',
     'Data that this node has received because members changed.',
     ({ status }) => status.counters.bytesMoved,
+  ),
+  gauge(
+    'cassiopeia_backup_age_seconds',
+    'Age of the last backup to a repository; absent before the first one.',
+    ({ status }) => secondsByRepository(status, 'ageMs'),
+  ),
+  gauge(
+    'cassiopeia_backup_interval_seconds',
+    'Interval of the backups to a repository; absent unless they run on a schedule.',
+    ({ status }) => secondsByRepository(status, 'everyMs'),
+  ),
+  gauge(
+    'cassiopeia_restore_done_ratio',
+    'How much of a full restore is done, from 0 to 1; absent unless one is unfinished.',
+    ({ status }) => status.restore?.done,
   ),
 ]
 

@@ -143,7 +143,7 @@ export class NodeReports {
     this.health.check(time.nowMs)
     const problems = this.health.problems(time.nowMs)
     const now = { uptimeMs, nowMs: time.nowMs, clients: clients(), move: move(), problems }
-    return nodeStatus({ ...this.parts, ...now, load })
+    return nodeStatus({ ...this.parts, ...now, wallMs: this.parts.ports.clock.wallMs(), load })
   }
 
   traffic(): NodeTraffic {

@@ -12,6 +12,7 @@ import type { Counters } from '../../base/common/counters'
 import type { NodeSettings } from '../../base/common/options'
 import { VERSION } from '../../base/common/version'
 import type { GossipCore } from '../../cluster/gossip/gossip-core'
+import { backupStatus } from '../../cluster/health/backup-health'
 import type { Membership } from '../../cluster/topology/membership'
 import type { NodeIdentity } from '../../cluster/topology/node-identity'
 import { votersOf } from '../../cluster/topology/voters'
@@ -35,6 +36,7 @@ export interface StatusSources {
   readonly clients: number
   readonly uptimeMs: number
   readonly nowMs: number
+  readonly wallMs: number
   readonly problems: readonly Problem[]
 }
 
@@ -63,6 +65,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     repair: sources.repair.status(),
     move: sources.move,
     problems: sources.problems,
+    ...backupStatus(map?.backups, sources.wallMs),
     ...(tls === undefined ? {} : { tls }),
   }
 }

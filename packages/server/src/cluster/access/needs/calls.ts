@@ -48,6 +48,8 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   // To see the progress of these two needs only 'metrics'.
   repair: 'members',
   members: 'members',
+  'backup-report': 'root',
+  'restore-report': 'write-all',
   users: 'users',
   refusals: 'users',
   // The TLS mode needs 'members' instead. Users may revoke their own tokens.

@@ -1,0 +1,14 @@
+import type { CallOptions, CassioClient } from '@cassiopeia/client'
+import type { ControlMethod } from '@cassiopeia/protocol'
+
+/** The parts of a client that are not in the SDK's public types. */
+export interface Control {
+  /** Makes a control call to any node, and repeats it as the SDK does with its own. */
+  call<Result>(method: ControlMethod, params: unknown, options?: CallOptions): Promise<Result>
+  /** The size of a value that all connected nodes accept. */
+  readonly valueBytesMax: number
+}
+
+export function controlOf(client: CassioClient): Control {
+  return (client as unknown as { readonly control: Control }).control
+}

@@ -1,0 +1,80 @@
+import type { RestoreRecord } from '../cluster/cluster-backups'
+
+/**
+ * The control calls by which backups and restores report to the cluster. The leader of the voters
+ * serves them. Each may be repeated.
+ *
+ * | method         | params          | result          |
+ * | -------------- | --------------- | --------------- |
+ * | backup-report  | `BackupReport`  | `{ epoch }`     |
+ * | restore-report | `RestoreReport` | `RestoreAnswer` |
+ */
+export type BackupStateMethod = 'backup-report' | 'restore-report'
+
+export type BackupReport =
+  | {
+      readonly action: 'report'
+      readonly to: string
+      /** The time of a new point. */
+      readonly takenAtMs?: number
+      /** The interval of a schedule. Without it, a known schedule stays. */
+      readonly everyMs?: number
+    }
+  /** Ends the schedule of one repository, or of all. */
+  | { readonly action: 'stop'; readonly to?: string }
+
+export type RestoreReport =
+  | { readonly action: 'read' }
+  | ({
+      /** A run begins a restore, or continues one. */
+      readonly action: 'begin'
+      readonly isFull: boolean
+      /** The run of the record that the caller has read; empty if there was none. */
+      readonly after: string
+    } & Pick<RestoreRecord, 'run' | 'request' | 'from' | 'point' | 'done' | 'position'>)
+  | ({ readonly action: 'progress' } & Pick<RestoreRecord, 'run' | 'done' | 'position'>)
+  | { readonly action: 'end'; readonly run: string }
+  /** Forgets all unfinished restores. A run that still works on one fails at its next report. */
+  | { readonly action: 'cancel' }
+
+/** The restores after the call. */
+export interface RestoreAnswer {
+  readonly epoch: number
+  /** The leader's clock, by which the records' times were taken. */
+  readonly nowMs: number
+  readonly fullRestore?: RestoreRecord
+  readonly partialRestore?: RestoreRecord
+}
+
+/** The backups to one repository, as `status` shows them. */
+export interface BackupStatus {
+  /** The repository's address. */
+  readonly to: string
+  /** When the latest point was taken, in milliseconds since the Unix epoch; null before the first. */
+  readonly takenAtMs: number | null
+  /** The age of that point in milliseconds; null before the first. */
+  readonly ageMs: number | null
+  /** The interval in milliseconds; null unless backups run on a schedule. */
+  readonly everyMs: number | null
+  /** Whether three intervals have passed without a new point. */
+  readonly isLate: boolean
+}
+
+/** A full restore that has not ended. */
+export interface RestoreStatus {
+  /** The repository's address. */
+  readonly from: string
+  /** The name of the point in it. */
+  readonly point: string
+  /** How much is done, from 0 to 1. */
+  readonly done: number
+  /** Milliseconds since it began. */
+  readonly sinceMs: number
+  /** Milliseconds since it last reported. A running restore reports every few seconds. */
+  readonly silentMs: number
+}
+
+/** A running restore reports at this interval. */
+export const RESTORE_REPORT_MS = 5_000
+/** A restore that has been silent for this long counts as interrupted. */
+export const RESTORE_SILENCE_MS = 30_000

@@ -1,0 +1,92 @@
+/**
+ * The part of the cluster map that says how old the backups are, and how far restores have come.
+ * It is in the map and not in a key: every node knows it without a read, it survives restarts, and
+ * no backup carries it into another cluster. It needs `FeatureLevel.cuts`.
+ *
+ * @see docs/internals/formats/cluster-map.md
+ */
+export interface ClusterBackups {
+  /** The repositories that have received backups. */
+  readonly repositories: readonly RepositoryRecord[]
+  /** The latest restore of everything, which stays after it has ended. */
+  readonly fullRestore?: RestoreRecord
+  /** The latest restore of a prefix, or of missing keys. */
+  readonly partialRestore?: RestoreRecord
+}
+
+/** The backups to one repository. Times are milliseconds since the Unix epoch. */
+export interface RepositoryRecord {
+  /** The repository's address. */
+  readonly to: string
+  /** When the latest point was taken. Absent before the first one. */
+  readonly takenAtMs?: number
+  /** The interval of the backups in milliseconds. Absent unless they run on a schedule. */
+  readonly everyMs?: number
+  /** When the schedule began. Absent without one. */
+  readonly scheduledAtMs?: number
+}
+
+/** One restore, across all runs that work on it. Times are milliseconds since the Unix epoch. */
+export interface RestoreRecord {
+  /** The id of the only run that may report progress. */
+  readonly run: string
+  /** A hash of what the user has asked for. The same request continues the restore. */
+  readonly request: string
+  /** The repository's address. */
+  readonly from: string
+  /** The name of the point in it. */
+  readonly point: string
+  /** When its first run began. */
+  readonly beganAtMs: number
+  /** When a run last reported. */
+  readonly activeAtMs: number
+  /** How much is done, from 0 to 1. */
+  readonly done: number
+  /** Where the next run continues. Nodes do not read it. */
+  readonly position: string
+  /** Whether everything was restored. */
+  readonly isEnded: boolean
+}
+
+/** The limit for addresses, names and positions in these records. */
+const BACKUP_TEXT_LENGTH_MAX = 1_024
+
+type Fields = Readonly<Record<string, unknown>>
+
+function isBackupText(text: unknown): text is string {
+  return typeof text === 'string' && text.length <= BACKUP_TEXT_LENGTH_MAX
+}
+
+export function isClusterBackups(given: unknown): given is ClusterBackups {
+  const { repositories, fullRestore, partialRestore } = (given ?? {}) as Fields
+  return (
+    Array.isArray(repositories) &&
+    repositories.every(isRepositoryRecord) &&
+    [fullRestore, partialRestore].every((each) => each === undefined || isRestoreRecord(each))
+  )
+}
+
+function isRepositoryRecord(given: unknown): boolean {
+  const { to, takenAtMs, everyMs, scheduledAtMs } = (given ?? {}) as Fields
+  return (
+    isBackupText(to) &&
+    [takenAtMs, everyMs, scheduledAtMs].every((ms) => ms === undefined || isMs(ms))
+  )
+}
+
+function isRestoreRecord(given: unknown): boolean {
+  const record = (given ?? {}) as Fields
+  const { run, request, from, point, position, beganAtMs, activeAtMs, done } = record
+  return (
+    [run, request, from, point, position].every(isBackupText) &&
+    [beganAtMs, activeAtMs].every(isMs) &&
+    typeof done === 'number' &&
+    done >= 0 &&
+    done <= 1 &&
+    typeof record.isEnded === 'boolean'
+  )
+}
+
+function isMs(ms: unknown): boolean {
+  return Number.isSafeInteger(ms) && (ms as number) > 0
+}
