@@ -7,6 +7,7 @@ import { CassioError, FILE_KEY_PREFIX } from '@cassiopeia/protocol'
  * @see docs/internals/formats/files.md
  */
 export const ID_BYTES = 16
+export const COPY_ID_BYTES = 8
 const SHA256_BYTES = 32
 
 function keyOf(letter: string, ...rest: Buffer[]): Buffer {
@@ -23,6 +24,8 @@ function numbered(letter: string, upload: Buffer, number: number): Buffer {
 export const FILES_PREFIX: Buffer = keyOf('f')
 /** Records of uploads. */
 export const UPLOADS_PREFIX: Buffer = keyOf('u')
+/** Records of copies in a bucket, current and retired ones. */
+export const COPIES_PREFIX: Buffer = keyOf('b')
 /** This key exists while there may be uploads. */
 export const HAS_UPLOADS_KEY: Buffer = keyOf('m')
 
@@ -51,6 +54,44 @@ export function tailKey(upload: Buffer, turn: number): Buffer {
 /** One list of chunk hashes. */
 export function listKey(upload: Buffer, number: number): Buffer {
   return numbered('l', upload, number)
+}
+
+/** The record of the upload's current copy in a bucket. */
+export function copyKey(upload: Buffer): Buffer {
+  return keyOf('b', upload)
+}
+
+/** The record of a copy that no file needs any more. */
+export function retiredKey(upload: Buffer, copy: Buffer): Buffer {
+  return keyOf('b', upload, copy)
+}
+
+/** See `copiedChunkKey`. */
+export function copiedKey(upload: Buffer, copy: Buffer, number: number): Buffer {
+  return numbered('o', Buffer.concat([upload, copy]), number)
+}
+
+/** The chunk that a key asks for. */
+export interface ChunkName {
+  readonly upload: Buffer
+  /** The id of a copy, if the key names one. */
+  readonly copy: Buffer | undefined
+  readonly number: number
+}
+
+/**
+ * Parses what `chunkKey` or `copiedKey` returns. The result shares the key's memory.
+ * @returns undefined for all other keys.
+ */
+export function readChunkKey(key: Buffer): ChunkName | undefined {
+  const uploadAt = FILE_KEY_PREFIX.length + 1
+  const copyAt = uploadAt + ID_BYTES
+  const letter = key.toString('latin1', uploadAt - 1, uploadAt)
+  const numberAt = letter === 'o' ? copyAt + COPY_ID_BYTES : copyAt
+  if ((letter !== 'c' && letter !== 'o') || key.length !== numberAt + 4) return undefined
+  if (FILE_KEY_PREFIX.compare(key, 0, FILE_KEY_PREFIX.length) !== 0) return undefined
+  const copy = letter === 'o' ? key.subarray(copyAt, numberAt) : undefined
+  return { upload: key.subarray(uploadAt, copyAt), copy, number: key.readUInt32BE(numberAt) }
 }
 
 /** A file's hash, as a caller gives it. */

@@ -9,6 +9,8 @@ import { withRetries } from './retries'
 
 /** Chunks that are read ahead. */
 const READ_AHEAD_CHUNKS = 2
+/** A bucket takes tens of milliseconds to begin an answer. */
+const BUCKET_READ_AHEAD_CHUNKS = 8
 /** A chunk never changes, so one replica's copy is enough if its hash is right. */
 const READ_SCOPES: readonly ReadScope[] = ['one', 'most', 'all']
 
@@ -17,12 +19,27 @@ class ChunkLost extends Error {}
 
 /** Reads the content of files. Each chunk is checked against its hash before it is returned. */
 export class FileReader {
+  private lists: HashListReader
+
   /** @param find Finds the file's current record. */
   constructor(
     private readonly store: FileStore,
     private record: FileRecord,
     private readonly find: () => Promise<FileRecord | undefined>,
-  ) {}
+  ) {
+    this.lists = this.listsOf(record)
+  }
+
+  /**
+   * The SHA-256 of a chunk; undefined if no replica has its list.
+   * @throws CassioError as `read`. The reader cannot be used again then.
+   */
+  hashOf(chunk: number): Promise<Buffer | undefined> {
+    return this.lists.hashOf(chunk).catch((error) => {
+      if (error instanceof ChunkLost) return undefined
+      throw error
+    })
+  }
 
   /**
    * Returns the bytes from `start` up to, but not including, `end`, chunk by chunk.
@@ -50,25 +67,24 @@ export class FileReader {
         }
         if (found.upload.equals(upload)) throw lost(error.message)
         this.record = found
+        this.lists = this.listsOf(found)
       }
     }
   }
 
   private async *parts(start: number, end: number): AsyncGenerator<Buffer, void> {
-    const { record } = this
-    const { chunkBytes, pieces, upload, size } = record
+    const { record, lists } = this
+    const { chunkBytes, pieces, upload } = record
     if (upload.length === 0) {
       yield pieces.subarray(start, end)
       return
     }
-    const lists = new HashListReader(record, chunksOf(size, chunkBytes), (key, hash) =>
-      this.readPart(key, hash),
-    )
+    const aheadMax = record.inBucket ? BUCKET_READ_AHEAD_CHUNKS : READ_AHEAD_CHUNKS
     const ahead: Promise<Buffer>[] = []
     const stop = chunksOf(end, chunkBytes)
     let next = Math.floor(start / chunkBytes)
     for (let number = next; number < stop; number += 1) {
-      for (; next < stop && next < number + READ_AHEAD_CHUNKS; next += 1) {
+      for (; next < stop && next < number + aheadMax; next += 1) {
         const chunk = this.readChunk(lists, upload, next)
         // The error is thrown when this chunk is awaited.
         chunk.catch(() => {})
@@ -78,6 +94,11 @@ export class FileReader {
       const from = number * chunkBytes
       yield chunk.subarray(Math.max(0, start - from), Math.min(chunk.length, end - from))
     }
+  }
+
+  private listsOf(record: FileRecord): HashListReader {
+    const chunks = chunksOf(record.size, record.chunkBytes)
+    return new HashListReader(record, chunks, (key, hash) => this.readPart(key, hash))
   }
 
   private async readChunk(lists: HashListReader, upload: Buffer, number: number): Promise<Buffer> {

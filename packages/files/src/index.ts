@@ -3,14 +3,39 @@
  * its own `FileStore`.
  */
 
+export {
+  type CopyRecord,
+  copiedChunkKey,
+  decodeCopy,
+  encodeCopy,
+  isCopyOf,
+  isInBucket,
+  OBJECT_CHUNKS,
+  objectOf,
+} from './bucket/copy-record'
+export { linkFile } from './bucket/link-file'
 export type { StoredFile } from './commit'
 export * from './deprecated'
-export { type FileName, ID_BYTES, readFileName, readUploadId } from './file-keys'
+export {
+  type ChunkName,
+  COPIES_PREFIX,
+  COPY_ID_BYTES,
+  chunkKey,
+  copyKey,
+  type FileName,
+  fileKey,
+  ID_BYTES,
+  readChunkKey,
+  readFileName,
+  readUploadId,
+  retiredKey,
+} from './file-keys'
+export { FileReader } from './file-reader'
 export type { Decide, FileStore, FoundRecord, ReadScope, RecordChange } from './file-store'
 export { FileWriter } from './file-writer'
 export { checkTerms, Files, type FoundFile, type SweepResult } from './files'
-export { sha256Of } from './hashes'
-export { chunkBytesFor, fileBytesMax } from './layout'
-export type { FileRecord, UploadRecord } from './records'
+export { matches, sha256Of } from './hashes'
+export { CHUNK_BYTES_MAX, chunkBytesFor, chunksOf, fileBytesMax } from './layout'
+export { decodeFile, encodeFile, type FileRecord, type UploadRecord } from './records'
 export { areReplicasFull } from './retries'
 export type { UploadTerms } from './uploads'

@@ -7,7 +7,7 @@ import { chunksOf, DIRECT_MAX, HASH_BYTES, hashesPerList } from './layout'
  * @see docs/internals/formats/files.md
  */
 
-const VERSION = 1
+export const VERSION = 1
 
 /** Describes a file; a small one's content is in `pieces`. */
 export interface FileRecord {
@@ -24,6 +24,11 @@ export interface FileRecord {
   readonly type: string
   readonly name: string
   readonly storedAtMs: number
+  /**
+   * The content lies in a bucket, so readers read further ahead. It is only a hint, because released
+   * SDKs drop it: `CopyRecord` says where the content is.
+   */
+  readonly inBucket?: boolean
 }
 
 /** The state of an upload. */
@@ -64,7 +69,7 @@ export interface UploadRecord {
 export function encodeFile(record: FileRecord): Buffer {
   const { size, chunkBytes, upload, pieces, sha1, references, type, name, storedAtMs } = record
   const fields = [size, chunkBytes, upload, pieces, sha1, references, type, name, storedAtMs]
-  return pack([VERSION, ...fields])
+  return pack([VERSION, ...fields, ...(record.inBucket ? [1] : [])])
 }
 
 /** @throws CassioError CASSIO_CORRUPT. */
@@ -79,8 +84,8 @@ export function decodeFile(bytes: Buffer): FileRecord {
   const isIntact = isInline
     ? pieces.length === size
     : upload.length === ID_BYTES && pieces.length === hashes * HASH_BYTES
-  if (isIntact) return record
-  throw damaged()
+  if (!isIntact) throw damaged()
+  return fields[9] === 1 ? { ...record, inBucket: true } : record
 }
 
 export function encodeUpload(record: UploadRecord): Buffer {
@@ -124,7 +129,7 @@ export function decodeUpload(bytes: Buffer): UploadRecord {
  * @param kinds One letter for each field: n for a number, b for bytes, s for a string. Later
  *   releases may add fields at the end.
  */
-function fieldsOf(bytes: Buffer, kinds: string): readonly unknown[] {
+export function fieldsOf(bytes: Buffer, kinds: string): readonly unknown[] {
   let fields: unknown
   try {
     fields = unpack(bytes)
@@ -146,6 +151,6 @@ function fieldsOf(bytes: Buffer, kinds: string): readonly unknown[] {
   return rest
 }
 
-function damaged(): CassioError {
+export function damaged(): CassioError {
   return new CassioError('CASSIO_CORRUPT', 'the stored record of this file is damaged')
 }

@@ -1,0 +1,109 @@
+import { pack } from '@cassiopeia/protocol'
+import { COPY_ID_BYTES, copiedKey, ID_BYTES } from '../file-keys'
+import { CHUNK_BYTES_MAX, chunksOf, HASH_BYTES } from '../layout'
+import { damaged, type FileRecord, fieldsOf, VERSION } from '../records'
+
+/**
+ * The record of a copy: the content of one file in a bucket. Pure.
+ *
+ * It has a key of its own, for two reasons. Released SDKs drop the fields that they do not know
+ * when they rewrite a file's record. And a coordinator that misses a chunk knows only its upload.
+ *
+ * @see docs/internals/formats/files.md
+ */
+
+/** An object has this many chunks, which are 16 MiB by default. */
+export const OBJECT_CHUNKS = 32
+
+const PHASES = Object.freeze(['copying', 'stored', 'returning', 'retired', 'deleting'] as const)
+
+/**
+ * - copying: the replicas have all chunks, and the bucket those below `next`.
+ * - stored: the bucket has all chunks. Those below `next` were deleted from the replicas.
+ * - returning: the bucket has all chunks, and the replicas those below `next`.
+ * - retired: no file needs the objects. They stay for backups.
+ * - deleting: any of the objects may be gone.
+ */
+export type CopyPhase = (typeof PHASES)[number]
+
+export interface CopyRecord {
+  /** s3://BUCKET/PREFIX. */
+  readonly address: string
+  /** The cluster that wrote the objects. No other one deletes them. */
+  readonly clusterId: string
+  readonly upload: Buffer
+  /** Random, so that a late request to the bucket cannot hit a later copy of the same upload. */
+  readonly id: Buffer
+  /** These four repeat the file's record. */
+  readonly sha256: Buffer
+  readonly size: number
+  readonly chunkBytes: number
+  readonly storedAtMs: number
+  readonly phase: CopyPhase
+  /** The first chunk that the phase has not dealt with. */
+  readonly next: number
+  /** Milliseconds since 1970; 0 until it is retired. */
+  readonly retiredAtMs: number
+}
+
+export function encodeCopy(copy: CopyRecord): Buffer {
+  const { address, clusterId, upload, id, sha256, size, chunkBytes, storedAtMs } = copy
+  const state = [PHASES.indexOf(copy.phase), copy.next, copy.retiredAtMs]
+  const file = [sha256, size, chunkBytes, storedAtMs]
+  return pack([VERSION, address, clusterId, upload, id, ...file, ...state])
+}
+
+/** @throws CassioError CASSIO_CORRUPT; CASSIO_INVALID for the record of a later version. */
+export function decodeCopy(bytes: Buffer): CopyRecord {
+  const [address, clusterId, upload, id, sha256, size, chunkBytes, storedAtMs, ...state] = fieldsOf(
+    bytes,
+    'ssbbbnnnnnn',
+  ) as readonly [string, string, Buffer, Buffer, Buffer, ...Six<number>]
+  const [phaseNumber, next, retiredAtMs] = state
+  const phase = PHASES[phaseNumber]
+  // Clients can write this record, and it decides which objects a node asks for.
+  const isIntact =
+    address.startsWith('s3://') &&
+    /^[\w-]{1,64}$/.test(clusterId) &&
+    upload.length === ID_BYTES &&
+    id.length === COPY_ID_BYTES &&
+    sha256.length === HASH_BYTES &&
+    isIntegerIn(chunkBytes, 1, CHUNK_BYTES_MAX) &&
+    isIntegerIn(size, 1, chunkBytes * 2 ** 22) &&
+    isIntegerIn(next, 0, chunksOf(size, chunkBytes))
+  if (!isIntact || phase === undefined) throw damaged()
+  const file = { sha256, size, chunkBytes, storedAtMs }
+  return { address, clusterId, upload, id, ...file, phase, next, retiredAtMs }
+}
+
+type Six<Each> = [Each, Each, Each, Each, Each, Each]
+
+function isIntegerIn(value: number, min: number, max: number): boolean {
+  return Number.isInteger(value) && value >= min && value <= max
+}
+
+/** Whether the copy belongs to this file. An upload's id may be used again for another file. */
+export function isCopyOf(copy: CopyRecord, sha256: Buffer, file: FileRecord): boolean {
+  const { upload, size, chunkBytes } = file
+  const isSameLayout = copy.size === size && copy.chunkBytes === chunkBytes
+  return copy.sha256.equals(sha256) && copy.upload.equals(upload) && isSameLayout
+}
+
+/** Whether the bucket has the whole file. The replicas may then lack any of its chunks. */
+export function isInBucket(copy: CopyRecord, sha256: Buffer, file: FileRecord): boolean {
+  return (copy.phase === 'stored' || copy.phase === 'returning') && isCopyOf(copy, sha256, file)
+}
+
+/** The name of the object that has a chunk, relative to the copy's address. */
+export function objectOf({ clusterId, upload, id }: CopyRecord, chunk: number): string {
+  const number = Math.floor(chunk / OBJECT_CHUNKS)
+  return `${clusterId}/${upload.toString('hex')}-${id.toString('hex')}/${number}`
+}
+
+/**
+ * The key that nodes answer with a chunk of this copy for as long as its objects exist, even if the
+ * file was deleted. It is never stored. The node does not check the chunk, so the caller must.
+ */
+export function copiedChunkKey({ upload, id }: CopyRecord, chunk: number): Buffer {
+  return copiedKey(upload, id, chunk)
+}

@@ -1,0 +1,46 @@
+import { aliasKey, copyKey, fileKey, retiredKey } from '../file-keys'
+import type { FileStore, RecordChange } from '../file-store'
+import { chunksOf } from '../layout'
+import { encodeFile, type FileRecord } from '../records'
+import { type CopyRecord, decodeCopy, encodeCopy } from './copy-record'
+
+/**
+ * Restores a file whose backup has left its content in the bucket. Its lists of hashes must have
+ * been written. All records change in one transaction, because the mover retires a copy that has no
+ * file. If this cluster has retired the copy, its objects are no longer deleted.
+ *
+ * @param clusterId The cluster of `store`.
+ * @returns 'exists' if the cluster has the file; 'gone' if it has deleted the objects, or uses the
+ *   upload's id for another file.
+ * @throws CassioError as `FileStore.change`.
+ */
+export function linkFile(
+  store: Pick<FileStore, 'change'>,
+  clusterId: string,
+  sha256: Buffer,
+  record: FileRecord,
+  saved: CopyRecord,
+): Promise<'linked' | 'exists' | 'gone'> {
+  const fileAt = fileKey(sha256)
+  const aliasAt = aliasKey(record.sha1)
+  const copyAt = copyKey(saved.upload)
+  const retiredAt = retiredKey(saved.upload, saved.id)
+  return store.change([fileAt, aliasAt, copyAt, retiredAt], ([file, alias, current, retired]) => {
+    if (file !== undefined) return { changes: [], result: 'exists' }
+    const known = [current, retired].map((bytes) => bytes && decodeCopy(bytes))
+    const isTaken = known[0]?.id.equals(saved.id) === false
+    const isKept = known.some((copy) => copy !== undefined && copy.phase !== 'deleting')
+    if (isTaken || (saved.clusterId === clusterId && !isKept)) {
+      return { changes: [], result: 'gone' }
+    }
+    const { storedAtMs, size, chunkBytes } = record
+    const next = chunksOf(size, chunkBytes)
+    const changes: RecordChange[] = [
+      { key: fileAt, value: encodeFile({ ...record, inBucket: true }) },
+      { key: copyAt, value: encodeCopy({ ...saved, storedAtMs, phase: 'stored', next }) },
+    ]
+    if (alias === undefined) changes.push({ key: aliasAt, value: sha256 })
+    if (retired !== undefined) changes.push({ key: retiredAt, value: null })
+    return { changes, result: 'linked' }
+  })
+}
