@@ -1,4 +1,5 @@
 export * from './cells/cell-source'
+export * from './contents/contents'
 export * from './cut/cut'
 export * from './repository/saved-point'
 export { reportBackup, stopBackups } from './state/backup-state'

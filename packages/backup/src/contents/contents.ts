@@ -1,0 +1,73 @@
+import type { StoredValue } from '@cassiopeia/client'
+import type { FileRecord } from '@cassiopeia/files'
+
+/** What users have stored, as `readContents` returns it. */
+export type ContentPart = KeysPart | CollectionPart | FilesPart
+
+interface Part {
+  /** As `ContentsOptions.after`, it continues behind this part. It fits only the same cells. */
+  readonly position: string
+  /** Roughly how much of the cells has been read, from 0 to 1. */
+  readonly share: number
+}
+
+/** The keys of a page of cells. They may be none, so that progress is reported nevertheless. */
+export interface KeysPart extends Part {
+  readonly type: 'keys'
+  readonly keys: readonly SavedKey[]
+}
+
+/** What every key has besides its value. */
+export interface KeyFacts {
+  readonly key: Buffer
+  /** Undefined if the value never expires. */
+  readonly expiresAtMs: number | undefined
+  /** The highest fencing token of all writes to the key. Undefined if none had one. */
+  readonly fence: bigint | undefined
+  /** The stamp of the key's last change, as `MILLISECONDS-COUNTER-TAG`. It is made on demand. */
+  readonly stamp: string
+}
+
+/** A key with one value. Both are views of a page of about 1 MiB: copy them to keep them long. */
+export interface SavedKey extends KeyFacts {
+  readonly value: StoredValue
+}
+
+/** A key with a large collection: one that the cluster stores as a header and elements. */
+export interface CollectionPart extends Part, KeyFacts {
+  readonly type: 'collection'
+  /** The number of its items, and their size. */
+  readonly count: number
+  readonly bytes: number
+  /**
+   * Returns the collection as one value; undefined if that would exceed `DATA_TYPE_BYTES_MAX`.
+   * Like `pages`, it is valid only until the next part is asked for.
+   */
+  whole(): Promise<StoredValue | undefined>
+  /** Returns at least one page, each as `client.stage(key).append` takes it. */
+  pages(): AsyncIterable<StoredValue>
+}
+
+/** Complete files. Their hash lists and the keys of their SHA-1s follow from their content. */
+export interface FilesPart extends Part {
+  readonly type: 'files'
+  readonly files: readonly SavedFile[]
+}
+
+export interface SavedFile {
+  readonly sha256: Buffer
+  readonly record: FileRecord
+}
+
+export interface ContentsOptions {
+  /** Values that have expired by then are left out. */
+  readonly nowMs: number
+  /** Only keys with this prefix. Files have no keys, so any prefix but an empty one omits them. */
+  readonly prefix?: Buffer | undefined
+  /** The `position` of the last part that an earlier run has dealt with. */
+  readonly after?: string | undefined
+  /** Whether the keys that leases hold are returned, too. Default: false. */
+  readonly withLeaseKeys?: boolean | undefined
+  /** Counts what was left out, among the keys with the prefix. A resumed run counts all again. */
+  readonly leftOut?: { expired: number; leased: number } | undefined
+}
