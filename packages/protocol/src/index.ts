@@ -243,6 +243,7 @@ export {
   isLocked,
   isTombstone,
   KEY_BYTES_MAX,
+  keyBeginsWith,
   reconcile,
   setCellExpiryMs,
   setCellFlags,
@@ -268,7 +269,10 @@ export {
 export {
   FILE_KEY_PREFIX,
   HIDDEN_KEYS,
+  isTransactionRecord,
   LEASE_KEY_PREFIX,
+  OWN_KEY_PREFIX,
+  RECORD_KEY_PREFIX,
   wantsHiddenKeys,
 } from './cells/hidden-keys'
 export { keyHash } from './cells/key-hash'

@@ -13,6 +13,7 @@ export {
 export { VERSION } from './base/common/version'
 export type { TlsReload } from './base/transport/node-tls'
 export { type FoundedNode, readFoundedNode } from './cluster/topology/node-identity'
+export { DECODERS } from './node/decoders'
 export type { Node } from './node/node'
 export { startNode } from './node/start-node'
 export {

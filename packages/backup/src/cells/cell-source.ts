@@ -20,6 +20,12 @@ export interface CellSource {
 export interface CellsOptions {
   /** Leaves out the partitions below this one. */
   readonly fromPartition?: number | undefined
+  /** The reader needs no partition from this one on. A source may return them nevertheless. */
+  readonly toPartition?: number | undefined
+  /** The reader needs only keys with this prefix. A source may return others, too. */
+  readonly prefix?: Buffer | undefined
+  /** The reader needs none of `HIDDEN_KEYS`. A source may return them nevertheless. */
+  readonly withoutHidden?: boolean | undefined
 }
 
 /**

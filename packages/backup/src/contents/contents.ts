@@ -48,7 +48,7 @@ export interface CollectionPart extends Part, KeyFacts {
   pages(): AsyncIterable<StoredValue>
 }
 
-/** Complete files. Their hash lists and the keys of their SHA-1s follow from their content. */
+/** Complete files. The keys of their SHA-1s follow from their records. */
 export interface FilesPart extends Part {
   readonly type: 'files'
   readonly files: readonly SavedFile[]
@@ -57,6 +57,10 @@ export interface FilesPart extends Part {
 export interface SavedFile {
   readonly sha256: Buffer
   readonly record: FileRecord
+  /** Its lists of hashes in their order, if the cells have them. */
+  readonly lists: readonly Buffer[]
+  /** The record of its copy in a bucket, if there is one: see `decodeCopy`. */
+  readonly copy: Buffer | undefined
 }
 
 export interface ContentsOptions {
@@ -66,8 +70,6 @@ export interface ContentsOptions {
   readonly prefix?: Buffer | undefined
   /** The `position` of the last part that an earlier run has dealt with. */
   readonly after?: string | undefined
-  /** Whether the keys that leases hold are returned, too. Default: false. */
-  readonly withLeaseKeys?: boolean | undefined
   /** Counts what was left out, among the keys with the prefix. A resumed run counts all again. */
   readonly leftOut?: { expired: number; leased: number } | undefined
 }

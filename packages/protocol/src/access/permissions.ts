@@ -1,12 +1,9 @@
-import { FILE_KEY_PREFIX } from '../cells/hidden-keys'
+import { FILE_KEY_PREFIX, OWN_KEY_PREFIX } from '../cells/hidden-keys'
 import type { Category, GrantKind, User } from './cluster-access'
 import { beginsWith, PrefixSet } from './prefix-set'
 
 /** Permissions that do not depend on a key. */
 export type Ability = 'read-files' | 'write-files' | 'metrics' | 'members' | 'users'
-
-/** The cluster's own keys begin like this: parts of files, records of transactions, leases. */
-const OWN_KEY_PREFIX = Buffer.from('\xff\0cassiopeia-', 'latin1')
 
 /** A user's permissions, as plain data. */
 export interface PermissionList {

@@ -237,6 +237,13 @@ export function compareKeyOf(cell: Buffer, at: number, key: Buffer): number {
   return length - key.length
 }
 
+/** Whether the cell's key begins with `prefix`. Most other keys cost one comparison. */
+export function keyBeginsWith(cell: Buffer, at: number, prefix: Buffer): boolean {
+  const from = at + CELL_HEADER_BYTES
+  for (let i = 0; i < prefix.length; i += 1) if (cell[from + i] !== prefix[i]) return false
+  return cellKeyLength(cell, at) >= prefix.length
+}
+
 /** The value as a view, not a copy. */
 export function cellValue(cell: Buffer, at: number): Buffer {
   const from = at + CELL_HEADER_BYTES + cellKeyLength(cell, at)

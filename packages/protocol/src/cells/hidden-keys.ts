@@ -1,3 +1,4 @@
+import { cellKeyLength, keyBeginsWith } from './cell'
 import type { KeyBounds, KeySpan } from './key-span'
 
 /**
@@ -8,6 +9,16 @@ import type { KeyBounds, KeySpan } from './key-span'
 export const FILE_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-files\0', 'latin1')
 /** The prefix of the records and heartbeats of leases. They are hidden like the parts of files. */
 export const LEASE_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-leases\0', 'latin1')
+/** The prefix of the records of transactions. Scans leave them out, whatever their prefix. */
+export const RECORD_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-transactions\0', 'latin1')
+/** All keys of the cluster itself begin like this. */
+export const OWN_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-', 'latin1')
+
+export function isTransactionRecord(cell: Buffer, at: number): boolean {
+  return (
+    keyBeginsWith(cell, at, RECORD_KEY_PREFIX) && cellKeyLength(cell, at) > RECORD_KEY_PREFIX.length
+  )
+}
 
 const END = Buffer.from(LEASE_KEY_PREFIX)
 END[END.length - 1] = 1

@@ -10,13 +10,13 @@ import {
   isExpired,
   isSerial,
   isTombstone,
+  isTransactionRecord,
   type PackedPage,
   packedSize,
   type ScanCursor,
   withoutRecord,
 } from '@cassiopeia/protocol'
 import { type SkippingCursor, SkippingMerge } from '@cassiopeia/storage'
-import { isTransactionRecord } from '../transactions/transaction-record'
 
 const NO_KEY = Buffer.alloc(0)
 

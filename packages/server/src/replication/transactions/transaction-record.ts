@@ -1,12 +1,11 @@
 import {
-  CELL_HEADER_BYTES,
-  cellKeyLength,
   invariant,
   type Moment,
   momentOf,
   NEVER,
   NO_STAMP,
   pack,
+  RECORD_KEY_PREFIX,
   type StampText,
   type StoredValue,
   unpack,
@@ -48,23 +47,22 @@ export interface KeyWrite {
 
 type PackedWrite = readonly [Buffer, null | readonly [Buffer, ValueKind, number]]
 
-/** Keys of users are usually text, and do not begin like this. */
-const PREFIX = Buffer.from('\xff\0cassiopeia-transactions\0', 'latin1')
 const EMPTY: TransactionRecord = { barred: NEVER, transaction: NO_STAMP, writes: [] }
 
 /** @param nodeId In hex digits. */
 export function recordKeyOf(nodeId: string, slot: number): Buffer {
-  return Buffer.concat([PREFIX, Buffer.from(nodeId, 'hex'), Buffer.of(slot >> 8, slot & 0xff)])
+  return Buffer.concat([
+    RECORD_KEY_PREFIX,
+    Buffer.from(nodeId, 'hex'),
+    Buffer.of(slot >> 8, slot & 0xff),
+  ])
 }
 
-/** Whether a cell is a transaction record. Scans leave these out. */
-export function isTransactionRecord(cell: Buffer, at: number): boolean {
-  const from = at + CELL_HEADER_BYTES
-  if (cell[from] !== PREFIX[0] || cellKeyLength(cell, at) <= PREFIX.length) return false
-  return PREFIX.compare(cell, from, from + PREFIX.length) === 0
-}
-
-export function decodeRecord({ value }: KeyState): TransactionRecord {
+export function decodeRecord({
+  value,
+}: {
+  readonly value: Pick<StoredValue, 'bytes'> | undefined
+}): TransactionRecord {
   if (value === undefined) return EMPTY
   const packed = unpack(value.bytes) as [Moment, StampText, PackedWrite[], Renewal?]
   const [barred, transaction, writes, renewal] = packed

@@ -18,6 +18,7 @@ import {
   HeaderField,
   invariant,
   isSerial,
+  isTransactionRecord,
   momentOf,
   ROUND_BYTES,
   type StampText,
@@ -31,7 +32,6 @@ import {
 import type { WriteSink } from '@cassiopeia/storage'
 import type { LoopTime } from '../../base/transport/loop-time'
 import { isHiddenCell } from '../coordinator/page-merge'
-import { isTransactionRecord } from '../transactions/transaction-record'
 import type { ExpiryWatch } from './expiry-watch'
 import {
   EXPIRED,

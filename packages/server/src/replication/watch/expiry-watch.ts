@@ -1,11 +1,16 @@
 import { type Clock, sleep, type Timer, type Timers } from '@cassiopeia/env'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
-import { cellExpiryMs, cellKey, isTombstone, keyHash } from '@cassiopeia/protocol'
+import {
+  cellExpiryMs,
+  cellKey,
+  isTombstone,
+  isTransactionRecord,
+  keyHash,
+} from '@cassiopeia/protocol'
 import { type CellStore, type ReadSink, Visit } from '@cassiopeia/storage'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { leadingMember } from '../../cluster/topology/leadership'
 import { isHiddenCell } from '../coordinator/page-merge'
-import { isTransactionRecord } from '../transactions/transaction-record'
 import { UpcomingExpiries, type UpcomingExpiry } from './upcoming-expiries'
 
 export interface ExpiryWatchPorts {

@@ -1,0 +1,81 @@
+import {
+  COLOCATED_KEY_PREFIX,
+  COLOCATED_TOKEN_AT,
+  colocatedKey,
+  compareKeyOf,
+  HeaderField,
+  keyBeginsWith,
+  partitionOfToken,
+  STAMP_BYTES,
+} from '@cassiopeia/protocol'
+import { CellCursor } from '../cells/cell-pages'
+import type { CellSource } from '../cells/cell-source'
+
+/** After this many pages without the wanted partition, reading begins anew there. */
+const SKIPPED_PAGES_MAX = 64
+
+/** Some cells of a page, one after the other. */
+export type CellRuns = AsyncIterable<Buffer>
+
+/** Returns the bytes with which the keys of a header's elements begin. */
+export function generationPrefix(header: Buffer): Buffer {
+  const id = header.subarray(HeaderField.generation, HeaderField.generation + STAMP_BYTES)
+  return colocatedKey(header.readUInt32BE(HeaderField.token), id)
+}
+
+/**
+ * Finds the cells of generations in one pass over a source. The cells of all other generations are
+ * passed over: those of deleted, expired and staged collections.
+ */
+export class GenerationCursor {
+  private cursor: CellCursor | undefined
+  private hasCell = false
+  private last: Buffer | undefined
+
+  /** @param isSelective Whether the source returns few cells cheaply, as a cut does. */
+  constructor(
+    private readonly source: CellSource,
+    private readonly isSelective: boolean,
+  ) {}
+
+  /** Unless the source is selective, prefixes should ascend: each other one reads it anew. */
+  async *cellsOf(prefix: Buffer): CellRuns {
+    const token = prefix.readUInt32BE(COLOCATED_TOKEN_AT)
+    const partition = partitionOfToken(token, this.source.partitionBits)
+    const isAhead = this.last !== undefined && this.last.compare(prefix) < 0
+    this.last = prefix
+    if (this.isSelective || !isAhead) await this.open(partition, prefix)
+    for (let skipped = 0; this.hasCell && this.cursor!.lastPartition < partition; skipped += 1) {
+      if (skipped === SKIPPED_PAGES_MAX) await this.open(partition, prefix)
+      else this.hasCell = await this.cursor!.nextPage()
+    }
+    const cursor = this.cursor!
+    const isBelow = () =>
+      (cursor.partition - partition || compareKeyOf(cursor.cells, cursor.at, prefix)) < 0
+    const isWithin = () => keyBeginsWith(cursor.cells, cursor.at, prefix)
+    while (this.hasCell && isBelow()) this.hasCell = cursor.nextCell() || (await cursor.nextPage())
+    while (this.hasCell && isWithin()) {
+      const from = cursor.at
+      let isInPage = cursor.nextCell()
+      while (isInPage && isWithin()) isInPage = cursor.nextCell()
+      const run = cursor.cells.subarray(from, cursor.at)
+      if (!isInPage) this.hasCell = await cursor.nextPage()
+      yield run
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.cursor?.close()
+  }
+
+  private async open(partition: number, prefix: Buffer): Promise<void> {
+    const { source, isSelective } = this
+    await this.close()
+    const wanted = isSelective
+      ? { prefix, toPartition: partition + 1 }
+      : { prefix: COLOCATED_KEY_PREFIX }
+    const pages = source.cells({ fromPartition: partition, ...wanted })
+    this.cursor = new CellCursor(pages, source.partitionBits)
+    this.hasCell = await this.cursor.nextPage()
+  }
+}

@@ -1,0 +1,217 @@
+import { partitionOfKey } from '@cassiopeia/placement'
+import {
+  COLOCATED_KEY_PREFIX,
+  cellBytes,
+  cellKey,
+  cellKind,
+  cellSize,
+  cellValue,
+  FILE_KEY_PREFIX,
+  HEADER_KIND,
+  isExpired,
+  isSerial,
+  keyBeginsWith,
+  keyHash,
+  LEASE_KEY_PREFIX,
+  NEVER,
+  OWN_KEY_PREFIX,
+  serialStateOf,
+  writeCell,
+} from '@cassiopeia/protocol'
+import { partitionOfCell } from '../cells/cell-pages'
+import { CellSorter } from '../cells/cell-sorter'
+import type { CellPage, CellSource } from '../cells/cell-source'
+import { loadDecoders } from '../cells/decoders'
+import { LockResolver } from '../cells/lock-resolver'
+import type { Scratch } from '../cells/scratch'
+import type { ContentPart, ContentsOptions, SavedFile, SavedKey } from './contents'
+import { GenerationCursor, generationPrefix } from './generations'
+import { visitLiveCells } from './live-cells'
+import { formatPosition, lastKeyOf, offsetAfter, type Position, parsePosition } from './positions'
+import { orderOfFileCell, UploadJoin } from './saved-files'
+import { CellKey, collectionPart } from './saved-key'
+
+/**
+ * Turns cells into what users have stored, in two passes.
+ *
+ * 1. All cells are read, and their locks are resolved. Plain keys are returned immediately. A cell
+ *    whose meaning depends on cells in other partitions is **deferred**: it becomes the value of a
+ *    cell whose key sorts it next to those, and goes to a `CellSorter`.
+ * 2. The deferred cells are read in that order.
+ *
+ * | cell | pass 1 | pass 2 |
+ * | --- | --- | --- |
+ * | a header | deferred by its generation | one more pass over the source finds all elements |
+ * | a key with a fence | deferred by its key | left out if a lease's session has that fence |
+ * | a lease's record | its fences are kept | |
+ * | a file's record, lists and copy | deferred by their upload | left out without a record |
+ * | any other key of the cluster itself | left out | |
+ *
+ * A resumed run does pass 1 from the beginning, for the deferred cells, and returns nothing twice.
+ *
+ * @see docs/internals/backups.md
+ * @throws CassioError CASSIO_CORRUPT for a damaged value; CASSIO_STORAGE; the source's errors.
+ */
+export function readContents(
+  source: CellSource,
+  scratch: Scratch,
+  options: ContentsOptions,
+): AsyncGenerator<ContentPart, void> {
+  return new ContentsReader(source, scratch, options).parts()
+}
+
+const LEASE_RECORDS = Buffer.concat([LEASE_KEY_PREFIX, Buffer.from('r')])
+
+class ContentsReader {
+  private readonly after: Position | undefined
+  private readonly deferred: CellSorter
+  /** The fences of all sessions of leases, in hexadecimal. */
+  private readonly sessions = new Set<string>()
+  /** The size of all cells, and of the collections among them. They give the passes' shares. */
+  private bytes = 0
+  private elementBytes = 0
+  private share = 0
+
+  constructor(
+    private readonly source: CellSource,
+    private readonly scratch: Scratch,
+    private readonly options: ContentsOptions,
+  ) {
+    this.after = options.after === undefined ? undefined : parsePosition(options.after)
+    this.deferred = new CellSorter(source.partitionBits, scratch)
+  }
+
+  async *parts(): AsyncGenerator<ContentPart, void> {
+    yield* this.firstPass()
+    const generations = new GenerationCursor(this.source, false)
+    try {
+      yield* this.secondPass(generations)
+    } finally {
+      await generations.close()
+    }
+  }
+
+  private async *firstPass(): AsyncGenerator<ContentPart, void> {
+    const { source, after } = this
+    const locks = new LockResolver(source)
+    for await (const page of source.cells()) {
+      const { cells } = page
+      const from =
+        after?.pass === 2 ? cells.length : offsetAfter(page, after?.key, source.partitionBits)
+      const keys: SavedKey[] = []
+      await visitLiveCells(cells.subarray(0, from), locks, (cell, at) => this.sortOut(cell, at))
+      await visitLiveCells(cells.subarray(from), locks, (cell, at) => {
+        if (this.sortOut(cell, at)) keys.push(new CellKey(cell, at))
+      })
+      await this.deferred.spillIfFull()
+      this.bytes += cells.length
+      const position = from === cells.length ? after! : { pass: 1 as const, key: lastKeyOf(page) }
+      yield { type: 'keys', keys, position: formatPosition(position), share: this.shareAt(page) }
+    }
+  }
+
+  /** Large collections are passed over in pass 1, so their share is left for pass 2. */
+  private shareAt({ lastPartition }: CellPage): number {
+    const share = lastPartition / 2 ** this.source.partitionBits
+    this.share = Math.max(this.share, share * (1 - this.elementBytes / this.bytes))
+    return this.share
+  }
+
+  /** Defers a cell or leaves it out. @returns true if it is a plain key instead. */
+  private sortOut(cells: Buffer, at: number): boolean {
+    const { prefix, nowMs, leftOut } = this.options
+    if (keyBeginsWith(cells, at, OWN_KEY_PREFIX)) {
+      if (keyBeginsWith(cells, at, COLOCATED_KEY_PREFIX)) this.elementBytes += cellSize(cells, at)
+      else if (keyBeginsWith(cells, at, LEASE_RECORDS)) this.addSessions(cellValue(cells, at))
+      else if (!prefix?.length && keyBeginsWith(cells, at, FILE_KEY_PREFIX)) {
+        const order = orderOfFileCell(cells, at)
+        if (order !== undefined) this.defer(order, cells, at)
+      }
+      return false
+    }
+    if (prefix !== undefined && !keyBeginsWith(cells, at, prefix)) return false
+    if (isExpired(cells, at, nowMs)) {
+      if (leftOut !== undefined) leftOut.expired += 1
+    } else if (cellKind(cells, at) === HEADER_KIND) this.defer(orderOfHeader(cells, at), cells, at)
+    else if (ownFenceOf(cells, at) !== undefined) this.defer(cellKey(cells, at), cells, at)
+    else return true
+    return false
+  }
+
+  private addSessions(record: Buffer): void {
+    for (const { fence } of loadDecoders().leaseRecord(record)) this.sessions.add(fence)
+  }
+
+  private defer(order: Buffer, cells: Buffer, at: number): void {
+    const cell = cells.subarray(at, at + cellSize(cells, at))
+    const wrapped = Buffer.allocUnsafe(cellBytes(order.length, cell.length))
+    writeCell(wrapped, 0, order, cell, 0, 0)
+    this.deferred.add(wrapped)
+  }
+
+  private async *secondPass(generations: GenerationCursor): AsyncGenerator<ContentPart, void> {
+    const { partitionBits } = this.source
+    const afterKey = this.after?.pass === 2 ? this.after.key : undefined
+    const fromPartition = afterKey && partitionOfKey(afterKey, partitionBits)
+    const uploads = new UploadJoin()
+    for await (const page of this.deferred.finish().cells({ fromPartition })) {
+      const { cells } = page
+      let keys: SavedKey[] = []
+      let files: SavedFile[] = []
+      /** The offset of the last cell that is in `keys` or `files`. */
+      let lastAt = 0
+      const placeOf = (at: number) => {
+        const share = partitionOfCell(cells, at, partitionBits) / 2 ** partitionBits
+        const position = formatPosition({ pass: 2, key: cellKey(cells, at) })
+        return { position, share: this.share + share * (1 - this.share) }
+      }
+      function* flush(): Generator<ContentPart, void> {
+        if (keys.length > 0) yield { type: 'keys', keys, ...placeOf(lastAt) }
+        if (files.length > 0) yield { type: 'files', files, ...placeOf(lastAt) }
+        keys = []
+        files = []
+      }
+      const from = offsetAfter(page, afterKey, partitionBits)
+      for (let at = from; at < cells.length; at += cellSize(cells, at)) {
+        const cell = cellValue(cells, at)
+        if (keyBeginsWith(cell, 0, FILE_KEY_PREFIX)) {
+          const file = uploads.add(cell)
+          if (file === undefined) continue
+          if (keys.length > 0) yield* flush()
+          files.push(file)
+        } else if (this.isLeased(cell)) continue
+        else if (cellKind(cell, 0) === HEADER_KIND) {
+          yield* flush()
+          yield* collectionPart(cell, placeOf(at), generations, this.scratch)
+        } else {
+          if (files.length > 0) yield* flush()
+          keys.push(new CellKey(cell, 0))
+        }
+        lastAt = at
+      }
+      yield* flush()
+    }
+  }
+
+  /** See `FenceRules` in the server. */
+  private isLeased(cell: Buffer): boolean {
+    const { leftOut } = this.options
+    const isLeased = this.sessions.has(ownFenceOf(cell, 0) ?? NEVER)
+    if (isLeased && leftOut !== undefined) leftOut.leased += 1
+    return isLeased
+  }
+}
+
+/** Returns the fence with which a value was written, unless it has none or has inherited it. */
+function ownFenceOf(cells: Buffer, at: number): string | undefined {
+  if (!isSerial(cells, at)) return undefined
+  const { fence, isFenceInherited } = serialStateOf(cells, at)
+  return fence === NEVER || isFenceInherited === true ? undefined : fence
+}
+
+/** The hash keeps two keys apart whose headers name one generation, as after a loss of data. */
+function orderOfHeader(cells: Buffer, at: number): Buffer {
+  const key = cellKey(cells, at)
+  const hash = Buffer.from(keyHash(key, 0, key.length).toString(16))
+  return Buffer.concat([generationPrefix(cellValue(cells, at)), hash])
+}

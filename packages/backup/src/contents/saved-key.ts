@@ -1,0 +1,78 @@
+import { type StoredKind, StoredValue } from '@cassiopeia/client'
+import {
+  CELL_STAMP_AT,
+  cellExpiryMs,
+  cellKey,
+  cellKind,
+  cellRecordBytes,
+  cellSize,
+  cellValue,
+  formatStamp,
+  isSerial,
+  NEVER,
+  serialStateOf,
+  ValueKind,
+} from '@cassiopeia/protocol'
+import type { Scratch } from '../cells/scratch'
+import type { CollectionPart, KeyFacts, SavedKey } from './contents'
+import type { GenerationCursor } from './generations'
+import { SavedCollection } from './saved-collection'
+
+const KINDS = Object.keys(ValueKind) as StoredKind[]
+
+/** A cell that is not locked, and has a value. */
+class CellFacts implements KeyFacts {
+  readonly key: Buffer
+  readonly expiresAtMs: number | undefined
+  readonly fence: bigint | undefined
+  readonly #cells: Buffer
+  readonly #at: number
+
+  constructor(cells: Buffer, at: number) {
+    this.key = cellKey(cells, at)
+    this.expiresAtMs = cellExpiryMs(cells, at) || undefined
+    const fence = isSerial(cells, at) ? serialStateOf(cells, at).fence : NEVER
+    this.fence = fence === NEVER ? undefined : BigInt(`0x${fence}`)
+    this.#cells = cells
+    this.#at = at
+  }
+
+  get stamp(): string {
+    const [cells, at] = [this.#cells, this.#at]
+    // A SERIAL record begins with the stamp of the last change.
+    const recordAt = at + cellSize(cells, at) - cellRecordBytes(cells, at)
+    return formatStamp(cells, isSerial(cells, at) ? recordAt : at + CELL_STAMP_AT)
+  }
+}
+
+/** The key of a cell whose value is no header. */
+export class CellKey extends CellFacts implements SavedKey {
+  readonly value: StoredValue
+
+  constructor(cells: Buffer, at: number) {
+    super(cells, at)
+    this.value = new StoredValue(KINDS[cellKind(cells, at)]!, cellValue(cells, at))
+  }
+}
+
+/** Returns the part of a cell with a header, and frees its scratch file afterwards. */
+export async function* collectionPart(
+  cell: Buffer,
+  place: Pick<CollectionPart, 'position' | 'share'>,
+  generations: GenerationCursor,
+  scratch: Scratch,
+): AsyncGenerator<CollectionPart, void> {
+  const { key, expiresAtMs, fence, stamp } = new CellFacts(cell, 0)
+  const collection = new SavedCollection(key, cellValue(cell, 0), generations, scratch)
+  const { count, bytes } = collection
+  try {
+    yield {
+      type: 'collection',
+      ...{ ...place, key, expiresAtMs, fence, stamp, count, bytes },
+      whole: () => collection.whole(),
+      pages: () => collection.pages(),
+    }
+  } finally {
+    await collection.close()
+  }
+}
