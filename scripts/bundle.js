@@ -13,6 +13,7 @@ const { spawnSync } = require('node:child_process')
 const { copyFileSync, mkdirSync, rmSync, writeFileSync } = require('node:fs')
 const { join } = require('node:path')
 const { buildSync } = require('esbuild')
+const { AWS_CHAIN, AWS_CHAIN_FILE, awsChainDefine, bundleAwsChain } = require('./aws-chain')
 const { commitDefine } = require('./commit')
 const { buildConsole, CONSOLE } = require('./console')
 const { licensesOf } = require('./licenses')
@@ -34,13 +35,21 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
   mkdirSync(outdir, { recursive: true })
   copyLua(outdir)
   copyFileSync(require.resolve(SQLITE_BINARY), join(outdir, SQLITE_FILE))
+  const awsChain = bundleAwsChain()
+  writeFileSync(join(outdir, AWS_CHAIN_FILE), awsChain.text)
   const options = {
     outdir,
     bundle: true,
     platform: 'node',
     target: 'node20',
-    define: { ...define, ...sqliteDefine, ...commitDefine(), CONSOLE_PATH: '"console.html"' },
-    external: [...external, SQLITE_BINARY],
+    define: {
+      ...define,
+      ...sqliteDefine,
+      ...awsChainDefine,
+      ...commitDefine(),
+      CONSOLE_PATH: '"console.html"',
+    },
+    external: [...external, SQLITE_BINARY, AWS_CHAIN],
     sourcemap,
     // V8 keeps the text in memory. Names stay, and lines short enough to tell where an error was
     // thrown.
@@ -107,6 +116,7 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
   const inputs = [
     ...Object.keys({ ...metafile.inputs, ...withAgent.metafile.inputs }),
     ...Object.keys(withSql.metafile.inputs),
+    ...awsChain.inputs,
     ...luaInputs,
     ...sqliteInputs,
     ...consoleInputs,

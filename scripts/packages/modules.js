@@ -4,6 +4,7 @@ const { join } = require('node:path')
 const { isBuiltin } = require('node:module')
 const { brotliCompressSync, constants } = require('node:zlib')
 const { build } = require('esbuild')
+const { bundleAwsChain } = require('../aws-chain')
 const { commitDefine } = require('../commit')
 const { buildConsole, CONSOLE } = require('../console')
 const { BINARY, define, external, luaInputs } = require('../lua-binary')
@@ -48,9 +49,11 @@ async function bundleModules(name, directory, { threads }) {
     source('server', 'services/sql/thread/sql-thread'),
   )
   const consoleInputs = name === 'server' ? buildConsole() : []
+  const awsChain = name === 'server' ? bundleAwsChain() : { text: '', inputs: [] }
   const builtIn = builtInModules(STARTING_THREADS, {
     thread: thread.text,
     sqlThread: sqlThread.text,
+    awsChain: awsChain.text,
     page: name === 'server' ? readFileSync(CONSOLE) : '',
   })
   const result = await build({
@@ -67,7 +70,7 @@ async function bundleModules(name, directory, { threads }) {
     lineLimit: 120,
   })
   writeEntries(directory, result)
-  const inputs = [...thread.inputs, ...sqlThread.inputs, ...inputsOf(result)]
+  const inputs = [...thread.inputs, ...sqlThread.inputs, ...awsChain.inputs, ...inputsOf(result)]
   const has = (file) => inputs.some((path) => path.endsWith(file))
   return [
     ...inputs,
@@ -142,6 +145,19 @@ export const startBuiltIn = (path, options) =>
   new Worker(textOf(options.name), { ...options, eval: true, execArgv: [] })
 `
 
+/** The library requires only modules of Node.js. Bundlers may have left no `require` for them. */
+const AWS_LIBRARY = `
+import { createRequire } from 'node:module'
+import { runInThisContext } from 'node:vm'
+import text from 'packed:aws-chain'
+export function loadAwsLibrary() {
+  const library = { exports: {} }
+  const run = runInThisContext('(function (require, module) {' + text() + '\\n})', 'aws-chain.js')
+  run(createRequire(process.execPath), library)
+  return library.exports
+}
+`
+
 const insideThread = (entry) => `
 import * as entry from ${JSON.stringify(entry)}
 export const loadBuiltIn = () => entry
@@ -151,7 +167,7 @@ export const [readBuiltIn, readBuiltInBytes, startBuiltIn] = []
 `
 
 /** Puts `contents` in the place of `packages/env/src/node/built-in.ts`, which looks for files. */
-function builtInModules(contents, { thread = '', sqlThread = '', page = '' } = {}) {
+function builtInModules(contents, { thread = '', sqlThread = '', page = '', awsChain = '' } = {}) {
   return {
     name: 'built-in-modules',
     setup({ onResolve, onLoad }) {
@@ -160,7 +176,9 @@ function builtInModules(contents, { thread = '', sqlThread = '', page = '' } = {
       onLoad({ filter: /env.src.node.sqlite-binary\.ts$/ }, () => ({
         contents: "export { default as readSqliteBinary } from 'packed:sqlite'",
       }))
+      onLoad({ filter: /env.src.node.aws-library\.ts$/ }, () => ({ contents: AWS_LIBRARY }))
       const files = {
+        'packed:aws-chain': () => awsChain,
         'packed:thread': () => thread,
         'packed:sql-thread': () => sqlThread,
         'packed:console': () => page,

@@ -17,7 +17,10 @@ export interface Bucket {
   get(name: string, options?: GetOptions): Promise<Buffer | undefined>
   /** Lists the objects in a folder and all its subfolders. `folder` is '' or ends with '/'. */
   list(folder: string, options?: BucketCallOptions): AsyncIterable<ListedObject>
-  /** Lists the folders directly in `folder`, by their full names, which end with '/'. */
+  /**
+   * Lists the folders directly in `folder`, by their full names, which end with '/'. Some servers
+   * also list folders whose objects were all deleted.
+   */
   folders(folder: string, options?: BucketCallOptions): AsyncIterable<string>
   /** Removes an object. It is no error if there is none. */
   delete(name: string, options?: BucketCallOptions): Promise<void>

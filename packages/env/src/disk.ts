@@ -41,6 +41,11 @@ export interface Disk {
    * @throws ENOENT
    */
   unlink(path: string): Promise<void>
+  /**
+   * Removes an empty directory. Absent where empty directories cost nothing.
+   * @throws ENOTEMPTY
+   */
+  removeDirectory?(path: string): Promise<void>
   /** Makes the creation, linking, renaming and removal of files in `directory` durable. */
   syncDirectory(directory: string): Promise<void>
   /**

@@ -1,3 +1,4 @@
+import type { AwsCredentialChain } from './aws-credentials'
 import type { Clock } from './clock'
 import type { Disk } from './disk'
 import type { HttpClient } from './http-client'
@@ -20,6 +21,8 @@ export interface Ports {
   readonly logger: Logger
   /** Sends requests to other programs, such as an S3 server. The SDK's ports do not have it. */
   readonly http?: HttpClient
+  /** Finds credentials for S3 where the environment variables have none. */
+  readonly awsCredentials?: AwsCredentialChain
   /** Hashes a password off the event loop. If this is absent, hashing blocks the event loop. */
   readonly scrypt?: (
     password: Buffer,

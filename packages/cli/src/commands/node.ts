@@ -4,7 +4,7 @@ import {
   keepHeapTight,
   type LogFields,
   type Logger,
-  nodePorts,
+  nodePortsWithHttp,
 } from '@cassiopeia/env'
 import { CassioError, errorToWire } from '@cassiopeia/protocol'
 import { NODE_OPTION_TABLE, type NodeOptions, startNode } from '@cassiopeia/server'
@@ -130,7 +130,7 @@ function readOptions(
   return {
     ...parseNodeFlags(nodeFlags(NODE_OPTION_TABLE), flags),
     ...secrets,
-    ports: nodePorts({ logger }),
+    ports: nodePortsWithHttp({ logger }),
     onFatal,
   }
 }

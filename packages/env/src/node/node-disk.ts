@@ -134,6 +134,10 @@ export class NodeDisk implements Disk {
     return promises.unlink(path)
   }
 
+  removeDirectory(path: string): Promise<void> {
+    return promises.rmdir(path)
+  }
+
   async syncDirectory(directory: string): Promise<void> {
     // Windows cannot open a directory as a file, but NTFS journals its entries.
     if (process.platform === 'win32') return

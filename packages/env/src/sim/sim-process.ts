@@ -8,6 +8,7 @@ import type { Scheduler } from './scheduler'
 import { SimClock } from './sim-clock'
 import { SimDisk } from './sim-disk'
 import { SimFileSystem } from './sim-file-system'
+import type { SimHttp } from './sim-http'
 import type { CrashMode } from './sim-inode'
 import { type LogLine, LogRing, SimLogger } from './sim-logger'
 import { SimNetwork, type SimNetworkFabric } from './sim-network'
@@ -43,6 +44,7 @@ export interface ProcessWorld {
   readonly epochMs: number
   readonly scheduler: Scheduler
   readonly fabric: SimNetworkFabric
+  readonly http: SimHttp
   readonly buggify: Buggify
   readonly tuning: SimTuning
 }
@@ -213,6 +215,7 @@ export class SimProcess {
         incarnation,
         new SimTls(incarnation.name, this.clock, this.simDisk),
       ),
+      http: this.world.http.clientOf(this.name, timers, () => incarnation.alive),
       workers: new InlineWorkers({ disk: this.simDisk, clock: this.clock, timers }),
       logger: new SimLogger(this.log, () => scheduler.nowMs),
       buggify: (site) => buggify.fires(site, this.name),

@@ -18,6 +18,7 @@ import { KeyedRandom, type Seed } from './keyed-random'
 import type { LinkOptions } from './link-faults'
 import { SkippingClock, WorldClock } from './program-clock'
 import { Scheduler, type TraceEvent } from './scheduler'
+import { SimHttp } from './sim-http'
 import { SimNetworkFabric } from './sim-network'
 import { SimProcess, type SimProcessOptions } from './sim-process'
 import type { TlsFault } from './sim-tls'
@@ -62,6 +63,8 @@ export class Simulation {
   readonly buggify: Buggify
   /** The port `tuning` of all processes. */
   readonly tuning: SimTuning
+  /** The HTTP servers outside the cluster. */
+  readonly http: SimHttp
   private readonly scheduler: Scheduler
   private readonly driver: Driver
   private readonly program: HostedProgram | undefined
@@ -75,6 +78,7 @@ export class Simulation {
     this.tuning = new SimTuning(options.seed, options.tuning ?? {})
     this.epochMs = options.epochMs ?? Date.UTC(2025, 0, 1)
     this.scheduler = new Scheduler(options.seed, options.trace)
+    this.http = new SimHttp(this.scheduler, this.epochMs)
     this.fabric = new SimNetworkFabric(
       this.scheduler,
       options.seed,
@@ -118,8 +122,8 @@ export class Simulation {
    */
   process(name: string, options?: SimProcessOptions): SimProcess {
     if (this.byName.has(name)) throw new Error(`process ${name} already exists`)
-    const { seed, epochMs, scheduler, fabric, buggify, tuning } = this
-    const world = { seed, epochMs, scheduler, fabric, buggify, tuning }
+    const { seed, epochMs, scheduler, fabric, http, buggify, tuning } = this
+    const world = { seed, epochMs, scheduler, fabric, http, buggify, tuning }
     const made = new SimProcess(world, name, options)
     this.byName.set(name, made)
     return made

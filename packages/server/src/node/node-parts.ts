@@ -1,4 +1,4 @@
-import { type Logger, nodePorts, type Ports, tuningOf } from '@cassiopeia/env'
+import { type Logger, nodePortsWithHttp, type Ports, tuningOf } from '@cassiopeia/env'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   type CassioError,
@@ -94,7 +94,7 @@ export async function openNodeParts(
   given: NodeSettings,
   onFatal: (error: CassioError) => void,
 ): Promise<NodeParts> {
-  const ports = withoutShortcuts(given.ports ?? nodePorts(), given.shortcutsOff)
+  const ports = withoutShortcuts(given.ports ?? nodePortsWithHttp(), given.shortcutsOff)
   const space = whitespaceIn(given.secret ?? '')
   if (space !== undefined) {
     ports.logger.warn(`the secret ${space}, which is a part of it`, {

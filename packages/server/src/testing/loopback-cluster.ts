@@ -1,4 +1,4 @@
-import { nodePorts, type Ports, silentLogger, temporaryDirectory } from '@cassiopeia/env'
+import { nodePortsWithHttp, type Ports, silentLogger, temporaryDirectory } from '@cassiopeia/env'
 import { CassioError, formatAddress } from '@cassiopeia/protocol'
 import type { NodeOptions } from '../base/common/options'
 import type { Node } from '../node/node'
@@ -45,7 +45,7 @@ export class LoopbackCluster {
   }
 
   static async start(count: number, options: Partial<NodeOptions>): Promise<LoopbackCluster> {
-    const ports = nodePorts({ logger: silentLogger })
+    const ports = nodePortsWithHttp({ logger: silentLogger })
     for (let attempt = 1; ; attempt += 1) {
       const directory = await temporaryDirectory('cassiopeia')
       const addresses = await freeAddresses(count, ports)

@@ -1,0 +1,143 @@
+import type { HttpClientResponse } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
+import { type BucketAddress, formatBucketAddress } from '../address'
+import {
+  type Bucket,
+  type BucketCallOptions,
+  type GetOptions,
+  type ListedObject,
+  OBJECT_BYTES_MAX,
+} from '../bucket'
+import { checkFolder, checkName, checkObject, isOwnName } from '../names'
+import { errorCodeOf } from './failures'
+import { type ListingPage, parseListing } from './listing'
+import { type S3Ports, S3Requests } from './s3-requests'
+import type { S3Settings } from './settings'
+
+/** A page has at most 1,000 keys of 1,024 bytes, each escaped. */
+const LISTING_BYTES_MAX = 8 * 1024 * 1024
+/** The size of packs and of the objects of files. It sets the time for a read of unknown size. */
+const USUAL_OBJECT_BYTES = 16 * 1024 * 1024
+const DONE = Object.freeze({ result: undefined })
+
+/** Uses four requests of S3: PutObject, GetObject, ListObjectsV2 and DeleteObject. */
+export class S3Bucket implements Bucket {
+  readonly address: string
+  private readonly prefix: string
+  private readonly requests: S3Requests
+
+  constructor(address: BucketAddress & { kind: 's3' }, settings: S3Settings, ports: S3Ports) {
+    this.address = formatBucketAddress(address)
+    this.prefix = address.prefix
+    this.requests = new S3Requests(address.bucket, settings, ports)
+  }
+
+  async put(name: string, body: Buffer, options: BucketCallOptions = {}): Promise<void> {
+    checkObject(name, body)
+    // Without an ETag the answer is from some other web server.
+    const accept = ({ status, headers }: HttpClientResponse) =>
+      status === 200 && headers.etag !== undefined ? DONE : undefined
+    const sizes = { bytesMax: 0, bytesExpected: body.length }
+    const request = { method: 'PUT', ...this.about('write', name), ...sizes, body, accept } as const
+    await this.requests.send(request, options)
+  }
+
+  async get(name: string, options: GetOptions = {}): Promise<Buffer | undefined> {
+    checkName(name)
+    const { range } = options
+    // HTTP has no empty range.
+    const last = range && range.offset + Math.max(1, range.length) - 1
+    return this.requests.send(
+      {
+        method: 'GET',
+        ...this.about('read', name),
+        headers: range === undefined ? {} : { Range: `bytes=${range.offset}-${last}` },
+        bytesMax: OBJECT_BYTES_MAX,
+        bytesExpected: range?.length ?? USUAL_OBJECT_BYTES,
+        accept: (response) => acceptObject(response, range),
+      },
+      options,
+    )
+  }
+
+  async *list(folder: string, options: BucketCallOptions = {}): AsyncIterable<ListedObject> {
+    for await (const { objects } of this.pages(folder, {}, options)) {
+      for (const { name: key, bytes } of objects) {
+        const name = key.slice(this.prefix.length)
+        // Consoles make a folder as an empty object whose key ends with a slash.
+        if (isOwnName(name) && !name.endsWith('/')) yield { name, bytes }
+      }
+    }
+  }
+
+  async *folders(folder: string, options: BucketCallOptions = {}): AsyncIterable<string> {
+    for await (const { folders } of this.pages(folder, { delimiter: '/' }, options)) {
+      yield* folders.map((key) => key.slice(this.prefix.length)).filter(isOwnName)
+    }
+  }
+
+  async delete(name: string, options: BucketCallOptions = {}): Promise<void> {
+    checkName(name)
+    const accept = (response: HttpClientResponse) =>
+      response.status === 204 || response.status === 200 || isMissing(response) ? DONE : undefined
+    const sizes = { bytesMax: 0, bytesExpected: 0 }
+    await this.requests.send(
+      { method: 'DELETE', ...this.about('delete', name), ...sizes, accept },
+      options,
+    )
+  }
+
+  private async *pages(
+    folder: string,
+    fields: Readonly<Record<string, string>>,
+    options: BucketCallOptions,
+  ): AsyncIterable<ListingPage> {
+    checkFolder(folder)
+    const { key: prefix, action } = this.about('list', folder)
+    const accept = ({ status, body }: HttpClientResponse) => {
+      const page = status === 200 ? parseListing(body.toString()) : undefined
+      const names = page && [...page.folders, ...page.objects.map(({ name }) => name)]
+      return names?.every((name) => name.startsWith(prefix)) ? { result: page! } : undefined
+    }
+    const sizes = { bytesMax: LISTING_BYTES_MAX, bytesExpected: 0 }
+    const tokens = new Set<string>()
+    let query = { 'list-type': '2', prefix, ...fields } as Record<string, string>
+    for (;;) {
+      const request = { method: 'GET', key: '', query, action, ...sizes, accept } as const
+      const page = await this.requests.send(request, options)
+      yield page
+      if (page.next === undefined) return
+      if (tokens.has(page.next)) {
+        throw new CassioError('CASSIO_BUCKET_UNAVAILABLE', `cannot ${action}: its pages repeat`)
+      }
+      tokens.add(page.next)
+      query = { ...query, 'continuation-token': page.next }
+    }
+  }
+
+  private about(verb: string, name: string): { key: string; action: string } {
+    return { key: this.prefix + name, action: `${verb} ${this.address}/${name}` }
+  }
+}
+
+/** A 404 of a proxy, or for a missing bucket, says nothing about the object. */
+function isMissing(response: HttpClientResponse): boolean {
+  return response.status === 404 && errorCodeOf(response) === 'NoSuchKey'
+}
+
+function acceptObject(
+  response: HttpClientResponse,
+  range: GetOptions['range'],
+): { result: Buffer | undefined } | undefined {
+  const { status, headers, body } = response
+  if (isMissing(response)) return DONE
+  if (range === undefined) return status === 200 ? { result: body } : undefined
+  const { offset, length } = range
+  if (status === 416) return { result: Buffer.alloc(0) }
+  // A server may ignore the range.
+  if (status === 200) return { result: body.subarray(offset, offset + length) }
+  const [, first, size] = /^bytes (\d+)-\d+\/(\d+)$/.exec(headers['content-range'] ?? '') ?? []
+  const isWhole = body.length >= Math.min(length, Number(size) - offset)
+  const isRight = status === 206 && Number(first) === offset && isWhole
+  return isRight ? { result: body.subarray(0, length) } : undefined
+}

@@ -1,0 +1,178 @@
+import {
+  formatTime,
+  type HttpClientRequest,
+  type HttpClientResponse,
+  KeyedRandom,
+  type SimHttpContext,
+  type Simulation,
+} from '@cassiopeia/env'
+
+/** What goes wrong. Numbers from 0 to 1 are the share of requests that it happens to. */
+export interface S3Faults {
+  /** Connections are refused. */
+  isDown?: boolean
+  /** Each request waits for up to this long, before or after its effect. */
+  delayMsMax?: number
+  /** Answers 503 SlowDown or 500 InternalError. A write may have its effect all the same. */
+  errors?: number
+  /** The request has its effect, and the connection breaks. */
+  lostAnswers?: number
+  /** A write stores one wrong byte, or a read returns one. */
+  wrongWrites?: number
+  wrongReads?: number
+  /** Deletes are denied, as by a policy. */
+  refusesDeletes?: boolean
+  /** Requests with these access keys get ExpiredToken. */
+  expiredKeys?: readonly string[]
+}
+
+export interface SimS3Request {
+  readonly method: string
+  /** Empty for a listing. */
+  readonly key: string
+  /** The name of the process that sent it. */
+  readonly from: string
+}
+
+const ORIGIN = 'http://s3.test:9000'
+/** S3 refuses a request whose time differs more from its own. */
+const SKEW_MAX_MS = 15 * 60_000
+
+/** An S3 server with one bucket in a simulated world. It does not check signatures. */
+export class SimS3 {
+  /** The objects by their whole keys. Tests may change them. */
+  readonly objects: Map<string, Buffer> = new Map()
+  faults: S3Faults = {}
+  /** The most entries in a page of a listing. It is small, so that every test meets pages. */
+  pageEntriesMax = 7
+  region = 'us-east-1'
+  /** Called before a request has its effect, which waits for the result. */
+  onRequest: ((request: SimS3Request) => void | Promise<void>) | undefined
+  /** The environment variables that lead to this server. */
+  readonly variables: Readonly<Record<string, string>> = Object.freeze({
+    AWS_ENDPOINT_URL: ORIGIN,
+    AWS_ACCESS_KEY_ID: 'simulated',
+    AWS_SECRET_ACCESS_KEY: 'simulated',
+  })
+  private readonly random: KeyedRandom
+
+  constructor(
+    simulation: Pick<Simulation, 'http' | 'seed'>,
+    readonly bucket: string = 'acme',
+  ) {
+    this.random = new KeyedRandom(simulation.seed, 's3')
+    simulation.http.serve(ORIGIN, (request, context) => this.serve(request, context))
+  }
+
+  private async serve(
+    request: HttpClientRequest,
+    context: SimHttpContext,
+  ): Promise<HttpClientResponse> {
+    if (this.faults.isDown) throw broken('ECONNREFUSED')
+    const url = new URL(request.url)
+    const [, bucket, ...parts] = url.pathname.split('/')
+    const key = decodeURIComponent(parts.join('/'))
+    const refusal = this.refusalOf(request, context.wallMs())
+    if (refusal !== undefined) return refusal
+    if (bucket !== this.bucket) return failure(404, 'NoSuchBucket')
+    const delayMs = this.random.unit() * (this.faults.delayMsMax ?? 0)
+    const waitsFirst = this.random.chance(0.5)
+    if (delayMs > 0 && waitsFirst) await context.sleep(delayMs)
+    await this.onRequest?.({ method: request.method, key, from: context.from })
+    const fails = this.happens(this.faults.errors)
+    if (fails && this.random.chance(0.5)) return failure(503, 'SlowDown')
+    const response = key === '' ? this.list(url.searchParams) : this.perform(request, key)
+    if (delayMs > 0 && !waitsFirst) await context.sleep(delayMs)
+    if (this.happens(this.faults.lostAnswers)) throw broken('ECONNRESET')
+    return fails ? failure(500, 'InternalError') : response
+  }
+
+  private refusalOf({ headers }: HttpClientRequest, nowMs: number): HttpClientResponse | undefined {
+    const [, key, region] =
+      /Credential=(.+?)\/\d+\/(.+?)\//.exec(headers?.Authorization ?? '') ?? []
+    if (key === undefined) return failure(403, 'AccessDenied')
+    if (region !== this.region) {
+      return failure(400, 'AuthorizationHeaderMalformed', { 'x-amz-bucket-region': this.region })
+    }
+    if (this.faults.expiredKeys?.includes(key)) return failure(400, 'ExpiredToken')
+    const timeAt = (ms: number): string => formatTime(ms).replace(/[:-]|\.\d+/g, '')
+    const time = headers!['X-Amz-Date']!
+    if (time >= timeAt(nowMs - SKEW_MAX_MS) && time <= timeAt(nowMs + SKEW_MAX_MS)) return undefined
+    return failure(403, 'RequestTimeTooSkewed', { date: formatTime(nowMs) })
+  }
+
+  private perform({ method, headers, body }: HttpClientRequest, key: string): HttpClientResponse {
+    if (method === 'PUT') {
+      this.objects.set(key, this.damaged(body!, this.faults.wrongWrites))
+      return answer(200, '', { etag: '"simulated"' })
+    }
+    if (method === 'DELETE') {
+      if (this.faults.refusesDeletes) return failure(403, 'AccessDenied')
+      this.objects.delete(key)
+      return answer(204, '')
+    }
+    const bytes = this.objects.get(key)
+    if (bytes === undefined) return failure(404, 'NoSuchKey')
+    const range = /^bytes=(\d+)-(\d+)$/.exec(headers?.Range ?? '')
+    if (range === null) return answer(200, this.damaged(bytes, this.faults.wrongReads))
+    const [first, last] = [Number(range[1]), Math.min(Number(range[2]), bytes.length - 1)]
+    if (first >= bytes.length) return failure(416, 'InvalidRange')
+    const part = this.damaged(bytes.subarray(first, last + 1), this.faults.wrongReads)
+    return answer(206, part, { 'content-range': `bytes ${first}-${last}/${bytes.length}` })
+  }
+
+  private list(query: URLSearchParams): HttpClientResponse {
+    const prefix = query.get('prefix') ?? ''
+    const after = query.get('continuation-token') ?? ''
+    const entryOf = (key: string): string => {
+      const end = query.has('delimiter') ? key.indexOf('/', prefix.length) : -1
+      return end < 0 ? key : key.slice(0, end + 1)
+    }
+    const keys = [...this.objects.keys()].filter((key) => key.startsWith(prefix))
+    const rest = [...new Set(keys.map(entryOf))].filter((entry) => entry > after).sort()
+    const page = rest.slice(0, this.pageEntriesMax)
+    const entries = page.map((entry) =>
+      this.objects.has(entry)
+        ? tag('Contents', text('Key', entry) + text('Size', `${this.objects.get(entry)!.length}`))
+        : tag('CommonPrefixes', text('Prefix', entry)),
+    )
+    const goesOn = page.length < rest.length
+    const next = goesOn ? text('NextContinuationToken', page.at(-1)!) : ''
+    const end = text('IsTruncated', `${goesOn}`) + next
+    return answer(200, tag('ListBucketResult', entries.join('') + end))
+  }
+
+  /** A copy, which has a wrong byte with the given chance. */
+  private damaged(bytes: Buffer, chance: number | undefined): Buffer {
+    const copy = Buffer.from(bytes)
+    if (copy.length > 0 && this.happens(chance)) copy[this.random.below(copy.length)]! ^= 0x10
+    return copy
+  }
+
+  private happens(chance: number | undefined): boolean {
+    return chance !== undefined && this.random.chance(chance)
+  }
+}
+
+function answer(status: number, body: Buffer | string, headers = {}): HttpClientResponse {
+  return { status, headers, body: typeof body === 'string' ? Buffer.from(body) : body }
+}
+
+function failure(status: number, code: string, headers = {}): HttpClientResponse {
+  return answer(status, tag('Error', text('Code', code)), headers)
+}
+
+function broken(code: string): Error {
+  return Object.assign(new Error(`connection failed: ${code}`), { code })
+}
+
+function tag(name: string, content: string): string {
+  return `<${name}>${content}</${name}>`
+}
+
+function text(name: string, content: string): string {
+  return tag(
+    name,
+    content.replace(/[&<>]/g, (mark) => `&#${mark.charCodeAt(0)};`),
+  )
+}

@@ -1,0 +1,10 @@
+import type { Logger } from '../logger'
+import type { Ports } from '../ports'
+import { nodeAwsChain } from './aws-chain'
+import { nodeHttpClient } from './node-http-client'
+import { nodePorts } from './node-ports'
+
+/** `nodePorts`, and those for buckets and collectors, which the SDK does not contain. */
+export function nodePortsWithHttp(options: { logger?: Logger } = {}): Ports {
+  return { ...nodePorts(options), http: nodeHttpClient(), awsCredentials: nodeAwsChain() }
+}

@@ -1,0 +1,91 @@
+import type { HttpClient, HttpClientRequest, HttpClientResponse } from '../http-client'
+import { systemError } from '../system-error'
+import type { Timers } from '../timers'
+import type { Scheduler } from './scheduler'
+
+/** How long a request or a response is on its way. */
+const LATENCY_MS = 1
+
+/** What a simulated server knows besides the request. */
+export interface SimHttpContext {
+  /** The name of the process that sent the request. */
+  readonly from: string
+  /** The world's wall clock. */
+  wallMs(): number
+  /** Waits in the world's time, which goes on when the sender is paused or killed. */
+  sleep(ms: number): Promise<void>
+}
+
+/** Answers a request. A rejection reaches the client as a failure of the connection. */
+export type SimHttpHandler = (
+  request: HttpClientRequest,
+  context: SimHttpContext,
+) => HttpClientResponse | Promise<HttpClientResponse>
+
+/**
+ * The HTTP servers outside the cluster. They belong to no process, and cut links do not affect
+ * them: a handler brings its own faults. A request that was sent takes effect even if its sender
+ * dies or gives up.
+ */
+export class SimHttp {
+  private readonly handlers = new Map<string, SimHttpHandler>()
+
+  constructor(
+    private readonly scheduler: Scheduler,
+    private readonly epochMs: number,
+  ) {}
+
+  /**
+   * Serves an origin such as 'http://s3:9000'. Other origins refuse connections.
+   * @returns a function that stops the server.
+   */
+  serve(origin: string, handler: SimHttpHandler): () => void {
+    const key = new URL(origin).origin
+    this.handlers.set(key, handler)
+    return () => void this.handlers.delete(key)
+  }
+
+  /** The port of a process. Responses arrive through its timers, so they end with it. */
+  clientOf(from: string, timers: Timers, isAlive: () => boolean): HttpClient {
+    return {
+      request: (request) =>
+        new Promise((resolve, reject) => {
+          const { signal, url, bytesMax } = request
+          signal?.throwIfAborted()
+          if (!isAlive()) return
+          const end = (settle: () => void): void => {
+            timer.cancel()
+            signal?.removeEventListener('abort', abort)
+            settle()
+          }
+          const fail = (error: unknown): void => end(() => reject(error))
+          const abort = (): void => fail(signal!.reason)
+          const timer = timers.after(request.timeoutMs, () =>
+            fail(systemError('ETIMEDOUT', 'request', url)),
+          )
+          signal?.addEventListener('abort', abort)
+          const receive = (response: HttpClientResponse): void =>
+            response.body.length > bytesMax
+              ? fail(systemError('EMSGSIZE', 'request', url))
+              : end(() => resolve(response))
+          const body = request.body && Buffer.from(request.body)
+          this.deliver({ ...request, body }, from).then(
+            (response) => timers.after(LATENCY_MS, () => receive(response)),
+            (error) => timers.after(LATENCY_MS, () => fail(error)),
+          )
+        }),
+    }
+  }
+
+  private async deliver(request: HttpClientRequest, from: string): Promise<HttpClientResponse> {
+    const { scheduler } = this
+    const sleep = (ms: number): Promise<void> =>
+      new Promise((resolve) => void scheduler.after(ms, 'http', resolve))
+    await sleep(LATENCY_MS)
+    const { origin } = new URL(request.url)
+    const handler = this.handlers.get(origin)
+    if (handler === undefined) throw systemError('ECONNREFUSED', 'connect', origin)
+    const wallMs = (): number => Math.floor(this.epochMs + scheduler.nowMs)
+    return handler(request, { from, sleep, wallMs })
+  }
+}
