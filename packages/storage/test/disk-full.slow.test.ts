@@ -298,7 +298,7 @@ describe('disk full: the reserve', () => {
   function countingPorts(ports: StorePorts, counts: { full: number }): StorePorts {
     const disk: Disk = new Proxy(ports.disk, {
       get: (target, name: keyof Disk) => {
-        if (name !== 'open') return target[name].bind(target)
+        if (name !== 'open') return target[name]?.bind(target)
         return async (path: string, mode: 'read' | 'append' | 'create') =>
           countingFile(await target.open(path, mode), counts)
       },
