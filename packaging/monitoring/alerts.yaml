@@ -124,6 +124,23 @@ groups:
           summary: 'replicas led by {{ $labels.instance }} were not compared for a day'
           description: Deleted keys keep their space until then. Is a node down, or the load too high?
 
+      - alert: CassiopeiaBackupLate
+        expr: max(cassiopeia_problem_seconds{problem="backup-late"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'backups have been late for {{ $value | humanizeDuration }}'
+          description: >-
+            cassio status names the repository. See whether cassio backup runs, and read its output. If backups were
+            ended on purpose, type cassio backup ADDRESS --stop.
+
+      - alert: CassiopeiaRestoreStalled
+        expr: max(delta(cassiopeia_restore_done_ratio[15m])) == 0 and max(cassiopeia_restore_done_ratio)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'a restore makes no progress, and the data is incomplete'
+          description: Repeat its command to continue it. To keep the data as it is, type cassio restore --cancel.
+
       - alert: CassiopeiaCertificate
         expr: max by (node) (cassiopeia_problem_seconds{problem="certificate"}) > 300
         labels: { severity: warning }

@@ -1,5 +1,5 @@
 import type { MemberStatus, NodeStatus } from '@cassiopeia/protocol'
-import { plural } from './format'
+import { formatSpan, plural } from './format'
 
 export interface Summary {
   readonly tone: 'good' | 'warn' | 'bad'
@@ -31,6 +31,14 @@ export function summarise(status: NodeStatus): Summary {
     }
   }
   const all = members.length === 1 ? 'The only node is up' : `All ${members.length} nodes are up`
+  if (status.restore !== undefined) {
+    const detail = `A restore is at ${Math.floor(status.restore.done * 100)}%: the data is incomplete until it has ended.`
+    return { tone: 'warn', title: all, detail }
+  }
+  const late = (status.backups ?? []).filter(({ isLate }) => isLate).map(({ to }) => to)
+  if (late.length > 0) {
+    return { tone: 'warn', title: all, detail: `Backups to ${late.join(' and ')} are late.` }
+  }
   if (move === null || move === undefined) return { tone: 'good', title: all }
   return { tone: 'good', title: all, detail: 'Data is moving between them.' }
 }
@@ -44,6 +52,12 @@ export function shareOf(
   { partitionBits }: Pick<NodeStatus, 'partitionBits'>,
 ): number {
   return partitions / 2 ** partitionBits
+}
+
+/** The age of the newest backup in any repository. Pure. */
+export function lastBackupOf({ backups = [] }: Pick<NodeStatus, 'backups'>): string {
+  const agesMs = backups.flatMap(({ ageMs }) => ageMs ?? [])
+  return agesMs.length === 0 ? 'None' : `${formatSpan(Math.min(...agesMs))} ago`
 }
 
 export function stateOf({ state, role, readOnly }: MemberStatus): string {

@@ -1,4 +1,5 @@
 import {
+  type BackupStatus,
   describeBlocker,
   type HintStatus,
   type MemberStatus,
@@ -12,6 +13,7 @@ import type { Style } from './style'
 import { type Column, compareAddresses, renderTable } from './table'
 import { renderTlsSummary } from './tls'
 import { formatBytes, formatDuration } from './units'
+import { renderMessage } from './value'
 
 /** Shows a node's view of itself and of the members. Pure. */
 export function renderStatus(status: NodeStatus, verbose: boolean, style: Style): string {
@@ -21,6 +23,7 @@ export function renderStatus(status: NodeStatus, verbose: boolean, style: Style)
     renderMembers(status, verbose, style),
     status.move ? renderMove(status.move) : '',
     renderOldest(status, style),
+    (status.backups ?? []).map((backup) => renderBackup(backup, style)).join('\n'),
     renderFeatureLevel(status),
     renderTlsSummary(status, style),
   ]
@@ -92,6 +95,12 @@ function buildOf({
   commit,
 }: Pick<MemberStatus, 'version' | 'commit'>): string | undefined {
   return commit === undefined ? version : `${version} (${commit})`
+}
+
+function renderBackup({ to, ageMs, everyMs, isLate }: BackupStatus, style: Style): string {
+  const age = ageMs === null ? 'none yet' : renderAge(ageMs)
+  const schedule = everyMs === null ? '' : `, due every ${formatDuration(everyMs)}`
+  return `last backup to ${renderMessage(to)}: ${isLate ? style.red(age) : age}${schedule}`
 }
 
 function renderFeatureLevel(status: NodeStatus): string {

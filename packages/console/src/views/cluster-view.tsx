@@ -1,7 +1,7 @@
 import type { NodeStatus } from '@cassiopeia/protocol'
 import type { KeyName } from '../api/key-name'
 import type { TrafficHistory } from '../charts/use-traffic'
-import { summarise } from '../cluster-summary'
+import { lastBackupOf, summarise } from '../cluster-summary'
 import { formatBytes, formatCount } from '../format'
 import { ProblemNote } from '../parts/problem-note'
 import type { Poll } from '../parts/use-poll'
@@ -56,6 +56,10 @@ export function ClusterView({ status, traffic, theme, onKey }: ClusterViewProps)
         <div>
           <dt>Epoch of the cluster map</dt>
           <dd>{formatCount(answer.epoch)}</dd>
+        </div>
+        <div>
+          <dt>Last backup</dt>
+          <dd>{lastBackupOf(answer)}</dd>
         </div>
       </dl>
       <MembersTable status={answer} traffic={traffic} />

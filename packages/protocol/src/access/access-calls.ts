@@ -1,4 +1,4 @@
-import type { Category, Grant, GrantKind, TlsRequirement, UserLimits } from './cluster-access'
+import type { Category, Grant, GrantKind, TlsRequirement, User, UserLimits } from './cluster-access'
 import type { PermissionList } from './permissions'
 
 /**
@@ -59,6 +59,14 @@ export type AccessEdit<Password = GivenPassword> =
       readonly isOwn?: boolean
     }
   | { readonly do: 'tls'; readonly mode: TlsRequirement }
+  | {
+      /** Sets the users of a backup, with the hashes of their passwords. Others stay. */
+      readonly do: 'restore-users'
+      /** Clients send them as `storedAccess` returns them, each with its `saltClusterId`. */
+      readonly users: readonly User[]
+      /** Whether existing users stay as they are. */
+      readonly onlyMissing: boolean
+    }
 
 /** The result of a change of users, tokens or the TLS mode. */
 export interface AccessAnswer {

@@ -82,6 +82,11 @@ export interface User {
   readonly withheld: readonly Category[]
   /** Absent if the user has none. Needs `FeatureLevel.userLimits`. */
   readonly limits?: UserLimits
+  /**
+   * For a restored user: the id of the cluster that salts its passwords, if that is another one.
+   * Needs `FeatureLevel.cuts`.
+   */
+  readonly saltClusterId?: string
 }
 
 /** The cluster's TLS mode. With 'required', nodes refuse plain-text connections. */
@@ -130,7 +135,10 @@ export function storedAccess({ users, revoked, tls, edits }: ClusterAccess): unk
       user.byCertificate,
       user.grants.map(({ kind, prefix }) => [GRANT_KINDS.indexOf(kind), prefix]),
       user.withheld.map((category) => CATEGORIES.indexOf(category)),
-      ...(user.limits ? [LIMIT_NAMES.map((name) => user.limits![name] ?? 0)] : []),
+      ...((user.limits ?? user.saltClusterId)
+        ? [LIMIT_NAMES.map((name) => user.limits?.[name] ?? 0)]
+        : []),
+      ...(user.saltClusterId ? [user.saltClusterId] : []),
     ]),
     revoked: revoked.map((id) => Buffer.from(id, 'hex')),
     tls,
@@ -159,8 +167,10 @@ function parseUser(stored: unknown): User | undefined {
   const [name, sinceEpoch, tokenEpoch, isEnabled, passwords, byCertificate, grants, withheld] =
     stored
   const limits: unknown = stored[8] ?? []
+  const saltClusterId: unknown = stored[9] ?? ''
   const isValid =
     isUserName(name) &&
+    typeof saltClusterId === 'string' &&
     [sinceEpoch, tokenEpoch].every(Number.isSafeInteger) &&
     [isEnabled, byCertificate].every((flag) => typeof flag === 'boolean') &&
     areBytes(passwords) &&
@@ -181,6 +191,7 @@ function parseUser(stored: unknown): User | undefined {
       prefix: Buffer.from(prefix),
     })),
     withheld: withheld.map((category) => CATEGORIES[category]!),
+    ...(saltClusterId !== '' && { saltClusterId }),
   }
   return withLimits(user, { connections: limits[0] ?? 0, requestsPerSecond: limits[1] ?? 0 })
 }

@@ -102,6 +102,9 @@ export class AccessCalls {
     if ('rules' in edit && edit.rules.some((rule) => rule.do === 'limit')) {
       this.parts.membership.features.require(FeatureLevel.userLimits, 'limits of users')
     }
+    if (edit.do === 'restore-users') {
+      this.parts.membership.features.require(FeatureLevel.cuts, 'restores of users')
+    }
     const isOwn = edit.do === 'revoke-token' && need === 'login'
     const hashed = { ...(await this.withHashes(edit, login)), ...(isOwn && { isOwn }), editId }
     // The caller may have lost the permission while it waited for the hashes.
@@ -192,6 +195,7 @@ export async function audited<Result>(
 function needOf(edit: AccessEdit<DigestedPassword>, login: Login): Need {
   const { user, principal } = login
   if (edit.do === 'tls') return 'members'
+  if (edit.do === 'restore-users') return 'root'
   if (edit.do === 'revoke-token') return revokesOwn(edit.id, login) ? 'login' : 'users'
   const isOwn =
     edit.do === 'change-user' &&

@@ -249,7 +249,7 @@ export class AccessControl implements LoginOwner {
   /** @throws CassioError CASSIO_UNAVAILABLE while the node has no cluster map. */
   saltOf(user: string): Buffer {
     if (this.clusterId === undefined) throw this.parts.notFormed()
-    return passwordSalt(this.clusterId, user)
+    return passwordSalt(this.directory.find(user)?.saltClusterId ?? this.clusterId, user)
   }
 
   /** Call it with each cluster map, once that is durable. */

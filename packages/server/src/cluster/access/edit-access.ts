@@ -105,9 +105,42 @@ function apply(access: ClusterAccess, edit: AccessEdit<HashedPassword>, epoch: n
       const users = access.users.filter(({ name }) => !edit.names.includes(name))
       return { access: { ...access, users }, changed: access.users.length - users.length }
     }
+    case 'restore-users':
+      return restoreUsers(access, edit, epoch)
     default:
       return editUser(access, edit, epoch)
   }
+}
+
+/**
+ * The epochs of a backup mean nothing here. An existing user keeps its own, so its connections
+ * stay and its revoked tokens do not return. Revoked ids and the TLS mode stay, too.
+ */
+function restoreUsers(
+  access: ClusterAccess,
+  edit: Extract<AccessEdit<HashedPassword>, { readonly do: 'restore-users' }>,
+  epoch: number,
+): EditResult {
+  const byName = new Map(access.users.map((user) => [user.name, user]))
+  let changed = 0
+  for (const saved of edit.users) {
+    const known = byName.get(saved.name)
+    const { sinceEpoch = epoch, tokenEpoch = epoch } = known ?? {}
+    const user = { ...saved, sinceEpoch, tokenEpoch }
+    if (known !== undefined && (edit.onlyMissing || isSameUser(known, user))) continue
+    checkBounds(user)
+    byName.set(user.name, user)
+    changed += 1
+  }
+  if (byName.size > USERS_MAX)
+    throw refused(`a cluster can have ${USERS_MAX} users`, 'Remove some.')
+  const users = [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+  return { access: { ...access, users }, changed }
+}
+
+function isSameUser(a: User, b: User): boolean {
+  const encode = (user: User) => encodeAccess({ users: [user], revoked: [], tls: 'optional' })
+  return encode(a).equals(encode(b))
 }
 
 function editUser(
@@ -136,9 +169,8 @@ function editUser(
   const ruled = rules.reduce((each, rule) => applyRule(each, rule, epoch), start)
   const granted = rules.flatMap((rule) => (rule.do === 'grant' ? [rule as Grant] : []))
   const user = edit.do === 'change-user' ? withEffect(ruled, granted) : ruled
-  const only = (each: User) => encodeAccess({ ...access, users: [each], revoked: [] })
   // If the same user is added again, the first answer was probably lost.
-  if (known !== undefined && only(known).equals(only(user))) return { access, changed: 0 }
+  if (known !== undefined && isSameUser(known, user)) return { access, changed: 0 }
   if (known !== undefined && isAdded) {
     throw refused(`the user ${name} exists already`, '`cassio users` shows its grants.')
   }

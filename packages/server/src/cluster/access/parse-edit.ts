@@ -9,10 +9,13 @@ import {
   isUserLimit,
   isUserName,
   LIMIT_NAMES,
+  PASSWORD_HASH_BYTES,
+  parseStoredAccess,
   passwordDigest,
   ROOT_USER,
   TOKEN_PREFIX,
   USER_LIMIT_MAX,
+  type User,
   type UserLimits,
   type UserRule,
 } from '@cassiopeia/protocol'
@@ -33,7 +36,7 @@ type Fields = Readonly<Record<string, unknown>>
  * @throws CassioError CASSIO_INVALID.
  */
 export function parseEdit(given: unknown): AccessEdit<DigestedPassword> {
-  const { do: action, name, names, rules, id, mode } = (given ?? {}) as Fields
+  const { do: action, name, names, rules, id, mode, users, onlyMissing } = (given ?? {}) as Fields
   switch (action) {
     case 'add-user':
     case 'change-user':
@@ -49,6 +52,8 @@ export function parseEdit(given: unknown): AccessEdit<DigestedPassword> {
     }
     case 'remove-users':
       return { do: action, names: listOf(names, USERS_MAX, 'names').map(parseName) }
+    case 'restore-users':
+      return { do: action, users: parseUsers(users), onlyMissing: onlyMissing === true }
     case 'revoke-token':
       if (isTokenId(id)) return { do: action, id }
       throw invalid("a token's id has 32 hexadecimal digits")
@@ -65,6 +70,7 @@ export function describeEdit(edit: AccessEdit<unknown>): string {
   if (edit.do === 'tls') return `tls ${edit.mode}`
   if (edit.do === 'revoke-token') return `revoke-token ${edit.id}`
   if (edit.do === 'remove-users') return `remove-users ${edit.names.join(' ')}`
+  if (edit.do === 'restore-users') return [edit.do, ...edit.users.map(({ name }) => name)].join(' ')
   return [`${edit.do} ${edit.name}`, ...edit.rules.map(describeRule)].join(', ')
 }
 
@@ -80,6 +86,19 @@ function describeRule(rule: UserRule<unknown>): string {
   if ('kinds' in rule) return `${rule.do} ${rule.kinds.join(' ')}`
   if ('categories' in rule) return `${rule.do} ${rule.categories.join(' ')}`
   return 'isAccepted' in rule ? `certificate ${rule.isAccepted ? 'on' : 'off'}` : rule.do
+}
+
+function parseUsers(given: unknown): readonly User[] {
+  const stored = { users: listOf(given, USERS_MAX, 'users'), revoked: [], tls: 'optional' }
+  const users = parseStoredAccess(stored)?.users
+  const hasHashes = ({ passwords }: User) =>
+    passwords.every(({ length }) => length === PASSWORD_HASH_BYTES)
+  if (users === undefined || !users.every(hasHashes)) throw invalid('the users are malformed')
+  for (const { name, grants } of users) {
+    parseName(name)
+    for (const { kind, prefix } of grants) parsePrefix(kind, prefix)
+  }
+  return users
 }
 
 function parseRule(given: unknown): UserRule<DigestedPassword> {
