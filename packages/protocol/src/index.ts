@@ -41,6 +41,7 @@ export {
   PREFIX_GRANTS,
   PRIVILEGES,
   type Privilege,
+  parseStoredAccess,
   ROOT_USER,
   storedAccess,
   type TlsRequirement,

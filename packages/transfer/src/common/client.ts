@@ -1,23 +1,8 @@
-import type {
-  ClientFiles,
-  Entry,
-  ItemsPage,
-  ScanEntry,
-  StagedCollection,
-  WriteReceipt,
-} from '@cassiopeia/client'
-import type { ClusterMap, ConsistencyLevel } from '@cassiopeia/protocol'
+import type { KeyReader, StoredRequest, TransferRequest } from '@cassiopeia/backup'
+import type { ClientFiles, ScanEntry, StagedCollection, WriteReceipt } from '@cassiopeia/client'
+import type { ClusterMap } from '@cassiopeia/protocol'
 
-export interface TransferRequest {
-  readonly consistency?: ConsistencyLevel
-  readonly timeoutMs?: number
-  readonly signal?: AbortSignal
-}
-
-/** Returns values as `StoredValue`. */
-export interface StoredRequest extends TransferRequest {
-  readonly valueEncoding?: 'stored'
-}
+export type { StoredRequest, TransferRequest }
 
 export interface TransferWrite extends TransferRequest {
   readonly expiresAtMs?: number
@@ -31,17 +16,10 @@ export interface TransferScan extends StoredRequest {
   readonly after?: string | Buffer
 }
 
-export interface TransferPages extends TransferRequest {
-  readonly pageSize?: number
-  readonly from?: string
-}
-
 /** The methods of `CassioClient` that transfers need. */
-export interface TransferClient {
+export interface TransferClient extends KeyReader {
   set(key: string | Buffer, value: unknown, options: TransferWrite): Promise<WriteReceipt>
-  getEntry(key: string | Buffer, options: StoredRequest): Promise<Entry | undefined>
   scan(options: TransferScan): AsyncIterable<ScanEntry<unknown, Buffer>>
-  itemPages(key: string | Buffer, options: TransferPages): AsyncIterable<ItemsPage>
   stage(key: string | Buffer): Pick<StagedCollection, keyof StagedCollection>
   where(key: string | Buffer): { readonly partition: number }
   clusterMap(): Pick<ClusterMap, 'clusterId' | 'partitionBits'>

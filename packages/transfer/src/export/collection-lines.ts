@@ -1,9 +1,8 @@
+import { readEntry, readPages, retried } from '@cassiopeia/backup'
 import type { StoredValue } from '@cassiopeia/client'
 import type { RetryPolicy } from '@cassiopeia/env'
 import { abbreviate, CassioError, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest } from '../common/client'
-import { readEntry, readPages } from '../common/collection-pages'
-import { retried } from '../common/retried'
 import type { StoredEntry } from '../formats/lines'
 
 /** A key that is replaced while its pages are read is begun at most this often. */

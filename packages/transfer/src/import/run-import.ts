@@ -1,15 +1,14 @@
+import { InFlightCalls, keyId, StagedWrite } from '@cassiopeia/backup'
 import { StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import { abbreviate, CassioError, isTransient } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest, TransferWrite } from '../common/client'
-import { StagedWrite } from '../common/collection-pages'
 import { invalid } from '../common/errors'
 import { KeySet } from '../common/key-set'
 import type { RecordBatches, TransferRecord } from '../formats/lines'
 import { stored } from '../formats/notation'
 import { PageSequence } from '../formats/page-sequence'
 import { type CheckpointFile, type ImportCheckpoint, ImportChecksums } from './checkpoint'
-import { InFlightCalls, keyId } from './in-flight-calls'
 
 export interface ImportOptions {
   readonly request: TransferRequest

@@ -1,15 +1,20 @@
+import {
+  CollectionDigest,
+  digestOfKey,
+  InFlightCalls,
+  keyId,
+  PAGE_BYTES,
+  readEntry,
+} from '@cassiopeia/backup'
 import { StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import { isTransient } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest } from '../common/client'
-import { CollectionDigest } from '../common/collection-digest'
-import { digestOfKey, PAGE_BYTES, readEntry } from '../common/collection-pages'
 import { invalid } from '../common/errors'
 import { KeySet } from '../common/key-set'
 import type { RecordBatches, TransferRecord } from '../formats/lines'
 import { isSameStored, isSameValue } from '../formats/notation'
 import { PageSequence } from '../formats/page-sequence'
-import { InFlightCalls, keyId } from './in-flight-calls'
 import { packedValue, prefixed } from './run-import'
 
 export type DifferenceKind = 'missing' | 'value' | 'expiry' | 'stamp' | 'extra'

@@ -1,9 +1,8 @@
+import { CollectionDigest, digestOfKey, readEntry } from '@cassiopeia/backup'
 import type { StoredValue } from '@cassiopeia/client'
 import type { RetryPolicy } from '@cassiopeia/env'
 import { DataType, ITEMS_TYPE_AT } from '@cassiopeia/protocol'
 import type { CopyTarget, TransferRequest } from '../common/client'
-import { CollectionDigest } from '../common/collection-digest'
-import { digestOfKey, readEntry } from '../common/collection-pages'
 import type { SourceCollection, SourceValue } from './source'
 
 export interface KeyComparison {

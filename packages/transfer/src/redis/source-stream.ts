@@ -1,5 +1,5 @@
+import { bytesOf, groupsOf, PAGE_ITEMS } from '@cassiopeia/backup'
 import { type StoredGroup, storedStream, storedStreamWithGroups } from '@cassiopeia/server'
-import { bytesOf, groupsOf, PAGE_ITEMS } from '../common/collection-pages'
 import type { RedisCaller, Reply } from './connection'
 
 type StreamId = StoredGroup['lastId']

@@ -1,6 +1,6 @@
+import { PAGE_BYTES } from '@cassiopeia/backup'
 import { StoredValue } from '@cassiopeia/client'
 import { DATA_TYPE_BYTES_MAX, EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
-import { PAGE_BYTES } from '../common/collection-pages'
 import { type Login, RedisConnection, RedisErrorReply, type Reply } from './connection'
 import type { Reason } from './skipped-keys'
 import { COLLECTION_TYPES, sourcePages } from './source-pages'

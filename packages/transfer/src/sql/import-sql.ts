@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { InFlightCalls } from '@cassiopeia/backup'
 import type { ClientSql, SqlOptions } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import {
@@ -15,7 +16,6 @@ import { invalid } from '../common/errors'
 import type { OpenInput } from '../common/open-input'
 import type { Progress } from '../common/progress'
 import type { CheckpointFile } from '../import/checkpoint'
-import { InFlightCalls } from '../import/in-flight-calls'
 import { RowCopier } from './copy-rows'
 import { type FileOptions, loadFile } from './load-file'
 import { checkSize, type ImportPlan, planImport, sizeOf, type TablePlan } from './plan-import'

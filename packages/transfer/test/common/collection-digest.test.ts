@@ -1,8 +1,8 @@
+import { CollectionDigest } from '@cassiopeia/backup'
 import { StoredValue } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
 import { storedHash, storedList, storedSet } from '@cassiopeia/server'
 import { chooseSeed } from '../../../../test/seed'
-import { CollectionDigest } from '../../src/common/collection-digest'
 import { formatEntry, readEntryLine } from '../../src/formats/lines'
 
 const SEED = chooseSeed()

@@ -1,7 +1,12 @@
-import type { Entry, ItemsPage, StagedCommitOptions, StoredValue } from '@cassiopeia/client'
+import type {
+  Entry,
+  ItemsPage,
+  StagedCollection,
+  StagedCommitOptions,
+  StoredValue,
+} from '@cassiopeia/client'
 import type { RetryPolicy } from '@cassiopeia/env'
-import { type CassioError, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
-import type { TransferClient, TransferRequest } from './client'
+import { type CassioError, type ConsistencyLevel, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
 import { CollectionDigest } from './collection-digest'
 import { retried } from './retried'
 
@@ -12,7 +17,27 @@ export const PAGE_BYTES: number = 1024 * 1024
 /** Pages expire by themselves, so a run does not wait long to discard them. */
 const DISCARD_MS = 2_000
 
-type Reader = Pick<TransferClient, 'getEntry' | 'itemPages'>
+export interface TransferRequest {
+  readonly consistency?: ConsistencyLevel
+  readonly timeoutMs?: number
+  readonly signal?: AbortSignal
+}
+
+/** Returns values as `StoredValue`. */
+export interface StoredRequest extends TransferRequest {
+  readonly valueEncoding?: 'stored'
+}
+
+export interface TransferPages extends TransferRequest {
+  readonly pageSize?: number
+  readonly from?: string
+}
+
+/** The methods of `CassioClient` that read a key of any size. */
+export interface KeyReader {
+  getEntry(key: string | Buffer, options: StoredRequest): Promise<Entry | undefined>
+  itemPages(key: string | Buffer, options: TransferPages): AsyncIterable<ItemsPage>
+}
 
 /** Splits items into groups for pages. An item that would make its group too large begins one. */
 export function* groupsOf<Item>(
@@ -37,7 +62,7 @@ export function bytesOf(parts: readonly Buffer[]): number {
 
 /** Reads a key as it is stored. @returns 'large' for a collection that must be read in pages. */
 export function readEntry(
-  client: Reader,
+  client: KeyReader,
   key: string | Buffer,
   request: TransferRequest,
 ): Promise<Entry | 'large' | undefined> {
@@ -52,7 +77,7 @@ export function readEntry(
  * @throws CassioError CASSIO_INVALID if the value is no collection.
  */
 export async function* readPages(
-  client: Reader,
+  client: KeyReader,
   key: string | Buffer,
   request: TransferRequest,
   retryPolicy: RetryPolicy,
@@ -80,7 +105,7 @@ export async function* readPages(
  * @returns undefined if the key has no value, or loses it meanwhile.
  */
 export async function digestOfKey(
-  client: Reader,
+  client: KeyReader,
   key: string | Buffer,
   request: TransferRequest,
   retryPolicy: RetryPolicy,
@@ -105,7 +130,7 @@ export class StagedWrite {
   private isOver = false
 
   constructor(
-    private readonly staged: ReturnType<TransferClient['stage']>,
+    private readonly staged: Pick<StagedCollection, 'append' | 'commit' | 'discard'>,
     { consistency: _, ...options }: TransferRequest,
     private readonly retryPolicy: RetryPolicy,
   ) {
