@@ -22,6 +22,7 @@ export {
   COPY_ID_BYTES,
   chunkKey,
   copyKey,
+  FILES_PREFIX,
   type FileName,
   fileKey,
   ID_BYTES,

@@ -9,8 +9,18 @@ export interface SavedPoint extends CellSource, Moment {
   readonly name: string
   /** The size of the cells and files in all those points, before compression. */
   readonly bytes: number
-  /** The size of the largest value in them, except for the headers of collections. */
+  /**
+   * The least `valueBytesMax` of nodes that accept their values. Headers of collections, data types
+   * up to their own limit and the keys of files do not count.
+   */
   readonly valueBytesMax: number
+  /**
+   * Whether `chunksOf` has this large file. If not, and it is not in place either, the file was
+   * deleted before the runner could copy it.
+   */
+  hasFile(upload: Buffer): boolean
+  /** Whether the content of this file was left in the cluster's own bucket: `--files-in-place`. */
+  isInPlace(upload: Buffer): boolean
   /**
    * The chunks of a large file in their order. They are saved apart from the chains, so `cells`
    * does not have them.

@@ -82,15 +82,17 @@ function isIntegerIn(value: number, min: number, max: number): boolean {
   return Number.isInteger(value) && value >= min && value <= max
 }
 
+type Layout = Pick<FileRecord, 'upload' | 'size' | 'chunkBytes'>
+
 /** Whether the copy belongs to this file. An upload's id may be used again for another file. */
-export function isCopyOf(copy: CopyRecord, sha256: Buffer, file: FileRecord): boolean {
+export function isCopyOf(copy: CopyRecord, sha256: Buffer, file: Layout): boolean {
   const { upload, size, chunkBytes } = file
   const isSameLayout = copy.size === size && copy.chunkBytes === chunkBytes
   return copy.sha256.equals(sha256) && copy.upload.equals(upload) && isSameLayout
 }
 
 /** Whether the bucket has the whole file. The replicas may then lack any of its chunks. */
-export function isInBucket(copy: CopyRecord, sha256: Buffer, file: FileRecord): boolean {
+export function isInBucket(copy: CopyRecord, sha256: Buffer, file: Layout): boolean {
   return (copy.phase === 'stored' || copy.phase === 'returning') && isCopyOf(copy, sha256, file)
 }
 

@@ -1,0 +1,108 @@
+import { pack, unpack } from '@cassiopeia/protocol'
+import type { Moment } from '../cells/cell-source'
+import { damaged } from './errors'
+import { STREAMS, type Stream } from './names'
+
+/**
+ * The manifest describes a point, and is written last: a point exists once it has one. Pure.
+ * @see docs/internals/formats/backup.md
+ */
+export interface Manifest extends Moment {
+  /** The whole name of the point before this one. A full backup has none. */
+  readonly parent?: string | undefined
+  readonly partitionBits: number
+  /** The `since` of the next increment. */
+  readonly next: Buffer
+  readonly cellCount: number
+  /** The size of the cells before compression. */
+  readonly cellBytes: number
+  readonly valueBytesMax: number
+  /** The large files that this point adds to its chain, and their size. */
+  readonly fileCount: number
+  readonly fileBytes: number
+  /** Those that it leaves in the cluster's own bucket. */
+  readonly inPlaceCount: number
+  readonly packs: Readonly<Record<Stream, readonly PackEntry[]>>
+}
+
+export interface PackEntry {
+  readonly salt: Buffer
+  /** The size of the object, and the offset of its last block, which is its index. */
+  readonly bytes: number
+  readonly indexAt: number
+  readonly lastPartition: number
+}
+
+type Check = (value: unknown) => boolean
+
+export const isCount: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0
+export const isBytes: Check = (value) => Buffer.isBuffer(value)
+export const isText: Check = (value) => typeof value === 'string'
+
+const FIELDS: Readonly<Record<Exclude<keyof Manifest, 'packs'>, Check>> = Object.freeze({
+  clusterId: isText,
+  takenAtMs: Number.isFinite,
+  featureLevel: isCount,
+  access: (value) => value === undefined || isBytes(value),
+  parent: (value) => value === undefined || isText(value),
+  partitionBits: (value) => isCount(value) && (value as number) <= 20,
+  next: isBytes,
+  cellCount: isCount,
+  cellBytes: isCount,
+  valueBytesMax: isCount,
+  fileCount: isCount,
+  fileBytes: isCount,
+  inPlaceCount: isCount,
+})
+const PACK_FIELDS = Object.freeze([isBytes, isCount, isCount, isCount])
+
+export function encodeManifest(manifest: Manifest): Buffer {
+  const fields: [string, unknown][] = Object.entries(manifest).filter(
+    ([name, value]) => name in FIELDS && value !== undefined,
+  )
+  for (const stream of STREAMS) {
+    const packs = manifest.packs[stream]
+    fields.push([stream, packs.map((one) => [one.salt, one.bytes, one.indexAt, one.lastPartition])])
+  }
+  return pack(Object.fromEntries(fields))
+}
+
+/** Ignores fields that it does not know. @throws CassioError CASSIO_CORRUPT. */
+export function decodeManifest(bytes: Buffer, name: string): Manifest {
+  const given = Object(unpackOrUndefined(bytes)) as Record<string, unknown>
+  const fields = Object.entries(FIELDS).map(([field, isValid]) => {
+    if (!isValid(given[field])) throw damaged(name, `has no valid ${field}`)
+    return [field, given[field]]
+  })
+  const packs = STREAMS.map((stream) => {
+    const rows = given[stream]
+    if (!isTable<[Buffer, number, number, number]>(rows, PACK_FIELDS)) {
+      throw damaged(name, `has no valid list of ${stream}`)
+    }
+    const entries = rows.map(([salt, bytes, indexAt, lastPartition]): PackEntry => {
+      if (indexAt >= bytes) throw damaged(name, 'names a pack without an index')
+      return { salt, bytes, indexAt, lastPartition }
+    })
+    return [stream, entries]
+  })
+  return { ...Object.fromEntries(fields), packs: Object.fromEntries(packs) }
+}
+
+export function unpackOrUndefined(bytes: Buffer): unknown {
+  try {
+    return unpack(bytes)
+  } catch {
+    return undefined
+  }
+}
+
+/** Whether `rows` is an array of arrays that begin with these columns. */
+export function isTable<Row>(rows: unknown, columns: readonly Check[]): rows is Row[] {
+  const isRow = (row: unknown) => Array.isArray(row) && columns.every((check, i) => check(row[i]))
+  return Array.isArray(rows) && rows.every(isRow)
+}
+
+/** The size of a point's packs in the bucket. */
+export function packBytesOf({ packs }: Manifest): number {
+  return STREAMS.flatMap((stream) => packs[stream]).reduce((sum, { bytes }) => sum + bytes, 0)
+}

@@ -1,0 +1,123 @@
+import type { Random } from '@cassiopeia/env'
+
+/**
+ * The names in a repository. Pure.
+ *
+ *     CLUSTER/CHAIN/POINT/manifest
+ *     CLUSTER/CHAIN/POINT/cells-000000
+ *     CLUSTER/uploads/UPLOAD/000000-COPY
+ *
+ * CHAIN and POINT are labels such as 000012-20261218T163000.250Z-5f3a9c01. The number orders them,
+ * also if the cluster's clock was set back. The random end keeps two runners from writing one name.
+ *
+ * @see docs/internals/formats/backup.md
+ */
+
+export interface Label {
+  /** The whole name, from the repository's root. */
+  readonly name: string
+  readonly number: number
+  readonly takenAtMs: number
+}
+
+export interface ChainName extends Label {
+  readonly cluster: string
+}
+
+/** Its `number` is 0 for the full backup, and one more than its parent's for an increment. */
+export interface PointName extends Label {
+  readonly cluster: string
+  /** CLUSTER/CHAIN. */
+  readonly chain: string
+}
+
+/** The sequences of packs that a point has. */
+export const STREAMS = Object.freeze(['records', 'cells', 'uploads'] as const)
+export type Stream = (typeof STREAMS)[number]
+
+export const COPY_ID_BYTES = 4
+const LABEL = /^(\d{6,12})-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d\.\d{3})Z-[\da-f]{8}$/
+const SEGMENT = /^[^/]+\/uploads\/([\da-f]{32})\/(\d{6,12})-([\da-f]{8})$/
+
+export function newChainName(
+  cluster: string,
+  number: number,
+  takenAtMs: number,
+  random: Random,
+): ChainName {
+  return parseChainName(`${cluster}/${newLabel(number, takenAtMs, random)}`)!
+}
+
+export function newPointName(
+  chain: string,
+  number: number,
+  takenAtMs: number,
+  random: Random,
+): PointName {
+  return parsePointName(`${chain}/${newLabel(number, takenAtMs, random)}`)!
+}
+
+export function parseChainName(name: string): ChainName | undefined {
+  const [cluster, label, ...rest] = name.split('/')
+  const parsed = parseLabel(label ?? '')
+  if (!cluster || parsed === undefined || rest.length > 0) return undefined
+  return { name, cluster, ...parsed }
+}
+
+export function parsePointName(name: string): PointName | undefined {
+  const slashAt = name.lastIndexOf('/')
+  const chain = parseChainName(name.slice(0, Math.max(0, slashAt)))
+  const parsed = parseLabel(name.slice(slashAt + 1))
+  return chain && parsed && { name, cluster: chain.cluster, chain: chain.name, ...parsed }
+}
+
+/** Orders the chains of a cluster, or the points of a chain, from the oldest. */
+export function byAge(a: Label, b: Label): number {
+  return a.number - b.number || (a.name < b.name ? -1 : Number(a.name > b.name))
+}
+
+export function manifestName(point: string): string {
+  return `${point}/manifest`
+}
+
+export function packName(point: string, stream: Stream, number: number): string {
+  return `${point}/${stream}-${digits(number)}`
+}
+
+export function uploadsFolder(cluster: string): string {
+  return `${cluster}/uploads/`
+}
+
+/** A part of a large file. `upload` and `copy` are hexadecimal. */
+export interface SegmentName {
+  readonly upload: string
+  readonly number: number
+  readonly copy: string
+}
+
+export function segmentName(cluster: string, { upload, number, copy }: SegmentName): string {
+  return `${uploadsFolder(cluster)}${upload}/${digits(number)}-${copy}`
+}
+
+export function parseSegmentName(name: string): SegmentName | undefined {
+  const [, upload, number, copy] = SEGMENT.exec(name) ?? []
+  return upload === undefined ? undefined : { upload, number: Number(number), copy: copy! }
+}
+
+function newLabel(number: number, takenAtMs: number, random: Random): string {
+  // biome-ignore lint/style/noRestrictedGlobals: it converts a given time, and reads no clock
+  const time = new Date(takenAtMs).toISOString().replaceAll(/[-:]/g, '')
+  return `${digits(number)}-${time}-${random.bytes(COPY_ID_BYTES).toString('hex')}`
+}
+
+function parseLabel(label: string): Omit<Label, 'name'> | undefined {
+  const [, number, year, month, day, hour, minute, second] = LABEL.exec(label) ?? []
+  if (number === undefined) return undefined
+  // biome-ignore lint/style/noRestrictedGlobals: it converts a given time, and reads no clock
+  const takenAtMs = new Date(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`).getTime()
+  return Number.isNaN(takenAtMs) ? undefined : { number: Number(number), takenAtMs }
+}
+
+function digits(number: number): string {
+  return String(number).padStart(6, '0')
+}

@@ -1,0 +1,75 @@
+import { cellSize, invariant } from '@cassiopeia/protocol'
+import { partitionOfCell } from '../cells/cell-pages'
+import type { CellPage, CellSource } from '../cells/cell-source'
+import { mergeSources } from '../cells/merge-sources'
+import type { Scratch } from '../cells/scratch'
+import { Chain, checkSegments, filesOf, type Point } from './chain'
+import type { PointName } from './names'
+import { packReaders, readStream } from './packs'
+import type { Repository } from './repository'
+import { readChunks } from './saved-files'
+import type { SavedPoint } from './saved-point'
+
+/**
+ * Opens a point for reading. It checks the key, all manifests that the point needs, and that each
+ * of their objects is there with its size. The bytes of an object are checked when it is read.
+ *
+ * @param scratch Takes merged increments if the chain is long.
+ * @throws CassioError CASSIO_CORRUPT; CASSIO_CONFIG for a wrong key; as the bucket does.
+ */
+export async function openPoint(
+  repository: Repository,
+  { name, chain, cluster }: PointName,
+  scratch: Scratch,
+): Promise<SavedPoint> {
+  const path = (await Chain.load(repository, chain)).pathTo(name)
+  const files = await filesOf(repository, path)
+  if (files.size > 0) {
+    const sizes = await repository.listSegments(cluster)
+    for (const file of files.values()) checkSegments(cluster, file, sizes)
+  }
+  const manifests = path.map(({ manifest }) => manifest)
+  const { clusterId, takenAtMs, featureLevel, access, partitionBits } = manifests.at(-1)!
+  const sources = path.map((point) => cellsOf(repository, point))
+  const merged = mergeSources(sources, scratch)
+  const fileOf = (upload: Buffer) => files.get(upload.toString('hex'))
+  const hasFile = (upload: Buffer) => (fileOf(upload)?.segments.length ?? 0) > 0
+  return {
+    ...{ name, clusterId, takenAtMs, featureLevel, access, partitionBits, hasFile },
+    bytes: manifests.reduce((sum, { cellBytes, fileBytes }) => sum + cellBytes + fileBytes, 0),
+    valueBytesMax: manifests.reduce((most, each) => Math.max(most, each.valueBytesMax), 0),
+    records: () => merged.records(),
+    cells: (options) => merged.cells(options),
+    isInPlace: (upload) => fileOf(upload)?.isInPlace === true,
+    chunksOf: (upload) => {
+      invariant(hasFile(upload), 'only a saved file is read')
+      return readChunks(repository, cluster, fileOf(upload)!)
+    },
+  }
+}
+
+/** The cells of one point, without those of the points before it. */
+function cellsOf(repository: Repository, { name, manifest }: Point): CellSource {
+  const { partitionBits, packs } = manifest
+  async function* pages(
+    stream: 'records' | 'cells',
+    from = 0,
+    to = Infinity,
+  ): AsyncGenerator<CellPage> {
+    const readers = packReaders(repository, name, stream, packs[stream])
+    for await (const { bytes, ...partitions } of readStream(readers, from, to)) {
+      let { firstPartition } = partitions
+      let at = 0
+      while (firstPartition < from) {
+        at += cellSize(bytes, at)
+        firstPartition = partitionOfCell(bytes, at, partitionBits)
+      }
+      yield { ...partitions, cells: bytes.subarray(at), firstPartition }
+    }
+  }
+  return {
+    partitionBits,
+    records: () => pages('records'),
+    cells: (options) => pages('cells', options?.fromPartition, options?.toPartition),
+  }
+}

@@ -1,0 +1,208 @@
+import type { Bucket, GetOptions } from '@cassiopeia/bucket'
+import type { Random } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
+import { damaged, isDamage } from './errors'
+import { decodeManifest, type Manifest } from './manifest'
+import {
+  byAge,
+  type ChainName,
+  manifestName,
+  type PointName,
+  parseChainName,
+  parsePointName,
+  parseSegmentName,
+  uploadsFolder,
+} from './names'
+import { openObject, SALT_BYTES, Seal, sealObject, type WholeObject } from './seal'
+
+/** How often an object is read before it counts as damaged: the fault may be one of the answer. */
+const READS_MAX = 3
+/** Requests for small objects that run at the same time. */
+export const REQUESTS_MAX = 16
+
+export interface RepositoryOptions {
+  /** The user's key. Without it, objects are written and expected unencrypted. */
+  readonly key?: Buffer | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The size of each object, by its name. */
+export type Sizes = ReadonlyMap<string, number>
+
+/** The contents of a chain's folder. */
+export interface ChainListing {
+  /** The points that have a manifest, from the oldest. */
+  readonly points: readonly PointName[]
+  /** The points without one. They are being written, or their runner was killed. */
+  readonly unfinished: readonly PointName[]
+  readonly sizes: Sizes
+}
+
+/**
+ * The backups in a bucket. This class lists, reads and writes their objects. The other parts:
+ *
+ * - `names`, `seal`, `manifest`, `packs` and `saved-files` are the format.
+ * - `chain` finds the points that a point needs, and checks that their objects exist.
+ * - `choose-point` and `open-point` give a restore its cells.
+ * - `verify` reads everything, and `retention` deletes what has expired.
+ *
+ * Methods reject as those of the bucket do. Objects with other names than ours are ignored.
+ */
+export class Repository {
+  constructor(
+    private readonly bucket: Bucket,
+    readonly random: Random,
+    private readonly options: RepositoryOptions = {},
+  ) {}
+
+  get address(): string {
+    return this.bucket.address
+  }
+
+  /** Returns the same repository, whose requests end with `signal` instead. */
+  until(signal: AbortSignal | undefined): Repository {
+    return new Repository(this.bucket, this.random, { ...this.options, signal })
+  }
+
+  /** The ids of the clusters that have a point. */
+  async clusters(): Promise<string[]> {
+    const clusters: string[] = []
+    for (const folder of await this.folders('')) {
+      if ((await this.latestPoint(folder)) !== undefined) clusters.push(folder)
+    }
+    return clusters.sort()
+  }
+
+  /** The chains of a cluster from the oldest, also those without a point. */
+  async chains(cluster: string): Promise<ChainName[]> {
+    const folders = await this.folders(`${cluster}/`)
+    return folders.flatMap((folder) => parseChainName(folder) ?? []).sort(byAge)
+  }
+
+  async listChain(chain: string): Promise<ChainListing> {
+    const sizes = new Map<string, number>()
+    const found = new Map<string, PointName>()
+    for await (const { name, bytes } of this.bucket.list(`${chain}/`, this.call)) {
+      const folder = name.slice(0, name.lastIndexOf('/'))
+      const point = found.get(folder) ?? parsePointName(folder)
+      if (point === undefined) continue
+      found.set(folder, point)
+      sizes.set(name, bytes)
+    }
+    const all = [...found.values()].sort(byAge)
+    const isFinished = ({ name }: PointName) => sizes.has(manifestName(name))
+    return { points: all.filter(isFinished), unfinished: all.filter((p) => !isFinished(p)), sizes }
+  }
+
+  /** The objects that hold a cluster's large files, or the file of one upload. */
+  async listSegments(cluster: string, upload?: string): Promise<Sizes> {
+    const sizes = new Map<string, number>()
+    const folder = uploadsFolder(cluster) + (upload === undefined ? '' : `${upload}/`)
+    for await (const { name, bytes } of this.bucket.list(folder, this.call)) {
+      if (parseSegmentName(name) !== undefined) sizes.set(name, bytes)
+    }
+    return sizes
+  }
+
+  /** The points of a cluster, from the oldest. */
+  async points(cluster: string): Promise<PointName[]> {
+    const chains: (readonly PointName[])[] = []
+    for (const { name } of await this.chains(cluster)) {
+      chains.push((await this.listChain(name)).points)
+    }
+    return chains.flat()
+  }
+
+  /** The last point of a cluster that was taken at `atMs` or earlier. */
+  async latestPoint(cluster: string, atMs = Infinity): Promise<PointName | undefined> {
+    for (const chain of (await this.chains(cluster)).reverse()) {
+      if (chain.takenAtMs > atMs) continue
+      const { points } = await this.listChain(chain.name)
+      const point = points.filter(({ takenAtMs }) => takenAtMs <= atMs).at(-1)
+      if (point !== undefined) return point
+    }
+    return undefined
+  }
+
+  /** Whether a point has a manifest. */
+  async has(point: string): Promise<boolean> {
+    return (await this.bucket.get(manifestName(point), this.call)) !== undefined
+  }
+
+  /** @throws CassioError as `openObject`. */
+  async manifest(point: string): Promise<Manifest> {
+    const name = manifestName(point)
+    return decodeManifest(await this.readObject({ name }), name)
+  }
+
+  /** @throws CassioError as `openObject`. */
+  readObject(object: WholeObject): Promise<Buffer> {
+    return this.read(object.name, undefined, (bytes) => openObject(this.options.key, object, bytes))
+  }
+
+  /**
+   * Reads an object or a range of it, and returns what `check` makes of it.
+   * @throws CassioError CASSIO_CORRUPT if the object is missing, or if `check` keeps throwing that.
+   */
+  async read<Result>(
+    name: string,
+    range: GetOptions['range'],
+    check: (bytes: Buffer) => Result,
+  ): Promise<Result> {
+    for (let reads = 1; ; reads++) {
+      const bytes = await this.bucket.get(name, { ...this.call, range })
+      if (bytes === undefined) throw damaged(name, 'is missing')
+      try {
+        return check(bytes)
+      } catch (error) {
+        if (!isDamage(error) || reads === READS_MAX) throw error
+      }
+    }
+  }
+
+  /** Seals an object, and writes it as `write` does. @returns its size. */
+  async writeObject(object: WholeObject, bytes: Buffer): Promise<number> {
+    const sealed = sealObject(this.options.key, this.random.bytes(SALT_BYTES), object, bytes)
+    await this.write(object.name, sealed)
+    return sealed.length
+  }
+
+  /**
+   * Stores an object under a name that was never used, and reads it back.
+   * @throws CassioError CASSIO_CORRUPT if the bucket returns other bytes. The object is deleted.
+   */
+  async write(name: string, bytes: Buffer): Promise<void> {
+    await this.bucket.put(name, bytes, this.call)
+    try {
+      await this.read(name, undefined, (found) => {
+        if (!found.equals(bytes)) throw damaged(name, 'was changed')
+      })
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      // If it stays, its readers find the damage.
+      await this.delete(name).catch(() => {})
+      const message = `${this.address} does not return the bytes that it was given for ${name}`
+      const advice = 'Check the bucket, its disks and proxies. This point was not saved.'
+      throw new CassioError('CASSIO_CORRUPT', message, { advice })
+    }
+  }
+
+  delete(name: string): Promise<void> {
+    return this.bucket.delete(name, this.call)
+  }
+
+  sealOf(name: string, salt: Buffer): Seal {
+    return new Seal(this.options.key, salt, name)
+  }
+
+  private get call(): { readonly signal: AbortSignal | undefined } {
+    return { signal: this.options.signal }
+  }
+
+  /** The folders in a folder, without the slash at their end. */
+  private async folders(folder: string): Promise<string[]> {
+    const names: string[] = []
+    for await (const name of this.bucket.folders(folder, this.call)) names.push(name.slice(0, -1))
+    return names
+  }
+}
