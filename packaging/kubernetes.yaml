@@ -8,6 +8,8 @@
 #
 #   kubectl scale statefulset cassiopeia --replicas 4
 #   kubectl exec cassiopeia-3 -- cassio members --add cassiopeia-3.cassiopeia:9000 --yes
+#
+# A pod that has lost its disk joins again. `cassio members` then shows the command that refills it.
 apiVersion: v1
 kind: Service
 metadata:
@@ -68,6 +70,8 @@ spec:
           env:
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: CASSIO_LISTEN
               value: 0.0.0.0:9000
             - name: CASSIO_ADVERTISE
@@ -78,6 +82,12 @@ spec:
             # only if they have found none for 10 s.
             - name: CASSIO_JOIN
               value: cassiopeia:9000
+            # A pod that was drained or removed empties its disk and joins again, instead of exiting.
+            - name: CASSIO_REJOIN
+              value: "true"
+            # Users who log in check the name that they have dialled against the certificate.
+            - name: CASSIO_TLS_NAMES
+              value: cassiopeia,cassiopeia.$(NAMESPACE),cassiopeia.$(NAMESPACE).svc,cassiopeia.$(NAMESPACE).svc.cluster.local
             - name: CASSIO_SECRET
               valueFrom: { secretKeyRef: { name: cassiopeia, key: secret } }
           # The node sizes all its budgets by the limit for memory.

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseAllDocuments } from 'yaml'
 import {
+  attributeName,
   environmentName,
   nodeFlags,
   parseNodeFlags,
@@ -19,9 +20,9 @@ function container() {
 /** The settings of the node in a pod. */
 function settingsOf(pod: string) {
   const env: { name: string; value?: string }[] = container().env
-  const texts = ['listen', 'advertise', 'members', 'join'].map((flag) => {
+  const texts = ['listen', 'advertise', 'members', 'join', 'rejoin', 'tls-names'].map((flag) => {
     const { value } = env.find(({ name }) => name === environmentName(flag))!
-    return [flag, value!.replace('$(POD)', pod)]
+    return [attributeName(flag), value!.replace('$(POD)', pod).replaceAll('$(NAMESPACE)', 'shop')]
   })
   const options = parseNodeFlags(nodeFlags(NODE_OPTION_TABLE), {
     ...Object.fromEntries(texts),
@@ -35,5 +36,24 @@ test('kubernetes: every pod joins a cluster that exists, and only the first thre
   for (const index of [0, 1, 2, 3, 10, 12, 20]) {
     const { members, join: seeds } = settingsOf(`cassiopeia-${index}`)
     expect([index, members.length, seeds]).toEqual([index, index < 3 ? 3 : 0, ['cassiopeia:9000']])
+  }
+})
+
+test('kubernetes: a user dials the Service by any of its names: the certificates have it', () => {
+  const { env } = container()
+  // Kubernetes expands only variables that stand before their use.
+  expect(env.slice(0, 2).map(({ name }: { name: string }) => name)).toEqual(['POD', 'NAMESPACE'])
+  expect(env[1].valueFrom).toEqual({ fieldRef: { fieldPath: 'metadata.namespace' } })
+  expect(settingsOf('cassiopeia-0').tlsNames).toEqual([
+    'cassiopeia',
+    'cassiopeia.shop',
+    'cassiopeia.shop.svc',
+    'cassiopeia.shop.svc.cluster.local',
+  ])
+})
+
+test('kubernetes: a pod has left or lost its disk: it joins again, and waits for its data', () => {
+  for (const pod of ['cassiopeia-0', 'cassiopeia-3']) {
+    expect(settingsOf(pod)).toMatchObject({ rejoin: true, replacesItself: true })
   }
 })

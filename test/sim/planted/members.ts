@@ -4,6 +4,7 @@ import { RackSpread } from '../../../packages/server/src/cluster/members/rack-sp
 import { Authority } from '../../../packages/server/src/cluster/topology/authority'
 import type { ClusterView } from '../../../packages/server/src/cluster/topology/cluster-view'
 import { FoundingGuard } from '../../../packages/server/src/cluster/topology/founding-guard'
+import { Joining } from '../../../packages/server/src/cluster/topology/joining'
 import { MapStore } from '../../../packages/server/src/cluster/topology/map-store'
 import { StartGate } from '../../../packages/server/src/node/start-gate'
 import { Coordinator } from '../../../packages/server/src/replication/coordinator/coordinator'
@@ -33,6 +34,28 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     suites: ['test/sim/scenarios/lost-founders'],
     tests: 'never a second cluster',
     plant: () => replaceGetter(FoundingGuard, 'mayFound', () => () => true),
+  },
+  {
+    rig: 'tests',
+    name: 'an empty founder that has seen a cluster founds another one later',
+    suites: ['test/sim/scenarios/lost-volumes'],
+    tests: 'three founders of five',
+    plant: () => replace(FoundingGuard, 'forbid', () => () => {}),
+  },
+  {
+    rig: 'tests',
+    name: 'a removed node deletes its data while the cluster rebuilds it',
+    suites: ['test/sim/scenarios/rejoin'],
+    tests: 'removed as dead',
+    plant: () =>
+      replace(
+        Joining,
+        'progress',
+        (original) =>
+          async function (this: Joining) {
+            return { ...((await original.call(this)) as object), move: null }
+          },
+      ),
   },
   {
     name: 'a move takes its leaver from any rack',

@@ -7,7 +7,7 @@ import {
   nodePortsWithHttp,
 } from '@cassiopeia/env'
 import { CassioError, errorToWire } from '@cassiopeia/protocol'
-import { NODE_OPTION_TABLE, type NodeOptions, startNode } from '@cassiopeia/server'
+import { NODE_OPTION_TABLE, type Node, type NodeOptions, startNode } from '@cassiopeia/server'
 import { readVersion } from '../installation'
 import { isStay, type NodeMessage } from '../local-cluster/node-messages'
 import { renderError, toCassioError } from '../output/error'
@@ -64,42 +64,59 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
 
   logger.info('starting', { version: readVersion(), node: process.version, data: flags.data })
   const stopping = stopRequested(logger)
-  const removal = new RemovalNotice()
+  let removal = new RemovalNotice()
   const options = readOptions(flags, io, logger, (error) => {
     if (error.code === 'CASSIO_REFUSED') removal.leave(error)
     else die('the node cannot go on')(error)
   })
   warnOfWriters(options.dataDirectory, logger)
-  const starting = startNode(options)
-  // A start with much to recover may take long. Interrupting it loses nothing.
-  const node = await logWhileRunning(
-    'still starting',
-    logger,
-    Promise.race([starting, stopping.then(() => undefined), removal.asFailure]),
-  )
-  if (node === undefined) {
-    starting.catch(() => {})
-    return ExitCode.ok
+  let node: Node | undefined
+  process.on('SIGHUP', () => void node?.reloadTls())
+  const close = (running: Node) =>
+    logWhileRunning('still stopping', logger, running.close()).catch(
+      die('the node did not stop in order'),
+    )
+  for (let isFirst = true; ; isFirst = false) {
+    node = await start(options, logger, stopping, removal)
+    if (node === undefined) return ExitCode.ok
+    void announce(io, log, { type: 'listening', nodeId: node.nodeId, address: node.address })
+    if (isFirst) tuneHeap(node)
+    // Rejected if the node is closed before the cluster has formed.
+    node.formed.then(
+      ({ clusterId, epoch }) => void announce(io, log, { type: 'formed', clusterId, epoch }),
+      () => {},
+    )
+    const reason = await Promise.race([stopping, removal.reason])
+    if (reason === undefined || options.rejoin === true) await close(node)
+    if (reason === undefined) return ExitCode.ok
+    if (!node.willRejoin) {
+      logger.info('the node has left the cluster and ends', { reason: reason.message })
+      await announce(io, log, { type: 'left', reason: reason.message })
+      return ExitCode.ok
+    }
+    logger.info('the node has left the cluster and joins again', {})
+    node = undefined
+    removal = new RemovalNotice()
   }
-  void announce(io, log, { type: 'listening', nodeId: node.nodeId, address: node.address })
-  process.on('SIGHUP', () => void node.reloadTls())
+}
+
+/** @returns undefined if the node is asked to stop first. */
+async function start(
+  options: NodeOptions,
+  logger: Logger,
+  stopping: Promise<void>,
+  removal: RemovalNotice,
+): Promise<Node | undefined> {
+  const starting = startNode(options)
+  starting.catch(() => {})
+  // A start with much to recover may take long. Interrupting it loses nothing.
+  const ends = [stopping.then(() => undefined), ...(options.rejoin ? [] : [removal.asFailure])]
+  return logWhileRunning('still starting', logger, Promise.race([starting, ...ends]))
+}
+
+function tuneHeap(node: Node): void {
   collectWhenIdle()
   if (node.context.settings.totalMemoryBytes < TIGHT_BYTES) keepHeapTight()
-  // Rejected if the node is closed before the cluster has formed.
-  node.formed.then(
-    ({ clusterId, epoch }) => void announce(io, log, { type: 'formed', clusterId, epoch }),
-    () => {},
-  )
-  const reason = await Promise.race([stopping, removal.reason])
-  if (reason !== undefined) {
-    logger.info('the node has left the cluster and ends', { reason: reason.message })
-    await announce(io, log, { type: 'left', reason: reason.message })
-    return ExitCode.ok
-  }
-  await logWhileRunning('still stopping', logger, node.close()).catch(
-    die('the node did not stop in order'),
-  )
-  return ExitCode.ok
 }
 
 /** Reports that the cluster has removed the node, which has then stopped by itself. */

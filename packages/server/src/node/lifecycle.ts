@@ -1,7 +1,7 @@
 import { sleep, type Timer, type Timers } from '@cassiopeia/env'
 import { CassioError, type ClusterMap, type JoinParams, parseAddress } from '@cassiopeia/protocol'
 import type { Counters } from '../base/common/counters'
-import type { NodeSettings } from '../base/common/options'
+import { asDiskFailure } from '../base/common/disk-failure'
 import type { SharedTimer } from '../base/common/shared-timer'
 import type { Acceptor } from '../base/transport/acceptor'
 import type { LoopTime } from '../base/transport/loop-time'
@@ -10,6 +10,7 @@ import type { AccessControl } from '../cluster/access/access-control'
 import type { GossipService } from '../cluster/gossip/gossip-service'
 import type { MembersService } from '../cluster/members/members-service'
 import type { Joining } from '../cluster/topology/joining'
+import { readKnownCluster, rememberCluster } from '../cluster/topology/known-cluster'
 import type { Membership } from '../cluster/topology/membership'
 import type { NodeIdentity } from '../cluster/topology/node-identity'
 import type { HttpGateway } from '../protocols/http/http-gateway'
@@ -22,17 +23,21 @@ import type { GenerationService } from '../services/collections/generation-servi
 import type { FileSweeper } from '../services/files/file-sweeper'
 import type { LeaseLoader } from '../services/leases/lease-loader'
 import type { NodeReports } from '../services/reports/node-reports'
-import type { NodeParts } from './node-parts'
+import { loadRejoin, type NodeParts } from './node-parts'
 import type { NodeServices } from './node-services'
 
 /** Starts a node's services, and stops them in an order that loses nothing it has acknowledged. */
 export class Lifecycle {
   /** See `Node.formed`. */
   readonly formed: Promise<ClusterMap>
+  /** See `Node.willRejoin`. */
+  willRejoin = false
   private settleFormed!: { resolve(map: ClusterMap): void; reject(error: CassioError): void }
   private regularWork: Timer | undefined
   private closing: Promise<void> | undefined
   private failed = false
+  /** Whether the cluster has removed this node, or does not let it join. */
+  private isRefused = false
 
   /** @param owner Fatal errors and stops go through the node, as they do from other services. */
   constructor(
@@ -54,6 +59,7 @@ export class Lifecycle {
     const stored = await membership.readStored()
     // A restarted node must not accept plain text if its map requires TLS.
     if (stored !== undefined) tls?.follow(stored)
+    if (this.parts.joining !== undefined && settings.members.length > 0) await this.recallCluster()
     gate.begin()
     await acceptor.listen(parseAddress(settings.listen))
     const { advertise, members, sync } = settings
@@ -97,22 +103,35 @@ export class Lifecycle {
   fail(error: CassioError): void {
     if (this.failed) return
     this.failed = true
+    this.isRefused = error.code === 'CASSIO_REFUSED'
     this.parts.ports.logger.error('the node stops', { code: error.code, reason: error.message })
     this.settleFormed.reject(error)
     void this.owner.close().catch(() => {})
     this.parts.settings.onFatal?.(error)
   }
 
+  /** Keeps a founder from founding a cluster if it has seen one before this start. */
+  private async recallCluster(): Promise<void> {
+    const { settings, ports } = this.parts
+    const clusterId = await readKnownCluster(ports.disk, settings.dataDirectory)
+    if (clusterId === undefined) return
+    this.services.membership.forbidFounding()
+    ports.logger.info('this node has seen a cluster, and founds no other', {
+      clusterId,
+      advice: 'If that cluster is gone for good, start with an empty directory.',
+    })
+  }
+
   /** Makes this node a member of the cluster that it joins, if it joins one. */
   private async join(): Promise<void> {
-    const { joining, settings } = this.parts
+    const { joining } = this.parts
     const { membership, members, context } = this.services
     if (joining === undefined) return
     try {
-      membership.offer(await joinCluster(joining, membership, members.own, settings))
+      membership.offer(await joinCluster(joining, membership, members.own, this.parts))
     } catch (error) {
       const isFatal = !context.isStopping && membership.view === undefined
-      if (isFatal) this.owner.onFatal(error as CassioError)
+      if (isFatal) this.owner.onFatal(asDiskFailure(error, 'the node cannot join') as CassioError)
     } finally {
       joining.close()
     }
@@ -148,6 +167,11 @@ export class Lifecycle {
     services.transport.repeatedLines.close()
     await Promise.all([parts.hints.close(), promisesKept, parts.audit.close()])
     await parts.spare.close()
+    if (this.isRefused && parts.settings.rejoin) {
+      const { latest } = services.membership
+      // A node without a map may be refused again and again, so its supervisor sets the pace.
+      this.willRejoin = (await loadRejoin().noteDeparture(parts, latest)) && latest !== undefined
+    }
     try {
       if (this.failed) await stamper.abandon()
       else await stamper.close()
@@ -266,7 +290,7 @@ async function joinCluster(
   joining: Joining,
   membership: Membership,
   own: JoinParams,
-  settings: NodeSettings,
+  { settings, ports }: NodeParts,
 ): Promise<ClusterMap> {
   if (settings.members.length === 0) return joining.join(own)
   const { map } = await joining.find()
@@ -280,5 +304,6 @@ async function joinCluster(
         `start it with an empty directory and --partition-bits ${map.partitionBits}`,
     )
   }
+  await rememberCluster(ports.disk, settings.dataDirectory, map.clusterId)
   return joining.join(own)
 }

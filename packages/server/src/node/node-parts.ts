@@ -108,6 +108,7 @@ export async function openNodeParts(
   }
   logMemory(given.memory, ports.logger)
   const tls = await NodeTls.open(given, ports)
+  if (given.rejoin) await loadRejoin().eraseIfLeft(given, ports, tls)
   const { settings, joining } = await resolveLayout(given, ports, tls)
   try {
     await tls?.certify(settings.listen, settings.advertise)
@@ -116,6 +117,10 @@ export async function openNodeParts(
     joining?.close()
     throw error
   }
+}
+
+export function loadRejoin(): typeof import('./rejoin') {
+  return require('./rejoin')
 }
 
 function logMemory({ totalBytes, source, shares, problem }: MemoryPlan, logger: Logger): void {

@@ -150,6 +150,14 @@ export class Node implements AcceptorOwner, MembershipOwner {
     return this.membership.features.level
   }
 
+  /**
+   * Whether this member has left its cluster and stopped, and will join again at its next start.
+   * See the option `rejoin`. Final once `close` has resolved.
+   */
+  get willRejoin(): boolean {
+    return this.lifecycle.willRejoin
+  }
+
   // Programs written for earlier releases read the following from the node itself.
 
   get membersEpoch(): number {
@@ -195,7 +203,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     const { mutualUse } = this.services.gossipService
     return (
       unreadiness(view, this.parts.stamper, level) ??
-      (this.parts.settings.foundsOrJoins ? replacementReason(view!) : undefined) ??
+      (this.parts.settings.replacesItself ? replacementReason(view!) : undefined) ??
       mutualUse.reason(view, this.parts.time.nowMs)
     )
   }

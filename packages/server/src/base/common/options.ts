@@ -36,6 +36,11 @@ export interface NodeOptions {
    * node never founds a cluster, unless `members` names it and it has found none for 10 s.
    */
   readonly join?: readonly string[] | undefined
+  /**
+   * After this node was drained or removed, its next start deletes its data and joins as a new
+   * node. Data that may be the only copy is kept, and the start fails. Needs `join`. Default false.
+   */
+  readonly rejoin?: boolean | undefined
   /** Founds a cluster with this node alone, which others can join. Default false. */
   readonly found?: boolean | undefined
   /**
@@ -311,6 +316,11 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
   },
   join: { type: 'texts', optional: true, doc: 'Nodes of the cluster that this node joins.' },
   found: { type: 'flag', default: false, doc: 'Found a cluster with this node alone.' },
+  rejoin: {
+    type: 'flag',
+    default: false,
+    doc: 'After this node was drained or removed: delete its data, and join as a new node.',
+  },
   foundImmediately: {
     type: 'flag',
     default: false,
@@ -711,8 +721,8 @@ export type NodeSettings = {
     ? NodeOptions[Name]
     : Exclude<NodeOptions[Name], undefined>
 } & {
-  /** Whether the node has both `members` and `join`, and so replaces itself after a lost disk. */
-  readonly foundsOrJoins: boolean
+  /** Whether the node keeps its options after a lost disk, and then replaces its former self. */
+  readonly replacesItself: boolean
   readonly memory: MemoryPlan
   /** `outputBytesMax` before a small total lowers it. See `LinkLimits`. */
   readonly clientOutputBytesMax: number
@@ -737,7 +747,7 @@ export function parseNodeOptions(options: NodeOptions): NodeSettings {
     listen,
     advertise: own,
     members: members.sort(),
-    foundsOrJoins: listed.length > 0 && join.length > 0,
+    replacesItself: join.length > 0 && (listed.length > 0 || parsed.rejoin),
     join: join.map(normal),
     secretsAlso: parsed.secretsAlso ?? [],
     auditPrefixes: parsed.auditPrefixes ?? [],
@@ -847,6 +857,9 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
       'a node needs one of members (all nodes that found a cluster together), join (nodes of an existing ' +
         'cluster) and found (a new cluster with this node alone)',
     )
+  }
+  if (parsed.rejoin === true && listOf(parsed.join).length === 0) {
+    violations.push('rejoin needs join, the nodes that it asks')
   }
   if (parsed.listen === undefined && (parsed.join === undefined || list.length > 0)) {
     violations.push('listen must be a non-empty text')

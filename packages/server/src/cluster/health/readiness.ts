@@ -2,6 +2,7 @@ import { ConsistencyLevel } from '@cassiopeia/protocol'
 import { CLOCK_ADVICE } from '../../base/clock/clock-check'
 import type { Stamper } from '../../base/clock/stamper'
 import { type ClusterView, quorumOf } from '../topology/cluster-view'
+import { GoalRows, placementTableOf } from '../topology/map-change'
 
 /**
  * Why a load balancer should send requests of this level to another node; undefined if this node
@@ -25,16 +26,27 @@ export function unreadiness(
  * former member at its address has been copied. A supervisor would otherwise stop the next node.
  */
 export function replacementReason(view: ClusterView): string | undefined {
-  const { members, removed, seats, rows } = view.map
+  const { members, removed, seats, rows, placement, before, replicationFactor } = view.map
   const { id: ownId, address } = view.memberAt(view.ownIndex)!
   const isFormer = (each: { readonly id: string; readonly address: string }) =>
     each.address === address && each.id !== ownId
-  if (members.some((each) => isFormer(each) && each.phase !== 'joined')) {
+  const former = removed.filter(isFormer).map(({ id }) => id)
+  const namesFormer = (table: Buffer) =>
+    former.some((id) => placementTableOf(table).memberIds.includes(id))
+  // `--recover` removes members, but leaves them in the placement.
+  if (members.some((each) => isFormer(each) && each.phase !== 'joined') || namesFormer(placement)) {
     return 'this node has lost its data, and has to replace the former member at its address'
   }
-  const former = removed.filter(isFormer).map(({ id }) => seats.indexOf(id))
-  for (const { holders } of former.length === 0 ? [] : rows.values()) {
-    if (!holders.some((seat) => former.includes(seat))) continue
+  if (former.length === 0) return undefined
+  // After an accepted loss, rows drop their lost holders before the copy begins.
+  const isReplacing = before !== undefined && namesFormer(before.placement)
+  const goal = new GoalRows(placement, replicationFactor, seats)
+  for (const [partition, { holders }] of rows) {
+    const isOwed =
+      isReplacing &&
+      !holders.includes(view.ownIndex) &&
+      goal.rowOf(partition).holders.includes(view.ownIndex)
+    if (!isOwed && !holders.some((seat) => former.includes(seats[seat]!))) continue
     return 'the data of the former member at this address is still being copied'
   }
   return undefined

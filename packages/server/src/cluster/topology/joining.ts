@@ -6,6 +6,7 @@ import {
   type ControlMethod,
   decodeClusterMap,
   type JoinParams,
+  type MembersAnswer,
   MessageType,
   PROTOCOL_VERSION,
   parseAddress,
@@ -86,14 +87,20 @@ export class Joining implements PeerLinkOwner {
 
   /** The cluster map, and this node's address as the others see it. */
   async find(): Promise<{ readonly map: ClusterMap; readonly host: string }> {
-    const { answer, link } = await this.ask('map', null)
+    const { answer, link } = await this.ask('map', null, asMapBytes)
     return { map: decodeClusterMap(answer), host: link.localHost }
   }
 
   /** Makes this node a member. @returns the cluster map that contains it. */
   async join(params: JoinParams): Promise<ClusterMap> {
-    const { answer } = await this.ask('join', params)
+    const { answer } = await this.ask('join', params, asMapBytes)
     return decodeClusterMap(answer)
+  }
+
+  /** The epoch and the moves of data, as the leader of the voters knows them. */
+  async progress(): Promise<MembersAnswer> {
+    const read = (answer: unknown) => answer as MembersAnswer
+    return (await this.ask('members', { action: 'progress' }, read)).answer
   }
 
   close(): void {
@@ -128,10 +135,12 @@ export class Joining implements PeerLinkOwner {
     this.rest.wake()
   }
 
-  private async ask(
+  /** @param read Throws if the answer cannot be used. */
+  private async ask<Answer>(
     method: ControlMethod,
     params: unknown,
-  ): Promise<{ readonly answer: Buffer; readonly link: PeerLink }> {
+    read: (answer: unknown, link: PeerLink) => Answer,
+  ): Promise<{ readonly answer: Answer; readonly link: PeerLink }> {
     const { logger } = this.ports
     const seeds = this.settings.join.join(', ')
     if (!this.links.some(({ open }) => open)) await this.rest.sleep(PAUSE_MS)
@@ -142,11 +151,7 @@ export class Joining implements PeerLinkOwner {
           if (method === 'join' && link.open && link.mapFormat < CHANGING_FORMAT)
             throw earlier(link)
           const answer = await this.calls.call(link, method, params, CALL_TIMEOUT_MS)
-          if (answer instanceof Uint8Array) return { answer: Buffer.from(answer), link }
-          failure = new CassioError(
-            'CASSIO_PROTOCOL',
-            `${link.name}: the answer contains no cluster map`,
-          )
+          return { answer: read(answer, link), link }
         } catch (error) {
           failure = error as CassioError
         }
@@ -163,6 +168,11 @@ export class Joining implements PeerLinkOwner {
       if (this.closed) throw new CassioError('CASSIO_CLOSED', 'the node was stopped')
     }
   }
+}
+
+function asMapBytes(answer: unknown, { name }: PeerLink): Buffer {
+  if (answer instanceof Uint8Array) return Buffer.from(answer)
+  throw new CassioError('CASSIO_PROTOCOL', `${name}: the answer contains no cluster map`)
 }
 
 function earlier({ name }: PeerLink): CassioError {

@@ -1,0 +1,85 @@
+import { type ClusterMap, replicaBits } from '@cassiopeia/protocol'
+import { allRows, placementTableOf } from '../topology/map-change'
+import { majoritiesOf, replicasOf } from './row-moves'
+
+/**
+ * Decides whether a node that has left its cluster may delete its data. It may if the cluster has
+ * every write that this node acknowledged at QUORUM, which is so in two cases:
+ *
+ * 1. The node has handed its data over: in a committed map, no row names it. A row drops a holder
+ *    that is still a member only after its next holders have the data. The node gets no new data
+ *    without a newer map.
+ * 2. It was removed as dead, but in each row of its last map the holders that are still members
+ *    share a replica with every quorum. So each such write was on one of them. Those members may
+ *    have lost their disks too, so the cluster must also have rebuilt the rows, which needs them.
+ *
+ * Otherwise the cluster may have gone on by `--accept-loss` or `--recover`, and this directory may
+ * hold the only copy of some writes. The map does not record that, so the data stays in doubt.
+ *
+ * Pure.
+ */
+export type Verdict =
+  | { readonly do: 'erase' }
+  /** The node is a member, and starts as usual. */
+  | { readonly do: 'stay' }
+  | { readonly do: 'wait' | 'refuse'; readonly reason: string }
+
+export interface FormerMember {
+  readonly nodeId: string
+  /** The last map that the node has stored. */
+  readonly map: ClusterMap
+  /** Whether it has seen a committed map in which `holdsNothing`. */
+  readonly hasHandedOver: boolean
+}
+
+/** The cluster as the leader of its voters reports it. */
+export interface ClusterNow {
+  readonly map: Pick<ClusterMap, 'clusterId' | 'epoch' | 'members' | 'placement'>
+  readonly isMoving: boolean
+}
+
+export function judgeDeparture(own: FormerMember, { map, isMoving }: ClusterNow): Verdict {
+  if (map.clusterId !== own.map.clusterId) {
+    const reason = `it belongs to cluster ${own.map.clusterId}, and --join names ${map.clusterId}`
+    return { do: 'refuse', reason }
+  }
+  const members = new Set(map.members.map(({ id }) => id))
+  if (members.has(own.nodeId)) return { do: 'stay' }
+  // Such a map may be from before this node has joined.
+  if (map.epoch <= own.map.epoch) {
+    return { do: 'wait', reason: `the cluster answers with the old epoch ${map.epoch}` }
+  }
+  if (own.hasHandedOver) return { do: 'erase' }
+  const partitions = partitionsAtRisk(own, members)
+  if (partitions > 0) {
+    const reason =
+      `it may hold the only copy of writes in ${partitions} of ${own.map.versions.length} ` +
+      'partitions, because most of their replicas have left the cluster'
+    return { do: 'refuse', reason }
+  }
+  if (isMoving || placementTableOf(map.placement).memberIds.includes(own.nodeId)) {
+    return { do: 'wait', reason: 'the cluster has not rebuilt the replicas of this node yet' }
+  }
+  return { do: 'erase' }
+}
+
+/** Whether the node is neither a holder of any partition, nor about to become one. */
+export function holdsNothing(map: ClusterMap, nodeId: string): boolean {
+  const seat = map.seats.indexOf(nodeId)
+  return ![...allRows(map).values()].some((row) => replicasOf(row).includes(seat))
+}
+
+/** Counts the node's partitions in which a quorum may consist of former members alone. */
+function partitionsAtRisk({ map, nodeId }: FormerMember, members: ReadonlySet<string>): number {
+  const ownSeat = map.seats.indexOf(nodeId)
+  let count = 0
+  for (const row of allRows(map).values()) {
+    const replicas = replicasOf(row)
+    if (!replicas.includes(ownSeat)) continue
+    const left = replicaBits(replicas, (seat) => members.has(map.seats[seat]!))
+    // The move may have ended since, and later writes needed only the next holders.
+    const { present, next } = majoritiesOf(row)
+    if (!present.isWitnessed(left) || !next.isWitnessed(left)) count += 1
+  }
+  return count
+}

@@ -1,0 +1,21 @@
+import type { Disk } from '@cassiopeia/env'
+import { pack, unpack } from '@cassiopeia/protocol'
+import { readRecord, writeRecord } from '@cassiopeia/storage'
+
+/**
+ * The file `known-cluster` says that a node without a cluster map has seen a cluster to join. Such a
+ * founder never founds another one, even if it restarts while that cluster cannot be reached.
+ */
+export function knownClusterPath(dataDirectory: string): string {
+  return `${dataDirectory}/known-cluster`
+}
+
+export function rememberCluster(disk: Disk, directory: string, clusterId: string): Promise<void> {
+  return writeRecord(disk, knownClusterPath(directory), pack({ clusterId }))
+}
+
+/** @returns the cluster's id; undefined if the node has seen none. */
+export async function readKnownCluster(disk: Disk, directory: string): Promise<string | undefined> {
+  const bytes = await readRecord(disk, knownClusterPath(directory))
+  return bytes && (unpack(bytes) as { readonly clusterId: string }).clusterId
+}

@@ -1,0 +1,195 @@
+import { type Disk, type Ports, sleep } from '@cassiopeia/env'
+import { CassioError, type ClusterMap, pack, unpack } from '@cassiopeia/protocol'
+import { readRecord, removeIfThere, syncDirectory, writeRecord } from '@cassiopeia/storage'
+import type { NodeSettings } from '../base/common/options'
+import type { NodeTls } from '../base/transport/node-tls'
+import {
+  type FormerMember,
+  holdsNothing,
+  judgeDeparture,
+  type Verdict,
+} from '../cluster/members/departure'
+import { Joining } from '../cluster/topology/joining'
+import { rememberCluster } from '../cluster/topology/known-cluster'
+import { readFoundedNode, readIdentity } from '../cluster/topology/node-identity'
+import type { NodeParts } from './node-parts'
+import { SpareSpace } from './spare-space'
+
+/**
+ * The option `rejoin`: a node that has left its cluster deletes its data, and joins as a new one.
+ *
+ * 1. When the node learns of its removal, it writes the record `left` with its id, and stops.
+ * 2. The next start locks the directory, and asks the cluster until `judgeDeparture` decides.
+ * 3. It writes that decision into the record, and deletes its files, the identity last. Then it
+ *    deletes the record, and starts like any empty node.
+ *
+ * A crash before step 1 only repeats the removal. After a later one, the next start continues. The
+ * record applies only to the identity that it names, so it can never delete a successor's data.
+ *
+ * Rejected: asking the cluster at every start, because a member must start while all others are
+ * down. Also rejected: emptying the directory, which may hold logs, certificates or `lost+found`.
+ */
+interface LeftRecord {
+  readonly nodeId: string
+  readonly hasHandedOver: boolean
+  /** Set once it is decided that the data is deleted. */
+  readonly isErasing: boolean
+}
+
+/** The pause before the cluster is asked again. */
+const ASK_EVERY_MS = 1_000
+
+/** The records of a node's data directory. A name also stands for `NAME.aside` and the like. */
+const RECORDS: readonly string[] = [
+  'MANIFEST',
+  'clock',
+  'mark',
+  'promises',
+  'purged',
+  'raft',
+  'recovery',
+  'repair',
+]
+const RECORD_NAME = /^([^.]+)(\.entries|\.generation-\d+)?(\.aside)?$/
+const NODE_ID = /^[0-9a-f-]{36}$/
+
+/**
+ * Step 1. Call it while the store still locks the directory.
+ *
+ * @param map The node's latest map; undefined if it was refused before it had one.
+ * @returns whether the record was written. If not, the next start learns of the removal again.
+ */
+export async function noteDeparture(
+  { settings, identity: { nodeId }, store, spare, ports }: NodeParts,
+  map: ClusterMap | undefined,
+): Promise<boolean> {
+  // A node gets no cells before its first map. If it has some, its map was deleted by hand.
+  if (map === undefined && store.newestStamp() !== undefined) return false
+  const hasHandedOver = map === undefined || holdsNothing(map, nodeId)
+  const record: LeftRecord = { nodeId, hasHandedOver, isErasing: map === undefined }
+  try {
+    await spare.use(() => writeRecord(ports.disk, leftPath(settings), pack(record)))
+    return true
+  } catch (error) {
+    ports.logger.warn('the removal cannot be recorded', { reason: (error as Error).message })
+    return false
+  }
+}
+
+/**
+ * Steps 2 and 3. Does nothing unless the node has left. Waits for as long as the cluster cannot be
+ * reached.
+ *
+ * @throws CassioError CASSIO_REFUSED if the data must stay; system errors.
+ */
+export async function eraseIfLeft(
+  settings: NodeSettings,
+  ports: Ports,
+  tls: NodeTls | undefined,
+): Promise<void> {
+  const { disk, logger } = ports
+  const { dataDirectory: directory } = settings
+  const path = leftPath(settings)
+  if ((await readRecord(disk, path)) === undefined) return
+  const spare = new SpareSpace(directory, ports)
+  const lock = await spare.use(() => disk.lock(`${directory}/LOCK`))
+  try {
+    // Another process may have done the work before this one got the lock.
+    const bytes = await readRecord(disk, path)
+    if (bytes === undefined) return
+    const record = unpack(bytes) as LeftRecord
+    const isOwn = (await readIdentity(disk, directory))?.nodeId === record.nodeId
+    let { isErasing } = record
+    if (isOwn && !isErasing) {
+      const map = (await readFoundedNode(directory, disk))?.map
+      if (map === undefined) throw keptError(directory, 'its cluster map is missing')
+      isErasing = await mayErase({ ...record, map }, settings, ports, tls)
+      if (isErasing) {
+        await spare.use(() => rememberCluster(disk, directory, map.clusterId))
+        await spare.use(() => writeRecord(disk, path, pack({ ...record, isErasing })))
+      }
+    }
+    if (isOwn && isErasing) {
+      await erase(disk, directory)
+      logger.warn('the data of the former member was deleted', { node: record.nodeId, directory })
+    }
+    await disk.unlink(path)
+    await syncDirectory(disk, directory)
+  } finally {
+    await lock.release()
+  }
+}
+
+/** @returns false if the node is a member after all. */
+async function mayErase(
+  own: FormerMember,
+  settings: NodeSettings,
+  ports: Ports,
+  tls: NodeTls | undefined,
+): Promise<boolean> {
+  const joining = new Joining(settings, ports, tls)
+  try {
+    for (let logged = ''; ; await sleep(ports.timers, ASK_EVERY_MS)) {
+      const verdict = await askVerdict(joining, own)
+      if (verdict.do === 'erase') return true
+      if (verdict.do === 'stay') {
+        // Nodes that disagree about the removal must not make this one restart without a pause.
+        await sleep(ports.timers, ASK_EVERY_MS)
+        return false
+      }
+      const { reason } = verdict
+      if (verdict.do === 'refuse') throw keptError(settings.dataDirectory, reason)
+      if (reason !== logged) ports.logger.info('the node waits to rejoin', { reason })
+      logged = reason
+    }
+  } finally {
+    joining.close()
+  }
+}
+
+async function askVerdict(joining: Joining, own: FormerMember): Promise<Verdict> {
+  const { epoch, move } = await joining.progress()
+  const { map } = await joining.find()
+  if (map.epoch !== epoch) return { do: 'wait', reason: 'the cluster map is changing' }
+  return judgeDeparture(own, { map, isMoving: move !== null })
+}
+
+/** Deletes the node's files. While any data is left, so is the identity, whose id is banned. */
+async function erase(disk: Disk, directory: string): Promise<void> {
+  const hinted = (await listFolder(disk, `${directory}/hints`)).filter((id) => NODE_ID.test(id))
+  for (const folder of ['commit-log', 'tables', ...hinted.map((id) => `hints/${id}`)]) {
+    // The folder may be a file system of its own.
+    await removeAll(disk, `${directory}/${folder}`, (name) => name !== 'lost+found')
+  }
+  for (const records of [RECORDS, ['cluster-map'], ['identity']]) {
+    await removeAll(disk, directory, (name) => records.includes(RECORD_NAME.exec(name)?.[1] ?? ''))
+  }
+}
+
+/** Durably deletes the chosen files of a folder. */
+async function removeAll(
+  disk: Disk,
+  folder: string,
+  isChosen: (name: string) => boolean,
+): Promise<void> {
+  const names = await listFolder(disk, folder)
+  for (const name of names.filter(isChosen)) await removeIfThere(disk, `${folder}/${name}`)
+  // An earlier process may have deleted the files without a sync.
+  await syncDirectory(disk, folder)
+}
+
+/** Creates a missing folder, as the next start would. */
+async function listFolder(disk: Disk, folder: string): Promise<string[]> {
+  await disk.makeDirectory(folder)
+  return disk.list(folder)
+}
+
+function leftPath({ dataDirectory }: NodeSettings): string {
+  return `${dataDirectory}/left`
+}
+
+function keptError(directory: string, reason: string): CassioError {
+  const message = `this node has left its cluster, but does not delete its data: ${reason}`
+  const advice = `Keep a copy of ${directory} if you need it. Then start with an empty directory.`
+  return new CassioError('CASSIO_REFUSED', message, { advice })
+}
