@@ -1,4 +1,5 @@
 import { grant, revoke, tls, token, users, whoami } from './access'
+import { backups } from './backups'
 import { deleteAll, deletePrefix } from './delete-all'
 import { explain } from './explain'
 import { exportVerb } from './export'
@@ -39,6 +40,7 @@ export const VERBS: readonly Verb[] = Object.freeze([
   sql,
   exportVerb,
   importVerb,
+  backups,
   put,
   fetchVerb,
   files,

@@ -24,6 +24,8 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   export: 'read-all',
   // With --verify it needs 'read' instead.
   import: 'write',
+  // It reads only the bucket.
+  backups: 'anyone',
   put: 'write-files',
   fetch: 'read-files',
   // With --delete or --load it needs 'write-files'.

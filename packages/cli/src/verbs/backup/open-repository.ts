@@ -1,0 +1,45 @@
+import { resolve } from 'node:path'
+import { Repository } from '@cassiopeia/backup'
+import { openBucket, parseBucketAddress } from '@cassiopeia/bucket'
+import { nodePortsWithHttp, type Ports } from '@cassiopeia/env'
+import { configError, readSecretFile } from '../../commands/secret'
+import { invalid, type VerbCall } from '../verb'
+
+/** A key is not stretched as a password would be, so it must be too long to guess. */
+const KEY_LENGTH_MIN = 32
+
+export function backupPorts(): Ports {
+  return nodePortsWithHttp()
+}
+
+/**
+ * Opens the backups at the address in the first operand. It sends no request yet.
+ * @throws CassioError for a wrong address or key file.
+ */
+export function openRepository(call: VerbCall, ports: Ports = backupPorts()): Repository {
+  const given = String(call.input.operands[0])
+  // The cluster knows a repository by its address, also if runners start in different folders.
+  const address = parseBucketAddress(given).kind === 'directory' ? resolve(given) : given
+  const bucket = openBucket(address, ports, { variables: call.environment })
+  return new Repository(bucket, ports.random, { key: readKey(call), signal: call.request.signal })
+}
+
+/** The path of the key file; undefined if there is none. */
+export function keyFileOf({ input, environment }: VerbCall): string | undefined {
+  const path = input.text('key-file')
+  if (!input.flag('unencrypted')) return path ?? (environment.CASSIO_BACKUP_KEY_FILE || undefined)
+  if (path !== undefined) throw invalid('--key-file and --unencrypted exclude each other')
+  return undefined
+}
+
+/** A key that was pasted from a password manager may have gained spaces or lines around it. */
+function readKey(call: VerbCall): Buffer | undefined {
+  const path = keyFileOf(call)
+  if (path === undefined) return undefined
+  const key = readSecretFile(path, 'the key file').trim()
+  const advice = 'The file must have just the key. Make a new one with: cassio secret > backup.key'
+  if (/[\r\n]/.test(key)) throw configError(`the key file ${path} has several lines`, advice)
+  if (key.length >= KEY_LENGTH_MIN) return Buffer.from(key)
+  const message = `the key in ${path} has ${key.length} characters, and needs ${KEY_LENGTH_MIN}`
+  throw configError(message, advice)
+}
