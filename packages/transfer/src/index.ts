@@ -14,13 +14,21 @@
 export type { CopyTarget, TransferClient } from './common/client'
 export { fileError } from './common/errors'
 export { type OpenInput, openInput } from './common/open-input'
-export { type Destination, inspectOutput, removeFile } from './common/output-file'
+export { checkLocalPath, type Destination, inspectOutput, removeFile } from './common/output-file'
 export { type Progress, ProgressMeter } from './common/progress'
+export { keepExportOfOtherCluster } from './export/earlier-export'
 export { type ExportCheckpoint, ExportFile, type ExportTarget } from './export/export-file'
 export { runExport } from './export/run-export'
 export { lineOf, type TableTotals, writeTable } from './export/write-table'
 export { copyFile, isSaved, PartFile, saveFile, type Write } from './files/download'
-export { copyEach, type ListedFile, readFileList, saveFileList } from './files/file-list'
+export {
+  copyEach,
+  filesOfOtherClusters,
+  type ListedFile,
+  readEarlierFileList,
+  readFileList,
+  saveFileList,
+} from './files/file-list'
 export { type FoundFile, inspectInput, loadFile, putResumable, readChunks } from './files/upload'
 export { firstLine, SEPARATORS } from './formats/find-header'
 export { InputWarnings } from './formats/input-warnings'

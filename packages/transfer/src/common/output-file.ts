@@ -10,6 +10,7 @@ import {
   writeFile,
 } from 'node:fs/promises'
 import { PRIVATE_FILE } from '@cassiopeia/env'
+import { invalid } from './errors'
 
 /** Where a command will write, and what exists there. */
 export interface Destination {
@@ -20,8 +21,22 @@ export interface Destination {
   readonly earlier: Stats | undefined
 }
 
+/**
+ * Refuses an address such as s3://BUCKET, which the file system would take for a folder "s3:".
+ * @throws CassioError CASSIO_INVALID
+ */
+export function checkLocalPath(path: string): void {
+  // One letter is a drive of Windows.
+  if (!/^[a-z][a-z0-9+.-]+:\/\/|^s3:\//i.test(path)) return
+  throw invalid(
+    `${path} is an address, and this command writes only local files`,
+    'To save keys and files in a bucket, use: cassio backup s3://BUCKET/PREFIX',
+  )
+}
+
 /** Follows links, so that the file is replaced and not the link to it. */
 export async function inspectOutput(path: string): Promise<Destination> {
+  checkLocalPath(path)
   try {
     const earlier = await stat(path)
     const isStream = !earlier.isFile() && !earlier.isDirectory()

@@ -1,7 +1,7 @@
 import { createHash, type Hash } from 'node:crypto'
 import { constants } from 'node:fs'
 import { type FileHandle, open, rename, stat } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import type { FileContent, FileInfo } from '@cassiopeia/client'
 import { PRIVATE_FILE } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
@@ -159,7 +159,7 @@ export async function saveFile(
   signal: AbortSignal,
   onBytes: (bytes: number) => void,
 ): Promise<boolean> {
-  const target = await PartFile.open(await inspectOutput(join(folder, key)), key)
+  const target = await PartFile.open(await inspectOutput(resolve(folder, key)), key)
   try {
     const content = await client.files.get(key, { start: target.bytes })
     let reported = 0

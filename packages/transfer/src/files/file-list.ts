@@ -1,3 +1,4 @@
+import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { FileInfo } from '@cassiopeia/client'
 import { forEachLimited } from '@cassiopeia/env'
@@ -15,10 +16,41 @@ const LIST_NAME = 'files.jsonl'
 const CONCURRENCY = 4
 
 /** The fields that the list has for each file. */
-export type ListedFile = Pick<FileInfo, 'key' | 'type' | 'name' | 'references'>
+export interface ListedFile extends Pick<FileInfo, 'key' | 'type' | 'name' | 'references'> {
+  readonly storedAtMs?: number
+  /** The cluster that had the file last. Lists of 0.3.0 and earlier do not say. */
+  readonly clusterId?: string
+}
 
-export function saveFileList(folder: string, files: readonly FileInfo[]): Promise<void> {
+export function saveFileList(folder: string, files: readonly ListedFile[]): Promise<void> {
   return saveLines(join(folder, LIST_NAME), files)
+}
+
+/** Like `readFileList`, but a folder without a list has no files. */
+export async function readEarlierFileList(folder: string): Promise<readonly ListedFile[]> {
+  const exists = await stat(join(folder, LIST_NAME)).then(Boolean, () => false)
+  return exists ? readFileList(folder) : []
+}
+
+/**
+ * Returns the entries that stay in the list although the cluster lacks their files. A file leaves
+ * the list only when the cluster that had it has deleted it. Otherwise a new, empty cluster would
+ * empty the list after a disaster.
+ */
+export function filesOfOtherClusters(
+  earlier: readonly ListedFile[],
+  present: ReadonlyMap<string, FileInfo>,
+  clusterId: string,
+): ListedFile[] {
+  // A load stores a file anew, so an equal time shows that an old list is from this cluster.
+  const isOldListOwn = earlier.some(
+    (file) =>
+      file.clusterId === undefined && file.storedAtMs === (present.get(file.key)?.storedAtMs ?? -1),
+  )
+  return earlier
+    .filter(({ key }) => !present.has(key))
+    .map((file) => ({ clusterId: isOldListOwn ? clusterId : 'unknown', ...file }))
+    .filter((file) => file.clusterId !== clusterId)
 }
 
 /** @throws CassioError CASSIO_INVALID naming the entry that does not describe a file. */
@@ -44,10 +76,11 @@ export async function readFileList(folder: string): Promise<readonly ListedFile[
 }
 
 function listed(key: string, value: unknown, location: string): ListedFile {
-  const { type = '', name = '', references = 1 } = value as Partial<ListedFile>
+  const { type = '', name = '', references = 1, ...more } = value as Partial<ListedFile>
   const isText = typeof type === 'string' && typeof name === 'string'
   const isCount = Number.isSafeInteger(references) && references > 0
-  if (/^[0-9a-f]{64}$/.test(key) && isText && isCount) return { key, type, name, references }
+  if (/^[0-9a-f]{64}$/.test(key) && isText && isCount)
+    return { ...more, key, type, name, references }
   throw invalid(
     `${location} of ${LIST_NAME} does not describe a file: ${abbreviate({ key, ...(value as object) })}`,
   )

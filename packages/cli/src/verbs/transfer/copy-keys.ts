@@ -6,6 +6,7 @@ import {
   type ExportHeader,
   type ExportTarget,
   FORMAT,
+  keepExportOfOtherCluster,
   runExport,
   type TransferClient,
   VERSION,
@@ -85,6 +86,8 @@ export async function openExport(
   { input, note }: VerbCall,
 ): Promise<{ target: ExportTarget; checkpoint: ExportCheckpoint | undefined }> {
   const isResumed = input.flag('resume')
+  const kept = await keepExportOfOtherCluster(path, header.clusterId)
+  if (kept !== undefined) note(`${path} is an export of another cluster. It is kept as ${kept}`)
   const opened = await ExportFile.open(path, termsOf(header), isResumed, processClock.nowMs)
   if (isResumed && opened.checkpoint === undefined) {
     note('No interrupted export to this file was found, so it starts from the beginning.')

@@ -3,11 +3,13 @@ import { basename, join } from 'node:path'
 import type { FileInfo, FilePutOptions } from '@cassiopeia/client'
 import { makePrivateDirectory } from '@cassiopeia/env'
 import {
+  checkLocalPath,
   copyEach,
   copyFile,
   type Destination,
   type FoundFile,
   fileError,
+  filesOfOtherClusters,
   inspectInput,
   inspectOutput,
   isSaved,
@@ -16,6 +18,7 @@ import {
   PartFile,
   putResumable,
   readChunks,
+  readEarlierFileList,
   readFileList,
   saveFile,
   saveFileList,
@@ -169,7 +172,10 @@ async function fetchToStream(path: string, copyTo: (write: Write) => Promise<voi
  * already has are skipped.
  */
 export async function runSaveFiles(call: VerbCall, folder: string): Promise<VerbOutcome> {
+  checkLocalPath(folder)
   const client = await call.connect()
+  const { clusterId } = client.clusterMap()
+  const earlier = await readEarlierFileList(folder)
   const signal = transferSignal(call)
   try {
     makePrivateDirectory(folder)
@@ -201,12 +207,18 @@ export async function runSaveFiles(call: VerbCall, folder: string): Promise<Verb
     if (!signal.aborted) throw error
     throw interrupted(call, undefined, 'interrupted; repeat the command to continue')
   }
-  await saveFileList(folder, [...files.values()])
+  const others = filesOfOtherClusters(earlier, files, clusterId)
+  const own = Array.from(files.values(), (file) => ({ ...file, clusterId }))
+  await saveFileList(folder, [...own, ...others])
   const { elapsedMs } = progress
   const all = files.size
   const text = `${renderFiles(all)} in ${folder}: ${added} new (${formatBytes(copied)}) in ${formatDuration(elapsedMs)}`
   const json = { files: all, copied: added, bytes: copied, elapsedMs: Math.round(elapsedMs) }
-  await call.print(text, { ...json, folder })
+  await call.print(text, { ...json, ofOtherClusters: others.length, folder })
+  if (others.length > 0) {
+    const load = `cassio files --load ${folder}`
+    call.note(`The list keeps ${others.length} more from another cluster. To store them: ${load}`)
+  }
   return 'found'
 }
 

@@ -68,6 +68,51 @@ describe('transfer: files to a folder and back', () => {
     expect((await client.files.info(keyOf(large)))!.references).toBe(2)
   })
 
+  test('a nightly run against a new, empty cluster: the list and the export stay', async () => {
+    const before = await listed()
+    await client.set('key', 'value')
+    await run('export @/nightly.jsonl.gz')
+    const exported = readFileSync(join(folder, 'nightly.jsonl.gz'))
+    await run('files --save @/now')
+    await run('files --save @/released')
+    const released = join(folder, 'released', 'files.jsonl')
+    writeFileSync(released, readFileSync(released, 'utf8').replace(/,"clusterId":"\w+"/g, ''))
+
+    await client.disconnect()
+    await cluster.close()
+    cluster = await startCluster({ nodes: 1 })
+    client = new CassioClient({ contactPoints: cluster.contactPoints })
+    await client.connect()
+    await client.files.put(small)
+    for (let night = 0; night < 2; night += 1) {
+      await run('export @/nightly.jsonl.gz')
+      for (const name of ['now', 'released']) {
+        expect(await said(`files --save @/${name}`)).toMatchObject({ files: 1, ofOtherClusters: 2 })
+      }
+    }
+    const kept = readdirSync(folder).filter((name) => name.endsWith('-nightly.jsonl.gz'))
+    expect(kept.map((name) => readFileSync(join(folder, name)))).toEqual([exported])
+    await run('files --load @/released')
+    expect(await listed()).toEqual(before)
+    expect(await said('files --save @/now')).toMatchObject({ files: 3, ofOtherClusters: 0 })
+  })
+
+  test('save: a list of a release, from this cluster: a deleted file leaves it', async () => {
+    await run('files --save @')
+    writeFileSync(list(), readFileSync(list(), 'utf8').replace(/,"clusterId":"\w+"/g, ''))
+    await client.files.delete(keyOf(small))
+    expect(await said('files --save @')).toMatchObject({ files: 2, ofOtherClusters: 0 })
+  })
+
+  test.each([
+    'files --save s3://acme/files',
+    'export s3://acme/db.jsonl',
+    'export gs://acme/db.csv --format csv',
+    `fetch ${keyOf(small)} --output s3://acme/file`,
+  ])('%s: is refused, and not written to a local folder', async (line) => {
+    await expect(run(line)).rejects.toMatchObject({ advice: expect.stringMatching(/backup s3/) })
+  })
+
   test('save: a folder that it creates is private to its owner', async () => {
     await run('files --save @/new/files')
     expect(statSync(join(folder, 'new', 'files')).mode & 0o777).toBe(0o700)
