@@ -57,6 +57,8 @@ test('released SDKs: large collections: values are as before, and lists go on', 
     let changes = 0
     while (!mirror.isReady) await redis.hset('huge', 0, `${++changes}`.padEnd(500_000))
     await expect(client.get('huge')).rejects.toThrow()
+    // This is the mirror's read, which the loop above does not cause every time.
+    expect(await client.getEntry('huge', { valueEncoding: 'stored' })).toHaveProperty('stamp')
     await redis.hset('medium', 'last', 'change')
     await until('the mirror has the change', () => 'last' in mirror.get('medium')!)
     expect(mirror.getEntry('huge')).toMatchObject({ value: undefined, error: expect.anything() })

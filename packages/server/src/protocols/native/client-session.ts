@@ -316,7 +316,8 @@ export class ClientSession implements LinkOwner, Requester {
       found = await collections.assemble(key, header, this.levelOf(id), this.lastDeadlineMs)
       // An earlier SDK gets an error that says what to do. But its mirror would repeat the read for
       // ever, and never be current. So the key must not be one that a mirror may follow.
-      const mayBeMirror = this.onOverdue !== undefined && watches.isFollowed(key)
+      // Mirrors came with 0.2.0, as did `knowsLeaving`.
+      const mayBeMirror = this.knowsLeaving && watches.isFollowed(key)
       if (found && !this.knowsOmitted && !mayBeMirror) checkNotOmitted(found.kind, found.bytes)
     } catch (error) {
       this.onFailed(id, error as Error)
