@@ -4,12 +4,14 @@ const { createServer } = require('node:net')
 async function freePorts(count, hosts = ['127.0.0.1']) {
   const ports = []
   while (ports.length < count) {
-    const first = await listening(0, hosts[0])
-    const { port } = first.address()
-    const others = await Promise.allSettled(hosts.slice(1).map((host) => listening(port, host)))
-    const held = [first, ...others.flatMap(({ value }) => value ?? [])]
+    // The system gives higher ports to any process that asks, also before a node has taken its own.
+    const port = 3_100 + Math.floor(Math.random() * 2_800)
+    const tried = await Promise.allSettled(hosts.map((host) => listening(port, host)))
+    const held = tried.flatMap(({ value }) => value ?? [])
+    const failure = tried.find(({ reason }) => reason && reason.code !== 'EADDRINUSE')
     if (held.length === hosts.length && !ports.includes(port)) ports.push(port)
     await Promise.all(held.map((server) => new Promise((done) => server.close(done))))
+    if (failure !== undefined) throw failure.reason
   }
   return ports
 }

@@ -73,11 +73,14 @@ export async function until<Found>(
 const PORT_MIN = 10_000
 const PORT_MAX = 32_000
 const TRIES_MAX = 100
+/** Each of Jest's workers has a part of the range, so that two do not find the same port free. */
+const PART_SIZE = (PORT_MAX - PORT_MIN) / 8
+const PART_START = PORT_MIN + (Number(process.env.JEST_WORKER_ID ?? 0) % 8) * PART_SIZE
 
 /** @returns the first of `count` free ports in a row, chosen by chance. */
 export async function freePorts(count: number): Promise<number> {
   for (let i = 0; i < TRIES_MAX; i += 1) {
-    const base = PORT_MIN + Math.floor(Math.random() * (PORT_MAX - PORT_MIN - count))
+    const base = PART_START + Math.floor(Math.random() * (PART_SIZE - count))
     const ports = Array.from({ length: count }, (_, k) => base + k)
     const free = await Promise.all(ports.map(isFree))
     if (free.every(Boolean)) return base

@@ -10,9 +10,18 @@ function firstPlan(isWanted: (plan: Plan) => boolean): Plan {
   }
 }
 
+/** A run has several workloads, so one run serves the tests of all of them. */
+const runs = new Map<Plan, ReturnType<typeof runPlan>>()
+
+function runWith(isWanted: (plan: Plan) => boolean): ReturnType<typeof runPlan> {
+  const plan = [...runs.keys()].find(isWanted) ?? firstPlan(isWanted)
+  if (!runs.has(plan)) runs.set(plan, runPlan(plan))
+  return runs.get(plan)!
+}
+
 describe.each(Object.keys(WORKLOADS))('simulation: workload %s', (name) => {
   test.each(['calm', 'mixed'])('a %s run: all rules hold', async (mood) => {
-    const result = await runPlan(firstPlan((plan) => plan.mood === mood && hasWorkload(plan, name)))
+    const result = await runWith((plan) => plan.mood === mood && hasWorkload(plan, name))
     if (result.violations.length > 0) throw new Error(formatFailure(result))
     const calls = result.history.calls.filter(({ workload }) => workload === name)
     expect(calls.filter(({ outcome }) => mood !== 'calm' || outcome === 'ok')).not.toEqual([])
