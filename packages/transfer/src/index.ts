@@ -4,7 +4,8 @@
  *
  * - `common/` has what all transfers share: the client's interface, progress and local files.
  * - `formats/` reads exports, CSV and JSON, and defines their notations.
- * - `export/` scans the keys into a file that a later run can continue.
+ * - `export/` writes the keys of a cut, a scan or a saved point into a file that a later run can
+ *   continue.
  * - `import/` writes or verifies entries, many in flight, and saves checkpoints.
  * - `files/` uploads and downloads stored files, one or a whole folder.
  * - `sql/` imports SQLite files, dumps and CSV into SQL tables.
@@ -16,9 +17,10 @@ export { fileError } from './common/errors'
 export { type OpenInput, openInput } from './common/open-input'
 export { checkLocalPath, type Destination, inspectOutput, removeFile } from './common/output-file'
 export { type Progress, ProgressMeter } from './common/progress'
+export type { Cutter } from './export/cluster-source'
 export { keepExportOfOtherCluster } from './export/earlier-export'
 export { type ExportCheckpoint, ExportFile, type ExportTarget } from './export/export-file'
-export { runExport } from './export/run-export'
+export { exportPoint, runExport } from './export/run-export'
 export { lineOf, type TableTotals, writeTable } from './export/write-table'
 export { copyFile, isSaved, PartFile, saveFile, type Write } from './files/download'
 export {

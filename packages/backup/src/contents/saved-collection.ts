@@ -12,13 +12,9 @@ import {
 import type { DECODERS } from '@cassiopeia/server'
 import { loadDecoders } from '../cells/decoders'
 import type { Scratch } from '../cells/scratch'
+import { PAGE_BYTES, PAGE_ITEMS } from '../copy/collection-pages'
 import { type Element, Elements, type NameRange } from './elements'
 import { type GenerationCursor, generationPrefix } from './generations'
-
-/** A page has at most this many items, so that a node adds it in some tens of milliseconds. */
-const PAGE_ITEMS = 2_000
-/** A page ends with the item that reaches this size. */
-const PAGE_BYTES = 1024 * 1024
 
 type Form = NonNullable<ReturnType<typeof DECODERS.formOf>>
 type Collection = Parameters<Form['page']>[0]

@@ -26,6 +26,7 @@ import type { TlsStatus } from './tls-status'
  * | stage       | `StageParams`       | `StageAnswer`                                         |
  * | touch       | `TouchParams`       | `TouchResult`                                         |
  * | items       | `ItemsParams`       | `ItemsAnswer`                                         |
+ * | pass-time   | `PassTimeParams`    | `PassTimeAnswer`: of one node, or for clients of all  |
  * | serial      | `SerialParams`      | `SerialAnswer`                                        |
  * | transaction | `TransactionParams` | `TransactionAnswer`                                   |
  * | scan        | `ScanParams`        | `ScanPage`, or `PackedScanPage` if asked for          |
@@ -58,6 +59,7 @@ export type ControlMethod =
   | 'touch'
   | 'items'
   | 'stage'
+  | 'pass-time'
   | 'scan-by-key'
   | 'page'
   | 'page-by-key'

@@ -40,6 +40,11 @@ export type SerialCommand =
    * releases refuse it with `MALFORMED_COMMAND`.
    */
   | { readonly do: 'line'; readonly edit: Buffer }
+  /**
+   * Raises the key's fence to this one, and changes neither value nor stamp. Nodes of earlier
+   * releases refuse it with `MALFORMED_COMMAND`.
+   */
+  | { readonly do: 'fence'; readonly fence: Moment }
   /** Asks what became of an earlier operation. If that has not been done yet, it never will be. */
   | { readonly do: 'outcome'; readonly token: StampText }
 
@@ -54,6 +59,19 @@ export interface SerialParams {
   readonly token: StampText
   /** Whether an earlier attempt may have been carried out. */
   readonly isRepeat?: boolean
+}
+
+/** The call 'pass-time': asks that all later stamps, and so all fencing tokens, exceed `ms`. */
+export interface PassTimeParams {
+  readonly ms: number
+}
+
+/** The client calls again until the time has passed and the nodes are settled. */
+export interface PassTimeAnswer {
+  /** No live member gives an earlier stamp any more. */
+  readonly stampTimeMs: number
+  /** False while a node refuses writes because it has not seen that the others have moved, too. */
+  readonly isSettled: boolean
 }
 
 /** The call 'transaction', from a client. */

@@ -66,7 +66,7 @@ export interface NodeCallsParts {
   readonly calls: PeerCalls
   readonly node: NodeContext
   readonly redis: RespGateway
-  readonly stamper: Pick<Stamper, 'servingRefusal' | 'isTooFarForUser'>
+  readonly stamper: Stamper
 }
 
 /** How long this node waits for a cluster map that another node already has. */
@@ -117,6 +117,7 @@ export class NodeCalls {
     if (method === 'touch') return touch(keyService, params, node.wallMs(), deadlineMs)
     if (method === 'items') return answerItems(keyService, params, deadlineMs)
     if (method === 'stage') return loadStageCall().answerStage(node, params, deadlineMs)
+    if (method === 'pass-time') return loadPassTime().passTime(this.parts, view, params, login)
     if (method === 'watch') return node.watches.answer(params, login)
     if (method === 'watch-hurry') return node.watches.answerHurry(params)
     if (method === 'explain') return this.explainer.explain(view, params, deadlineMs)
@@ -249,6 +250,7 @@ export class NodeCalls {
     const { store, repair, members, serial, node, redis } = this.parts
     if (method === 'serial') return this.serial(params, deadlineMs, false)
     if (method === 'transaction') return this.transaction(params, deadlineMs, false)
+    if (method === 'pass-time') return loadPassTime().passOwnTime(this.parts, params)
     if (method === 'states') return this.parts.gossip.states()
     if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches.journals, method, params)
     if (method === 'traffic') return node.reports.traffic()
@@ -320,6 +322,10 @@ function describeChange(method: string, params: unknown): string | undefined {
 
 function loadStageCall(): typeof import('../services/collections/stage-call') {
   return require('../services/collections/stage-call')
+}
+
+function loadPassTime(): typeof import('./pass-time') {
+  return require('./pass-time')
 }
 
 function unknownMethod(method: string): never {

@@ -12,7 +12,7 @@ export interface ExportCheckpoint {
   /** Lines with keys so far, and the checksum of all lines. */
   readonly keys: number
   readonly crc: number
-  /** The last key in Base64; absent before the first one. */
+  /** The last key in Base64, or the position in a saved point. Absent before the first key. */
   readonly afterKey?: string
   /** Bytes of keys and values so far. */
   readonly bytes: number

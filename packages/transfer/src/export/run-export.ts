@@ -1,4 +1,4 @@
-import type { StoredValue } from '@cassiopeia/client'
+import { type CellSource, type Moment, readContents, type Scratch } from '@cassiopeia/backup'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import { isTransient } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest } from '../common/client'
@@ -7,26 +7,39 @@ import {
   type ExportHeader,
   endsKey,
   formatEntry,
+  keyBytes,
   LineSum,
   type StoredEntry,
 } from '../formats/lines'
-import { collectionLines } from './collection-lines'
+import { ClusterSource, type Cutter } from './cluster-source'
 import type { ExportCheckpoint, ExportTarget } from './export-file'
+import type { ExportBatch, ExportSource } from './export-source'
+import { savedBatches } from './saved-batches'
 
 /** Lines are written in blocks of this size. */
 const BLOCK_LENGTH = 1024 * 1024
 /** Progress is reported after this many keys. */
 const PROGRESS_EVERY = 64
 
-export interface ExportOptions {
+interface RunOptions {
   readonly header: ExportHeader
   readonly prefix: string | Buffer | undefined
   /** The state of an earlier run, if it is continued. */
   readonly checkpoint: ExportCheckpoint | undefined
-  readonly request: TransferRequest
   readonly signal: AbortSignal
-  readonly clock: RetryClock
   readonly onProgress: (progress: () => Progress) => void
+}
+
+export interface ExportOptions extends RunOptions {
+  readonly cutter: Cutter
+  readonly request: TransferRequest
+  readonly clock: RetryClock
+}
+
+export interface PointExportOptions extends RunOptions {
+  readonly scratch: Scratch
+  /** Values that have expired by then are left out. Default: the time of the point. */
+  readonly nowMs?: number | undefined
 }
 
 export interface ExportTotals {
@@ -38,6 +51,13 @@ export interface ExportTotals {
   readonly complete: boolean
 }
 
+export interface ClusterExportTotals extends ExportTotals {
+  /** Why the file does not show one moment; undefined if it does. */
+  readonly notSnapshotBecause: string | undefined
+  /** Whether some keys were written without their fences. */
+  readonly lacksFences: boolean
+}
+
 /**
  * Copies all keys, or those with a prefix, to `target`. After an error of a node it continues from
  * the last key. If `signal` is aborted, or the errors do not pass, a later run can continue the
@@ -47,71 +67,109 @@ export async function runExport(
   client: TransferClient,
   target: ExportTarget,
   options: ExportOptions,
-): Promise<ExportTotals> {
-  const run = new ExportRun(client, target, options)
+): Promise<ClusterExportTotals> {
+  const retryPolicy = new RetryPolicy(options.clock, isTransient)
+  const source = new ClusterSource(client, options, retryPolicy)
   try {
-    const complete = await run.copy()
-    if (complete) await target.finish(run.lastLine())
-    else await target.suspend()
-    return { ...run.totals(), changing: run.changing, complete }
-  } catch (error) {
-    await target.suspend().catch(() => {})
-    throw error
+    const takenAtMs = await source.open()
+    if (options.checkpoint?.afterKey !== undefined) source.notSnapshotBecause ??= 'it was resumed'
+    const header = takenAtMs === undefined ? options.header : headerAt(options.header, takenAtMs)
+    const totals = await new ExportRun(source, target, { ...options, header }, retryPolicy).run()
+    const { notSnapshotBecause, hasScanned } = source
+    return { ...totals, notSnapshotBecause, lacksFences: hasScanned }
+  } finally {
+    await source.close()
   }
+}
+
+/**
+ * Writes the keys of a saved point as an export, without those of leases. It needs no cluster. A
+ * checkpoint fits only a run with the same point.
+ */
+export function exportPoint(
+  point: CellSource & Pick<Moment, 'takenAtMs'>,
+  target: ExportTarget,
+  options: PointExportOptions,
+): Promise<ExportTotals> {
+  const { scratch, nowMs = point.takenAtMs } = options
+  const prefix = options.prefix === undefined ? undefined : keyBytes(options.prefix)
+  const batches = (after: string | undefined) => {
+    const parts = readContents(point, scratch, { nowMs, prefix, after })
+    return savedBatches(parts, ({ position }) => position)
+  }
+  const header = headerAt(options.header, point.takenAtMs)
+  return new ExportRun({ isSnapshot: true, batches }, target, { ...options, header }).run()
+}
+
+function headerAt(header: ExportHeader, ms: number): ExportHeader {
+  return { ...header, exportedAt: new Date(ms).toISOString() }
 }
 
 class ExportRun {
   private readonly sum: LineSum
-  private readonly partitions: number
   private bytes: number
-  private lastKey: Buffer | undefined
+  /** Returns the position behind the last complete key. */
+  private after: () => string | undefined
   private lines: string[] = []
   private length = 0
   /** The number of keys that `lines` complete. */
   private keys = 0
-  /** The key that is being copied. */
-  private currentKey: Buffer | undefined
-  private readonly retryPolicy: RetryPolicy
-  changing = 0
+  private changing = 0
+  /** Lines since the last report of progress. */
+  private unreported = 0
   /** A block was lost, so this run cannot continue. */
   private isBroken = false
 
+  /** @param retryPolicy Undefined if the source's errors are final. */
   constructor(
-    private readonly client: TransferClient,
+    private readonly source: ExportSource,
     private readonly target: ExportTarget,
-    private readonly options: ExportOptions,
+    private readonly options: RunOptions,
+    private readonly retryPolicy?: RetryPolicy,
   ) {
     const { checkpoint } = options
-    this.retryPolicy = new RetryPolicy(options.clock, isTransient)
-    this.partitions = 2 ** client.clusterMap().partitionBits
     this.sum = new LineSum(checkpoint?.keys, checkpoint?.crc)
     this.bytes = checkpoint?.bytes ?? 0
-    this.lastKey =
-      checkpoint?.afterKey === undefined ? undefined : Buffer.from(checkpoint.afterKey, 'base64')
+    this.after = () => checkpoint?.afterKey
   }
 
-  totals(): { keys: number; bytes: number } {
+  async run(): Promise<ExportTotals> {
+    const { target } = this
+    try {
+      const complete = await this.copy()
+      if (complete) await target.finish(this.lastLine())
+      else await target.suspend()
+      return { ...this.totals(), changing: this.changing, complete }
+    } catch (error) {
+      await target.suspend().catch(() => {})
+      throw error
+    }
+  }
+
+  private totals(): { keys: number; bytes: number } {
     return { keys: this.sum.keys + this.keys, bytes: this.bytes }
   }
 
-  lastLine(): Buffer {
-    return Buffer.from(`${JSON.stringify(this.sum.end())}\n`)
+  private lastLine(): Buffer {
+    const end = { ...this.sum.end().end, ...(this.source.isSnapshot && { snapshot: true }) }
+    return Buffer.from(`${JSON.stringify({ end })}\n`)
   }
 
   /** @returns false if the export was interrupted. */
-  async copy(): Promise<boolean> {
+  private async copy(): Promise<boolean> {
     const { header, checkpoint, signal } = this.options
     const { retryPolicy } = this
     if (checkpoint === undefined) await this.write(`${JSON.stringify(header)}\n`, 0)
     for (let attempt = 1; ; attempt += 1) {
-      const from = this.lastKey
+      const from = this.after
       try {
         await this.walk()
         return !signal.aborted
       } catch (error) {
         if (this.isBroken) throw error
         if (signal.aborted) return false
-        if (from !== this.lastKey) {
+        if (retryPolicy === undefined) throw error
+        if (from !== this.after) {
           retryPolicy.succeeded()
           attempt = 1
         }
@@ -121,22 +179,10 @@ class ExportRun {
   }
 
   private async walk(): Promise<void> {
-    const { request, prefix, signal, onProgress } = this.options
-    const entries = this.client.scan({
-      ...request,
-      valueEncoding: 'stored',
-      keyEncoding: 'buffer',
-      ...(prefix === undefined ? {} : { prefix }),
-      ...(this.lastKey === undefined ? {} : { after: this.lastKey }),
-    })
     try {
-      for await (const entry of entries) {
-        this.currentKey = entry.key
-        if (entry.collection !== undefined) await this.addCollection(entry.key)
-        else if (entry.error !== undefined) throw entry.error
-        else this.add({ ...entry, value: entry.value as StoredValue })
-        if (signal.aborted) break
-        if (this.lines.length % PROGRESS_EVERY === 0) onProgress(this.progress)
+      for await (const batch of this.source.batches(this.after())) {
+        this.addBatch(batch)
+        if (this.options.signal.aborted) break
         if (this.length >= BLOCK_LENGTH) await this.flush()
       }
     } finally {
@@ -144,27 +190,26 @@ class ExportRun {
     }
   }
 
-  private add(entry: StoredEntry): void {
-    const line = formatEntry(entry, this.options.header.stamps)
+  private addBatch({ entries, after, share }: ExportBatch): void {
+    const { stamps } = this.options.header
+    // If a line fails, none of the batch may be written, because the position lies before it.
+    const lines = entries.map((entry) => formatEntry(entry, stamps))
+    for (const [i, entry] of entries.entries()) this.add(entry, lines[i]!)
+    this.after = after ?? this.after
+    this.unreported += entries.length === 1 && after !== undefined ? 1 : PROGRESS_EVERY
+    if (this.unreported < PROGRESS_EVERY) return
+    this.unreported = 0
+    this.options.onProgress(() => ({ ...this.totals(), share: share() }))
+  }
+
+  private add(entry: StoredEntry, line: string): void {
     this.lines.push(line)
     this.length += line.length
     this.bytes += entry.value.bytes.length
     if (!endsKey(entry)) return
     this.bytes += entry.key.length
     this.keys += 1
-    this.lastKey = entry.key
     if (entry.changing === true) this.changing += 1
-  }
-
-  /** If this is interrupted, the next run begins the collection again. */
-  private async addCollection(key: Buffer): Promise<void> {
-    const { request, signal, onProgress } = this.options
-    for await (const entry of collectionLines(this.client, key, request, this.retryPolicy)) {
-      this.add(entry)
-      onProgress(this.progress)
-      if (signal.aborted) return
-      if (this.length >= BLOCK_LENGTH) await this.flush()
-    }
   }
 
   private async flush(): Promise<void> {
@@ -179,7 +224,8 @@ class ExportRun {
   private async write(text: string, keys: number): Promise<void> {
     const block = Buffer.from(text)
     this.sum.add(block, keys)
-    const afterKey = this.lastKey === undefined ? {} : { afterKey: this.lastKey.toString('base64') }
+    const after = this.after()
+    const afterKey = after === undefined ? {} : { afterKey: after }
     const { crc } = this.sum
     const checkpoint = { keys: this.sum.keys, crc, bytes: this.bytes, ...afterKey }
     try {
@@ -188,11 +234,5 @@ class ExportRun {
       this.isBroken = true
       throw error
     }
-  }
-
-  /** The scan follows the order of partitions, which are about the same size. */
-  private readonly progress = (): Progress => {
-    const share = this.client.where(this.currentKey!).partition / this.partitions
-    return { ...this.totals(), share }
   }
 }

@@ -18,10 +18,11 @@ import { readNotation, toNotation } from './notation'
  */
 
 export const FORMAT = 'cassiopeia-export'
-/** The version in the first line. An earlier release can read the file unless it has pages. */
+/** The version in the first line. An earlier release can read a file without pages or fences. */
 export const VERSION = 1
-/** The version in each line that has a page of a collection. */
-const PAGES_VERSION = 2
+/** The version in each line that has a fence, or a page of a collection. */
+const LINE_VERSION = 2
+const FENCE_MAX = 2n ** 64n - 1n
 
 export interface ExportHeader {
   readonly format: typeof FORMAT
@@ -46,9 +47,11 @@ export interface TransferEntry {
   readonly value: unknown
   readonly expiresAtMs?: number | undefined
   readonly stamp?: string | undefined
+  /** The highest fencing token of all writes to the key. It comes with the stamp. */
+  readonly fence?: bigint | undefined
   /** Set if the value is a page of a collection: its number, from 0. */
   readonly page?: number | undefined
-  /** Whether this is the last page. Only that has the expiry and the stamp. */
+  /** Whether this is the last page. Only that has the expiry, the stamp and the fence. */
   readonly last?: boolean | undefined
   /** Only in the last page: whether the collection has changed since the first one was read. */
   readonly changing?: boolean | undefined
@@ -89,23 +92,26 @@ export function formatEntry(entry: StoredEntry, withStamp: boolean): string {
   const key = JSON.stringify(keyNotation(entry.key))
   const value = JSON.stringify(toNotation(entry.value))
   const expiry = entry.expiresAtMs === undefined ? '' : `,"expiresAtMs":${entry.expiresAtMs}`
-  const stamp = withStamp && endsKey(entry) ? `,"stamp":"${entry.stamp}"` : ''
-  const rest = `"value":${value}${expiry}${stamp}}\n`
-  if (entry.page === undefined) return `{"key":${key},${rest}`
+  const fence = entry.fence === undefined ? '' : `,"fence":"${entry.fence}"`
+  const stamp = (withStamp || fence !== '') && endsKey(entry) ? `,"stamp":"${entry.stamp}"` : ''
+  const rest = `"value":${value}${expiry}${stamp}${fence}}\n`
+  if (entry.page === undefined) {
+    return `{${fence === '' ? '' : `"version":${LINE_VERSION},`}"key":${key},${rest}`
+  }
   const flags = (entry.last ? '"last":true,' : '') + (entry.changing ? '"changing":true,' : '')
-  return `{"version":${PAGES_VERSION},"key":${key},"page":${entry.page},${flags}${rest}`
+  return `{"version":${LINE_VERSION},"key":${key},"page":${entry.page},${flags}${rest}`
 }
 
 const FIELDS = new Set(['key', 'value', 'expiresAtMs', 'stamp'])
-const PAGE_FIELDS = new Set([...FIELDS, 'version', 'page', 'last', 'changing'])
+const LATER_FIELDS = new Set([...FIELDS, 'version', 'fence', 'page', 'last', 'changing'])
 
 /** @throws RangeError or TypeError that says what is wrong with the line. */
 export function readEntryLine(line: Readonly<Record<string, unknown>>): TransferEntry {
   const { version, expiresAtMs, stamp } = line
-  if (version !== undefined && version !== PAGES_VERSION) {
+  if (version !== undefined && version !== LINE_VERSION) {
     throw new RangeError(`it has version ${abbreviate(version)}, which needs a newer cassio`)
   }
-  const fields = version === undefined ? FIELDS : PAGE_FIELDS
+  const fields = version === undefined ? FIELDS : LATER_FIELDS
   for (const name in line)
     if (!fields.has(name)) throw new RangeError(`unknown field ${abbreviate(name)}`)
   if (line.value === undefined) throw new RangeError('the line has no value')
@@ -121,7 +127,18 @@ export function readEntryLine(line: Readonly<Record<string, unknown>>): Transfer
     expiresAtMs: expiresAtMs as number | undefined,
     stamp: stamp as string | undefined,
   }
-  return version === undefined ? entry : { ...entry, ...readPageFields(line, entry.value) }
+  if (version === undefined) return entry
+  const fence = line.fence === undefined ? undefined : { fence: readFence(line) }
+  const isPage = fence === undefined || 'page' in line || 'last' in line || 'changing' in line
+  return { ...entry, ...fence, ...(isPage && readPageFields(line, entry.value)) }
+}
+
+function readFence({ fence, stamp }: Readonly<Record<string, unknown>>): bigint {
+  if (typeof fence !== 'string' || !/^\d{1,20}$/.test(fence) || BigInt(fence) > FENCE_MAX) {
+    throw new RangeError(`fence must be a number of 64 bits in quotes, not ${abbreviate(fence)}`)
+  }
+  if (stamp === undefined) throw new RangeError('a line with a fence needs its stamp')
+  return BigInt(fence)
 }
 
 function readPageFields(

@@ -1,5 +1,5 @@
-import { InFlightCalls, keyId, StagedWrite } from '@cassiopeia/backup'
-import { StoredValue } from '@cassiopeia/client'
+import { FenceWriter, InFlightCalls, keyId, retried, StagedWrite } from '@cassiopeia/backup'
+import { type CassioClient, StoredValue } from '@cassiopeia/client'
 import { type RetryClock, RetryPolicy } from '@cassiopeia/env'
 import { abbreviate, CassioError, isTransient } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest, TransferWrite } from '../common/client'
@@ -22,6 +22,8 @@ export interface ImportOptions {
   readonly ttlMs: number | undefined
   /** The prefix of all keys in the cluster. */
   readonly prefix: string
+  /** When the source was exported, if it is an export. Called when a fence is met. */
+  readonly exportedAtMs?: (() => number | undefined) | undefined
   /** Records how far the import is. */
   readonly state: CheckpointFile | undefined
   readonly signal: AbortSignal
@@ -114,6 +116,7 @@ class ImportRun {
   private staged: StagedWrite | undefined
   /** Whether the source has changed since the run that `skip` describes. */
   private isChanged = false
+  private fenceWriter: FenceWriter | undefined
 
   constructor(
     private readonly client: TransferClient | undefined,
@@ -253,6 +256,11 @@ class ImportRun {
         const { expiresAtMs, stamp } = record
         const expiry = expiresAtMs === undefined ? { ttlMs } : { expiresAtMs }
         const unlessNewerThan = withStamps ? stamp : undefined
+        const { fence } = record
+        if (fence !== undefined && client !== undefined) {
+          const saved = { fence, stamp: stamp! }
+          await retried(retryPolicy, async () => (await this.fences()).raise(key, saved, request))
+        }
         const receipt = await this.staged?.commit({ ...expiry, unlessNewerThan })
         this.countWritten(receipt ?? { superseded: false })
       }
@@ -282,11 +290,24 @@ class ImportRun {
     }
     const options = this.writeOptions(record)
     const count = isRepeated ? this.countRepeated : this.countWritten
+    const { fence, stamp } = record
+    const write = () =>
+      fence === undefined
+        ? client.set(key, value, options)
+        : this.fences().then((fences) => fences.set(key, value, { fence, stamp: stamp! }, options))
     this.inFlight.start(id, number, bytes, () =>
-      client.set(key, value, options).then(count, (error) => {
+      write().then(count, (error) => {
         throw explained(error, record)
       }),
     )
+  }
+
+  /** New tokens must also exceed those whose holders had not written yet when the export began. */
+  private async fences(): Promise<FenceWriter> {
+    const { clock, exportedAtMs } = this.options
+    this.fenceWriter ??= new FenceWriter(this.client as CassioClient, (ms) => clock.pause(ms))
+    await this.fenceWriter.passTime(exportedAtMs?.() || 0)
+    return this.fenceWriter
   }
 
   private readonly countWritten = (receipt: { readonly superseded: boolean }): void => {

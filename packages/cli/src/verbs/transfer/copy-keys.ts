@@ -45,6 +45,7 @@ export async function copyKeys(
     header,
     prefix: input.text('prefix'),
     checkpoint,
+    cutter: 'not yet',
     request,
     signal: request.signal,
     clock: processClock,

@@ -39,6 +39,8 @@ export interface ImportSource {
    * expiry never expire.
    */
   isCopy(): boolean
+  /** When the copy was made, by the clock of its cluster. Undefined if it is no export. */
+  exportedAtMs(): number | undefined
   /** Notes for the user about the data, in whole sentences. Known at the end. */
   remarks(): readonly string[]
 }
@@ -114,6 +116,10 @@ export class FileSource implements ImportSource {
 
   isCopy(): boolean {
     return this.header !== undefined
+  }
+
+  exportedAtMs(): number | undefined {
+    return this.header && Date.parse(this.header.exportedAt)
   }
 
   remarks(): readonly string[] {

@@ -106,6 +106,7 @@ class ImportJob {
       withStamps,
       ttlMs,
       prefix,
+      exportedAtMs: () => source.exportedAtMs(),
       state,
       signal,
       clock: processClock,

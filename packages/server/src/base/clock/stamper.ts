@@ -233,6 +233,17 @@ export class Stamper {
     this.clock.observe(stamps, at)
   }
 
+  /**
+   * Continues the stamp time from behind `ms`, unless it is there. A node that is not told follows
+   * the others only to within a quarter of `clockAheadMaxMs`, so this much is added.
+   */
+  skipTo(ms: number): void {
+    if (ms < this.hybridMs) return
+    const toMs = ms + Math.ceil(this.options.clockAheadMaxMs / 4) + 1
+    this.clock.raise(toMs)
+    this.continueFrom(toMs)
+  }
+
   isTooFarAhead(stamps: Buffer, at: number): boolean {
     const isFar = () => this.clock.isTooFarAhead(stamps, at, this.timeAt(this.ports.clock.wallMs()))
     if (!isFar()) return false

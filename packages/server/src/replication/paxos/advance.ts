@@ -90,7 +90,10 @@ export interface Effect {
    * only now.
    */
   readonly isDoneBefore?: boolean
-  /** The write's fencing token, if it has one. Only a plain write lowers the one that it found. */
+  /**
+   * The write's fencing token, if it has one. Only a plain write lowers the one that it found.
+   * Without `next`, it raises the key's fence, and the key keeps its version.
+   */
   readonly fence?: Moment
   /** Undefined: the lock stays as it is; null: the key is unlocked. */
   readonly lock?: KeyLock | null
@@ -257,6 +260,10 @@ export function advance(input: AdvanceInput): Advance {
       isDoneBefore ||= effect.isDoneBefore === true
       if (next !== undefined) keyState = afterWrite(keyState, effect, stamp, lock)
       else if (lock !== keyState.lock) keyState = { ...keyState, lock }
+      else if (effect.fence !== undefined && effect.fence > keyState.fence) {
+        hasEffect = true
+        keyState = { ...keyState, fence: effect.fence, isFenceInherited: false }
+      }
       if ((next !== undefined || isKept) && (isAskedFor(task) || isAfterPlain)) {
         done.push({ token: first!, at, result: resultToKeep(task, result, stamp) })
         task.results.set(at, result)

@@ -35,6 +35,8 @@ export function perform(command: KeyCommand, keyState: KeyState, stamp: StampTex
         ? { next: null, result: done, ...fenceOf(command.when) }
         : { result: found(keyState, false) }
     }
+    case 'fence':
+      return { result: { applied: true }, fence: command.fence }
     case 'increment':
     case 'count':
       return count(command, keyState)

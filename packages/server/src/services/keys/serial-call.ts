@@ -139,6 +139,8 @@ function isCommand(command: Record<string, unknown> | undefined): boolean {
       return isCondition(command.when) && isValue(command.value as Partial<GivenValue> | undefined)
     case 'line':
       return Buffer.isBuffer(command.edit)
+    case 'fence':
+      return isFence(command.fence)
     case 'outcome':
       return isStamp(command.token)
     case 'increment':
@@ -159,8 +161,12 @@ function isCondition(when: unknown): boolean {
   return (
     (isThere === undefined || typeof isThere === 'boolean') &&
     (stamp === undefined || isStamp(stamp)) &&
-    (fence === undefined || (typeof fence === 'string' && FENCE.test(fence)))
+    (fence === undefined || isFence(fence))
   )
+}
+
+function isFence(fence: unknown): boolean {
+  return typeof fence === 'string' && FENCE.test(fence)
 }
 
 export function isStamp(stamp: unknown): stamp is StampText {

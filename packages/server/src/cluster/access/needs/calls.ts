@@ -38,6 +38,8 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   // These two need 'update' for the key sql/.schema.
   'sql-plan-schema': 'login',
   'sql-apply-schema': 'login',
+  // To move the stamps ahead, it needs root.
+  'pass-time': 'login',
   map: 'login',
   whoami: 'login',
   // Tokens of others need 'users'.

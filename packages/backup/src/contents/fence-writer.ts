@@ -1,0 +1,157 @@
+import type { CallOptions, CassioClient, WriteOptions, WriteReceipt } from '@cassiopeia/client'
+import {
+  CassioError,
+  formatDuration,
+  MALFORMED_COMMAND,
+  type PassTimeAnswer,
+  parseStamp,
+  type SerialParams,
+  stampMs,
+} from '@cassiopeia/protocol'
+import { controlOf } from '../common/control'
+
+/** The clocks of one cluster's nodes differ by at most this much: see `clockAheadMaxMs`. */
+const CLOCKS_APART_MS_MAX = 3_600_000
+const POLL_MS = 200
+/** The nodes agree on their new stamp time within seconds. */
+const POLLS_MAX = 150
+/** A key that is created and deleted in between is tried this often. */
+const ATTEMPTS_MAX = 16
+
+/** A saved fence, and the stamp that its key had. */
+export interface SavedFence {
+  readonly fence: bigint
+  readonly stamp: string
+}
+
+/**
+ * Writes saved keys with their fences. Afterwards:
+ *
+ * 1. The key refuses every token that it refused when it was saved, or before this write.
+ * 2. Locks and leases of the cluster give out tokens above the saved one, whatever its clocks show.
+ *
+ * A token begins with the time at which it was given out. A fence that lies far ahead of its key's
+ * stamp is therefore a number of the user's own, and does not move the cluster's stamps.
+ *
+ * Every method may be repeated after an error.
+ */
+export class FenceWriter {
+  /** All stamps that the cluster gives from now on are later. */
+  private passedMs = 0
+  private passing: Promise<void> | undefined
+  /** The nodes have an earlier release, which cannot report or move its stamps. */
+  private isEarlier = false
+
+  constructor(
+    private readonly client: CassioClient,
+    private readonly pause: (ms: number) => Promise<void>,
+  ) {}
+
+  /**
+   * Resolves when the cluster's stamps are later than `ms`. If they are more than seconds behind,
+   * they are moved ahead.
+   * @throws CassioError CASSIO_FORBIDDEN if that is needed and the user is not root.
+   */
+  async passTime(ms: number): Promise<void> {
+    while (ms >= this.passedMs && !this.isEarlier) {
+      this.passing ??= this.awaitTime(ms).finally(() => {
+        this.passing = undefined
+      })
+      await this.passing
+    }
+  }
+
+  /** Like `client.set`. With `ifAbsent`, a key that has a value stays as it is. */
+  async set(
+    key: string | Buffer,
+    value: unknown,
+    saved: SavedFence,
+    options: WriteOptions = {},
+  ): Promise<WriteReceipt> {
+    const { client } = this
+    if (options.timestamp !== undefined) {
+      // An atomic write cannot keep a stamp.
+      const receipt = await client.set(key, value, options)
+      await this.raise(key, saved, options)
+      return receipt
+    }
+    const tokenMs = timeOfToken(saved)
+    await this.passTime(tokenMs)
+    const receipt = await client
+      .set(key, value, { ...options, fence: saved.fence })
+      .catch((error: CassioError) => {
+        if (error.code !== 'CASSIO_FENCED') throw error
+        return this.setBelowFence(key, value, options)
+      })
+    if (this.isEarlier && receipt.applied === true) checkPassed(receipt.stamp, tokenMs)
+    return receipt
+  }
+
+  /**
+   * Raises a key's fence, and changes neither its value nor its stamp. The commit of a staged
+   * collection keeps the fence that its key has.
+   */
+  async raise(
+    key: string | Buffer,
+    saved: SavedFence,
+    { timeoutMs, signal }: CallOptions = {},
+  ): Promise<void> {
+    await this.passTime(timeOfToken(saved))
+    const command = { do: 'fence', fence: saved.fence.toString(16).padStart(16, '0') } as const
+    const params: SerialParams = { key: Buffer.from(key), command, token: '' }
+    try {
+      await controlOf(this.client).call('serial', params, { timeoutMs, signal })
+    } catch (error) {
+      if ((error as Error).message !== MALFORMED_COMMAND) throw error
+      const message = 'a node has an older version, which cannot give this key its fence'
+      throw new CassioError('CASSIO_REFUSED', message, { advice: 'Upgrade all nodes.' })
+    }
+  }
+
+  /** A write with a condition keeps the key's higher fence. A plain one would discard it. */
+  private async setBelowFence(key: string | Buffer, value: unknown, options: WriteOptions) {
+    if (options.ifAbsent === true) return this.client.set(key, value, options)
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+      const condition = attempt % 2 === 0 ? { ifPresent: true } : { ifAbsent: true }
+      const receipt = await this.client.set(key, value, { ...options, ...condition })
+      if (receipt.applied === true) return receipt
+    }
+    throw new CassioError('CASSIO_TIMEOUT', 'another client keeps creating and deleting the key')
+  }
+
+  private async awaitTime(ms: number): Promise<void> {
+    for (let poll = 0; poll < POLLS_MAX; poll += 1) {
+      let answer: PassTimeAnswer
+      try {
+        answer = await controlOf(this.client).call('pass-time', { ms })
+      } catch (error) {
+        this.isEarlier = (error as Error).message.startsWith('there is no method')
+        if (this.isEarlier) return
+        throw error
+      }
+      if (answer.isSettled && answer.stampTimeMs > ms) {
+        this.passedMs = answer.stampTimeMs
+        return
+      }
+      await this.pause(POLL_MS)
+    }
+    throw new CassioError('CASSIO_TIMEOUT', 'the nodes do not agree on the time', {
+      advice: 'Check their clocks: cassio status',
+    })
+  }
+}
+
+/** Returns when a fence was given out; 0 if it is no token of a lock or lease. */
+function timeOfToken({ fence, stamp }: SavedFence): number {
+  const ms = Number(fence >> 16n)
+  return ms <= stampMs(parseStamp(stamp), 0) + CLOCKS_APART_MS_MAX ? ms : 0
+}
+
+function checkPassed(stamp: string, tokenMs: number): void {
+  const behindMs = tokenMs - stampMs(parseStamp(stamp), 0)
+  if (behindMs <= 0) return
+  const message = `the cluster's clock is ${formatDuration(behindMs)} behind this key's fence`
+  const advice =
+    'New holders of its lock would be refused. Correct the clocks, or upgrade the nodes.'
+  throw new CassioError('CASSIO_REFUSED', message, { advice })
+}

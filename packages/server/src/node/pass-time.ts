@@ -1,0 +1,87 @@
+import {
+  CassioError,
+  FeatureLevel,
+  formatDuration,
+  type PassTimeAnswer,
+  type PassTimeParams,
+} from '@cassiopeia/protocol'
+import { STAMP_TIME_MS_MAX } from '../base/clock/stamp-time'
+import type { Stamper } from '../base/clock/stamper'
+import type { PeerCalls } from '../base/transport/peer-calls'
+import type { Login } from '../cluster/access/login'
+import type { ClusterView } from '../cluster/topology/cluster-view'
+import type { NodeContext } from '../services/keys/node-context'
+
+/**
+ * Serves the call 'pass-time'. Fencing tokens are stamps, so a cluster whose clocks are behind
+ * those of the cluster that gave out restored tokens would give new holders lower ones. Its stamp
+ * time then continues from behind those tokens, as it does after a clock was set back. The wall
+ * clocks, by which values expire, stay as they are.
+ */
+
+/** A client waits for a time that is no further ahead, and the stamps are not moved. */
+const WAITED_MS_MAX = 5_000
+const ANSWER_MS = 2_000
+
+export interface PassTimeParts {
+  readonly stamper: Pick<Stamper, 'hybridMs' | 'clockProblem' | 'refusal' | 'skipTo'>
+  readonly calls: PeerCalls
+  readonly node: Pick<NodeContext, 'features' | 'settings'>
+}
+
+/**
+ * Answers a client. A member that is down follows the others when it returns.
+ * @throws CassioError CASSIO_FORBIDDEN or CASSIO_REFUSED if the stamps would have to move.
+ */
+export async function passTime(
+  parts: PassTimeParts,
+  view: ClusterView,
+  params: unknown,
+  login: Login,
+): Promise<PassTimeAnswer> {
+  const ms = timeIn(params)
+  const found = await askAll(parts, view, 0)
+  if (ms - found.stampTimeMs <= WAITED_MS_MAX) return found
+  if (!login.permissions.isRoot) {
+    const by = formatDuration(ms - found.stampTimeMs)
+    const message = `the cluster's clock is ${by} behind, and only root may move its stamps ahead`
+    const advice = 'Correct the clocks of the nodes, or run this with the secret.'
+    throw new CassioError('CASSIO_FORBIDDEN', message, { advice })
+  }
+  parts.node.features.require(FeatureLevel.cuts, 'fences from a clock that is ahead')
+  return askAll(parts, view, ms)
+}
+
+/** Answers another node. The time 0 moves nothing. */
+export function passOwnTime({ stamper }: PassTimeParts, params: unknown): PassTimeAnswer | null {
+  stamper.skipTo(timeIn(params))
+  if (stamper.clockProblem !== undefined) return null
+  const isSettled = stamper.refusal()?.code !== 'CASSIO_STAMP_AHEAD'
+  return { stampTimeMs: Math.floor(stamper.hybridMs), isSettled }
+}
+
+/** Nodes whose clocks are wrong give no stamps, and do not count. */
+async function askAll(parts: PassTimeParts, view: ClusterView, ms: number) {
+  const ask = async (seat: number) => {
+    if (seat === view.ownIndex) return passOwnTime(parts, { ms })
+    const asked = parts.calls.call(view.peers[seat], 'pass-time', { ms }, ANSWER_MS)
+    return (await asked.catch(() => null)) as PassTimeAnswer | null
+  }
+  const live = view.everyone.filter((seat) => view.isLive(seat))
+  const answers = (await Promise.all(live.map(ask))).filter((answer) => answer !== null)
+  if (answers.length === 0) throw parts.stamper.refusal() ?? noClock()
+  return {
+    stampTimeMs: Math.min(...answers.map(({ stampTimeMs }) => stampTimeMs)),
+    isSettled: answers.every(({ isSettled }) => isSettled),
+  }
+}
+
+function timeIn(params: unknown): number {
+  const { ms } = (params ?? {}) as Partial<PassTimeParams>
+  if (Number.isSafeInteger(ms) && ms! >= 0 && ms! < STAMP_TIME_MS_MAX / 2) return ms!
+  throw new CassioError('CASSIO_INVALID', 'the request names no time that stamps can have')
+}
+
+function noClock(): CassioError {
+  return new CassioError('CASSIO_UNAVAILABLE', 'no member has reported its clock')
+}

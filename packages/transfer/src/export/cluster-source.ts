@@ -1,0 +1,131 @@
+import { type Cut, readKeys, type Scratch } from '@cassiopeia/backup'
+import type { StoredValue } from '@cassiopeia/client'
+import type { RetryPolicy } from '@cassiopeia/env'
+import { type CassioError, isTransient } from '@cassiopeia/protocol'
+import type { TransferClient, TransferRequest } from '../common/client'
+import { endsKey, keyBytes, type StoredEntry } from '../formats/lines'
+import { collectionLines } from './collection-lines'
+import type { ExportBatch, ExportSource } from './export-source'
+import { savedBatches } from './saved-batches'
+
+/** An export asks for this many cuts, before it goes on by a scan. */
+const CUTS_MAX = 3
+/** Errors of reading that another cut or a scan would not mend. */
+const FINAL: ReadonlySet<string> = new Set(['CASSIO_CORRUPT', 'CASSIO_STORAGE'])
+
+/** How to get a cut; or, as a sentence without its full stop, why there can be none. */
+export type Cutter = { takeCut(): Promise<Cut>; readonly scratch: Scratch } | string
+
+export interface ClusterSourceOptions {
+  readonly prefix: string | Buffer | undefined
+  readonly cutter: Cutter
+  readonly request: TransferRequest
+  readonly signal: AbortSignal
+}
+
+/**
+ * Reads the keys of a cluster from a cut, and by a scan where there is none. Both return keys in
+ * the same order, and a position is a key in Base64. So either continues where the other has
+ * stopped, and an export goes on when its cut is lost. It then no longer shows one moment.
+ */
+export class ClusterSource implements ExportSource {
+  /** Why the lines do not show one moment. */
+  notSnapshotBecause: string | undefined
+  /** Whether some keys were read by a scan, which does not return fences. */
+  hasScanned = false
+  private cut: Cut | undefined
+  private cuts = 0
+
+  constructor(
+    private readonly client: TransferClient,
+    private readonly options: ClusterSourceOptions,
+    private readonly retryPolicy: RetryPolicy,
+  ) {}
+
+  get isSnapshot(): boolean {
+    return this.notSnapshotBecause === undefined
+  }
+
+  /** Takes a cut, if that is possible. Never rejects. @returns its time. */
+  async open(): Promise<number | undefined> {
+    const { cutter, signal } = this.options
+    let why = typeof cutter === 'string' ? cutter : 'its cuts were lost'
+    while (typeof cutter !== 'string' && this.cuts < CUTS_MAX && !signal.aborted) {
+      this.cuts += 1
+      try {
+        this.cut = await cutter.takeCut()
+        return this.cut.takenAtMs
+      } catch (error) {
+        why = (error as Error).message
+        if (!isTransient(error)) break
+      }
+    }
+    this.notSnapshotBecause ??= why
+    return undefined
+  }
+
+  async *batches(from: string | undefined): AsyncGenerator<ExportBatch, void> {
+    let after = from
+    while (this.cut !== undefined) {
+      try {
+        for await (const batch of this.cutBatches(this.cut, after)) {
+          yield batch
+          after = batch.after?.() ?? after
+        }
+        return
+      } catch (error) {
+        const { code, message } = error as CassioError
+        if (this.options.signal.aborted || code === undefined || FINAL.has(code)) throw error
+        if (after !== undefined) this.notSnapshotBecause ??= `its cut was lost: ${message}`
+        await this.close()
+        await this.open()
+      }
+    }
+    yield* this.scanBatches(after)
+  }
+
+  async close(): Promise<void> {
+    await this.cut?.close()
+    this.cut = undefined
+  }
+
+  private cutBatches(cut: Cut, after: string | undefined): AsyncIterable<ExportBatch> {
+    const { prefix, cutter } = this.options
+    const parts = readKeys(cut, (cutter as Exclude<Cutter, string>).scratch, {
+      nowMs: cut.takenAtMs,
+      prefix: prefix === undefined ? undefined : keyBytes(prefix),
+      afterKey: after === undefined ? undefined : Buffer.from(after, 'base64'),
+    })
+    return savedBatches(parts, (part) =>
+      (part.type === 'keys' ? part.keys.at(-1)! : part).key.toString('base64'),
+    )
+  }
+
+  private async *scanBatches(after: string | undefined): AsyncGenerator<ExportBatch, void> {
+    const { client, retryPolicy } = this
+    const { request, prefix } = this.options
+    const partitions = 2 ** client.clusterMap().partitionBits
+    const batchOf = (entry: StoredEntry): ExportBatch => ({
+      entries: [entry],
+      after: endsKey(entry) ? () => entry.key.toString('base64') : undefined,
+      // The scan follows the order of partitions, which are about the same size.
+      share: () => client.where(entry.key).partition / partitions,
+    })
+    this.hasScanned = true
+    const entries = client.scan({
+      ...request,
+      valueEncoding: 'stored',
+      keyEncoding: 'buffer',
+      ...(prefix === undefined ? {} : { prefix }),
+      ...(after === undefined ? {} : { after: Buffer.from(after, 'base64') }),
+    })
+    for await (const entry of entries) {
+      if (entry.collection !== undefined) {
+        for await (const line of collectionLines(client, entry.key, request, retryPolicy)) {
+          yield batchOf(line)
+        }
+      } else if (entry.error !== undefined) throw entry.error
+      else yield batchOf({ ...entry, value: entry.value as StoredValue })
+    }
+  }
+}

@@ -1,0 +1,39 @@
+import type { CollectionPart, ContentPart } from '@cassiopeia/backup'
+import type { StoredValue } from '@cassiopeia/client'
+import type { StoredEntry } from '../formats/lines'
+import type { ExportBatch } from './export-source'
+
+/**
+ * Returns the lines for the contents of a cut or a saved point. Files are left out.
+ * @param positionOf Returns the position behind a part.
+ */
+export async function* savedBatches<Part extends ContentPart>(
+  parts: AsyncIterable<Part>,
+  positionOf: (part: Part) => string,
+): AsyncGenerator<ExportBatch, void> {
+  for await (const part of parts) {
+    const after = () => positionOf(part)
+    const share = () => part.share
+    if (part.type === 'keys') yield { entries: part.keys, after, share }
+    if (part.type !== 'collection') continue
+    for await (const entry of entriesOf(part)) {
+      yield { entries: [entry], after: entry.stamp === undefined ? undefined : after, share }
+    }
+  }
+}
+
+async function* entriesOf(part: CollectionPart): AsyncGenerator<StoredEntry, void> {
+  const { key, expiresAtMs, stamp, fence } = part
+  const whole = await part.whole()
+  if (whole !== undefined) {
+    yield { key, value: whole, expiresAtMs, stamp, fence }
+    return
+  }
+  let held: StoredValue | undefined
+  let page = 0
+  for await (const value of part.pages()) {
+    if (held !== undefined) yield { key, value: held, page: page++ }
+    held = value
+  }
+  yield { key, value: held!, expiresAtMs, stamp, fence, page, last: true }
+}
