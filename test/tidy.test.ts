@@ -57,7 +57,16 @@ const SERVER_LAYERS = {
     ...['replica', 'hints', 'repair', 'headers', 'paxos', 'transactions'],
     ...['coordinator', 'streaming', 'watch'],
   ],
-  services: ['reports', 'keys', 'collections', 'files', 'leases', 'sql/thread', 'sql'],
+  services: [
+    'reports',
+    'diagnostics',
+    'keys',
+    'collections',
+    'files',
+    'leases',
+    'sql/thread',
+    'sql',
+  ],
   protocols: [
     'native',
     ...['redis/protocol', 'redis/data-types', 'redis/data-types/large'],

@@ -34,7 +34,10 @@ const SECTIONS: readonly Section[] = [
   { title: 'Files', calls: 'files' },
   { title: 'SQL', calls: 'sql' },
   { title: 'Users and tokens', calls: 'access', exports: 'narrowToken inspectToken' },
-  { title: 'The cluster', calls: 'status hotKeys explain where clusterMap repair members' },
+  {
+    title: 'The cluster',
+    calls: 'status hotKeys explain where clusterMap repair members logLevel profile',
+  },
   { title: 'A prefix for all keys', calls: 'withPrefix' },
   { title: 'Errors', exports: 'CassioError ERROR_CODES ErrorCode NodeCause' },
   { title: 'Ports', exports: 'ClientPorts' },

@@ -177,6 +177,16 @@ export class FakeClient implements VerbClient {
     return { requests: 200, keys: [{ hash: 1, key, keyBytes: 8, reads: 49.6, writes: 0.4 }] }
   }
 
+  async logLevel(address: string, options: unknown) {
+    await this.note('logLevel', { address, ...(options as object) })
+    return { level: 'debug', usual: 'info', leftMs: 600_000 }
+  }
+
+  async profile(address: string, options: unknown): Promise<Buffer> {
+    await this.note('profile', { address, ...(options as object) })
+    return Buffer.from('{}')
+  }
+
   async explain(_key: TextOrBytes, options: unknown): Promise<Explanation> {
     await this.note('explain', options)
     return explanation()

@@ -8,11 +8,13 @@ import {
   type Explanation,
   type HotKeysReport,
   keyHash,
+  type LogLevelAnswer,
   type MembersAnswer,
   type NodeStatus,
   type TouchResult,
 } from '@cassiopeia/protocol'
 import { ClientAccess } from './admin/access'
+import type { LogLevelOptions, ProfileOptions } from './admin/diagnostics'
 import { type MembersOptions, membersParams } from './admin/members'
 import { repairCluster } from './admin/repair-run'
 import type { RepairSummary } from './admin/repair-summary'
@@ -657,6 +659,31 @@ export class CassioClient {
   }
 
   /**
+   * Reports the level of a node's log, or changes it for a time. Needs the grant `members`.
+   * @param address HOST:PORT of a member or contact point.
+   * @throws CassioError CASSIO_INVALID for any other address, and for a node of an earlier version.
+   * @example
+   * const { address } = await client.status()
+   * await client.logLevel(address, { level: 'debug', durationMs: 60_000 })
+   */
+  async logLevel(address: string, options: LogLevelOptions = NO_OPTIONS): Promise<LogLevelAnswer> {
+    return loadDiagnostics().callLogLevel(this.caller, address, options)
+  }
+
+  /**
+   * Samples where a node's event loop spends its time. Needs the grant `members`.
+   * @param address HOST:PORT of a member or contact point.
+   * @returns the content of a `.cpuprofile` file.
+   * @throws CassioError CASSIO_REFUSED while the node takes another profile; as `logLevel`.
+   * @example
+   * const { address } = await client.status()
+   * const profile = await client.profile(address, { durationMs: 1_000 })
+   */
+  async profile(address: string, options: ProfileOptions = NO_OPTIONS): Promise<Buffer> {
+    return loadDiagnostics().takeProfile(this.caller, address, options)
+  }
+
+  /**
    * Every replica's vote on a key, and the rule that decides between them.
    * @example
    * const { votes, rule } = await client.explain('pet:5')
@@ -800,4 +827,8 @@ export class CassioClient {
     const limits = { window: this.windowSize, isFull: () => this.session.isFull }
     return runAll([...items], limits, call)
   }
+}
+
+function loadDiagnostics(): typeof import('./admin/diagnostics') {
+  return require('./admin/diagnostics')
 }

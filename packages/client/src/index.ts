@@ -79,6 +79,8 @@ export {
   type HotKeysReport,
   type LevelBlocker,
   type LoginMethod,
+  type LogLevelAnswer,
+  type LogLevelParams,
   type MemberPhase,
   type MemberRole,
   type MemberStatus,
@@ -144,6 +146,7 @@ export {
   type TokenInfo,
   type TokenOptions,
 } from './admin/access'
+export type { LogLevelOptions, ProfileOptions } from './admin/diagnostics'
 export type { MembersOptions, MembersWish } from './admin/members'
 export type { RepairFailure, RepairReport, RepairSummary } from './admin/repair-summary'
 export type { IncrementOptions, UnboundedIncrementOptions } from './atomic/counters'

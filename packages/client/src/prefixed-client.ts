@@ -34,6 +34,8 @@ type Whole =
   | 'off'
   | 'status'
   | 'hotKeys'
+  | 'logLevel'
+  | 'profile'
   | 'members'
   | 'repair'
   | 'clusterMap'

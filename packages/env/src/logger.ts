@@ -1,5 +1,15 @@
 export type LogFields = Readonly<Record<string, unknown>>
 
+export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent'
+
+/** Changes which lines a logger writes while it is in use. */
+export interface LevelControl {
+  /** The level with which the logger was made. */
+  readonly usual: LogLevel
+  /** Lines below this level are dropped. */
+  level: LogLevel
+}
+
 /** Writes structured log lines: an event as text, and fields for programs. Not for hot paths. */
 export interface Logger {
   debug(event: string, fields?: LogFields): void
@@ -8,6 +18,8 @@ export interface Logger {
   error(event: string, fields?: LogFields): void
   /** A logger that adds `fields` to each of its lines. */
   child(fields: LogFields): Logger
+  /** Absent if the level cannot be changed. */
+  readonly levelControl?: LevelControl
 }
 
 /** Discards all lines. For tests, and for programs that want no log. */

@@ -4,6 +4,7 @@ import type { Disk } from './disk'
 import type { HttpClient } from './http-client'
 import type { Logger } from './logger'
 import type { Network } from './network'
+import type { Profiler } from './profiler'
 import type { Random } from './random'
 import type { Timers } from './timers'
 import type { Tuning } from './tuning'
@@ -30,6 +31,8 @@ export interface Ports {
     bytes: number,
     cost: { readonly N: number; readonly r: number; readonly p: number },
   ) => Promise<Buffer>
+  /** Takes profiles of the processor. The SDK's ports and simulated ones do not have it. */
+  readonly profiler?: Profiler
   /** Measures the process for status reports. It is optional. */
   readonly usage?: Usage
   /**

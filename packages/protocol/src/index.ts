@@ -140,6 +140,7 @@ export {
   type VoteParams,
   type VoteResult,
 } from './calls/control'
+export type * from './calls/diagnostic-calls'
 export * from './calls/items-call'
 export {
   LEASE_CALL_MS_MAX,

@@ -10,6 +10,8 @@ import type {
   KeyLocation,
   LeaseInfo,
   LeaseListOptions,
+  LogLevelOptions,
+  ProfileOptions,
   RepairReport,
   RepairSummary,
   ScanEntry,
@@ -22,6 +24,7 @@ import type {
   ConsistencyLevel,
   Explanation,
   HotKeysReport,
+  LogLevelAnswer,
   MembersAnswer,
   MembersParams,
   NodeStatus,
@@ -106,6 +109,8 @@ export interface VerbClient {
   leases(options: LeaseListOptions): Promise<LeaseInfo[]>
   status(address: string | undefined, options: CallRequest): Promise<NodeStatus>
   hotKeys(options: CallRequest): Promise<HotKeysReport>
+  logLevel(address: string, options: LogLevelOptions): Promise<LogLevelAnswer>
+  profile(address: string, options: ProfileOptions): Promise<Buffer>
   explain(key: TextOrBytes, options: CallRequest): Promise<Explanation>
   repair(options: RepairRequest): Promise<RepairSummary>
   members(params: MembersParams, options: CallRequest): Promise<MembersAnswer>

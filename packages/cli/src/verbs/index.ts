@@ -1,6 +1,7 @@
 import { grant, revoke, tls, token, users, whoami } from './access'
 import { backups } from './backups'
 import { deleteAll, deletePrefix } from './delete-all'
+import { logLevel, profile } from './diagnostics'
 import { explain } from './explain'
 import { exportVerb } from './export'
 import { fetchVerb, files, put } from './files'
@@ -62,6 +63,8 @@ export const VERBS: readonly Verb[] = Object.freeze([
   hotKeys,
   members,
   repair,
+  logLevel,
+  profile,
   whoami,
   users,
   grant,

@@ -57,6 +57,29 @@ async function clientWith(...lines: string[]): Promise<FakeClient> {
   return client
 }
 
+describe('verbs: log-level, profile', () => {
+  test('log-level: shows when the level ends', async () => {
+    const { text, options } = await run('log-level DEBUG 10.0.0.1:9000 --for 10m')
+    expect(options).toMatchObject({ address: '10.0.0.1:9000', level: 'debug', durationMs: 600_000 })
+    expect(text).toMatch(/10.0.0.1:9000 +debug +in 10m.*, then info/)
+  })
+
+  test('profile: writes to standard output', async () => {
+    expect((await run('profile 10.0.0.1:9000 --output -')).text).toBe('{}')
+  })
+
+  test.each([
+    ['log-level loud', 'LEVEL must be one of'],
+    ['log-level reset --for 1m', '--for needs a level'],
+    ['profile a:1 --output - --json', '--json needs a file'],
+    ['profile a:1 --output /no/such/folder/file', 'ENOENT'],
+  ])('%s: is refused before a node does anything', async (line, message) => {
+    const client = new FakeClient()
+    await expect(run(line, client)).rejects.toThrow(message)
+    expect(client.calls.filter(([name]) => name === 'profile')).toEqual([])
+  })
+})
+
 describe('verbs: set', () => {
   test.each<[string, unknown]>([
     ['set k jiang', 'jiang'],

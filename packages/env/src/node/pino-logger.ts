@@ -1,5 +1,5 @@
 import pino from 'pino'
-import type { LogFields, Logger } from '../logger'
+import type { LevelControl, LogFields, Logger, LogLevel } from '../logger'
 import { type LogBounds, LogFile } from './log-file'
 import { nonBlockingStandardError, STANDARD_ERROR, UnreadOutput } from './unread-output'
 
@@ -10,7 +10,7 @@ export interface LineOutput {
 
 export interface LoggerOptions {
   /** Lines below this level are dropped. Default 'info'. */
-  readonly level?: 'debug' | 'info' | 'warn' | 'error' | 'silent'
+  readonly level?: LogLevel
   /**
    * 'stderr'; the path of a file to append to, which is created with its folders; or an object that
    * gets the lines. Default 'stderr'.
@@ -70,7 +70,19 @@ function standardErrorFile(): LineOutput {
 }
 
 class PinoLogger implements Logger {
-  constructor(private readonly pino: pino.Logger) {}
+  readonly levelControl: LevelControl
+
+  constructor(private readonly pino: pino.Logger) {
+    this.levelControl = {
+      usual: pino.level as LogLevel,
+      get level() {
+        return pino.level as LogLevel
+      },
+      set level(level) {
+        pino.level = level
+      },
+    }
+  }
 
   debug(event: string, fields: LogFields = {}): void {
     this.pino.debug(fields, event)

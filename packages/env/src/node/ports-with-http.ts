@@ -3,8 +3,14 @@ import type { Ports } from '../ports'
 import { nodeAwsChain } from './aws-chain'
 import { nodeHttpClient } from './node-http-client'
 import { nodePorts } from './node-ports'
+import { NodeProfiler } from './node-profiler'
 
-/** `nodePorts`, and those for buckets and collectors, which the SDK does not contain. */
+/** `nodePorts`, and those for buckets, collectors and profiles, which the SDK does not contain. */
 export function nodePortsWithHttp(options: { logger?: Logger } = {}): Ports {
-  return { ...nodePorts(options), http: nodeHttpClient(), awsCredentials: nodeAwsChain() }
+  return {
+    ...nodePorts(options),
+    http: nodeHttpClient(),
+    awsCredentials: nodeAwsChain(),
+    profiler: new NodeProfiler(),
+  }
 }

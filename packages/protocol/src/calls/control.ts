@@ -39,6 +39,7 @@ import type { TlsStatus } from './tls-status'
  * | join        | `JoinParams`        | `Buffer`: the cluster map with the new node           |
  * | feature-level | `{ level }`       | the level in the node's manifest; node to node        |
  * | states      | none                | gossip states, with loads; node to node               |
+ * | log-level, profile | see `diagnostic-calls.ts` | |
  * | move-*      | see `members.ts`; node to node | |
  * | repair-*    | see `repair-calls.ts`; node to node | |
  * | access, …   | see `access/access-calls.ts` | |
@@ -54,6 +55,8 @@ export type ControlMethod =
   | 'status'
   | 'traffic'
   | 'hot-keys'
+  | 'log-level'
+  | 'profile'
   | 'explain'
   | 'scan'
   | 'touch'

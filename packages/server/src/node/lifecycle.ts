@@ -164,6 +164,7 @@ export class Lifecycle {
     services.membership.close()
     await Promise.all([services.mover.close(), services.repair.close(), sqlClosed])
     await services.acceptor.close()
+    services.nodeCalls.close()
     services.transport.repeatedLines.close()
     await Promise.all([parts.hints.close(), promisesKept, parts.audit.close()])
     await parts.spare.close()

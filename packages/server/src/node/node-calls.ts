@@ -1,3 +1,4 @@
+import type { Ports } from '@cassiopeia/env'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CassioError,
@@ -41,6 +42,7 @@ import { answerPage } from '../replication/replica/page-reader'
 import { answerCutoffs } from '../replication/streaming/row-opener'
 import type { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import { WATCH_PEERS } from '../replication/watch/watch-calls'
+import type { Diagnostics } from '../services/diagnostics/diagnostics'
 import { answerItems } from '../services/keys/items-call'
 import { LineEdits } from '../services/keys/line-edits'
 import type { NodeContext } from '../services/keys/node-context'
@@ -51,6 +53,7 @@ import { isLeaseMethod, type LeaseLoader } from '../services/leases/lease-loader
 import type { SqlService } from '../services/sql/sql-service'
 
 export interface NodeCallsParts {
+  readonly ports: Ports
   readonly membership: Membership
   readonly gossip: Pick<GossipService, 'states'>
   readonly store: CellStore
@@ -79,6 +82,7 @@ export class NodeCalls {
   private readonly explainer: Explainer
   private readonly scanner: Scanner
   private readonly lines = new LineEdits()
+  private diagnostics: Diagnostics | undefined
 
   constructor(private readonly parts: NodeCallsParts) {
     const { store, calls, repair, node, serial } = parts
@@ -100,6 +104,10 @@ export class NodeCalls {
     if (method === 'status') return reports.statusOfAll()
     if (method === 'traffic') return reports.trafficOfAll()
     if (method === 'hot-keys') return readableKeys(await reports.hotKeysOfAll(), login)
+    if (method === 'log-level' || method === 'profile') {
+      this.diagnostics ??= new (loadDiagnostics().Diagnostics)(this.parts.ports)
+      return this.diagnostics.answer(method, params, login)
+    }
     const { view } = membership
     if (view === undefined) throw membership.notFormed()
     if (method === 'map') {
@@ -126,6 +134,11 @@ export class NodeCalls {
     if (isSqlMethod(method)) return this.parts.sql().answer(method, params, deadlineMs, login)
     if (!isLeaseMethod(method)) return unknownMethod(method)
     return this.parts.leases.answer(method, params, deadlineMs, login)
+  }
+
+  /** Ends a profile and a changed log level. */
+  close(): void {
+    this.diagnostics?.close()
   }
 
   private async administer(
@@ -318,6 +331,10 @@ function describeChange(method: string, params: unknown): string | undefined {
   const details = [action, wish, address].filter((each) => each !== undefined)
   const text = JSON.stringify(details, (_, each) => (typeof each === 'bigint' ? `${each}` : each))
   return `${method} ${text.slice(0, DESCRIPTION_LENGTH_MAX)}`
+}
+
+function loadDiagnostics(): typeof import('../services/diagnostics/diagnostics') {
+  return require('../services/diagnostics/diagnostics')
 }
 
 function loadStageCall(): typeof import('../services/collections/stage-call') {

@@ -362,6 +362,7 @@ function connectProtocols(
       members.answer('access', edit, '', deadlineMs) as Promise<EditDecision>,
   })
   const nodeCalls = new NodeCalls({
+    ports,
     pageBytes: pageBytesOf(ports),
     leases,
     sql,

@@ -1,4 +1,4 @@
-import { COMMIT, type Connection, type Timers } from '@cassiopeia/env'
+import { COMMIT, type Connection, type Logger, type Timers } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
@@ -235,6 +235,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
 
   /** @param login Absent for a caller that has proven the secret. */
   adopt(link: Link, hello: Hello, login?: Login): LinkOwner {
+    this.logConnection(hello.role === 'peer' ? 'peer' : 'native', link.connection, login?.user)
     if (hello.role === 'peer') {
       const { replica, membership, gossipService: gossip, nodeCalls: calls } = this.services
       const { time } = this.parts
@@ -269,6 +270,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
   }
 
   adoptText(connection: Connection): InboundConnection {
+    this.logConnection('redis', connection)
     const { redis, gate } = this.services
     const adopt = () => redis.adopt(connection)
     return gate.isOpen ? adopt() : new HeldConnection(connection, gate, adopt)
@@ -279,6 +281,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     isHttp2: boolean,
     askAdmission: () => boolean,
   ): InboundConnection {
+    this.logConnection(isHttp2 ? 'http2' : 'http', connection)
     if (isHttp2) return this.services.http.adoptHttp2(connection, askAdmission)
     return this.services.http.adopt(connection, askAdmission)
   }
@@ -297,6 +300,18 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.services.redis.remoteSubscribers.onView()
     this.parts.hints.wake()
     this.lifecycle.onMap(view.map)
+    const { epoch, members, rows } = view.map
+    this.debugLog?.debug('cluster map', { epoch, members: members.length, misplaced: rows.size })
+  }
+
+  /** The logger, but only while it writes lines of the level debug. */
+  private get debugLog(): Logger | undefined {
+    const { logger } = this.parts.ports
+    return logger.levelControl?.level === 'debug' ? logger : undefined
+  }
+
+  private logConnection(protocol: string, { remote, channel }: Connection, user?: string): void {
+    this.debugLog?.debug('connection', { protocol, remote, user, tls: channel !== undefined })
   }
 
   onCalled(address: string): void {

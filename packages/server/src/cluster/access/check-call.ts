@@ -43,7 +43,8 @@ export function checkCall(login: Login, method: string, params: unknown): void {
     // `AccessCalls` checks the permission when it has read the edit.
     login.check('login', method)
   } else {
-    login.check(need === 'members' && action === 'progress' ? 'metrics' : need, method)
+    const isProgress = (method === 'members' || method === 'repair') && action === 'progress'
+    login.check(isProgress ? 'metrics' : need, method)
   }
 }
 

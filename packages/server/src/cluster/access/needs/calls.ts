@@ -50,6 +50,8 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   // To see the progress of these two needs only 'metrics'.
   repair: 'members',
   members: 'members',
+  'log-level': 'members',
+  profile: 'members',
   'backup-report': 'root',
   'restore-report': 'write-all',
   users: 'users',

@@ -53,6 +53,8 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   // The list needs only 'metrics'.
   members: 'members',
   repair: 'members',
+  'log-level': 'members',
+  profile: 'members',
   whoami: 'login',
   users: 'users',
   'users add': 'users',
