@@ -64,6 +64,7 @@ const SERVER_LAYERS = {
     'collections',
     'files',
     'leases',
+    'cuts',
     'sql/thread',
     'sql',
   ],

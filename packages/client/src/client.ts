@@ -782,6 +782,12 @@ export class CassioClient {
     return {
       call: (method: ControlMethod, params: unknown, options?: CallOptions) =>
         caller.call(method, params, -1, options),
+      callOnce: (method: ControlMethod, params: unknown, options: CallOptions, address = '') => {
+        const node = session.dispatcher().pool.nodeAt(address)
+        const target = node?.isReady ? node : undefined
+        return caller.call(method, params, -1, options, { target, isOnce: true })
+      },
+      ending: session.ending,
       get valueBytesMax(): number {
         return session.valueBytesMax
       },

@@ -29,6 +29,16 @@ export const COPIES_PREFIX: Buffer = keyOf('b')
 /** This key exists while there may be uploads. */
 export const HAS_UPLOADS_KEY: Buffer = keyOf('m')
 
+/** The range of all chunks. */
+export const CHUNK_KEYS = Object.freeze({ lower: keyOf('c'), upper: keyOf('d') })
+
+/** Whether a key is that of a chunk, a list or a tail. */
+export function isFileContent(key: Buffer): boolean {
+  const { length } = FILE_KEY_PREFIX
+  if (key.length <= length || FILE_KEY_PREFIX.compare(key, 0, length) !== 0) return false
+  return 'clt'.includes(String.fromCharCode(key[length]!))
+}
+
 export function fileKey(sha256: Buffer): Buffer {
   return keyOf('f', sha256)
 }

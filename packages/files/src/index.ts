@@ -17,6 +17,7 @@ export { linkFile } from './bucket/link-file'
 export type { StoredFile } from './commit'
 export * from './deprecated'
 export {
+  CHUNK_KEYS,
   type ChunkName,
   COPIES_PREFIX,
   COPY_ID_BYTES,
@@ -26,6 +27,7 @@ export {
   type FileName,
   fileKey,
   ID_BYTES,
+  isFileContent,
   readChunkKey,
   readFileName,
   readUploadId,

@@ -140,6 +140,18 @@ export {
   type VoteParams,
   type VoteResult,
 } from './calls/control'
+export {
+  type CutAnswer,
+  type CutKeepParams,
+  type CutNode,
+  type CutPageParams,
+  type CutParams,
+  type CutSelection,
+  decodeReadGroups,
+  encodeReadGroups,
+  PIN_IDLE_MS,
+  type ReadGroup,
+} from './calls/cut-calls'
 export type * from './calls/diagnostic-calls'
 export * from './calls/items-call'
 export {
@@ -298,10 +310,13 @@ export {
 export { VOTE_BYTES, votesAgree, writeVote } from './cells/vote'
 export { formatAddress, type HostPort, isLoopbackHost, parseAddress } from './cluster/address'
 export {
+  BACKUP_TEXT_LENGTH_MAX,
   type ClusterBackups,
+  type HoldEnd,
   isClusterBackups,
   type RepositoryRecord,
   type RestoreRecord,
+  type TombstoneHold,
 } from './cluster/cluster-backups'
 export {
   type ClusterMap,

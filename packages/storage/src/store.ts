@@ -53,6 +53,11 @@ export interface CellStore {
   readonly diskFull: boolean
 
   /**
+   * Whether the disk is full, or had less than twice its reserve free when it was last measured.
+   */
+  readonly isDiskLow: boolean
+
+  /**
    * Writes all cells for which `give` calls `write`, atomically: they become visible together, and
    * after a crash either all of them are there or none. A group may be larger than
    * `pendingBytesMax` if no other write is pending.
@@ -210,6 +215,22 @@ export interface CellStore {
    */
   snapshot(directory: string): Promise<void>
 
+  /**
+   * Flushes the full memtables, so that a `hold` that follows soon finds memory for a new one.
+   * @throws as `flush` does.
+   */
+  prepareHold(): Promise<void>
+
+  /**
+   * Commits the pending writes, and then no more until the hold is released, as if the disk were
+   * slow. Reads go on, and writes wait in memory. The hold touches no file.
+   *
+   * @param limitMs The store releases the hold itself after this time.
+   * @throws CassioError CASSIO_OVERLOADED if another hold is under way, or memory has no space for
+   *   a new memtable; CASSIO_STORAGE, CASSIO_CLOSED.
+   */
+  hold(limitMs: number): Promise<StoreHold>
+
   /** Reads every table and checks every byte. Damage is reported and quarantined. */
   verify(): Promise<VerifyResult>
 
@@ -286,6 +307,41 @@ export interface CellStore {
    * directory. Does not flush, because the log has all cells. May be called twice.
    */
   close(): Promise<void>
+}
+
+/** The cells that a store had at one moment. Later writes, merges and drops do not change them. */
+export interface StorePin {
+  /**
+   * Like `CellStore.scanRange`.
+   * @param aboveMs Cells with stamps up to this time are not wanted. The scan does not read tables
+   *   without a later one, and may still visit such cells, perhaps without their values.
+   * @throws CassioError `ended`, and the errors of `CellStore.scan`.
+   */
+  scanRange(
+    range: ScanRange,
+    aboveMs: number,
+    visit: (cell: Buffer, at: number, partition: number) => Visit,
+  ): Promise<void>
+
+  /**
+   * Why the pin has ended: CASSIO_DISK_FULL if the disk needed the space of its files, otherwise
+   * CASSIO_CLOSED. Undefined while it lasts.
+   */
+  readonly ended: CassioError | undefined
+
+  /** Frees the files that only this pin needs. May be called twice. */
+  end(): void
+}
+
+/** A pause in a store's commits. */
+export interface StoreHold {
+  /** The store's cells, which stay the same for as long as the hold lasts. The caller ends it. */
+  readonly pin: StorePin
+  /**
+   * Lets commits go on.
+   * @returns for how many milliseconds they were held; undefined if the hold had ended before.
+   */
+  release(): number | undefined
 }
 
 export interface WriteSink {

@@ -5,6 +5,18 @@ import type { ControlMethod } from '@cassiopeia/protocol'
 export interface Control {
   /** Makes a control call to any node, and repeats it as the SDK does with its own. */
   call<Result>(method: ControlMethod, params: unknown, options?: CallOptions): Promise<Result>
+  /**
+   * Makes a control call that is not repeated once a node may have begun it.
+   * @param address The node to ask if it is connected; otherwise any node is asked.
+   */
+  callOnce<Result>(
+    method: ControlMethod,
+    params: unknown,
+    options: CallOptions,
+    address?: string,
+  ): Promise<Result>
+  /** Fires when the client is disconnected. */
+  readonly ending: AbortSignal
   /** The size of a value that all connected nodes accept. */
   readonly valueBytesMax: number
 }

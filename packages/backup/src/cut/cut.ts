@@ -20,7 +20,11 @@ export interface Cut extends CellSource, Moment {
 export interface CutOptions {
   /** The `next` of the previous point, to get an increment. */
   readonly since?: Buffer | undefined
-  /** Whether the cluster keeps tombstones for an increment after this cut. An export needs none. */
-  readonly keepsTombstones?: boolean | undefined
+  /**
+   * The address of the repository for whose next increment the cluster keeps its tombstones. An
+   * export needs none.
+   */
+  readonly keepsTombstonesFor?: string | undefined
+  /** Also ends the reading of the cut. */
   readonly signal?: AbortSignal | undefined
 }

@@ -66,6 +66,7 @@ function covers(wide: Grant, narrow: Grant): boolean {
   const hasKind =
     wide.kind === narrow.kind ||
     (wide.kind === 'write' && (narrow.kind === 'read' || narrow.kind === 'write-only')) ||
-    (wide.kind === 'members' && narrow.kind === 'metrics')
+    (wide.kind === 'members' && narrow.kind === 'metrics') ||
+    (wide.kind === 'backup' && (narrow.kind === 'metrics' || narrow.kind === 'read'))
   return hasKind && wide.prefix.equals(narrow.prefix.subarray(0, wide.prefix.length))
 }

@@ -91,10 +91,11 @@ export const grant: Verb = {
   summary: 'give a user a permission',
   operands: GRANT_OPERANDS,
   options: [],
-  examples: ['grant ryan write orders/', "grant backup read ''", 'grant grafana metrics'],
+  examples: ['grant ryan write orders/', "grant audit read ''", 'grant grafana metrics'],
   notes:
     'read, write and write-only cover the keys with PREFIX, and channels the Redis channels with ' +
-    "it; '' covers all. write includes reading. files, metrics, members and users take no prefix.",
+    "it; '' covers all. write includes reading. files, metrics, members, users and " +
+    'backup take no prefix.',
   takesConsistency: false,
   isWrite: true,
   run: (call) => grantsCode().runGrant(call),

@@ -6,15 +6,15 @@
 /** Grants that cover the keys, or the Redis channels, with a prefix. 'write' includes reading. */
 export const PREFIX_GRANTS = ['read', 'write', 'write-only', 'channels'] as const
 /** Grants that concern no keys. */
-export const PRIVILEGES = ['files', 'metrics', 'members', 'users'] as const
+export const PRIVILEGES = ['files', 'metrics', 'members', 'users', 'backup'] as const
 /** The order is stored in cluster maps. New kinds go to the end. */
 export const GRANT_KINDS = [...PREFIX_GRANTS, ...PRIVILEGES] as const
 
 export type Privilege = (typeof PRIVILEGES)[number]
 /**
  * The kinds of permissions. 'read', 'write' (which includes reading) and 'write-only' cover the
- * keys with a prefix, and 'channels' covers Redis channels. 'files', 'metrics', 'members' and
- * 'users' have no prefix.
+ * keys with a prefix, and 'channels' covers Redis channels. 'files', 'metrics', 'members',
+ * 'users' and 'backup' have no prefix. 'backup' includes 'metrics', and reading all keys and files.
  */
 export type GrantKind = (typeof GRANT_KINDS)[number]
 

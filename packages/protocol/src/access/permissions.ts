@@ -3,7 +3,7 @@ import type { Category, GrantKind, User } from './cluster-access'
 import { beginsWith, PrefixSet } from './prefix-set'
 
 /** Permissions that do not depend on a key. */
-export type Ability = 'read-files' | 'write-files' | 'metrics' | 'members' | 'users'
+export type Ability = 'read-files' | 'write-files' | 'metrics' | 'members' | 'users' | 'backup'
 
 /** A user's permissions, as plain data. */
 export interface PermissionList {
@@ -37,7 +37,7 @@ export class Permissions {
       write: EVERY,
       subscribe: EVERY,
       publish: EVERY,
-      abilities: ['read-files', 'write-files', 'metrics', 'members', 'users'],
+      abilities: ['read-files', 'write-files', 'metrics', 'members', 'users', 'backup'],
     },
     true,
   )
@@ -71,12 +71,13 @@ export class Permissions {
         : grants.filter(({ kind }) => kinds.includes(kind)).map(({ prefix }) => prefix)
     const abilities = grants.flatMap(({ kind }): Ability[] => {
       if (kind === 'files') return ['read-files', 'write-files']
+      if (kind === 'backup') return ['backup', 'read-files', 'metrics']
       if (kind === 'members') return ['members', 'metrics']
       return kind === 'metrics' || kind === 'users' ? [kind] : []
     })
     const channels = prefixes('channels', 'channels')
     return new Permissions({
-      read: prefixes('read', 'read', 'write'),
+      read: prefixes('read', 'read', 'write', 'backup'),
       write: prefixes('write', 'write', 'write-only'),
       subscribe: channels,
       publish: channels,

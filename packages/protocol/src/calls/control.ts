@@ -6,6 +6,7 @@ import type { MemberRole, MoveProgress } from '../cluster/members'
 import { type CassioError, errorFromWire, errorToWire, type WireError } from '../common/errors'
 import { pack, unpack } from '../values/message-pack'
 import type { BackupStateMethod, BackupStatus, RestoreStatus } from './backup-state-calls'
+import type { CutMethod } from './cut-calls'
 import type { LeaseMethod } from './lease-calls'
 import type { Problem } from './problem'
 import type { RepairMethod } from './repair-calls'
@@ -44,6 +45,7 @@ import type { TlsStatus } from './tls-status'
  * | repair-*    | see `repair-calls.ts`; node to node | |
  * | access, …   | see `access/access-calls.ts` | |
  * | backup-report, restore-report | see `backup-state-calls.ts` | |
+ * | cut, cut-*  | see `cut-calls.ts` | |
  * | lease-*, leases | see `lease-calls.ts` | |
  * | sql-*       | see `sql-wire.ts` | |
  * | watch       | `WatchParams`       | `WatchAnswer`                                         |
@@ -95,6 +97,7 @@ export type ControlMethod =
   | RepairMethod
   | AccessMethod
   | BackupStateMethod
+  | CutMethod
   | LeaseMethod
   | SqlMethod
 

@@ -12,6 +12,27 @@ export interface ClusterBackups {
   readonly fullRestore?: RestoreRecord
   /** The latest restore of a prefix, or of missing keys. */
   readonly partialRestore?: RestoreRecord
+  /** The tombstones that nodes keep for increments. Absent before the first backup. */
+  readonly holds?: readonly TombstoneHold[]
+}
+
+/** Why a hold on tombstones has ended: its time was over, data was lost, or a disk was low. */
+export type HoldEnd = 'lapse' | 'loss' | 'disk'
+
+/** Keeps tombstones and expired values for the next increment of one repository. */
+export interface TombstoneHold {
+  /** The repository's address. */
+  readonly to: string
+  /** The epoch in which the hold began. */
+  readonly epoch: number
+  /** Tombstones with later stamps stay. It only rises. */
+  readonly sinceMs: number
+  /** When the leader of the voters ends the hold, in milliseconds since the Unix epoch. */
+  readonly untilMs: number
+  /** Whether it keeps nothing any more. It stays for a while, to explain the next full backup. */
+  readonly isEnded: boolean
+  /** Why this hold has ended, or else the repository's previous one. */
+  readonly lastEnd?: HoldEnd
 }
 
 /** The backups to one repository. Times are milliseconds since the Unix epoch. */
@@ -49,7 +70,7 @@ export interface RestoreRecord {
 }
 
 /** The limit for addresses, names and positions in these records. */
-const BACKUP_TEXT_LENGTH_MAX = 1_024
+export const BACKUP_TEXT_LENGTH_MAX = 1_024
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -58,11 +79,24 @@ function isBackupText(text: unknown): text is string {
 }
 
 export function isClusterBackups(given: unknown): given is ClusterBackups {
-  const { repositories, fullRestore, partialRestore } = (given ?? {}) as Fields
+  const { repositories, fullRestore, partialRestore, holds = [] } = (given ?? {}) as Fields
   return (
+    Array.isArray(holds) &&
+    holds.every(isTombstoneHold) &&
     Array.isArray(repositories) &&
     repositories.every(isRepositoryRecord) &&
     [fullRestore, partialRestore].every((each) => each === undefined || isRestoreRecord(each))
+  )
+}
+
+function isTombstoneHold(given: unknown): boolean {
+  const { to, epoch, sinceMs, untilMs, isEnded, lastEnd = 'lapse' } = (given ?? {}) as Fields
+  return (
+    isBackupText(to) &&
+    [epoch, untilMs].every(isMs) &&
+    (sinceMs === 0 || isMs(sinceMs)) &&
+    typeof isEnded === 'boolean' &&
+    (lastEnd === 'lapse' || lastEnd === 'loss' || lastEnd === 'disk')
   )
 }
 

@@ -42,6 +42,7 @@ import { answerPage } from '../replication/replica/page-reader'
 import { answerCutoffs } from '../replication/streaming/row-opener'
 import type { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import { WATCH_PEERS } from '../replication/watch/watch-calls'
+import type { CutService, CutServiceParts } from '../services/cuts/cut-service'
 import type { Diagnostics } from '../services/diagnostics/diagnostics'
 import { answerItems } from '../services/keys/items-call'
 import { LineEdits } from '../services/keys/line-edits'
@@ -66,6 +67,7 @@ export interface NodeCallsParts {
   readonly accessCalls: AccessCalls
   readonly leases: LeaseLoader
   readonly sql: () => SqlService
+  readonly cuts: CutServiceParts
   readonly calls: PeerCalls
   readonly node: NodeContext
   readonly redis: RespGateway
@@ -83,6 +85,8 @@ export class NodeCalls {
   private readonly scanner: Scanner
   private readonly lines = new LineEdits()
   private diagnostics: Diagnostics | undefined
+  /** Undefined until a backup or an export needs it. */
+  private cuts: CutService | undefined
 
   constructor(private readonly parts: NodeCallsParts) {
     const { store, calls, repair, node, serial } = parts
@@ -129,6 +133,9 @@ export class NodeCalls {
     if (method === 'watch') return node.watches.answer(params, login)
     if (method === 'watch-hurry') return node.watches.answerHurry(params)
     if (method === 'explain') return this.explainer.explain(view, params, deadlineMs)
+    if (method.startsWith('cut')) {
+      return this.loadCuts().answerClient(method, params, login) ?? unknownMethod(method)
+    }
     const answer = this.serveCounted(view, method, params, deadlineMs, login)
     if (answer !== undefined) return answer
     if (isSqlMethod(method)) return this.parts.sql().answer(method, params, deadlineMs, login)
@@ -136,9 +143,19 @@ export class NodeCalls {
     return this.parts.leases.answer(method, params, deadlineMs, login)
   }
 
-  /** Ends a profile and a changed log level. */
+  /** Ends a profile, a changed log level, and the pins. */
   close(): void {
     this.diagnostics?.close()
+    this.cuts?.close()
+  }
+
+  private loadCuts(): CutService {
+    const { node, cuts } = this.parts
+    if (node.isStopping) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
+    const loaded =
+      require('../services/cuts/cut-service') as typeof import('../services/cuts/cut-service')
+    this.cuts ??= new loaded.CutService(cuts)
+    return this.cuts
   }
 
   private async administer(
@@ -274,6 +291,9 @@ export class NodeCalls {
     if (method === 'knows-ca') return node.transport.tls?.knowsCa(params) ?? true
     if (method === 'sweep-keys') return this.parts.leases.sweep(params)
     if (method === 'resp') return runForwarded(redis, params, deadlineMs)
+    if (method.startsWith('cut-')) {
+      return this.loadCuts().answerPeer(method, params) ?? unknownMethod(method)
+    }
     if (isLeaderMethod(method)) return members.answer(method, params, from, 0)
     if (LEVEL_PEERS.has(method)) return LEVEL_PEERS.answer(members.level, method, params)
     if (method === 'serial-many') {

@@ -35,6 +35,7 @@ import { HintTransport } from '../replication/hints/hint-transport'
 import type { Hints } from '../replication/hints/hints'
 import { SerialService } from '../replication/paxos/serial-service'
 import { RepairState } from '../replication/repair/repair-state'
+import { HeldTombstones } from '../replication/replica/held-tombstones'
 import { LocalReplica } from '../replication/replica/local-replica'
 import { restoreLocks } from '../replication/replica/locked-keys'
 import { PromiseLog } from '../replication/replica/promise-log'
@@ -69,6 +70,7 @@ export interface NodeParts {
   readonly time: LoopTime
   readonly counters: Counters
   readonly repairState: RepairState
+  readonly heldTombstones: HeldTombstones
   readonly carrier: HintTransport
   readonly spare: SpareSpace
   readonly hints: Hints
@@ -187,8 +189,9 @@ async function openParts(
   let stamper: Stamper | undefined
   let journal: ChangeJournal | undefined
   const passedMs = () => stamper?.passedMs ?? 0
+  const heldTombstones = new HeldTombstones()
   const proof: TombstoneProof = {
-    proofs: () => repairState.proofs(),
+    proofs: () => heldTombstones.limit(repairState.proofs()),
     passedMs: () => journal?.expiries?.removableUntilMs(passedMs()) ?? passedMs(),
     beforePurge: (times) => purges.beforePurge(times),
   }
@@ -240,6 +243,7 @@ async function openParts(
       time,
       counters,
       repairState,
+      heldTombstones,
       carrier,
       spare,
       hints,

@@ -366,6 +366,7 @@ function connectProtocols(
     pageBytes: pageBytesOf(ports),
     leases,
     sql,
+    cuts: { store, membership, members, calls, time, ports, cutoffs: parts.local.cutoffs },
     node: context,
     redis,
     members,

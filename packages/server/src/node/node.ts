@@ -293,6 +293,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     for (const part of [mover, this.parts.serial, coordinator, repair, replica, gossipService]) {
       part.setView(view)
     }
+    if (this.parts.heldTombstones.setMap(view.map)) this.parts.store.proofsMoved()
     this.access.setMap(view.map)
     this.services.acceptor.reserveFor(view.map.members.length)
     if (this.parts.tls?.follow(view.map) === true) this.services.acceptor.endPlain()

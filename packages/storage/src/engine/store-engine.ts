@@ -13,7 +13,7 @@ import type { DigestRequest, PartitionDigest } from '../digest/digest'
 import type { DigestPage, DigestPageRequest } from '../digest/digest-page'
 import type { VerifyResult } from '../jobs/job'
 import { PREFETCH_MAX } from '../memtable/memtable'
-import type { CellStore, ReadSink, StoreStats, WriteSink } from '../store'
+import type { CellStore, ReadSink, StoreHold, StoreStats, WriteSink } from '../store'
 import { TableKind } from '../table/table-info'
 import { segmentFile } from '../values/value-file-id'
 import { storageEntry } from '../worker-entry'
@@ -27,6 +27,7 @@ import { heldBytes } from './flush/held-space'
 import { MemtableRewriter } from './flush/memtable-rewriter'
 import { StagingMemory } from './flush/staging'
 import { MemtableWithLog } from './memtable-with-log'
+import type { Pins } from './pins/pins'
 import { RangeReader } from './range/range-reader'
 import type { RangeSink, ShortRange } from './range/short-range'
 import { CellCache } from './read/cell-cache'
@@ -49,6 +50,7 @@ import { WAITING_MAX } from './write/write-delay'
  * - `flusher` writes memtables to tables, or has `rewriter` move their cells.
  * - `compactor` merges tables, and purges tombstones.
  * - `digester` computes digests, `dropper` removes partitions.
+ * - `pins` holds commits, and keeps the cells of that moment.
  */
 export class StoreEngine implements CellStore {
   readonly committer: Committer
@@ -70,6 +72,8 @@ export class StoreEngine implements CellStore {
   readonly cells: CellCache
   readonly throttle: Throttle
   private readonly memory: MemoryBudget
+  /** Undefined until the first hold. */
+  private pins: Pins | undefined
   private failure: CassioError | undefined
   private closing: Promise<void> | undefined
 
@@ -125,7 +129,7 @@ export class StoreEngine implements CellStore {
       memtables,
       committer: this.committer,
       log,
-      isUrgent: () => this.flusher.isUrgent,
+      isUrgent: () => this.flusher.isUrgent || this.pins?.needsTables === true,
       hasTombstones: () => tables.version.runs.some(({ kind }) => kind === TableKind.tombstones),
     })
     const fullDiskFlusher = new FullDiskFlusher({
@@ -134,6 +138,7 @@ export class StoreEngine implements CellStore {
       flush: () => this.flush(),
     })
     space.onFull = () => {
+      this.pins?.freeSpace()
       this.rewriter.wakeIfDue()
       fullDiskFlusher.work()
       this.compactor.freeSpace()
@@ -152,7 +157,10 @@ export class StoreEngine implements CellStore {
       logFirstAfterOldest: () => this.logFirstAfter(1),
       segments: (from, to) => log.sizesOf(from, to),
       syncLog: () => log.sync(),
-      onSwapped: (minStamp) => this.compactor.noteFlushed(minStamp),
+      onSwapped: (mem, { infos }) => {
+        this.compactor.noteFlushed(mem.memtable.minStamp())
+        this.pins?.onFlushed(mem, infos)
+      },
       onFlushed: this.onFlushed,
       onReleased: () => this.memory.share(),
       onFailed: this.fail,
@@ -163,7 +171,10 @@ export class StoreEngine implements CellStore {
       sideWorker: workers.start(storageEntry),
       memoryMinStamp: () => this.memoryMinStamp(),
       bytesTaken: () => this.committer.bytesTaken,
-      onProgress: () => this.committer.hurry(),
+      onProgress: () => {
+        this.committer.hurry()
+        void this.pins?.checkSpace()
+      },
       onFailed: this.fail,
     })
     this.digester = new Digester({
@@ -222,6 +233,10 @@ export class StoreEngine implements CellStore {
 
   get diskFull(): boolean {
     return this.parts.space.full
+  }
+
+  get isDiskLow(): boolean {
+    return this.parts.space.isLow
   }
 
   group(bytes: number, give: () => void, isRemoval = false): CassioError | undefined {
@@ -345,6 +360,20 @@ export class StoreEngine implements CellStore {
     await this.perform(`no snapshot can be made in ${directory}`, () =>
       takeSnapshot(this.parts, this.committer, this.log, directory),
     )
+  }
+
+  async prepareHold(): Promise<void> {
+    const { memtables, space } = this.parts
+    // On a full disk the flush may never succeed, and the hold may not need it.
+    if (memtables.length === 1 || space.full) return
+    await this.flusher.intoTables(() => this.untilFlushed(memtables.at(-2)))
+  }
+
+  async hold(limitMs: number): Promise<StoreHold> {
+    this.checkOpen()
+    const loaded = require('./pins/pins') as typeof import('./pins/pins')
+    this.pins ??= new loaded.Pins(this.parts, this.committer, this.scanner)
+    return this.pins.hold(limitMs)
   }
 
   verify(): Promise<VerifyResult> {
@@ -510,6 +539,7 @@ export class StoreEngine implements CellStore {
     this.flusher.halt()
     this.compactor.halt()
     this.digester.halt()
+    this.pins?.close()
     space.close()
     await this.committer.finish()
     await this.flusher.close()

@@ -37,6 +37,7 @@ const RANGE_KEYS = 20
 /** A simple `CellStore` over a Map. The writes of one turn settle together one turn later. */
 export class FakeCellStore implements CellStore {
   readonly diskFull = false
+  readonly isDiskLow = false
   readonly stored = new Map<string, Stored>()
   /** All accepted cells, in order. */
   readonly taken: Buffer[] = []
@@ -243,6 +244,12 @@ export class FakeCellStore implements CellStore {
 
   async snapshot(directory: string): Promise<void> {
     this.calls.push(`snapshot ${directory}`)
+  }
+
+  async prepareHold(): Promise<void> {}
+
+  async hold(): Promise<never> {
+    throw new Error('the key-value store holds nothing')
   }
 
   async verify(): Promise<VerifyResult> {

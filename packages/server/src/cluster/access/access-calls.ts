@@ -105,6 +105,9 @@ export class AccessCalls {
     if (edit.do === 'restore-users') {
       this.parts.membership.features.require(FeatureLevel.cuts, 'restores of users')
     }
+    if ('rules' in edit && edit.rules.some(namesBackup)) {
+      this.parts.membership.features.require(FeatureLevel.cuts, 'the grant backup')
+    }
     const isOwn = edit.do === 'revoke-token' && need === 'login'
     const hashed = { ...(await this.withHashes(edit, login)), ...(isOwn && { isOwn }), editId }
     // The caller may have lost the permission while it waited for the hashes.
@@ -189,6 +192,10 @@ export async function audited<Result>(
     login.note('change', applied === 'unknown' ? `${what} (perhaps done)` : what, {}, code)
     throw error
   }
+}
+
+function namesBackup(rule: UserRule<DigestedPassword>): boolean {
+  return rule.do === 'grant' && rule.kind === 'backup'
 }
 
 /** Users may revoke all their own tokens, unless they have logged in with one. */

@@ -12,6 +12,7 @@ import type {
 import type { EditDecision } from '../access/access-calls'
 import type { HashedPassword } from '../access/edit-access'
 import { type Fields, fieldsOf, PeerInterface } from '../topology/peer-interface'
+import type { HoldEdit } from './tombstone-holds'
 
 /**
  * The calls that the leader of the voters serves for other nodes. The methods have their names on
@@ -25,6 +26,7 @@ export interface Leader {
   access(call: AccessEdit<HashedPassword> & EditId): Promise<EditDecision>
   'backup-report'(call: BackupReport): Promise<{ readonly epoch: number }>
   'restore-report'(call: RestoreReport): Promise<RestoreAnswer>
+  'tombstone-hold'(call: HoldEdit): Promise<{ readonly epoch: number }>
   /** These rows are ready for their next stage. */
   'move-report'(call: MoveReport): Promise<null>
   /** The sender has lost data of these partitions. */
@@ -49,6 +51,7 @@ export const LEADER = new PeerInterface<Leader>(
     access: { method: 'access', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
     'backup-report': { method: 'backup-report', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
     'restore-report': { method: 'restore-report', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
+    'tombstone-hold': { method: 'tombstone-hold', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
     'move-report': { method: 'move-report', timeoutMs: TIMEOUT_MS, isCall: isReport },
     'move-damage': { method: 'move-damage', timeoutMs: TIMEOUT_MS, isCall: isReport },
   },

@@ -42,6 +42,7 @@ import type { PlanFacts } from './plan-input'
 import { parseRequest } from './plan-input'
 import { Rebalancer, ROWS_MOVING_MAX } from './rebalancer'
 import { VoterRecovery } from './recovery'
+import { activeHolds, editHolds, type HoldEdit } from './tombstone-holds'
 
 /** A voter that has been silent for this long is replaced by another member. */
 const VOTER_SILENCE_MS = 300_000
@@ -50,6 +51,8 @@ const RETRY_MS = 300
 const HOPS_MAX = 2
 /** A change that conflicts with another one is computed again, at most this many times. */
 const ATTEMPTS = 20
+/** On a low disk, tombstones for backups may take this share of the free space. */
+const HELD_SHARE_MAX = 1 / 8
 
 export interface MembersServiceParts {
   readonly settings: NodeSettings
@@ -93,6 +96,7 @@ export class MembersService {
   private goalEpoch = 0
   private isMoving = false
   private isAnnouncing = false
+  private isEndingHolds = false
   /** The damaged partitions that this node last reported. */
   private damagedPartitions = ''
   private readonly recovery: VoterRecovery
@@ -136,7 +140,9 @@ export class MembersService {
     const { hops = 0, by = from } = forwarded ?? {}
     const { isRepeat = false, action } = (params ?? {}) as Partial<MembersParams>
     const passed: Passed = { from: by, hops, isUnclear: isRepeat }
-    const isRepeatable = ['access', 'backup-report', 'restore-report'].includes(method)
+    const isRepeatable = ['access', 'backup-report', 'restore-report', 'tombstone-hold'].includes(
+      method,
+    )
     const mayChange = !isRepeatable && action !== 'plan' && action !== 'progress'
     for (;;) {
       try {
@@ -196,6 +202,7 @@ export class MembersService {
     const { damage, store } = this.parts
     damage.tick(time.nowMs, store, (partitions) => this.rebuild(partitions))
     this.recovery.tick(view)
+    if (view.map.backups?.holds !== undefined) this.tendHolds(view.map)
     if (!membership.changes.authority.isLeader) return
     this.tendVoters(view)
     this.level.tick()
@@ -255,6 +262,7 @@ export class MembersService {
         return { epoch: (await this.editBackups(withBackupReport, call)).epoch }
       },
       'restore-report': (call) => this.editBackups(withRestoreReport, call),
+      'tombstone-hold': (call) => this.editHolds(call),
       'move-report': (call) => this.onReport(this.rebalancer, from, call),
       'move-damage': (call) => this.onReport(this.damaged, from, call),
     }
@@ -310,6 +318,37 @@ export class MembersService {
     })
     const { repositories: _, ...restores } = map.backups ?? NO_BACKUPS
     return { epoch: map.epoch, nowMs, ...restores }
+  }
+
+  private async editHolds(edit: HoldEdit): Promise<{ readonly epoch: number }> {
+    const { membership, stamper } = this.parts
+    membership.features.require(FeatureLevel.cuts, 'backups')
+    const { epoch } = await this.change((map) => {
+      const change = editHolds(map, edit, Math.floor(stamper.reading.wallMs))
+      return change && { epoch: map.epoch, ...change }
+    })
+    return { epoch }
+  }
+
+  /** Ends the holds on tombstones that have lapsed, and all if this node needs their space. */
+  private tendHolds(map: ClusterMap): void {
+    const { membership, store, stamper, identity, logger } = this.parts
+    if (this.isEndingHolds) return
+    const isLow = activeHolds(map).length > 0 && needsSpaceOfTombstones(store)
+    if (!isLow && !membership.changes.authority.isLeader) return
+    const edit: HoldEdit = isLow ? { action: 'end', reason: 'disk' } : { action: 'lapse' }
+    if (editHolds(map, edit, Math.floor(stamper.reading.wallMs)) === undefined) return
+    this.isEndingHolds = true
+    const advice = 'The next backup is a full one.'
+    this.toLeader('tombstone-hold', edit, { from: identity.nodeId, hops: 0 })
+      .then(() => {
+        if (isLow) logger.warn('the disk is low: deletes are not kept for backups', { advice })
+      })
+      // The next tick tries again.
+      .catch(() => {})
+      .finally(() => {
+        this.isEndingHolds = false
+      })
   }
 
   private async members(params: MembersParams): Promise<MembersAnswer> {
@@ -485,6 +524,13 @@ export class MembersService {
     const isLive = (seat: number) => membership.view!.isLive(seat)
     return { isLive, load: loads.of, bytesPerSecondMax: settings.moveBytesPerSecondMax }
   }
+}
+
+/** Whether the disk is low, and the delete log has a notable share of what is still free. */
+function needsSpaceOfTombstones(store: CellStore): boolean {
+  if (!store.isDiskLow) return false
+  const { diskFull, deleteTableBytes, diskFreeBytes = 0 } = store.stats()
+  return diskFull || deleteTableBytes > diskFreeBytes * HELD_SHARE_MAX
 }
 
 /** A repeated change was refused: a part of it has been made, or other changes came after it. */

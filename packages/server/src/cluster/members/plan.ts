@@ -12,6 +12,7 @@ import { holdingsOf, planFigures } from './plan-figures'
 import { type PlanFacts, parseRequest, refuse } from './plan-input'
 import { namesFormerMembers, plannedMembers } from './plan-members'
 import { refuseFullDisks, refuseLoss, refuseTooFew } from './plan-refusals'
+import { endHoldsAfterLoss } from './tombstone-holds'
 
 export interface PlannedChange {
   readonly change: MapChange
@@ -50,6 +51,7 @@ export function planChange(
       ...(placement.equals(map.placement) ? {} : { placement }),
       ...(replicationFactor === map.replicationFactor ? {} : { replicationFactor }),
       ...(map.before === undefined ? { before: goalOf(map) } : {}),
+      ...(lost === undefined ? {} : endHoldsAfterLoss(map)),
     },
     plan: { ...plan, ...(lost === undefined ? {} : { lost }) },
   }

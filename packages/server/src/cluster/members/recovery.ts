@@ -10,6 +10,7 @@ import type { NodeIdentity } from '../topology/node-identity'
 import { votersOf } from '../topology/voters'
 import type { LevelRaiser } from './feature-level-raiser'
 import { acceptLossCommand, describeLosses, pastLossesOf } from './losses'
+import { endHoldsAfterLoss } from './tombstone-holds'
 
 /** Gives other nodes time to answer, and to send a newer map. */
 const RECOVER_AFTER_MS = 10_000
@@ -146,7 +147,7 @@ export class VoterRecovery {
     }
     const members = map.members.filter(({ id }) => !lost.includes(id))
     const change = { epoch: map.epoch, members, voters: [identity.nodeId], featureLevel }
-    const recovered = applyChange(map, change)
+    const recovered = applyChange(map, { ...change, ...endHoldsAfterLoss(map) })
     await membership.changes.authority.recover(recovered)
     const addresses = lost.map((id) => addressIn(map, id))
     logRecovery(logger, recovered, addresses)

@@ -495,7 +495,7 @@ export class ClientSession implements LinkOwner, Requester {
       const { method, params } = decodeCall(body)
       // A page's size is unknown until it is read.
       const isScan = method === 'scan' || method === 'scan-by-key'
-      const bytes = isScan || method === 'items' ? PAGE_BYTES_MAX : 0
+      const bytes = isScan || method === 'items' || method === 'cut-page' ? PAGE_BYTES_MAX : 0
       if (bytes > 0 && !link.hasBudgetFor(bytes)) {
         this.postpone({ id, bytes, serve: () => this.serveCall(id, body) })
         return

@@ -145,7 +145,7 @@ function lastKeyOf(cells: CellPacker): Buffer {
   return Buffer.from(cellKey(cells.buffer, cells.lastAt))
 }
 
-function encodeEnds(ends: readonly number[]): Buffer {
+export function encodeEnds(ends: readonly number[]): Buffer {
   const bytes = Buffer.allocUnsafe(ends.length * 4)
   ends.forEach((value, i) => void bytes.writeUInt32BE(value, i * 4))
   return bytes

@@ -115,6 +115,12 @@ export class DiskSpaceMonitor {
     return Math.max(measuredBytes * HEADROOM_SHARE, measuredBytes - others)
   }
 
+  /** Whether the disk is full, or had less than twice its reserve free when last measured. */
+  get isLow(): boolean {
+    const { full, measuredBytes } = this
+    return full || (measuredBytes !== undefined && measuredBytes < 2 * this.reserveNow())
+  }
+
   /** Call it when a write has failed because the disk is full. */
   noteFull(): void {
     this.forRemovals = 0

@@ -65,11 +65,8 @@ export interface FlusherParts {
   readonly segments: (from: number, to: number) => readonly SegmentSize[]
   /** Makes everything in the log durable. */
   readonly syncLog: () => Promise<void>
-  /**
-   * Called in the turn in which cells with stamps from `minStamp` on have moved from memory to
-   * tables.
-   */
-  readonly onSwapped: (minStamp: Buffer | undefined) => void
+  /** Called in the turn in which the cells of a memtable have moved to these tables. */
+  readonly onSwapped: (mem: MemtableWithLog, outcome: JobOutcome) => void
   /** Called when the log is only needed from this segment on. */
   readonly onFlushed: (logFirst: number) => Promise<void>
   /** Called when the flush no longer holds the memtable's memory. */
@@ -309,7 +306,7 @@ export class Flusher {
         () => {
           memtables.shift()
           this.forgetHidden(outcome)
-          onSwapped(mem.memtable.minStamp())
+          onSwapped(mem, outcome)
         },
       )
     } catch (error) {

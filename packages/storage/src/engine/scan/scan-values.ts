@@ -1,4 +1,4 @@
-import { cellWithoutValue } from '@cassiopeia/protocol'
+import { CELL_STAMP_AT, cellWithoutValue, stampMs } from '@cassiopeia/protocol'
 import type { SkippingMerge } from '../../merge/skipping-merge'
 import { corruption } from '../../table/damage'
 import {
@@ -165,14 +165,14 @@ export class ScannedCells {
 
   /**
    * @param inTables The cursors of `merged` from index `firstInTables` on.
-   * @param withoutValues Whether cells with values in value files come without them.
+   * @param valuesAboveMs Cells with stamps up to this time come without values in value files.
    */
   constructor(
     readonly merged: SkippingMerge,
     private readonly inTables: readonly RunCursor[],
     private readonly firstInTables: number,
     private readonly values: ScanValues,
-    private readonly withoutValues = false,
+    private readonly valuesAboveMs: number,
   ) {}
 
   /** Opens the merge's current cell. @returns a promise when the caller must wait for it. */
@@ -182,7 +182,7 @@ export class ScannedCells {
     this.at = at
     this.isKept = false
     if (!isReference(buffer, at)) return undefined
-    if (this.withoutValues) {
+    if (stampMs(buffer, at + CELL_STAMP_AT) <= this.valuesAboveMs) {
       this.buffer = cellWithoutValue(buffer, at)
       this.at = 0
       clearReferenceFlag(this.buffer, 0)

@@ -19,6 +19,15 @@ import { TimeSlice } from './time-slice'
 
 type OnCell = (cell: Buffer, at: number, partition: number, isKept: boolean) => Visit
 
+/** The cells that a scan reads. */
+export interface ScanSource {
+  readonly version: Version
+  readonly memtables: readonly MemtableWithLog[]
+  /** Memtables and tables without a later stamp are left out; -1 leaves out none. */
+  readonly aboveMs: number
+  readonly withoutTables?: boolean
+}
+
 /** The parts of the store that a `Scanner` uses. */
 export interface ScannerParts {
   readonly settings: Pick<StoreSettings, 'partitionOf' | 'readInPlace'>
@@ -65,45 +74,57 @@ export class Scanner {
   ): Promise<void> {
     const onCell: OnCell = (cell, at, partition, isKept) =>
       visit(cell, at, partition, isKept) ? Visit.next : Visit.stop
-    return this.scanSpan(ScanSpan.between(from, to), { afterKey }, onCell, keeps)
+    return this.scanSpan(this.current, ScanSpan.between(from, to), { afterKey }, onCell, keeps)
   }
 
   /** See `CellStore`. */
   scanRange(range: ScanRange, visit: OnCell): Promise<void> {
-    return this.scanSpan(ScanSpan.of(range), range, visit)
+    return this.scanSpan(this.current, ScanSpan.of(range), range, visit)
   }
 
   /**
    * Like `scanRange`, for the memtables alone. Those without a stamp above `aboveMs` are left out.
    */
   scanMemory(range: ScanRange, aboveMs: number, visit: OnCell): Promise<void> {
-    return this.scanSpan(ScanSpan.of(range), range, visit, false, aboveMs)
+    const source = { ...this.current, aboveMs, withoutTables: true }
+    return this.scanSpan(source, ScanSpan.of(range), range, visit)
+  }
+
+  /** See `StorePin`. */
+  scanPinned(source: ScanSource, range: ScanRange, visit: OnCell): Promise<void> {
+    return this.scanSpan(source, ScanSpan.of(range), range, visit)
+  }
+
+  private get current(): ScanSource {
+    const { tables, memtables } = this.parts
+    return { version: tables.version, memtables, aboveMs: -1 }
   }
 
   private async scanSpan(
+    source: ScanSource,
     span: ScanSpan,
     { afterKey, withoutValues, except }: Pick<ScanRange, 'afterKey' | 'withoutValues' | 'except'>,
     visit: OnCell,
     keeps = false,
-    memoryAboveMs?: number,
   ): Promise<void> {
     this.check()
     if (span.isEmpty) return
     const { tables } = this.parts
-    const memtables = this.parts.memtables.filter(
-      ({ memtable }) => memoryAboveMs === undefined || memtable.maxStampMs > memoryAboveMs,
+    const { version, aboveMs } = source
+    const memtables = source.memtables.filter(
+      ({ memtable }) => aboveMs < 0 || memtable.maxStampMs > aboveMs,
     )
     for (const mem of memtables) mem.retain()
-    const { version } = tables
     version.retain()
     const slice = new TimeSlice(this.parts.ports.timers, this.check)
     let merged: SkippingMerge | undefined
     try {
       const inMemory = await this.memoryCursors(span, memtables, slice)
-      const inTables = memoryAboveMs === undefined ? this.runCursors(span, version, slice) : []
+      const inTables = source.withoutTables ? [] : this.runCursors(span, source, slice)
       merged = new SkippingMerge([...inMemory, ...inTables])
       const values = new ScanValues(version, tables.values, this.inlineReads, slice, keeps)
-      const cells = new ScannedCells(merged, inTables, inMemory.length, values, withoutValues)
+      const valuesAboveMs = withoutValues ? Number.POSITIVE_INFINITY : aboveMs
+      const cells = new ScannedCells(merged, inTables, inMemory.length, values, valuesAboveMs)
       await this.walk(span, { afterKey, except }, cells, slice, visit)
     } catch (error) {
       tables.quarantineThrown(error)
@@ -147,10 +168,15 @@ export class Scanner {
     return finder.foundMany ? span : span.within(finder.partitions(this.parts.settings.partitionOf))
   }
 
-  /** @param version The retained one. It may no longer be current, since `narrow` takes turns. */
-  private runCursors(span: ScanSpan, version: Version, slice: TimeSlice): RunCursor[] {
+  /** The version is the retained one. It may no longer be current, since `narrow` takes turns. */
+  private runCursors(
+    span: ScanSpan,
+    { version, aboveMs }: ScanSource,
+    slice: TimeSlice,
+  ): RunCursor[] {
     const { cache } = this.parts
     return version.runs
+      .flatMap((run) => run.above(aboveMs) ?? [])
       .filter(({ firstPartition, lastPartition }) => span.overlaps(firstPartition, lastPartition))
       .flatMap((run) => this.prefixFilters.narrow(run, span) ?? [])
       .map((run) => new RunCursor(run, span, cache, this.inlineReads, slice))

@@ -223,6 +223,22 @@ export class TableSet {
       .filter((ref) => droppedShare(ref) < 1)
   }
 
+  /**
+   * Returns a version that is not the store's: `base`, and tables that a flush has just added. It
+   * also shows their partitions that were dropped during the flush. The caller releases it.
+   */
+  extend(base: Version, infos: readonly TableInfo[]): Version {
+    const added = this.version.tables.filter(({ entry }) => infos.includes(entry.info))
+    const tables = [...base.tables, ...added.map((live) => ({ ...live, hidden: undefined }))]
+    const valueFiles = new Map(base.valueFiles)
+    for (const { file } of infos.flatMap(({ values }) => values ?? [])) {
+      valueFiles.set(file, this.version.valueFiles.get(file)!)
+    }
+    const version = new Version(tables, this.removeUnusedFiles, valueFiles)
+    this.retainFiles(version)
+    return version
+  }
+
   /** Runs `action` between two edits. */
   between(action: (state: ManifestState) => Promise<void>): Promise<void> {
     const done = this.editing.then(() => action(this.state))
@@ -325,12 +341,16 @@ export class TableSet {
 
   private swap(version: Version): void {
     const before = this.version
-    for (const { entry } of version.tables) this.opened.get(entry.info.number)!.versions += 1
-    this.values.retain(version.valueFiles)
+    this.retainFiles(version)
     this.version = version
     before.release()
     this.damage.refresh()
     this.backlog = this.backlogNow()
+  }
+
+  private retainFiles({ tables, valueFiles }: Version): void {
+    for (const { entry } of tables) this.opened.get(entry.info.number)!.versions += 1
+    this.values.retain(valueFiles)
   }
 
   /** Leaves out damaged runs, since they are not merged. */

@@ -45,6 +45,13 @@ export class SortedRun {
     this.maxStampMs = stampMs(this.maxStamp, 0)
   }
 
+  /** The run without the tables whose stamps are all up to `ms`; undefined if none is left. */
+  above(ms: number): SortedRun | undefined {
+    if (ms < 0) return this
+    const tables = this.tables.filter(({ entry }) => stampMs(entry.info.maxStamp, 0) > ms)
+    return tables.length === 0 ? undefined : new SortedRun(this.number, tables)
+  }
+
   get firstPartition(): number {
     return this.tables[0]!.entry.info.first.partition
   }

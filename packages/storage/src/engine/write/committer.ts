@@ -217,6 +217,19 @@ export class Committer {
     })
   }
 
+  /**
+   * Sends all batches that have not begun to an empty memtable. So an action that is passed to
+   * `between` next finds all earlier writes in the older memtables, and none of the later ones.
+   * @returns false if memory has no space for another memtable.
+   */
+  rotateNow(): boolean {
+    const { memtable, batches } = this.current
+    if (memtable.keys === 0 && batches === 0) return true
+    if (this.parts.memtables.length > WAITING_MAX) return false
+    this.parts.onRotated()
+    return true
+  }
+
   /** Resolves when all writes are answered. */
   async drain(): Promise<void> {
     while (this.committing !== undefined || this.gathering.count > 0) {

@@ -1,4 +1,4 @@
-import type { Ability, Permissions } from '@cassiopeia/protocol'
+import { type Ability, isPrivilege, type Permissions } from '@cassiopeia/protocol'
 
 /** The permission that a command, route, call or verb needs. This folder has the table. */
 export type Need =
@@ -51,5 +51,5 @@ export function grantFor(need: Need): string | undefined {
   if (need === 'read-all') return "read ''"
   if (need === 'write-all') return "write ''"
   if (need === 'read-files' || need === 'write-files') return 'files'
-  return need === 'metrics' || need === 'members' || need === 'users' ? need : undefined
+  return isPrivilege(need) ? need : undefined
 }

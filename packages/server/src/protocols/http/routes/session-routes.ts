@@ -34,7 +34,7 @@ const SESSION = {
     write: { ...PREFIXES, description: 'The prefixes of the keys that the caller may change.' },
     abilities: {
       type: 'array',
-      items: { enum: ['read-files', 'write-files', 'metrics', 'members', 'users'] },
+      items: { enum: ['read-files', 'write-files', 'metrics', 'members', 'users', 'backup'] },
     },
   },
 } as const

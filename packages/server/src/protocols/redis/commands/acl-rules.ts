@@ -21,7 +21,10 @@ const NO_PREFIX = Buffer.alloc(0)
 const KEY_KINDS: readonly GrantKind[] = ['read', 'write', 'write-only']
 /** Categories that Redis does not have. `+@cassio-users` grants the privilege 'users'. */
 export const PRIVILEGE_CATEGORY = 'cassio-'
-const ADMINISTRATION: UserRule = { do: 'revoke-all', kinds: ['metrics', 'members', 'users'] }
+const ADMINISTRATION: UserRule = {
+  do: 'revoke-all',
+  kinds: ['metrics', 'members', 'users', 'backup'],
+}
 
 const allow = (...categories: Category[]): UserRule => ({ do: 'allow', categories })
 const withhold = (...categories: Category[]): UserRule => ({ do: 'withhold', categories })

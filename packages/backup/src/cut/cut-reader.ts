@@ -1,0 +1,126 @@
+import {
+  CassioError,
+  type CutPageParams,
+  type CutSelection,
+  type ErrorCode,
+  type PackedPage,
+} from '@cassiopeia/protocol'
+import type { CellPage } from '../cells/cell-source'
+import { type MergedPage, mergeRuns, PageCollector } from './merge-runs'
+import type { PinnedNodes } from './pinned-nodes'
+import { ReplicaCursor } from './replica-cursor'
+
+/** The memory for the nodes' pages of one iteration. Each node has two pages in it. */
+const READ_BYTES = 32 * 1024 * 1024
+const PAGE_BYTES_MAX = 1024 * 1024
+const PAGE_BYTES_MIN = 32 * 1024
+/** These errors concern the caller, so another node would give the same. */
+const CALLER_CODES: ReadonlySet<ErrorCode> = new Set([
+  'CASSIO_ABORTED',
+  'CASSIO_FORBIDDEN',
+  'CASSIO_UNAUTHORIZED',
+])
+
+export interface CutReaderParts {
+  readonly nodes: PinnedNodes
+  readonly fetch: (address: string, call: Omit<CutPageParams, 'id'>) => Promise<PackedPage>
+  /** Waits before another attempt. @throws if the cut is closed meanwhile. */
+  readonly pause: (earlierFailures: number) => Promise<void>
+}
+
+/** The partitions from `from` to below `to`; in the first, only the keys above `afterKey`. */
+export interface CutRange {
+  readonly from: number
+  readonly afterKey?: Buffer | undefined
+  readonly to: number
+}
+
+class NodeFailure extends Error {
+  constructor(
+    readonly node: number,
+    readonly reason: CassioError,
+  ) {
+    super(reason.message)
+  }
+}
+
+/**
+ * Reads a cut. Each node sends the partitions for which it was chosen, in order, and the reader
+ * merges them. If a node fails, the reader chooses again, and goes on after its last page. Any
+ * choice is right, because each key is a register of its own.
+ */
+export class CutReader {
+  constructor(private readonly parts: CutReaderParts) {}
+
+  async *read(selection: CutSelection, range: CutRange): AsyncGenerator<CellPage> {
+    const { nodes, pause } = this.parts
+    for (let rest = range; ; ) {
+      try {
+        for await (const { page, lastKey } of this.merge(selection, rest)) {
+          rest = { from: page.lastPartition, afterKey: lastKey, to: range.to }
+          yield page
+        }
+        return
+      } catch (error) {
+        if (!(error instanceof NodeFailure)) throw error
+        await pause(nodes.onFailure(error.node, error.reason))
+      }
+    }
+  }
+
+  private async *merge(selection: CutSelection, range: CutRange): AsyncGenerator<MergedPage> {
+    const { from, to } = range
+    const chosen = Array.from({ length: to - from }, (_, i) => this.parts.nodes.choose(from + i))
+    const cursors = this.openCursors(selection, range, chosen)
+    const pages = new PageCollector()
+    for (let partition = from; partition < to; partition += 1) {
+      const replicas = chosen[partition - from]!.map((node) => cursors.get(node)!)
+      for (;;) {
+        for (const cursor of replicas) while (!cursor.enter(partition)) await cursor.load()
+        const runs = replicas.filter(({ at, end }) => at < end)
+        if (runs.length === 0) break
+        mergeRuns(runs, pages)
+        if (pages.closed.length > 0) yield* pages.closed.splice(0)
+      }
+    }
+    pages.close()
+    yield* pages.closed
+  }
+
+  /** @param chosen The nodes for each partition of the range. */
+  private openCursors(
+    selection: CutSelection,
+    { from, afterKey }: CutRange,
+    chosen: readonly (readonly number[])[],
+  ): Map<number, ReplicaCursor> {
+    const partitionsOf = new Map<number, number[]>()
+    chosen.forEach((nodes, i) => {
+      for (const node of nodes) {
+        if (partitionsOf.get(node)?.push(from + i) === undefined) partitionsOf.set(node, [from + i])
+      }
+    })
+    const share = Math.floor(READ_BYTES / (2 * partitionsOf.size))
+    const bytesMax = Math.max(PAGE_BYTES_MIN, Math.min(PAGE_BYTES_MAX, share))
+    const cursors = new Map<number, ReplicaCursor>()
+    for (const [node, own] of partitionsOf) {
+      const cursor = new ReplicaCursor(own, own[0] === from ? afterKey : undefined, (...page) =>
+        this.fetch(node, { ...selection, partitions: page[0], afterKey: page[1], bytesMax }),
+      )
+      cursors.set(node, cursor)
+    }
+    return cursors
+  }
+
+  private async fetch(node: number, call: Omit<CutPageParams, 'id' | 'node'>): Promise<PackedPage> {
+    const { nodes, fetch } = this.parts
+    const { id, address } = nodes.all[node]!
+    try {
+      const page = await fetch(address, { ...call, node: id })
+      nodes.onAnswer(node)
+      return page
+    } catch (error) {
+      const isOfNode = error instanceof CassioError && !CALLER_CODES.has(error.code)
+      throw isOfNode ? new NodeFailure(node, error) : error
+    }
+  }
+}

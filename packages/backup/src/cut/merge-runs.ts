@@ -1,0 +1,107 @@
+import { cellKey, cellSize, reconcile } from '@cassiopeia/protocol'
+import { comparePlaces, PAGE_BYTES } from '../cells/cell-pages'
+import type { CellPage } from '../cells/cell-source'
+import type { CellRun } from './replica-cursor'
+
+/**
+ * Moves the newest cell of each key from the runs to `pages`, until one of them is empty. Its
+ * node's next page may have keys that the others have not reached. Pure.
+ *
+ * A plain write above a lock wins as any newer cell does. It does so in a cluster too, where it is
+ * ordered after the transaction.
+ *
+ * @param runs Of one partition; at least one, and none empty.
+ */
+export function mergeRuns(runs: readonly CellRun[], pages: PageCollector): void {
+  const first = runs[0]!
+  const { partition } = first
+  const bytes = Math.min(...runs.map(({ at, end }) => end - at))
+  const isAsFirst = (run: CellRun) =>
+    run === first ||
+    first.cells.compare(run.cells, run.at, run.at + bytes, first.at, first.at + bytes) === 0
+  // Replicas mostly have the same cells, and equal bytes end at the same cell.
+  if (runs.every(isAsFirst)) {
+    pages.add(first.cells, first.at, first.at + bytes, partition)
+    for (const run of runs) run.at += bytes
+    return
+  }
+  for (let isOpen = true; isOpen; ) {
+    const lowest = lowestOf(runs)
+    const { cells, at } = lowest
+    pages.add(cells, at, at + cellSize(cells, at), partition)
+    for (const run of runs) {
+      if (run !== lowest && comparePlaces(run, lowest) === 0 && !advance(run)) isOpen = false
+    }
+    if (!advance(lowest)) isOpen = false
+  }
+}
+
+/** @returns whether the run has another cell. */
+function advance(run: CellRun): boolean {
+  run.at += cellSize(run.cells, run.at)
+  return run.at < run.end
+}
+
+/** The run with the newest cell of the lowest key. The first one wins a tie. */
+function lowestOf(runs: readonly CellRun[]): CellRun {
+  let best = runs[0]!
+  for (let i = 1; i < runs.length; i += 1) {
+    const run = runs[i]!
+    const order = comparePlaces(best, run) || reconcile(run.cells, run.at, best.cells, best.at)
+    if (order > 0) best = run
+  }
+  return best
+}
+
+/** A page, and the key after which the next one begins. */
+export interface MergedPage {
+  readonly page: CellPage
+  readonly lastKey: Buffer
+}
+
+/** Collects cells into pages. Neighbours in one buffer are copied together. Pure. */
+export class PageCollector {
+  /** The closed pages, for the caller to take. */
+  readonly closed: MergedPage[] = []
+  private pieces: Buffer[] = []
+  private bytes = 0
+  private firstPartition = 0
+  private lastPartition = 0
+  /** The piece that may still grow: `source[from..to)`. */
+  private source: Buffer | undefined
+  private from = 0
+  private to = 0
+
+  /** Adds the cells `source[from..to)`, which must not change until their page is closed. */
+  add(source: Buffer, from: number, to: number, partition: number): void {
+    if (this.bytes + to - from > PAGE_BYTES) this.close()
+    if (this.bytes === 0) this.firstPartition = partition
+    this.lastPartition = partition
+    this.bytes += to - from
+    if (source !== this.source || from !== this.to) {
+      this.endPiece()
+      this.source = source
+      this.from = from
+    }
+    this.to = to
+  }
+
+  /** Closes the current page, unless it is empty. */
+  close(): void {
+    if (this.bytes === 0) return
+    this.endPiece()
+    const { pieces, firstPartition, lastPartition } = this
+    const last = pieces.at(-1)!
+    let at = 0
+    while (at + cellSize(last, at) < last.length) at += cellSize(last, at)
+    const page = { cells: Buffer.concat(pieces, this.bytes), firstPartition, lastPartition }
+    this.closed.push({ page, lastKey: Buffer.from(cellKey(last, at)) })
+    this.pieces = []
+    this.bytes = 0
+  }
+
+  private endPiece(): void {
+    if (this.source !== undefined) this.pieces.push(this.source.subarray(this.from, this.to))
+    this.source = undefined
+  }
+}

@@ -1,0 +1,71 @@
+import {
+  CassioError,
+  type CutNode,
+  type ErrorCode,
+  type NodeCause,
+  type ReadGroup,
+} from '@cassiopeia/protocol'
+
+/** A node is given up after this many failed calls in a row. */
+export const FAILURES_MAX = 8
+/** After these errors the node's pin is gone or damaged, so it is given up immediately. */
+const FINAL_CODES: ReadonlySet<ErrorCode> = new Set(['CASSIO_REFUSED', 'CASSIO_CORRUPT'])
+/** This many partitions in a row are read from the same nodes, which saves them seeks. */
+const SAME_NODES_PARTITIONS = 16
+
+/** The nodes of a cut, and which of them are read for a partition. Pure. */
+export class PinnedNodes {
+  private readonly failures: number[]
+  private readonly causes = new Map<number, NodeCause>()
+
+  /** @param groups By partition. */
+  constructor(
+    readonly all: readonly CutNode[],
+    private readonly groups: readonly (readonly ReadGroup[])[],
+  ) {
+    this.failures = all.map(() => 0)
+  }
+
+  /**
+   * As few nodes as will do. They take turns, but those that have failed come last.
+   * @throws CassioError CASSIO_UNAVAILABLE if too many were given up.
+   */
+  choose(partition: number): number[] {
+    const { failures } = this
+    const turn = Math.floor(partition / SAME_NODES_PARTITIONS)
+    const chosen: number[] = []
+    for (const { nodes, needed } of this.groups[partition]!) {
+      const rank = (node: number) => (chosen.includes(node) ? -1 : failures[node]!)
+      const best = nodes
+        .map((_, i) => nodes[(i + turn) % nodes.length]!)
+        .filter((node) => failures[node]! < FAILURES_MAX)
+        .sort((a, b) => rank(a) - rank(b))
+        .slice(0, needed)
+      if (best.length < needed) throw this.tooFew()
+      chosen.push(...best.filter((node) => !chosen.includes(node)))
+    }
+    return chosen
+  }
+
+  onAnswer(node: number): void {
+    if (this.failures[node]! >= FAILURES_MAX) return
+    this.failures[node] = 0
+    this.causes.delete(node)
+  }
+
+  /** @returns how often in a row the node has failed before; 0 if it is given up. */
+  onFailure(node: number, { code, message }: CassioError): number {
+    const before = this.failures[node]!
+    if (before >= FAILURES_MAX) return 0
+    this.failures[node] = FINAL_CODES.has(code) ? FAILURES_MAX : before + 1
+    this.causes.set(node, { node: this.all[node]!.address, code, message })
+    return this.failures[node] === FAILURES_MAX ? 0 : before
+  }
+
+  private tooFew(): CassioError {
+    const causes = [...this.causes.values()]
+    const reasons = causes.map(({ node, message }) => `${node}: ${message}`).join('; ')
+    const message = `the cut cannot be read to its end, since too few replicas are left (${reasons})`
+    return new CassioError('CASSIO_UNAVAILABLE', message, { causes, advice: 'Try again.' })
+  }
+}

@@ -1,0 +1,210 @@
+import type { CassioClient } from '@cassiopeia/client'
+import { jitteredBackoffMs, type Ports, type Timer } from '@cassiopeia/env'
+import {
+  CassioError,
+  type CutAnswer,
+  type CutSelection,
+  decodeReadGroups,
+  type ErrorCode,
+  PIN_IDLE_MS,
+} from '@cassiopeia/protocol'
+import type { CellPage, CellsOptions } from '../cells/cell-source'
+import { type Control, controlOf } from '../common/control'
+import type { Cut, CutOptions } from './cut'
+import { CutReader } from './cut-reader'
+import { PinnedNodes } from './pinned-nodes'
+
+/** A cut is given up after this many attempts, which take about ten seconds. */
+export const CUT_ATTEMPTS_MAX = 12
+const PAUSE_MS_MIN = 50
+const PAUSE_MS_MAX = 2_000
+/** A node may wait for a flush before it is held, and for the voters before and after. */
+const CUT_TIMEOUT_MS = 30_000
+const PAGE_TIMEOUT_MS = 15_000
+const KEEP_TIMEOUT_MS = 5_000
+/** The pins outlast five lost calls in a row. */
+const KEEP_EVERY_MS = PIN_IDLE_MS / 6
+const REPEATED_CODES: ReadonlySet<ErrorCode> = new Set([
+  'CASSIO_UNAVAILABLE',
+  'CASSIO_TIMEOUT',
+  'CASSIO_CONNECTION',
+  'CASSIO_OVERLOADED',
+  'CASSIO_CLOSED',
+])
+
+export type CutPorts = Pick<Ports, 'timers' | 'random'>
+
+/**
+ * Pins the stores of a cluster at one moment. Writes wait for at most 100 ms in each attempt.
+ * The caller must close the cut.
+ *
+ * @throws CassioError CASSIO_UNAVAILABLE if no attempt had a quorum of each partition's replicas;
+ *   CASSIO_FORBIDDEN without the grant `backup`; CASSIO_REFUSED below feature level 4;
+ *   CASSIO_ABORTED.
+ */
+export async function takeCut(
+  client: CassioClient,
+  ports: CutPorts,
+  { since, keepsTombstonesFor: to, signal }: CutOptions = {},
+): Promise<Cut> {
+  const calls = new CutCalls(controlOf(client), ports, signal)
+  try {
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        return new PinnedCut(await calls.call('cut', { since, to }, CUT_TIMEOUT_MS), calls)
+      } catch (error) {
+        const { code, message } = error as CassioError
+        if (code === 'CASSIO_INVALID' && message.startsWith('there is no method')) throw tooEarly()
+        if (!REPEATED_CODES.has(code) || attempt === CUT_ATTEMPTS_MAX) throw error
+      }
+      await calls.pause(attempt - 1)
+    }
+  } catch (error) {
+    calls.end()
+    throw error
+  }
+}
+
+/** The calls and pauses of one cut. They end with it, with its client, and at the caller's signal. */
+class CutCalls {
+  private readonly aborter = new AbortController()
+  readonly ended = this.aborter.signal
+  private readonly sources: readonly AbortSignal[]
+
+  constructor(
+    readonly control: Control,
+    readonly ports: CutPorts,
+    signal: AbortSignal | undefined,
+  ) {
+    this.sources = signal === undefined ? [control.ending] : [control.ending, signal]
+    for (const source of this.sources) source.addEventListener('abort', this.end)
+    if (this.sources.some(({ aborted }) => aborted)) this.end()
+  }
+
+  async call<Result>(
+    method: 'cut' | 'cut-page' | 'cut-keep',
+    params: unknown,
+    timeoutMs: number,
+    address?: string,
+  ): Promise<Result> {
+    if (this.ended.aborted) throw aborted()
+    return this.control.callOnce(method, params, { timeoutMs, signal: this.ended }, address)
+  }
+
+  /** @throws CassioError CASSIO_ABORTED. */
+  readonly pause = (earlierFailures: number): Promise<void> => {
+    const { ended } = this
+    const { timers, random } = this.ports
+    if (ended.aborted) return Promise.reject(aborted())
+    const ms = jitteredBackoffMs(earlierFailures, PAUSE_MS_MIN, PAUSE_MS_MAX, random.unit())
+    return new Promise((resolve, reject) => {
+      const onEnd = (): void => {
+        timer.cancel()
+        reject(aborted())
+      }
+      const timer = timers.after(ms, () => {
+        ended.removeEventListener('abort', onEnd)
+        resolve()
+      })
+      ended.addEventListener('abort', onEnd)
+    })
+  }
+
+  readonly end = (): void => {
+    for (const source of this.sources) source.removeEventListener('abort', this.end)
+    this.aborter.abort()
+  }
+}
+
+class PinnedCut implements Cut {
+  readonly clusterId: string
+  readonly partitionBits: number
+  readonly featureLevel: number
+  readonly takenAtMs: number
+  readonly access: Buffer | undefined
+  readonly isIncrement: boolean
+  readonly fullBecause: string | undefined
+  readonly next: Buffer
+  readonly heldMs: number
+  private readonly id: string
+  private readonly aboveMs: number
+  private readonly reader: CutReader
+  private keeping: Timer | undefined
+  private closing: Promise<void> | undefined
+
+  constructor(
+    answer: CutAnswer,
+    private readonly calls: CutCalls,
+  ) {
+    const { id } = answer
+    this.id = id
+    this.clusterId = answer.clusterId
+    this.partitionBits = answer.partitionBits
+    this.featureLevel = answer.featureLevel
+    this.takenAtMs = answer.takenAtMs
+    this.access = answer.access
+    this.aboveMs = answer.aboveMs
+    this.isIncrement = answer.aboveMs >= 0
+    this.fullBecause = answer.fullBecause
+    this.next = answer.next
+    this.heldMs = answer.heldMs
+    this.reader = new CutReader({
+      nodes: new PinnedNodes(answer.nodes, decodeReadGroups(answer.groups)),
+      fetch: (address, page) => calls.call('cut-page', { ...page, id }, PAGE_TIMEOUT_MS, address),
+      pause: calls.pause,
+    })
+    calls.ended.addEventListener('abort', () => this.keeping?.cancel())
+    this.keepLater()
+  }
+
+  records(): AsyncIterable<CellPage> {
+    return this.read({ records: true }, {})
+  }
+
+  cells(options: CellsOptions = {}): AsyncIterable<CellPage> {
+    const { prefix, withoutHidden, withoutFileContent } = options
+    return this.read({ records: false, prefix, withoutHidden, withoutFileContent }, options)
+  }
+
+  close(): Promise<void> {
+    this.closing ??= this.endPins()
+    return this.closing
+  }
+
+  private read(
+    selection: Omit<CutSelection, 'aboveMs'>,
+    { fromPartition: from = 0, toPartition = Number.POSITIVE_INFINITY }: CellsOptions,
+  ): AsyncIterable<CellPage> {
+    const to = Math.min(toPartition, 2 ** this.partitionBits)
+    return this.reader.read({ ...selection, aboveMs: this.aboveMs }, { from, to })
+  }
+
+  /** The reader may pause for long, and it leaves the spare replicas alone until it needs them. */
+  private keepLater(): void {
+    const { calls, id } = this
+    if (calls.ended.aborted) return
+    this.keeping = calls.ports.timers.after(KEEP_EVERY_MS, () => {
+      calls.call('cut-keep', { id, isEnd: false }, KEEP_TIMEOUT_MS).catch(() => {})
+      this.keepLater()
+    })
+  }
+
+  private async endPins(): Promise<void> {
+    const { calls, id } = this
+    calls.end()
+    try {
+      await calls.control.call('cut-keep', { id, isEnd: true }, { timeoutMs: KEEP_TIMEOUT_MS })
+    } catch {
+      // The nodes end the pins themselves.
+    }
+  }
+}
+
+function aborted(): CassioError {
+  return new CassioError('CASSIO_ABORTED', 'the cut was closed or aborted')
+}
+
+function tooEarly(): CassioError {
+  const advice = 'Run this version on all members.'
+  return new CassioError('CASSIO_REFUSED', 'a node is too old for backups', { advice })
+}

@@ -1,0 +1,122 @@
+/**
+ * The control calls for a cut: the pinned stores of all nodes at one moment. A client may send its
+ * calls to any node.
+ *
+ * | method      | params          | result                                        |
+ * | ----------- | --------------- | --------------------------------------------- |
+ * | cut         | `CutParams`     | `CutAnswer`                                   |
+ * | cut-page    | `CutPageParams` | `PackedPage`, which may be empty and not last |
+ * | cut-keep    | `CutKeepParams` | null                                          |
+ * | cut-prepare, cut-hold, cut-release, tombstone-hold | node to node | |
+ *
+ * @see docs/internals/backups.md
+ */
+export type CutMethod =
+  | 'cut'
+  | 'cut-page'
+  | 'cut-keep'
+  | 'cut-prepare'
+  | 'cut-hold'
+  | 'cut-release'
+  | 'tombstone-hold'
+
+export interface CutParams {
+  /** The `next` of an earlier cut, to get an increment. */
+  readonly since?: Buffer | undefined
+  /** The repository for whose next increment the cluster keeps its tombstones. */
+  readonly to?: string | undefined
+}
+
+export interface CutAnswer {
+  readonly id: string
+  readonly clusterId: string
+  readonly partitionBits: number
+  readonly featureLevel: number
+  readonly takenAtMs: number
+  /** `storedAccess` as MessagePack; absent without users. */
+  readonly access?: Buffer
+  /** The longest time for which a node that counts has held its writes. */
+  readonly heldMs: number
+  /** The nodes that count. */
+  readonly nodes: readonly CutNode[]
+  /** Which of them must be read for each partition: see `encodeReadGroups`. */
+  readonly groups: Buffer
+  /** An increment has the cells with later stamps. -1 in a full cut. */
+  readonly aboveMs: number
+  /** Why the cut is a full one in spite of `since`. */
+  readonly fullBecause?: string
+  readonly next: Buffer
+}
+
+export interface CutNode {
+  readonly id: string
+  readonly address: string
+}
+
+/** The cells that a reader wants of each partition. */
+export interface CutSelection {
+  /** Whether it wants the records of transactions, or all other cells. */
+  readonly records: boolean
+  readonly aboveMs: number
+  readonly prefix?: Buffer | undefined
+  /** Leaves out `HIDDEN_KEYS`. */
+  readonly withoutHidden?: boolean | undefined
+  /** Leaves out the chunks, lists and tails of files. */
+  readonly withoutFileContent?: boolean | undefined
+}
+
+export interface CutPageParams extends CutSelection {
+  readonly id: string
+  /** The id of the node whose pin is read. Any other node passes the call on. */
+  readonly node: string
+  /** In rising order. */
+  readonly partitions: readonly number[]
+  /** Start after this key, in the first partition only. */
+  readonly afterKey?: Buffer | undefined
+  /** The page has no more, unless a single cell is larger. At most 1 MiB. */
+  readonly bytesMax: number
+}
+
+/** Keeps the pins of all nodes for another `PIN_IDLE_MS`, or ends them. */
+export interface CutKeepParams {
+  readonly id: string
+  readonly isEnd: boolean
+}
+
+/** A pin ends after this time without a call. */
+export const PIN_IDLE_MS = 60_000
+
+/** A reader has every acknowledged write of a partition once it has read enough of each group. */
+export interface ReadGroup {
+  /** Indexes into `CutAnswer.nodes`. */
+  readonly nodes: readonly number[]
+  readonly needed: number
+}
+
+/**
+ * Encodes the groups of all partitions as numbers of 16 bits. Each partition has the count of its
+ * groups; each group has `needed`, the count of its nodes, and the nodes.
+ */
+export function encodeReadGroups(partitions: readonly (readonly ReadGroup[])[]): Buffer {
+  const numbers: number[] = []
+  for (const groups of partitions) {
+    numbers.push(groups.length)
+    for (const { needed, nodes } of groups) numbers.push(needed, nodes.length, ...nodes)
+  }
+  const bytes = Buffer.allocUnsafe(numbers.length * 2)
+  for (let i = 0; i < numbers.length; i += 1) bytes.writeUInt16BE(numbers[i]!, i * 2)
+  return bytes
+}
+
+/** @throws RangeError if the bytes end too early. */
+export function decodeReadGroups(bytes: Buffer): ReadGroup[][] {
+  const partitions: ReadGroup[][] = []
+  let at = 0
+  const next = (): number => {
+    at += 2
+    return bytes.readUInt16BE(at - 2)
+  }
+  const group = (): ReadGroup => ({ needed: next(), nodes: Array.from({ length: next() }, next) })
+  while (at < bytes.length) partitions.push(Array.from({ length: next() }, group))
+  return partitions
+}

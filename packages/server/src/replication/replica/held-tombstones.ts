@@ -1,0 +1,40 @@
+import {
+  type ClusterMap,
+  STAMP_BYTES,
+  STAMP_COUNTER_MAX,
+  STAMP_TAG_BYTES,
+  stampMs,
+  writeStamp,
+} from '@cassiopeia/protocol'
+import { activeHolds } from '../../cluster/members/tombstone-holds'
+
+const LAST_TAG = Buffer.alloc(STAMP_TAG_BYTES, 0xff)
+
+/** Limits the proofs by which a store purges, so that increments of backups find the tombstones. */
+export class HeldTombstones {
+  /**
+   * Tombstones with later stamps stay. Undefined while a starting node has not read its map, which
+   * may have a hold.
+   */
+  private limitMs: number | undefined
+
+  /** @returns whether more may be purged than before. */
+  setMap(map: ClusterMap): boolean {
+    const before = this.limitMs ?? -1
+    this.limitMs = Math.min(...activeHolds(map).map(({ sinceMs }) => sinceMs))
+    return this.limitMs > before
+  }
+
+  /** @param proofs As `TombstoneProof` returns them. They are changed in place. */
+  limit(proofs: Uint8Array): Uint8Array | 'none' {
+    const { limitMs = 0 } = this
+    if (limitMs === 0) return 'none'
+    if (limitMs === Number.POSITIVE_INFINITY) return proofs
+    const stamps = Buffer.from(proofs.buffer, proofs.byteOffset, proofs.length)
+    for (let at = 0; at < stamps.length; at += STAMP_BYTES) {
+      if (stampMs(stamps, at) <= limitMs) continue
+      writeStamp(stamps, at, limitMs, STAMP_COUNTER_MAX, LAST_TAG)
+    }
+    return proofs
+  }
+}

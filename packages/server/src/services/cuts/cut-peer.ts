@@ -1,0 +1,76 @@
+import type { CutKeepParams, CutPageParams, PackedPage, TombstoneHold } from '@cassiopeia/protocol'
+import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
+
+/** A node's part in a cut. */
+export interface CutPeer {
+  /** Catches up with the map, and makes memory for a hold. Writes go on. */
+  prepare(call: { readonly epoch: number }): Promise<Prepared>
+  /** Holds the store's commits, and pins it. */
+  hold(call: { readonly id: string; readonly to?: string | undefined }): Promise<Held>
+  /** @returns null if the hold has ended before, or has not begun yet. Its pin ends then. */
+  release(call: { readonly id: string }): Promise<Released | null>
+  page(call: CutPageParams): Promise<PackedPage>
+  keep(call: CutKeepParams): Promise<null>
+}
+
+export interface Prepared {
+  /** The node's proven limit of each partition, in `PROOF_BYTES`. */
+  readonly proofs: Buffer
+}
+
+export interface Held {
+  /** The epoch of the node's map when the hold was asked for. */
+  readonly epoch: number
+  /** The repository's hold on tombstones in the node's map, after the pin was made. */
+  readonly tombstones: Pick<TombstoneHold, 'epoch' | 'sinceMs'> | null
+}
+
+export interface Released {
+  /** The epoch of the node's map at the release. */
+  readonly epoch: number
+  readonly heldMs: number
+}
+
+export const PROOF_BYTES = 6
+/** The time limit for a step of a cut that waits for a flush or reads a page. */
+export const SLOW_STEP_MS = 10_000
+/** The time limit for the other steps. */
+export const QUICK_STEP_MS = 2_000
+const ID_LENGTH_MAX = 64
+
+export const CUT_PEERS = new PeerInterface<CutPeer>({
+  prepare: {
+    method: 'cut-prepare',
+    timeoutMs: SLOW_STEP_MS,
+    isCall: hasEpoch,
+    isAnswer: (answer) => Buffer.isBuffer(fieldsOf<Prepared>(answer).proofs),
+  },
+  hold: { method: 'cut-hold', timeoutMs: QUICK_STEP_MS, isCall: hasId, isAnswer: hasEpoch },
+  release: {
+    method: 'cut-release',
+    timeoutMs: QUICK_STEP_MS,
+    isCall: hasId,
+    isAnswer: (answer) => answer === null || hasEpoch(answer),
+  },
+  page: { method: 'cut-page', timeoutMs: SLOW_STEP_MS, isCall: isPageCall },
+  keep: { method: 'cut-keep', timeoutMs: QUICK_STEP_MS, isCall: hasId },
+})
+
+export function hasId({ id }: Fields): boolean {
+  return typeof id === 'string' && id.length <= ID_LENGTH_MAX
+}
+
+function hasEpoch(message: unknown): boolean {
+  return Number.isSafeInteger(fieldsOf<Held>(message).epoch)
+}
+
+function isPageCall(call: Fields): boolean {
+  const { partitions, afterKey, prefix, aboveMs, bytesMax } = call
+  return (
+    hasId(call) &&
+    [aboveMs, bytesMax].every(Number.isSafeInteger) &&
+    [afterKey, prefix].every((key) => key === undefined || Buffer.isBuffer(key)) &&
+    Array.isArray(partitions) &&
+    partitions.every((each, i) => Number.isInteger(each) && each > (partitions[i - 1] ?? -1))
+  )
+}

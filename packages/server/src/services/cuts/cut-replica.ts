@@ -1,0 +1,156 @@
+import { type Ports, type Timer, tuningOf } from '@cassiopeia/env'
+import {
+  CassioError,
+  type CutKeepParams,
+  type CutPageParams,
+  formatDuration,
+  type PackedPage,
+  PIN_IDLE_MS,
+} from '@cassiopeia/protocol'
+import type { CellStore, StoreHold } from '@cassiopeia/storage'
+import { activeHolds } from '../../cluster/members/tombstone-holds'
+import type { Membership } from '../../cluster/topology/membership'
+import { pageBytesOf } from '../../replication/replica/page-reader'
+import type { RepairCutoffs } from '../../replication/replica/repair-cutoffs'
+import {
+  type CutPeer,
+  type Held,
+  PROOF_BYTES,
+  type Prepared,
+  QUICK_STEP_MS,
+  type Released,
+} from './cut-peer'
+import { readPinnedPage, SKIPPED_CELLS_MAX } from './pinned-page'
+
+/** A hold may last 100 ms. The node ends it earlier, because timers can be late. */
+export const HOLD_LIMIT_MS = 90
+/** The most cuts for which a node keeps pins. A killed runner leaves one for a minute. */
+export const PINS_MAX = 8
+
+export interface CutReplicaParts {
+  readonly store: CellStore
+  readonly membership: Membership
+  readonly cutoffs: RepairCutoffs
+  readonly ports: Pick<Ports, 'timers' | 'tuning'>
+}
+
+interface PinnedCut {
+  /** Undefined while the store still commits earlier writes. */
+  hold: StoreHold | undefined
+  /** Ends the pin when no call has come for a while. */
+  idle: Timer
+}
+
+/** This node's holds and pins, by the ids of their cuts. */
+export class CutReplica implements CutPeer {
+  private readonly cuts = new Map<string, PinnedCut>()
+  private readonly pageBytes: number
+  private readonly skippedMax: number
+  private isClosed = false
+
+  constructor(private readonly parts: CutReplicaParts) {
+    this.pageBytes = pageBytesOf(parts.ports)
+    this.skippedMax = tuningOf(parts.ports).threshold('cuts.skipped-cells', SKIPPED_CELLS_MAX, 3)
+  }
+
+  async prepare({ epoch }: { readonly epoch: number }): Promise<Prepared> {
+    const { store, membership, cutoffs } = this.parts
+    this.checkSpace()
+    await membership.reach(epoch, QUICK_STEP_MS)
+    if (membership.epoch < epoch) {
+      throw new CassioError('CASSIO_STALE_MAP', `it is still at epoch ${membership.epoch}`)
+    }
+    await store.prepareHold()
+    const proofs = Buffer.alloc(cutoffs.partitions * PROOF_BYTES)
+    for (let partition = 0; partition < cutoffs.partitions; partition += 1) {
+      proofs.writeUIntBE(cutoffs.provenOf(partition), partition * PROOF_BYTES, PROOF_BYTES)
+    }
+    return { proofs }
+  }
+
+  async hold({ id, to }: Parameters<CutPeer['hold']>[0]): Promise<Held> {
+    const { store, membership } = this.parts
+    this.checkSpace()
+    if (this.cuts.has(id)) throw new CassioError('CASSIO_INVALID', 'the cut has begun already')
+    const cut: PinnedCut = { hold: undefined, idle: this.idleTimer(id) }
+    this.cuts.set(id, cut)
+    const { epoch } = membership
+    try {
+      cut.hold = await store.hold(HOLD_LIMIT_MS)
+    } catch (error) {
+      this.end(id)
+      throw error
+    }
+    if (this.cuts.get(id) !== cut) {
+      endHold(cut.hold)
+      throw new CassioError('CASSIO_TIMEOUT', 'its earlier writes took too long')
+    }
+    const held = activeHolds(membership.view!.map).find((hold) => hold.to === to)
+    return { epoch, tombstones: held ? { epoch: held.epoch, sinceMs: held.sinceMs } : null }
+  }
+
+  async release({ id }: { readonly id: string }): Promise<Released | null> {
+    const heldMs = this.cuts.get(id)?.hold?.release()
+    if (heldMs !== undefined) return { epoch: this.parts.membership.epoch, heldMs }
+    this.end(id)
+    return null
+  }
+
+  async page(call: CutPageParams): Promise<PackedPage> {
+    const pin = this.renew(call.id)?.hold?.pin
+    if (pin === undefined) {
+      const idle = formatDuration(PIN_IDLE_MS)
+      throw pinEnded(`the node has restarted, or has had no call for ${idle}`)
+    }
+    if (pin.ended !== undefined) throw pinEnded(pin.ended.message)
+    const bytesMax = Math.min(call.bytesMax, this.pageBytes)
+    return readPinnedPage(pin, { ...call, bytesMax }, this.skippedMax)
+  }
+
+  async keep({ id, isEnd }: CutKeepParams): Promise<null> {
+    if (isEnd) this.end(id)
+    else this.renew(id)
+    return null
+  }
+
+  close(): void {
+    this.isClosed = true
+    for (const id of this.cuts.keys()) this.end(id)
+  }
+
+  private checkSpace(): void {
+    if (this.isClosed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
+    if (this.cuts.size < PINS_MAX) return
+    throw new CassioError('CASSIO_OVERLOADED', `it is pinned for ${PINS_MAX} other cuts`)
+  }
+
+  private renew(id: string): PinnedCut | undefined {
+    const cut = this.cuts.get(id)
+    if (cut === undefined) return undefined
+    cut.idle.cancel()
+    cut.idle = this.idleTimer(id)
+    return cut
+  }
+
+  private idleTimer(id: string): Timer {
+    return this.parts.ports.timers.after(PIN_IDLE_MS, () => this.end(id))
+  }
+
+  private end(id: string): void {
+    const cut = this.cuts.get(id)
+    if (cut === undefined) return
+    this.cuts.delete(id)
+    cut.idle.cancel()
+    if (cut.hold !== undefined) endHold(cut.hold)
+  }
+}
+
+function endHold(hold: StoreHold): void {
+  hold.release()
+  hold.pin.end()
+}
+
+/** The code tells the reader that asking this node again is of no use. */
+function pinEnded(reason: string): CassioError {
+  return new CassioError('CASSIO_REFUSED', `the pin has ended: ${reason}`)
+}

@@ -1,0 +1,191 @@
+import type { Ports } from '@cassiopeia/env'
+import {
+  BACKUP_TEXT_LENGTH_MAX,
+  CassioError,
+  type CutAnswer,
+  type CutKeepParams,
+  type CutPageParams,
+  type CutParams,
+  encodeReadGroups,
+  FeatureLevel,
+  featureLevelOf,
+  pack,
+  storedAccess,
+} from '@cassiopeia/protocol'
+import type { LoopTime } from '../../base/transport/loop-time'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import { audited } from '../../cluster/access/access-calls'
+import type { Login } from '../../cluster/access/login'
+import type { MembersService } from '../../cluster/members/members-service'
+import { activeHolds, HOLD_LAPSE_MS, type HoldEdit } from '../../cluster/members/tombstone-holds'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { type Fields, fieldsOf } from '../../cluster/topology/peer-interface'
+import { CutAttempt, type ValidCut } from './cut-attempt'
+import { CUT_PEERS, type CutPeer, hasId, QUICK_STEP_MS } from './cut-peer'
+import { CutReplica, type CutReplicaParts } from './cut-replica'
+import { encodeBase, type IncrementPlan, planIncrement } from './increment-rule'
+
+const ID_BYTES = 16
+/** A hold is renewed only for a gain of this much, since each renewal changes the cluster map. */
+const RENEWAL_MS_MIN = 3_600_000
+
+export interface CutServiceParts extends CutReplicaParts {
+  readonly members: MembersService
+  readonly calls: PeerCalls
+  readonly time: LoopTime
+  readonly ports: Pick<Ports, 'timers' | 'tuning' | 'random' | 'clock' | 'logger'>
+}
+
+/**
+ * Serves the calls of `protocol/src/calls/cut-calls.ts`.
+ *
+ * - `cut-attempt` holds all nodes at one moment, and `cut-quorum` says whether enough of them were.
+ * - `increment-rule` decides whether the cut may leave out old cells.
+ * - `cut-replica` keeps this node's pins, and `pinned-page` reads them.
+ */
+export class CutService {
+  private readonly own: CutReplica
+
+  constructor(private readonly parts: CutServiceParts) {
+    this.own = new CutReplica(parts)
+  }
+
+  private get view(): ClusterView {
+    return this.parts.membership.view!
+  }
+
+  /** @returns undefined for other methods. */
+  answerClient(method: string, params: unknown, login: Login): Promise<unknown> | undefined {
+    if (method === 'cut') return this.audit(fieldsOf<CutParams>(params), login)
+    if (method === 'cut-page') return this.page(params)
+    if (method !== 'cut-keep') return undefined
+    if (!hasId(fieldsOf<Fields>(params))) throw malformed()
+    return this.keep(params as CutKeepParams)
+  }
+
+  /** @returns undefined for other methods. */
+  answerPeer(method: string, params: unknown): Promise<unknown> | undefined {
+    return CUT_PEERS.answer(this.own, method, params)
+  }
+
+  close(): void {
+    this.own.close()
+  }
+
+  private audit({ since, to }: CutParams, login: Login): Promise<CutAnswer> {
+    const isName = typeof to === 'string' && to.length <= BACKUP_TEXT_LENGTH_MAX
+    if (!(to === undefined || isName) || !(since === undefined || Buffer.isBuffer(since))) {
+      throw malformed()
+    }
+    this.parts.membership.features.require(FeatureLevel.cuts, 'backups')
+    const what = to === undefined ? 'cut' : `cut for ${JSON.stringify(to)}`
+    return audited(login, what, this.cut({ since, to }))
+  }
+
+  private async cut({ since, to }: CutParams): Promise<CutAnswer> {
+    const { membership, ports } = this.parts
+    if (to !== undefined && !activeHolds(this.view.map).some((hold) => hold.to === to)) {
+      await this.editHolds({ action: 'begin', to })
+    }
+    const id = Buffer.from(ports.random.bytes(ID_BYTES)).toString('hex')
+    const { peerAt } = this
+    const parts = { membership, timers: ports.timers, peerAt, wallMs: () => ports.clock.wallMs() }
+    const cut = await new CutAttempt(parts, id).run(to).catch((error) => {
+      void this.keep({ id, isEnd: true })
+      throw error
+    })
+    const { clusterId, backups } = this.view.map
+    const plan = planIncrement(since, {
+      clusterId,
+      takenAtMs: cut.takenAtMs,
+      provenMs: cut.provenMs,
+      holds: [...cut.nodes.values()].map(({ tombstones }) => tombstones),
+      lastEnd: backups?.holds?.find((hold) => hold.to === to)?.lastEnd,
+    })
+    const answer = this.answerOf(id, cut, plan)
+    ports.logger.info('cut', { to, nodes: cut.nodes.size, heldMs: Math.ceil(answer.heldMs) })
+    if (to !== undefined) await this.advanceHold(to, plan)
+    return answer
+  }
+
+  private answerOf(id: string, cut: ValidCut, plan: IncrementPlan): CutAnswer {
+    const { view } = this
+    const { clusterId, partitionBits, access, seats } = view.map
+    const held = [...cut.nodes.keys()].sort((a, b) => a - b)
+    const indexes = new Map(held.map((seat, index) => [seat, index]))
+    const groups = cut.groups.map((each) =>
+      each.map(({ nodes, needed }) => ({ nodes: nodes.map((seat) => indexes.get(seat)!), needed })),
+    )
+    return {
+      id,
+      clusterId,
+      partitionBits,
+      featureLevel: featureLevelOf(view.map),
+      takenAtMs: cut.takenAtMs,
+      ...(access && { access: pack(storedAccess(access)) }),
+      heldMs: Math.max(...[...cut.nodes.values()].map(({ heldMs }) => heldMs)),
+      nodes: held.map((seat) => ({ id: seats[seat]!, address: view.addressOf(seat) })),
+      groups: encodeReadGroups(groups),
+      aboveMs: plan.base?.sinceMs ?? -1,
+      ...(plan.fullBecause !== undefined && { fullBecause: plan.fullBecause }),
+      next: encodeBase(plan.next),
+    }
+  }
+
+  /**
+   * Lets go of the tombstones that the repository no longer needs. An increment may still fail, so
+   * the hold stays at its base, and lapses a day after that: a runner that cuts but never saves
+   * cannot keep tombstones for ever. A full cut needs no earlier point.
+   */
+  private async advanceHold(to: string, { base, next }: IncrementPlan): Promise<void> {
+    const { sinceMs, takenAtMs, holdEpoch: epoch } = base ?? next
+    const untilMs = takenAtMs + HOLD_LAPSE_MS
+    const hold = activeHolds(this.view.map).find((each) => each.to === to)
+    if (hold?.epoch !== epoch) return
+    if (sinceMs <= hold.sinceMs && untilMs < hold.untilMs + RENEWAL_MS_MIN) return
+    await this.editHolds({ action: 'advance', to, epoch, sinceMs, untilMs })
+  }
+
+  /** Never rejects: without the voters a cut is still valid, and at worst the next one is full. */
+  private async editHolds(edit: HoldEdit): Promise<void> {
+    const { members, membership, time, ports } = this.parts
+    try {
+      const answer = await members.answer(
+        'tombstone-hold',
+        edit,
+        '',
+        time.refresh() + QUICK_STEP_MS,
+      )
+      await membership.reach((answer as { readonly epoch: number }).epoch, QUICK_STEP_MS)
+    } catch (error) {
+      ports.logger.warn('the hold on tombstones is unchanged', { reason: (error as Error).message })
+    }
+  }
+
+  private page(params: unknown): Promise<unknown> {
+    const seat = this.view.seatOf(String(fieldsOf<CutPageParams>(params).node))
+    if (seat < 0) throw new CassioError('CASSIO_REFUSED', 'the node is no longer a member')
+    return CUT_PEERS.answer(this.peerAt(seat), 'cut-page', params)!
+  }
+
+  /** A node that misses this call gets the next one, or ends its pin itself. */
+  private async keep({ id, isEnd }: CutKeepParams): Promise<null> {
+    const { view } = this
+    const calls = view.everyone.map((seat) => {
+      const call = this.peerAt(seat).keep({ id, isEnd: isEnd === true })
+      const ignored = call.catch(() => {})
+      return view.isLive(seat) ? ignored : undefined
+    })
+    await Promise.all(calls)
+    return null
+  }
+
+  private readonly peerAt = (seat: number): CutPeer => {
+    const { ownIndex, peers } = this.view
+    return seat === ownIndex ? this.own : CUT_PEERS.remote(this.parts.calls, peers[seat])
+  }
+}
+
+function malformed(): CassioError {
+  return new CassioError('CASSIO_INVALID', 'the call is malformed')
+}

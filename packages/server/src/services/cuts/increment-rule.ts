@@ -1,0 +1,93 @@
+import { type HoldEnd, pack, unpack } from '@cassiopeia/protocol'
+import { fieldsOf } from '../../cluster/topology/peer-interface'
+import type { Held } from './cut-peer'
+
+/**
+ * The rule by which a cut may be an increment. Pure.
+ *
+ * An increment has the cells above the oldest proof *P* that was known before the previous cut. That
+ * cut had the newest cell up to *P* of each key, or a later one, and no other cell this old can
+ * still arrive. The time of the previous cut would not do: writes with earlier stamps were in
+ * flight, and clocks differ.
+ *
+ * The increment must also find each tombstone above *P*. So all nodes that count must still have
+ * the hold that they had at the previous cut, with a limit that is not above *P*. A limit only
+ * rises, and a hold that has ended never comes back with the same epoch.
+ */
+
+/** The base of the next increment. Clients save it as opaque bytes. */
+export interface IncrementBase {
+  readonly clusterId: string
+  readonly takenAtMs: number
+  /** *P*. */
+  readonly sinceMs: number
+  /** The epoch in which the repository's hold began; 0 if there was none. */
+  readonly holdEpoch: number
+}
+
+export interface IncrementFacts {
+  readonly clusterId: string
+  readonly takenAtMs: number
+  /** The oldest proof of all partitions, known before the stores were held. */
+  readonly provenMs: number
+  /** The repository's hold on each node that counts. */
+  readonly holds: readonly Held['tombstones'][]
+  /** Why a hold of the repository has last ended. */
+  readonly lastEnd: HoldEnd | undefined
+}
+
+export interface IncrementPlan {
+  /** Undefined for a full cut. */
+  readonly base: IncrementBase | undefined
+  readonly fullBecause: string | undefined
+  readonly next: IncrementBase
+}
+
+const ENDS: Readonly<Record<HoldEnd, string>> = {
+  lapse: 'the cluster keeps its deletes for a day, and the previous backup is older',
+  loss: 'the cluster has lost data since the previous backup',
+  disk: 'a disk was nearly full, so the cluster has not kept its deletes',
+}
+
+/** @param since The encoded base, if the client asks for an increment. */
+export function planIncrement(since: Buffer | undefined, facts: IncrementFacts): IncrementPlan {
+  const { clusterId, takenAtMs, provenMs, holds } = facts
+  const isHeld = holds.every((hold) => hold !== null && hold.epoch === holds[0]!.epoch)
+  const holdEpoch = isHeld ? holds[0]!.epoch : 0
+  const limitMs = isHeld ? Math.max(...holds.map((hold) => hold!.sinceMs)) : 0
+  const given = since && decodeBase(since)
+  const fullBecause = since && whyFull(given, holdEpoch, limitMs, facts)
+  const base = fullBecause === undefined ? given : undefined
+  // Earlier proofs stay true, also if the only node that knew them has left.
+  const sinceMs = Math.max(provenMs, limitMs, base?.sinceMs ?? 0)
+  return { base, fullBecause, next: { clusterId, takenAtMs, sinceMs, holdEpoch } }
+}
+
+function whyFull(
+  base: IncrementBase | undefined,
+  holdEpoch: number,
+  limitMs: number,
+  { clusterId, lastEnd }: IncrementFacts,
+): string | undefined {
+  if (base?.clusterId !== clusterId) return 'the previous backup is not of this cluster'
+  if (base.holdEpoch === 0) return 'the cluster could not keep its deletes for this repository'
+  if (base.holdEpoch !== holdEpoch) return ENDS[lastEnd ?? 'lapse']
+  if (base.sinceMs < limitMs) return 'the cluster keeps its deletes only since a later backup'
+  if (base.sinceMs === 0) return 'the replicas had not all been compared at the previous backup'
+  return undefined
+}
+
+export function encodeBase(base: IncrementBase): Buffer {
+  return pack(base)
+}
+
+function decodeBase(bytes: Buffer): IncrementBase | undefined {
+  try {
+    const base = fieldsOf<IncrementBase>(unpack(bytes))
+    const numbers = [base.takenAtMs, base.sinceMs, base.holdEpoch]
+    const isValid = numbers.every((each) => Number.isSafeInteger(each) && each! >= 0)
+    return isValid ? (base as IncrementBase) : undefined
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,70 @@
+import { CHUNK_KEYS, isFileContent } from '@cassiopeia/files'
+import {
+  afterPrefix,
+  CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
+  CellPacker,
+  type CutPageParams,
+  type CutSelection,
+  cellKey,
+  cellSize,
+  HIDDEN_KEYS,
+  isTransactionRecord,
+  type PackedPage,
+  RECORD_KEY_PREFIX,
+  stampMs,
+} from '@cassiopeia/protocol'
+import { type ScanRange, type StorePin, Visit } from '@cassiopeia/storage'
+import { encodeEnds } from '../../replication/replica/page-reader'
+
+/** A page ends after it has left out this many cells, so that an increment's pages come in time. */
+export const SKIPPED_CELLS_MAX = 200_000
+/** The cluster's own keys begin with this byte. */
+const OWN_KEY_BYTE = 0xff
+/** Tells the packer to take the memory of a whole page as soon as the page is not tiny. */
+const MANY_CELLS = 1_000_000
+
+/** Reads one page of a pin, with tombstones, expired values and locks. */
+export async function readPinnedPage(
+  pin: StorePin,
+  call: CutPageParams,
+  skippedMax: number,
+): Promise<PackedPage> {
+  const { aboveMs, bytesMax } = call
+  const cells = new CellPacker(MANY_CELLS, bytesMax)
+  const ends: number[] = []
+  let until: PackedPage['until']
+  let last = -1
+  let skipped = 0
+  await pin.scanRange(rangeOf(call), aboveMs, (cell, at, partition) => {
+    const isOwn = cell[at + CELL_HEADER_BYTES] === OWN_KEY_BYTE
+    if (stampMs(cell, at + CELL_STAMP_AT) <= aboveMs || (isOwn && !wantsOwn(call, cell, at))) {
+      skipped += 1
+      if (skipped < skippedMax) return Visit.next
+      until = { partition, afterKey: Buffer.from(cellKey(cell, at)) }
+      return Visit.stop
+    }
+    if (cells.count > 0 && cells.bytes + cellSize(cell, at) > bytesMax) {
+      until = { partition: last, afterKey: Buffer.from(cellKey(cells.buffer, cells.lastAt)) }
+      return Visit.stop
+    }
+    if (partition !== last) ends.push(partition, 0)
+    last = partition
+    cells.add(cell, at, false)
+    ends[ends.length - 1] = cells.bytes
+    return Visit.next
+  })
+  return { cells: cells.finish(), ends: encodeEnds(ends), ...(until && { until }) }
+}
+
+function rangeOf(call: CutPageParams): ScanRange {
+  const { partitions, afterKey, records, withoutHidden, withoutFileContent } = call
+  const prefix = records ? RECORD_KEY_PREFIX : call.prefix
+  const except = withoutHidden ? HIDDEN_KEYS : withoutFileContent ? CHUNK_KEYS : undefined
+  return { partitions, afterKey, lower: prefix, upper: prefix && afterPrefix(prefix), except }
+}
+
+function wantsOwn(selection: CutSelection, cell: Buffer, at: number): boolean {
+  if (isTransactionRecord(cell, at)) return selection.records
+  return !selection.records && !(selection.withoutFileContent && isFileContent(cellKey(cell, at)))
+}
