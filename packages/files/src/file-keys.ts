@@ -32,11 +32,11 @@ export const HAS_UPLOADS_KEY: Buffer = keyOf('m')
 /** The range of all chunks. */
 export const CHUNK_KEYS = Object.freeze({ lower: keyOf('c'), upper: keyOf('d') })
 
-/** Whether a key is that of a chunk, a list or a tail. */
+/** Whether a key is that of a chunk or a tail. */
 export function isFileContent(key: Buffer): boolean {
   const { length } = FILE_KEY_PREFIX
   if (key.length <= length || FILE_KEY_PREFIX.compare(key, 0, length) !== 0) return false
-  return 'clt'.includes(String.fromCharCode(key[length]!))
+  return 'ct'.includes(String.fromCharCode(key[length]!))
 }
 
 export function fileKey(sha256: Buffer): Buffer {

@@ -26,7 +26,7 @@ export interface CellsOptions {
   readonly prefix?: Buffer | undefined
   /** The reader needs none of `HIDDEN_KEYS`. A source may return them nevertheless. */
   readonly withoutHidden?: boolean | undefined
-  /** The reader needs no chunk, list or tail of a file. A source may return them nevertheless. */
+  /** The reader needs no chunk or tail of a file. A source may return them nevertheless. */
   readonly withoutFileContent?: boolean | undefined
 }
 

@@ -61,7 +61,7 @@ export interface CutSelection {
   readonly prefix?: Buffer | undefined
   /** Leaves out `HIDDEN_KEYS`. */
   readonly withoutHidden?: boolean | undefined
-  /** Leaves out the chunks, lists and tails of files. */
+  /** Leaves out the chunks and tails of files. */
   readonly withoutFileContent?: boolean | undefined
 }
 
