@@ -23,6 +23,7 @@ test('http client: sends the path as it is, and follows no redirect', async () =
   const body = Buffer.from('body')
   const headers = { 'x-name': 'value' }
   expect(await send('/a/../echo?x=%2F', { body })).toMatchObject({ status: 200, headers, body })
+  expect(await send('/a/../echo?x=%2F', { method: 'DELETE', body })).toMatchObject({ body })
   expect(await send('/moved')).toMatchObject({ status: 302 })
 })
 

@@ -69,5 +69,7 @@ function exchange(
       if (!outgoing.writableFinished) outgoing.destroy()
     })
   })
+  // Node would send the body of a DELETE without a length, and so as the next request.
+  if (body !== undefined) outgoing.setHeader('content-length', body.length)
   outgoing.end(body)
 }
