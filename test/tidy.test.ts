@@ -120,6 +120,7 @@ const PURE = [
   'packages/server/src/cluster/access/edit-access.ts',
   'packages/server/src/cluster/access/needs',
   'packages/server/src/cluster/access/parse-edit.ts',
+  'packages/cli/src/scaler/next-step.ts',
   'packages/cli/src/settings/parse-settings.ts',
   'packages/transfer/src/common/key-set.ts',
   'packages/transfer/src/formats/lines.ts',

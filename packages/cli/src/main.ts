@@ -17,6 +17,7 @@ import { findVerb } from './verbs'
  * - `access/`: the verbs about users, tokens and TLS
  * - `shell/`: the interactive shell, and scripts
  * - `local-cluster/`: the processes of a cluster on one machine
+ * - `scaler/`: the number of pods and members in Kubernetes
  * - `output/`: formats output
  * - `process/`: standard streams, signals and exit codes
  *

@@ -36,6 +36,7 @@ export function makeProgram(args: readonly string[], io: Io, finish: Finish): Co
   addCluster(program, io, finish)
   addShell(program, io, finish)
   addHostCommands(program, io, finish, addConnectOptions, args)
+  addScaler(program, io, finish)
   addSecret(program, io, finish)
   addCert(program, io, finish)
   addConnectOptions(addRender(program, io, finish))
@@ -207,6 +208,29 @@ Examples:
     .action(async (file: string | undefined, flags) => {
       const { runShell } = require('../commands/shell') as typeof import('../commands/shell')
       finish(await runShell(flags, io, file))
+    })
+  addConnectOptions(command)
+}
+
+function addScaler(program: Command, io: Io, finish: Finish): void {
+  const command = program
+    .command('scaler')
+    .summary('in Kubernetes: keep a StatefulSet and its members at a number of nodes')
+    .description(
+      'Adds new pods to the cluster, drains pods before it stops them, and replaces members that ' +
+        'have lost their volume. It runs in a pod of its own, which the Helm chart starts.',
+    )
+    .requiredOption('--replicas <N>', 'number of nodes')
+    .requiredOption('--statefulset <NAME>', "the nodes' StatefulSet, in the namespace of this pod")
+    .addOption(logLevelOption())
+    .option('--json', 'log lines of JSON, also on a terminal')
+    .addHelpText(
+      'after',
+      '\nExample:\n  cassio scaler --replicas 5 --statefulset db --contact db-nodes:9000\n',
+    )
+    .action(async (flags) => {
+      const { runScaler } = require('../commands/scaler') as typeof import('../commands/scaler')
+      finish(await runScaler(flags, io))
     })
   addConnectOptions(command)
 }

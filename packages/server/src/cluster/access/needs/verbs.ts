@@ -91,6 +91,8 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'cluster status': 'metrics',
   // It sends signals to processes.
   'cluster stop': 'anyone',
+  // It also needs 'metrics'.
+  scaler: 'members',
   // It writes services/NAME/, or with --maintenance, maintenance/NAME/.
   service: 'write',
   services: 'read',

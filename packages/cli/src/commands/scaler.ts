@@ -1,0 +1,58 @@
+import { readFile } from 'node:fs/promises'
+import { nodePortsWithHttp } from '@cassiopeia/env'
+import { formatAddress } from '@cassiopeia/protocol'
+import { ExitCode } from '../process/exit-codes'
+import type { Io } from '../process/io'
+import { onStopSignal } from '../process/signals'
+import { Scaler } from '../scaler/scaler'
+import { StatefulSet } from '../scaler/stateful-set'
+import { type ConnectFlags, findConnection, openClient } from './connect'
+import { parseWholeNumber } from './flags'
+import { type LogFlags, openNodeLog } from './node-log'
+import { configError } from './secret'
+
+/** The largest number of members that a cluster accepts. */
+const REPLICAS_MAX = 1_000
+
+export interface ScalerFlags extends ConnectFlags, LogFlags {
+  readonly replicas: string
+  readonly statefulset: string
+  readonly json?: boolean
+}
+
+/** Runs `cassio scaler` until a signal. */
+export async function runScaler(flags: ScalerFlags, io: Io): Promise<number> {
+  const replicas = parseWholeNumber('--replicas', flags.replicas, 1, REPLICAS_MAX)
+  if (!/^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/.test(flags.statefulset)) {
+    const given = JSON.stringify(flags.statefulset)
+    throw configError(`--statefulset must be a name of a-z, 0-9 and hyphens, not ${given}`)
+  }
+  const server = apiServerOf(io.environment)
+  const settings = await findConnection(flags, io.environment)
+  const newClient = () => openClient(settings).client
+  const { logger } = openNodeLog({ ...flags, ...(flags.json && { logFormat: 'json' }) }, io)
+  const ports = nodePortsWithHttp({ logger })
+  // A `Disk` would try to make the account's files private.
+  const setPorts = { http: ports.http!, clock: ports.clock, files: { readFile } }
+  const set = new StatefulSet(flags.statefulset, server, setPorts)
+  const scaler = new Scaler({ replicas, set, newClient }, ports)
+  const forget = onStopSignal(['SIGINT', 'SIGTERM'], () => scaler.close())
+  try {
+    await scaler.run()
+    return ExitCode.ok
+  } finally {
+    forget()
+  }
+}
+
+function apiServerOf(environment: Io['environment']): string {
+  const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port = '443' } = environment
+  if (!host) {
+    throw configError(
+      'the scaler runs in a pod, but KUBERNETES_SERVICE_HOST is not set',
+      'The Helm chart starts it. Outside Kubernetes, change the members with: cassio members',
+    )
+  }
+  const number = parseWholeNumber('KUBERNETES_SERVICE_PORT', port, 1, 65_535)
+  return `https://${formatAddress({ host, port: number })}`
+}

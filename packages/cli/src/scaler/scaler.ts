@@ -1,0 +1,211 @@
+import type { CassioClient } from '@cassiopeia/client'
+import { type Ports, Sleeper } from '@cassiopeia/env'
+import { CassioError, type MembersRequest, type NodeStatus } from '@cassiopeia/protocol'
+import { nextStep, type ObservedCluster, type Step } from './next-step'
+import type { Scale, StatefulSet, StatefulSetEvent } from './stateful-set'
+
+const ROUND_MS = 2_000
+/** A failure is a warning once it has lasted this long. Elections and restarts take less. */
+const FAILING_MS = 30_000
+/** Kubernetes forgets an event after an hour, so a warning is repeated while it holds. */
+const REPEAT_MS = 600_000
+
+const REASONS: Readonly<Record<Step['kind'], string>> = {
+  scale: 'Scaling',
+  change: 'ChangingMembers',
+  wait: 'Waiting',
+  blocked: 'Blocked',
+  done: 'Scaled',
+}
+
+export type ScalerClient = Pick<CassioClient, 'connect' | 'disconnect' | 'status' | 'members'>
+
+export interface ScalerOptions {
+  readonly replicas: number
+  readonly set: StatefulSet
+  readonly newClient: () => ScalerClient
+}
+
+interface Sighting {
+  readonly client: ScalerClient
+  readonly status: NodeStatus
+  readonly cluster: ObservedCluster
+}
+
+/**
+ * Keeps a StatefulSet and the members of its cluster at a number of nodes. Its parts:
+ * - `next-step.ts`: decides what to do
+ * - `stateful-set.ts`: the requests to Kubernetes
+ *
+ * Each round reads the number of pods and the members, and takes one step. A step that fails is not
+ * repeated: the next round decides again. The fields below only time and limit what is reported.
+ */
+export class Scaler {
+  private client: ScalerClient | undefined
+  private readonly rest: Sleeper
+  private closed = false
+  private seen = { shape: '', sinceMs: 0 }
+  private failingSinceMs: number | undefined
+  private reported = { text: '', atMs: 0 }
+
+  constructor(
+    private readonly options: ScalerOptions,
+    private readonly ports: Pick<Ports, 'clock' | 'timers' | 'logger'>,
+  ) {
+    this.rest = new Sleeper(ports.timers)
+  }
+
+  /**
+   * Runs rounds until `close`.
+   * @throws CassioError CASSIO_CONFIG if the pod has no service account.
+   */
+  async run(): Promise<void> {
+    try {
+      while (!this.closed) {
+        await this.round()
+        if (!this.closed) await this.rest.sleep(ROUND_MS)
+      }
+    } finally {
+      await this.dropClient()
+    }
+  }
+
+  /** Makes `run` resolve after the present round. */
+  close(): void {
+    this.closed = true
+    this.rest.wake()
+  }
+
+  private async round(): Promise<void> {
+    const { replicas, set } = this.options
+    let scale: Scale | undefined
+    try {
+      scale = await set.readScale()
+      const found = await this.observe().catch((error: Error) => error)
+      const sighting = found instanceof Error ? undefined : found
+      const step = nextStep({
+        name: set.name,
+        replicas,
+        pods: scale.pods,
+        cluster: sighting?.cluster,
+        unchangedMs: this.unchangedMs(scale, sighting),
+      })
+      if (this.closed || !(await this.take(step, scale, sighting))) return
+      this.failingSinceMs = undefined
+      const type = step.kind === 'blocked' ? 'Warning' : 'Normal'
+      const cause = found instanceof Error && step.kind === 'blocked' ? `: ${found.message}` : ''
+      const event = { type, reason: REASONS[step.kind], message: step.text + cause } as const
+      await this.report(scale, event, step.text)
+    } catch (error) {
+      if (!(error instanceof CassioError) || error.code === 'CASSIO_CONFIG') throw error
+      await this.onFailure(scale, error)
+    }
+  }
+
+  private async observe(): Promise<Sighting> {
+    this.client ??= this.options.newClient()
+    const { client } = this
+    try {
+      await client.connect()
+      const status = await client.status()
+      if (status.clusterId === '') throw new Error('the cluster has not formed yet')
+      const members = status.members.map(
+        ({ id, address, role = 'normal', state, isVoter = false }) => {
+          return { id, address, role, isVoter, isAlive: state === 'alive' }
+        },
+      )
+      const { replicationFactor, move } = status
+      return { client, status, cluster: { replicationFactor, members, isMoving: Boolean(move) } }
+    } catch (error) {
+      // A client stays with its first cluster, but the pods found a new one if all volumes are lost.
+      await this.dropClient()
+      throw error
+    }
+  }
+
+  private unchangedMs({ pods }: Scale, sighting: Sighting | undefined): number {
+    const nowMs = this.ports.clock.monotonicMs()
+    const shape = JSON.stringify([
+      pods,
+      sighting?.cluster.members.map(({ id, isAlive }) => [id, isAlive]),
+    ])
+    if (shape !== this.seen.shape) this.seen = { shape, sinceMs: nowMs }
+    return nowMs - this.seen.sinceMs
+  }
+
+  /** @returns false if the observation turns out to be outdated. */
+  private async take(step: Step, scale: Scale, sighting: Sighting | undefined): Promise<boolean> {
+    if (step.kind === 'scale') {
+      if (step.pods < scale.pods) {
+        // A node that is cut off may not know that a pod has got data since. The leader does.
+        const { epoch } = await sighting!.client.members()
+        if (epoch !== sighting!.status.epoch) return false
+      }
+      return this.options.set.scale(scale, step.pods)
+    }
+    if (step.kind !== 'change') return true
+    const { client, status } = sighting!
+    try {
+      await client.members({ action: 'change', change: step.change, epoch: status.epoch })
+      return true
+    } catch (error) {
+      if (!(error instanceof CassioError)) throw error
+      if (error.code === 'CASSIO_STALE_MAP') return false
+      const message = `${step.text} failed: ${error.message}${adviceOn(error, step.change)}`
+      throw new CassioError(error.code, message, {}, { cause: error })
+    }
+  }
+
+  private async onFailure(scale: Scale | undefined, { code, message }: CassioError): Promise<void> {
+    const nowMs = this.ports.clock.monotonicMs()
+    this.failingSinceMs ??= nowMs
+    if (scale !== undefined && nowMs < this.failingSinceMs + FAILING_MS) {
+      this.ports.logger.debug('a step has failed', { code, reason: message })
+      return
+    }
+    await this.report(scale, { type: 'Warning', reason: REASONS.blocked, message }, message)
+  }
+
+  /** Logs an event and gives it to Kubernetes, unless the last one had the same type and text. */
+  private async report(
+    scale: Scale | undefined,
+    event: StatefulSetEvent,
+    subject: string,
+  ): Promise<void> {
+    const { clock, logger } = this.ports
+    const isWarning = event.type === 'Warning'
+    const [text, atMs] = [`${event.type} ${subject}`, clock.monotonicMs()]
+    // A step that was taken twice is reported twice, as after each `kubectl scale`.
+    const isStep = event.reason === REASONS.scale || event.reason === REASONS.change
+    const isDue = isStep || (isWarning && atMs >= this.reported.atMs + REPEAT_MS)
+    if (text === this.reported.text && !isDue) return
+    this.reported = { text, atMs }
+    logger[isWarning ? 'warn' : 'info'](event.message)
+    if (scale === undefined) return
+    await this.options.set.addEvent(scale, event).catch(({ message }: Error) => {
+      logger.warn('the event cannot be added', { reason: message })
+    })
+  }
+
+  private async dropClient(): Promise<void> {
+    const { client } = this
+    this.client = undefined
+    await client?.disconnect()
+  }
+}
+
+/** Only an operator may accept a loss. The advice has the command for that. */
+function adviceOn(
+  { message }: CassioError,
+  { add = [], remove = [], replace = [] }: MembersRequest,
+): string {
+  const short = (id: string) => id.slice(0, 8)
+  const flags = [
+    ...add.map((id) => `--add ${short(id)}`),
+    ...remove.map((id) => `--remove ${short(id)}`),
+    ...replace.map(({ old, by }) => `--replace ${short(old)}=${short(by)}`),
+  ]
+  if (flags.length === 0 || !message.includes('--accept-loss')) return ''
+  const command = `cassio members ${flags.join(' ')} --accept-loss`
+  return `. The scaler never does that. If the volumes are gone for good: ${command}`
+}

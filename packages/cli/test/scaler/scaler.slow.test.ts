@@ -1,0 +1,97 @@
+import { seeds } from '../../../../test/seed'
+import { SimulatedSet } from './simulated-set'
+
+const SEEDS = seeds(1)
+
+async function installed(seed: number, replicas: number, factor?: number): Promise<SimulatedSet> {
+  const set = new SimulatedSet(seed, factor)
+  await set.install(replicas)
+  return set
+}
+
+async function expectNoLoss(set: SimulatedSet): Promise<void> {
+  expect(set.acknowledged.length).toBeGreaterThan(0)
+  expect(await set.lostWrites()).toEqual([])
+}
+
+/** Runs the command that the scaler's next warning about a loss advises. */
+async function acceptLoss(set: SimulatedSet): Promise<void> {
+  const advice = () => /cassio members (.*) --accept-loss/.exec(set.messages('Warning').join('\n'))
+  await set.until(() => advice() !== null)
+  const add = [...advice()![1]!.matchAll(/--add (\w+)/g)].map(([, id]) => id!)
+  const pairs = [...advice()![1]!.matchAll(/--replace (\w+)=(\w+)/g)]
+  const replace = pairs.map(([, old, by]) => ({ old: old!, by: by! }))
+  await set.change({ add, replace, acceptLoss: true })
+}
+
+describe.each(SEEDS)('scaler, seed %i', (seed) => {
+  test('replicas changes during a drain, and the scaler is killed at any step: no loss', async () => {
+    const set = await installed(seed, 5)
+    const random = set.simulation.random('kills')
+    set.setReplicas(3)
+    await set.until(() => set.members().includes('db-3 draining'))
+    set.setReplicas(4)
+    for (let kills = 0; kills < 15; kills += 1) {
+      // A round takes a few milliseconds, so short lives end between two of its requests.
+      await set.simulation.advance(random.between(0, random.chance(0.5) ? 20 : 4_000))
+      set.setReplicas()
+    }
+    await set.settle()
+    await expectNoLoss(set)
+    expect(set.messages('Warning')).toEqual([])
+  })
+
+  test('kubectl scale, too few replicas and a lost volume: three nodes remain', async () => {
+    const set = await installed(seed, 3)
+    for (const pods of [0, 4]) {
+      set.api.scale(pods)
+      await set.until(() => set.api.pods === 3)
+    }
+    set.setReplicas(2)
+    await set.until(() => set.messages('Warning').length > 0)
+    expect(set.messages('Warning')).toEqual([expect.stringMatching('set replicas to 3 or more')])
+    set.loseVolume(1)
+    await set.until(() => set.messages().includes('replacing the lost data of db-1'))
+    await set.settle(3)
+    await expectNoLoss(set)
+  })
+
+  test('two volumes of five are lost: it accepts no loss, and goes on when one is back', async () => {
+    const set = await installed(seed, 5)
+    const giveBack = set.loseVolume(1)
+    set.loseVolume(4)
+    await set.until(() => set.messages('Warning').length > 0)
+    expect(set.messages('Warning')[0]).toMatch(/--replace \w+=\w+ --replace \S+ --accept-loss$/)
+    expect(set.members().filter((each) => each.endsWith('joined'))).toHaveLength(2)
+    giveBack()
+    await set.settle()
+    await expectNoLoss(set)
+  })
+
+  test('two volumes of three are lost: its warnings lead through the recovery', async () => {
+    const set = await installed(seed, 3)
+    const before = [...set.acknowledged]
+    for (const pod of [1, 2]) set.loseVolume(pod)
+    await set.until(() => set.messages().some((text) => text.includes('the setting recover')))
+    set.settings = { recover: set.node(0).epoch }
+    for (const pod of [2, 0]) set.restart(pod)
+    await acceptLoss(set)
+    await set.settle()
+    expect((await set.lostWrites()).filter((key) => before.slice(0, -1).includes(key))).toEqual([])
+  })
+
+  test('all volumes are lost: it manages the cluster that the pods found', async () => {
+    const set = await installed(seed, 3)
+    for (const pod of [0, 1, 2]) set.loseVolume(pod)
+    set.api.scale(4)
+    await set.until(() => set.api.pods === 3)
+    await set.settle()
+  })
+
+  test('three nodes with one replica shrink to one: the voters keep their majority', async () => {
+    const set = await installed(seed, 3, 1)
+    set.setReplicas(1)
+    await set.settle()
+    await expectNoLoss(set)
+  })
+})
