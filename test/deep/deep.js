@@ -16,6 +16,7 @@ const HELP = `Searches for bugs for a given time. See docs/internals/testing.md.
 
   faults     the storage engine fails at every I/O call, and every bit of its files is flipped
   consul     Consul's client for Go holds its locks while a node is killed
+  kubernetes the Helm chart, with Kubernetes' API server and controllers
   planted    each planted bug must be found
   simulate, members, atomic, transactions, protocols
              simulated clusters of each kind, with new seeds

@@ -37,6 +37,16 @@ const consul = {
   },
 }
 
+const kubernetes = {
+  ...JEST_LINES,
+  name: 'kubernetes',
+  weight: 4,
+  unit: 'steps passed',
+  *commands() {
+    yield { args: ['test/deep/kubernetes/run.js'] }
+  },
+}
+
 const seeds = {
   ...JEST_LINES,
   name: 'seeds',
@@ -99,6 +109,7 @@ function testFilesWith(pattern) {
 const STAGES = [
   faults,
   consul,
+  kubernetes,
   planted,
   simulation('simulate'),
   ...['members', 'atomic', 'transactions', 'protocols'].map((kind) =>

@@ -1,0 +1,37 @@
+{{- /* The mistakes that values.schema.json cannot see. This file renders nothing. */}}
+{{- $name := include "cassiopeia.name" . }}
+{{- $factor := int .Values.replicationFactor }}
+{{- $backup := .Values.backup }}
+
+{{- /* The longest name, that of the restore's Job, adds 17 characters and may have 63. */}}
+{{- if not (regexMatch "^[a-z]([-a-z0-9]{0,44}[a-z0-9])?$" $name) }}
+{{- fail (printf "%q cannot name a Service: set name to a letter and up to 45 more of a-z, 0-9 and hyphens" $name) }}
+{{- end }}
+
+{{- if lt (int .Values.replicas) $factor }}
+{{- fail (printf "replicas is %d, but each key is stored on %d nodes: set replicas to %d or more, or install with a lower replicationFactor" (int .Values.replicas) $factor $factor) }}
+{{- end }}
+
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $founded := dig "metadata" "annotations" "cassiopeia/replication-factor" $factor $installed | int }}
+{{- if ne $founded $factor }}
+{{- fail (printf "the cluster was founded with replicationFactor %d, and its nodes would not start with %d: to change it, restore a backup into a new release" $founded $factor) }}
+{{- end }}
+
+{{- range list "listen" "advertise" "members" "join" "rejoin" "found" "found-immediately" "data" "rf" "rack" "secret" "secret-file" "tls-names" "files" }}
+{{- if or (hasKey $.Values.settings .) (hasKey $.Values.env (print "CASSIO_" (upper . | replace "-" "_"))) }}
+{{- fail (printf "the chart sets the option %s itself: remove it from settings and env, and see values.yaml" .) }}
+{{- end }}
+{{- end }}
+
+{{- if and $backup.to (eq (empty $backup.keySecret) (not $backup.unencrypted)) }}
+{{- fail "backup.to needs either backup.keySecret, a Secret whose key `key` has the output of `cassio secret`, or backup.unencrypted=true" }}
+{{- end }}
+
+{{- if and (or (hasPrefix "/" $backup.to) (hasPrefix "/" .Values.restore.from)) (not $backup.claim) }}
+{{- fail "a directory for backups needs backup.claim, the PersistentVolumeClaim to mount at /backup" }}
+{{- end }}
+
+{{- if and .Values.serviceMonitor.enabled (not .Values.serviceMonitor.secret) }}
+{{- fail "serviceMonitor.enabled needs serviceMonitor.secret, a Secret with the keys `token` and `ca.crt`" }}
+{{- end }}

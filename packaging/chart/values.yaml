@@ -1,0 +1,93 @@
+# docs/operating/kubernetes.md explains these values.
+
+# The number of nodes. Change it at any time: the scaler moves the data.
+replicas: 3
+# Replicas of each key. This many pods found the cluster. It cannot be changed later.
+replicationFactor: 3
+
+# The image that packaging/Dockerfile makes. Default: cassiopeia:APP_VERSION.
+image: ""
+imagePullPolicy: IfNotPresent
+# Names of Secrets for the registry.
+imagePullSecrets: []
+
+# The name of the StatefulSet and of the Service for clients. Default: the name of the release.
+name: ""
+clusterDomain: cluster.local
+
+# A Secret with the cluster's secret under the key `secret`. By default the chart makes one. Argo CD
+# and `helm template` cannot see the one that it made before, so they need this value.
+existingSecret: ""
+
+# For each node. A node sizes all its budgets by `memory`. There is no limit for the processor,
+# since a throttled node misses heartbeats.
+memory: 2Gi
+cpu: "1"
+storage: 100Gi
+# Default: the default class of the Kubernetes cluster.
+storageClass: ""
+
+# Options of `cassio node` without their dashes, such as `tls: required`.
+settings: {}
+# Further environment variables of the nodes, such as AWS_REGION.
+env: {}
+# Further names for the nodes' certificates, such as that of a load balancer.
+tlsNames: []
+
+# The pod label whose value is a node's rack. Kubernetes 1.35 and later copy this one from the
+# pod's machine. Pods without the label share one rack.
+rackLabel: topology.kubernetes.io/zone
+podAnnotations: {}
+# Default: prefer a machine for each node.
+affinity: {}
+# These apply to all pods of the chart.
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+
+files:
+  # s3://BUCKET/PREFIX for the content of large files, or `local` to move it back.
+  to: ""
+  # A Secret whose keys become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and others.
+  awsSecret: ""
+  # Instead of keys, for example eks.amazonaws.com/role-arn.
+  serviceAccountAnnotations: {}
+
+backup:
+  # s3://BUCKET/PREFIX, or a directory under /backup if there is a `claim`.
+  to: ""
+  every: 5m
+  keep: 14d
+  # A Secret with the key of the backups under the key `key`. Keep a copy outside Kubernetes.
+  keySecret: ""
+  unencrypted: false
+  # Leaves out the content of files that lies in the bucket of `files.to`.
+  filesInPlace: false
+  # A PersistentVolumeClaim, which is mounted at /backup.
+  claim: ""
+  # These three are like those of `files`, but the nodes do not get them.
+  awsSecret: ""
+  serviceAccountAnnotations: {}
+  env: {}
+  memory: 1Gi
+
+# Restores a backup into a new cluster, with the key, credentials and claim of `backup`. It never
+# writes into a cluster that has data.
+restore:
+  from: ""
+  # A time. Default: the latest point.
+  at: ""
+  # The id of the cluster that was saved, if the address has backups of several.
+  cluster: ""
+
+traces:
+  # An OpenTelemetry collector that accepts OTLP over HTTP, such as http://collector:4318.
+  endpoint: ""
+
+# For the Prometheus operator.
+serviceMonitor:
+  enabled: false
+  # A Secret with the keys `token` and `ca.crt`.
+  secret: ""
+  interval: 30s
+  labels: {}

@@ -1,0 +1,169 @@
+import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { devNull } from 'node:os'
+import { join } from 'node:path'
+import { parse, parseAllDocuments } from 'yaml'
+import {
+  attributeName,
+  environmentName,
+  nodeFlags,
+  parseNodeFlags,
+} from '../../packages/cli/src/commands/node-flags'
+import { NODE_OPTION_TABLE, parseNodeOptions } from '../../packages/server/src/base/common/options'
+import { VERSION } from '../../packages/server/src/base/common/version'
+import type { Resource } from '../deep/kubernetes/control-plane'
+import { ROOT } from '../integration/processes'
+
+const CHART = join(ROOT, 'packaging', 'chart')
+
+function helm(args: readonly string[], values: object = {}) {
+  const env = { PATH: process.env.PATH, KUBECONFIG: devNull }
+  return spawnSync('helm', args, { env, input: JSON.stringify(values), encoding: 'utf8' })
+}
+
+const hasHelm = helm(['version']).status === 0
+if (!hasHelm) process.stderr.write('left out, since helm is not installed: ')
+const testWithHelm = hasHelm ? test : test.skip
+
+const TEMPLATE = ['template', 'db', CHART, '--namespace', 'shop', '--values', '-']
+
+/** The objects of the release `db`, by kind and name. */
+function render(values: object): Record<string, Resource> {
+  const { stdout, stderr } = helm(TEMPLATE, values)
+  expect(stderr).toBe('')
+  const documents = parseAllDocuments(stdout, { version: '1.1' })
+  expect(documents.flatMap(({ errors }) => errors)).toEqual([])
+  const objects = documents.map((each) => each.toJS()).filter(Boolean)
+  return Object.fromEntries(objects.map((each) => [`${each.kind} ${each.metadata.name}`, each]))
+}
+
+function containerOf(workload: Resource): Resource {
+  return workload.spec.template.spec.containers[0]
+}
+
+function variablesOf(workload: Resource): Record<string, string> {
+  return Object.fromEntries(
+    containerOf(workload).env.map((each: Resource) => [each.name, each.value]),
+  )
+}
+
+function jobOf(objects: Record<string, Resource>): Resource {
+  return Object.values(objects).find(({ kind }) => kind === 'Job')
+}
+
+const EVERYTHING = {
+  settings: { tls: 'required', 'value-bytes-max': 2_097_152 },
+  tlsNames: ['db.example.com'],
+  files: { awsSecret: 'for-files' },
+  backup: {
+    to: 's3://acme/db',
+    keySecret: 'key',
+    awsSecret: 'for-backups',
+    serviceAccountAnnotations: { role: 'backups' },
+  },
+  restore: { from: 's3://acme/old', at: '2026-12-18T16:30Z' },
+  traces: { endpoint: 'http://collector:4318' },
+  serviceMonitor: { enabled: true, secret: 'monitor', labels: { release: 'prometheus' } },
+}
+
+test('chart: its version is that of the program', () => {
+  const chart = parse(readFileSync(join(CHART, 'Chart.yaml'), 'utf8'))
+  expect(chart).toMatchObject({ version: VERSION, appVersion: VERSION })
+})
+
+testWithHelm('chart: helm lint finds nothing', () => {
+  const { status, stdout } = helm(['lint', '--strict', CHART, '--values', '-'], EVERYTHING)
+  expect([status, stdout.match(/\[(ERROR|WARNING)].*/)]).toEqual([0, null])
+})
+
+testWithHelm('chart: another number of replicas: only the scaler changes', () => {
+  const [three, five] = [3, 5].map((replicas) =>
+    render({ ...EVERYTHING, replicas, existingSecret: 'mine' }),
+  )
+  const { 'Deployment db-scaler': scaler, ...others } = five!
+  expect(three).toEqual({ ...others, 'Deployment db-scaler': expect.anything() })
+  expect(containerOf(scaler).args.join(' ')).toBe('scaler --replicas 5 --statefulset db')
+  expect(others['StatefulSet db'].spec).not.toHaveProperty('replicas')
+  expect(others).not.toHaveProperty(['Secret db'])
+})
+
+testWithHelm(
+  'chart: with every feature: nodes accept their settings, and get no backup key',
+  () => {
+    const objects = render(EVERYTHING)
+    const nodes = objects['StatefulSet db']
+    const { CASSIO_SECRET_FILE: _, ...variables } = variablesOf(nodes)
+    const flags = nodeFlags(NODE_OPTION_TABLE)
+    const known = new Map(flags.map(({ name }) => [environmentName(name), attributeName(name)]))
+    expect(Object.keys(variables).filter((name) => !known.has(name))).toEqual([
+      'POD',
+      'OTEL_EXPORTER_OTLP_ENDPOINT',
+    ])
+    const settingsOf = (pod: string) => {
+      const texts = [...known].map(([name, key]) => [key, variables[name]?.replace('$(POD)', pod)])
+      const options = parseNodeFlags(flags, Object.fromEntries(texts))
+      return parseNodeOptions({ ...options, secret: 'from the secret of the release' })
+    }
+    const domain = 'db-nodes.shop.svc.cluster.local:9000'
+    expect(settingsOf('db-2')).toMatchObject({
+      members: [0, 1, 2].map((pod) => `db-${pod}.${domain}`),
+      tlsNames: ['db', 'db.shop', 'db.shop.svc', 'db.shop.svc.cluster.local', 'db.example.com'],
+      valueBytesMax: 2_097_152,
+    })
+    expect(settingsOf('db-3')).toMatchObject({ members: [], join: [domain] })
+    expect(containerOf(nodes).resources.limits).toEqual({ memory: '2Gi' })
+
+    expect(JSON.stringify([nodes, objects['ServiceAccount db-nodes']])).not.toMatch(/backup/i)
+    expect([objects['Deployment db-backup'], jobOf(objects)].map(containerOf)).toMatchObject([
+      {
+        args: ['backup', 's3://acme/db', '--every', '5m', '--keep', '14d'],
+        envFrom: [{ secretRef: { name: 'for-backups' } }],
+      },
+      { args: ['restore', 's3://acme/old', '--once', '--at', '2026-12-18T16:30Z'] },
+    ])
+    expect(objects['ServiceMonitor db'].metadata.labels.release).toBe('prometheus')
+    expect(objects['Role db-scaler'].rules).toEqual([
+      {
+        apiGroups: ['apps'],
+        resources: ['statefulsets/scale'],
+        resourceNames: ['db'],
+        verbs: ['get', 'patch'],
+      },
+      { apiGroups: [''], resources: ['events'], verbs: ['create'] },
+    ])
+  },
+)
+
+testWithHelm('chart: values that look like YAML, numbers or variables: stay text', () => {
+  const odd = 'a: "b" #c\n- {{ d }}\\ é $(POD)'
+  const texts = { odd, yes: true, no: 'no', count: 12_345_678 }
+  const objects = render({
+    name: 'on',
+    image: odd,
+    existingSecret: '1e3',
+    env: texts,
+    podAnnotations: texts,
+    backup: { to: 's3://acme/a: $(b)', unencrypted: true },
+  })
+  const nodes = objects['StatefulSet on']
+  const asText = { odd, yes: 'true', no: 'no', count: '12345678' }
+  const unexpanded = odd.replace('$', () => '$$')
+  expect(nodes.spec.template.metadata.annotations).toEqual(asText)
+  expect(variablesOf(nodes)).toMatchObject({ ...asText, odd: unexpanded })
+  expect(containerOf(nodes).image).toBe(odd)
+  expect(nodes.spec.template.spec.volumes[0].secret.secretName).toBe('1e3')
+  expect(containerOf(objects['Deployment on-backup']).args[1]).toBe('s3://acme/a: $$(b)')
+})
+
+testWithHelm.each([
+  [{ replicas: 2 }, 'set replicas to 3 or more'],
+  [{ replicaCount: 5 }, 'replicaCount'],
+  [{ memory: '2GB' }, 'memory'],
+  [{ name: '1.db' }, 'cannot name a Service'],
+  [{ settings: { members: 'a:1' } }, 'sets the option members itself'],
+  [{ backup: { to: 's3://acme/db' } }, 'backup.keySecret'],
+  [{ backup: { to: '/backup/db', keySecret: 'key' } }, 'needs backup.claim'],
+  [{ serviceMonitor: { enabled: true } }, 'needs serviceMonitor.secret'],
+])('chart: %j: is refused, and the message says %s', (values, text) => {
+  expect(helm(TEMPLATE, values)).toMatchObject({ status: 1, stderr: expect.stringContaining(text) })
+})
