@@ -163,10 +163,12 @@ export class Scaler {
       this.ports.logger.debug('a step has failed', { code, reason: message })
       return
     }
-    await this.report(scale, { type: 'Warning', reason: REASONS.blocked, message }, message)
+    // Figures such as the free space change in each round, and do not make it another warning.
+    const subject = message.replaceAll(/\d/g, '')
+    await this.report(scale, { type: 'Warning', reason: REASONS.blocked, message }, subject)
   }
 
-  /** Logs an event and gives it to Kubernetes, unless the last one had the same type and text. */
+  /** Logs an event and gives it to Kubernetes, unless the last one had the same type and subject. */
   private async report(
     scale: Scale | undefined,
     event: StatefulSetEvent,
