@@ -155,6 +155,7 @@ export {
 export type * from './calls/diagnostic-calls'
 export * from './calls/items-call'
 export {
+  BACKUP_LEASE_PREFIX,
   LEASE_CALL_MS_MAX,
   LEASE_HOLDER_DIGITS,
   LEASE_KEYS_MAX,

@@ -1,5 +1,5 @@
 import { grant, revoke, tls, token, users, whoami } from './access'
-import { backups } from './backups'
+import { backup, backups } from './backup-verbs'
 import { deleteAll, deletePrefix } from './delete-all'
 import { logLevel, profile } from './diagnostics'
 import { explain } from './explain'
@@ -41,6 +41,7 @@ export const VERBS: readonly Verb[] = Object.freeze([
   sql,
   exportVerb,
   importVerb,
+  backup,
   backups,
   put,
   fetchVerb,

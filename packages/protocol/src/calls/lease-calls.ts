@@ -18,6 +18,9 @@ import type { GivenValue } from '../values/value'
  */
 export type LeaseMethod = 'lease-take' | 'lease-beat' | 'lease-write' | 'lease-release' | 'leases'
 
+/** Backup runners exclude each other by leases with this prefix. The grant `backup` allows them. */
+export const BACKUP_LEASE_PREFIX = 'cassio-backup/'
+
 export const LEASE_TTL_MS = Object.freeze({ min: 1_000, standard: 15_000, max: 3_600_000 })
 export const LEASE_NAME_BYTES_MAX = 512
 /** A lease has at most this many keys, because one record lists them all. */

@@ -1,9 +1,65 @@
-import type { CheckedPoint } from '@cassiopeia/backup'
+import type { CheckedPoint, SavedBackup } from '@cassiopeia/backup'
+import { formatTime } from '@cassiopeia/env'
+import type { CassioError } from '@cassiopeia/protocol'
+import { formatBytes, formatDuration } from '../../output/units'
 
 /** Texts and JSON about points. Pure. */
 
 export function counted(count: number, noun: string): string {
   return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
+}
+
+export function renderBackup(backup: SavedBackup): string {
+  const { point, manifest, fullBecause, packBytes, copiedFileBytes, elapsedMs, deleted } = backup
+  const kind = point.number === 0 ? 'a full backup' : 'an increment'
+  const parts = [`${formatBytes(manifest.cellBytes)} of data as ${formatBytes(packBytes)}`]
+  if (manifest.fileCount > 0) {
+    const files = counted(manifest.fileCount, 'large file')
+    parts.push(
+      `${files} of ${formatBytes(manifest.fileBytes)} (${formatBytes(copiedFileBytes)} new)`,
+    )
+  }
+  if (manifest.inPlaceCount > 0) parts.push(`${counted(manifest.inPlaceCount, 'file')} in place`)
+  const time = formatDuration(elapsedMs)
+  const lines = [`${formatTime(point.takenAtMs)} saved ${kind} in ${time}: ${parts.join(', ')}`]
+  if (fullBecause !== undefined) lines.push(`  why full: ${fullBecause}`)
+  if (deleted !== undefined && deleted.objects > 0) {
+    const size = `${counted(deleted.objects, 'object')}, ${formatBytes(deleted.bytes)}`
+    lines.push(`  deleted ${counted(deleted.chains, 'old chain')} and what no point needs: ${size}`)
+  }
+  return lines.join('\n')
+}
+
+export function warningsOf({ leftOut, deleted, reportProblem }: SavedBackup): string[] {
+  const warnings = leftOut.damaged.map(
+    (sha256) => `the point lacks the file ${sha256}, which is damaged in the cluster; put it again`,
+  )
+  if (leftOut.deleted.length > 0) {
+    const files = counted(leftOut.deleted.length, 'file')
+    warnings.push(`the point lacks ${files} that a client deleted during the backup`)
+  }
+  const add = (what: string, problem: CassioError | undefined) => {
+    if (problem !== undefined) warnings.push(`${what}: ${problem.message}`)
+  }
+  add(
+    '--keep has not deleted everything, and tries again after the next full backup',
+    deleted?.problem,
+  )
+  add('cassio status does not show this point', reportProblem)
+  return warnings
+}
+
+export function backupToJson(backup: SavedBackup): object {
+  const { point, manifest, packBytes, copiedFileBytes, leftOut, deleted } = backup
+  const { chains = 0, objects = 0, bytes = 0 } = deleted ?? {}
+  return {
+    ...pointToJson({ ...point, manifest, packBytes }),
+    fullBecause: backup.fullBecause ?? null,
+    ...{ copiedFileBytes, leftOut, deleted: { chains, objects, bytes } },
+    heldMs: Math.round(backup.heldMs),
+    elapsedMs: Math.round(backup.elapsedMs),
+    warnings: warningsOf(backup),
+  }
 }
 
 export function pointToJson(point: CheckedPoint): object {

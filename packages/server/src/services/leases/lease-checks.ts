@@ -1,4 +1,5 @@
 import {
+  BACKUP_LEASE_PREFIX,
   CassioError,
   checkSizes,
   type GivenValue,
@@ -88,6 +89,7 @@ function check(isValid: boolean, message = 'the request about a lease is malform
  * The name is checked before the record is read, so a refusal does not show whether a lease exists.
  */
 export function mayUseName({ permissions }: Login, name: string): boolean {
+  if (name.startsWith(BACKUP_LEASE_PREFIX) && permissions.has('backup')) return true
   return permissions.isRoot || permissions.mayWrite(Buffer.from(name))
 }
 

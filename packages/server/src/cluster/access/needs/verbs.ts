@@ -24,6 +24,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   export: 'read-all',
   // With --verify it needs 'read' instead.
   import: 'write',
+  backup: 'backup',
   // It reads only the bucket.
   backups: 'anyone',
   put: 'write-files',

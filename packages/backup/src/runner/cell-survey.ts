@@ -1,0 +1,112 @@
+import {
+  COPIES_PREFIX,
+  type CopyRecord,
+  decodeCopy,
+  decodeFile,
+  FILES_PREFIX,
+  ID_BYTES,
+  isInBucket,
+} from '@cassiopeia/files'
+import {
+  CassioError,
+  CELL_HEADER_BYTES,
+  cellKey,
+  cellKind,
+  cellSize,
+  cellValue,
+  FILE_KEY_PREFIX,
+  valueBytesMax,
+} from '@cassiopeia/protocol'
+import type { CellPage } from '../cells/cell-source'
+import { loadDecoders } from '../cells/decoders'
+import type { FileContent } from '../repository/saved-files'
+
+const SHA256_BYTES = 32
+
+/** Counts the cells of a cut as they pass, and finds the large files among them. Pure. */
+export class CellSurvey {
+  cellCount = 0
+  cellBytes = 0
+  /** See `SavedPoint.valueBytesMax`. */
+  valueBytesMax = 0
+  /** The large files, by the id of their upload. */
+  readonly files: Map<string, FileContent> = new Map()
+  /** The versions of the records of copies in a bucket, by upload. Undefined is a deletion. */
+  readonly copies: Map<string, (CopyRecord | undefined)[]> = new Map()
+
+  /** Whether the cluster's bucket has the file, however open transactions end. */
+  isInBucket(file: FileContent): boolean {
+    const [upload, sha256] = [Buffer.from(file.upload, 'hex'), Buffer.from(file.sha256, 'hex')]
+    const hasFile = (copy: CopyRecord | undefined) =>
+      copy !== undefined && isInBucket(copy, sha256, { ...file, upload })
+    return this.copies.get(file.upload)?.every(hasFile) === true
+  }
+
+  /** A committed transaction may hold the record of a file whose key is only locked so far. */
+  addRecords({ cells }: CellPage): void {
+    this.cellBytes += cells.length
+    for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
+      const record = cellValue(cells, at)
+      if (!record.includes(FILE_KEY_PREFIX)) continue
+      for (const { key, value } of loadDecoders().transactionRecord({ value: { bytes: record } })
+        .writes) {
+        this.addFileKey(key, value?.bytes ?? Buffer.alloc(0))
+      }
+    }
+  }
+
+  addCells({ cells }: CellPage): void {
+    this.cellBytes += cells.length
+    for (let at = 0; at < cells.length; ) {
+      const size = cellSize(cells, at)
+      this.cellCount += 1
+      if (cells[at + CELL_HEADER_BYTES] === FILE_KEY_PREFIX[0] && isFileKey(cellKey(cells, at))) {
+        this.addFileKey(cellKey(cells, at), cellValue(cells, at))
+      } else if (size - CELL_HEADER_BYTES > this.valueBytesMax) {
+        const { length } = cellValue(cells, at)
+        const limit = valueBytesMax(cellKind(cells, at), this.valueBytesMax)
+        if (length > limit) this.valueBytesMax = length
+      }
+      at += size
+    }
+  }
+
+  /** @param value Empty for a deletion. */
+  private addFileKey(key: Buffer, value: Buffer): void {
+    if (key.length === COPIES_PREFIX.length + ID_BYTES && startsWith(key, COPIES_PREFIX)) {
+      const upload = key.toString('hex', COPIES_PREFIX.length)
+      const copy = decodedOrUndefined(decodeCopy, value)
+      this.copies.set(upload, [...(this.copies.get(upload) ?? []), copy])
+    }
+    const isRecord =
+      key.length === FILES_PREFIX.length + SHA256_BYTES && startsWith(key, FILES_PREFIX)
+    const record = isRecord ? decodedOrUndefined(decodeFile, value) : undefined
+    if (record === undefined || record.upload.length === 0) return
+    const { size, chunkBytes } = record
+    const upload = record.upload.toString('hex')
+    const sha256 = key.toString('hex', FILES_PREFIX.length)
+    this.files.set(upload, { upload, sha256, size, chunkBytes })
+  }
+}
+
+/** A damaged record is saved as it is, and names no content. */
+function decodedOrUndefined<Decoded>(
+  decode: (value: Buffer) => Decoded,
+  value: Buffer,
+): Decoded | undefined {
+  if (value.length === 0) return undefined
+  try {
+    return decode(value)
+  } catch (error) {
+    if (error instanceof CassioError && error.code === 'CASSIO_CORRUPT') return undefined
+    throw error
+  }
+}
+
+function isFileKey(key: Buffer): boolean {
+  return startsWith(key, FILE_KEY_PREFIX)
+}
+
+function startsWith(key: Buffer, prefix: Buffer): boolean {
+  return prefix.equals(key.subarray(0, prefix.length))
+}

@@ -1,0 +1,120 @@
+import { ConcurrencyLimit } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
+import { isUnreadable } from '../repository/errors'
+import { COPY_ID_BYTES, parseSegmentName } from '../repository/names'
+import type { Repository, Sizes } from '../repository/repository'
+import {
+  type FileContent,
+  type Segment,
+  segmentBytesOf,
+  segmentObject,
+} from '../repository/saved-files'
+import type { LiveCluster } from './live-cluster'
+
+/** Files from this size on are copied fewer at a time: each needs up to four times 8 MiB. */
+const LARGE_BYTES = 1024 * 1024
+const LARGE_COPIES_MAX = 4
+
+/** The file is no longer in the cluster, or the cluster has lost a part of it. */
+export type LeftOut = 'deleted' | 'damaged'
+
+class UnreadableFile extends Error {
+  constructor(readonly reason: LeftOut) {
+    super(`the file is ${reason}`)
+  }
+}
+
+/**
+ * Copies large files from the cluster into segments. It reads the segments that earlier runs have
+ * written, also interrupted ones, and copies only those that are missing or damaged.
+ */
+export class FileCopier {
+  /** The content that was read from the cluster. */
+  copiedBytes = 0
+  private readonly large = new ConcurrencyLimit(LARGE_COPIES_MAX)
+
+  constructor(
+    private readonly repository: Repository,
+    private readonly cluster: Pick<LiveCluster, 'readFile'>,
+    private readonly clusterId: string,
+    /** Returns the segments of an upload that the repository has. */
+    private readonly segmentsOf: (upload: string) => Promise<Sizes>,
+    /** Called with the size of each part of a file that is now in the repository. */
+    private readonly onSaved: (bytes: number) => void,
+  ) {}
+
+  async save(file: FileContent): Promise<Segment[] | LeftOut> {
+    try {
+      const save = () => this.saveSegments(file)
+      return await (file.size < LARGE_BYTES ? save() : this.large.run(save))
+    } catch (error) {
+      if (error instanceof UnreadableFile) return error.reason
+      throw error
+    }
+  }
+
+  private async saveSegments(file: FileContent): Promise<Segment[]> {
+    const segments: Segment[] = []
+    const segmentBytes = segmentBytesOf(file)
+    const copies: Segment[][] = []
+    const existing = await this.segmentsOf(file.upload)
+    // Sorted, so that all runners choose the same copy.
+    for (const name of [...existing.keys()].sort()) {
+      const { number, copy } = parseSegmentName(name)!
+      copies[number] = [...(copies[number] ?? []), [copy, existing.get(name)!]]
+    }
+    for (let start = 0; start < file.size; start += segmentBytes) {
+      const end = Math.min(file.size, start + segmentBytes)
+      const number = segments.length
+      const intact = await this.intactCopy(file, number, copies[number] ?? [])
+      segments.push(intact ?? (await this.copy(file, number, end)))
+      this.onSaved(end - start)
+    }
+    return segments
+  }
+
+  private async intactCopy(
+    file: FileContent,
+    number: number,
+    copies: readonly Segment[],
+  ): Promise<Segment | undefined> {
+    for (const segment of copies) {
+      try {
+        await this.repository.readObject(segmentObject(this.clusterId, file, number, segment[0]))
+        return segment
+      } catch (error) {
+        if (!isUnreadable(error)) throw error
+      }
+    }
+    return undefined
+  }
+
+  private async copy(file: FileContent, number: number, end: number): Promise<Segment> {
+    const bytes = await this.read(file, number * segmentBytesOf(file), end)
+    const copy = this.repository.random.bytes(COPY_ID_BYTES).toString('hex')
+    const object = segmentObject(this.clusterId, file, number, copy)
+    const sealedBytes = await this.repository.writeObject(object, bytes)
+    this.copiedBytes += bytes.length
+    return [copy, sealedBytes]
+  }
+
+  /** The file is read by its SHA-256, so a later upload of the same content serves as well. */
+  private async read({ sha256 }: FileContent, start: number, end: number): Promise<Buffer> {
+    try {
+      const content = await this.cluster.readFile(sha256, start, end)
+      if (content === undefined) throw new UnreadableFile('deleted')
+      const parts: Buffer[] = []
+      for await (const part of content) parts.push(part)
+      const bytes = Buffer.concat(parts)
+      if (bytes.length !== end - start) throw new UnreadableFile('damaged')
+      return bytes
+    } catch (error) {
+      if (!(error instanceof CassioError)) throw error
+      if (error.code === 'CASSIO_CORRUPT') throw new UnreadableFile('damaged')
+      if (error.code !== 'CASSIO_REFUSED') throw error
+      // Other refusals have the same code as the deletion of a file that is being read.
+      if ((await this.cluster.readFile(sha256, 0, 0)) !== undefined) throw error
+      throw new UnreadableFile('deleted')
+    }
+  }
+}

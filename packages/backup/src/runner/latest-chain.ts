@@ -1,0 +1,79 @@
+import { formatTime } from '@cassiopeia/env'
+import { addFiles, Chain, filesOf, type Point } from '../repository/chain'
+import { isDamage } from '../repository/errors'
+import type { Repository } from '../repository/repository'
+import type { SavedFile } from '../repository/saved-files'
+
+/** A chain ends a little before a day has passed, so that a nightly run is always a full one. */
+export const CHAIN_MS = (24 * 60 - 10) * 60_000
+/** The points of a day at one a minute. A restore has to merge them all. */
+export const CHAIN_POINTS_MAX = 1_440
+
+/** What the next point of a cluster builds on. */
+export interface Base {
+  /** The number of a new chain. */
+  readonly chainNumber: number
+  /** The time of the latest point, if there is one. */
+  readonly latestAtMs?: number | undefined
+  /** The points of the chain to continue, or why a new one must begin. */
+  readonly path: readonly Point[] | string
+}
+
+export interface BaseOptions {
+  readonly nowMs: number
+  readonly isFull: boolean
+  readonly leavesFilesInPlace: boolean
+}
+
+/**
+ * Finds the chain that the next point continues. It lists the bucket each time, because another
+ * runner may have written there, and remembers only what never changes.
+ */
+export class LatestChain {
+  private chain: Chain | undefined
+  private files: { readonly upTo: string; readonly all: Map<string, SavedFile> } | undefined
+
+  /** @throws WrongKey, unless `isFull` is set; as the bucket does. */
+  async find(repository: Repository, cluster: string, options: BaseOptions): Promise<Base> {
+    const chains = await repository.chains(cluster)
+    const chainNumber = (chains.at(-1)?.number ?? 0) + 1
+    if (options.isFull) return { chainNumber, path: 'it was asked for' }
+    for (const { name } of chains.reverse()) {
+      const chain = await Chain.load(repository, name, this.chain)
+      const latest = chain.listing.points.at(-1)
+      if (latest === undefined) continue
+      this.chain = chain
+      const base = { chainNumber, latestAtMs: latest.takenAtMs }
+      try {
+        const path = chain.pathTo(latest.name)
+        return { ...base, path: whyNewChain(path, options) ?? path }
+      } catch (error) {
+        if (!isDamage(error)) throw error
+        return { ...base, path: error.message }
+      }
+    }
+    return { chainNumber, path: 'it is the first of this cluster at this address' }
+  }
+
+  /** The large files of these points. */
+  async filesOf(repository: Repository, path: readonly Point[]): Promise<Map<string, SavedFile>> {
+    const knownAt = path.findIndex(({ name }) => name === this.files?.upTo)
+    const later = await filesOf(repository, path.slice(knownAt + 1))
+    const all = knownAt < 0 ? later : this.files!.all
+    if (knownAt >= 0) addFiles(all, [...later.values()])
+    this.files = path.length === 0 ? undefined : { upTo: path.at(-1)!.name, all }
+    return all
+  }
+}
+
+/** Pure. */
+function whyNewChain(path: readonly Point[], options: BaseOptions): string | undefined {
+  const { takenAtMs } = path[0]!
+  if (Math.abs(options.nowMs - takenAtMs) >= CHAIN_MS) {
+    return `the last full one is from ${formatTime(takenAtMs)}, and a chain lasts a day`
+  }
+  if (path.length >= CHAIN_POINTS_MAX) return `the chain has ${path.length} points`
+  const hasFilesInPlace = path.some(({ manifest }) => manifest.inPlaceCount > 0)
+  if (hasFilesInPlace && !options.leavesFilesInPlace) return 'the chain has left files in place'
+  return undefined
+}

@@ -1,0 +1,32 @@
+import type { Cut, CutOptions } from '../cut/cut'
+import type { ReportedBackup } from '../state/backup-state'
+
+/** What the runner needs of the cluster that it backs up. */
+export interface LiveCluster {
+  /** Connects, unless that has succeeded before. @returns the cluster's id. */
+  connect(): Promise<string>
+  /** Takes the lock of a repository. @returns undefined while another runner has it. */
+  tryLock(address: string): Promise<RunLock | undefined>
+  /** Whether a full restore has begun, and not ended. */
+  isRestoring(): Promise<boolean>
+  takeCut(options: CutOptions): Promise<Cut>
+  /**
+   * Reads a file as it is now, from `start` up to `end`. Each chunk is checked against its hash.
+   * @returns undefined if there is no such file.
+   */
+  readFile(sha256: string, start: number, end: number): Promise<AsyncIterable<Buffer> | undefined>
+  report(backup: ReportedBackup): Promise<void>
+}
+
+/**
+ * The lock saves double work. The repository stays right without it, because a runner may lose it
+ * unawares at any time: see `retention.ts`.
+ */
+export interface RunLock {
+  /** Fires when the lock is lost. */
+  readonly signal: AbortSignal
+  /** Asks the cluster. @returns whether the lock is still held. */
+  isHeld(): Promise<boolean>
+  /** Never rejects. */
+  release(): Promise<void>
+}

@@ -1,0 +1,32 @@
+import type { Timers } from '@cassiopeia/env'
+
+/** Resolves after `ms` milliseconds, or as soon as `signal` fires. */
+export function pause(timers: Timers, ms: number, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal?.aborted) return resolve()
+    const end = (): void => {
+      timer.cancel()
+      signal?.removeEventListener('abort', end)
+      resolve()
+    }
+    const timer = timers.after(Math.max(0, ms), end)
+    signal?.addEventListener('abort', end)
+  })
+}
+
+/** Runs `work` with a signal that fires when one of `signals` does. */
+export async function withAny<Result>(
+  signals: readonly (AbortSignal | undefined)[],
+  work: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  // `AbortSignal.any` keeps each new signal for as long as its sources live, which may be years.
+  const any = new AbortController()
+  const abort = (): void => any.abort(signals.find((signal) => signal?.aborted)?.reason)
+  for (const signal of signals) signal?.addEventListener('abort', abort)
+  if (signals.some((signal) => signal?.aborted)) abort()
+  try {
+    return await work(any.signal)
+  } finally {
+    for (const signal of signals) signal?.removeEventListener('abort', abort)
+  }
+}

@@ -1,0 +1,299 @@
+import type { Ports } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
+import type { Cut } from '../cut/cut'
+import { Chain, forEach, type Point } from '../repository/chain'
+import { isDamage } from '../repository/errors'
+import { type Manifest, packBytesOf } from '../repository/manifest'
+import {
+  manifestName,
+  newChainName,
+  newPointName,
+  type PointName,
+  parseSegmentName,
+} from '../repository/names'
+import { REQUESTS_MAX, type Repository, type Sizes } from '../repository/repository'
+import { applyRetention, type Deleted } from '../repository/retention'
+import type { LeftOut } from './file-copier'
+import { type Base, LatestChain } from './latest-chain'
+import type { LiveCluster, RunLock } from './live-cluster'
+import { pause, withAny } from './pause'
+import { PointWriter, type PointWriterOptions } from './point-writer'
+
+/**
+ * Saves points of a cluster in a repository. The steps of one backup:
+ *
+ * 1. Take the repository's lock in the cluster.
+ * 2. Find the chain to continue (`latest-chain`), and take a cut.
+ * 3. Write its cells into packs, and end its pins. Then copy the large files that the chain lacks
+ *    (`point-writer`). Every object is read back.
+ * 4. Confirm the lock, and write the manifest. Only now does the point exist.
+ * 5. Report the point to the cluster. After a full backup, delete what has expired.
+ *
+ * The process may die at any step. It then leaves objects that no manifest names: the next run
+ * takes over the copies of files, and retention deletes the rest. `schedule` repeats the backups.
+ */
+
+const LOCK_POLL_MS = 2_000
+/** Runs that cron starts must not pile up behind one that hangs. */
+const LOCK_WAIT_MS_MAX = 3_600_000
+/** How long a failed run tries to delete its packs. */
+const CLEAN_UP_MS = 5_000
+
+export type RunnerPorts = Pick<Ports, 'clock' | 'timers'>
+
+export interface RunnerOptions extends PointWriterOptions {
+  /** Points remain for at least this time before the newest one. Default: for ever. */
+  readonly keepMs?: number | undefined
+  /** The interval of the schedule, if there is one. */
+  readonly everyMs?: number | undefined
+  /** Called once in a run that has to wait for another runner. */
+  readonly onWait?: (() => void) | undefined
+}
+
+export interface RunOptions {
+  readonly isFull?: boolean | undefined
+  /** Saves nothing if another runner has taken a point within this time. */
+  readonly unlessWithinMs?: number | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface SavedBackup {
+  readonly point: PointName
+  readonly manifest: Manifest
+  /** Why it is a full backup, as a clause. An increment has none. */
+  readonly fullBecause?: string | undefined
+  /** The size of the new packs, and of the content that was copied from large files. */
+  readonly packBytes: number
+  readonly copiedFileBytes: number
+  /** The SHA-256 of each file that the point lacks. */
+  readonly leftOut: Readonly<Record<LeftOut, readonly string[]>>
+  readonly heldMs: number
+  readonly elapsedMs: number
+  /** Absent unless retention has run. */
+  readonly deleted?: Deleted | undefined
+  /** Why the cluster does not know of this point. */
+  readonly reportProblem?: CassioError | undefined
+}
+
+/** The repository already has a point of this time. */
+export interface RecentPoint {
+  readonly recentAtMs: number
+}
+
+/** One backup, from the time at which it has the lock. */
+interface Run {
+  readonly repository: Repository
+  readonly lock: RunLock
+  readonly base: Base
+  readonly signal: AbortSignal
+}
+
+export class Runner {
+  private readonly latest = new LatestChain()
+  private ownAtMs: number | undefined
+  private isAnnounced = false
+
+  constructor(
+    private readonly cluster: LiveCluster,
+    private readonly repository: Repository,
+    private readonly ports: RunnerPorts,
+    private readonly options: RunnerOptions = {},
+  ) {}
+
+  /**
+   * Saves one point. One call may run at a time.
+   * @throws CassioError CASSIO_REFUSED during a full restore, or if another runner has taken over;
+   *   CASSIO_LOCKED; CASSIO_CONFIG for a wrong key; CASSIO_ABORTED; as the cluster and the bucket do.
+   */
+  backUp(options?: Omit<RunOptions, 'unlessWithinMs'>): Promise<SavedBackup>
+  backUp(options: RunOptions): Promise<SavedBackup | RecentPoint>
+  async backUp(options: RunOptions = {}): Promise<SavedBackup | RecentPoint> {
+    const { isFull = false, unlessWithinMs = 0, signal: stop } = options
+    const clusterId = await this.cluster.connect()
+    const lock = await this.takeLock(stop)
+    try {
+      return await withAny([stop, lock.signal], async (signal) => {
+        const repository = this.repository.until(signal)
+        const nowMs = this.ports.clock.wallMs()
+        const leavesFilesInPlace = this.options.leavesFilesInPlace === true
+        const terms = { nowMs, isFull, leavesFilesInPlace }
+        const base = await this.latest.find(repository, clusterId, terms)
+        await this.announce()
+        const recentAtMs = base.latestAtMs ?? -Infinity
+        const isRecent = Math.abs(nowMs - recentAtMs) < unlessWithinMs
+        if (isRecent && recentAtMs !== this.ownAtMs) return { recentAtMs }
+        return this.save({ repository, lock, base, signal }, clusterId)
+      })
+    } catch (error) {
+      if (stop?.aborted) throw interrupted()
+      throw lock.signal.aborted ? lockLost() : error
+    } finally {
+      await lock.release()
+    }
+  }
+
+  /**
+   * Tells the cluster of the schedule, so that it notices if no backup ever succeeds. This waits
+   * for the first look at the repository: a mistyped address should not be late for ever.
+   */
+  async announce(): Promise<void> {
+    if (this.isAnnounced || this.options.everyMs === undefined) return
+    this.isAnnounced = (await this.report()) === undefined
+  }
+
+  /** @returns why the cluster has not got the report. */
+  private async report(takenAtMs?: number): Promise<CassioError | undefined> {
+    const { everyMs } = this.options
+    try {
+      await this.cluster.connect()
+      await this.cluster.report({ to: this.repository.address, takenAtMs, everyMs })
+      return undefined
+    } catch (error) {
+      if (error instanceof CassioError) return error
+      throw error
+    }
+  }
+
+  private async takeLock(stop: AbortSignal | undefined): Promise<RunLock> {
+    for (let attempt = 0; !stop?.aborted; attempt++) {
+      const lock = await this.cluster.tryLock(this.repository.address)
+      if (lock !== undefined) return lock
+      if (attempt === 0) this.options.onWait?.()
+      if (attempt * LOCK_POLL_MS >= LOCK_WAIT_MS_MAX) {
+        const message = `another backup to ${this.repository.address} has been running for an hour`
+        throw new CassioError('CASSIO_LOCKED', message, { advice: 'Let it end, or stop it.' })
+      }
+      await pause(this.ports.timers, LOCK_POLL_MS, stop)
+    }
+    throw interrupted()
+  }
+
+  private async save(run: Run, clusterId: string): Promise<SavedBackup> {
+    const { repository, base, signal } = run
+    const startMs = this.ports.clock.monotonicMs()
+    const [reason, path] = typeof base.path === 'string' ? [base.path, []] : [undefined, base.path]
+    // Retention needs a list from before the cut. An increment that turns out full has none.
+    const segmentsBefore =
+      reason === undefined ? undefined : await repository.listSegments(clusterId)
+    await this.refuseWhileRestoring()
+    const since = path.at(-1)?.manifest.next
+    const cut = await this.cluster.takeCut({
+      since,
+      keepsTombstonesFor: repository.address,
+      signal,
+    })
+    const written = await this.write(run, cut, cut.isIncrement ? path : [], segmentsBefore)
+    const { point, manifest } = written
+    this.ownAtMs = point.takenAtMs
+    const reportProblem = await this.report(point.takenAtMs)
+    const { keepMs } = this.options
+    const deleted =
+      cut.isIncrement || keepMs === undefined
+        ? undefined
+        : await applyRetention(repository, {
+            ...{ newest: point, keepMs },
+            segmentsBefore: segmentsBefore ?? new Map(),
+          })
+    return {
+      ...{ ...written, deleted, reportProblem },
+      fullBecause: cut.isIncrement ? undefined : (reason ?? cut.fullBecause),
+      packBytes: packBytesOf(manifest),
+      heldMs: cut.heldMs,
+      elapsedMs: this.ports.clock.monotonicMs() - startMs,
+    }
+  }
+
+  /** Steps 3 and 4. It closes the cut. */
+  private async write(run: Run, cut: Cut, path: readonly Point[], segments: Sizes | undefined) {
+    const { repository, lock } = run
+    const parent = path.at(-1)
+    const point = nameOf(cut, parent, run)
+    const writer = new PointWriter(repository, cut, point, this.options)
+    try {
+      await this.refuseWhileRestoring()
+        .then(() => writer.saveCells())
+        .finally(() => cut.close())
+      const listed = segments && byUpload(segments)
+      await writer.saveFiles(this.cluster, {
+        inChain: () => this.latest.filesOf(repository, path),
+        segmentsOf: async (upload) =>
+          listed
+            ? (listed.get(upload) ?? new Map())
+            : repository.listSegments(point.cluster, upload),
+      })
+      if (!(await lock.isHeld())) throw lockLost()
+    } catch (error) {
+      await this.cleanUp(point)
+      throw error
+    }
+    const manifest = await writer.saveManifest(parent?.name).finally(async () => {
+      if (!(await lock.isHeld().catch(() => false))) await this.withdrawIfIncomplete(point)
+    })
+    return { point, manifest, leftOut: writer.leftOut, copiedFileBytes: writer.copiedFileBytes }
+  }
+
+  /** A half-restored cluster must not become the latest point. */
+  private async refuseWhileRestoring(): Promise<void> {
+    if (!(await this.cluster.isRestoring())) return
+    const advice = 'Let the restore end first; cassio status shows it.'
+    throw new CassioError('CASSIO_REFUSED', 'the cluster is being restored', { advice })
+  }
+
+  /**
+   * This process may have been paused for hours just before it wrote the manifest, while another
+   * runner deleted its packs as leftovers.
+   */
+  private async withdrawIfIncomplete(point: PointName): Promise<void> {
+    const chain = await Chain.load(this.repository, point.chain)
+    try {
+      chain.pathTo(point.name)
+    } catch (error) {
+      if (!isDamage(error)) throw error
+      await this.repository.delete(manifestName(point.name))
+      throw lockLost()
+    }
+  }
+
+  /** Deletes the packs of a point that will get no manifest, if the bucket allows it. */
+  private async cleanUp(point: PointName): Promise<void> {
+    const limit = new AbortController()
+    const timer = this.ports.timers.after(CLEAN_UP_MS, () => limit.abort())
+    const repository = this.repository.until(limit.signal)
+    try {
+      const { sizes } = await repository.listChain(point.chain)
+      const own = [...sizes.keys()].filter((name) => name.startsWith(`${point.name}/`))
+      await forEach(own, REQUESTS_MAX, (name) => repository.delete(name))
+    } catch {
+      // Retention deletes them later.
+    } finally {
+      timer.cancel()
+    }
+  }
+}
+
+function nameOf(cut: Cut, parent: Point | undefined, { repository, base }: Run): PointName {
+  const { random } = repository
+  const takenAtMs = Math.floor(cut.takenAtMs)
+  if (parent !== undefined) return newPointName(parent.chain, parent.number + 1, takenAtMs, random)
+  const chain = newChainName(cut.clusterId, base.chainNumber, takenAtMs, random)
+  return newPointName(chain.name, 0, takenAtMs, random)
+}
+
+function byUpload(segments: Sizes): Map<string, Map<string, number>> {
+  const uploads = new Map<string, Map<string, number>>()
+  for (const [name, bytes] of segments) {
+    const { upload } = parseSegmentName(name)!
+    uploads.set(upload, (uploads.get(upload) ?? new Map()).set(name, bytes))
+  }
+  return uploads
+}
+
+function interrupted(): CassioError {
+  const advice = 'The earlier points are intact. The next run does not copy the same files again.'
+  return new CassioError('CASSIO_ABORTED', 'the backup was interrupted', { advice })
+}
+
+function lockLost(): CassioError {
+  const message = 'the backup has lost its lock: another runner has it, or the cluster was away'
+  return new CassioError('CASSIO_REFUSED', message, { advice: 'Try again.' })
+}

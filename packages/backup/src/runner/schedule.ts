@@ -1,0 +1,74 @@
+import { backoffMs } from '@cassiopeia/env'
+import { CassioError, type ErrorCode } from '@cassiopeia/protocol'
+import { pause } from './pause'
+import type { Runner, RunnerPorts, SavedBackup } from './runner'
+
+/** The pauses after failures. They never exceed the interval. */
+const RETRY_MS_MIN = 5_000
+const RETRY_MS_MAX = 600_000
+/** A point of another runner counts as ours for this part of the interval. */
+const RECENT_SHARE = 0.9
+/** A timer cannot wait for more than 24 days. */
+const PAUSE_MS_MAX = 86_400_000
+
+/** These end a schedule that has never worked, because the command is probably wrong. */
+const MISTAKES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'CASSIO_BUCKET_REFUSED',
+  'CASSIO_CONFIG',
+  'CASSIO_FORBIDDEN',
+  'CASSIO_TLS_REQUIRED',
+  'CASSIO_UNAUTHORIZED',
+])
+
+export interface Schedule {
+  readonly everyMs: number
+  /** Whether the first point is a full backup. */
+  readonly isFull?: boolean | undefined
+  readonly signal: AbortSignal
+  onSaved(backup: SavedBackup): Promise<void> | void
+  /** Another runner, or an earlier process, has taken a point at this time. */
+  onSkipped(recentAtMs: number, nextInMs: number): void
+  onFailure(error: CassioError, nextInMs: number): void
+}
+
+/**
+ * Saves a point at each interval, until `signal` fires. A run that takes longer is followed by the
+ * next one without a pause. Several runners on one repository take one point between them.
+ *
+ * @throws CassioError for a wrong key, login or address, if no run has succeeded yet.
+ */
+export async function runSchedule(
+  runner: Runner,
+  { clock, timers }: RunnerPorts,
+  schedule: Schedule,
+): Promise<void> {
+  const { everyMs, signal } = schedule
+  let { isFull } = schedule
+  let hasWorked = false
+  let failures = 0
+  while (!signal.aborted) {
+    let dueMs = clock.monotonicMs() + everyMs
+    try {
+      const done = await runner.backUp({ isFull, unlessWithinMs: everyMs * RECENT_SHARE, signal })
+      if ('point' in done) await schedule.onSaved(done)
+      else {
+        const nextInMs = everyMs - Math.max(0, clock.wallMs() - done.recentAtMs)
+        dueMs = clock.monotonicMs() + nextInMs
+        schedule.onSkipped(done.recentAtMs, nextInMs)
+      }
+      isFull = false
+      hasWorked = true
+      failures = 0
+    } catch (error) {
+      if (signal.aborted) return
+      if (!(error instanceof CassioError) || (!hasWorked && MISTAKES.has(error.code))) throw error
+      const nextInMs = Math.min(everyMs, backoffMs(failures++, RETRY_MS_MIN, RETRY_MS_MAX))
+      dueMs = clock.monotonicMs() + nextInMs
+      schedule.onFailure(error, nextInMs)
+      await runner.announce()
+    }
+    while (!signal.aborted && clock.monotonicMs() < dueMs) {
+      await pause(timers, Math.min(PAUSE_MS_MAX, Math.ceil(dueMs - clock.monotonicMs())), signal)
+    }
+  }
+}

@@ -1,0 +1,90 @@
+import { choosePoint } from '../../src'
+import { EPOCH_MS, ModelCluster } from '../runner/model-cluster'
+import { DAY_MS, HOUR_MS, World } from '../runner/world'
+
+const keepMs = 3 * DAY_MS
+
+/** Saves two points on each day. Each day has a file of its own. */
+async function days(world: World, count: number): Promise<void> {
+  for (let day = 0; day < count; day++) {
+    const file = world.putFile()
+    for (let half = 0; half < 2; half++) {
+      world.change(3)
+      await world.backUp({ keepMs })
+      await world.simulation.advance(DAY_MS / 2)
+    }
+    world.cluster.deleteFile(file)
+  }
+}
+
+async function daysKept(world: World, cluster = world.cluster): Promise<number[]> {
+  const points = await world.expectAllRestore(cluster)
+  return points.map(({ takenAtMs }) => Math.round((2 * (takenAtMs - EPOCH_MS)) / DAY_MS) / 2)
+}
+
+test('retention: daily chains: whole ones go with their files, and each time within --keep has a point', async () => {
+  const world = new World()
+  world.putFile()
+  await days(world, 6)
+  expect(await daysKept(world)).toEqual([2, 2.5, 3, 3.5, 4, 4.5, 5, 5.5])
+  expect(world.names(/uploads\//)).toHaveLength(5)
+})
+
+test('retention: a month without backups, or a clock that jumps: the last chain before stays', async () => {
+  const world = new World()
+  await days(world, 2)
+  await world.simulation.advance(30 * DAY_MS)
+  await days(world, 1)
+  expect(await daysKept(world)).toEqual([1, 1.5, 32, 32.5])
+  world.cluster.skewMs = 100 * DAY_MS
+  await world.backUp({ keepMs })
+  await world.backUp({ keepMs })
+  expect(await daysKept(world)).toEqual([32, 32.5, 133, 133])
+})
+
+test('retention: a new, empty cluster after a disaster: the old backups stay, and restore asks', async () => {
+  const world = new World()
+  const old = world.cluster
+  await days(world, 2)
+  world.s3.objects.set('notes/read-me.txt', Buffer.of(1)).set(`${old.id}/mine`, Buffer.of(1))
+  const before = world.names(/^/)
+  world.cluster = new ModelCluster(world.simulation, 'd2'.repeat(16))
+  await days(world, 6)
+  expect(world.names(/^(?!d2)/)).toEqual(before)
+  expect(await daysKept(world, old)).toEqual([0, 0.5, 1, 1.5])
+  const { repository } = world
+  await expect(choosePoint(repository)).rejects.toThrow(/cluster c1.* \(until .*\) and cluster d2/)
+  await expect(choosePoint(repository, { cluster: 'e' })).rejects.toThrow(/no backup of cluster e/)
+  const points = await repository.points(old.id)
+  const at = (atMs?: number) => choosePoint(repository, { cluster: 'C1', atMs })
+  expect(await at()).toEqual(points[3])
+  expect(await at(points[2]!.takenAtMs)).toEqual(points[2])
+  expect(await at(points[2]!.takenAtMs - 1)).toEqual(points[1])
+  await expect(at(EPOCH_MS - 1)).rejects.toThrow(/the oldest is from 2025-01-01T00:00:00Z/)
+  expect(await choosePoint(repository, { name: points[1]!.name })).toEqual(points[1])
+  await expect(choosePoint(repository, { name: '../x' })).rejects.toThrow(/has no point/)
+})
+
+test('retention: a bucket that refuses deletes: backups go on, and a later one catches up', async () => {
+  const world = new World()
+  world.s3.faults.refusesDeletes = true
+  await days(world, 5)
+  const { deleted } = await world.backUp({ keepMs })
+  expect(deleted).toMatchObject({ objects: 0, problem: { code: 'CASSIO_BUCKET_REFUSED' } })
+  expect(await daysKept(world)).toHaveLength(11)
+  world.s3.faults = {}
+  await world.simulation.advance(HOUR_MS)
+  expect((await world.backUp({ keepMs, isFull: true })).deleted).toMatchObject({ chains: 2 })
+})
+
+test('retention: a full backup that cannot be read back, or no --keep: nothing is deleted', async () => {
+  const world = new World()
+  await days(world, 3)
+  await world.simulation.advance(10 * DAY_MS)
+  const before = world.names(/^/)
+  world.s3.faults.wrongWrites = 1
+  await expect(world.backUp({ keepMs })).rejects.toMatchObject({ code: 'CASSIO_CORRUPT' })
+  world.s3.faults = {}
+  await world.backUp()
+  expect(world.names(/^/)).toEqual(expect.arrayContaining(before))
+})

@@ -1,0 +1,60 @@
+import { CLUSTER_OPTION, KEY_FILE_OPTION, UNENCRYPTED_OPTION } from './backup-options'
+import type { Verb } from './verb'
+
+export const backup: Verb = {
+  name: 'backup',
+  summary: 'save everything as of one moment in S3 or a directory, once or on a schedule',
+  operands: [{ name: 'ADDRESS' }],
+  options: [
+    KEY_FILE_OPTION,
+    UNENCRYPTED_OPTION,
+    { name: 'every', value: 'DURATION', summary: 'keep running, and save a point this often' },
+    {
+      name: 'keep',
+      value: 'DURATION',
+      summary: 'delete what is not needed to go back this far from the newest point',
+    },
+    { name: 'full', summary: 'begin a new chain with a full backup' },
+    { name: 'files-in-place', summary: 'do not copy files that the nodes keep in a bucket' },
+    { name: 'stop', summary: 'save nothing, and tell the cluster to expect no more backups there' },
+  ],
+  examples: [
+    'backup s3://acme/db --key-file backup.key --every 5m --keep 14d',
+    'backup /backup/db --unencrypted',
+  ],
+  notes:
+    'ADDRESS is s3://BUCKET/PREFIX or a directory; AWS_ variables name the server and the ' +
+    'credentials. Once a day it saves everything, and otherwise only changes. With --every it goes ' +
+    'on after failures, and ends with exit code 0 at SIGTERM. The exit code is 1 if the point ' +
+    'lacks a file that is damaged in the cluster.',
+  takesConsistency: false,
+  isWrite: true,
+  endsInOrder: true,
+  endsByInterrupt: true,
+  run(call) {
+    const { runBackup } = require('./backup/run-backup') as typeof import('./backup/run-backup')
+    return runBackup(call)
+  },
+}
+
+export const backups: Verb = {
+  name: 'backups',
+  summary: 'list the points of backups, or read them all back',
+  operands: [{ name: 'ADDRESS' }],
+  options: [
+    KEY_FILE_OPTION,
+    UNENCRYPTED_OPTION,
+    CLUSTER_OPTION,
+    { name: 'verify', summary: 'read and check every byte' },
+  ],
+  examples: ['backups s3://acme/db --key-file backup.key', 'backups /backup/db --verify'],
+  notes:
+    'Needs no cluster. Without --verify it checks the manifests, and that their packs are there. ' +
+    'The exit code is 1 if a point cannot be restored.',
+  takesConsistency: false,
+  isOffline: () => true,
+  run(call) {
+    const { listPoints } = require('./backup/list-points') as typeof import('./backup/list-points')
+    return listPoints(call)
+  },
+}

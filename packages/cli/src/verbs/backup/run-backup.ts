@@ -1,0 +1,101 @@
+import {
+  type BackupProgress,
+  ClientCluster,
+  Runner,
+  runSchedule,
+  type SavedBackup,
+  stopBackups,
+} from '@cassiopeia/backup'
+import type { CassioClient } from '@cassiopeia/client'
+import { formatTime, processClock } from '@cassiopeia/env'
+import { errorToWire } from '@cassiopeia/protocol'
+import { ProgressMeter } from '@cassiopeia/transfer'
+import { renderError } from '../../output/error'
+import { renderFileProgress } from '../../output/transfer'
+import { formatDuration } from '../../output/units'
+import { invalid, type VerbCall, type VerbOutcome } from '../verb'
+import { backupPorts, keyFileOf, openRepository } from './open-repository'
+import { backupToJson, renderBackup, warningsOf } from './render-backup'
+
+const EVERY_MS_MIN = 1_000
+
+/** `cassio backup ADDRESS`. */
+export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
+  const { input, note, print, style } = call
+  const { signal } = call.request
+  const everyMs = durationOf(call, 'every', EVERY_MS_MIN)
+  const keepMs = input.durationMs('keep')
+  const isFull = input.flag('full')
+  const ports = backupPorts()
+  const repository = openRepository(call, ports)
+  const client = call.client as CassioClient
+  if (input.flag('stop')) return stop(call, repository.address)
+  if (keyFileOf(call) === undefined && !input.flag('unencrypted')) {
+    throw invalid(
+      'a backup needs --key-file FILE, or --unencrypted',
+      'Make a key with: cassio secret > backup.key. Keep a copy of it at another place.',
+    )
+  }
+  const runner = new Runner(new ClientCluster(client, ports), repository, ports, {
+    ...{ everyMs, keepMs },
+    leavesFilesInPlace: input.flag('files-in-place'),
+    onProgress: progressOf(call),
+    onWait: () => note(`waiting for another backup to ${repository.address}`),
+  })
+  const show = async (backup: SavedBackup) => {
+    await print(renderBackup(backup), backupToJson(backup))
+    for (const warning of warningsOf(backup)) note(`warning: ${warning}`)
+  }
+  if (everyMs === undefined) {
+    await call.connect()
+    const backup = await runner.backUp({ isFull, signal })
+    await show(backup)
+    return backup.leftOut.damaged.length > 0 ? 'missing' : 'found'
+  }
+  note(`saving a point in ${repository.address} every ${formatDuration(everyMs)}`)
+  await runSchedule(runner, ports, {
+    ...{ everyMs, isFull, signal },
+    onSaved: show,
+    onSkipped: (atMs, nextInMs) =>
+      note(
+        `there is a point from ${formatTime(atMs)}; the next is due in ${formatDuration(nextInMs)}`,
+      ),
+    onFailure: (error, nextInMs) => {
+      const time = formatTime(ports.clock.wallMs())
+      const text = `${time} the backup has failed, and is repeated in ${formatDuration(nextInMs)}`
+      note(`${text}\n${renderError(error, style)}`, { error: errorToWire(error), nextInMs })
+    },
+  })
+  return 'found'
+}
+
+async function stop(call: VerbCall, address: string): Promise<VerbOutcome> {
+  const other = ['every', 'keep', 'full', 'files-in-place'].find((name) => call.input.flag(name))
+  if (other !== undefined) throw invalid(`--stop and --${other} exclude each other`)
+  await stopBackups((await call.connect()) as CassioClient, address)
+  await call.print(`the cluster expects no more backups to ${address}`, { stopped: address })
+  return 'found'
+}
+
+function durationOf({ input }: VerbCall, name: string, minMs: number): number | undefined {
+  const ms = input.durationMs(name)
+  if (ms === undefined || ms >= minMs) return ms
+  throw invalid(`--${name} must be at least ${formatDuration(minMs)}`)
+}
+
+/** Each step of each run has its own rate and remaining time. */
+function progressOf({ showProgress }: VerbCall): (progress: BackupProgress) => void {
+  let last: BackupProgress | undefined
+  let meter: ProgressMeter
+  return (progress) => {
+    const { step, bytes, share } = progress
+    if (step !== last?.step || last.point !== progress.point) {
+      const what = step === 'cells' ? 'data' : 'files'
+      meter = new ProgressMeter(processClock.nowMs, (...shown) =>
+        showProgress(`${what} ${renderFileProgress(...shown)}`),
+      )
+    }
+    last = progress
+    meter.update(() => ({ keys: bytes, bytes, share }))
+  }
+}

@@ -1,0 +1,40 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { cellKey, cellValue, isTombstone, unpackCells } from '@cassiopeia/protocol'
+import { choosePoint } from '../../packages/backup/src'
+import { all, joined, KEY, World } from '../../packages/backup/test/runner/world'
+
+/** The objects of two repositories in Base64: a full backup with a file, and an increment. */
+const FIXTURE = JSON.parse(readFileSync(join(__dirname, 'backup-1.json'), 'utf8')) as Record<
+  string,
+  Record<string, string>
+>
+
+test.each([
+  ['encrypted', KEY],
+  ['unencrypted', null],
+])(
+  'formats: backup, version 1, %s: verifies, and has its cells and its file',
+  async (kind, key) => {
+    const world = new World(1, key)
+    for (const [name, bytes] of Object.entries(FIXTURE[kind]!)) {
+      world.s3.objects.set(name, Buffer.from(bytes, 'base64'))
+    }
+    expect((await world.verify()).map(({ problem }) => problem)).toEqual([undefined, undefined])
+    const saved = await world.open(await choosePoint(world.repository))
+    expect(saved).toMatchObject({
+      featureLevel: 4,
+      partitionBits: 10,
+      access: Buffer.from('users'),
+    })
+    const values = unpackCells(await joined(saved.cells()))
+      .filter((cell) => cellKey(cell, 0)[0] !== 0xff)
+      .map((cell) => [`${cellKey(cell, 0)}`, isTombstone(cell, 0) ? null : `${cellValue(cell, 0)}`])
+    expect(Object.fromEntries(values)).toEqual({
+      kept: 'long '.repeat(99),
+      changed: '2',
+      gone: null,
+    })
+    expect(await all(saved.chunksOf(Buffer.alloc(16, 7)))).toEqual([Buffer.alloc(5_000, 'file')])
+  },
+)
