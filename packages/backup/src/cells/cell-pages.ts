@@ -29,8 +29,14 @@ export function comparePlaces(a: PlacedCell, b: PlacedCell): number {
   if (a.partition !== b.partition) return a.partition - b.partition
   const aFrom = a.at + CELL_HEADER_BYTES
   const bFrom = b.at + CELL_HEADER_BYTES
-  const aTo = aFrom + cellKeyLength(a.cells, a.at)
-  return a.cells.compare(b.cells, bFrom, bFrom + cellKeyLength(b.cells, b.at), aFrom, aTo)
+  const aLength = cellKeyLength(a.cells, a.at)
+  const bLength = cellKeyLength(b.cells, b.at)
+  // Most keys differ early, where a loop is several times as fast as a call of native code.
+  for (let i = 0, common = Math.min(aLength, bLength); i < common; i += 1) {
+    const difference = a.cells[aFrom + i]! - b.cells[bFrom + i]!
+    if (difference !== 0) return difference
+  }
+  return aLength - bLength
 }
 
 /** Copies cells, which come in their order, into pages. */

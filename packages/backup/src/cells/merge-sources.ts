@@ -59,9 +59,9 @@ async function narrow(
 
 async function* mergePages(cursors: readonly CellCursor[]): AsyncGenerator<CellPage> {
   // The newest cell of a key comes first.
-  const heap = new MinHeap<CellCursor>(
-    (a, b) => (comparePlaces(a, b) || reconcile(b.cells, b.at, a.cells, a.at)) < 0,
-  )
+  const isBefore = (a: CellCursor, b: CellCursor) =>
+    (comparePlaces(a, b) || reconcile(b.cells, b.at, a.cells, a.at)) < 0
+  const heap = new MinHeap(isBefore)
   const page = new PageBuilder()
   const last = { cells: Buffer.alloc(0) as Buffer, at: 0, partition: -1 }
   try {
@@ -70,7 +70,7 @@ async function* mergePages(cursors: readonly CellCursor[]): AsyncGenerator<CellP
       if (start.status === 'rejected') throw start.reason
       if (start.value) heap.push(cursors[i]!)
     }
-    for (let cursor = heap.pop(); cursor !== undefined; cursor = heap.pop()) {
+    for (let cursor = heap.pop(); cursor !== undefined; ) {
       if (comparePlaces(last, cursor) !== 0) {
         page.add(cursor)
         last.cells = cursor.cells
@@ -78,7 +78,12 @@ async function* mergePages(cursors: readonly CellCursor[]): AsyncGenerator<CellP
         last.partition = cursor.partition
         if (page.bytes >= PAGE_BYTES) yield page.take()
       }
-      if (cursor.nextCell() || (await cursor.nextPage())) heap.push(cursor)
+      if (cursor.nextCell() || (await cursor.nextPage())) {
+        // The full point has most cells, so it usually stays in front.
+        if (heap.size === 0 || isBefore(cursor, heap.peek()!)) continue
+        heap.push(cursor)
+      }
+      cursor = heap.pop()
     }
     if (page.bytes > 0) yield page.take()
   } finally {

@@ -70,6 +70,6 @@ export interface ContentsOptions {
   readonly prefix?: Buffer | undefined
   /** The `position` of the last part that an earlier run has dealt with. */
   readonly after?: string | undefined
-  /** Counts what was left out, among the keys with the prefix. A resumed run counts all again. */
+  /** Counts what was left out, among the keys with the prefix. A resumed run counts some again. */
   readonly leftOut?: { expired: number; leased: number } | undefined
 }

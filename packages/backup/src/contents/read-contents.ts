@@ -1,5 +1,6 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
+  type CassioError,
   COLOCATED_KEY_PREFIX,
   cellBytes,
   cellKey,
@@ -139,7 +140,12 @@ class ContentsReader {
   }
 
   private addSessions(record: Buffer): void {
-    for (const { fence } of loadDecoders().leaseRecord(record)) this.sessions.add(fence)
+    try {
+      for (const { fence } of loadDecoders().leaseRecord(record)) this.sessions.add(fence)
+    } catch (error) {
+      // No keeper can end such a lease either, so its keys stay. That must not stop a restore.
+      if ((error as CassioError).code !== 'CASSIO_CORRUPT') throw error
+    }
   }
 
   private defer(order: Buffer, cells: Buffer, at: number): void {

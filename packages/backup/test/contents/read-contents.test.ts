@@ -154,6 +154,7 @@ describe('contents', () => {
   const ownCells = [
     serialCell(leases.recordKeyOf('web'), leases.encodeRecord(leases.withNewSession([], session))),
     plainCell(leases.IN_USE_KEY, ''),
+    plainCell(leases.recordKeyOf('damaged'), 'x'),
     serialCell('leased', 'v', { fence: FENCE }),
     serialCell('inherited', 'v', { fence: FENCE, isFenceInherited: true }),
     serialCell('locked', 'v', { fence: '00000000000000a2' }),

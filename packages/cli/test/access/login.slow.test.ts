@@ -139,7 +139,7 @@ describe('a user with one prefix', () => {
       'delete-prefix orders/2 --yes',
     ]
     const { code, out, err } = await asRyan('shell', lines.join('\n'))
-    expect([code, err]).toEqual([0, ''])
+    expect([code, err]).toEqual([0, expect.stringMatching(/^.*not show one moment.*backup.*\n$/)])
     expect(out).not.toContain('other')
     expect(await refusals()).toBe(before)
   })

@@ -1,7 +1,7 @@
 import { type Cut, readKeys, type Scratch } from '@cassiopeia/backup'
 import type { StoredValue } from '@cassiopeia/client'
 import type { RetryPolicy } from '@cassiopeia/env'
-import { type CassioError, isTransient } from '@cassiopeia/protocol'
+import type { CassioError } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest } from '../common/client'
 import { endsKey, keyBytes, type StoredEntry } from '../formats/lines'
 import { collectionLines } from './collection-lines'
@@ -48,20 +48,17 @@ export class ClusterSource implements ExportSource {
 
   /** Takes a cut, if that is possible. Never rejects. @returns its time. */
   async open(): Promise<number | undefined> {
-    const { cutter, signal } = this.options
-    let why = typeof cutter === 'string' ? cutter : 'its cuts were lost'
-    while (typeof cutter !== 'string' && this.cuts < CUTS_MAX && !signal.aborted) {
-      this.cuts += 1
-      try {
-        this.cut = await cutter.takeCut()
-        return this.cut.takenAtMs
-      } catch (error) {
-        why = (error as Error).message
-        if (!isTransient(error)) break
-      }
+    const { cutter } = this.options
+    this.cuts += 1
+    if (typeof cutter === 'string') this.notSnapshotBecause ??= cutter
+    else if (this.cuts > CUTS_MAX) this.notSnapshotBecause ??= `${CUTS_MAX} cuts were lost`
+    else {
+      this.cut = await cutter.takeCut().catch((error: Error) => {
+        this.notSnapshotBecause ??= error.message
+        return undefined
+      })
     }
-    this.notSnapshotBecause ??= why
-    return undefined
+    return this.cut?.takenAtMs
   }
 
   async *batches(from: string | undefined): AsyncGenerator<ExportBatch, void> {

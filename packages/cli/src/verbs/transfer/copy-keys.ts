@@ -1,6 +1,11 @@
 import { open } from 'node:fs/promises'
-import { processClock } from '@cassiopeia/env'
+import { tmpdir } from 'node:os'
+import { Scratch, takeCut } from '@cassiopeia/backup'
+import type { CassioClient } from '@cassiopeia/client'
+import { nodePorts, processClock } from '@cassiopeia/env'
+import { FeatureLevel, type Permissions } from '@cassiopeia/protocol'
 import {
+  type Cutter,
   type ExportCheckpoint,
   ExportFile,
   type ExportHeader,
@@ -19,6 +24,14 @@ export interface CopyTotals {
   readonly keys: number
   readonly bytes: number
   readonly elapsedMs: number
+  /** Whether the keys show one moment. Undefined if an earlier run has copied them all. */
+  readonly isSnapshot?: boolean | undefined
+  readonly notSnapshotBecause?: string | undefined
+}
+
+/** The call of an export, and what its user may do. */
+export interface ExportCall extends VerbCall {
+  readonly permissions: Permissions
 }
 
 interface KeysCopy {
@@ -37,20 +50,21 @@ interface KeysCopy {
 export async function copyKeys(
   client: TransferClient,
   { target, checkpoint, header, canResume }: KeysCopy,
-  call: VerbCall,
+  call: ExportCall,
 ): Promise<CopyTotals> {
   const { input, request } = call
   const meter = meterOf(call)
+  const cutter = cutterOf(client as CassioClient, call)
   const totals = await runExport(client, target, {
     header,
     prefix: input.text('prefix'),
     checkpoint,
-    cutter: 'not yet',
+    cutter,
     request,
     signal: request.signal,
     clock: processClock,
     onProgress: (progress) => meter.update(progress),
-  })
+  }).finally(() => (typeof cutter === 'string' ? undefined : cutter.scratch.close()))
   if (!totals.complete) {
     throw interrupted(call, canResume ? `${renderKeys(totals.keys)} were exported` : undefined)
   }
@@ -60,7 +74,29 @@ export async function copyKeys(
         'Items may be missing from these, or come twice; their last lines have "changing":true.',
     )
   }
-  return { ...totals, elapsedMs: meter.elapsedMs }
+  const { notSnapshotBecause, lacksFences } = totals
+  if (notSnapshotBecause !== undefined) {
+    call.note(
+      `The export does not show one moment: ${notSnapshotBecause}. It may have only a part of a ` +
+        `transaction${lacksFences ? ', and lacks the fences of locks' : ''}.`,
+    )
+  }
+  return { ...totals, elapsedMs: meter.elapsedMs, isSnapshot: notSnapshotBecause === undefined }
+}
+
+function cutterOf(client: CassioClient, { request, permissions }: ExportCall): Cutter {
+  const { consistency = 'QUORUM', signal } = request
+  // A cut reads a quorum: it would refuse where ONE answers, and miss what only ALL finds.
+  if (consistency !== 'QUORUM') return `that needs the level QUORUM, not ${consistency}`
+  if (!permissions.has('backup')) return 'that needs the grant backup'
+  if ((client.clusterMap().featureLevel ?? 0) < FeatureLevel.cuts) {
+    return `that needs feature level ${FeatureLevel.cuts}, which the cluster lacks`
+  }
+  const ports = nodePorts()
+  return {
+    takeCut: () => takeCut(client, ports, { signal }),
+    scratch: new Scratch(ports, tmpdir()),
+  }
 }
 
 export function headerOf(client: TransferClient, input: VerbInput): ExportHeader {

@@ -19,7 +19,15 @@ import {
 } from '@cassiopeia/transfer'
 import { renderKeys } from '../../output/transfer'
 import { invalid, type VerbCall } from '../verb'
-import { type CopyTotals, copyKeys, headerOf, openExport, streamTarget, termsOf } from './copy-keys'
+import {
+  type CopyTotals,
+  copyKeys,
+  type ExportCall,
+  headerOf,
+  openExport,
+  streamTarget,
+  termsOf,
+} from './copy-keys'
 import { interrupted, meterOf } from './progress'
 import { separatorOf } from './table-flags'
 
@@ -37,7 +45,7 @@ const HEADER_BYTES = 128 * 1024
 export async function exportTable(
   path: string,
   client: TransferClient,
-  call: VerbCall,
+  call: ExportCall,
 ): Promise<CopyTotals> {
   const { input } = call
   if (input.flag('stamps')) throw invalid('--stamps and --format csv cannot be used together')
@@ -69,7 +77,7 @@ async function exportToStream(
   path: string,
   separator: string,
   client: TransferClient,
-  call: VerbCall,
+  call: ExportCall,
 ): Promise<CopyTotals> {
   const folder = await mkdtemp(join(tmpdir(), 'cassio-export-'))
   try {
@@ -88,7 +96,7 @@ async function copyTo(
   keysPath: string,
   canResume: boolean,
   client: TransferClient,
-  call: VerbCall,
+  call: ExportCall,
 ): Promise<CopyTotals> {
   const header = headerOf(client, call.input)
   if (call.input.flag('resume') && (await isExport(keysPath, header))) {

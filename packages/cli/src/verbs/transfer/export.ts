@@ -10,7 +10,14 @@ import { renderKeys } from '../../output/transfer'
 import { formatBytes, formatDuration } from '../../output/units'
 import type { VerbClient } from '../client'
 import { invalid, type VerbCall, type VerbOutcome } from '../verb'
-import { type CopyTotals, copyKeys, headerOf, openExport, streamTarget } from './copy-keys'
+import {
+  type CopyTotals,
+  copyKeys,
+  type ExportCall,
+  headerOf,
+  openExport,
+  streamTarget,
+} from './copy-keys'
 import { exportTable } from './export-table'
 
 export const EXPORT_FORMATS = Object.freeze(['export', 'csv'] as const)
@@ -26,8 +33,8 @@ export async function runExportVerb(call: VerbCall): Promise<VerbOutcome> {
   const prefix = input.text('prefix') ?? ''
   const permissions = await requireKeys(call, 'read', prefix)
   const totals = isTable
-    ? await exportTable(path, client, call)
-    : await exportLines(path, client, call)
+    ? await exportTable(path, client, { ...call, permissions })
+    : await exportLines(path, client, { ...call, permissions })
   // If the grant was replaced by a narrower one meanwhile, keys are missing.
   if (!permissions.isRoot) await requireKeys(call, 'read', prefix)
   await printTotals(path, totals, call)
@@ -49,7 +56,7 @@ export async function runExportVerb(call: VerbCall): Promise<VerbOutcome> {
 async function exportLines(
   path: string,
   client: TransferClient,
-  call: VerbCall,
+  call: ExportCall,
 ): Promise<CopyTotals> {
   const header = headerOf(client, call.input)
   const { target, checkpoint } = await openTarget(path, header, call)
@@ -77,11 +84,18 @@ async function openTarget(
 
 async function printTotals(
   path: string,
-  { keys, bytes, elapsedMs }: CopyTotals,
+  { keys, bytes, elapsedMs, isSnapshot, notSnapshotBecause }: CopyTotals,
   { input, print, note, isWatched }: VerbCall,
 ): Promise<void> {
   const file = path === '-' ? undefined : path
-  const json = { exported: keys, bytes, elapsedMs: Math.round(elapsedMs), file: file ?? null }
+  const json = {
+    exported: keys,
+    bytes,
+    elapsedMs: Math.round(elapsedMs),
+    file: file ?? null,
+    snapshot: isSnapshot ?? null,
+    notSnapshotBecause,
+  }
   const time = formatDuration(elapsedMs)
   const text = `exported ${renderKeys(keys)} (${formatBytes(bytes)}) in ${time}`
   if (file !== undefined) await print(text, json)

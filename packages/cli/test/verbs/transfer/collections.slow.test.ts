@@ -9,6 +9,8 @@ import { runLine } from './run-line'
 const FIXTURE = join(__dirname, '../../../../../test/formats/export-2.jsonl')
 /** With 2,000 bytes each, they take five pages. */
 const ELEMENTS = Array.from({ length: 2_200 }, (_, i) => String(i).padEnd(2_000, '.'))
+/** At this level an export reads by a scan, and not from a cut. */
+const BY_SCAN = '--consistency ALL'
 
 describe('transfer: collections above 4 MiB', () => {
   let cluster: Awaited<ReturnType<typeof startCluster>>
@@ -72,7 +74,9 @@ describe('transfer: collections above 4 MiB', () => {
 
   test('export, import and verification: equal, also after a failed page', async () => {
     before('itemPages', 3, () => Promise.reject(new CassioError('CASSIO_TIMEOUT', 'late')))
-    expect(await said('export @/all --prefix a/')).toMatchObject({ exported: 2 })
+    expect(await said(`export @/scanned --prefix a/ ${BY_SCAN}`)).toMatchObject({ exported: 2 })
+    expect(await said('export @/all --prefix a/')).toMatchObject({ exported: 2, snapshot: true })
+    expect(linesOf('all').slice(1, -1).join() === linesOf('scanned').slice(1, -1).join()).toBe(true)
     expect(fieldsOf('all').filter((line) => line !== 'a/plain')).toEqual([
       ...['a/jobs 0', 'a/jobs 1', 'a/jobs 2', 'a/jobs 3', 'a/jobs 4 true'],
     ])
@@ -91,7 +95,7 @@ describe('transfer: collections above 4 MiB', () => {
   test('an export is interrupted within a collection: the next run begins it again', async () => {
     const stop = new AbortController()
     before('itemPages', 4, () => stop.abort())
-    await expect(run('export @/resumed --prefix a/jobs', stop.signal)).rejects.toThrow(
+    await expect(run(`export @/resumed --prefix a/jobs ${BY_SCAN}`, stop.signal)).rejects.toThrow(
       /interrupted/,
     )
     expect(await said('export @/resumed --prefix a/jobs --resume')).toMatchObject({ exported: 1 })
@@ -103,13 +107,14 @@ describe('transfer: collections above 4 MiB', () => {
   test('a collection changes or is replaced during the export: the file says so', async () => {
     await write('d', ELEMENTS)
     before('itemPages', 2, () => client.touch('d', { ttlMs: 1e9 }))
-    expect((await run('export @/changed --prefix d')).notes).toEqual([
+    expect((await run(`export @/changed --prefix d ${BY_SCAN}`)).notes).toEqual([
       expect.stringMatching(/^Changed during the export: 1 key/),
+      expect.stringMatching(/^The export does not show one moment/),
     ])
     expect(fieldsOf('changed').at(-1)).toBe('d 4 true true')
     jest.restoreAllMocks()
     before('itemPages', 3, () => client.set('d', 'text'))
-    await run('export @/replaced --prefix d')
+    await run(`export @/replaced --prefix d ${BY_SCAN}`)
     expect(fieldsOf('replaced')).toEqual(['d 0', 'd'])
     expect(await said('import @/replaced --prefix e/')).toMatchObject({ imported: 1 })
     expect(await client.get('e/d')).toBe('text')

@@ -8,6 +8,9 @@ import type {
 } from '../../../../transfer/src/common/client'
 import { stored } from '../../../../transfer/src/formats/notation'
 
+/** The note of each export from a `MemoryClient`, which has no cuts. */
+export const NO_CUT: unknown = expect.stringMatching(/not show one moment: .* feature level 4/)
+
 type Kept = Entry<StoredValue>
 
 /** A cluster that is a map, in the order of its keys. */

@@ -13,7 +13,13 @@ export async function runLine(
   {
     signal = new AbortController().signal,
     standardInput = Buffer.alloc(0),
-  }: { signal?: AbortSignal | undefined; standardInput?: Buffer } = {},
+    onWrite,
+  }: {
+    signal?: AbortSignal | undefined
+    standardInput?: Buffer
+    /** The verb waits for it after each write to the standard output. */
+    onWrite?: () => Promise<unknown>
+  } = {},
 ) {
   const [first, ...words] = splitWords(line)
   const input = parseArguments(findVerb(String(first!.value))!, words)
@@ -25,7 +31,10 @@ export async function runLine(
     style: plainStyle,
     progress: { show: () => {}, clear: () => {} },
     note: (text: string) => void notes.push(text),
-    write: async (text: string | Buffer) => void out.push(Buffer.from(text)),
+    write: async (text: string | Buffer) => {
+      out.push(Buffer.from(text))
+      await onWrite?.()
+    },
     readFile: () => Promise.reject(new Error('not used')),
     standardInput: () => Readable.from([standardInput]),
   }

@@ -12,7 +12,7 @@ import type { TransferRecord } from '../../../../transfer/src/formats/lines'
 import { isSameValue, stored, toNotation } from '../../../../transfer/src/formats/notation'
 import { defaultReadOptions, readRecords } from '../../../../transfer/src/formats/read-records'
 import { randomText, randomValue } from '../../../../transfer/test/random-values'
-import { MemoryClient } from './memory-client'
+import { MemoryClient, NO_CUT } from './memory-client'
 import { runLine } from './run-line'
 
 const EXPIRY_MS = 4_102_444_799_123
@@ -91,7 +91,10 @@ describe('transfer: tables for spreadsheets', () => {
       `b,'',,,"[""x""]",,tags,2099-12-31T23:59:59.123Z`,
       '',
     ])
-    expect(notes).toEqual([expect.stringMatching(/^4 texts begin with an added apostrophe/)])
+    expect(notes).toEqual([
+      NO_CUT,
+      expect.stringMatching(/^4 texts begin with an added apostrophe/),
+    ])
     const same = await run('import @t.csv --verify --extra')
     expect(same).toMatchObject({ finding: 'found', out: 'compared 3 keys: all equal\n' })
   })
@@ -219,6 +222,7 @@ describe('transfer: tables for spreadsheets', () => {
     expect((await run('export --format csv')).out).toBe('\ufeffkey,value\r\na,1\r\n')
     const { notes } = await run('export @a.csv')
     expect(notes).toEqual([
+      NO_CUT,
       expect.stringMatching(/contains lines of JSON.*To write a table, use --format csv/),
     ])
     expect(text('a.csv')).toContain('{"key":"a","value":"1"}\n')

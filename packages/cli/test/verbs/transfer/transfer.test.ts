@@ -24,7 +24,7 @@ import { splitWords } from '../../../src/shell/parse'
 import { findVerb } from '../../../src/verbs'
 import type { VerbClient } from '../../../src/verbs/client'
 import { runVerb } from '../../../src/verbs/run'
-import { MemoryClient } from './memory-client'
+import { MemoryClient, NO_CUT } from './memory-client'
 
 const DAY_MS = 86_400_000
 
@@ -87,9 +87,9 @@ describe('transfer: export, import and verify', () => {
     await client.set('other', 'x', {})
     const { out, said } = await run('export --prefix user:')
     expect(out.split('\n').slice(1, 2)).toEqual(['{"key":"user:1","value":"Ada"}'])
-    expect(said).toEqual([])
+    expect(said).toEqual([NO_CUT])
     const json = await run('export --json')
-    expect(JSON.parse(json.said[0]!)).toMatchObject({ exported: 2, file: null })
+    expect(JSON.parse(json.said[0]!)).toMatchObject({ exported: 2, file: null, snapshot: false })
   })
 
   test('a link stays a link, a pipe a pipe', async () => {
