@@ -60,6 +60,7 @@ const SERVER_LAYERS = {
   services: [
     'reports',
     'diagnostics',
+    'traces',
     'keys',
     'collections',
     'files',

@@ -17,7 +17,7 @@ const GROUPS: readonly (readonly [title: string, names: RegExp])[] = [
   ],
   ['Memory', /^(totalMemory|nodesOnMachine|memoryBytes)/],
   ['Secrets, TLS and audit', /^(secret|tls|audit)/],
-  ['Logs', /^(log|slowRequest)/],
+  ['Logs', /^(log|slowRequest|traces)/],
   ['Storage', /^(sync|segment|valueFile|mem|rewrite|inline|readInPlace|compress|disk)/],
   ['Hints, repair and moves', /^(hint|antiEntropy|repair|readRepair|move|hedge)/],
   ['Clocks and peers', /clock|^(reserveAhead|gossip|phi|ping|silence|backoff)/i],

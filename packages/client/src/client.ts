@@ -65,6 +65,8 @@ import type { MirrorOptions } from './mirror/mirror-options'
 import { type ClientOptions, type ClientSettings, parseOptions } from './options'
 import { PrefixedClient } from './prefixed-client'
 import { ClientSql } from './sql/sql'
+import type { CallTracing } from './tracing/call-tracing'
+import type { ClientTracer } from './tracing/tracer'
 import { type Transaction, TransactionCalls } from './transactions/transaction'
 import { Watch, type WatchOptions } from './watch/watch'
 
@@ -118,7 +120,9 @@ export class CassioClient {
   constructor(options: ClientOptions = {}) {
     this.settings = parseOptions(options)
     this.session = new Session(this.settings)
-    this.caller = new Caller(this.session, this.settings)
+    const tracing = this.settings.tracer && loadTracing(this.settings.tracer)
+    tracing?.instrument(this)
+    this.caller = new Caller(this.session, this.settings, tracing)
     this.atomic = new AtomicCalls(this.caller, this.settings)
     this.transactions = new TransactionCalls(this.caller, this.atomic, this.settings.timeoutMs)
     this.leaseCalls = new ClientLeases(this.caller, this.settings.timeoutMs)
@@ -805,6 +809,8 @@ export class CassioClient {
   private async deleteFound(prefix: Buffer, options: DeletePrefixOptions): Promise<DeletionReport> {
     checkNames(options, OptionNames.deletePrefix)
     const onProgress = progressOf(options)
+    const remove = (key: Buffer) => this.del(key, calls)
+    const del = this.caller.tracing?.bind(remove) ?? remove
     this.session.dispatcher()
     await this.session.connecting
     const { replicationFactor } = this.session.view().map
@@ -817,7 +823,7 @@ export class CassioClient {
     if (secret === undefined && (user ?? token ?? tls)) {
       await checkDeletable(this.access.whoami({ timeoutMs, signal }), prefix, keysOf)
     }
-    return deleteKeys(keysOf(prefix), this.windowSize, (key) => this.del(key, calls), onProgress)
+    return deleteKeys(keysOf(prefix), this.windowSize, del, onProgress)
   }
 
   /** How many calls one batch may have in flight. */
@@ -831,10 +837,17 @@ export class CassioClient {
       throw new TypeError('expected a list, not one key')
     }
     const limits = { window: this.windowSize, isFull: () => this.session.isFull }
-    return runAll([...items], limits, call)
+    const all = [...items]
+    return runAll(all, limits, this.caller.tracing?.bind(call, all.length) ?? call)
   }
 }
 
 function loadDiagnostics(): typeof import('./admin/diagnostics') {
   return require('./admin/diagnostics')
+}
+
+/** Programs without a tracer do not load this code. */
+function loadTracing(tracer: ClientTracer): CallTracing {
+  const loaded = require('./tracing/call-tracing') as typeof import('./tracing/call-tracing')
+  return new loaded.CallTracing(tracer)
 }

@@ -208,5 +208,6 @@ export type {
 export type { SqlSubscription, SqlSubscriptionEvent } from './sql/sql-subscription'
 export type { SqlView, SqlViewCallOptions, SqlViewOptions, SqlViewTerms } from './sql/sql-view'
 export type { SqlBatchTotals } from './sql/write-in-batches'
+export type { ClientSpan, ClientTracer } from './tracing/tracer'
 export type { Transaction, TransactionWriteOptions } from './transactions/transaction'
 export type { ReceivedWatchEvent, Watch, WatchEvent, WatchOptions } from './watch/watch'

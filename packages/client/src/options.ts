@@ -13,6 +13,7 @@ import {
   functionsIn,
   securityViolations,
 } from './connection/security'
+import type { ClientTracer } from './tracing/tracer'
 
 /** The port that nodes listen on by default. */
 export const DEFAULT_PORT = 9000
@@ -113,6 +114,11 @@ export interface ClientOptions {
    * called at the start, before its certificate expires, and when either side refuses the other.
    */
   readonly tls?: boolean | ClientTlsOptions | CredentialFunction<ClientTlsOptions> | undefined
+  /**
+   * A tracer of `@opentelemetry/api`. Each call gets a span, and nodes add theirs to those that are
+   * sampled: see docs/operating/traces.md.
+   */
+  readonly tracer?: ClientTracer | undefined
   /** Clock, timers, random numbers and network, for simulations. Default: those of Node. */
   readonly ports?: ClientPorts | undefined
   /** @deprecated Use `inFlightMax`. */
@@ -165,6 +171,7 @@ export const CLIENT_OPTIONS: OptionTable<CurrentOptions> = Object.freeze({
   password: { type: 'text', optional: true, doc: "That user's password." },
   token: { type: 'text', optional: true, doc: 'Token to log in with, instead of the secret.' },
   tls: { type: 'object', optional: true, doc: 'true, false, or { ca, cert, key, servername }.' },
+  tracer: { type: 'object', optional: true, doc: 'A tracer of @opentelemetry/api.' },
   ports: { type: 'object', optional: true, doc: 'Clock, timers, random and network.' },
 })
 
@@ -182,6 +189,7 @@ type Parsed = {
     | 'password'
     | 'token'
     | 'tls'
+    | 'tracer'
     | 'ports'
     ? ClientOptions[Name]
     : Exclude<ClientOptions[Name], undefined>
@@ -269,6 +277,9 @@ function check(settings: Parsed): string[] {
   for (const name of ['consistency', 'readConsistency', 'writeConsistency'] as const) {
     const level = settings[name]
     if (typeof level === 'string') attempt(name, () => parseConsistencyLevel(level))
+  }
+  if (typeof settings.tracer === 'object' && typeof settings.tracer.startSpan !== 'function') {
+    violations.push("tracer has no startSpan: pass trace.getTracer('cassiopeia')")
   }
   if (settings.backoffMinMs > settings.backoffMaxMs) {
     violations.push('backoffMinMs is above backoffMaxMs')

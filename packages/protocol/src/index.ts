@@ -534,3 +534,10 @@ export {
 } from './wire/messages'
 export { RemoteClock } from './wire/remote-clock'
 export { nameOfRepeat, nameRepeat } from './wire/repeated-write'
+export {
+  decodeTrace,
+  encodeTrace,
+  parseTraceparent,
+  REQUEST_TRACES_MAX,
+  type TraceContext,
+} from './wire/trace-context'

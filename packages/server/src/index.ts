@@ -10,6 +10,7 @@ export {
   type NodeSettings,
   parseNodeOptions,
 } from './base/common/options'
+export { type TraceOptions, traceViolations } from './base/common/trace-options'
 export { VERSION } from './base/common/version'
 export type { TlsReload } from './base/transport/node-tls'
 export { type FoundedNode, readFoundedNode } from './cluster/topology/node-identity'

@@ -147,9 +147,17 @@ function readOptions(
   return {
     ...parseNodeFlags(nodeFlags(NODE_OPTION_TABLE), flags),
     ...secrets,
+    traces: readTraces(io, logger),
     ports: nodePortsWithHttp({ logger }),
     onFatal,
   }
+}
+
+function readTraces({ environment }: Io, logger: Logger): NodeOptions['traces'] {
+  const { OTEL_EXPORTER_OTLP_ENDPOINT: base, OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: own } = environment
+  if (base === undefined && own === undefined) return undefined
+  const { readTraceOptions } = require('./node-traces') as typeof import('./node-traces')
+  return readTraceOptions(environment, logger)
 }
 
 /** @param log Undefined if the log could not be opened. */

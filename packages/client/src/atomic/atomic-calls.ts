@@ -26,6 +26,7 @@ import { explainUnsupported } from '../failures'
 import { encodeKey, type Key } from '../keys/keys'
 import { type CellOptions, valueCell } from '../keys/values'
 import type { ClientSettings } from '../options'
+import type { CallTracing } from '../tracing/call-tracing'
 import { ChangeQueues } from './change-queue'
 import { conditionalReceipt, entryOf, publicStamp } from './conditions'
 import { INCREMENT_NAMES, type IncrementOptions, increment } from './counters'
@@ -46,6 +47,10 @@ export class AtomicCalls {
     private readonly settings: Pick<ClientSettings, 'timeoutMs' | 'inFlightMax'>,
   ) {
     this.changes = new ChangeQueues(this, () => caller.session.ports, settings.inFlightMax)
+  }
+
+  get tracing(): CallTracing | undefined {
+    return this.caller.tracing
   }
 
   /** A key's current value, and the stamp of its last change. */

@@ -11,6 +11,7 @@ import type { CallDeadline } from '../dispatch/call-deadline'
 import { ATTEMPT_MIN_MS } from '../dispatch/retry-policy'
 import { overloadedError } from '../failures'
 import type { ClientPorts } from '../options'
+import type { CallTracing } from '../tracing/call-tracing'
 import { type Decide, type Decision, PendingChange } from './pending-change'
 
 /** The calls that a queue needs. */
@@ -18,6 +19,7 @@ export interface ChangeCalls {
   send(params: SerialParams, options: CallOptions): Promise<SerialAnswer>
   /** Pauses for a while, longer after more attempts. */
   backOff(attempt: number): Promise<unknown>
+  readonly tracing?: CallTracing | undefined
 }
 
 type Found = Pick<SerialAnswer, 'found' | 'stamp'>
@@ -150,6 +152,7 @@ class ChangeQueue {
   private read(changes: readonly PendingChange[]): Promise<SerialAnswer> {
     const timeoutMs = Math.min(...changes.map(({ time }) => time.ms))
     const params = { key: this.key, command: { do: 'get' }, token: '' } as const
+    this.calls.tracing?.carry(params, changes)
     return this.calls.send(params, { timeoutMs: Math.max(1, Math.ceil(timeoutMs)) })
   }
 
@@ -194,6 +197,10 @@ class ChangeQueue {
     const params = this.setParams(value, found)
     const writers = asked.filter(isWriter)
     for (const { change } of writers) change.sent = params
+    this.calls.tracing?.carry(
+      params,
+      asked.map(({ change }) => change),
+    )
     try {
       const timeoutMs = Math.max(1, ...writers.map(({ change }) => Math.ceil(change.time.ms)))
       return await this.calls.send(params, { timeoutMs })
@@ -247,6 +254,7 @@ class ChangeQueue {
         if (change.isOver) return
         if ('error' in decided || decided.next === undefined) return settle(change, decided)
         change.sent = this.setParams(decided.next, basis)
+        this.calls.tracing?.carry(change.sent, [change])
         const answer = await this.calls.send(change.sent, change.time.request())
         if (answer.applied) return settle(change, decided)
         change.sent = undefined
@@ -323,6 +331,7 @@ export class ChangeQueues {
         const ports = this.ports()
         const onResult = (result: unknown) => resolve(result as Result)
         const change = new PendingChange(decide, time, ports, this.aborts, onResult, reject)
+        change.trace = this.calls.tracing?.take()
         if (!change.isOver) this.queueOf(key, ports).add(change)
       })
     } finally {

@@ -4,6 +4,7 @@ import type { AbortListeners } from '../dispatch/abort-listeners'
 import type { CallDeadline } from '../dispatch/call-deadline'
 import { operationName } from '../dispatch/operation-name'
 import { abortedError } from '../failures'
+import type { CallTrace } from '../tracing/call-trace'
 
 /** The result of applying a change to the current value. */
 export interface Step {
@@ -34,6 +35,7 @@ export class PendingChange {
   isOver = false
   /** The write in flight that contains this change. */
   sent: SerialParams | undefined
+  trace: CallTrace | undefined
   private timer: Timer | undefined
 
   constructor(

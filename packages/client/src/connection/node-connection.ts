@@ -8,9 +8,11 @@ import {
   tuningOf,
 } from '@cassiopeia/env'
 import {
+  announcedLevel,
   CassioError,
   type DiallerHandshake,
   decodeGoodbye,
+  FeatureLevel,
   FRAME_OVERHEAD_BYTES,
   FrameReader,
   FrameWriter,
@@ -100,6 +102,8 @@ export class NodeConnection implements NodeHealth {
   /** Whether the node refuses writes. */
   isReadOnly = false
   knowsCount = false
+  /** Whether the node knows TRACE. An earlier one would close the connection. */
+  takesTraces = false
   /** How many requests are enqueued or sent, and not answered. */
   inFlight = 0
   /** The size of these requests. */
@@ -326,6 +330,8 @@ export class NodeConnection implements NodeHealth {
     attempt.epoch = epoch
     this.owner.onSend(attempt, nowMs)
     attempt.id = this.requests.add(attempt)
+    const { traces } = attempt.operation
+    if (traces !== undefined) for (const trace of traces) trace.onSend(attempt, this.writer)
     encodeRequest(this.writer, attempt, this.remoteClock.at(attempt.deadlineMs))
   }
 
@@ -430,6 +436,7 @@ export class NodeConnection implements NodeHealth {
     this.dataTypeBytesMax = Math.max(maxValueBytes, welcome.dataTypeBytesMax ?? 0)
     this.isReadOnly = welcome.readOnly === true
     this.knowsCount = welcome.knowsCount === true
+    this.takesTraces = announcedLevel(welcome) >= FeatureLevel.traces
     // Cluster maps and scan pages may be larger than the node's largest value, so the format's own
     // limit applies.
     this.reader.maxPayloadBytes = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES

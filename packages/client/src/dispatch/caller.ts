@@ -13,7 +13,9 @@ import type { PoolNode } from '../connection/pool-node'
 import type { Session } from '../connection/session'
 import { encodeKey, type Key } from '../keys/keys'
 import type { ClientSettings } from '../options'
+import type { CallTracing } from '../tracing/call-tracing'
 import { AnswerShape, type WriteReceipt } from './answers'
+import type { Submission } from './dispatcher'
 
 /** Options that few calls need. */
 export interface RoutingOptions {
@@ -31,6 +33,8 @@ export class Caller {
   constructor(
     readonly session: Session,
     private readonly settings: ClientSettings,
+    /** Undefined without the option `tracer`. */
+    readonly tracing?: CallTracing,
   ) {}
 
   read<T>(
@@ -42,7 +46,7 @@ export class Caller {
     try {
       if (names !== undefined) checkNames(options, names)
       const bytes = encodeKey(key)
-      return this.session.dispatcher().submit<T>({
+      return this.submit<T>({
         body: { type: MessageType.GET, bytes },
         hash: keyHash(bytes, 0, bytes.length),
         level: levelOf(options, this.settings.readLevel),
@@ -57,7 +61,7 @@ export class Caller {
   }
 
   write(key: Buffer, cell: Buffer, options: DeleteOptions): Promise<WriteReceipt> {
-    return this.session.dispatcher().submit<WriteReceipt>({
+    return this.submit<WriteReceipt>({
       body: { type: MessageType.PUT, bytes: cell },
       hash: keyHash(key, 0, key.length),
       level: levelOf(options, this.settings.writeLevel),
@@ -80,7 +84,7 @@ export class Caller {
     { target, isOnce = false }: RoutingOptions = {},
   ): Promise<T> {
     checkNames(options, OptionNames.call)
-    return this.session.dispatcher().submit<T>({
+    return this.submit<T>({
       body: { type: MessageType.CALL, method, params, isOnce },
       hash,
       level: 0,
@@ -89,5 +93,11 @@ export class Caller {
       signal: signalOf(options),
       target,
     })
+  }
+
+  private submit<T>(submission: Submission): Promise<T> {
+    const dispatcher = this.session.dispatcher()
+    if (this.tracing === undefined) return dispatcher.submit(submission)
+    return this.tracing.submit(dispatcher, submission)
   }
 }

@@ -21,6 +21,7 @@ import {
   withoutStack,
 } from '../failures'
 import { valueBytesMaxOf, valueBytesOf } from '../keys/values'
+import type { CallTrace } from '../tracing/call-trace'
 import { AbortListeners } from './abort-listeners'
 import { Admission } from './admission'
 import { Alarm } from './alarm'
@@ -162,7 +163,7 @@ export class Dispatcher implements PoolOwner {
   /**
    * @returns a promise that settles by the call's deadline, or at most a few ticks of 10 ms later.
    */
-  submit<T>(submission: Submission): Promise<T> {
+  submit<T>(submission: Submission, traces?: readonly CallTrace[]): Promise<T> {
     const { body, hash, level, shape, signal, timeoutMs, target } = submission
     if (signal?.aborted) return Promise.reject(abortedError('none', signal))
     const isMapCall = asksForMap(body)
@@ -174,6 +175,7 @@ export class Dispatcher implements PoolOwner {
     const { resolve, reject } = this
     const promised = { resolve, reject, signal }
     const operation = new Operation(body, hash, level, shape, nowMs, timeoutMs, target, promised)
+    operation.traces = traces
     operation.isOfBurst = this.bursts.includes(this.admission.inFlight)
     if (signal !== undefined) this.aborts.add(signal, operation)
     const sharers = operation.isSerial ? this.sharers : 1

@@ -9,6 +9,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { NodeConnection } from '../connection/node-connection'
 import type { PoolNode } from '../connection/pool-node'
+import type { CallTrace } from '../tracing/call-trace'
 import type { AnswerShape } from './answers'
 import type { SizedCall } from './byte-window'
 import { NOT_SLEEPING, type Sleeper } from './deadline-queue'
@@ -125,6 +126,8 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   isOfBurst = false
   /** Whether the call is held back because all nodes are at their capacity. */
   isHeldBack = false
+  /** The traced calls that it serves. */
+  traces: readonly CallTrace[] | undefined
   private refusedBy: PoolNode[] | undefined
   private hasForgiven = false
   private lastNode: PoolNode | undefined

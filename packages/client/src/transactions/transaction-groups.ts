@@ -8,6 +8,7 @@ import {
   type TransactionParams,
 } from '@cassiopeia/protocol'
 import type { CallOptions } from '../call-options'
+import type { CallTracing } from '../tracing/call-tracing'
 import { type FoundKey, type Run, runOnce, type TransactionBody } from './draft'
 import { GroupDraft } from './group-draft'
 import { GROUP_MAX, type Group, GroupScheduler } from './group-order'
@@ -17,6 +18,7 @@ import { type JobPorts, TransactionJob } from './transaction-job'
 export interface TransactionPorts extends JobPorts {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly tuning?: Tuning | undefined
+  readonly tracing?: CallTracing | undefined
   /** How many nodes are connected. */
   readonly nodeCount: () => number
   readonly read: (key: Buffer, options: CallOptions) => Promise<FoundKey>
@@ -125,6 +127,7 @@ export class TransactionGroups {
   ): Promise<Result> {
     const endMs = this.nowMs + timeoutMs
     const job = new TransactionJob<Result>(body, endMs, timeoutMs, signal, this.ports)
+    job.trace = this.ports.tracing?.take()
     void this.runOutsideGroup(job as TransactionJob)
     return job.done
   }
@@ -146,6 +149,7 @@ export class TransactionGroups {
 
   private async read(job: TransactionJob, key: Buffer, name: string): Promise<FoundKey> {
     if (job.endMs - this.nowMs < 1) throw job.late()
+    this.ports.tracing?.carry(key, [job])
     return job.untilOver(this.reads.find(key, name, job.endMs))
   }
 
@@ -208,6 +212,7 @@ export class TransactionGroups {
     const endMs = Math.max(...jobs.map((job) => job.endMs))
     const bases = new Map<string, Promise<FoundKey>>()
     const read = (key: Buffer, name: string): Promise<FoundKey> => {
+      this.ports.tracing?.carry(key, jobs)
       const base = bases.get(name) ?? this.reads.find(key, name, endMs)
       bases.set(name, base)
       return base
@@ -291,10 +296,9 @@ export class TransactionGroups {
       for (const job of jobs) job.mayBeApplied = job.use.writes.size > 0
       const signal = jobs.length === 1 ? jobs[0]!.signal : undefined
       const wantsSnapshot = params.writes.length === 0
-      return this.ports.commit(
-        { ...params, ...(wantsSnapshot && { wantsSnapshot }) },
-        { ...options, signal },
-      )
+      const sent = { ...params, ...(wantsSnapshot && { wantsSnapshot }) }
+      this.ports.tracing?.carry(sent, jobs)
+      return this.ports.commit(sent, { ...options, signal })
     }
     try {
       const answer = jobs.length === 0 ? undefined : await this.commits.run(call)

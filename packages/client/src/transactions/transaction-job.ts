@@ -2,6 +2,7 @@ import type { Timers } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import type { AbortListeners } from '../dispatch/abort-listeners'
 import { abortedError } from '../failures'
+import type { CallTrace } from '../tracing/call-trace'
 import type { Run, TransactionBody } from './draft'
 import { bytesOf } from './group-draft'
 import type { KeyUse, Schedulable } from './group-order'
@@ -30,6 +31,7 @@ export class TransactionJob<Result = unknown> implements Schedulable {
   ownMs = 0
   /** Whether its changes are being committed. */
   mayBeApplied = false
+  trace: CallTrace | undefined
   private isWaiting = false
   /** The error with which the job must end, after a timeout or an abort. */
   private reason: CassioError | undefined

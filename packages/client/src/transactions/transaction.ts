@@ -32,6 +32,7 @@ export class TransactionCalls {
       clock,
       timers,
       tuning,
+      tracing: this.caller.tracing,
       aborts: session.aborts,
       nodeCount: () => session.nodeCount,
       read: async (key, options) => {

@@ -30,6 +30,11 @@ export const MessageType = Object.freeze({
    * whose HELLO has `knowsLeaving`.
    */
   LEAVING: 11,
+  /**
+   * u32 id, then a `traceparent`: the request that follows belongs to a trace. Sent only to nodes
+   * that support feature level 4. See `trace-context.ts`.
+   */
+  TRACE: 12,
 
   // Between client and coordinator.
   GET: 16,

@@ -166,6 +166,7 @@ export class Lifecycle {
     await services.acceptor.close()
     services.nodeCalls.close()
     services.transport.repeatedLines.close()
+    const spansSent = parts.tracing?.close()
     await Promise.all([parts.hints.close(), promisesKept, parts.audit.close()])
     await parts.spare.close()
     if (this.isRefused && parts.settings.rejoin) {
@@ -178,6 +179,7 @@ export class Lifecycle {
       else await stamper.close()
     } finally {
       await parts.store.close()
+      if (spansSent !== undefined) await spansSent
     }
     logger.info('stopped', {})
   }

@@ -43,6 +43,7 @@ import { PurgeRecord } from '../replication/replica/purge-record'
 import { RepairCutoffs } from '../replication/replica/repair-cutoffs'
 import { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import { ChangeJournal } from '../replication/watch/change-journal'
+import type { NodeTracing } from '../services/traces/node-tracing'
 import { SpareSpace } from './spare-space'
 
 /**
@@ -83,6 +84,8 @@ export interface NodeParts {
   /** Undefined if the node has no TLS. */
   readonly tls: NodeTls | undefined
   readonly audit: AuditLog
+  /** Undefined if the node exports no traces. */
+  readonly tracing: NodeTracing | undefined
   /** Set if the node is not a member yet. */
   readonly joining: Joining | undefined
 }
@@ -200,6 +203,7 @@ async function openParts(
   const counters = new Counters()
   const carrier = new HintTransport(time, ports.buggify, store)
   try {
+    const tracing = openTracing(settings, identity, ports, counters)
     // A node that has confirmed a level must never announce less.
     checkFeatureLevelMax(dataDirectory, store.featureLevel, settings.featureLevelMax)
     await identity.commit()
@@ -231,8 +235,18 @@ async function openParts(
     local.purges = purges
     local.keep = (promise) => log.keep(promise)
     const calls = new PeerCalls(ports.timers, time)
-    const serial = new SerialService({ store, local, log, stamper, calls, hints, time, ports })
-    const transactionPorts = { ...ports, time, stamper }
+    const serial = new SerialService({
+      store,
+      local,
+      log,
+      stamper,
+      calls,
+      hints,
+      time,
+      ports,
+      tracing,
+    })
+    const transactionPorts = { ...ports, time, stamper, tracing }
     const transactions = new TransactionCoordinator(serial, identity.nodeId, transactionPorts)
     return {
       settings,
@@ -254,12 +268,26 @@ async function openParts(
       transactions,
       damage,
       audit,
+      tracing,
     }
   } catch (error) {
     await stamper?.abandon()
     await store.close()
     throw error
   }
+}
+
+/** Loads the code for traces, if the node has a collector. */
+function openTracing(
+  { traces, advertise: address }: NodeSettings,
+  { nodeId }: NodeIdentity,
+  ports: Ports,
+  counters: Counters,
+): NodeTracing | undefined {
+  if (traces === undefined) return undefined
+  const loaded =
+    require('../services/traces/node-tracing') as typeof import('../services/traces/node-tracing')
+  return new loaded.NodeTracing(traces, { nodeId, address }, ports, counters)
 }
 
 async function openAuditLog(settings: NodeSettings, ports: Ports): Promise<AuditLog> {

@@ -111,6 +111,7 @@ export function connectServices(parts: NodeParts, owner: ServicesOwner): NodeSer
     parts.time,
     parts.settings.answerBytesMax,
     parts.tls,
+    parts.tracing,
   )
   const wiring: Wiring = { parts, transport, owner, all: () => services }
   const replication = connectReplication(wiring)
@@ -133,10 +134,11 @@ export function connectServices(parts: NodeParts, owner: ServicesOwner): NodeSer
 function connectReplication({ parts, transport, all }: Wiring): Replication {
   const { settings, identity, store, local, stamper, counters, calls, carrier, ports, time } = parts
   const { clock, timers, random, logger, buggify, tuning } = ports
-  const { repeatedLines } = transport
-  const inner = { clock, timers, random, logger, repeatedLines, time, buggify, tuning }
+  const { repeatedLines, tracing } = transport
+  const inner = { clock, timers, random, logger, repeatedLines, time, buggify, tuning, tracing }
   const coordinator = new Coordinator(store, local, stamper, counters, settings, inner)
   coordinator.setHints(parts.hints)
+  if (parts.tracing !== undefined) parts.tracing.coordination = coordinator.shared
   time.hybridMs = () => stamper.hybridMs
   const catchUp = (epoch: number) => all().membership.reach(epoch, CATCH_UP_MS)
   const sliceLimits = sliceLimitsOf(inner)

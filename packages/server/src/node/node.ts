@@ -236,6 +236,11 @@ export class Node implements AcceptorOwner, MembershipOwner {
   /** @param login Absent for a caller that has proven the secret. */
   adopt(link: Link, hello: Hello, login?: Login): LinkOwner {
     this.logConnection(hello.role === 'peer' ? 'peer' : 'native', link.connection, login?.user)
+    const session = this.openSession(link, hello, login)
+    return this.parts.tracing?.observe(link, session, hello.role === 'peer') ?? session
+  }
+
+  private openSession(link: Link, hello: Hello, login: Login | undefined): LinkOwner {
     if (hello.role === 'peer') {
       const { replica, membership, gossipService: gossip, nodeCalls: calls } = this.services
       const { time } = this.parts
@@ -325,6 +330,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
 
   onPeerMessage(peer: PeerLink, type: number, buffer: Buffer, from: number, to: number): void {
     const { member } = peer
+    this.parts.tracing?.onPeerMessage(peer, type, buffer, from, to)
     if (type === MessageType.WRITE_ACK) {
       if (this.parts.carrier.onWriteAck(buffer, from, to)) return
       this.coordinator.onWriteAck(member, buffer, from, to)
@@ -335,6 +341,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
   }
 
   onPeerLost(peer: PeerLink): void {
+    this.parts.tracing?.onPeerLost(peer)
     this.parts.calls.onPeerLost(peer)
     this.services.redis.remoteSubscribers.onPeerLost(peer)
     if (peer.member < 0) return

@@ -85,6 +85,9 @@ export class Counters {
   hintsDropped = 0
   /** How often a part of a hint file could not be read. The number of hints in it is unknown. */
   hintsLost = 0
+  /** Spans of traces that the collector has taken, and those that it will never get. */
+  spansExported = 0
+  spansDropped = 0
 
   snapshot(): Record<string, number> {
     return Object.fromEntries(Object.entries(this))

@@ -18,6 +18,7 @@ import { MEMBERS_MAX } from './members-max'
 import { MEMTABLE_BYTES, type MemoryPlan, planMemory, STORE_BYTES } from './memory-plan'
 import { SHORTCUTS } from './shortcuts'
 import { tlsViolations } from './tls-options'
+import { type TraceOptions, traceViolations } from './trace-options'
 
 /** How to run one node. It needs `dataDirectory`, and `members`, `join`, both, or `found`. */
 export interface NodeOptions {
@@ -296,6 +297,8 @@ export interface NodeOptions {
    * The longest pause before a peer is dialled again, in milliseconds. 1 to 600,000; default 2,000.
    */
   readonly backoffMaxMs?: number | undefined
+  /** Sends the spans of traced requests to an OpenTelemetry collector. Default: none are made. */
+  readonly traces?: TraceOptions | undefined
   /** Clock, network, disk and the like. Default: the real ones. */
   readonly ports?: Ports | undefined
   /** Called once if the node has stopped because its disk failed or an invariant was broken. */
@@ -687,6 +690,11 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     optional: true,
     doc: 'Shortcuts that the node does not use: to measure one, or to avoid a bug in it.',
   },
+  traces: {
+    type: 'object',
+    optional: true,
+    doc: 'The collector of traces: { endpoint, headers, resource }. The command reads OTEL_EXPORTER_OTLP_ENDPOINT instead.',
+  },
   ports: {
     type: 'object',
     optional: true,
@@ -717,6 +725,7 @@ export type NodeSettings = {
     | 'tlsNames'
     | 'auditLog'
     | 'onFatal'
+    | 'traces'
     | 'ports'
     ? NodeOptions[Name]
     : Exclude<NodeOptions[Name], undefined>
@@ -896,6 +905,7 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
     violations.push('auditPrefixes needs auditLog, the file to write to')
   }
   violations.push(...tlsViolations(parsed), ...memoryViolations(parsed, options))
+  violations.push(...traceViolations(parsed.traces))
   if (parsed.hedgeMinMs > parsed.hedgeMaxMs) violations.push('hedgeMinMs is above hedgeMaxMs')
   if (parsed.backoffMinMs > parsed.backoffMaxMs) {
     violations.push('backoffMinMs is above backoffMaxMs')

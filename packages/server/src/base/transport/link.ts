@@ -10,6 +10,7 @@ import {
   Pong,
   pack,
 } from '@cassiopeia/protocol'
+import type { LinkTraces } from '../telemetry/tracing'
 import type { Flusher } from './flusher'
 import { type InputBudget, type InputHolder, InputShare } from './input-budget'
 import type { LoopTime } from './loop-time'
@@ -28,13 +29,14 @@ const BORROWED_TYPES: ReadonlySet<number> = new Set([
   MessageType.PUT,
   MessageType.READ,
   MessageType.WRITE,
+  MessageType.TRACE,
 ])
 
 /** The receiver of a link's messages. */
 export interface LinkOwner {
   /**
-   * The owner may keep `buffer`, except with GET, PUT, READ and WRITE. There it is used again after
-   * the call.
+   * The owner may keep `buffer`, except with GET, PUT, READ, WRITE and TRACE. There it is used again
+   * after the call.
    */
   onMessage(type: number, buffer: Buffer, from: number, to: number): void
   /** Called once, whichever side has closed. */
@@ -74,6 +76,8 @@ export class Link implements InputHolder, OutputHolder, Progress {
   lastReceivedMs: number
   /** The size of answers that are still being put together. */
   heldBytes = 0
+  /** Set on the accepted links of a node that exports traces. */
+  traces: LinkTraces | undefined
   /** The link's part of the node's memory for answers. Only links of clients have one. */
   private share: OutputShare | undefined
   /** Its part of the node's memory for large requests. Only links of clients have one. */
@@ -265,7 +269,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
   /** Sends what has been collected, then closes. The owner is not notified. */
   end(): void {
     if (this.closed) return
-    this.connection.writeAll(this.writer.take())
+    this.connection.writeAll(this.takeOutput())
     this.shut()
     this.connection.end()
   }
@@ -287,9 +291,15 @@ export class Link implements InputHolder, OutputHolder, Progress {
   private push(): void {
     const { connection, writer, closed } = this
     if (closed) return
-    connection.writeAll(writer.take())
+    connection.writeAll(this.takeOutput())
     if (connection.bufferedBytes === 0) writer.reuse()
     else writer.abandon()
+  }
+
+  private takeOutput(): Buffer[] {
+    const frames = this.writer.take()
+    this.traces?.onOutput(frames)
+    return frames
   }
 
   private abandon(reason: string): Error {
@@ -300,6 +310,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
   private shut(): void {
     this.closed = true
     this.reader.stop()
+    this.traces?.onClosed()
     this.input?.count(0, 0)
   }
 

@@ -53,6 +53,7 @@ export class PeerCalls {
       const isTaken = peer.whenOpen(body.length, () => {
         peer.use(deadlineMs)
         body.writeDoubleBE(peer.deadlineFor(deadlineMs), Call.deadline)
+        peer.tracing?.onPeerCall(peer, id, method, params, deadlineMs)
         peer.link!.send(MessageType.CALL, body)
       })
       if (!isTaken) throw notConnected(peer)

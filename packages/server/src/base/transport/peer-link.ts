@@ -25,6 +25,7 @@ import {
   VALUE_BYTES_MAX,
   type Welcome,
 } from '@cassiopeia/protocol'
+import type { Tracing } from '../telemetry/tracing'
 import { Backoff } from './backoff'
 import { HeldMessages } from './held-messages'
 import { Link, type LinkLimits, type LinkOwner } from './link'
@@ -75,6 +76,7 @@ export class PeerLink implements LinkOwner {
   /** The latest deadline of a request, or the latest other use, by the monotonic clock. */
   neededUntilMs = 0
   readonly pace: PingPace
+  readonly tracing: Tracing | undefined
   /**
    * The peer has announced that it will stop. It finishes the requests that it has, and new ones go
    * to other nodes.
@@ -145,6 +147,7 @@ export class PeerLink implements LinkOwner {
     this.backoff = new Backoff(options.backoffMinMs, options.backoffMaxMs, ports.random)
     this.held = new HeldMessages(options.limits.outputBytesMax)
     this.pace = new PingPace(options.pingIntervalMs)
+    this.tracing = ports.tracing
   }
 
   /** Whether the link takes messages. */

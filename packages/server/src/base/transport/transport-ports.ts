@@ -6,6 +6,7 @@ import {
   RepeatedLines,
   type Timers,
 } from '@cassiopeia/env'
+import type { Tracing } from '../telemetry/tracing'
 import { Flusher } from './flusher'
 import type { LoopTime } from './loop-time'
 import type { NodeTls } from './node-tls'
@@ -25,6 +26,8 @@ export interface TransportPorts {
   readonly outputBudget: OutputBudget
   /** Undefined if the node has no TLS. */
   readonly tls?: NodeTls | undefined
+  /** Undefined if the node exports no traces. */
+  readonly tracing?: Tracing | undefined
 }
 
 /** @param answerBytesMax The limit for answers that wait for slow clients. */
@@ -33,6 +36,7 @@ export function transportPorts(
   time: LoopTime,
   answerBytesMax: number,
   tls?: NodeTls,
+  tracing?: Tracing,
 ): TransportPorts {
   return {
     network,
@@ -45,5 +49,6 @@ export function transportPorts(
     flusher: new Flusher(timers, { tuning }),
     outputBudget: new OutputBudget(answerBytesMax, timers),
     tls,
+    tracing,
   }
 }

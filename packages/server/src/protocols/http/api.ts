@@ -1,5 +1,6 @@
 import type { HttpRequest, HttpResponse } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
+import type { Tracing } from '../../base/telemetry/tracing'
 import { Login } from '../../cluster/access/login'
 import { needOfRoute } from '../../cluster/access/needs/http'
 import { WaitQueue } from '../../replication/coordinator/wait-queue'
@@ -83,6 +84,9 @@ export class Api {
         }
         const login = this.logins.require(exchange)
         exchange.actAs(login instanceof Login ? login : await login, name)
+        // Only now, so that unknown callers cannot fill the collector or use up the node's spans.
+        const { tracing } = this.node.transport
+        if (tracing !== undefined) trace(exchange, route, tracing)
         checkLimits(exchange)
         checkRoute(exchange, need)
         if (!session.admit()) {
@@ -151,6 +155,23 @@ export class Api {
     }
     exchange.fail(error)
   }
+}
+
+/** Begins the span of a request with a sampled `traceparent`. It has the route, not the path. */
+function trace(exchange: Exchange, { path }: Route, tracing: Tracing): void {
+  const traceparent = exchange.header('traceparent')
+  if (traceparent === undefined) return
+  const { method = '' } = exchange.request
+  const attributes = { 'http.request.method': method, 'http.route': path }
+  const span = tracing.request(`${method} ${path}`, traceparent, attributes)
+  if (span === undefined) return
+  exchange.span = span
+  exchange.whenOver(() => {
+    if (!exchange.isAnswered) return span.fail('CASSIO_CONNECTION')
+    const status = exchange.response.statusCode
+    const failure = status >= 500 && { 'error.type': String(status) }
+    span.end({ 'http.response.status_code': status, ...failure })
+  })
 }
 
 /** @throws CassioError CASSIO_OVERLOADED if the connection has too many requests. */

@@ -49,6 +49,7 @@ import {
   withoutDataTypes,
   writeUint32,
 } from '@cassiopeia/protocol'
+import type { Span } from '../../base/telemetry/tracing'
 import { ClientAccount } from '../../base/transport/client-budget'
 import type { Link, LinkOwner } from '../../base/transport/link'
 import type { Login } from '../../cluster/access/login'
@@ -169,7 +170,11 @@ export class ClientSession implements LinkOwner, Requester {
       if (this.gate.isOpen || to - from < Request.rest) this.serve(type, buffer, from, to)
       else this.wait(type, buffer, from, to)
     } else if (type === MessageType.CALL) this.onCall(buffer.subarray(from, to))
-    else this.abandon(`unexpected message ${type}`)
+    else if (type !== MessageType.TRACE) this.abandon(`unexpected message ${type}`)
+  }
+
+  spanOf(token: number): Span | undefined {
+    return this.link.traces?.spanOf(token)
   }
 
   /** Call it before the node stops. The client sends its requests to other nodes from now on. */
@@ -493,6 +498,7 @@ export class ClientSession implements LinkOwner, Requester {
     let takenBytes = 0
     try {
       const { method, params } = decodeCall(body)
+      link.traces?.onCall(id, method, params)
       // A page's size is unknown until it is read.
       const isScan = method === 'scan' || method === 'scan-by-key'
       const bytes = isScan || method === 'items' || method === 'cut-page' ? PAGE_BYTES_MAX : 0

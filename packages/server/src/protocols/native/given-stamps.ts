@@ -57,6 +57,7 @@ export function putWithStamp(
     onNotFound: () => shared.ports.timers.soon(put),
     onFailed: (_token, error) => requester.onFailed(token, error),
     onWritten() {},
+    spanOf: () => requester.spanOf?.(token),
   }
   const key = cellKey(cell, 0)
   reads.get(reader, token, level, deadlineMs, key, 0, key.length, partition, hash)

@@ -73,7 +73,7 @@ export class PeerSession implements LinkOwner, GossipSender {
       else if (type === MessageType.CALL) this.onCall(body)
       else if (type === MessageType.MAP_CHANGE) membership.changes.onMapChange(body)
       else if (type === MessageType.RAFT) membership.changes.authority.onMessage(this.nodeId, body)
-      // Messages that only later releases know are ignored.
+      // Messages that only later releases know are ignored, and so is TRACE without a collector.
     } catch (error) {
       if (error instanceof CassioError) this.link.reject(error)
       else if (error instanceof RangeError) {
@@ -86,6 +86,7 @@ export class PeerSession implements LinkOwner, GossipSender {
     if (body.length < Call.rest) throw new RangeError('a call is too short')
     const { method, params } = decodeCall(body)
     const id = body.readUInt32BE(Call.id)
+    this.link.traces?.onCall(id, method, params)
     // A call after its deadline is dropped, because the caller has already given up.
     const deadlineMs = body.readDoubleBE(Call.deadline)
     if (!(this.parts.time.nowMs <= deadlineMs)) return

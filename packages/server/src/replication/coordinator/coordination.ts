@@ -28,6 +28,7 @@ import {
   type Verb,
 } from '../../base/telemetry/request-times'
 import { SlowRequests } from '../../base/telemetry/slow-requests'
+import type { Span, Tracing } from '../../base/telemetry/tracing'
 import type { LoopTime } from '../../base/transport/loop-time'
 import { type ClusterView, downCause, quorumOf } from '../../cluster/topology/cluster-view'
 import type { Hints } from '../hints/hints'
@@ -65,6 +66,7 @@ export interface CoordinationPorts {
   readonly logger: Logger
   readonly repeatedLines: RepeatedLines
   readonly time: LoopTime
+  readonly tracing?: Tracing | undefined
 }
 
 /** The wheel's interval. Deadlines and hedges may be noticed this much late. */
@@ -180,6 +182,11 @@ export class Coordination {
   ): void {
     this.note(requester, verb, level, outcomeOf(error), this.ports.time.nowMs)
     requester.onFailed(token, error)
+  }
+
+  /** Returns the span of a request that is traced. */
+  spanOf(requester: Requester, token: number): Span | undefined {
+    return this.ports.tracing === undefined ? undefined : requester.spanOf?.(token)
   }
 
   /** Counts a request that has been answered. */

@@ -8,6 +8,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { MemoryPage } from '../../base/common/memory-pages'
 import { Verb } from '../../base/telemetry/request-times'
+import type { Span } from '../../base/telemetry/tracing'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 import type { PlacedCell } from '../replica/local-replica'
 import type { Slice, SliceAnswer } from '../replica/slice'
@@ -30,6 +31,8 @@ export interface Requester {
    * called then, with the error that the write would have had. Its answer follows.
    */
   readonly onOverdue?: ((token: number, error: CassioError) => void) | undefined
+  /** Returns the span of a request that is traced. */
+  spanOf?(token: number): Span | undefined
   /** @param stamps Contains the write's stamp at offset `at`. Valid during the call only. */
   onWritten(
     token: number,

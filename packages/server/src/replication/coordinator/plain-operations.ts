@@ -46,6 +46,7 @@ export function readAsSerial(
   token: number,
   deadlineMs: number,
 ): void {
+  requester.spanOf?.(token)?.carry(key)
   serial
     .run(key, (keyState) => ({ result: keyState }), deadlineMs, { mayRepeat: true })
     .then(
@@ -88,6 +89,7 @@ export function writeAsSerial(
   const named = typeof tried === 'string' ? { tokens: [tried] } : { tokens: tried, mayRepeat: true }
   const options = { ...named, isRepeat: true, isPlain: true }
   const key = Buffer.from(cellKey(cell, 0))
+  requester.spanOf?.(token)?.carry(key)
   const write = async () => {
     const result = await serial.run(key, operation, deadlineMs, options)
     if (await serial.reach(key, level, deadlineMs)) return result

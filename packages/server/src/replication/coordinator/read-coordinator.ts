@@ -261,7 +261,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     read.core.asked(0)
     const ticket = ticketOf(read.slot, read.sequence)
     const { store } = this.shared
-    readOrShed(store, read.key, 0, read.keyBytes, read.partition, read.hash, this, ticket)
+    const sink = this.shared.spanOf(read.requester, read.token)?.reading(this) ?? this
+    readOrShed(store, read.key, 0, read.keyBytes, read.partition, read.hash, sink, ticket)
   }
 
   /** Asks one more of the other replicas. @returns false if no live one is left. */

@@ -104,7 +104,8 @@ export class SingleReplicaWrites implements WriteSink {
     page?.retain()
     this.size += 1
     this.timer ??= ports.timers.after(POLL_INTERVAL_MS, this.checkDeadlines)
-    const outcome = local.write(WriteMode.write, cell, at, partition, hash, this, number)
+    const sink = this.shared.spanOf(requester, token)?.committing(this) ?? this
+    const outcome = local.write(WriteMode.write, cell, at, partition, hash, sink, number)
     if (outcome === undefined) return
     local.writeLimit(outcome, partition, this.cutoff, 0)
     this.refuse(number, outcome, this.cutoff, 0)

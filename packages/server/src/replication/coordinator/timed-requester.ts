@@ -1,5 +1,6 @@
 import type { LevelCode, RequestTimes, Verb } from '../../base/telemetry/request-times'
 import { Outcome, outcomeOf } from '../../base/telemetry/request-times'
+import type { Span } from '../../base/telemetry/tracing'
 import type { Requester } from './operation'
 
 /**
@@ -16,6 +17,10 @@ export class TimedRequester implements Requester {
     private readonly key: Buffer,
   ) {
     times.begin()
+  }
+
+  spanOf(token: number): Span | undefined {
+    return this.inner.spanOf?.(token)
   }
 
   onWritten(

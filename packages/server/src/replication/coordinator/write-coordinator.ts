@@ -384,7 +384,8 @@ export class WriteCoordinator implements WriteSink {
     const { cell, cellAt, partition, hash, core } = write
     const { local } = this.shared
     const ticket = ticketOf(write.slot, write.sequence)
-    const outcome = local.write(WriteMode.write, cell, cellAt, partition, hash, this, ticket)
+    const sink = this.shared.spanOf(write.requester, write.token)?.committing(this) ?? this
+    const outcome = local.write(WriteMode.write, cell, cellAt, partition, hash, sink, ticket)
     if (outcome === undefined) return
     local.writeLimit(outcome, partition, this.cutoff, 0)
     // The next step is decided once all replicas have been asked.
@@ -482,6 +483,7 @@ export class WriteCoordinator implements WriteSink {
     const stamp = stampText(write.cell, write.stampAt)
     const refusal = this.errorOf(write, 'CASSIO_FAILED')
     const requester = shared.timed(write, key)
+    shared.spanOf(requester, token)?.carry(key)
     const { time } = shared.ports
     const ageMs = Math.max(0, time.wallMs - stampMs(ballot, 0))
     const expectedMs = time.nowMs + Math.max(CELL_WAIT_MS_MIN, PROMISED_ROUND_MS - ageMs)

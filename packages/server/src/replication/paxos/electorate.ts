@@ -11,7 +11,7 @@ import type { SpareReplicas } from './spare-replicas'
 export interface ElectorateParts {
   /** This node's own replica. */
   readonly own: SerialPeer
-  readonly calls: PeerBatches
+  readonly calls: Pick<PeerBatches, 'call'>
   readonly hints: Pick<Hints, 'keep'>
   readonly known: KnownCells
   readonly spares: SpareReplicas

@@ -6,6 +6,7 @@ import {
   momentOf,
   type StampText,
 } from '@cassiopeia/protocol'
+import type { Span } from '../../base/telemetry/tracing'
 import type { ElementSession } from '../headers/element-session'
 import type { Task } from './advance'
 
@@ -13,6 +14,8 @@ import type { Task } from './advance'
 export interface Job {
   readonly task: Task
   readonly deadlineMs: number
+  /** Set if the operation is traced. */
+  readonly span?: Span | undefined
   /** An earlier round may have carried it out. */
   mayBeDone: boolean
   /**
@@ -50,6 +53,10 @@ export class KeyQueue {
   /** Whether any of the operations need not wait for locks. */
   get isUrgent(): boolean {
     return this.jobs.some(({ task, isOver }) => task.seesLocks === true && !isOver)
+  }
+
+  get waiting(): readonly Job[] {
+    return this.jobs
   }
 
   get isEmpty(): boolean {

@@ -26,7 +26,7 @@ interface Waiting {
 }
 
 /** Nodes of all releases accept this many calls in a message. */
-const CALLS_MAX = 256
+export const CALLS_MAX = 256
 
 /**
  * Combines calls that are made to a node at the same moment into one message. This costs little

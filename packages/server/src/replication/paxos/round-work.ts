@@ -32,6 +32,11 @@ export class Work implements RoundWork {
     return this.taken.length === 0
   }
 
+  /** The operations that the round has taken. */
+  get jobs(): readonly Job[] {
+    return this.taken
+  }
+
   get comesBack(): boolean | undefined {
     if (!this.tuning.promisesAhead) return false
     return this.isBusy ? true : undefined

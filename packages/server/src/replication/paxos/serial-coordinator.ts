@@ -14,6 +14,7 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../../base/clock/stamper'
+import type { Span, Tracing } from '../../base/telemetry/tracing'
 import type { Headers } from '../headers/headers'
 import { type HeldLock, Histories, type Task } from './advance'
 import { BusyKeys, showsContention } from './contended-keys'
@@ -35,9 +36,10 @@ import { runSoleRound, type SoleRoundPorts } from './sole-round'
 export interface SerialCoordinatorParts {
   /**
    * Returns the replicas that currently decide on a partition.
+   * @param span Gets a child for each call to them.
    * @throws CassioError if too few are live.
    */
-  readonly electorate: (partition: number) => Electorate
+  readonly electorate: (partition: number, span?: Span) => Electorate
   readonly stamper: Pick<
     Stamper,
     'stamp' | 'whenReady' | 'refusal' | 'servingRefusal' | 'isTooFarAhead' | 'observe'
@@ -57,6 +59,7 @@ export interface SerialCoordinatorParts {
   readonly onRefused?: (key: Buffer) => void
   /** Called each time that an operation has to wait for a transaction. */
   readonly onLocked?: (key: Buffer, lock: KeyLock) => void
+  readonly tracing?: Tracing | undefined
 }
 
 /** How a round has ended. A lock belongs to a transaction that must end first. */
@@ -120,7 +123,7 @@ export class SerialCoordinator {
     const isIdle = queue === undefined
     queue ??= new KeyQueue(Buffer.from(key), name)
     this.queues.set(name, queue)
-    const result = this.add(queue, task, deadlineMs)
+    const result = this.add(queue, task, deadlineMs, this.parts.tracing?.spanOf(key))
     if (isIdle) void this.work(name, queue, partition)
     return result
   }
@@ -157,7 +160,7 @@ export class SerialCoordinator {
     return refusal && withApplied(refusal, isRepeat)
   }
 
-  private add(queue: KeyQueue, task: Task, deadlineMs: number): Promise<unknown> {
+  private add(queue: KeyQueue, task: Task, deadlineMs: number, span?: Span): Promise<unknown> {
     const { timers, time } = this.parts
     return new Promise((resolve, reject) => {
       const end = <Given>(settle: (given: Given) => void) => {
@@ -171,6 +174,7 @@ export class SerialCoordinator {
       const job: Job = {
         task,
         deadlineMs,
+        span,
         mayBeDone: task.isRepeat,
         isOver: false,
         timer: undefined,
@@ -240,7 +244,9 @@ export class SerialCoordinator {
   ): ReturnType<typeof lookUp> {
     const wrongClock = this.refusalFor({ isRepeat: false })
     if (wrongClock !== undefined) throw wrongClock
-    const found = lookUp(key, this.parts.electorate(partition), this.roundPorts)
+    const span = this.parts.tracing?.spanOf(key)?.child('lookup')
+    const found = lookUp(key, this.parts.electorate(partition, span), this.roundPorts)
+    void span?.endWith(found)
     if (deadlineMs === Number.POSITIVE_INFINITY) return found
     const { timers, time } = this.parts
     return new Promise((resolve) => {
@@ -255,15 +261,15 @@ export class SerialCoordinator {
 
   /** @throws CassioError if a further round would fail, too. */
   private async round(queue: KeyQueue, partition: number): Promise<RoundEnd> {
-    const { stamper } = this.parts
+    const { stamper, time, tracing } = this.parts
     const { key, name } = queue
     // The next ballot may have been promised before the clock went wrong.
     if (stamper.servingRefusal !== undefined) throw stamper.servingRefusal
-    const replicas = this.parts.electorate(partition)
+    const trace = tracing && new (tracedRounds().RoundTrace)(tracing, queue.waiting)
+    const replicas = this.parts.electorate(partition, trace?.span)
     const last = this.lastCells.take(name, replicas.version)
     const ballot = last?.next ?? (await this.ballot())
     const history = this.histories.get(name)
-    const { time } = this.parts
     const hash = keyHash(key, 0, key.length)
     const isBusy = this.busy.note(hash, time.nowMs)
     const earlier = last && this.earlierMoment(key, hash, last)
@@ -276,10 +282,13 @@ export class SerialCoordinator {
       last === undefined && this.solePorts.soleReplica(partition) !== undefined
         ? await runSoleRound(key, partition, ballot, work, this.solePorts)
         : undefined
-    const result = await (alone ??
+    const running =
+      alone ??
       (last === undefined
         ? runRound(key, replicas, ballot, work, ports)
-        : runNextRound(key, replicas, last, work, ports)))
+        : runNextRound(key, replicas, last, work, ports))
+    trace?.endWith(running, work)
+    const result = await running
     if (result.state === 'decided') {
       if (result.last !== undefined) this.lastCells.put(name, result.last)
       invariant(result.last === undefined || alone === undefined, 'a sole replica promises nothing')
@@ -352,6 +361,11 @@ export class SerialCoordinator {
       }
     })
   }
+}
+
+/** Loads the code for traces of rounds, which most nodes never need. */
+export function tracedRounds(): typeof import('./traced-rounds') {
+  return require('./traced-rounds')
 }
 
 function closed(isInDoubt: boolean): CassioError {

@@ -18,6 +18,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
+import type { Span, Tracing } from '../../base/telemetry/tracing'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { PeerLink } from '../../base/transport/peer-link'
@@ -37,7 +38,7 @@ import { type PaxosTuning, paxosTuning } from './paxos-tuning'
 import { PeerBatches } from './peer-batches'
 import type { Electorate } from './round'
 import { SERIAL_PEERS } from './serial-calls'
-import { SerialCoordinator } from './serial-coordinator'
+import { SerialCoordinator, tracedRounds } from './serial-coordinator'
 import type { SerialPeer } from './serial-peer'
 import { SerialReplica } from './serial-replica'
 import { SoleReplica } from './sole-replica'
@@ -52,6 +53,7 @@ export interface SerialServiceParts {
   readonly hints: Pick<Hints, 'keep'>
   readonly time: LoopTime
   readonly ports: Pick<Ports, 'timers' | 'random' | 'clock' | 'tuning'>
+  readonly tracing?: Tracing | undefined
 }
 
 /** A member that runs, or may run, a release without atomic operations. */
@@ -159,7 +161,8 @@ export class SerialService {
     })
     this.coordinator = new SerialCoordinator({
       headers: this.headers,
-      electorate: (partition) => this.electorate(partition),
+      electorate: (partition, span) => this.electorate(partition, span),
+      tracing: parts.tracing,
       stamper,
       timers: ports.timers,
       random: ports.random,
@@ -608,17 +611,17 @@ export class SerialService {
   }
 
   /** @throws CassioError CASSIO_UNAVAILABLE. */
-  private electorate(partition: number): Electorate {
+  private electorate(partition: number, span?: Span): Electorate {
     const { hints } = this.parts
     const view = this.view!
     const unsupported = this.findUnsupported(view)
     if (unsupported !== undefined) throw unsupportedError(unsupported)
+    const { own, batches: calls, known, spares } = this
+    const parts = { own, calls, hints, known, spares }
+    if (span === undefined) return electorateOf(view, partition, parts)
     return electorateOf(view, partition, {
-      own: this.own,
-      calls: this.batches,
-      hints,
-      known: this.known,
-      spares: this.spares,
+      ...parts,
+      ...tracedRounds().tracedReplicas(span, parts),
     })
   }
 

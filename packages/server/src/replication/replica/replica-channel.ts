@@ -167,6 +167,7 @@ function begin(
   restBytes: number,
 ): number {
   peer.use(deadlineMs)
+  peer.tracing?.onReplicaRequest(peer, type, slot, sequence, deadlineMs)
   const at = peer.link!.begin(type, ReplicaRequest.rest + restBytes)
   const { buffer } = peer.link!.writer
   writeUint32(buffer, at + ReplicaRequest.slot, slot)

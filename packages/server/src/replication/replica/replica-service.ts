@@ -94,7 +94,8 @@ export class ReplicaService implements WriteSink, ReadSink {
       this.stamper.observe(buffer, cellAt + CELL_STAMP_AT)
       const token = this.remember(link, buffer, from, 0)
       const mode = buffer[from + ReplicaRequest.mode] as WriteMode
-      const outcome = this.local.write(mode, buffer, cellAt, partition, hash, this, token)
+      const sink = link.traces?.spanOfReplica(this.sequences[token]!)?.committing(this) ?? this
+      const outcome = this.local.write(mode, buffer, cellAt, partition, hash, sink, token)
       if (outcome === ReplicaOutcome.promised && mode === WriteMode.hint) {
         this.answerKeptOutHint(token, buffer, cellAt, partition, hash)
       } else if (outcome !== undefined) this.answerUnwritten(token, partition, outcome)
@@ -116,7 +117,8 @@ export class ReplicaService implements WriteSink, ReadSink {
       return
     }
     const token = this.remember(link, buffer, from, buffer[from + ReplicaRequest.mode]!)
-    readOrShed(this.store, buffer, keyAt, to, partition, hash, this, token)
+    const sink = link.traces?.spanOfReplica(this.sequences[token]!)?.reading(this) ?? this
+    readOrShed(this.store, buffer, keyAt, to, partition, hash, sink, token)
   }
 
   /** MUTATE. The buffer is not used again, so the cells need no copies. */

@@ -1,6 +1,7 @@
 import { sleep, tuningOf, within } from '@cassiopeia/env'
 import { CassioError, invariant } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
+import type { Span, Tracing } from '../../base/telemetry/tracing'
 import type { ElementSession } from '../headers/element-session'
 import type { SerialService } from '../paxos/serial-service'
 import { forward } from './forwarding'
@@ -303,6 +304,7 @@ export class TransactionCoordinator {
       return true
     }
     invariant(view.missing.size === 0, 'only runs that have found all their keys are committed')
+    if (this.ports.tracing !== undefined) carrySpans(this.ports.tracing, jobs, view)
     const committed = await this.commits.commit(view, decide, endOf(batch), held)
     if (committed === undefined) {
       for (const job of jobs) job.mayBeDone = false
@@ -356,7 +358,13 @@ export class TransactionCoordinator {
         const done = commit.write(written, elements)
         if (done === undefined) return false
         for (const job of jobs) job.mayBeDone = true
-        await done
+        const keys = this.ports.tracing && jobs.flatMap((job) => [...job.keys.values()])
+        const step = keys && this.ports.tracing?.step('commit', keys)
+        try {
+          await done
+        } finally {
+          step?.end()
+        }
       }
       settle(jobs, run.outcomes)
       // Without a write nothing has waited, and the rest would begin in the same turn.
@@ -479,6 +487,19 @@ export class TransactionCoordinator {
       view.load(key, await this.serial.read(key, deadlineMs))
     })
   }
+}
+
+/** Passes the spans of traced transactions on to the view's copies of their keys. */
+function carrySpans(tracing: Tracing, jobs: readonly Job[], view: TransactionView): void {
+  const spans = new Map<string, Span>()
+  for (const { keys } of jobs) {
+    for (const [name, key] of keys) {
+      const span = tracing.spanOf(key)
+      if (span !== undefined && !spans.has(name)) spans.set(name, span)
+    }
+  }
+  if (spans.size === 0) return
+  for (const { key } of [...view.written, ...view.read]) spans.get(nameOf(key))?.carry(key)
 }
 
 const newRun = (): Run => ({ outcomes: [], missing: [], isSpoiled: false })

@@ -9,6 +9,7 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
+import type { Step, Tracing } from '../../base/telemetry/tracing'
 import type { KeyState } from '../paxos/advance'
 import type { SerialService } from '../paxos/serial-service'
 import { KeyLocks, PATIENCE_MS } from './key-locks'
@@ -55,6 +56,7 @@ export interface CommitPorts {
   readonly time: { readonly nowMs: number; refresh(): number }
   readonly stamper: { readonly hybridMs: number }
   readonly tuning?: Tuning | undefined
+  readonly tracing?: Tracing | undefined
 }
 
 /** A transaction's record, and the keys that it has locked. */
@@ -247,7 +249,9 @@ export class TwoPhaseCommit {
     const others = [...keys].filter(([name]) => !written.has(name))
     invariant(others.length + writes.length === keys.size, 'each written key is locked')
     const unlocked = others.map(([, key]) => this.locks.unlock(key, transaction, undefined))
+    const step = this.step('transaction unlock', writes)
     await Promise.all([this.apply(transaction, writes), ...unlocked])
+    step?.end()
     this.running.delete(transaction)
     if (this.closed) return
     const emptied = this.slots.empty(slot, transaction, writes).catch(() => {})
@@ -286,8 +290,13 @@ export class TwoPhaseCommit {
     deadlineMs: number,
     { onStep }: LockRenewal,
   ): Promise<boolean> {
-    const locked = await all(written, (key) => this.locks.lock(key, lock, deadlineMs).then(onStep))
-    return locked.every((isLocked) => isLocked)
+    const step = this.step('transaction lock', written)
+    try {
+      const locking = (key: SeenKey) => this.locks.lock(key, lock, deadlineMs).then(onStep)
+      return (await all(written, locking)).every((isLocked) => isLocked)
+    } finally {
+      step?.end()
+    }
   }
 
   /**
@@ -332,8 +341,12 @@ export class TwoPhaseCommit {
     writes: readonly KeyWrite[],
     deadlineMs: number,
   ): Promise<boolean> {
+    const step = this.step('transaction commit', writes)
+    // The record's own key outlives the transaction, so another view of it carries the span.
+    const record = step === undefined ? slot : { ...slot, key: slot.key.subarray() }
+    step?.span.carry(record.key)
     try {
-      return await this.slots.decide(slot, transaction, writes, deadlineMs)
+      return await this.slots.decide(record, transaction, writes, deadlineMs)
     } catch (error) {
       while (!this.closed) {
         try {
@@ -344,7 +357,17 @@ export class TwoPhaseCommit {
         }
       }
       throw error
+    } finally {
+      step?.end()
     }
+  }
+
+  /** Begins a step in the traces of the transactions that use these keys. */
+  private step(name: string, used: readonly { readonly key: Buffer }[]): Step | undefined {
+    return this.ports.tracing?.step(
+      name,
+      used.map(({ key }) => key),
+    )
   }
 
   private async apply(transaction: StampText, writes: readonly KeyWrite[]): Promise<void> {

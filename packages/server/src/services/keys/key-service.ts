@@ -31,6 +31,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { NodeSettings } from '../../base/common/options'
 import { SERIAL, Verb } from '../../base/telemetry/request-times'
+import type { Span } from '../../base/telemetry/tracing'
 import type { TransportPorts } from '../../base/transport/transport-ports'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Coordinator } from '../../replication/coordinator/coordinator'
@@ -87,7 +88,10 @@ export interface KeyServiceParts {
   readonly forms: CollectionForms
   /** See `NextValuesParts`. */
   readonly isFollowed: (key: Buffer) => boolean
-  readonly transport: Pick<TransportPorts, 'outputBudget' | 'time' | 'timers' | 'tuning'>
+  readonly transport: Pick<
+    TransportPorts,
+    'outputBudget' | 'time' | 'timers' | 'tuning' | 'tracing'
+  >
   readonly notFormed: () => CassioError
   readonly wallMs: () => number
 }
@@ -300,7 +304,7 @@ export class KeyService {
           reject(error)
         }
       }
-      const requester = new PromiseRequester(found, () => {}, reject)
+      const requester = new PromiseRequester(found, () => {}, reject, this.spanOf(key))
       reads.get(requester, 0, level, deadlineMs, key, 0, key.length, partition, hash)
     })
   }
@@ -579,9 +583,13 @@ export class KeyService {
     }
     stamp?.copy(cell, CELL_STAMP_AT)
     return new Promise((resolve, reject) => {
-      const requester = new PromiseRequester(() => {}, resolve, reject)
+      const requester = new PromiseRequester(() => {}, resolve, reject, this.spanOf(key))
       coordinator.writes.put(requester, 0, level, deadlineMs, cell, 0, partition, hash)
     })
+  }
+
+  private spanOf(key: Buffer): Span | undefined {
+    return this.owner.transport.tracing?.spanOf(key)
   }
 
   private locate(key: Buffer): { hash: number; partition: number } {
@@ -637,7 +645,12 @@ class PromiseRequester implements Requester {
     private readonly found: (borrowed: FoundValue | undefined) => void,
     private readonly written: (receipt: WriteReceipt) => void,
     readonly failed: (error: Error) => void,
+    private readonly span: Span | undefined,
   ) {}
+
+  spanOf(): Span | undefined {
+    return this.span
+  }
 
   onWritten(
     _token: number,

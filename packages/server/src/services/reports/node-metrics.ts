@@ -48,6 +48,12 @@ export const NODE_METRICS: readonly Metric[] = [
     'Requests dropped because they arrived after their deadline.',
     ({ status }) => status.counters.expired,
   ),
+  counter(
+    'cassiopeia_trace_spans',
+    "Spans of traces, by outcome: exported, or dropped for a limit or the collector's failure.",
+    ({ status: { counters } }) =>
+      by('outcome', { exported: counters.spansExported ?? 0, dropped: counters.spansDropped ?? 0 }),
+  ),
   gauge(
     'cassiopeia_client_connections',
     'Connected clients, over all protocols.',

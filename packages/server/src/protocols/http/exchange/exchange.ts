@@ -1,5 +1,6 @@
 import type { HttpRequest, HttpResponse } from '@cassiopeia/env'
 import { CassioError, type Permissions } from '@cassiopeia/protocol'
+import type { Span } from '../../../base/telemetry/tracing'
 import type { Login } from '../../../cluster/access/login'
 import { EVENTS, eventText, isSentAsEvent } from './event-stream'
 import { CallerGone, type HttpSession } from './http-session'
@@ -30,6 +31,8 @@ export class Exchange {
   private checked: Permissions | undefined
   /** The route's name, for errors and the audit log. It is set along with `login`. */
   what = ''
+  /** Set if the request is traced. Its keys must carry the span. */
+  span: Span | undefined
   /** Called when the caller's permissions may have changed. */
   onPermissions: (() => void) | undefined
   /** Whether the answer is a stream of events, in which problems are sent too. */

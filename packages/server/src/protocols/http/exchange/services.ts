@@ -86,5 +86,6 @@ export function keyIn(exchange: Exchange): Buffer {
   const key = decodePercent(exchange.pathVariables.rest ?? exchange.pathVariables.key ?? '')
   checkSizes(key)
   checkNotColocated(key)
+  exchange.span?.carry(key)
   return key
 }

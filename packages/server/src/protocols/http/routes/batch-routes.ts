@@ -73,6 +73,7 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
       const lineOf = (result: object) => `${json.write(result)}\n`
       const { body, deadlineMs } = await services.receive(exchange, BODY_BYTES_MAX, timeout)
       const operations = parseOperations(body, node.wallMs(), json)
+      if (exchange.span !== undefined) for (const { key } of operations) exchange.span.carry(key)
       const changes = operations.some((each) => each.do !== 'get')
       if (changes) checkNotReadOnlyToken(exchange)
       exchange.require(() => {

@@ -1,0 +1,106 @@
+import {
+  CassioError,
+  consistencyName,
+  encodeTrace,
+  type FrameWriter,
+  isConsistencyCode,
+  MessageType,
+  parseAddress,
+  parseTraceparent,
+  type TraceContext,
+} from '@cassiopeia/protocol'
+import type { Attempt } from '../dispatch/operation'
+import type { ClientSpan, ClientTracer } from './tracer'
+
+/** `SpanKind.CLIENT` and `SpanStatusCode.ERROR` of `@opentelemetry/api`. */
+const KIND_CLIENT = 2
+const STATUS_ERROR = 2
+
+/**
+ * The span of one call, with OpenTelemetry's attributes for databases. It has no key, no value and
+ * no message of an error. A tracer that throws costs the span, but never the call.
+ * @see https://opentelemetry.io/docs/specs/semconv/database/database-spans/
+ */
+export class CallTrace {
+  /** How many keys a batch has. */
+  batchSize = 0
+  private span: ClientSpan | undefined
+  /** Undefined unless the call is sampled, and has not ended. */
+  private context: TraceContext | undefined
+  private requests = 0
+  private last: Attempt | undefined
+
+  constructor(tracer: ClientTracer, name: string) {
+    const attributes = { 'db.system.name': 'cassiopeia', 'db.operation.name': name }
+    try {
+      this.span = tracer.startSpan(name, { kind: KIND_CLIENT, attributes })
+      const { traceId, spanId, traceFlags } = this.span.spanContext()
+      // Without an SDK, the API's tracer returns ids that are all zeros.
+      if (traceFlags & 1)
+        this.context = parseTraceparent(`00-${traceId}-${spanId}-01`.toLowerCase())
+    } catch {}
+  }
+
+  get isSampled(): boolean {
+    return this.context !== undefined
+  }
+
+  /** Call it right before a request of this call is written. */
+  onSend(attempt: Attempt, writer: FrameWriter): void {
+    if (this.context === undefined) return
+    this.requests += 1
+    this.last = attempt
+    if (!attempt.connection.takesTraces) return
+    writer.write(MessageType.TRACE, encodeTrace(attempt.id, this.context))
+  }
+
+  /**
+   * Runs the call, and ends the span with it.
+   * @returns a new promise, so that a rejection that the caller ignores is still reported.
+   */
+  run<Result>(call: () => Promise<Result>): Promise<Result> {
+    const onFailed = (error: unknown): never => {
+      this.end(error instanceof CassioError ? error.code : nameOf(error))
+      throw error
+    }
+    try {
+      return call().then((result) => {
+        this.end(undefined)
+        return result
+      }, onFailed)
+    } catch (error) {
+      return onFailed(error)
+    }
+  }
+
+  private end(errorType: string | undefined): void {
+    const { span, last } = this
+    this.context = undefined
+    this.last = undefined
+    if (span === undefined) return
+    try {
+      if (last !== undefined) {
+        const { host, port } = parseAddress(last.connection.address)
+        const { body, level } = last.operation
+        span.setAttribute('server.address', host)
+        span.setAttribute('server.port', port)
+        span.setAttribute('cassiopeia.requests', this.requests)
+        if (body.type !== MessageType.CALL && isConsistencyCode(level)) {
+          span.setAttribute('cassiopeia.consistency', consistencyName(level))
+        }
+      }
+      if (this.batchSize > 1) span.setAttribute('db.operation.batch.size', this.batchSize)
+      if (errorType !== undefined) {
+        span.setAttribute('error.type', errorType)
+        if (errorType.startsWith('CASSIO_')) span.setAttribute('db.response.status_code', errorType)
+        span.setStatus({ code: STATUS_ERROR })
+      }
+      span.end()
+    } catch {}
+  }
+}
+
+/** The class of an error. `_OTHER` is OpenTelemetry's name for an unknown one. */
+function nameOf(error: unknown): string {
+  return (error instanceof Error && error.constructor.name) || '_OTHER'
+}

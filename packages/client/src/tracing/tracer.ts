@@ -1,0 +1,23 @@
+/**
+ * The part of OpenTelemetry's `Tracer` that a client uses. Pass `trace.getTracer('cassiopeia')` of
+ * `@opentelemetry/api`.
+ */
+export interface ClientTracer {
+  /** Begins a span under the one that is active. */
+  startSpan(
+    name: string,
+    options: { kind: number; attributes: Record<string, string | number> },
+  ): ClientSpan
+}
+
+/** The part of OpenTelemetry's `Span` that a client uses. */
+export interface ClientSpan {
+  /** The ids that nodes get, if `traceFlags` says that the trace is sampled. */
+  spanContext(): { traceId: string; spanId: string; traceFlags: number }
+  /** Sets an attribute. */
+  setAttribute(name: string, value: string | number): unknown
+  /** Marks the call as failed. */
+  setStatus(status: { code: number }): unknown
+  /** Called when the call has settled. */
+  end(): void
+}

@@ -1,0 +1,106 @@
+import type { ControlMethod, TraceContext } from '@cassiopeia/protocol'
+import type { ReadSink, WriteSink } from '@cassiopeia/storage'
+
+/**
+ * The hooks by which a node's parts report to its traces. This file has only types. The code is in
+ * `services/traces`, and a node without a collector neither loads it nor has a `Tracing`.
+ *
+ * Hooks only observe. They add no wait and choose no path, so a traced request is served exactly
+ * like any other. A request's span is found again in two ways:
+ *
+ * - A plain read or write has a requester and a token: `Requester.spanOf`.
+ * - Everything else has a key, whose buffer belongs to one request and is passed down through all
+ *   layers and waits. The buffer *carries* the span: `Span.carry` and `Tracing.spanOf`. A copy of
+ *   the key carries nothing, so the worst outcome is a missing span.
+ *
+ * Rejected: `AsyncLocalStorage`, which slows every promise of the process, and would give a round
+ * that serves many requests to the one that happened to begin it.
+ */
+
+/** Never a key, a value, or the message of an error, which may quote them. */
+export type SpanAttributes = Readonly<Record<string, string | number>>
+
+/** A timed step of a traced request. It is exported when it ends. */
+export interface Span extends TraceContext {
+  /** @returns undefined if the node has begun too many spans. */
+  child(name: string, attributes?: SpanAttributes): Span | undefined
+  /** Work on this object belongs to this span from now on, unless another span has it. */
+  carry(carrier: object): void
+  /** Only the first call counts. */
+  end(attributes?: SpanAttributes): void
+  /** Ends the span as failed. @param type A code, such as CASSIO_TIMEOUT. */
+  fail(type: string): void
+  /** Ends the span when `work` settles. @returns `work`. */
+  endWith<Work extends Promise<unknown>>(work: Work): Work
+  /** Returns a sink that also records the store's commit of one cell, as a child of this span. */
+  committing(sink: WriteSink): WriteSink
+  /** The same for one read. */
+  reading(sink: ReadSink): ReadSink
+}
+
+/** One span for each traced request that takes part in a step. */
+export interface Step {
+  /** The first of the spans. */
+  readonly span: Span
+  end(attributes?: SpanAttributes): void
+}
+
+/** The part of a `PeerLink` that traces use. */
+export interface TracedPeer {
+  readonly name: string
+  readonly link: { send(type: number, body: Uint8Array): void } | undefined
+}
+
+/** The traced requests that have arrived on one connection, and are not answered yet. */
+export interface LinkTraces {
+  /** The span of a GET, PUT or CALL. */
+  spanOf(id: number): Span | undefined
+  /** The span of a WRITE or READ. */
+  spanOfReplica(sequence: number): Span | undefined
+  /** Names the span of a CALL that has been decoded, and lets its keys carry it. */
+  onCall(id: number, method: string, params: unknown): void
+  /** Ends the spans of the requests that these frames answer. */
+  onOutput(frames: readonly Buffer[]): void
+  onClosed(): void
+}
+
+export interface Tracing {
+  /** Begins the span of an HTTP request. @returns undefined unless `traceparent` is sampled. */
+  request(name: string, traceparent: string, attributes: SpanAttributes): Span | undefined
+  /** Reads the monotonic clock, without the effects of `LoopTime.refresh`. */
+  nowMs(): number
+  /** The span that an object carries, or its nearest ancestor that has not ended. */
+  spanOf(carrier: object): Span | undefined
+  /**
+   * Begins a step of all requests whose spans these keys carry. The keys carry the step's spans
+   * until it ends. @returns undefined if none is traced.
+   */
+  step(name: string, keys: Iterable<Buffer>): Step | undefined
+  /**
+   * Records a step that a request has shared with others, and that has just ended.
+   * @param lead The span that has the step's children, if any.
+   */
+  shared(
+    parent: Span,
+    name: string,
+    beganMs: number,
+    lead: Span | undefined,
+    attributes: SpanAttributes,
+  ): void
+  /** Call it right before a WRITE or READ is written to the peer's open link. */
+  onReplicaRequest(
+    peer: TracedPeer,
+    type: number,
+    slot: number,
+    sequence: number,
+    deadlineMs: number,
+  ): void
+  /** The same for a CALL. */
+  onPeerCall(
+    peer: TracedPeer,
+    id: number,
+    method: ControlMethod,
+    params: unknown,
+    deadlineMs: number,
+  ): void
+}

@@ -1,0 +1,191 @@
+import type { Ports } from '@cassiopeia/env'
+import {
+  type ControlMethod,
+  encodeTrace,
+  FeatureLevel,
+  featureLevelOf,
+  MessageType,
+  parseAddress,
+  parseTraceparent,
+  REQUEST_TRACES_MAX,
+  wrongOptions,
+} from '@cassiopeia/protocol'
+import type { Counters } from '../../base/common/counters'
+import type { TraceOptions } from '../../base/common/trace-options'
+import { VERSION } from '../../base/common/version'
+import type { Span, SpanAttributes, Step, TracedPeer, Tracing } from '../../base/telemetry/tracing'
+import type { Link, LinkOwner } from '../../base/transport/link'
+import type { Coordination } from '../../replication/coordinator/coordination'
+import { type BatchedCall, CALLS_MAX } from '../../replication/paxos/peer-batches'
+import { OpenRequests, replicaId } from './open-requests'
+import { type NodeSpan, SpanKind, SpanSource } from './span'
+import { SpanExporter } from './span-exporter'
+import { keysIn, TRACED_REQUESTS, TracedLink } from './traced-link'
+
+/**
+ * The traces of a node that has a collector. `base/telemetry/tracing.ts` explains the hooks.
+ *
+ * - `traced-link` begins the spans of requests that arrive, and this class those of requests to
+ *   other nodes. `open-requests` ends both kinds when their answers pass.
+ * - `span` has the spans, and limits how many begin.
+ * - `span-exporter` sends them, in the form of `otlp-json`.
+ *
+ * A node begins no trace itself: its callers decide which requests are sampled.
+ */
+export class NodeTracing implements Tracing {
+  /** Set once the node's services are built. */
+  coordination: Pick<Coordination, 'operations' | 'view'> | undefined
+  private readonly exporter: SpanExporter
+  private readonly source: SpanSource
+  private readonly open: OpenRequests
+
+  /** @throws CassioError CASSIO_CONFIG if the ports cannot send HTTP requests. */
+  constructor(
+    options: TraceOptions,
+    node: { readonly nodeId: string; readonly address: string },
+    ports: Ports,
+    counters: Counters,
+  ) {
+    if (ports.http === undefined) throw wrongOptions('node', ['traces needs ports with http'])
+    const resource = {
+      'service.name': 'cassiopeia',
+      'service.version': VERSION,
+      'service.instance.id': node.nodeId,
+      'cassiopeia.node.address': node.address,
+      ...options.resource,
+    }
+    this.exporter = new SpanExporter(options, resource, ports.http, ports, counters)
+    this.source = new SpanSource(ports.clock, ports.random, this.exporter)
+    this.open = new OpenRequests(ports.clock, ports.timers, (count) => {
+      this.exporter.onDropped(count)
+    })
+  }
+
+  /** Traces the requests of an accepted connection. @returns the link's owner. */
+  observe(link: Link, session: LinkOwner, isPeer: boolean): LinkOwner {
+    const parentsMax = isPeer ? CALLS_MAX : REQUEST_TRACES_MAX
+    const traced = new TracedLink(session, this.source, this.open, parentsMax)
+    link.traces = traced
+    return traced
+  }
+
+  request(name: string, traceparent: string, attributes: SpanAttributes): Span | undefined {
+    const parent = parseTraceparent(traceparent)
+    const span = parent && this.source.request(name, parent)
+    if (span !== undefined) Object.assign(span.attributes, attributes)
+    return span
+  }
+
+  nowMs(): number {
+    return this.source.clock.monotonicMs()
+  }
+
+  spanOf(carrier: object): NodeSpan | undefined {
+    return this.source.carried.get(carrier)?.open
+  }
+
+  step(name: string, keys: Iterable<Buffer>): Step | undefined {
+    const children = new Map<NodeSpan, NodeSpan | undefined>()
+    for (const key of keys) {
+      const parent = this.spanOf(key)
+      // A key may be listed twice.
+      if (parent === undefined || children.get(parent.parent as NodeSpan) === parent) continue
+      if (!children.has(parent)) children.set(parent, parent.child(name))
+      this.source.carried.set(key, children.get(parent) ?? parent)
+    }
+    const spans = [...children.values()].flatMap((span) => span ?? [])
+    if (spans.length === 0) return undefined
+    for (const span of spans.slice(1)) span.link = spans[0]
+    const end = (attributes?: SpanAttributes) => {
+      for (const span of spans) span.end(attributes)
+    }
+    return { span: spans[0]!, end }
+  }
+
+  shared(
+    parent: Span,
+    name: string,
+    beganMs: number,
+    lead: Span | undefined,
+    attributes: SpanAttributes,
+  ): void {
+    const span = (parent as NodeSpan).child(name)
+    if (span === undefined) return
+    span.beganMs = Math.max(beganMs, (parent as NodeSpan).beganMs)
+    span.link = lead
+    span.end(attributes)
+  }
+
+  onReplicaRequest(
+    peer: TracedPeer,
+    type: number,
+    slot: number,
+    sequence: number,
+    deadlineMs: number,
+  ): void {
+    const operation = this.coordination?.operations.find(slot, sequence)
+    const parent = operation?.requester.spanOf?.(operation.token) as NodeSpan | undefined
+    if (parent === undefined) return
+    const span = parent.child(TRACED_REQUESTS.get(type)!.name, addressOf(peer), SpanKind.client)
+    if (span !== undefined) this.announce(peer, sequence, replicaId(sequence), [span], deadlineMs)
+  }
+
+  onPeerCall(
+    peer: TracedPeer,
+    id: number,
+    method: ControlMethod,
+    params: unknown,
+    deadlineMs: number,
+  ): void {
+    const calls: readonly BatchedCall[] =
+      method === 'serial-many' ? (params as { calls: BatchedCall[] }).calls : [[method, params]]
+    const spans: NodeSpan[] = []
+    for (const [name, each] of calls) {
+      const span = this.parentOf(each)?.child(name, addressOf(peer), SpanKind.client)
+      if (span !== undefined) spans.push(span)
+    }
+    if (spans.length > 0) this.announce(peer, id, id, spans, deadlineMs)
+  }
+
+  /** Called with each message on a connection that this node has dialled. */
+  onPeerMessage(peer: TracedPeer, type: number, buffer: Buffer, from: number, to: number): void {
+    this.open.onMessage(peer, type, buffer, from, to)
+  }
+
+  onPeerLost(peer: TracedPeer): void {
+    this.open.onClosed(peer)
+  }
+
+  /** Ends the spans that wait for answers, and exports what it can. Never rejects. */
+  close(): Promise<void> {
+    this.open.close()
+    return this.exporter.close()
+  }
+
+  /** A round's call carries its span, even after the round. A forwarded call has keys that do. */
+  private parentOf(params: unknown): NodeSpan | undefined {
+    if (typeof params !== 'object' || params === null) return undefined
+    const own = this.source.carried.get(params)
+    if (own !== undefined) return own
+    const isKeyed = 'command' in params || 'reads' in params
+    const [key] = isKeyed ? keysIn(params) : []
+    return key && this.spanOf(key)
+  }
+
+  private announce(
+    peer: TracedPeer,
+    wireId: number,
+    id: number,
+    spans: readonly NodeSpan[],
+    deadlineMs: number,
+  ): void {
+    if (!this.open.add(peer, id, spans, deadlineMs)) return
+    if (featureLevelOf(this.coordination?.view?.map) < FeatureLevel.traces) return
+    for (const span of spans) peer.link!.send(MessageType.TRACE, encodeTrace(wireId, span))
+  }
+}
+
+function addressOf({ name }: TracedPeer): SpanAttributes {
+  const { host, port } = parseAddress(name)
+  return { 'server.address': host, 'server.port': port }
+}

@@ -1,0 +1,133 @@
+import type { Clock, Timer, Timers } from '@cassiopeia/env'
+import {
+  decodeFault,
+  invariant,
+  isRefusal,
+  MessageType,
+  ReplicaAnswer,
+  ReplicaOutcome,
+  Reply,
+  readUint32,
+} from '@cassiopeia/protocol'
+import type { NodeSpan } from './span'
+
+/** The most spans of a node that wait for answers. Further ones are dropped. */
+export const OPEN_SPANS_MAX = 4_000
+/** An answer may follow a request's deadline by this much, as that of an overdue write does. */
+const GRACE_MS = 2_000
+/** The longest time limit of a request. Callers may send any deadline. */
+const REQUEST_MS_MAX = 600_000
+const SWEEP_INTERVAL_MS = 1_000
+
+const OUTCOMES: ReadonlyMap<number, string> = new Map(
+  Object.entries(ReplicaOutcome).map(([name, code]) => [code, name]),
+)
+const ANSWERS: ReadonlySet<number> = new Set([
+  ...[MessageType.FOUND, MessageType.NOT_FOUND, MessageType.WRITTEN],
+  ...[MessageType.RESULT, MessageType.FAULT],
+])
+
+interface OpenRequest {
+  /** A request that serves several traced calls has a span for each. */
+  readonly spans: readonly NodeSpan[]
+  readonly untilMs: number
+}
+
+/** The id of a WRITE or READ among the calls of its connection, whose ids have 32 bits. */
+export function replicaId(sequence: number): number {
+  return 2 ** 32 + sequence
+}
+
+/**
+ * The traced requests, to and from this node, that are not answered yet. Their spans end when the
+ * answer passes on the wire, so no way of answering or refusing a request can be missed. Without an
+ * answer they end with the connection, or soon after the deadline.
+ */
+export class OpenRequests {
+  private readonly connections = new Map<object, Map<number, OpenRequest>>()
+  private size = 0
+  private timer: Timer | undefined
+
+  constructor(
+    private readonly clock: Clock,
+    private readonly timers: Timers,
+    private readonly onDropped: (count: number) => void,
+  ) {}
+
+  /** @returns false if the spans were dropped. */
+  add(connection: object, id: number, spans: readonly NodeSpan[], deadlineMs: number): boolean {
+    // Only a faulty caller uses an id twice.
+    if (this.size + spans.length > OPEN_SPANS_MAX || this.get(connection, id) !== undefined) {
+      this.onDropped(spans.length)
+      return false
+    }
+    const limitMs = this.clock.monotonicMs() + REQUEST_MS_MAX
+    const untilMs = (deadlineMs < limitMs ? deadlineMs : limitMs) + GRACE_MS
+    const requests = this.connections.get(connection) ?? new Map<number, OpenRequest>()
+    this.connections.set(connection, requests.set(id, { spans, untilMs }))
+    this.size += spans.length
+    this.timer ??= this.timers.after(SWEEP_INTERVAL_MS, this.sweep)
+    return true
+  }
+
+  hasAny(connection: object): boolean {
+    return this.connections.has(connection)
+  }
+
+  get(connection: object, id: number): readonly NodeSpan[] | undefined {
+    return this.connections.get(connection)?.get(id)?.spans
+  }
+
+  /** Ends the spans of the request that a message answers, if there is one. */
+  onMessage(connection: object, type: number, buffer: Buffer, from: number, to: number): void {
+    if (!this.hasAny(connection)) return
+    const isAck = type === MessageType.WRITE_ACK || type === MessageType.READ_ACK
+    if (isAck && to - from >= ReplicaAnswer.rest) {
+      const id = replicaId(readUint32(buffer, from + ReplicaAnswer.sequence))
+      const code = buffer[from + ReplicaAnswer.outcome]!
+      const outcome = OUTCOMES.get(code) ?? 'unknown'
+      // A promise only turns the write into an atomic operation.
+      const isFailure = isRefusal(code) && code !== ReplicaOutcome.promised
+      for (const span of this.take(connection, id)) {
+        span.end({ 'cassiopeia.outcome': outcome, ...(isFailure && { 'error.type': outcome }) })
+      }
+    } else if (ANSWERS.has(type) && to - from >= Reply.rest) {
+      for (const span of this.take(connection, readUint32(buffer, from + Reply.id))) {
+        if (type === MessageType.FAULT) span.fail(decodeFault(buffer.subarray(from, to)).code)
+        else span.end()
+      }
+    }
+  }
+
+  onClosed(connection: object, code = 'CASSIO_CONNECTION'): void {
+    for (const id of this.connections.get(connection)?.keys() ?? []) {
+      for (const span of this.take(connection, id)) span.fail(code)
+    }
+  }
+
+  close(): void {
+    this.timer?.cancel()
+    for (const connection of this.connections.keys()) this.onClosed(connection, 'CASSIO_CLOSED')
+  }
+
+  private readonly sweep = (): void => {
+    const nowMs = this.clock.monotonicMs()
+    for (const [connection, requests] of this.connections) {
+      for (const [id, { untilMs }] of requests) {
+        if (untilMs > nowMs) continue
+        for (const span of this.take(connection, id)) span.fail('CASSIO_TIMEOUT')
+      }
+    }
+    this.timer = this.size > 0 ? this.timers.after(SWEEP_INTERVAL_MS, this.sweep) : undefined
+  }
+
+  private take(connection: object, id: number): readonly NodeSpan[] {
+    const requests = this.connections.get(connection)
+    const spans = requests?.get(id)?.spans ?? []
+    requests?.delete(id)
+    if (requests?.size === 0) this.connections.delete(connection)
+    this.size -= spans.length
+    invariant(this.size >= 0, 'a request is answered once')
+    return spans
+  }
+}

@@ -1,0 +1,53 @@
+import type { SpanAttributes } from '../../base/telemetry/tracing'
+import type { NodeSpan } from './span'
+
+const STATUS_ERROR = 2
+
+/**
+ * Returns the body of a request that exports spans. In OTLP's JSON, ids are hexadecimal, enums are
+ * numbers, and integers of 64 bits are texts.
+ * @see https://opentelemetry.io/docs/specs/otlp/#json-protobuf-encoding
+ */
+export function encodeSpans(resource: SpanAttributes, spans: readonly NodeSpan[]): Buffer {
+  const scopeSpans = [{ scope: { name: 'cassiopeia' }, spans: spans.map(jsonOf) }]
+  const resourceSpans = [{ resource: { attributes: listOf(resource) }, scopeSpans }]
+  return Buffer.from(JSON.stringify({ resourceSpans }))
+}
+
+/** Returns how many spans a collector has rejected, by the body of its answer to an export. */
+export function rejectedIn(body: Buffer): number {
+  try {
+    const count = Number(JSON.parse(body.toString()).partialSuccess.rejectedSpans)
+    return Number.isSafeInteger(count) && count > 0 ? count : 0
+  } catch {
+    return 0
+  }
+}
+
+function jsonOf(span: NodeSpan): object {
+  const { traceId, spanId, name, kind, attributes, link } = span
+  return {
+    traceId,
+    spanId,
+    parentSpanId: span.parent.spanId,
+    name,
+    kind,
+    startTimeUnixNano: nanoseconds(span.offsetMs + span.beganMs),
+    endTimeUnixNano: nanoseconds(span.offsetMs + span.endedMs!),
+    attributes: listOf(attributes),
+    links: link && [{ traceId: link.traceId, spanId: link.spanId }],
+    status: 'error.type' in attributes ? { code: STATUS_ERROR } : undefined,
+  }
+}
+
+/** A double holds today's time in microseconds exactly, but not in nanoseconds. */
+function nanoseconds(ms: number): string {
+  return `${Math.max(1, Math.round(ms * 1_000))}000`
+}
+
+function listOf(attributes: SpanAttributes): object[] {
+  return Object.entries(attributes).map(([key, value]) => ({
+    key,
+    value: typeof value === 'string' ? { stringValue: value } : { intValue: String(value) },
+  }))
+}

@@ -1,0 +1,171 @@
+import type { Clock, Random } from '@cassiopeia/env'
+import { CassioError, type TraceContext } from '@cassiopeia/protocol'
+import type { ReadSink, WriteSink } from '@cassiopeia/storage'
+import type { Span, SpanAttributes } from '../../base/telemetry/tracing'
+
+/** A node begins at most this many spans in a second, and exports at most as many. */
+export const SPANS_PER_SECOND_MAX = 1_000
+/** New requests leave this many spans to those that have begun, so that traces stay whole. */
+const RESERVED_SPANS = 100
+
+/** The numbers of OTLP. */
+export const SpanKind = Object.freeze({ internal: 1, server: 2, client: 3 })
+export type SpanKind = (typeof SpanKind)[keyof typeof SpanKind]
+
+export interface SpanSink {
+  add(span: NodeSpan): void
+  onDropped(count: number): void
+}
+
+/** Begins the spans of a node, as long as its rate allows. */
+export class SpanSource {
+  /** The span that each key, or each call to a peer, belongs to. */
+  readonly carried = new WeakMap<object, NodeSpan>()
+  private tokens = SPANS_PER_SECOND_MAX
+  private filledMs: number
+  /** The wall clock minus the monotonic clock. */
+  private offsetMs = Number.NEGATIVE_INFINITY
+
+  constructor(
+    readonly clock: Clock,
+    private readonly random: Random,
+    readonly sink: SpanSink,
+  ) {
+    this.filledMs = clock.monotonicMs()
+  }
+
+  /** Begins the span of a request whose parent is in another process. */
+  request(name: string, parent: TraceContext): NodeSpan | undefined {
+    if (!this.takeToken(RESERVED_SPANS)) return undefined
+    return new NodeSpan(this, name, SpanKind.server, parent, this.newId(), this.readOffsetMs())
+  }
+
+  child(name: string, kind: SpanKind, parent: NodeSpan): NodeSpan | undefined {
+    if (!this.takeToken(0)) return undefined
+    return new NodeSpan(this, name, kind, parent, this.newId(), parent.offsetMs)
+  }
+
+  private takeToken(reserved: number): boolean {
+    const nowMs = this.clock.monotonicMs()
+    const earned = ((nowMs - this.filledMs) * SPANS_PER_SECOND_MAX) / 1_000
+    this.tokens = Math.min(SPANS_PER_SECOND_MAX, this.tokens + earned)
+    this.filledMs = nowMs
+    if (this.tokens < reserved + 1) {
+      this.sink.onDropped(1)
+      return false
+    }
+    this.tokens -= 1
+    return true
+  }
+
+  /**
+   * The wall clock has whole milliseconds, and most spans are shorter. Each reading bounds the
+   * offset from both sides, so the estimate converges, and follows when the clock is set.
+   */
+  private readOffsetMs(): number {
+    const beforeMs = this.clock.monotonicMs()
+    const wallMs = this.clock.wallMs()
+    const leastMs = wallMs - this.clock.monotonicMs()
+    this.offsetMs = Math.min(Math.max(this.offsetMs, leastMs), wallMs + 1 - beforeMs)
+    return this.offsetMs
+  }
+
+  private newId(): string {
+    const hex = (word: number) => word.toString(16).padStart(8, '0')
+    return hex(this.random.u32()) + hex(this.random.u32() || 1)
+  }
+}
+
+export class NodeSpan implements Span {
+  readonly traceId: string
+  readonly attributes: Record<string, string | number> = {}
+  /** By the monotonic clock. */
+  beganMs: number
+  endedMs: number | undefined
+  /** The span of another request, which has the children of a step that both have shared. */
+  link: TraceContext | undefined
+
+  constructor(
+    private readonly source: SpanSource,
+    public name: string,
+    readonly kind: SpanKind,
+    readonly parent: TraceContext,
+    readonly spanId: string,
+    /** Turns this span's times into those of the wall clock. */
+    readonly offsetMs: number,
+  ) {
+    this.traceId = parent.traceId
+    this.beganMs = source.clock.monotonicMs()
+  }
+
+  /** This span, or its nearest ancestor on this node that has not ended. */
+  get open(): NodeSpan | undefined {
+    if (this.endedMs === undefined) return this
+    return this.parent instanceof NodeSpan ? this.parent.open : undefined
+  }
+
+  child(
+    name: string,
+    attributes?: SpanAttributes,
+    kind: SpanKind = SpanKind.internal,
+  ): NodeSpan | undefined {
+    const child = this.source.child(name, kind, this)
+    if (child !== undefined) Object.assign(child.attributes, attributes)
+    return child
+  }
+
+  carry(carrier: object): void {
+    const { carried } = this.source
+    if (carried.get(carrier)?.open === undefined) carried.set(carrier, this)
+  }
+
+  end(attributes?: SpanAttributes): void {
+    if (this.endedMs !== undefined) return
+    Object.assign(this.attributes, attributes)
+    this.endedMs = this.source.clock.monotonicMs()
+    this.source.sink.add(this)
+  }
+
+  fail(type: string): void {
+    this.end({ 'error.type': type })
+  }
+
+  endWith<Work extends Promise<unknown>>(work: Work): Work {
+    work.then(
+      () => this.end(),
+      (error) => this.fail(error instanceof CassioError ? error.code : 'CASSIO_INTERNAL'),
+    )
+    return work
+  }
+
+  committing(sink: WriteSink): WriteSink {
+    const span = this.child('commit')
+    if (span === undefined) return sink
+    return {
+      ignoresNewer: sink.ignoresNewer === true,
+      onWritten: (token, newest, at) => {
+        span.end()
+        sink.onWritten(token, newest, at)
+      },
+      onWriteFailed: (token, error) => {
+        span.fail(error.code)
+        sink.onWriteFailed(token, error)
+      },
+    }
+  }
+
+  reading(sink: ReadSink): ReadSink {
+    const span = this.child('store read')
+    if (span === undefined) return sink
+    return {
+      onRead: (token, cell, at) => {
+        span.end()
+        sink.onRead(token, cell, at)
+      },
+      onReadFailed: (token, error) => {
+        span.fail(error.code)
+        sink.onReadFailed(token, error)
+      },
+    }
+  }
+}
