@@ -41,6 +41,9 @@ export class SpanExporter implements SpanSink {
   private readonly aborter = new AbortController()
   private timer: Timer | undefined
   private sending: Promise<void> | undefined
+  /** How often the oldest spans have failed. */
+  private attempts = 0
+  /** Exports that have failed since the last success. */
   private failures = 0
   private closing: Promise<void> | undefined
 
@@ -141,13 +144,16 @@ export class SpanExporter implements SpanSink {
   /** @returns the pause before the next export. */
   private onFailed(batch: readonly NodeSpan[], reason: string, isRetryable: boolean): number {
     this.lines.warn('traces cannot be exported', { collector: this.url.origin, reason })
+    const pauseMs = backoffMs(this.attempts, INTERVAL_MS, PAUSE_MS_MAX)
     this.failures += 1
-    if (!isRetryable || this.failures % ATTEMPTS_MAX === 0) this.remove(batch, batch.length)
-    return isRetryable ? backoffMs(this.failures - 1, INTERVAL_MS, PAUSE_MS_MAX) : 0
+    this.attempts += 1
+    if (!isRetryable || this.attempts === ATTEMPTS_MAX) this.remove(batch, batch.length)
+    return pauseMs
   }
 
   private remove({ length }: readonly NodeSpan[], dropped: number): void {
     this.queue.splice(0, length)
+    this.attempts = 0
     this.counters.spansExported += length - dropped
     this.onDropped(dropped)
   }

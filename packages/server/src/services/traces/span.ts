@@ -1,5 +1,5 @@
 import type { Clock, Random } from '@cassiopeia/env'
-import { CassioError, type TraceContext } from '@cassiopeia/protocol'
+import { CassioError, mix32, type TraceContext } from '@cassiopeia/protocol'
 import type { ReadSink, WriteSink } from '@cassiopeia/storage'
 import type { Span, SpanAttributes } from '../../base/telemetry/tracing'
 
@@ -23,15 +23,18 @@ export class SpanSource {
   readonly carried = new WeakMap<object, NodeSpan>()
   private tokens = SPANS_PER_SECOND_MAX
   private filledMs: number
+  private readonly idSeeds: readonly [number, number]
+  private ids = 0
   /** The wall clock minus the monotonic clock. */
   private offsetMs = Number.NEGATIVE_INFINITY
 
   constructor(
     readonly clock: Clock,
-    private readonly random: Random,
+    random: Random,
     readonly sink: SpanSink,
   ) {
     this.filledMs = clock.monotonicMs()
+    this.idSeeds = [random.u32(), random.u32()]
   }
 
   /** Begins the span of a request whose parent is in another process. */
@@ -70,9 +73,11 @@ export class SpanSource {
     return this.offsetMs
   }
 
+  /** Draws no random number, so that a simulated run is the same whichever requests are traced. */
   private newId(): string {
-    const hex = (word: number) => word.toString(16).padStart(8, '0')
-    return hex(this.random.u32()) + hex(this.random.u32() || 1)
+    this.ids += 1
+    const words = this.idSeeds.map((seed) => mix32((seed + this.ids) >>> 0) >>> 0 || 1)
+    return words.map((word) => word.toString(16).padStart(8, '0')).join('')
   }
 }
 
