@@ -25,7 +25,7 @@ export interface Finished extends Exit {
 
 /** Ours without what would set options of `cassio` behind a test's back. */
 function environment(more: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
-  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('CASSIO_'))
+  const inherited = Object.entries(process.env).filter(([name]) => !/^(CASSIO|OTEL)_/.test(name))
   return { ...Object.fromEntries(inherited), NO_COLOR: '1', ...more }
 }
 
@@ -141,6 +141,8 @@ export class NodeProcess {
   program = CASSIO
   /** Further flags for starts of the build's command, which other versions may not know. */
   flagsOfBuild: readonly string[] = []
+  /** Further variables for its starts. */
+  variables: Readonly<Record<string, string>> = {}
   /** What all starts wrote to standard error, and the latest start to standard output. */
   private logs = ''
   private child: Child | undefined
@@ -162,7 +164,7 @@ export class NodeProcess {
     if (address !== listen) args.push('--advertise', address)
     const child = spawn(process.execPath, [this.program, ...args, ...flags, ...more], {
       cwd: ROOT,
-      env: environment(),
+      env: environment(this.variables),
       stdio: [...NODE_STDIO],
     })
     this.logs += this.child?.stderr ?? ''

@@ -23,7 +23,7 @@
  * - `mirror/` keeps a copy of a prefix current.
  * - `repair-run` repairs all partitions, and `repair-summary` adds up the results.
  *
- * `access` administers users and tokens.
+ * `access` administers users and tokens. `tracing/` gives calls their spans.
  */
 export type {
   Address,

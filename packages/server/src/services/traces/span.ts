@@ -73,7 +73,7 @@ export class SpanSource {
     return this.offsetMs
   }
 
-  /** Draws no random number, so that a simulated run is the same whichever requests are traced. */
+  /** Draws no random number, so that tracing a request changes no other choice of the node. */
   private newId(): string {
     this.ids += 1
     const words = this.idSeeds.map((seed) => mix32((seed + this.ids) >>> 0) >>> 0 || 1)
