@@ -4,7 +4,11 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { type Recorded, spansIn, TestTracer } from '../../packages/server/test/services/traces/support'
+import {
+  type Recorded,
+  spansIn,
+  TestTracer,
+} from '../../packages/server/test/services/traces/support'
 import { releasedClient } from '../formats/mixed-cluster'
 import { unpackReleased } from '../formats/released'
 import { Child, Cluster, startCassio } from '../integration/processes'
@@ -48,45 +52,48 @@ async function startCollector() {
 }
 
 describe('conformance: traces', () => {
-  ;(hasCollector ? test : test.skip)("OpenTelemetry's SDK and collector: show one tree", async () => {
-    const collector = await startCollector()
-    const cluster = await Cluster.plan(cleanup, { flags: FLAGS })
-    const variables = { OTEL_EXPORTER_OTLP_ENDPOINT: collector.endpoint }
-    for (const [i, node] of cluster.nodes.entries()) {
-      node.variables = { ...variables, OTEL_SERVICE_NAME: `db-${i}` }
-    }
-    await cluster.startAll()
-    const client = await cluster.client()
-    for (const address of cluster.addresses) {
-      await until('the level', async () => (await client.status(address)).featureLevel! >= 4)
-    }
-    await client.disconnect()
-    const program = join(__dirname, 'traced-program.js')
-    const environment = { ...variables, CONTACT: cluster.addresses[0]! }
-    const ran = await startCassio([], cleanup, { program, environment }).exited
-    expect(ran).toMatchObject({ code: 0, stderr: '' })
-    // A node that stops sends its last spans.
-    await Promise.all(cluster.nodes.map((node) => node.stop()))
-    for (const node of cluster.nodes) expect(node.allLogs).not.toContain('cannot be exported')
+  ;(hasCollector ? test : test.skip)(
+    "OpenTelemetry's SDK and collector: show one tree",
+    async () => {
+      const collector = await startCollector()
+      const cluster = await Cluster.plan(cleanup, { flags: FLAGS })
+      const variables = { OTEL_EXPORTER_OTLP_ENDPOINT: collector.endpoint }
+      for (const [i, node] of cluster.nodes.entries()) {
+        node.variables = { ...variables, OTEL_SERVICE_NAME: `db-${i}` }
+      }
+      await cluster.startAll()
+      const client = await cluster.client()
+      for (const address of cluster.addresses) {
+        await until('the level', async () => (await client.status(address)).featureLevel! >= 4)
+      }
+      await client.disconnect()
+      const program = join(__dirname, 'traced-program.js')
+      const environment = { ...variables, CONTACT: cluster.addresses[0]! }
+      const ran = await startCassio([], cleanup, { program, environment }).exited
+      expect(ran).toMatchObject({ code: 0, stderr: '' })
+      // A node that stops sends its last spans.
+      await Promise.all(cluster.nodes.map((node) => node.stop()))
+      for (const node of cluster.nodes) expect(node.allLogs).not.toContain('cannot be exported')
 
-    const shows = (text: string) => collector.screen().some((line) => line.includes(text))
-    await until('all services', () => ['checkout', 'db-0', 'db-1', 'db-2'].every(shows))
-    collector.type('\r')
-    await until('the tree', () => shows('Toggle folding'))
-    // The tree has a column for each level, and a duration after each name.
-    const tree = collector.screen().flatMap((line) => {
-      const [, indent, name] = /^││([ └▼]*)([a-z][a-z -]*?) ?(?:\d|\.\.\.|…|│)/.exec(line) ?? []
-      return name === undefined ? [] : `${indent!.length} ${name.trim()}`
-    })
-    const depth = Number.parseInt(tree[0]!, 10)
-    const at = (level: number, name: string) => `${depth + level} ${name}`
-    const write = tree.slice(0, tree.indexOf(at(1, 'update')))
-    expect(write.sort()).toEqual([
-      ...[at(0, 'checkout'), at(1, 'set'), at(2, 'put'), at(3, 'commit')],
-      ...[at(3, 'replica write'), at(4, 'replica write'), at(5, 'commit')].flatMap((s) => [s, s]),
-    ])
-    expect(tree.join()).toMatch(/\d round,.*\d serial-prepare,.*\d serial-accept/)
-  })
+      const shows = (text: string) => collector.screen().some((line) => line.includes(text))
+      await until('all services', () => ['checkout', 'db-0', 'db-1', 'db-2'].every(shows))
+      collector.type('\r')
+      await until('the tree', () => shows('Toggle folding'))
+      // The tree has a column for each level, and a duration after each name.
+      const tree = collector.screen().flatMap((line) => {
+        const [, indent, name] = /^││([ └▼]*)([a-z][a-z -]*?) ?(?:\d|\.\.\.|…|│)/.exec(line) ?? []
+        return name === undefined ? [] : `${indent!.length} ${name.trim()}`
+      })
+      const depth = Number.parseInt(tree[0]!, 10)
+      const at = (level: number, name: string) => `${depth + level} ${name}`
+      const write = tree.slice(0, tree.indexOf(at(1, 'update')))
+      expect(write.sort()).toEqual([
+        ...[at(0, 'checkout'), at(1, 'set'), at(2, 'put'), at(3, 'commit')],
+        ...[at(3, 'replica write'), at(4, 'replica write'), at(5, 'commit')].flatMap((s) => [s, s]),
+      ])
+      expect(tree.join()).toMatch(/\d round,.*\d serial-prepare,.*\d serial-accept/)
+    },
+  )
 
   test('a released node, one with a collector and one without: all serve both SDKs', async () => {
     const spans: Recorded[] = []
@@ -128,10 +135,14 @@ describe('conformance: traces', () => {
 
     // The bundle runs a module's code in a function that has the name of its file.
     const modules = coverages.map((directory) => {
-      const text = readdirSync(directory).map((name) => readFileSync(join(directory, name))).join()
+      const text = readdirSync(directory)
+        .map((name) => readFileSync(join(directory, name)))
+        .join()
       return text.match(/[\w-]*trac[\w/-]*\.ts(?=","ranges":\[\{[^}]*"count":[1-9])/g) ?? []
     })
     expect(modules[0]).toContain('traces/node-tracing.ts')
-    expect(modules[1]!.filter((name) => name !== 'trace-context.ts' && name !== 'trace-options.ts')).toEqual([])
+    expect(
+      modules[1]!.filter((name) => name !== 'trace-context.ts' && name !== 'trace-options.ts'),
+    ).toEqual([])
   })
 })

@@ -23,8 +23,18 @@ describe('client: tracer', () => {
     return withClient({ tracer }, async (client) => {
       expect(await spansOf(client.withPrefix('p/').set('a', 1))).toEqual(['set'])
       expect(await spansOf(client.ttl('p/a'))).toEqual(['ttl'])
-      expect(await spansOf(client.setMany([['p/b', 1], ['p/c', 2]]))).toEqual(['setMany'])
-      expect(await spansOf(client.update('p/a', () => client.get('p/b')))).toEqual(['get', 'update'])
+      expect(
+        await spansOf(
+          client.setMany([
+            ['p/b', 1],
+            ['p/c', 2],
+          ]),
+        ),
+      ).toEqual(['setMany'])
+      expect(await spansOf(client.update('p/a', () => client.get('p/b')))).toEqual([
+        'get',
+        'update',
+      ])
       const nested = client.transaction(async (t) => [await client.has('x'), await t.get('p/a')])
       expect(await spansOf(nested)).toEqual(['has', 'transaction'])
       expect(await spansOf(client.status())).toEqual(['status'])

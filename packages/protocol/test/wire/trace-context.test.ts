@@ -65,7 +65,10 @@ describe('trace context', () => {
     const expected: unknown[] = []
     for (let i = 0; i < amount(5_000); i += 1) {
       const id = random.u32()
-      const ids = { traceId: random.bytes(16).toString('hex'), spanId: random.bytes(8).toString('hex') }
+      const ids = {
+        traceId: random.bytes(16).toString('hex'),
+        spanId: random.bytes(8).toString('hex'),
+      }
       const whole = encodeTrace(id, ids)
       const later = whole.toString('latin1', 6).concat(random.pick(['', '-', '-later']))
       const text = damaged(random, random.chance(0.7) ? whole.toString('latin1', 4) : `cc${later}`)

@@ -100,7 +100,10 @@ describe('traces: the tree of spans', () => {
       ])
 
       const [batch, ...others] = await traced(() =>
-        client.getMany(Array.from({ length: 150 }, (_, i) => `private-${i}`), { consistency: 'ONE' }),
+        client.getMany(
+          Array.from({ length: 150 }, (_, i) => `private-${i}`),
+          { consistency: 'ONE' },
+        ),
       )
       expect([batch!.attributes['db.operation.batch.size'], others]).toEqual([150, []])
       expect(namesIn(batch!, collector).filter((name) => name === 'get')).toHaveLength(150)
@@ -141,7 +144,11 @@ describe('traces: the tree of spans', () => {
         tracer.isSampled = false
         const first = client.update<number>('shared', add)
         tracer.isSampled = true
-        await Promise.all([first, client.update<number>('shared', add), client.update<number>('shared', add)])
+        await Promise.all([
+          first,
+          client.update<number>('shared', add),
+          client.update<number>('shared', add),
+        ])
       })
       const requests = calls.map((call) => namesIn(call, collector).includes('serial'))
       expect(requests).toEqual([false, true, true])
@@ -150,7 +157,9 @@ describe('traces: the tree of spans', () => {
       for (const call of counts) expect(namesIn(call, collector)).toContain('round')
       expect(collector.spans.some(({ name, links }) => name === 'round' && links)).toBe(true)
 
-      const many = await traced(() => Promise.all([...'abcdefgh'].map((key) => client.increment(key))))
+      const many = await traced(() =>
+        Promise.all([...'abcdefgh'].map((key) => client.increment(key))),
+      )
       expect(many.flatMap((call) => namesIn(call, collector))).toContain('serial-many')
     }))
 
@@ -173,7 +182,8 @@ describe('traces: the tree of spans', () => {
       await cluster.advance(15_000)
       const unanswered = collector.spans.filter(({ status }) => status !== undefined)
       expect(unanswered.length).toBeGreaterThan(0)
-      for (const { attributes } of unanswered) expect(attributes['server.address']).toBe('1.invalid')
+      for (const { attributes } of unanswered)
+        expect(attributes['server.address']).toBe('1.invalid')
       cluster.resume(0)
     }))
 
@@ -205,7 +215,10 @@ describe('traces: requests are served as without them', () => {
         note('add again', client.increment('n', 10)),
         note('wrong', client.increment('a')),
         note('absent', client.set('once', i, { ifAbsent: true }).then(stampOf)),
-        note('update', client.update<number>('u', (n = 0) => n + 1)),
+        note(
+          'update',
+          client.update<number>('u', (n = 0) => n + 1),
+        ),
         note('touch', client.touch('once', { ttlMs: 60_000 })),
         note(
           'transaction',
@@ -243,7 +256,8 @@ describe('traces: requests are served as without them', () => {
   test.each([TRACES, undefined])('traces %j: TRACE without its request has no effect', (traces) =>
     withTraces({ nodes: 1, node: { traces } }, async ({ cluster, collector }) => {
       const wire = await WireClient.connect(cluster.simulation, cluster.contactPoints[0]!)
-      for (let id = 0; id < 2_000; id += 1) wire.writer.write(MessageType.TRACE, encodeTrace(id, PARENT))
+      for (let id = 0; id < 2_000; id += 1)
+        wire.writer.write(MessageType.TRACE, encodeTrace(id, PARENT))
       wire.send(MessageType.TRACE, Buffer.from('nonsense'))
       wire.put(7, cellOf('a', 'b'))
       wire.get(1_999, 'other')

@@ -78,7 +78,10 @@ export class TestCollector {
  * Draws the spans below one. A span of another process than its parent's has `>` before its name.
  * Siblings are sorted, and equal ones counted.
  */
-export function treeOf(root: Pick<Recorded, 'spanId' | 'from'>, all: readonly Recorded[]): string[] {
+export function treeOf(
+  root: Pick<Recorded, 'spanId' | 'from'>,
+  all: readonly Recorded[],
+): string[] {
   const children = all.filter(({ parentSpanId }) => parentSpanId === root.spanId)
   const texts = children.map((child) => {
     const name = child.from === root.from ? child.name : `> ${child.name}`
