@@ -12,7 +12,9 @@ async function main() {
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
 
   const tracer = trace.getTracer('cassiopeia')
-  const client = new CassioClient({ contactPoints: [process.env.CONTACT], tracer })
+  // A retry on a busy machine would add spans.
+  const patience = { timeoutMs: 20_000, attemptTimeoutMs: 20_000 }
+  const client = new CassioClient({ contactPoints: [process.env.CONTACT], tracer, ...patience })
   await client.connect()
   await trace.getTracer('shop').startActiveSpan('checkout', async (span) => {
     await client.set('cart:1', ['tea'], { consistency: 'ALL' })

@@ -15,7 +15,7 @@ import { type NodeSpan, SPANS_PER_SECOND_MAX, type SpanSink } from './span'
 
 /** The time between the beginnings of two exports. */
 const INTERVAL_MS = 1_000
-/** The most spans that wait, including those being sent: about 2 MiB. Later ones are dropped. */
+/** The most spans that wait, including those being sent. Later ones are dropped. */
 export const QUEUED_SPANS_MAX = 4_000
 /** OpenTelemetry's default for one export. */
 const EXPORT_TIMEOUT_MS = 10_000
