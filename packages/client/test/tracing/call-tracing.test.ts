@@ -1,7 +1,7 @@
+import { CassioClient, type ClientOptions } from '@cassiopeia/client'
 import { trace } from '@opentelemetry/api'
 import { connectClient, failure, withCluster } from '../../../server/test/node/support'
 import { TestTracer } from '../../../server/test/services/traces/support'
-import { CassioClient, type ClientOptions } from '../../src'
 
 function withClient(
   options: ClientOptions,
