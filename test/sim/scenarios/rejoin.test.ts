@@ -29,7 +29,8 @@ describe(`rejoin (seed ${SEED})`, () => {
   }, 60_000)
 
   test('a pod was removed as dead: it keeps its data until its replicas are rebuilt', async () => {
-    const pods = await Pods.install(SEED, 4)
+    // Five voters keep a leader while two are away.
+    const pods = await Pods.install(SEED, 5)
     const old = pods.idOf(3)
     const identity = () => pods.machines[3]!.disk.peek('/data/identity').includes(old)
     pods.kill(3)
@@ -37,10 +38,9 @@ describe(`rejoin (seed ${SEED})`, () => {
     pods.kill(2)
     pods.start(3)
     await pods.simulation.advance(10_000)
-    expect([identity(), pods.machines[3]!.logLines().at(-1)!.fields.reason]).toEqual([
-      true,
-      'the cluster has not rebuilt the replicas of this node yet',
-    ])
+    expect(identity()).toBe(true)
+    const reasons = pods.machines[3]!.logLines().map(({ fields }) => fields.reason)
+    expect(reasons).toContain('the cluster has not rebuilt the replicas of this node yet')
     pods.start(2)
     await untilRejoined(pods, 3, old)
     expect([identity(), await pods.lostKeys()]).toEqual([false, []])

@@ -39,7 +39,10 @@ interface LeftRecord {
 /** The pause before the cluster is asked again. */
 const ASK_EVERY_MS = 1_000
 
-/** The records of a node's data directory. A name also stands for `NAME.aside` and the like. */
+/**
+ * The records that are deleted. A name also stands for `NAME.aside` and the like. `recovery` stays,
+ * so that a `--recover` that is still in the settings does not work a second time.
+ */
 const RECORDS: readonly string[] = [
   'MANIFEST',
   'clock',
@@ -47,7 +50,6 @@ const RECORDS: readonly string[] = [
   'promises',
   'purged',
   'raft',
-  'recovery',
   'repair',
 ]
 const RECORD_NAME = /^([^.]+)(\.entries|\.generation-\d+)?(\.aside)?$/

@@ -1,5 +1,5 @@
 import type { Ports } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, formatDuration } from '@cassiopeia/protocol'
 import { audited } from '../../cluster/access/access-calls'
 import type { Login } from '../../cluster/access/login'
 import { TemporaryLogLevel } from './log-level'
@@ -47,7 +47,7 @@ export class Diagnostics {
 /** Describes a call for the audit log. Its parameters have not been checked yet. */
 function describe(method: string, ...details: readonly unknown[]): string {
   const words = details.flatMap((each) => {
-    if (typeof each === 'number') return `for ${each} ms`
+    if (typeof each === 'number') return `for ${formatDuration(each)}`
     return typeof each === 'string' ? each.slice(0, 16) : []
   })
   return [method, ...words].join(' ')

@@ -116,10 +116,7 @@ test('diagnostics: they need the grant members, and are audited', () =>
       const lines = cluster.machine(0).disk.peek('/audit').toString().trim().split('\n')
       const entries = lines.map((line) => JSON.parse(line) as AuditEntry)
       const changes = entries.filter(({ event, user }) => event === 'change' && user === 'admin')
-      expect(changes.map(({ what }) => what)).toEqual([
-        'log-level debug for 5000 ms',
-        'profile for 5000 ms',
-      ])
+      expect(changes.map(({ what }) => what)).toEqual(['log-level debug for 5s', 'profile for 5s'])
     },
     { nodes: 1, node: { auditLog: '/audit' } },
   ))
