@@ -18,8 +18,15 @@ export { openPoint } from './repository/open-point'
 export { Repository } from './repository/repository'
 export * from './repository/saved-point'
 export { type CheckedPoint, checkPoints } from './repository/verify'
+export type { Changes, Counts } from './restore/changes'
+export type { RestoreOptions, RestoreResult, RestoreSource } from './restore/restore'
 export { ClientCluster } from './runner/client-cluster'
 export type { BackupProgress } from './runner/point-writer'
 export { Runner, type SavedBackup } from './runner/runner'
 export { runSchedule } from './runner/schedule'
 export { reportBackup, stopBackups } from './state/backup-state'
+
+/** Loads the restore, which exports, imports and backups do not need. */
+export function loadRestore(): typeof import('./restore/restore') {
+  return require('./restore/restore') as typeof import('./restore/restore')
+}

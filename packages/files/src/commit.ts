@@ -24,6 +24,8 @@ export interface StoredFile {
 export interface Commit extends Omit<FileRecord, 'storedAtMs'> {
   readonly sha256: Buffer
   readonly writer: Buffer
+  /** Default: now. A file that exists keeps its own. */
+  readonly storedAtMs?: number | undefined
 }
 
 /**
@@ -71,7 +73,7 @@ export function commitFile(store: FileStore, given: Commit): Promise<StoredFile>
         references: (old?.references ?? 0) + content.references,
         type: content.type || (old?.type ?? ''),
         name: content.name || (old?.name ?? ''),
-        storedAtMs: old?.storedAtMs ?? Math.floor(nowMs),
+        storedAtMs: old?.storedAtMs ?? content.storedAtMs ?? Math.floor(nowMs),
       }
       changes.push({ key: fileAt, value: encodeFile(record) })
       // Two files can be made to have the same SHA-1: the key keeps naming the first one.

@@ -160,9 +160,10 @@ export class FileWriter {
    * Ends the upload, and makes it a file that others can read.
    *
    * @param wanted The file's SHA-256, if the caller sends the whole file and knows it.
+   * @param storedAtMs When a restored file was first stored. Default: now.
    * @throws as `write`; the upload can then still be continued.
    */
-  async finish(references = 1, wanted?: Buffer): Promise<StoredFile> {
+  async finish(references = 1, wanted?: Buffer, storedAtMs?: number): Promise<StoredFile> {
     const { store, terms, position, id, writer, chunkBytes } = this
     if (position < Math.max(terms.size, this.known?.offset ?? 0)) {
       throw new CassioError(
@@ -174,7 +175,7 @@ export class FileWriter {
     if (sum === undefined) return this.finishByReadingBack(references)
     const hashes = sum.finish()
     if (wanted !== undefined && !wanted.equals(hashes.sha256)) throw hashMismatch(hashes.sha256)
-    const common = { ...terms, references, size: position, chunkBytes, ...hashes }
+    const common = { ...terms, references, storedAtMs, size: position, chunkBytes, ...hashes }
     if (this.reserved === 0 && position <= inlineBytesMax(chunkBytes)) {
       const pieces = Buffer.from(this.chunk?.subarray(0, this.filled) ?? NOTHING)
       return commitFile(store, { ...common, pieces, upload: NOTHING, writer })

@@ -17,6 +17,7 @@ export { linkFile } from './bucket/link-file'
 export type { StoredFile } from './commit'
 export * from './deprecated'
 export {
+  aliasKey,
   CHUNK_KEYS,
   type ChunkName,
   COPIES_PREFIX,
@@ -28,6 +29,7 @@ export {
   fileKey,
   ID_BYTES,
   isFileContent,
+  listKey,
   readChunkKey,
   readFileName,
   readUploadId,

@@ -1,4 +1,5 @@
 import type { CallOptions, CassioClient } from '@cassiopeia/client'
+import type { FileStore } from '@cassiopeia/files'
 import type { ControlMethod } from '@cassiopeia/protocol'
 
 /** The parts of a client that are not in the SDK's public types. */
@@ -19,6 +20,8 @@ export interface Control {
   readonly ending: AbortSignal
   /** The size of a value that all connected nodes accept. */
   readonly valueBytesMax: number
+  /** The keys of files. Once `signal` has fired, failed calls are not repeated. */
+  fileStore(signal?: AbortSignal): FileStore
 }
 
 export function controlOf(client: CassioClient): Control {

@@ -37,6 +37,7 @@ export async function openPoint(
   return {
     ...{ name, clusterId, takenAtMs, featureLevel, access, partitionBits, hasFile },
     bytes: manifests.reduce((sum, { cellBytes, fileBytes }) => sum + cellBytes + fileBytes, 0),
+    fileBytes: manifests.reduce((sum, { fileBytes }) => sum + fileBytes, 0),
     valueBytesMax: manifests.reduce((most, each) => Math.max(most, each.valueBytesMax), 0),
     records: () => merged.records(),
     cells: (options) => merged.cells(options),

@@ -9,6 +9,8 @@ export interface SavedPoint extends CellSource, Moment {
   readonly name: string
   /** The size of the cells and files in all those points, before compression. */
   readonly bytes: number
+  /** The part of `bytes` that large files have. */
+  readonly fileBytes: number
   /**
    * The least `valueBytesMax` of nodes that accept their values. Headers of collections, data types
    * up to their own limit and the keys of files do not count.

@@ -15,6 +15,7 @@ import { leases } from './leases'
 import { barrier, event, gate, workers } from './meet'
 import { members } from './members'
 import { repair } from './repair'
+import { restore } from './restore'
 import { scan } from './scan'
 import { del, mset, set } from './set'
 import { sql } from './sql'
@@ -43,6 +44,7 @@ export const VERBS: readonly Verb[] = Object.freeze([
   importVerb,
   backup,
   backups,
+  restore,
   put,
   fetchVerb,
   files,

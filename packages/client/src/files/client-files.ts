@@ -205,7 +205,8 @@ export class ClientFiles {
     for await (const file of new Files(this.store()).list()) yield infoOf(file)
   }
 
-  private store(signal?: AbortSignal): ClientFileStore {
+  /** @internal */
+  store(signal?: AbortSignal): ClientFileStore {
     const store = new ClientFileStore(this.client, this.session())
     store.signal = signal
     return store

@@ -1,5 +1,8 @@
 import {
+  CassioError,
   checkSizes,
+  FeatureLevel,
+  featureLevelOf,
   keyHash,
   parseStamp,
   type StageAnswer,
@@ -20,13 +23,15 @@ export interface StagedCommitOptions extends CallOptions {
   readonly expiresAtMs?: number | undefined
   /** A stamp. If the key was changed after it, the key stays as it is. */
   readonly unlessNewerThan?: string | undefined
+  /** If the key has a value, it stays as it is. It needs feature level 4. Default false. */
+  readonly ifAbsent?: boolean | undefined
 }
 
 export const STAGED_ID_BYTES = 16
 
 const NAMES: ReadonlySet<string> = new Set<keyof StagedCommitOptions>([
   ...(['timeoutMs', 'signal'] as const),
-  ...(['ttlMs', 'expiresAtMs', 'unlessNewerThan'] as const),
+  ...(['ttlMs', 'expiresAtMs', 'unlessNewerThan', 'ifAbsent'] as const),
 ])
 
 /**
@@ -69,8 +74,9 @@ export class StagedCollection {
 
   /**
    * Replaces the key's value by the collection, atomically.
-   * @returns `superseded`: whether `unlessNewerThan` has prevented that.
-   * @throws TypeError if no page was added.
+   * @returns `superseded`: whether `unlessNewerThan` or `ifAbsent` has prevented that.
+   * @throws TypeError if no page was added; CassioError CASSIO_REFUSED for `ifAbsent` below
+   *   feature level 4.
    */
   async commit(options: StagedCommitOptions = {}): Promise<{ readonly superseded: boolean }> {
     checkNames(options, NAMES)
@@ -79,10 +85,17 @@ export class StagedCollection {
     const expiresAtMs = expiresAtOf(options)
     const ttlMs = ttlOf(options)
     const stamp = options.unlessNewerThan
+    const ifAbsent = options.ifAbsent === true
+    if (ifAbsent && featureLevelOf(this.caller.session.view().map) < FeatureLevel.cuts) {
+      // An earlier node would ignore the condition, and replace the value.
+      const message = `a commit with ifAbsent needs feature level ${FeatureLevel.cuts}`
+      throw new CassioError('CASSIO_REFUSED', message, { advice: 'Upgrade all nodes.' })
+    }
     const step: StageStep = {
       ...{ do: 'commit', pages, generation },
       ...(expiresAtMs === undefined ? ttlMs !== undefined && { ttlMs } : { expiresAtMs }),
       ...(stamp !== undefined && { unlessNewerThan: stampText(parseStamp(stamp), 0) }),
+      ...(ifAbsent && { ifAbsent }),
     }
     return { superseded: (await this.send(step, options)).isSuperseded === true }
   }

@@ -27,12 +27,14 @@ export type StageStep =
       readonly ttlMs?: number
       /** The key stays as it is if it was changed after this stamp. */
       readonly unlessNewerThan?: StampText
+      /** The key stays as it is if it has a value. Nodes below `FeatureLevel.cuts` ignore it. */
+      readonly ifAbsent?: boolean
     }
   | { readonly do: 'discard' }
 
 export interface StageAnswer {
   /** Only for 'append'. */
   readonly generation?: Buffer
-  /** Only for 'commit': `unlessNewerThan` has prevented it. */
+  /** Only for 'commit': `unlessNewerThan` or `ifAbsent` has prevented it. */
   readonly isSuperseded?: boolean
 }

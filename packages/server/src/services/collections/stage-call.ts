@@ -45,6 +45,7 @@ export async function answerStage(
     // An earlier attempt has succeeded, and its answer was lost.
     if (generationOf(found) === generation.toString('latin1')) return {}
     if (unlessNewerThan !== undefined && changed > unlessNewerThan) return { isSuperseded: true }
+    if (params.ifAbsent === true && found !== undefined) return { isSuperseded: true }
     staging.commit(keys, pages, Math.min(wantedMs ?? 0, EXPIRY_MS_MAX))
     return {}
   }

@@ -27,6 +27,8 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   backup: 'backup',
   // It reads only the bucket.
   backups: 'anyone',
+  // With --prefix it needs 'update' for those keys, and with --to nothing. Users need 'root'.
+  restore: 'write-all',
   put: 'write-files',
   fetch: 'read-files',
   // With --delete or --load it needs 'write-files'.

@@ -1,0 +1,42 @@
+/** What a restore does to one key, file or user. */
+export type Change = 'added' | 'changed' | 'deleted' | 'unchanged'
+
+export type Counts = Record<Change, number>
+
+/** What a restore would do, or what one of its runs has done. */
+export interface Changes {
+  readonly keys: Counts
+  readonly files: Counts
+  readonly users: Counts
+  /** The size of the keys, values and files that are written. */
+  bytes: number
+  /** What the point has, but a restore does not write. */
+  readonly leftOut: {
+    /** Keys that have expired. */
+    expired: number
+    /** Keys that belonged to a lease. */
+    leased: number
+    /** Files whose content no longer exists. */
+    files: number
+  }
+}
+
+export function noChanges(): Changes {
+  const none = (): Counts => ({ added: 0, changed: 0, deleted: 0, unchanged: 0 })
+  const leftOut = { expired: 0, leased: 0, files: 0 }
+  return { keys: none(), files: none(), users: none(), bytes: 0, leftOut }
+}
+
+export function changesAnything({ keys, files, users }: Changes): boolean {
+  return [keys, files, users].some(({ added, changed, deleted }) => added + changed + deleted > 0)
+}
+
+/** How the keys and files of a point meet those of the cluster. */
+export interface Mode {
+  /** Compares and counts, and writes nothing. */
+  readonly isDry: boolean
+  /** The cluster had no data when the restore began, so nothing is read before it is written. */
+  readonly isBlind: boolean
+  /** Whatever the cluster has stays as it is. */
+  readonly onlyMissing: boolean
+}

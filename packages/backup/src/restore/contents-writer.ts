@@ -1,0 +1,142 @@
+import type { StoredValue } from '@cassiopeia/client'
+import type { ContentPart, KeyFacts, SavedFile } from '../contents/contents'
+import type { FenceWriter } from '../contents/fence-writer'
+import { InFlightCalls } from '../copy/in-flight-calls'
+import type { SavedPoint } from '../repository/saved-point'
+import type { Change, Changes, Mode } from './changes'
+import { FileRestorer } from './file-restorer'
+import { KeyRestorer } from './key-restorer'
+import type { Target } from './target'
+
+/** Calls that read a key, or decide on it by Paxos, cost the nodes more than blind writes. */
+const COMPARING_CALLS_MAX = 256
+/** A call holds the page of its key. So this many parts may have calls in progress. */
+const OPEN_PARTS_MAX = 32
+/** A file weighs at least this much among the calls in progress, since it takes a transaction. */
+const FILE_WEIGHT_MIN = 128 * 1024
+/** An upload has only a few chunks in progress, however large its file is. */
+const FILE_WEIGHT_MAX = 4 * 1024 * 1024
+
+/** A place in a point's contents. Everything up to it is in the cluster. */
+export interface Checkpoint {
+  /** The position of a part; undefined before the first. */
+  readonly after: string | undefined
+  /** The size of the files with chunks up to there. */
+  readonly fileBytes: number
+}
+
+export interface WriterParts {
+  readonly target: Target
+  readonly point: SavedPoint
+  readonly fences: FenceWriter
+  readonly restoreId: string
+}
+
+/** Writes the parts of a point, with many calls in progress, or compares them with the cluster. */
+export class ContentsWriter {
+  readonly files: FileRestorer
+  private readonly keys: KeyRestorer
+  private readonly inFlight: InFlightCalls
+  /** The parts behind the checkpoint, each with the number of its last call. */
+  private readonly open: { readonly number: number; readonly checkpoint: Checkpoint }[] = []
+  private number = 0
+  private share = 0
+  /** The bytes of files in the parts that were taken, and those that have been passed. */
+  private takenFileBytes: number
+  private passedFileBytes: number
+
+  constructor(
+    private readonly parts: WriterParts,
+    mode: Mode,
+    private readonly changes: Changes,
+    private reached: Checkpoint,
+  ) {
+    const { target, point, fences, restoreId } = parts
+    this.keys = new KeyRestorer(target, fences, mode)
+    this.files = new FileRestorer(target, point, mode, restoreId, (bytes) => {
+      this.passedFileBytes += bytes
+    })
+    const isPlain = mode.isBlind && !mode.onlyMissing
+    this.inFlight = new InFlightCalls(target.retryPolicy, isPlain ? undefined : COMPARING_CALLS_MAX)
+    this.takenFileBytes = reached.fileBytes
+    this.passedFileBytes = reached.fileBytes
+  }
+
+  get checkpoint(): Checkpoint {
+    const { open, inFlight } = this
+    while (open.length > 0 && open[0]!.number <= inFlight.doneUpTo) {
+      this.reached = open.shift()!.checkpoint
+    }
+    return this.reached
+  }
+
+  /** Roughly how much is done, from 0 to 1. */
+  get done(): number {
+    const { bytes, fileBytes } = this.parts.point
+    const passed = this.share * (bytes - fileBytes) + this.passedFileBytes
+    return Math.min(1, Math.max(0, passed / Math.max(1, bytes)))
+  }
+
+  /** Resolves when the part's calls have begun. @throws the error of any earlier call. */
+  async take(part: ContentPart): Promise<void> {
+    const { target } = this.parts
+    const { inFlight, open } = this
+    target.checkRunning()
+    target.retryPolicy.succeeded()
+    if (part.type === 'keys') {
+      for (const saved of part.keys) {
+        if (!inFlight.mayStart('')) await inFlight.untilMayStart('')
+        this.startKey(saved, saved.value)
+      }
+    } else if (part.type === 'files') {
+      for (const saved of part.files) {
+        await inFlight.untilMayStart('')
+        this.startFile(saved)
+      }
+    } else {
+      await inFlight.untilMayStart('')
+      const whole = await part.whole()
+      if (whole !== undefined) this.startKey(part, whole)
+      else this.count('keys', await this.keys.restorePages(part), part.bytes)
+    }
+    this.share = part.share
+    const checkpoint = { after: part.position, fileBytes: this.takenFileBytes }
+    open.push({ number: this.number, checkpoint })
+    if (this.checkpoint !== checkpoint && open.length >= OPEN_PARTS_MAX) await inFlight.settled()
+  }
+
+  /** Resolves when all parts are in the cluster. */
+  async finish(): Promise<void> {
+    await this.inFlight.settled()
+    this.share = 1
+  }
+
+  private startKey(saved: KeyFacts, value: StoredValue): void {
+    const bytes = saved.key.length + value.bytes.length
+    this.start(bytes, () =>
+      this.keys.restore(saved, value).then((change) => this.count('keys', change, bytes)),
+    )
+  }
+
+  private startFile(saved: SavedFile): void {
+    const { size, upload } = saved.record
+    const isInPlace = upload.length > 0 && this.parts.point.isInPlace(upload)
+    if (upload.length > 0 && !isInPlace) this.takenFileBytes += size
+    this.start(Math.min(FILE_WEIGHT_MAX, Math.max(FILE_WEIGHT_MIN, size)), async () => {
+      const change = await this.files.restore(saved)
+      if (change === 'gone') this.changes.leftOut.files += 1
+      else this.count('files', change, isInPlace ? 0 : size)
+    })
+  }
+
+  /** Each key occurs once in a point, so calls need not wait for others of the same key. */
+  private start(bytes: number, call: () => Promise<void>): void {
+    this.number += 1
+    this.inFlight.start(String(this.number), this.number, bytes, call)
+  }
+
+  private count(what: 'keys' | 'files', change: Change, bytes: number): void {
+    this.changes[what][change] += 1
+    if (change !== 'unchanged') this.changes.bytes += bytes
+  }
+}

@@ -1,0 +1,156 @@
+import {
+  aliasKey,
+  decodeCopy,
+  decodeFile,
+  encodeFile,
+  type FileRecord,
+  type FileStore,
+  Files,
+  fileKey,
+  ID_BYTES,
+  linkFile,
+  listKey,
+  type RecordChange,
+} from '@cassiopeia/files'
+import { type CassioError, sha256Hex } from '@cassiopeia/protocol'
+import type { SavedFile } from '../contents/contents'
+import type { SavedPoint } from '../repository/saved-point'
+import type { Change, Mode } from './changes'
+import type { Target } from './target'
+
+/** The fields of a file's record that do not follow from its content. */
+const FACTS = ['name', 'type', 'references', 'storedAtMs'] as const
+
+/**
+ * Restores single files. Their methods make one attempt, which may be repeated.
+ *
+ * A file with chunks is uploaded as any other. So it gets this cluster's size of chunks, and the
+ * sweep removes what a killed restore has left. It never gets the id of its former upload, whose
+ * chunks the cluster may still be deleting.
+ */
+export class FileRestorer {
+  private readonly store: FileStore
+  private readonly files: Files
+
+  /**
+   * @param restoreId The same for all runs of one restore, so that they continue an upload.
+   * @param onBytes Called with the size of each part of a file that was passed.
+   */
+  constructor(
+    private readonly target: Target,
+    private readonly point: SavedPoint,
+    private readonly mode: Mode,
+    private readonly restoreId: string,
+    private readonly onBytes: (bytes: number) => void,
+  ) {
+    this.store = target.control.fileStore(target.request.signal)
+    this.files = new Files(this.store)
+  }
+
+  /** @returns 'gone' if neither the point nor the cluster has the content. */
+  async restore(saved: SavedFile): Promise<Change | 'gone'> {
+    const { point, mode } = this
+    const { sha256, record } = saved
+    const isInline = record.upload.length === 0
+    if (isInline && !mode.isDry) return this.writeRecord(saved)
+    const found = await this.files.find({ hash: 'sha256', digest: sha256 })
+    const isSaved = isInline || point.hasFile(record.upload)
+    if (found !== undefined && (mode.isBlind || !isSaved || (await this.isIntact(found)))) {
+      if (!isInline) this.onBytes(record.size)
+      if (mode.onlyMissing || hasSameFacts(found.record, record)) return 'unchanged'
+      return mode.isDry ? 'changed' : this.writeRecord(saved)
+    }
+    if (!isSaved) return point.isInPlace(record.upload) ? this.link(saved) : 'gone'
+    if (mode.isDry && !isInline) this.onBytes(record.size)
+    if (!mode.isDry) await this.upload(saved, found !== undefined)
+    return found === undefined ? 'added' : 'changed'
+  }
+
+  /** Deletes a file, however often it was uploaded. */
+  async remove(sha256: Buffer): Promise<void> {
+    const key = fileKey(sha256)
+    await this.store.change([key], ([found]) => {
+      const record = found && decodeFile(found)
+      const isShared = record !== undefined && record.references > 1
+      const changes = isShared ? [{ key, value: encodeFile({ ...record, references: 1 }) }] : []
+      return { changes, result: undefined }
+    })
+    await this.files.remove({ hash: 'sha256', digest: sha256 })
+  }
+
+  /** After a loss of replicas, a file may have its record and lack chunks. */
+  private async isIntact(file: Parameters<Files['read']>[0]): Promise<boolean> {
+    try {
+      for await (const _ of this.files.read(file)) this.target.checkRunning()
+      return true
+    } catch (error) {
+      if ((error as CassioError).code === 'CASSIO_CORRUPT') return false
+      throw error
+    }
+  }
+
+  /** Stores a small file, or gives an existing one its saved facts. */
+  private writeRecord({ sha256, record }: SavedFile): Promise<Change> {
+    const [fileAt, aliasAt] = [fileKey(sha256), aliasKey(record.sha1)]
+    return this.store.change<Change>([fileAt, aliasAt], ([bytes, alias]) => {
+      const found = bytes && decodeFile(bytes)
+      const isKept =
+        found === undefined
+          ? record.upload.length > 0
+          : this.mode.onlyMissing || hasSameFacts(found, record)
+      if (isKept) return { changes: [], result: 'unchanged' }
+      const { name, type, references, storedAtMs } = record
+      const value = encodeFile({ ...(found ?? record), name, type, references, storedAtMs })
+      const changes: RecordChange[] = [{ key: fileAt, value }]
+      if (alias === undefined) changes.push({ key: aliasAt, value: sha256 })
+      return { changes, result: found === undefined ? 'added' : 'changed' }
+    })
+  }
+
+  /** @param isDamaged Whether the cluster has the file's record. */
+  private async upload(saved: SavedFile, isDamaged: boolean): Promise<void> {
+    const { files, mode } = this
+    const { sha256, record } = saved
+    const { size } = record
+    const { name, type } = isDamaged ? { name: '', type: '' } : record
+    const digits = sha256Hex(`${this.restoreId} ${sha256.toString('hex')}`)
+    const id = Buffer.from(digits, 'hex').subarray(0, ID_BYTES)
+    const resumed = await files.resume(id, 'start')
+    // An upload that has ended cannot be continued. Its file was deleted or damaged since.
+    const writer = Buffer.isBuffer(resumed)
+      ? files.writer({ name, type, size })
+      : (resumed ?? files.writer({ name, type, size }, id))
+    try {
+      for await (const chunk of this.point.chunksOf(record.upload)) {
+        await writer.write(chunk)
+        this.onBytes(chunk.length)
+        this.target.retryPolicy.succeeded()
+      }
+      // New chunks for a damaged file are no further upload of it.
+      const references = isDamaged ? 0 : record.references
+      await writer.finish(references, sha256, record.storedAtMs)
+    } catch (error) {
+      this.onBytes(-writer.position)
+      await writer.leave().catch(() => {})
+      throw error
+    }
+    if (isDamaged && !mode.onlyMissing) await this.writeRecord(saved)
+  }
+
+  /** Points a file to the content that the backup has left in a bucket. */
+  private async link({ sha256, record, lists, copy }: SavedFile): Promise<Change | 'gone'> {
+    if (copy === undefined) return 'gone'
+    if (this.mode.isDry) return 'added'
+    const { store } = this
+    for (const [number, list] of lists.entries()) {
+      await store.write(listKey(record.upload, number), list)
+    }
+    const { clusterId } = this.target.client.clusterMap()
+    const outcome = await linkFile(store, clusterId, sha256, record, decodeCopy(copy))
+    return ({ linked: 'added', exists: 'unchanged', gone: 'gone' } as const)[outcome]
+  }
+}
+
+function hasSameFacts(a: FileRecord, b: FileRecord): boolean {
+  return FACTS.every((fact) => a[fact] === b[fact])
+}

@@ -1,0 +1,114 @@
+import type { Entry, StoredValue } from '@cassiopeia/client'
+import { abbreviate, CassioError, ValueKind, valueBytesMax } from '@cassiopeia/protocol'
+import type { CollectionPart, KeyFacts } from '../contents/contents'
+import type { FenceWriter } from '../contents/fence-writer'
+import { CollectionDigest } from '../copy/collection-digest'
+import { digestOfKey, readEntry, StagedWrite } from '../copy/collection-pages'
+import type { Change, Mode } from './changes'
+import type { Target } from './target'
+
+/**
+ * Restores single keys. A key that is as in the point is not written again, so it keeps its stamp
+ * and wakes no watch. With `onlyMissing` the write itself has the condition: the read before it
+ * only saves a round of Paxos.
+ */
+export class KeyRestorer {
+  constructor(
+    private readonly target: Target,
+    private readonly fences: FenceWriter,
+    private readonly mode: Mode,
+  ) {}
+
+  /** Makes one attempt, which may be repeated. */
+  async restore(saved: KeyFacts, value: StoredValue): Promise<Change> {
+    const { target, mode } = this
+    const { key, expiresAtMs, fence } = saved
+    const change = mode.isBlind ? 'added' : await this.compare(saved, value)
+    if (change === 'unchanged') return this.keepFence(saved)
+    if (mode.isDry) {
+      this.checkSize(key, value)
+      return change
+    }
+    const isPlain = expiresAtMs === undefined && !mode.onlyMissing
+    const options = isPlain
+      ? target.request
+      : { ...target.request, expiresAtMs, ifAbsent: mode.onlyMissing }
+    const receipt = await (fence === undefined
+      ? target.client.set(key, value, options)
+      : this.fences.set(key, value, { fence, stamp: saved.stamp }, options))
+    return receipt.applied === false ? 'unchanged' : change
+  }
+
+  /** Builds a new generation page by page, which then replaces the key's value atomically. */
+  async restorePages(saved: CollectionPart): Promise<Change> {
+    const { target, mode } = this
+    const { client, request, retryPolicy } = target
+    const change = mode.isBlind ? 'added' : await this.comparePages(saved)
+    if (change === 'unchanged') return target.retried(() => this.keepFence(saved))
+    if (mode.isDry) return change
+    const staged = new StagedWrite(client.stage(saved.key), request, retryPolicy)
+    try {
+      for await (const page of saved.pages()) await staged.append(page)
+      await target.retried(() => this.raiseFence(saved))
+      const options = { expiresAtMs: saved.expiresAtMs, ifAbsent: mode.onlyMissing }
+      return (await staged.commit(options)).superseded ? 'unchanged' : change
+    } finally {
+      await staged.abandon()
+    }
+  }
+
+  private async compare({ key, expiresAtMs }: KeyFacts, value: StoredValue): Promise<Change> {
+    const { client, request } = this.target
+    if (this.mode.onlyMissing) return (await client.has(key, request)) ? 'unchanged' : 'added'
+    const found = await readEntry(client, key, request).catch(ifDamaged)
+    if (found === undefined) return 'added'
+    return typeof found === 'object' && isSame(found, value, expiresAtMs) ? 'unchanged' : 'changed'
+  }
+
+  private async comparePages(saved: CollectionPart): Promise<Change> {
+    const { target } = this
+    const { client, request, retryPolicy } = target
+    const { key, expiresAtMs } = saved
+    const exists = await target.retried(() => client.has(key, request)).catch(ifDamaged)
+    if (exists === false) return 'added'
+    if (this.mode.onlyMissing) return 'unchanged'
+    const found = await digestOfKey(client, key, request, retryPolicy).catch(ifDamaged)
+    if (typeof found !== 'object' || found.expiresAtMs !== expiresAtMs) return 'changed'
+    const digest = new CollectionDigest()
+    for await (const page of saved.pages()) digest.add(page.bytes)
+    return digest.equals(found.digest) ? 'unchanged' : 'changed'
+  }
+
+  /** A key may have the saved value, and have lost its fence to a plain write. */
+  private async keepFence(saved: KeyFacts): Promise<'unchanged'> {
+    if (!this.mode.isDry && !this.mode.onlyMissing) await this.raiseFence(saved)
+    return 'unchanged'
+  }
+
+  private async raiseFence(saved: KeyFacts): Promise<void> {
+    const { key, fence } = saved
+    if (fence === undefined) return
+    await this.fences.raise(key, { fence, stamp: saved.stamp }, this.target.request)
+  }
+
+  private checkSize(key: Buffer, { kind, bytes }: StoredValue): void {
+    const limit = valueBytesMax(ValueKind[kind], this.target.control.valueBytesMax)
+    if (bytes.length <= limit) return
+    const message =
+      `the value of ${abbreviate(key.toString())} has ${bytes.length} bytes, ` +
+      `and this cluster takes ${limit}`
+    const advice = 'Start its nodes with the --value-bytes-max of the cluster that was backed up.'
+    throw new CassioError('CASSIO_VALUE_TOO_LARGE', message, { advice })
+  }
+}
+
+function isSame(found: Entry, { kind, bytes }: StoredValue, expiresAtMs?: number): boolean {
+  const value = found.value as StoredValue
+  return value.kind === kind && found.expiresAtMs === expiresAtMs && value.bytes.equals(bytes)
+}
+
+/** A collection that has lost elements cannot be read, and is what a restore is needed for. */
+function ifDamaged(error: unknown): 'damaged' {
+  if ((error as CassioError).code === 'CASSIO_CORRUPT') return 'damaged'
+  throw error
+}

@@ -1,0 +1,102 @@
+import { FILES_PREFIX } from '@cassiopeia/files'
+import type { Scratch } from '../cells/scratch'
+import { FenceWriter } from '../contents/fence-writer'
+import { readContents } from '../contents/read-contents'
+import { InFlightCalls } from '../copy/in-flight-calls'
+import type { SavedPoint } from '../repository/saved-point'
+import { type Changes, type Mode, noChanges } from './changes'
+import { ContentsWriter } from './contents-writer'
+import type { Position, Progress } from './restore-record'
+import type { SavedNames } from './saved-names'
+import type { Target } from './target'
+
+/** The deletion of a file takes transactions, and deletes its chunks side by side. */
+const FILE_REMOVALS_MAX = 16
+
+export interface PassParts {
+  readonly target: Target
+  readonly point: SavedPoint
+  readonly scratch: Scratch
+  readonly prefix: Buffer
+  readonly isRoot: boolean
+  /** Where the pass begins. */
+  readonly start: Position
+  /** The names of the point, if the keys and files that it lacks are to be deleted. */
+  readonly names: SavedNames | undefined
+}
+
+/** One pass over a point: it writes what differs, and then deletes. A dry pass only counts. */
+export class RestorePass {
+  readonly changes: Changes = noChanges()
+  private readonly fences: FenceWriter
+  private readonly writer: ContentsWriter
+
+  constructor(
+    private readonly parts: PassParts,
+    private readonly mode: Mode,
+  ) {
+    const { target, point, start } = parts
+    this.fences = new FenceWriter(target.client, target.pause)
+    const writerParts = { target, point, fences: this.fences, restoreId: start.restoreId }
+    this.writer = new ContentsWriter(writerParts, mode, this.changes, start)
+  }
+
+  get progress(): Progress {
+    const { checkpoint, done } = this.writer
+    return { position: { ...this.parts.start, ...checkpoint }, done }
+  }
+
+  async run(): Promise<void> {
+    const { target, point, scratch, prefix, start, names } = this.parts
+    const { writer, changes, mode } = this
+    const options = { nowMs: target.ports.clock.wallMs(), prefix }
+    // The dry pass collects the names for both. It needs all, wherever the restore continues.
+    const collecting = mode.isDry ? names : undefined
+    const { after } = start
+    if (collecting !== undefined && after !== undefined) {
+      for await (const part of readContents(point, scratch, options)) {
+        target.checkRunning()
+        await collecting.add(part)
+      }
+    }
+    if (!mode.isDry) await target.retried(() => this.fences.passTime(point.takenAtMs))
+    const { leftOut } = changes
+    for await (const part of readContents(point, scratch, { ...options, after, leftOut })) {
+      if (after === undefined) await collecting?.add(part)
+      await writer.take(part)
+    }
+    await writer.finish()
+    if (names !== undefined) await this.deleteOthers(names)
+  }
+
+  /** It comes last, so that a point which turns out to be damaged has deleted nothing. */
+  private async deleteOthers(names: SavedNames): Promise<void> {
+    const { target, prefix, isRoot } = this.parts
+    const { client, request } = target
+    const isSpared = await target.spareKeys(isRoot)
+    const keys = names.others(target.keys(prefix))
+    await this.deleteAll('keys', keys, isSpared, (key) => client.del(key, request))
+    if (prefix.length > 0) return
+    const remove = (key: Buffer) => this.writer.files.remove(key.subarray(FILES_PREFIX.length))
+    await this.deleteAll('files', names.others(target.keys(FILES_PREFIX)), () => false, remove)
+  }
+
+  private async deleteAll(
+    what: 'keys' | 'files',
+    keys: AsyncIterable<Buffer>,
+    isSpared: (key: Buffer) => boolean,
+    remove: (key: Buffer) => Promise<unknown>,
+  ): Promise<void> {
+    const callsMax = what === 'files' ? FILE_REMOVALS_MAX : undefined
+    const inFlight = new InFlightCalls(this.parts.target.retryPolicy, callsMax)
+    const counts = this.changes[what]
+    for await (const key of keys) {
+      if (isSpared(key)) continue
+      counts.deleted += 1
+      if (this.mode.isDry) continue
+      await inFlight.untilMayStart('')
+      inFlight.start(String(counts.deleted), counts.deleted, key.length, () => remove(key))
+    }
+    await inFlight.settled()
+  }
+}

@@ -1,0 +1,95 @@
+import type { Timer } from '@cassiopeia/env'
+import {
+  BACKUP_TEXT_LENGTH_MAX,
+  CassioError,
+  isTransient,
+  RESTORE_REPORT_MS,
+  type RestoreAnswer,
+  type RestoreReport,
+} from '@cassiopeia/protocol'
+import { REPORT } from '../state/backup-state'
+import type { Mode } from './changes'
+import type { Checkpoint } from './contents-writer'
+import type { Target } from './target'
+
+/** What a later run needs to continue a restore. */
+export interface Position extends Checkpoint, Pick<Mode, 'isBlind'> {
+  readonly restoreId: string
+}
+
+export interface Progress {
+  readonly position: Position
+  /** From 0 to 1. */
+  readonly done: number
+}
+
+export function formatPosition({ restoreId, isBlind, after, fileBytes }: Position): string {
+  return JSON.stringify([restoreId, isBlind, fileBytes, ...(after === undefined ? [] : [after])])
+}
+
+/** @throws CassioError CASSIO_REFUSED. */
+export function parsePosition(text: string): Position {
+  try {
+    const [restoreId, isBlind, fileBytes, after] = JSON.parse(text)
+    const types = [restoreId, isBlind, fileBytes, after ?? ''].map((each) => typeof each)
+    if (types.join() === 'string,boolean,number,string') {
+      return { restoreId, isBlind, fileBytes, after }
+    }
+  } catch {
+    // The error below says what to do.
+  }
+  const advice = 'Use the version that began it, or begin again after: cassio restore --cancel'
+  throw new CassioError('CASSIO_REFUSED', 'the unfinished restore cannot be continued', { advice })
+}
+
+export function sendReport(target: Target, report: RestoreReport): Promise<RestoreAnswer> {
+  const options = { ...REPORT, signal: target.request.signal }
+  return target.retried(() => target.control.call('restore-report', report, options))
+}
+
+/**
+ * Keeps the progress of one run in the cluster map. A report that fails costs only work that the
+ * next run repeats. A report that is refused ends the run, because another one has taken over.
+ */
+export class ProgressReporter {
+  private timer: Timer | undefined
+  private isClosed = false
+
+  /** @param position The one with which the run has begun. */
+  constructor(
+    private readonly target: Target,
+    private readonly run: string,
+    private position: string,
+    private readonly read: () => Progress,
+    private readonly everyMs: number = RESTORE_REPORT_MS,
+  ) {
+    this.schedule()
+  }
+
+  /** Reports now, also after the target has ended. It never rejects. */
+  async report(timeoutMs: number = RESTORE_REPORT_MS): Promise<void> {
+    const { target, run } = this
+    const { position, done } = this.read()
+    const text = formatPosition(position)
+    // A position has a key, which may be too long for the map. The next part will have another.
+    if (text.length <= BACKUP_TEXT_LENGTH_MAX) this.position = text
+    const report: RestoreReport = { action: 'progress', run, done, position: this.position }
+    try {
+      await target.control.call('restore-report', report, { timeoutMs })
+    } catch (error) {
+      if (!isTransient(error) && !this.isClosed) target.end(error)
+    }
+  }
+
+  close(): void {
+    this.isClosed = true
+    this.timer?.cancel()
+  }
+
+  private schedule(): void {
+    if (this.isClosed) return
+    this.timer = this.target.ports.timers.after(this.everyMs, () => {
+      void this.report().then(() => this.schedule())
+    })
+  }
+}

@@ -1,0 +1,272 @@
+import type { CassioClient } from '@cassiopeia/client'
+import { FILES_PREFIX } from '@cassiopeia/files'
+import {
+  CELL_HEADER_BYTES,
+  Permissions,
+  type RestoreAnswer,
+  type RestoreRecord,
+  sha256Hex,
+} from '@cassiopeia/protocol'
+import type { Scratch } from '../cells/scratch'
+import type { SavedPoint } from '../repository/saved-point'
+import { type Changes, changesAnything } from './changes'
+import { type Caller, checkGrants, checkLevel, checkMayRestoreUsers, lackOfSpace } from './checks'
+import { chooseStart, type Start } from './choose-start'
+import { type PassParts, RestorePass } from './restore-pass'
+import { formatPosition, ProgressReporter, parsePosition, sendReport } from './restore-record'
+import { SavedNames } from './saved-names'
+import { accessOf, countUsers, restoreUsers } from './saved-users'
+import { type RestorePorts, Target } from './target'
+
+/**
+ * Restores a point by ordinary writes with new stamps, so the target's size does not matter.
+ *
+ * 1. `choose-start` decides by the cluster's record whether an earlier run is continued.
+ * 2. `checks` refuses what would fail halfway.
+ * 3. Unless the cluster is empty, a dry `restore-pass` counts the changes, and the user confirms.
+ * 4. The run takes the record over. `restore-record` reports its position from then on.
+ * 5. A second pass writes (`contents-writer`), and deletes what the point lacks (`saved-names`).
+ * 6. `saved-users` sets the users. They come last, so that no program of theirs meets half the data.
+ * 7. The record is marked as ended.
+ *
+ * Each step may be repeated, and a position is reported only when all before it was acknowledged
+ * at QUORUM. So a run may be killed at any moment.
+ *
+ * @see docs/internals/backups.md
+ */
+
+export interface RestoreSource {
+  /** The repository's address. */
+  readonly address: string
+  /** The user's words for the point. The same words continue an unfinished restore. */
+  readonly choice: string
+  /** Opens the point with this name, or else the one that the user has chosen. */
+  open(name: string | undefined): Promise<SavedPoint>
+}
+
+export interface RestoreOptions {
+  readonly ports: RestorePorts
+  readonly scratch: Scratch
+  /** Restores only these keys, and neither files nor users. */
+  readonly prefix?: Buffer | undefined
+  /** Changes and deletes nothing. */
+  readonly onlyMissing?: boolean | undefined
+  /** Restores only into a new cluster, and does nothing if that was done before. */
+  readonly isOnce?: boolean | undefined
+  readonly isDryRun?: boolean | undefined
+  readonly skipsUsers?: boolean | undefined
+  readonly ignoresSpace?: boolean | undefined
+  /** Decides whether a cluster with data may be changed like this. */
+  confirm(plan: Changes): Promise<boolean>
+  /** Called when the point is open. @param done How much an earlier run has restored, if any. */
+  onPoint?(point: SavedPoint, done: number | undefined): void
+  /** Called when a pass begins. Its progress can be read at any time. */
+  onPass?(kind: 'compare' | 'write', pass: Pick<RestorePass, 'changes' | 'progress'>): void
+  readonly signal?: AbortSignal | undefined
+  /** How often the position is saved. Default: `RESTORE_REPORT_MS`. */
+  readonly reportEveryMs?: number | undefined
+}
+
+export type RestoreResult =
+  | { readonly outcome: 'done-before'; readonly record: RestoreRecord }
+  | {
+      readonly outcome: 'restored' | 'planned' | 'declined'
+      readonly point: SavedPoint
+      /** If the outcome is 'restored', those of this run. Otherwise those that it would make. */
+      readonly changes: Changes
+      /** Whether the cluster that was backed up required TLS. A restore does not set that. */
+      readonly requiredTls: boolean
+    }
+
+/** After a failure, the last position is sent within this time or not at all. */
+const LAST_REPORT_MS = 2_000
+const NO_PREFIX = Buffer.alloc(0)
+
+/** @throws CassioError; CASSIO_ABORTED after `signal`. */
+export async function restore(
+  client: CassioClient,
+  source: RestoreSource,
+  options: RestoreOptions,
+): Promise<RestoreResult> {
+  const target = new Target(client, options.ports, options.signal)
+  try {
+    return await new RestoreRun(target, source, options).run()
+  } catch (error) {
+    throw target.failure(error)
+  } finally {
+    target.end()
+  }
+}
+
+/** Forgets all unfinished restores, and leaves the data as it is. @returns how many there were. */
+export async function cancelRestores(client: CassioClient, ports: RestorePorts): Promise<number> {
+  const target = new Target(client, ports, undefined)
+  const { fullRestore, partialRestore } = await sendReport(target, { action: 'read' })
+  await sendReport(target, { action: 'cancel' })
+  return [fullRestore, partialRestore].filter((record) => record?.isEnded === false).length
+}
+
+class RestoreRun {
+  private readonly id: string
+  private readonly prefix: Buffer
+  private readonly onlyMissing: boolean
+  private readonly isFull: boolean
+  private readonly request: string
+
+  constructor(
+    private readonly target: Target,
+    private readonly source: RestoreSource,
+    private readonly options: RestoreOptions,
+  ) {
+    const { prefix = NO_PREFIX, onlyMissing = false } = options
+    this.id = options.ports.random.bytes(8).toString('hex')
+    this.prefix = prefix
+    this.onlyMissing = onlyMissing
+    this.isFull = prefix.length === 0 && !onlyMissing
+    const words = [source.address, source.choice, prefix.toString('hex'), onlyMissing]
+    this.request = sha256Hex(JSON.stringify(words))
+  }
+
+  async run(): Promise<RestoreResult> {
+    const { target, options, prefix, onlyMissing, isFull, request } = this
+    const caller = await this.askCaller()
+    const { permissions } = caller
+    checkGrants(caller, prefix)
+    // A user with only a prefix cannot keep a record. Its restore is repeated instead of continued.
+    const known =
+      permissions.write.isAll && permissions.read.isAll
+        ? await sendReport(target, { action: 'read' })
+        : undefined
+    const hasData = await this.findData(permissions)
+    const isOnce = options.isOnce === true
+    const start: Start = known
+      ? chooseStart({ known, request, isFull, isOnce, hasData })
+      : { do: 'begin-unrecorded' }
+    if (start.do === 'nothing') return { outcome: 'done-before', record: start.ended }
+
+    const record = start.do === 'continue' ? start.record : undefined
+    const point = await this.source.open(record?.point)
+    // A cluster that was emptied since has lost what the earlier run wrote.
+    const earlier = record && parsePosition(record.position)
+    const resumed = hasData ? earlier : undefined
+    options.onPoint?.(point, resumed && record?.done)
+    const { users, tls } = accessOf(point)
+    const withUsers = prefix.length === 0 && options.skipsUsers !== true && users.length > 0
+    checkLevel(target.client.clusterMap(), point)
+    if (withUsers) checkMayRestoreUsers(caller, point)
+
+    const position = resumed ?? {
+      restoreId: earlier?.restoreId ?? this.id,
+      isBlind: !hasData,
+      after: undefined,
+      fileBytes: 0,
+    }
+    const { isBlind } = position
+    const { partitionBits } = target.client.clusterMap()
+    const names =
+      isBlind || onlyMissing ? undefined : new SavedNames(partitionBits, options.scratch)
+    const parts: PassParts = {
+      ...{ target, point, scratch: options.scratch, prefix, names },
+      isRoot: permissions.isRoot,
+      start: position,
+    }
+    // Users that were added to a new cluster are meant as they are, such as that of its backups.
+    const keepsUsers = onlyMissing || isBlind
+    const facts = { point, requiredTls: tls === 'required' }
+    const plan = await this.plan(parts, permissions)
+    if (plan !== undefined) {
+      if (withUsers) Object.assign(plan.users, await countUsers(target, point, keepsUsers))
+      if (options.isDryRun) return { outcome: 'planned', changes: plan, ...facts }
+      if (!isBlind && changesAnything(plan) && !(await options.confirm(plan))) {
+        return { outcome: 'declined', changes: plan, ...facts }
+      }
+    }
+    const pass = new RestorePass(parts, { isDry: false, isBlind, onlyMissing })
+    const write = async () => {
+      options.onPass?.('write', pass)
+      await pass.run()
+      if (withUsers)
+        Object.assign(pass.changes.users, await restoreUsers(target, point, keepsUsers))
+    }
+    if (start.do === 'begin-unrecorded') await write()
+    else await this.recorded(known!, point, pass, resumed ? record!.done : 0, write)
+    return { outcome: 'restored', changes: pass.changes, ...facts }
+  }
+
+  private async askCaller(): Promise<Caller> {
+    const { client, request } = this.target
+    const whoami = await this.target.retried(() => client.access.whoami({ signal: request.signal }))
+    const permissions = whoami.isRoot ? Permissions.ROOT : Permissions.of(whoami)
+    return { permissions, isOpen: whoami.method === 'none' }
+  }
+
+  /** Whether the caller sees any key or file. */
+  private async findData(permissions: Permissions): Promise<boolean> {
+    const { target } = this
+    const isSpared = await target.spareKeys(permissions.isRoot)
+    for await (const key of target.keys(NO_PREFIX)) if (!isSpared(key)) return true
+    if (!permissions.has('read-files')) return false
+    for await (const _ of target.keys(FILES_PREFIX)) return true
+    return false
+  }
+
+  /**
+   * Counts the changes, and checks the size of each value and the free space.
+   * @returns undefined for an empty cluster that has space for the whole point, to save the pass.
+   */
+  private async plan(parts: PassParts, permissions: Permissions): Promise<Changes | undefined> {
+    const { target, options, onlyMissing } = this
+    const { point, start } = parts
+    const { isBlind } = start
+    const checksSpace = options.ignoresSpace !== true && permissions.has('metrics')
+    const status = checksSpace ? await target.retried(() => target.client.status()) : undefined
+    // The figures of a point include the versions that its increments have replaced.
+    const fits =
+      point.valueBytesMax <= target.control.valueBytesMax &&
+      (status === undefined || lackOfSpace(status, point.bytes) === undefined)
+    if (isBlind && fits && options.isDryRun !== true) return undefined
+    const pass = new RestorePass(parts, { isDry: true, isBlind, onlyMissing })
+    options.onPass?.('compare', pass)
+    await pass.run()
+    const { keys, bytes } = pass.changes
+    const lack =
+      status && lackOfSpace(status, bytes + (keys.added + keys.changed) * CELL_HEADER_BYTES)
+    if (lack !== undefined) throw lack
+    return pass.changes
+  }
+
+  /** Runs `write` as the owner of the cluster's record, and ends the record if it succeeds. */
+  private async recorded(
+    known: RestoreAnswer,
+    point: SavedPoint,
+    pass: RestorePass,
+    doneBefore: number,
+    write: () => Promise<void>,
+  ): Promise<void> {
+    const { target, id: run, isFull, request } = this
+    const after = (isFull ? known.fullRestore : known.partialRestore)?.run ?? ''
+    const position = formatPosition(pass.progress.position)
+    const names = { run, request, from: this.source.address, point: point.name }
+    await sendReport(target, {
+      action: 'begin',
+      isFull,
+      after,
+      ...names,
+      done: doneBefore,
+      position,
+    })
+    // A resumed pass first reads over what is done.
+    const read = () => ({ ...pass.progress, done: Math.max(doneBefore, pass.progress.done) })
+    const reporter = new ProgressReporter(target, run, position, read, this.options.reportEveryMs)
+    try {
+      await write()
+    } catch (error) {
+      reporter.close()
+      target.end(target.failure(error))
+      await reporter.report(LAST_REPORT_MS)
+      throw error
+    }
+    reporter.close()
+    await sendReport(target, { action: 'end', run })
+  }
+}

@@ -1,0 +1,96 @@
+import type { CassioClient } from '@cassiopeia/client'
+import { type Ports, RetryPolicy, sleep } from '@cassiopeia/env'
+import { CassioError, isTransient, LEASE_KEY_PREFIX, OWN_KEY_PREFIX } from '@cassiopeia/protocol'
+import { loadDecoders } from '../cells/decoders'
+import { type Control, controlOf } from '../common/control'
+import { retried } from '../copy/retried'
+
+export type RestorePorts = Pick<Ports, 'clock' | 'timers' | 'random'>
+
+const LEASE_RECORDS = Buffer.concat([LEASE_KEY_PREFIX, Buffer.from('r')])
+
+/** The cluster into which a point is restored. Its calls are repeated while nodes restart. */
+export class Target {
+  readonly control: Control
+  readonly retryPolicy: RetryPolicy
+  /** The options of all reads and writes. */
+  readonly request: { readonly consistency: 'QUORUM'; readonly signal: AbortSignal }
+  private readonly ending = new AbortController()
+
+  constructor(
+    readonly client: CassioClient,
+    readonly ports: RestorePorts,
+    signal: AbortSignal | undefined,
+  ) {
+    this.control = controlOf(client)
+    const clock = { nowMs: () => ports.clock.monotonicMs(), pause: this.pause }
+    this.retryPolicy = new RetryPolicy(clock, isTransient)
+    const signals = [this.ending.signal, ...(signal === undefined ? [] : [signal])]
+    this.request = Object.freeze({ consistency: 'QUORUM', signal: AbortSignal.any(signals) })
+  }
+
+  readonly pause = (ms: number): Promise<void> => sleep(this.ports.timers, ms)
+
+  retried<Result>(call: () => Promise<Result>): Promise<Result> {
+    // The time that was spent on the repository, or on a question, does not count as failure.
+    this.retryPolicy.succeeded()
+    return retried(this.retryPolicy, call)
+  }
+
+  /** Ends all calls. The first reason is the one that `failure` returns. */
+  end(reason?: unknown): void {
+    this.retryPolicy.stop()
+    this.ending.abort(reason ?? null)
+  }
+
+  /** Returns the error for the user: calls that `end` has aborted only follow from its reason. */
+  failure(error: unknown): unknown {
+    return this.ending.signal.reason ?? error
+  }
+
+  /** @throws CassioError CASSIO_ABORTED. */
+  checkRunning(): void {
+    if (this.request.signal.aborted) {
+      throw new CassioError('CASSIO_ABORTED', 'the restore was interrupted')
+    }
+  }
+
+  /** All keys with a prefix, by partition and key. After an error it continues where it was. */
+  async *keys(prefix: Buffer): AsyncGenerator<Buffer, void> {
+    const { client, request, retryPolicy } = this
+    let after: Buffer | undefined
+    retryPolicy.succeeded()
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        for await (after of client.keys({ ...request, prefix, after, keyEncoding: 'buffer' })) {
+          yield after
+          attempt = 1
+          retryPolicy.succeeded()
+        }
+        return
+      } catch (error) {
+        await retryPolicy.afterFailure(error, attempt)
+      }
+    }
+  }
+
+  /**
+   * Returns a test for the keys that a restore never deletes, and that do not count as data: the
+   * cluster's own, and those of leases. Only the root user can read which keys leases have.
+   */
+  async spareKeys(isRoot: boolean): Promise<(key: Buffer) => boolean> {
+    const { client, request } = this
+    const leased = new Set<string>()
+    const readLeases = async () => {
+      const options = { ...request, prefix: LEASE_RECORDS, keyEncoding: 'buffer' } as const
+      for await (const { value } of client.scan<Buffer>(options)) {
+        const { leaseRecord, leaseKeys } = loadDecoders()
+        for (const key of leaseRecord(value).flatMap(leaseKeys)) leased.add(key.toString('latin1'))
+      }
+    }
+    if (isRoot) await this.retried(readLeases)
+    return (key) =>
+      OWN_KEY_PREFIX.equals(key.subarray(0, OWN_KEY_PREFIX.length)) ||
+      leased.has(key.toString('latin1'))
+  }
+}

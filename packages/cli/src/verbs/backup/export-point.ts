@@ -1,0 +1,60 @@
+import type { SavedPoint, Scratch } from '@cassiopeia/backup'
+import { processClock } from '@cassiopeia/env'
+import {
+  ExportFile,
+  type ExportHeader,
+  type ExportTarget,
+  exportPoint,
+  FORMAT,
+  inspectOutput,
+  keepExportOfOtherCluster,
+  VERSION,
+} from '@cassiopeia/transfer'
+import { renderKeys } from '../../output/transfer'
+import { formatBytes, formatDuration } from '../../output/units'
+import { streamTarget } from '../transfer/copy-keys'
+import { interrupted, meterOf } from '../transfer/progress'
+import type { VerbCall, VerbOutcome } from '../verb'
+
+/** `cassio restore ADDRESS --to FILE`: writes the keys of a point as an export. */
+export async function exportToFile(
+  call: VerbCall,
+  point: SavedPoint,
+  scratch: Scratch,
+): Promise<VerbOutcome> {
+  const { input, request, print, note } = call
+  const path = input.text('to')!
+  const prefix = input.data('prefix')
+  const header: ExportHeader = {
+    format: FORMAT,
+    version: VERSION,
+    exportedAt: new Date(point.takenAtMs).toISOString(),
+    clusterId: point.clusterId,
+    ...(typeof prefix === 'string' && { prefix }),
+    stamps: false,
+  }
+  const meter = meterOf(call)
+  const { keys, bytes, complete } = await exportPoint(point, await openTarget(path, point, call), {
+    ...{ header, prefix, scratch, signal: request.signal },
+    checkpoint: undefined,
+    onProgress: (progress) => meter.update(progress),
+  })
+  if (!complete) throw interrupted(call, undefined)
+  const elapsedMs = Math.round(meter.elapsedMs)
+  const file = path === '-' ? null : path
+  const json = { outcome: 'exported', point: point.name, exported: keys, bytes, elapsedMs, file }
+  const text = `exported ${renderKeys(keys)} (${formatBytes(bytes)}) in ${formatDuration(elapsedMs)}`
+  if (file === null) note(text, json)
+  else await print(text, json)
+  return 'found'
+}
+
+async function openTarget(path: string, point: SavedPoint, call: VerbCall): Promise<ExportTarget> {
+  const found = path === '-' ? undefined : await inspectOutput(path)
+  if (found === undefined || found.isStream) return streamTarget(path, call)
+  const kept = await keepExportOfOtherCluster(found.path, point.clusterId)
+  if (kept !== undefined)
+    call.note(`${path} is an export of another cluster. It is kept as ${kept}`)
+  // With these terms, `export --resume` never continues the file with a cluster's keys.
+  return (await ExportFile.open(found.path, point.name, false, processClock.nowMs)).target
+}

@@ -1,0 +1,38 @@
+import type { Changes, SavedPoint } from '@cassiopeia/backup'
+import { formatTime } from '@cassiopeia/env'
+import { formatDuration } from '../../output/units'
+import { counted } from './render-backup'
+
+/** Texts about restores. Pure. */
+
+export function renderPoint({ takenAtMs, clusterId }: SavedPoint, nowMs: number): string {
+  const age = formatDuration(Math.max(1_000, Math.round((nowMs - takenAtMs) / 1_000) * 1_000))
+  return `the point of ${formatTime(takenAtMs)} (${age} ago) of cluster ${clusterId.slice(0, 8)}`
+}
+
+/** One line for keys, and one each for files and users if there are any. */
+export function renderChanges(changes: Changes, isDone: boolean): string {
+  const words = isDone ? ['added', 'changed', 'deleted'] : ['to add', 'to change', 'to delete']
+  const lines = (['keys', 'files', 'users'] as const).flatMap((what) => {
+    const { added, changed, deleted, unchanged } = changes[what]
+    if (what !== 'keys' && added + changed + deleted + unchanged === 0) return []
+    const counts = [added, changed, deleted, unchanged].map((count) => count.toLocaleString('en'))
+    const parts = [...words, 'unchanged'].map((word, i) => `${counts[i]} ${word}`)
+    return `${`${what}:`.padEnd(6)} ${parts.join(', ')}`
+  })
+  return lines.join('\n')
+}
+
+/** Sentences on what the point has, but the cluster does not get. */
+export function remarksOn({ expired, leased, files }: Changes['leftOut']): string[] {
+  const keys = [
+    ...(expired > 0 ? [counted(expired, 'expired key')] : []),
+    ...(leased > 0 ? [`${counted(leased, 'key')} of leases`] : []),
+  ]
+  return [
+    ...(keys.length > 0 ? [`Left out: ${keys.join(' and ')}.`] : []),
+    ...(files > 0
+      ? [`Left out: ${counted(files, 'file')} whose content was deleted before it could be saved.`]
+      : []),
+  ]
+}

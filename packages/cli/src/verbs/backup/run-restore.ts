@@ -1,0 +1,224 @@
+import { tmpdir } from 'node:os'
+import {
+  type Changes,
+  choosePoint,
+  loadRestore,
+  openPoint,
+  type RestoreOptions,
+  type RestoreResult,
+  type RestoreSource,
+  Scratch,
+} from '@cassiopeia/backup'
+import type { CassioClient } from '@cassiopeia/client'
+import { formatTime, type Ports, processClock } from '@cassiopeia/env'
+import { ProgressMeter } from '@cassiopeia/transfer'
+import { renderTransfer } from '../../output/transfer'
+import { formatBytes, formatDuration } from '../../output/units'
+import { interrupted } from '../transfer/progress'
+import { invalid, type VerbCall, type VerbInput, type VerbOutcome } from '../verb'
+import { exportToFile } from './export-point'
+import { backupPorts, openRepository } from './open-repository'
+import { askForPoint, parseMoment } from './point-choice'
+import { remarksOn, renderChanges, renderPoint } from './render-restore'
+
+const POLL_MS = 250
+/** Without a terminal, as in a job, progress is a line at this interval. */
+const LOG_EVERY_MS = 30_000
+
+/** The options that cannot be given with each of these. */
+const EXCLUDED: Readonly<Record<string, readonly string[]>> = Object.freeze({
+  to: ['missing', 'dry-run', 'once', 'skip-users', 'ignore-space'],
+  once: ['prefix', 'missing', 'yes'],
+  cancel: ['at', 'prefix', 'missing', 'dry-run', 'once', 'to'],
+})
+
+/** `cassio restore ADDRESS`. */
+export async function runRestore(call: VerbCall): Promise<VerbOutcome> {
+  const { input } = call
+  checkOptions(input)
+  const ports = backupPorts()
+  if (input.flag('cancel')) return cancel(call, ports)
+  const atMs = input.parsed('at', (text) => parseMoment(text, ports.clock.wallMs()))
+  const repository = openRepository(call, ports)
+  const scratch = new Scratch(ports, tmpdir())
+  const progress = new RestoreProgress(call)
+  try {
+    if (input.flag('to')) {
+      const point = await openPoint(repository, await askForPoint(call, repository, atMs), scratch)
+      if (!input.flag('json')) call.note(`using ${renderPoint(point, ports.clock.wallMs())}`)
+      return await exportToFile(call, point, scratch)
+    }
+    const client = (await call.connect()) as CassioClient
+    // A new cluster may have begun its own backups at the same address.
+    const except = input.flag('once') ? client.clusterMap().clusterId : undefined
+    const source: RestoreSource = {
+      address: repository.address,
+      choice: JSON.stringify([input.text('cluster'), input.text('at')]),
+      async open(name) {
+        const chosen = await (name === undefined
+          ? askForPoint(call, repository, atMs, except)
+          : choosePoint(repository, { name }))
+        return openPoint(repository, chosen, scratch)
+      },
+    }
+    const options = optionsOf(call, ports, scratch, progress)
+    const result = await loadRestore().restore(client, source, options)
+    progress.stop()
+    return await printResult(call, result, progress.elapsedMs)
+  } catch (error) {
+    progress.stop()
+    if (!progress.hasWritten) throw error
+    const message = 'the restore is unfinished; to continue it, repeat the command'
+    if (call.request.signal.aborted) throw interrupted(call, undefined, `interrupted: ${message}`)
+    call.note(message)
+    throw error
+  } finally {
+    await scratch.close()
+  }
+}
+
+function checkOptions(input: VerbInput): void {
+  for (const [name, others] of Object.entries(EXCLUDED)) {
+    const other = others.find((each) => input.flag(name) && input.flag(each))
+    if (other !== undefined) throw invalid(`--${name} and --${other} exclude each other`)
+  }
+  if (input.operands.length === 0 && !input.flag('cancel')) {
+    throw invalid('restore needs ADDRESS, as it was given to cassio backup')
+  }
+  // An empty variable in a script must not turn the restore of a prefix into that of everything.
+  if (input.data('prefix')?.length === 0) {
+    throw invalid('the prefix is empty; to restore everything, leave out --prefix')
+  }
+}
+
+function optionsOf(
+  call: VerbCall,
+  ports: Ports,
+  scratch: Scratch,
+  progress: RestoreProgress,
+): RestoreOptions {
+  const { input, note } = call
+  const prefix = input.data('prefix')
+  return {
+    ...{ ports, scratch, signal: call.request.signal },
+    prefix: prefix === undefined ? undefined : Buffer.from(prefix),
+    onlyMissing: input.flag('missing'),
+    isOnce: input.flag('once'),
+    isDryRun: input.flag('dry-run'),
+    skipsUsers: input.flag('skip-users'),
+    ignoresSpace: input.flag('ignore-space'),
+    onPoint(point, done) {
+      if (input.flag('json')) return
+      const which = renderPoint(point, ports.clock.wallMs())
+      note(
+        done === undefined
+          ? `using ${which}`
+          : `continuing at ${Math.floor(done * 100)}% with ${which}`,
+      )
+    },
+    onPass: (kind, pass) => progress.follow(kind, pass),
+    confirm(plan) {
+      progress.stop()
+      return confirm(call, plan)
+    },
+  }
+}
+
+async function confirm({ input, ask, client }: VerbCall, plan: Changes): Promise<boolean> {
+  if (input.flag('yes')) return true
+  const changes = renderChanges(plan, false)
+  if (ask === undefined) {
+    throw invalid(
+      `the cluster has data, and there is no terminal to confirm this: ${changes.replaceAll(/\s*\n/g, '; ').replaceAll('  ', ' ')}`,
+      'To skip the question, add --yes.',
+    )
+  }
+  const { address } = client.clusterMap().members[0]!
+  const answer = await ask(`${changes}\nChange the cluster of ${address}? Type yes to continue: `)
+  return answer.trim().toLowerCase() === 'yes'
+}
+
+async function printResult(
+  { print, note, input }: VerbCall,
+  result: RestoreResult,
+  elapsedMs: number,
+): Promise<VerbOutcome> {
+  const { outcome } = result
+  if (result.outcome === 'done-before') {
+    const { from, point, activeAtMs } = result.record
+    const text = `nothing to do: this cluster was restored from ${from} at ${formatTime(activeAtMs)}`
+    await print(text, { outcome, point })
+    return 'found'
+  }
+  const { point, changes, requiredTls } = result
+  const { name, clusterId: cluster, takenAtMs } = point
+  const json = {
+    outcome,
+    point: name,
+    cluster,
+    takenAtMs,
+    ...changes,
+    elapsedMs: Math.round(elapsedMs),
+  }
+  if (outcome === 'declined') {
+    await print('nothing was restored', json)
+    return 'missing'
+  }
+  const isDone = outcome === 'restored'
+  const size = formatBytes(changes.bytes)
+  const last = isDone
+    ? `restored ${size} in ${formatDuration(elapsedMs)}`
+    : `${size} would be written`
+  await print(`${renderChanges(changes, isDone)}\n${last}`, json)
+  for (const remark of remarksOn(changes.leftOut)) note(remark)
+  if (isDone && requiredTls && !input.flag('prefix')) {
+    note('The cluster of the backup required TLS. A restore does not set that: cassio tls require')
+  }
+  return 'found'
+}
+
+async function cancel({ connect, print }: VerbCall, ports: Ports): Promise<VerbOutcome> {
+  const cancelled = await loadRestore().cancelRestores((await connect()) as CassioClient, ports)
+  const text =
+    cancelled > 0
+      ? 'the restore was given up; what it has written stays'
+      : 'no restore is unfinished'
+  await print(text, { cancelled })
+  return cancelled > 0 ? 'found' : 'missing'
+}
+
+type Pass = Parameters<NonNullable<RestoreOptions['onPass']>>
+
+/** Shows the progress of each pass of a restore. */
+class RestoreProgress {
+  hasWritten = false
+  private readonly startedMs = processClock.nowMs()
+  private timer: NodeJS.Timeout | undefined
+
+  constructor(private readonly call: VerbCall) {}
+
+  get elapsedMs(): number {
+    return processClock.nowMs() - this.startedMs
+  }
+
+  follow(kind: Pass[0], pass: Pass[1]): void {
+    const { isWatched, showProgress, note } = this.call
+    this.stop()
+    this.hasWritten ||= kind === 'write'
+    const meter = new ProgressMeter(processClock.nowMs, (progress, ...pace) => {
+      const text = `${kind === 'write' ? 'restoring' : 'comparing'} ${renderTransfer(progress, ...pace)}`
+      if (isWatched) showProgress(text)
+      else note(text, { pass: kind, ...progress })
+    })
+    const read = () => {
+      const { keys, bytes } = pass.changes
+      const count = keys.added + keys.changed + keys.deleted + keys.unchanged
+      return { keys: count, bytes, share: pass.progress.done }
+    }
+    this.timer = setInterval(() => meter.update(read), isWatched ? POLL_MS : LOG_EVERY_MS)
+  }
+
+  stop(): void {
+    clearInterval(this.timer)
+  }
+}
