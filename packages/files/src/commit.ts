@@ -78,7 +78,8 @@ export function commitFile(store: FileStore, given: Commit): Promise<StoredFile>
       changes.push({ key: fileAt, value: encodeFile(record) })
       // Two files can be made to have the same SHA-1: the key keeps naming the first one.
       if (alias === undefined) changes.push({ key: aliasAt, value: sha256 })
-      const replaced = removalOf(old, nowMs)
+      // An id may be used again once its record has expired. The old chunks are then the new ones.
+      const replaced = old?.upload.equals(upload) ? undefined : removalOf(old, nowMs)
       // A client that repeats the end of the replaced upload still gets its result.
       if (replaced !== undefined) {
         const { id, record: dropped } = replaced

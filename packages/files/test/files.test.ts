@@ -395,3 +395,19 @@ describe('files', () => {
     },
   )
 })
+
+test('files: the same file under the same id, after its record has expired: stays whole', async () => {
+  const store = new MemoryStore()
+  const files = new Files(store)
+  const [bytes, id] = [Buffer.alloc(10_000, 1), Buffer.alloc(16, 7)]
+  const upload = async () => {
+    const writer = files.writer({}, id)
+    await send(writer, bytes)
+    return writer.finish()
+  }
+  await upload()
+  store.values.delete(`\xff\0cassiopeia-files\0u${id.toString('latin1')}`)
+  const file = await upload()
+  expect(file.record.references).toBe(2)
+  expect(hashOf(await readAll(files, file))).toBe(hashOf(bytes))
+})
