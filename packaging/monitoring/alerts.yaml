@@ -124,6 +124,13 @@ groups:
           summary: 'replicas led by {{ $labels.instance }} were not compared for a day'
           description: Deleted keys keep their space until then. Is a node down, or the load too high?
 
+      - alert: CassiopeiaFilesBucket
+        expr: max by (node) (cassiopeia_problem_seconds{problem="files"}) > 300
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.node }} cannot read or move the files in their bucket'
+          description: cassio status has the reason. Check the bucket, and the credentials and --files of that node.
+
       - alert: CassiopeiaBackupLate
         expr: max(cassiopeia_problem_seconds{problem="backup-late"}) > 0
         labels: { severity: warning }

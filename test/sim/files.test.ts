@@ -1,4 +1,4 @@
-import { HAS_USUAL_SEEDS, seeds } from '../seed'
+import { HAS_USUAL_SEEDS, seeds, testSeeds } from '../seed'
 import { runFiles } from './files/files-run'
 
 describe('simulation: files: whole or not at all, whatever happens', () => {
@@ -16,6 +16,11 @@ describe('simulation: files: whole or not at all, whatever happens', () => {
       const replay = `CASSIO_TEST_SEED=${seed} npx jest test/sim/files`
       throw new Error(`seed ${seed} failed; replay with: ${replay}\n${(error as Error).stack}`)
     }
+  })
+
+  testSeeds('simulation: files: they move to a bucket that has faults', 1, async (seed) => {
+    const { puts, reads, fetched } = await runFiles(seed, true)
+    expect(Math.min(puts, reads, fetched)).toBeGreaterThan(10)
   })
 
   // A single seed may have no fault during an upload.

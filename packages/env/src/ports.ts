@@ -22,6 +22,8 @@ export interface Ports {
   readonly logger: Logger
   /** Sends requests to other programs, such as an S3 server. The SDK's ports do not have it. */
   readonly http?: HttpClient
+  /** The environment variables, which name the S3 server and its credentials. */
+  readonly variables?: Readonly<Record<string, string | undefined>>
   /** Finds credentials for S3 where the environment variables have none. */
   readonly awsCredentials?: AwsCredentialChain
   /** Hashes a password off the event loop. If this is absent, hashing blocks the event loop. */

@@ -320,6 +320,14 @@ export {
   type TombstoneHold,
 } from './cluster/cluster-backups'
 export {
+  type FilesLoad,
+  type FilesProgress,
+  type FilesSetting,
+  type FilesStatus,
+  isFilesSetting,
+  LOCAL_FILES,
+} from './cluster/cluster-files'
+export {
   type ClusterMap,
   type ClusterMember,
   decodeClusterMap,

@@ -4,9 +4,10 @@ import type { KeyedRandom, Ports } from '@cassiopeia/env'
 import { Files } from '@cassiopeia/files'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import { ClientFileStore } from '../../../packages/client/src/files/client-file-store'
-import { NodeFileStore } from '../../../packages/server/src/services/files/node-file-store'
+import { ReplicaFileStore } from '../../../packages/server/src/services/files/node-file-store'
 import { replace } from '../planted/planted-bug'
 import { rot } from '../rot'
+import { BUCKET_TUNING, BucketRun } from './bucket-run'
 import { type HttpAnswer, httpCall } from './http-call'
 
 const NODES = 3
@@ -39,6 +40,8 @@ export interface FilesRun {
   readonly resumed: number
   /** Parts that one replica gave wrong. */
   readonly mended: number
+  /** Requests for objects, by movers and readers. */
+  readonly fetched: number
 }
 
 /**
@@ -46,13 +49,15 @@ export interface FilesRun {
  * a disk. Never may a whole answer differ from what was uploaded. Afterwards each file that was acknowledged, and not deleted,
  * is whole at every node, and nothing is left of the others.
  *
+ * @param hasBucket Files also move to a bucket that has faults, and back.
  * @throws Error that says what is wrong.
  */
-export async function runFiles(seed: number): Promise<FilesRun> {
+export async function runFiles(seed: number, hasBucket = false): Promise<FilesRun> {
   const cluster = await startCluster({
     nodes: NODES,
     simulated: true,
     seed: `files ${seed}`,
+    tuning: hasBucket ? BUCKET_TUNING : undefined,
     node: {
       valueBytesMax: 4_096,
       partitionBits: 10,
@@ -65,10 +70,12 @@ export async function runFiles(seed: number): Promise<FilesRun> {
   const onDamage = () => {
     mended += 1
   }
-  const stores = [NodeFileStore, ClientFileStore]
+  const stores = [ReplicaFileStore, ClientFileStore]
   const endDamage = stores.map((store) => damageReads(store, random, onDamage))
   try {
-    return { ...(await new Run(cluster, random).run()), mended }
+    const bucket = hasBucket ? new BucketRun(cluster, random) : undefined
+    const counts = await new Run(cluster, random, bucket).run()
+    return { ...counts, mended, fetched: bucket?.fetched ?? 0 }
   } finally {
     for (const end of endDamage) end()
     await cluster.close()
@@ -102,6 +109,7 @@ class Run {
   constructor(
     private readonly cluster: SimulatedCluster,
     private readonly random: KeyedRandom,
+    private readonly bucket: BucketRun | undefined,
   ) {
     this.files = SIZES.map((size) => {
       const bytes = Buffer.from(Array.from({ length: size }, () => random.below(256)))
@@ -110,12 +118,17 @@ class Run {
     })
   }
 
-  async run(): Promise<Omit<FilesRun, 'mended'>> {
+  async run(): Promise<Omit<FilesRun, 'mended' | 'fetched'>> {
     const { cluster } = this
+    await this.bucket?.moveOn()
     const workers = Array.from({ length: WORKERS }, (_, i) => this.worker(i))
     // A failure is told when time has passed for all.
     const done = cluster.run(Promise.allSettled(workers))
     await this.faults()
+    if (this.bucket !== undefined) {
+      await this.bucket.moveOn()
+      await this.faults()
+    }
     this.isOver = true
     for (const worker of await done) if (worker.status === 'rejected') throw worker.reason
     await this.judge()
@@ -127,6 +140,7 @@ class Run {
     const endMs = this.nowMs() + CHAOS_MS
     while (this.nowMs() < endMs) {
       await cluster.advance(200 + random.below(800))
+      this.bucket?.drawFaults()
       const victim = random.below(NODES)
       const kind = random.below(5)
       if (kind === 0) cluster.kill(victim)
@@ -138,8 +152,10 @@ class Run {
       await cluster.advance(300 + random.below(1_500))
       if (kind === 2) cluster.resume(victim)
       if (kind === 3) cluster.heal()
-      if (!cluster.isRunning(victim)) await cluster.run(cluster.restart(victim))
+      if (!cluster.isRunning(victim))
+        await cluster.run(cluster.restart(victim, this.bucket?.options))
     }
+    this.bucket?.heal()
     await cluster.advance(5_000)
   }
 
@@ -309,6 +325,7 @@ class Run {
       }
     }
     await this.checkLeftovers(client, ports)
+    await this.bucket?.checkSettled(client)
     await cluster.run(client.disconnect())
   }
 

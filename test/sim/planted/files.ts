@@ -1,9 +1,16 @@
 import { FileReader } from '../../../packages/files/src/file-reader'
 import { FileWriter } from '../../../packages/files/src/file-writer'
 import { Uploads } from '../../../packages/files/src/uploads'
+import { BucketReader } from '../../../packages/server/src/services/files/bucket/bucket-reader'
+import { FileMover } from '../../../packages/server/src/services/files/bucket/file-mover'
 import { type PlantedBug, replace } from './planted-bug'
 
 const FOUND_BY = { rig: 'tests', suites: ['test/sim/files'] } as const
+
+const OF_MOVER = {
+  rig: 'tests',
+  suites: ['packages/server/test/services/files/bucket/file-mover'],
+} as const
 
 /** Bugs in what stores files. */
 export const FILE_BUGS: readonly PlantedBug[] = [
@@ -23,5 +30,51 @@ export const FILE_BUGS: readonly PlantedBug[] = [
     ...FOUND_BY,
     name: 'the chunks of what is deleted stay',
     plant: () => replace(Uploads, 'removeChunks', () => async () => {}),
+  },
+  {
+    ...OF_MOVER,
+    name: 'a late mover takes a step that is no longer due',
+    plant: () =>
+      replace(FileMover, 'isStillDue', (isStillDue) => {
+        return function (this: unknown, step, before, now) {
+          const isLate = step.kind === 'release' && now.copy === undefined
+          if (isLate) now.copy = before.copy
+          return isLate || isStillDue.call(this, step, before, now)
+        }
+      }),
+  },
+  {
+    ...OF_MOVER,
+    name: 'an object is not read back',
+    plant: () => replace(FileMover, 'readBack', () => async () => {}),
+  },
+  {
+    ...OF_MOVER,
+    name: 'a later copy of an upload has the names of the first one',
+    plant: () =>
+      replace(FileMover, 'recordChanges', (recordChanges) => {
+        return function (this: { parts: { store: object } }, upload, step) {
+          const store = Object.create(this.parts.store, {
+            randomBytes: { value: (length: number) => Buffer.alloc(length) },
+          })
+          return recordChanges.call({ parts: { ...this.parts, store } }, upload, step)
+        }
+      }),
+  },
+  {
+    ...OF_MOVER,
+    name: 'a restored cluster deletes the objects of the original',
+    plant: () =>
+      replace(FileMover, 'dispose', (dispose) => {
+        return function (this: { parts: object }, copy) {
+          return dispose.call({ parts: { ...this.parts, clusterId: copy.clusterId } }, copy)
+        }
+      }),
+  },
+  {
+    ...OF_MOVER,
+    name: 'a reader misses a chunk that has just returned',
+    plant: () => replace(BucketReader, 'readAgain', () => async () => undefined),
+    tests: 'in each scope',
   },
 ]

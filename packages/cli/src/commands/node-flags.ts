@@ -221,6 +221,8 @@ function summaryOf(row: OptionRow, option: string): string {
 }
 
 function placeholder(option: string, row: OptionRow): string {
+  if (option === 'files') return 'ADDRESS'
+  if (option === 'filesKeep') return 'DURATION'
   if (ADDRESSES.includes(option) && row.type === 'texts') return 'HOST:PORT,...'
   if (ADDRESSES.includes(option)) return 'HOST:PORT'
   if (option === 'dataDirectory') return 'DIR'

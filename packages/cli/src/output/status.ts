@@ -1,7 +1,9 @@
 import {
   type BackupStatus,
   describeBlocker,
+  type FilesStatus,
   type HintStatus,
+  LOCAL_FILES,
   type MemberStatus,
   type NodeLoad,
   type NodeStatus,
@@ -24,6 +26,7 @@ export function renderStatus(status: NodeStatus, verbose: boolean, style: Style)
     status.move ? renderMove(status.move) : '',
     renderOldest(status, style),
     (status.backups ?? []).map((backup) => renderBackup(backup, style)).join('\n'),
+    status.files ? renderFiles(status.files) : '',
     renderFeatureLevel(status),
     renderTlsSummary(status, style),
   ]
@@ -95,6 +98,19 @@ function buildOf({
   commit,
 }: Pick<MemberStatus, 'version' | 'commit'>): string | undefined {
   return commit === undefined ? version : `${version} (${commit})`
+}
+
+function renderFiles({ address, progress }: FilesStatus): string {
+  const isLocal = address === LOCAL_FILES
+  const place = `large files ${isLocal ? 'on the replicas' : `in ${renderMessage(address)}`}`
+  if (progress === undefined) return place
+  const { files, bytes, waitingFiles, waitingBytes, keptBytes } = progress
+  const counts = [
+    isLocal ? '' : `${files} (${formatBytes(bytes)})`,
+    waitingFiles === 0 ? '' : `${waitingFiles} to move (${formatBytes(waitingBytes)} left)`,
+    keptBytes === 0 ? '' : `${formatBytes(keptBytes)} of old objects are kept`,
+  ].filter((count) => count !== '')
+  return counts.length === 0 ? place : `${place}: ${counts.join(', ')}`
 }
 
 function renderBackup({ to, ageMs, everyMs, isLate }: BackupStatus, style: Style): string {

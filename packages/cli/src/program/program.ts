@@ -104,6 +104,7 @@ function addCluster(program: Command, io: Io, finish: Finish): void {
     .option('--sync <MODE>', 'when writes reach the disk: group, periodic or none')
     .option('--total-memory-bytes <SIZE>', 'memory for each node (default: a part of the machine)')
     .option('--memory-bytes-max <SIZE>', 'memory for memtables and caches on each node')
+    .option('--files <ADDRESS>', 'keep large files in s3://BUCKET/PREFIX, or local')
     .option('--feature-level-max <N>', 'keep the cluster at or below this feature level')
     .addOption(logLevelOption())
     .option('--start-timeout-ms <MS>', 'how long the nodes may take to form a cluster', '60000')

@@ -12,5 +12,6 @@ export function nodePortsWithHttp(options: { logger?: Logger } = {}): Ports {
     http: nodeHttpClient(),
     awsCredentials: nodeAwsChain(),
     profiler: new NodeProfiler(),
+    variables: process.env,
   }
 }

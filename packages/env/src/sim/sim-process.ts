@@ -45,6 +45,7 @@ export interface ProcessWorld {
   readonly scheduler: Scheduler
   readonly fabric: SimNetworkFabric
   readonly http: SimHttp
+  readonly variables: Readonly<Record<string, string>>
   readonly buggify: Buggify
   readonly tuning: SimTuning
 }
@@ -216,6 +217,7 @@ export class SimProcess {
         new SimTls(incarnation.name, this.clock, this.simDisk),
       ),
       http: this.world.http.clientOf(this.name, timers, () => incarnation.alive),
+      variables: this.world.variables,
       workers: new InlineWorkers({ disk: this.simDisk, clock: this.clock, timers }),
       logger: new SimLogger(this.log, () => scheduler.nowMs),
       buggify: (site) => buggify.fires(site, this.name),

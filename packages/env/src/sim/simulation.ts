@@ -65,6 +65,8 @@ export class Simulation {
   readonly tuning: SimTuning
   /** The HTTP servers outside the cluster. */
   readonly http: SimHttp
+  /** The environment variables of all processes. */
+  readonly variables: Record<string, string> = {}
   private readonly scheduler: Scheduler
   private readonly driver: Driver
   private readonly program: HostedProgram | undefined
@@ -122,8 +124,8 @@ export class Simulation {
    */
   process(name: string, options?: SimProcessOptions): SimProcess {
     if (this.byName.has(name)) throw new Error(`process ${name} already exists`)
-    const { seed, epochMs, scheduler, fabric, http, buggify, tuning } = this
-    const world = { seed, epochMs, scheduler, fabric, http, buggify, tuning }
+    const { seed, epochMs, scheduler, fabric, http, variables, buggify, tuning } = this
+    const world = { seed, epochMs, scheduler, fabric, http, variables, buggify, tuning }
     const made = new SimProcess(world, name, options)
     this.byName.set(name, made)
     return made

@@ -1,5 +1,6 @@
 import type { AccessMethod } from '../access/access-calls'
 import type { KeyBounds } from '../cells/key-span'
+import type { FilesLoad, FilesStatus } from '../cluster/cluster-files'
 import type { ConsistencyLevel } from '../cluster/consistency-level'
 import type { LevelBlocker } from '../cluster/feature-level'
 import type { MemberRole, MoveProgress } from '../cluster/members'
@@ -137,6 +138,8 @@ export interface NodeLoad {
    * Problems of the node itself; undefined if there are none, and from nodes of earlier versions.
    */
   readonly problems?: readonly Problem[]
+  /** Undefined from nodes without the option `files`. */
+  readonly files?: FilesLoad
   /** Undefined from nodes without TLS: those of earlier versions, and those that have it off. */
   readonly tls?: TlsStatus
 }
@@ -236,6 +239,8 @@ export interface NodeStatus {
   readonly move?: MoveProgress | null
   /** Problems that an operator should fix; undefined from nodes of earlier versions. */
   readonly problems?: readonly Problem[]
+  /** Where the content of large files lies; absent unless nodes were given the option `files`. */
+  readonly files?: FilesStatus
   /** The last backup to each repository; absent if the cluster knows of none. */
   readonly backups?: readonly BackupStatus[]
   /** A full restore that has not ended, so that the data is incomplete; absent otherwise. */

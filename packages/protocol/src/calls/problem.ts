@@ -11,6 +11,7 @@ export type ProblemKind =
   | 'moving'
   | 'certificate'
   | 'tls-off'
+  | 'files'
   | 'backup-late'
   | 'restoring'
 

@@ -2,6 +2,7 @@ import { type ClusterAccess, parseStoredAccess, storedAccess } from '../access/c
 import { pack, unpack } from '../values/message-pack'
 import { parseAddress } from './address'
 import { type ClusterBackups, isClusterBackups } from './cluster-backups'
+import { type FilesSetting, isFilesSetting } from './cluster-files'
 import { isFeatureLevel } from './feature-level'
 import { MOVE_STAGES, packRows, type ReplicaRow } from './replica-rows'
 
@@ -92,6 +93,8 @@ export interface ClusterMap {
   readonly before?: TargetPlacement
   /** Absent until the first user is added, or TLS is required. */
   readonly access?: ClusterAccess
+  /** Where the content of large files lies. Absent until it is set, and in the maps of clients. */
+  readonly files?: FilesSetting
   /** The state of backups and restores. Absent before the first one, and in the maps of clients. */
   readonly backups?: ClusterBackups
   /** The feature level, which every member supports. It never falls. Absent while it is 0. */
@@ -109,6 +112,7 @@ export interface MapChange {
   /** null: there is no longer a change that could be cancelled. */
   readonly before?: TargetPlacement | null
   readonly access?: ClusterAccess
+  readonly files?: FilesSetting
   readonly backups?: ClusterBackups
   /** Has no effect if the map has a higher one. */
   readonly featureLevel?: number
@@ -209,6 +213,7 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
       : { before: parseTarget(map.before as Fields<TargetPlacement>) }),
     ...(hasAccess ? { access: parseAccess(map.access) } : {}),
     ...parseBackups(map),
+    ...parseFiles(map),
   }
 }
 
@@ -242,6 +247,7 @@ export function decodeMapChange(bytes: Buffer, map: ClusterMap): MapChange {
     ...(rows === undefined ? {} : { rows: parseRows(rows, map.versions.length, seats) }),
     ...(access === undefined ? {} : { access: parseAccess(access) }),
     ...parseBackups(change!),
+    ...parseFiles(change!),
     ...(featureLevel === undefined ? {} : { featureLevel: parseLevel(featureLevel) }),
   }
 }
@@ -299,6 +305,12 @@ function parseAccess(stored: unknown): ClusterAccess {
   const access = parseStoredAccess(stored)
   if (access === undefined) throw invalidField('access')
   return access
+}
+
+function parseFiles({ files }: Fields<MapChange>): Pick<ClusterMap, 'files'> {
+  if (files === undefined) return {}
+  if (!isFilesSetting(files)) throw invalidField('files')
+  return { files }
 }
 
 function parseBackups({ backups }: Fields<MapChange>): Pick<ClusterMap, 'backups'> {

@@ -20,6 +20,7 @@ import type { Coordinator } from '../replication/coordinator/coordinator'
 import type { SerialService } from '../replication/paxos/serial-service'
 import type { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import type { GenerationService } from '../services/collections/generation-service'
+import type { BucketLoader } from '../services/files/bucket-loader'
 import type { FileSweeper } from '../services/files/file-sweeper'
 import type { LeaseLoader } from '../services/leases/lease-loader'
 import type { NodeReports } from '../services/reports/node-reports'
@@ -151,6 +152,7 @@ export class Lifecycle {
     const sql = services.sql.service
     sql?.endStreams()
     if (!this.failed) await drain({ ...services, serial, transactions, sql, timers, time })
+    services.bucket.close()
     // A request may have loaded SQL meanwhile.
     const sqlClosed = services.sql.service?.close()
     services.gossipService.close()
@@ -247,6 +249,7 @@ interface RegularWorkParts {
   readonly members: MembersService
   readonly reports: NodeReports
   readonly files: FileSweeper
+  readonly bucket: BucketLoader
   readonly generations: GenerationService
   readonly leases: LeaseLoader
   readonly access: AccessControl
@@ -270,6 +273,7 @@ function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
     every(1_000, 500, () => access.tick()),
     every(1_000, 500, () => parts.leases.tick()),
     every(1_000, 500, () => parts.generations.tick(time.nowMs)),
+    every(1_000, 500, () => parts.bucket.tick(time.nowMs)),
     // The sweeper removes something at most once an hour.
     every(60_000, 1_000, () => files.tick(time.nowMs)),
   ]

@@ -28,6 +28,7 @@ import { sliceLimitsOf } from '../replication/replica/slice-reader'
 import { type Mover, openMover } from '../replication/streaming/mover'
 import type { Watches } from '../replication/watch/watches'
 import { GenerationService } from '../services/collections/generation-service'
+import { BucketLoader } from '../services/files/bucket-loader'
 import { FileSweeper } from '../services/files/file-sweeper'
 import { NodeFileStore } from '../services/files/node-file-store'
 import { AssembledValues } from '../services/keys/assembled-values'
@@ -68,6 +69,7 @@ interface Cluster {
   readonly gossip: GossipCore
   readonly gossipService: GossipService
   readonly members: MembersService
+  readonly loads: MemberLoads
   readonly reports: NodeReports
   readonly regular: SharedTimer
 }
@@ -77,6 +79,7 @@ interface KeyServices {
   readonly access: AccessControl
   readonly context: NodeContext
   readonly files: FileSweeper
+  readonly bucket: BucketLoader
   readonly generations: GenerationService
   readonly leases: LeaseLoader
   readonly sql: SqlLoader
@@ -199,6 +202,7 @@ function connectCluster(
     mover,
     move: () => all().members.watch.progress,
     leases: () => all().leases.counts,
+    bucket: () => all().bucket,
     quotas: () => all().access.quotas.usage(),
     plain: () => all().acceptor.plain,
     clients: () => {
@@ -236,12 +240,12 @@ function connectCluster(
     settings.tlsPeers === 'certificate'
       ? new PeerCertificates({ tls: parts.tls!, membership, calls, nodeId: identity.nodeId })
       : undefined
-  return { membership, gossip, gossipService, members, reports, regular, peerCertificates }
+  return { membership, gossip, gossipService, members, loads, reports, regular, peerCertificates }
 }
 
 function connectKeyServices(
   { parts, transport, owner }: Wiring,
-  { coordinator, membership, reports }: Replication & Cluster,
+  { coordinator, membership, loads, reports }: Replication & Cluster,
 ): KeyServices {
   const { settings, store, stamper, counters, serial, transactions, calls, audit, ports } = parts
   const { clock, usage } = ports
@@ -280,7 +284,8 @@ function connectKeyServices(
     audit,
     notFormed,
   })
-  const context = new NodeContext({
+  const context: NodeContext = new NodeContext({
+    bucket: { read: (name, deadlineMs) => bucket.read(name, deadlineMs) },
     budgets,
     settings,
     counters,
@@ -304,6 +309,7 @@ function connectKeyServices(
     warn: (message: string, fields: object) => repeatedLines.warn(message, { ...fields }),
   }
   const files = new FileSweeper(filesOwner, parts.time.nowMs)
+  const bucket = new BucketLoader({ node: context, membership, loads, ports })
   const { nodeId } = parts.identity
   const leases = new LeaseLoader({ node: context, store, serial, calls, nodeId })
   const generations = connectGenerations(parts, context)
@@ -312,6 +318,7 @@ function connectKeyServices(
     access,
     context,
     files,
+    bucket,
     generations,
     leases,
     sql: new SqlLoader(context, ports),

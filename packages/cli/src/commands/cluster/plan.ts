@@ -26,6 +26,7 @@ export interface PlanFlags {
   readonly totalMemoryBytes?: string
   readonly memoryBytesMax?: string
   readonly featureLevelMax?: string
+  readonly files?: string
   readonly logLevel?: string
   /** An absolute path. */
   readonly config?: string
@@ -38,6 +39,7 @@ const NODE_FLAGS = Object.freeze([
   ['totalMemoryBytes', '--total-memory-bytes'],
   ['memoryBytesMax', '--memory-bytes-max'],
   ['featureLevelMax', '--feature-level-max'],
+  ['files', '--files'],
   ['logLevel', '--log-level'],
 ] as const)
 

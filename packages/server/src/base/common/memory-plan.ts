@@ -35,6 +35,8 @@ export interface MemoryOptions {
   readonly answerBytesMax?: number | undefined
   readonly outputBytesMax?: number | undefined
   readonly sqlBytesMax?: number | undefined
+  /** Whether the node has the option `files`. */
+  readonly movesFiles?: boolean | undefined
 }
 
 interface Budget {
@@ -44,13 +46,18 @@ interface Budget {
   /** How many times the node may hold this size. Default 1. */
   readonly copies?: number
   /** The option that sets it. */
-  readonly option?: keyof MemoryOptions
+  readonly option?: Exclude<keyof MemoryOptions, 'movesFiles'>
 }
 
 /** The store's full size, unless the total is large. Several other full sizes derive from it. */
 export const STORE_BYTES: number = 256 * MIB
 /** A store that has grown with the total keeps this memtable, so that replays get no longer. */
 export const MEMTABLE_BYTES: number = STORE_BYTES / 8
+
+/** The mover of files holds one object, a quarter of it again, and the chunks that it reads. */
+export const BUCKET_MOVER_BYTES: number = 22 * MIB
+/** Chunks on their way from a bucket. Without `files` they come out of the program's share. */
+export const BUCKET_READS_BYTES_MIN: number = 4 * MIB
 
 /** docs/reference/limits.md says what happens when each of them is full. */
 function budgetsFor(options: MemoryOptions, storeBytes: number) {
@@ -99,6 +106,9 @@ function budgetsFor(options: MemoryOptions, storeBytes: number) {
     watchValues: budget(2 * MIB, 256 * MIB, 3),
     uploads: budget(5 * MIB, 160 * MIB, 2),
     downloads: budget(8 * MIB, 512 * MIB, 3),
+    bucket: options.movesFiles
+      ? budget(BUCKET_MOVER_BYTES + BUCKET_READS_BYTES_MIN, BUCKET_MOVER_BYTES + 128 * MIB, 3)
+      : budget(0, 0, 1),
     sqlTables: budget(8 * MIB, 512 * MIB, 46, { option: 'sqlBytesMax' }),
     sqlRequests: budget(MIB, 64 * MIB, 0.5),
     sqlResults: budget(2 * MIB, 256 * MIB, 1),
@@ -155,8 +165,8 @@ export function planMemory(options: MemoryOptions, limit: MemoryLimit): MemoryPl
   const neededBytes = totalFor(leastBytes)
   const fits = neededBytes <= totalBytes
   if (!fits && budgets.some(isGivenIn(options))) {
-    const { totalMemoryBytes, nodesOnMachine, valueBytesMax, memtableBytes } = options
-    const rest = { totalMemoryBytes, nodesOnMachine, valueBytesMax, memtableBytes }
+    const { totalMemoryBytes, nodesOnMachine, valueBytesMax, memtableBytes, movesFiles } = options
+    const rest = { totalMemoryBytes, nodesOnMachine, valueBytesMax, memtableBytes, movesFiles }
     const usual = planMemory(rest, limit).limits
     for (const { name, full } of budgets) sizes[name] = Math.min(full, usual[name])
   }
@@ -253,6 +263,7 @@ function shortage(
     ...budgets.filter(isGivenIn(options)).map(({ option, full, copies = 1 }) => {
       return `${option} ${inMib(full)}${copies === 2 ? ' (which counts twice)' : ''}`
     }),
+    ...(options.movesFiles ? ['files'] : []),
     ...(valueBytesMax > 4 * MIB ? [`valueBytesMax ${inMib(valueBytesMax)}`] : []),
     ...(memtableBytes > 4 * MIB ? [`memtableBytes ${inMib(memtableBytes)}`] : []),
   ]

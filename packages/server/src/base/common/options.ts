@@ -3,6 +3,7 @@ import {
   type CassioError,
   DATA_TYPE_BYTES_MAX,
   FEATURE_LEVEL_MAX,
+  type FilesSetting,
   FRAME_OVERHEAD_BYTES,
   formatAddress,
   isLoopbackHost,
@@ -14,6 +15,7 @@ import {
   wrongOptions,
 } from '@cassiopeia/protocol'
 import type { Compression, SyncMode } from '@cassiopeia/storage'
+import { filesSettingOf, filesViolations } from './files-options'
 import { MEMBERS_MAX } from './members-max'
 import { MEMTABLE_BYTES, type MemoryPlan, planMemory, STORE_BYTES } from './memory-plan'
 import { SHORTCUTS } from './shortcuts'
@@ -81,6 +83,13 @@ export interface NodeOptions {
   readonly secret?: string | undefined
   /** Further secrets that this node accepts but does not use, while the secret is being changed. */
   readonly secretsAlso?: readonly string[] | undefined
+  /**
+   * Where the content of files of 512 KiB or more lies: s3://BUCKET/PREFIX, or 'local' for the
+   * replicas. It takes effect when all members have the same. Default: where the cluster has it.
+   */
+  readonly files?: string | undefined
+  /** How long the objects of a deleted file stay in the bucket, such as '12h'. Default '30d'. */
+  readonly filesKeep?: string | undefined
   /** A file to which logins, refusals and changes of users and members are appended as JSON. */
   readonly auditLog?: string | undefined
   /** Reads and writes of keys with these prefixes go to the audit log, too. */
@@ -367,6 +376,16 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     optional: true,
     doc: 'Further secrets that are accepted but not used, while the secret is being changed.',
   },
+  files: {
+    type: 'text',
+    optional: true,
+    doc: 'Move the content of large files to s3://BUCKET/PREFIX, or back with local. All members need the same.',
+  },
+  filesKeep: {
+    type: 'text',
+    optional: true,
+    doc: 'How long the objects of a deleted file stay in the bucket; 30d unless given.',
+  },
   auditLog: {
     type: 'text',
     optional: true,
@@ -565,7 +584,7 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     50 * 1024 * 1024,
     1024,
     2 ** 40,
-    'Bytes per second that this node copies from others when members change.',
+    'Bytes per second that this node copies from others when members change, or moves to or from a bucket.',
   ),
   phiThreshold: integer(
     8,
@@ -723,6 +742,8 @@ export type NodeSettings = {
     | 'tlsKey'
     | 'tlsCa'
     | 'tlsNames'
+    | 'files'
+    | 'filesKeep'
     | 'auditLog'
     | 'onFatal'
     | 'traces'
@@ -732,6 +753,8 @@ export type NodeSettings = {
 } & {
   /** Whether the node keeps its options after a lost disk, and then replaces its former self. */
   readonly replacesItself: boolean
+  /** What `files` and `filesKeep` ask for. The cluster map has the setting that is in effect. */
+  readonly filesSetting: FilesSetting | undefined
   readonly memory: MemoryPlan
   /** `outputBytesMax` before a small total lowers it. See `LinkLimits`. */
   readonly clientOutputBytesMax: number
@@ -762,6 +785,7 @@ export function parseNodeOptions(options: NodeOptions): NodeSettings {
     auditPrefixes: parsed.auditPrefixes ?? [],
     shortcutsOff: parsed.shortcutsOff ?? [],
     compressBottomRun: options.compressBottomRun ?? options.compression === undefined,
+    filesSetting: filesSettingOf(parsed),
     ...memorySettings(parsed, options),
     // The default is for clusters that are large enough for it.
     replicationFactor:
@@ -798,6 +822,7 @@ function memoryPlanOf(parsed: NodeSettings, options: NodeOptions, limit: MemoryL
     answerBytesMax: parsed.answerBytesMax || undefined,
     outputBytesMax: options.outputBytesMax ?? options.outputMaxBytes ?? undefined,
     sqlBytesMax: options.sqlBytesMax ?? undefined,
+    movesFiles: parsed.files !== undefined,
   }
   return planMemory({ ...given, nodesOnMachine, valueBytesMax, memtableBytes }, limit)
 }
@@ -904,8 +929,12 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
   if (parsed.auditLog === undefined && parsed.auditPrefixes !== undefined) {
     violations.push('auditPrefixes needs auditLog, the file to write to')
   }
-  violations.push(...tlsViolations(parsed), ...memoryViolations(parsed, options))
   violations.push(...traceViolations(parsed.traces))
+  violations.push(
+    ...tlsViolations(parsed),
+    ...filesViolations(parsed),
+    ...memoryViolations(parsed, options),
+  )
   if (parsed.hedgeMinMs > parsed.hedgeMaxMs) violations.push('hedgeMinMs is above hedgeMaxMs')
   if (parsed.backoffMinMs > parsed.backoffMaxMs) {
     violations.push('backoffMinMs is above backoffMaxMs')

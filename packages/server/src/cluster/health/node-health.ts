@@ -31,6 +31,8 @@ export interface HealthParts {
   readonly partitions: PartitionWatch
   readonly logger: Logger
   readonly move: () => MoveProgress | null
+  /** This node's problems with a bucket for files. */
+  readonly bucket: () => { findings(nowMs: number): readonly Finding[] }
   readonly tls?: Pick<NodeTls, 'chain' | 'authorities' | 'failure' | 'hasFiles'> | undefined
 }
 
@@ -68,7 +70,8 @@ export class NodeHealth {
     const { view } = membership
     const isRequired = view?.map.access?.tls === 'required'
     const ofTls = findTlsProblems(address, this.parts.tls, isRequired, stamper.reading.wallMs)
-    this.own.update([...findOwnProblems({ address, store: store.stats(), clock }), ...ofTls], nowMs)
+    const ofNode = findOwnProblems({ address, store: store.stats(), clock })
+    this.own.update([...ofNode, ...ofTls, ...this.parts.bucket().findings(nowMs)], nowMs)
     if (view === undefined) return
     const members = view.everyone.map((seat) => {
       const peer = view.peers[seat]

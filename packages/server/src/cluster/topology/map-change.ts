@@ -37,6 +37,7 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
   }
   const before = change.before === undefined ? map.before : change.before
   const access = change.access ?? map.access
+  const files = change.files ?? map.files
   const backups = change.backups ?? map.backups
   const featureLevel = Math.max(featureLevelOf(map), featureLevelOf(change))
   return {
@@ -53,6 +54,7 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
     versions,
     ...(before ? { before } : {}),
     ...(access ? { access } : {}),
+    ...(files ? { files } : {}),
     ...(backups ? { backups } : {}),
     ...(featureLevel > 0 ? { featureLevel } : {}),
   }

@@ -62,6 +62,7 @@ import type { FoundValue } from '../../services/keys/key-operation'
 import type { NodeContext } from '../../services/keys/node-context'
 import { readOnlyError } from '../../services/keys/read-only'
 import { answerCall } from './answer-call'
+import { chunkRequester } from './chunk-requester'
 import { decodedBytes } from './decoded-bytes'
 import { putWithStamp } from './given-stamps'
 import { isUnrefused } from './unrefused-calls'
@@ -86,6 +87,9 @@ const LEVEL_BITS = 3
 
 /** Calls on keys. They wait at the `RequestGate`, like GET and PUT. */
 const GATED_METHODS: ReadonlySet<string> = new Set(['serial', 'transaction', 'touch'])
+
+/** All hidden keys begin with this byte, and text never does. */
+const HIDDEN_FIRST_BYTE = 0xff
 
 const NOTHING = Buffer.alloc(0)
 
@@ -292,7 +296,11 @@ export class ClientSession implements LinkOwner, Requester {
       const deadlineMs = this.deadlineOf(buffer, from + Request.deadline)
       if (deadlineMs > this.lastDeadlineMs) this.lastDeadlineMs = deadlineMs
       this.open(id, to - from, level)
-      coordinator.reads.get(this, id, level, deadlineMs, buffer, keyAt, to, partition, hash)
+      const requester =
+        buffer[keyAt] === HIDDEN_FIRST_BYTE
+          ? chunkRequester(this, this.node, buffer.subarray(keyAt, to), deadlineMs)
+          : this
+      coordinator.reads.get(requester, id, level, deadlineMs, buffer, keyAt, to, partition, hash)
     }
   }
 
@@ -341,7 +349,8 @@ export class ClientSession implements LinkOwner, Requester {
     const level = this.levelOf(id)
     const hash = keyHash(key, 0, key.length)
     const partition = this.partitionOf(hash)
-    reads.get(this, id, level, this.lastDeadlineMs, key, 0, key.length, partition, hash)
+    const requester = chunkRequester(this, this.node, key, this.lastDeadlineMs)
+    reads.get(requester, id, level, this.lastDeadlineMs, key, 0, key.length, partition, hash)
   }
 
   private onPut(buffer: Buffer, from: number, to: number): void {

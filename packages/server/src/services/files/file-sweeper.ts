@@ -35,9 +35,7 @@ export class FileSweeper {
     const view = this.owner.view()
     if (view === undefined || this.owner.isReadOnly) return
     this.nextSweepAtMs = nowMs + EVERY_MS
-    const live = view.everyone.filter((seat) => seat === view.ownIndex || view.isLive(seat))
-    const turn = Math.floor(this.owner.wallMs() / EVERY_MS) % live.length
-    if (live[turn] !== view.ownIndex) return
+    if (!hasTurn(view, this.owner.wallMs())) return
     this.isSweeping = true
     void this.sweep()
   }
@@ -52,4 +50,10 @@ export class FileSweeper {
       this.isSweeping = false
     }
   }
+}
+
+/** Whether this node looks after files in this hour. */
+export function hasTurn(view: ClusterView, wallMs: number): boolean {
+  const live = view.everyone.filter((seat) => seat === view.ownIndex || view.isLive(seat))
+  return live[Math.floor(wallMs / EVERY_MS) % live.length] === view.ownIndex
 }

@@ -1,5 +1,11 @@
 import { sleep } from '@cassiopeia/env'
-import type { Decide, FileStore, FoundRecord, ReadScope } from '@cassiopeia/files'
+import {
+  type Decide,
+  type FileStore,
+  type FoundRecord,
+  type ReadScope,
+  readChunkKey,
+} from '@cassiopeia/files'
 import {
   type ConsistencyCode,
   ConsistencyLevel,
@@ -24,8 +30,8 @@ const PAGE_CELLS = 1_000
  * Stores files in the cluster's keys, for a node. It acts on the node's own behalf: the routes
  * check the caller's permission for files.
  */
-export class NodeFileStore implements FileStore {
-  constructor(private readonly node: NodeContext) {}
+export class ReplicaFileStore implements FileStore {
+  constructor(protected readonly node: NodeContext) {}
 
   get valueBytesMax(): number {
     return this.node.settings.valueBytesMax
@@ -92,5 +98,16 @@ export class NodeFileStore implements FileStore {
       }
       cursor = page.next
     }
+  }
+}
+
+/** Also finds the chunks that have left the replicas for a bucket. */
+export class NodeFileStore extends ReplicaFileStore {
+  override async read(key: Buffer, scope: ReadScope): Promise<Buffer | undefined> {
+    const found = await super.read(key, scope)
+    const name = found === undefined ? readChunkKey(key) : undefined
+    if (name === undefined) return found
+    const { bucket, transport, settings } = this.node
+    return bucket.read(name, transport.time.refresh() + settings.respTimeoutMs)
   }
 }

@@ -1,4 +1,5 @@
 import type { Clock, Usage } from '@cassiopeia/env'
+import type { ChunkName } from '@cassiopeia/files'
 import type { CassioError } from '@cassiopeia/protocol'
 import type { Counters } from '../../base/common/counters'
 import type { NodeSettings } from '../../base/common/options'
@@ -15,7 +16,13 @@ import type { ClientBudgets } from './client-budgets'
 import type { CollectionReader } from './collection-reader'
 import type { KeyService } from './key-service'
 
+/** Finds the chunks of files that have left the replicas. */
+export interface BucketChunks {
+  read(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined>
+}
+
 export interface NodeContextParts {
+  readonly bucket: BucketChunks
   readonly settings: NodeSettings
   readonly counters: Counters
   readonly coordinator: Coordinator
@@ -56,6 +63,7 @@ export class NodeContext {
   readonly budgets: ClientBudgets
   readonly usage: Usage | undefined
   readonly access: AccessControl
+  readonly bucket: BucketChunks
   readonly call: NodeContextParts['call']
 
   constructor(private readonly parts: NodeContextParts) {
@@ -70,6 +78,7 @@ export class NodeContext {
     this.budgets = parts.budgets
     this.usage = parts.usage
     this.access = parts.access
+    this.bucket = parts.bucket
     this.call = parts.call
   }
 

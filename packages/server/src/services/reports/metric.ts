@@ -20,6 +20,8 @@ export interface MetricSources {
   readonly usage: Usage | undefined
   /** undefined until leases are used. */
   readonly leases?: LeaseCounts | undefined
+  /** undefined until a bucket for files is used. */
+  readonly bucket?: BucketCounts | undefined
   /** The users that have limits. */
   readonly quotas?: readonly QuotaUsage[]
 }
@@ -64,4 +66,13 @@ export interface LeaseCounts {
   readonly deletedKeys: number
   /** The leases of the whole cluster. Only the leading keeper reports them. */
   readonly kept: { readonly held: number; readonly overdue: number } | undefined
+}
+
+/** Counts of a node's work with a bucket for files since it started. */
+export interface BucketCounts {
+  /** Moved to the bucket, and back to the replicas. */
+  readonly outBytes: number
+  readonly backBytes: number
+  readonly readBytes: number
+  readonly failures: number
 }

@@ -1,3 +1,4 @@
+import { BUCKET_METRICS } from './bucket-metrics'
 import { CLUSTER_METRICS, LEASE_METRICS } from './cluster-metrics'
 import { type WrittenMetric, writeExposition } from './exposition'
 import type { Metric, MetricSources } from './metric'
@@ -10,6 +11,7 @@ export const METRICS: readonly Metric[] = [
   ...CLUSTER_METRICS,
   ...STORE_METRICS,
   ...LEASE_METRICS,
+  ...BUCKET_METRICS,
 ]
 
 export function metricsText(sources: MetricSources): string {

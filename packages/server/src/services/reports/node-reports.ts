@@ -2,6 +2,7 @@ import type { Ports } from '@cassiopeia/env'
 import type {
   ClusterTraffic,
   ControlMethod,
+  FilesLoad,
   HotKeysReport,
   MemberTraffic,
   MoveProgress,
@@ -25,6 +26,7 @@ import type { QuotaUsage } from '../../cluster/access/user-quotas'
 import type { GossipCore } from '../../cluster/gossip/gossip-core'
 import type { MemberLoads } from '../../cluster/gossip/member-loads'
 import { NodeHealth } from '../../cluster/health/node-health'
+import type { Finding } from '../../cluster/health/own-problems'
 import { PartitionWatch } from '../../cluster/health/partition-states'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Membership } from '../../cluster/topology/membership'
@@ -33,7 +35,7 @@ import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Hints } from '../../replication/hints/hints'
 import type { RepairService } from '../../replication/repair/repair-service'
 import type { Mover } from '../../replication/streaming/mover'
-import type { LeaseCounts } from './metric'
+import type { BucketCounts, LeaseCounts } from './metric'
 import { metricsText } from './metrics'
 import { nodeLoad, nodeStatus } from './status'
 
@@ -56,6 +58,11 @@ export interface ReportParts {
   readonly move: () => MoveProgress | null
   readonly clients: () => number
   readonly leases: () => LeaseCounts | undefined
+  readonly bucket: () => {
+    readonly counts: BucketCounts | undefined
+    load(): FilesLoad | undefined
+    findings(nowMs: number): readonly Finding[]
+  }
   readonly quotas: () => readonly QuotaUsage[]
   readonly tls: NodeTls | undefined
   readonly plain: () => PlainCount
@@ -105,7 +112,8 @@ export class NodeReports {
   readonly load = (): NodeLoad => {
     const load = nodeLoad(this.parts, this.health.ownProblems(this.parts.time.nowMs))
     const tls = this.parts.tls?.status(this.parts.plain())
-    return tls === undefined ? load : { ...load, tls }
+    const files = this.parts.bucket().load()
+    return { ...load, ...(tls && { tls }), ...(files && { files }) }
   }
 
   /** Call this once a second. @param lateMs How long timers have to wait for other work. */
@@ -228,6 +236,7 @@ export class NodeReports {
       startedWallMs: this.startedWallMs,
       usage: ports.usage,
       leases: this.parts.leases(),
+      bucket: this.parts.bucket().counts,
       quotas: this.parts.quotas(),
     })
   }

@@ -1,5 +1,7 @@
 import { COMMIT } from '@cassiopeia/env'
 import {
+  type FilesSetting,
+  type FilesStatus,
   type MemberStatus,
   type MoveProgress,
   type NodeLoad,
@@ -44,6 +46,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
   const { settings, identity, membership, coordinator, counters } = sources
   const map = membership.view?.map
   const { tls } = sources.load()
+  const members = memberStatuses(sources)
   return {
     nodeId: identity.nodeId,
     address: settings.advertise,
@@ -57,7 +60,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     replicationFactor: map?.replicationFactor ?? settings.replicationFactor,
     partitionBits: settings.partitionBits,
     missing: membership.missing(),
-    members: memberStatuses(sources),
+    members,
     clients: sources.clients,
     operationsInFlight: coordinator.size,
     counters: counters.snapshot(),
@@ -65,9 +68,17 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     repair: sources.repair.status(),
     move: sources.move,
     problems: sources.problems,
+    ...(map?.files && { files: filesStatus(map.files, members) }),
     ...backupStatus(map?.backups, sources.wallMs),
     ...(tls === undefined ? {} : { tls }),
   }
+}
+
+/** Members move files in turns, so the latest count is the one that holds. */
+function filesStatus(setting: FilesSetting, members: readonly MemberStatus[]): FilesStatus {
+  const counts = members.flatMap(({ load }) => load?.files?.progress ?? [])
+  const [progress] = counts.sort((a, b) => b.atMs - a.atMs)
+  return { ...setting, ...(progress && { progress }) }
 }
 
 export interface LoadSources {

@@ -1,4 +1,4 @@
-import { Files } from '@cassiopeia/files'
+import { Files, type FoundFile } from '@cassiopeia/files'
 import { CassioError } from '@cassiopeia/protocol'
 import { NodeFileStore } from '../../../services/files/node-file-store'
 import { readOnlyError } from '../../../services/keys/read-only'
@@ -6,6 +6,9 @@ import type { HttpServices } from '../exchange/services'
 
 /** An upload keeps up to five chunks in memory; a download three, and one in its socket. */
 const TRANSFER_BYTES = Object.freeze({ uploads: 2.5 * 1024 * 1024, downloads: 2 * 1024 * 1024 })
+
+/** A download that reads eight chunks ahead from a bucket counts as this many. */
+const BUCKET_DOWNLOAD_WEIGHT = 3
 
 /** Functions that several routes for files use. */
 export class FileServices {
@@ -23,28 +26,39 @@ export class FileServices {
    */
   upload<Result>(run: () => Promise<Result>): Promise<Result> {
     if (this.services.node.settings.readOnly) throw readOnlyError()
-    return this.counted('uploads', run)
+    return this.counted('uploads', 1, run)
   }
 
-  /** @throws CassioError CASSIO_OVERLOADED if there are too many downloads. */
-  download(run: () => Promise<void>): Promise<void> {
-    return this.counted('downloads', run)
+  /**
+   * @param run Gets the file to read. It reads far ahead only while memory is plentiful.
+   * @throws CassioError CASSIO_OVERLOADED if there are too many downloads.
+   */
+  download(file: FoundFile, run: (file: FoundFile) => Promise<void>): Promise<void> {
+    const hasMemory = this.busy.downloads + BUCKET_DOWNLOAD_WEIGHT <= this.maxOf('downloads') / 2
+    const inBucket = file.record.inBucket === true && hasMemory
+    const read = () => run({ ...file, record: { ...file.record, inBucket } })
+    return this.counted('downloads', inBucket ? BUCKET_DOWNLOAD_WEIGHT : 1, read)
+  }
+
+  private maxOf(what: keyof FileServices['busy']): number {
+    return Math.floor(this.services.node.settings.memory.limits[what] / TRANSFER_BYTES[what])
   }
 
   private async counted<Result>(
     what: keyof FileServices['busy'],
+    weight: number,
     run: () => Promise<Result>,
   ): Promise<Result> {
     const { busy } = this
-    const max = Math.floor(this.services.node.settings.memory.limits[what] / TRANSFER_BYTES[what])
+    const max = this.maxOf(what)
     if (busy[what] >= max) {
       throw new CassioError('CASSIO_OVERLOADED', `this node already has ${max} ${what} in progress`)
     }
-    busy[what] += 1
+    busy[what] += weight
     try {
       return await run()
     } finally {
-      busy[what] -= 1
+      busy[what] -= weight
     }
   }
 }

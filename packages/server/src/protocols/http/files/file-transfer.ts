@@ -99,8 +99,8 @@ export async function sendFile(
     exchange.send(part.status, headers)
     return
   }
-  await services.download(async () => {
-    for await (const bytes of services.files.read(file, part.start, part.end)) {
+  await services.download(file, async (found) => {
+    for await (const bytes of services.files.read(found, part.start, part.end)) {
       await exchange.untilMemoryFor(bytes.length)
       if (!exchange.isAnswered) exchange.begin(part.status, headers)
       await exchange.write(bytes)

@@ -1,0 +1,48 @@
+/** The address of a setting that keeps all files on the replicas. */
+export const LOCAL_FILES = 'local'
+
+/** Where a cluster keeps the content of large files. It needs `FeatureLevel.filesInBucket`. */
+export interface FilesSetting {
+  /** s3://BUCKET/PREFIX, or 'local' for the replicas. */
+  readonly address: string
+  /** How long the objects of a deleted file stay in the bucket, in milliseconds. */
+  readonly keepMs: number
+}
+
+/** How far files have moved, as the node that moves them has counted. */
+export interface FilesProgress {
+  /** When it counted, in milliseconds since the Unix epoch. */
+  readonly atMs: number
+  /** The files that lie in the bucket of the setting. */
+  readonly files: number
+  /** Their size. */
+  readonly bytes: number
+  /** The files that have yet to move, in either direction. */
+  readonly waitingFiles: number
+  /** The bytes of them that have yet to be copied. */
+  readonly waitingBytes: number
+  /** The size of objects that no file needs, and that stay for `keepMs`. */
+  readonly keptBytes: number
+}
+
+/** What a node with the option `files` reports about it. */
+export interface FilesLoad {
+  /** The setting of its options, once it has found that the bucket works. */
+  readonly offer?: FilesSetting
+  /** Whether it is moving files, or looking for some. */
+  readonly isMoving: boolean
+  /** Absent until it has counted. */
+  readonly progress?: FilesProgress
+}
+
+/** The cluster's setting for files, and how far they have moved. */
+export interface FilesStatus extends FilesSetting {
+  /** The latest count of any member; absent if none has counted since it started. */
+  readonly progress?: FilesProgress
+}
+
+export function isFilesSetting(given: unknown): given is FilesSetting {
+  const { address, keepMs } = (given ?? {}) as Partial<FilesSetting>
+  const isAddress = typeof address === 'string' && /^(local$|s3:\/\/)/.test(address)
+  return isAddress && Number.isSafeInteger(keepMs) && keepMs! > 0
+}

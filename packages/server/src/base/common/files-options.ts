@@ -1,0 +1,41 @@
+import { type FilesSetting, LOCAL_FILES, parseDuration } from '@cassiopeia/protocol'
+
+/** Longer than backups are usually kept, which may name the objects of deleted files. */
+const KEEP_DEFAULT = '30d'
+
+interface FilesOptions {
+  readonly files?: unknown
+  readonly filesKeep?: unknown
+}
+
+/** The setting that a node's options ask for. They must have passed `filesViolations`. */
+export function filesSettingOf({ files, filesKeep }: FilesOptions): FilesSetting | undefined {
+  if (typeof files !== 'string') return undefined
+  return { address: addressOf(files), keepMs: parseDuration(String(filesKeep ?? KEEP_DEFAULT)) }
+}
+
+export function filesViolations({ files, filesKeep }: FilesOptions): string[] {
+  if (files === undefined && filesKeep !== undefined) return ['filesKeep needs files']
+  return [
+    ...violationOf('files', files, addressOf),
+    ...violationOf('filesKeep', filesKeep, parseDuration),
+  ]
+}
+
+function violationOf(name: string, text: unknown, parse: (text: string) => unknown): string[] {
+  try {
+    if (typeof text === 'string' && text !== '') parse(text)
+    return []
+  } catch (error) {
+    return [`${name}: ${(error as Error).message}`]
+  }
+}
+
+/** Nodes compare addresses, so each has one spelling. */
+function addressOf(text: string): string {
+  if (text === LOCAL_FILES) return text
+  // A directory would be another one on each machine.
+  if (!/^s3:/i.test(text)) throw new RangeError(`expected s3://BUCKET/PREFIX or ${LOCAL_FILES}`)
+  const bucket = require('@cassiopeia/bucket') as typeof import('@cassiopeia/bucket')
+  return bucket.formatBucketAddress(bucket.parseBucketAddress(text))
+}

@@ -1,0 +1,35 @@
+import { readChunkKey } from '@cassiopeia/files'
+import { cellBytes, ValueKind, writeCell } from '@cassiopeia/protocol'
+import type { Requester } from '../../replication/coordinator/operation'
+import type { NodeContext } from '../../services/keys/node-context'
+
+/**
+ * The requester for a GET of a hidden key. If the key is a chunk of a file and the replicas do not
+ * have it, the bucket is asked. So SDKs that know nothing of buckets read such files.
+ */
+export function chunkRequester(
+  session: Requester,
+  node: Pick<NodeContext, 'bucket'>,
+  borrowedKey: Buffer,
+  deadlineMs: number,
+): Requester {
+  const key = Buffer.from(borrowedKey)
+  const name = readChunkKey(key)
+  if (name === undefined) return session
+  const answer = (id: number, bytes: Buffer | undefined) => {
+    if (bytes === undefined) return session.onNotFound(id)
+    const cell = Buffer.allocUnsafe(cellBytes(key.length, bytes.length))
+    writeCell(cell, 0, key, bytes, 0, ValueKind.bytes)
+    session.onFound(id, cell, 0)
+  }
+  return {
+    onWritten: (...written) => session.onWritten(...written),
+    onFound: (id, cell, at) => session.onFound(id, cell, at),
+    onFailed: (id, error) => session.onFailed(id, error),
+    onNotFound: (id) =>
+      void node.bucket.read(name, deadlineMs).then(
+        (bytes) => answer(id, bytes),
+        (error: Error) => session.onFailed(id, error),
+      ),
+  }
+}

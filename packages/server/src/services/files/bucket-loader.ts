@@ -1,0 +1,67 @@
+import type { ChunkName } from '@cassiopeia/files'
+import { type FilesLoad, LOCAL_FILES } from '@cassiopeia/protocol'
+import type { Finding } from '../../cluster/health/own-problems'
+import type { BucketCounts } from '../reports/metric'
+import type { BucketService, BucketServiceParts } from './bucket/bucket-service'
+
+/**
+ * Loads the code for files in a bucket when this node has `--files`, or first misses a chunk. A
+ * node needs no flag to read from a bucket, because the record of a copy has its address.
+ */
+export class BucketLoader {
+  private service: BucketService | undefined
+  private isClosed = false
+
+  constructor(private readonly parts: BucketServiceParts) {}
+
+  /** Undefined until the code is loaded. */
+  get counts(): BucketCounts | undefined {
+    return this.service?.counts
+  }
+
+  /** Finds a chunk that the replicas do not have. See `BucketReader.read`. */
+  read(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined> {
+    return this.loaded().read(name, deadlineMs)
+  }
+
+  /** Call it once a second. */
+  tick(nowMs: number): void {
+    const { node, membership } = this.parts
+    if (node.settings.filesSetting === undefined || membership.view === undefined) return
+    this.loaded().tick(membership.view, nowMs)
+  }
+
+  /** This node's part of its heartbeats; undefined without `--files`. */
+  load(): FilesLoad | undefined {
+    return this.parts.node.settings.filesSetting && this.service?.load()
+  }
+
+  findings(nowMs: number): readonly Finding[] {
+    const { view } = this.parts.membership
+    const problem = view && (this.service?.problem(view, nowMs) ?? this.missingFlag())
+    const node = this.parts.node.settings.advertise
+    return problem === undefined ? [] : [{ kind: 'files', node, ...problem }]
+  }
+
+  close(): void {
+    this.isClosed = true
+    this.service?.close()
+  }
+
+  private missingFlag(): Pick<Finding, 'message' | 'advice'> | undefined {
+    const { node, membership } = this.parts
+    const address = membership.view?.map.files?.address ?? LOCAL_FILES
+    if (address === LOCAL_FILES || node.settings.filesSetting !== undefined) return undefined
+    return {
+      message: `it has no --files, so it reads files from ${address} but moves none there`,
+      advice: `Restart it with --files ${address}. To leave the bucket, give all nodes --files local.`,
+    }
+  }
+
+  private loaded(): BucketService {
+    const code = require('./bucket/bucket-service') as typeof import('./bucket/bucket-service')
+    this.service ??= new code.BucketService(this.parts)
+    if (this.isClosed) this.service.close()
+    return this.service
+  }
+}

@@ -1,0 +1,171 @@
+import type { Bucket } from '@cassiopeia/bucket'
+import {
+  type ChunkName,
+  type CopyRecord,
+  chunkKey,
+  chunksOf,
+  copyKey,
+  decodeCopy,
+  decodeFile,
+  FileReader,
+  type FileRecord,
+  type FileStore,
+  fileKey,
+  isInBucket,
+  matches,
+  OBJECT_CHUNKS,
+  objectOf,
+  retiredKey,
+} from '@cassiopeia/files'
+import { CassioError } from '@cassiopeia/protocol'
+import type { RequestBudget } from '../../keys/request-budget'
+
+/** The files whose latest list of hashes is kept. A list has up to 128 KiB. */
+const READERS_MAX = 8
+/** The share of a read's time in which the bucket must answer, so that its error is not late. */
+const TIME_SHARE = 0.9
+/** Wrong bytes may have been damaged on their way, so they are fetched once more. */
+const FETCHES_MAX = 2
+
+export interface BucketReaderParts {
+  /** Its reads ask only the replicas. */
+  readonly store: FileStore
+  /** Limits the chunks that are on their way from buckets. */
+  readonly budget: RequestBudget
+  readonly signal: AbortSignal
+  nowMs(): number
+  bucketAt(address: string): Bucket
+  /** Called after each request for a chunk, with its error if it has failed. */
+  onFetched(bytes: number, error?: CassioError): void
+}
+
+/**
+ * Finds the chunks that the replicas do not have. The records are read anew for each chunk, so a
+ * delete cuts off downloads as it does without a bucket.
+ */
+export class BucketReader {
+  /** By the id of the copy, whose content never changes. */
+  private readonly readers = new Map<string, FileReader>()
+
+  constructor(private readonly parts: BucketReaderParts) {}
+
+  /**
+   * @returns undefined if there is no such chunk.
+   * @throws CassioError as reads do; CASSIO_CORRUPT if the object is missing or wrong;
+   *   CASSIO_UNAVAILABLE if the bucket does not answer or refuses. Released SDKs cannot read the
+   *   codes of buckets, but show the text of this one, try other nodes, and wait.
+   */
+  async read(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined> {
+    if (name.copy !== undefined) return this.readOfCopy(name, name.copy, deadlineMs)
+    // The chunk may have returned since it was missed, and may have left again after that.
+    return (
+      (await this.readOfFile(name, deadlineMs)) ??
+      (await this.readAgain(name)) ??
+      (await this.readOfFile(name, deadlineMs))
+    )
+  }
+
+  private readAgain({ upload, number }: ChunkName): Promise<Buffer | undefined> {
+    return this.parts.store.read(chunkKey(upload, number), 'most')
+  }
+
+  private async readOfFile(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined> {
+    const copy = await this.findCopy(copyKey(name.upload), name.number)
+    if (copy === undefined) return undefined
+    const found = await this.parts.store.read(fileKey(copy.sha256), 'most')
+    const file = found && decodeFile(found)
+    if (file === undefined || !isInBucket(copy, copy.sha256, file)) return undefined
+    const hash = await this.hashOf(copy, file, name.number)
+    return hash && this.fetch(copy, name.number, deadlineMs, (bytes) => matches(bytes, hash))
+  }
+
+  /** Serves a backup, whose file may have been deleted with its hashes since the cut. */
+  private async readOfCopy(
+    { upload, number }: ChunkName,
+    id: Buffer,
+    deadlineMs: number,
+  ): Promise<Buffer | undefined> {
+    const current = await this.findCopy(copyKey(upload), number)
+    const copy = current?.id.equals(id)
+      ? current
+      : await this.findCopy(retiredKey(upload, id), number)
+    if (copy === undefined || copy.phase === 'copying' || copy.phase === 'deleting')
+      return undefined
+    return this.fetch(copy, number, deadlineMs, () => true)
+  }
+
+  private async findCopy(key: Buffer, chunk: number): Promise<CopyRecord | undefined> {
+    const found = await this.parts.store.read(key, 'most')
+    const copy = found && decodeCopy(found)
+    return copy !== undefined && chunk < chunksOf(copy.size, copy.chunkBytes) ? copy : undefined
+  }
+
+  private async hashOf(
+    copy: CopyRecord,
+    file: FileRecord,
+    chunk: number,
+  ): Promise<Buffer | undefined> {
+    const { readers } = this
+    const name = copy.id.toString('hex')
+    const reader = readers.get(name) ?? new FileReader(this.parts.store, file, async () => file)
+    readers.delete(name)
+    readers.set(name, reader)
+    if (readers.size > READERS_MAX) readers.delete(readers.keys().next().value!)
+    let hash: Buffer | undefined
+    try {
+      hash = await reader.hashOf(chunk)
+      return hash
+    } finally {
+      // A reader remembers that a list has failed.
+      if (hash === undefined) readers.delete(name)
+    }
+  }
+
+  private async fetch(
+    copy: CopyRecord,
+    chunk: number,
+    deadlineMs: number,
+    isIntact: (bytes: Buffer) => boolean,
+  ): Promise<Buffer> {
+    const { budget, signal, nowMs, onFetched } = this.parts
+    const { address, size, chunkBytes } = copy
+    const length = Math.min(chunkBytes, size - chunk * chunkBytes)
+    const range = { offset: (chunk % OBJECT_CHUNKS) * chunkBytes, length }
+    const name = objectOf(copy, chunk)
+    await budget.enter(length, deadlineMs)
+    try {
+      const bucket = this.parts.bucketAt(address)
+      for (let attempt = 1; ; attempt += 1) {
+        const timeoutMs = Math.max(1, Math.floor((deadlineMs - nowMs()) * TIME_SHARE))
+        const bytes = await bucket.get(name, { range, signal, timeoutMs })
+        if (bytes?.length === length && isIntact(bytes)) {
+          onFetched(length)
+          return bytes
+        }
+        if (attempt === FETCHES_MAX) throw damaged(`${address}/${name}`, bytes === undefined)
+      }
+    } catch (cause) {
+      if (signal.aborted) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
+      if (!(cause instanceof CassioError)) throw cause
+      const error = cause.code === 'CASSIO_CORRUPT' ? cause : unavailable(cause)
+      onFetched(0, error)
+      throw error
+    } finally {
+      budget.give(length)
+    }
+  }
+}
+
+function damaged(object: string, isMissing: boolean): CassioError {
+  const message = `a part of the file cannot be read: ${object} ${isMissing ? 'is missing' : 'has wrong bytes'}`
+  return new CassioError('CASSIO_CORRUPT', message, {
+    advice: 'Put that object back, or upload the same file once more.',
+  })
+}
+
+function unavailable({ message, advice }: CassioError): CassioError {
+  return new CassioError('CASSIO_UNAVAILABLE', `the bucket of this file fails: ${message}`, {
+    applied: 'none',
+    ...(advice === undefined ? {} : { advice }),
+  })
+}

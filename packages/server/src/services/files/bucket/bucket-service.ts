@@ -1,0 +1,239 @@
+import type { Bucket } from '@cassiopeia/bucket'
+import { type Ports, tuningOf } from '@cassiopeia/env'
+import type { ChunkName } from '@cassiopeia/files'
+import {
+  CassioError,
+  type FilesLoad,
+  type FilesProgress,
+  type FilesSetting,
+} from '@cassiopeia/protocol'
+import { BUCKET_MOVER_BYTES, BUCKET_READS_BYTES_MIN } from '../../../base/common/memory-plan'
+import type { MemberLoads } from '../../../cluster/gossip/member-loads'
+import type { Finding } from '../../../cluster/health/own-problems'
+import type { ClusterView } from '../../../cluster/topology/cluster-view'
+import type { Membership } from '../../../cluster/topology/membership'
+import { Pace } from '../../../replication/streaming/pace'
+import type { NodeContext } from '../../keys/node-context'
+import { RequestBudget } from '../../keys/request-budget'
+import type { BucketCounts } from '../../reports/metric'
+import { hasTurn } from '../file-sweeper'
+import { NodeFileStore, ReplicaFileStore } from '../node-file-store'
+import { BucketReader } from './bucket-reader'
+import { FILE_BYTES_MIN, isSameSetting } from './copy-core'
+import { MoverPass } from './mover-pass'
+import { SettingAgreement } from './setting-agreement'
+
+/** The pause between passes is this many times what a survey takes, within these limits. */
+const PAUSE_FACTOR = 50
+const PAUSE_MIN_MS = 10_000
+const PAUSE_MAX_MS = 3_600_000
+/** Nodes that start together agree within this time, so it is not reported. */
+const AGREEMENT_MS = 30_000
+/** A failed read is reported for this long, unless a later one succeeds. */
+const READ_FAILURE_MS = 600_000
+/** Addresses come from records, so their number is not ours to choose. */
+const BUCKETS_MAX = 16
+/** Other nodes drop a problem with a longer text than 1,000 characters. */
+const REASON_LENGTH_MAX = 900
+
+export interface BucketServiceParts {
+  readonly node: NodeContext
+  readonly membership: Membership
+  readonly loads: Pick<MemberLoads, 'of' | 'refresh'>
+  readonly ports: Ports
+}
+
+interface Failure {
+  readonly message: string
+  readonly advice: string | undefined
+}
+
+/**
+ * Keeps the content of large files in a bucket.
+ *
+ * - `SettingAgreement` brings `--files` into the cluster map.
+ * - `MoverPass` walks all files, `copy-core.ts` decides on each, and `FileMover` takes the steps.
+ * - `BucketReader` finds the chunks that the replicas no longer have.
+ *
+ * The node whose turn it is to sweep uploads begins passes, unless another one is still in a pass.
+ * That only avoids double work: several movers are safe.
+ */
+export class BucketService {
+  readonly counts = { outBytes: 0, backBytes: 0, readBytes: 0, failures: 0 } satisfies BucketCounts
+  private readonly reader: BucketReader
+  private readonly agreement: SettingAgreement | undefined
+  private readonly buckets = new Map<string, Bucket>()
+  private readonly stopping = new AbortController()
+  private readonly pace: Pace
+  private readonly fileBytesMin: number
+  private readonly pauseMinMs: number
+  private readonly startedMs: number
+  private isMoving = false
+  private nextPassAtMs = 0
+  /** The setting for which the latest pass began. */
+  private passSetting: FilesSetting | undefined
+  private progress: FilesProgress | undefined
+  private moveFailure: Failure | undefined
+  private readFailure: (Failure & { readonly atMs: number }) | undefined
+
+  constructor(private readonly parts: BucketServiceParts) {
+    const { node, ports } = parts
+    const { memory, filesSetting: wanted, moveBytesPerSecondMax } = node.settings
+    const { signal } = this.stopping
+    const nowMs = () => node.transport.time.refresh()
+    const { bucketAt } = this
+    const readBytes = Math.max(BUCKET_READS_BYTES_MIN, memory.limits.bucket - BUCKET_MOVER_BYTES)
+    const budget = new RequestBudget(readBytes, ports.timers, nowMs)
+    const store = new ReplicaFileStore(node)
+    const onFetched = (bytes: number, error?: CassioError) => this.onFetched(bytes, error)
+    this.reader = new BucketReader({ store, budget, signal, nowMs, bucketAt, onFetched })
+    this.agreement = wanted && new SettingAgreement({ ...parts, wanted, signal, bucketAt })
+    const isBusy = () => node.coordinator.size > 0
+    this.pace = new Pace(moveBytesPerSecondMax, isBusy, ports.clock, ports.timers)
+    this.fileBytesMin = tuningOf(ports).threshold('files.bucket-bytes', FILE_BYTES_MIN, 1)
+    this.pauseMinMs = tuningOf(ports).threshold('files.pass-pause-ms', PAUSE_MIN_MS, 1)
+    this.startedMs = nowMs()
+  }
+
+  /** See `BucketReader.read`. */
+  read(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined> {
+    return this.reader.read(name, deadlineMs)
+  }
+
+  /** Call it once a second. */
+  tick(view: ClusterView, nowMs: number): void {
+    const { node } = this.parts
+    if (this.agreement === undefined || this.stopping.signal.aborted) return
+    this.agreement.tick(view, nowMs)
+    const setting = view.map.files
+    if (setting === undefined || this.isMoving || node.settings.readOnly) return
+    if (!hasTurn(view, node.wallMs())) {
+      // The next mover reports what still fails.
+      this.moveFailure = undefined
+      return
+    }
+    if (nowMs < this.nextPassAtMs && isSameSetting(setting, this.passSetting)) return
+    this.passSetting = setting
+    void this.runPass(view)
+  }
+
+  /** This node's part of its heartbeats. */
+  load(): FilesLoad {
+    const { progress, isMoving } = this
+    const offer = this.agreement?.offer
+    return { isMoving, ...(offer && { offer }), ...(progress && { progress }) }
+  }
+
+  /** The most urgent problem of this node; undefined if it has none. */
+  problem(view: ClusterView, nowMs: number): Pick<Finding, 'message' | 'advice'> | undefined {
+    const { agreement, readFailure, moveFailure } = this
+    const advice = "Check the bucket, and this node's AWS_ variables. The node keeps trying."
+    const report = (what: string, failure: Failure) => ({
+      message: `${what}: ${failure.message}`.slice(0, REASON_LENGTH_MAX),
+      advice: failure.advice ?? advice,
+    })
+    if (readFailure !== undefined && nowMs - readFailure.atMs < READ_FAILURE_MS) {
+      return report('downloads fail', readFailure)
+    }
+    if (agreement?.failure) return report('it cannot use its --files', agreement.failure)
+    if (moveFailure !== undefined) return report('files stay where they are', moveFailure)
+    const obstacle = nowMs - this.startedMs > AGREEMENT_MS ? agreement?.obstacle(view) : undefined
+    if (obstacle === undefined) return undefined
+    return {
+      message: obstacle.slice(0, REASON_LENGTH_MAX),
+      advice: 'Start all members with this version, and the same --files and --files-keep.',
+    }
+  }
+
+  close(): void {
+    this.stopping.abort()
+    this.pace.close()
+  }
+
+  private readonly bucketAt = (address: string): Bucket => {
+    const { buckets } = this
+    const { ports } = this.parts
+    const known = buckets.get(address)
+    if (known !== undefined) return known
+    const { openBucket } = require('@cassiopeia/bucket') as typeof import('@cassiopeia/bucket')
+    const bucket = openBucket(address, ports, { variables: ports.variables })
+    if (buckets.size === BUCKETS_MAX) buckets.clear()
+    buckets.set(address, bucket)
+    return bucket
+  }
+
+  private onFetched(bytes: number, error: CassioError | undefined): void {
+    this.counts.readBytes += bytes
+    if (error !== undefined) this.counts.failures += 1
+    const atMs = this.parts.node.nowMs()
+    this.readFailure = error && { message: error.message, advice: error.advice, atMs }
+  }
+
+  private async runPass(view: ClusterView): Promise<void> {
+    const { node, loads } = this.parts
+    const { time } = node.transport
+    let surveyMs = 0
+    let failure: Failure | undefined
+    const onFailed = ({ message, advice }: CassioError, sha256?: Buffer) => {
+      const file = sha256 === undefined ? '' : ` (file ${sha256.toString('hex')})`
+      this.counts.failures += 1
+      failure = { message: message + file, advice }
+      this.moveFailure = failure
+    }
+    this.isMoving = true
+    try {
+      await loads.refresh()
+      if (view.everyone.some((seat) => this.movesElsewhere(view, seat))) return
+      const pass = this.newPass(view, onFailed)
+      const beganMs = time.refresh()
+      const hasWork = await pass.survey()
+      surveyMs = time.refresh() - beganMs
+      this.publish(pass)
+      if (hasWork) await pass.work().finally(() => this.publish(pass))
+      this.moveFailure = failure
+    } catch (error) {
+      if (this.stopping.signal.aborted) return
+      if (!(error instanceof CassioError)) throw error
+      onFailed(error)
+    } finally {
+      this.isMoving = false
+      const pauseMs = Math.min(PAUSE_MAX_MS, Math.max(this.pauseMinMs, surveyMs * PAUSE_FACTOR))
+      this.nextPassAtMs = time.nowMs + pauseMs
+    }
+  }
+
+  private movesElsewhere(view: ClusterView, seat: number): boolean {
+    if (seat === view.ownIndex || !view.isLive(seat)) return false
+    return this.parts.loads.of(view.map.seats[seat]!)?.files?.isMoving === true
+  }
+
+  private newPass(
+    view: ClusterView,
+    onFailed: (error: CassioError, sha256?: Buffer) => void,
+  ): MoverPass {
+    const { node } = this.parts
+    const { time } = node.transport
+    const pass: MoverPass = new MoverPass({
+      store: new NodeFileStore(node),
+      clusterId: view.map.clusterId,
+      fileBytesMin: this.fileBytesMin,
+      signal: this.stopping.signal,
+      setting: () => node.view.map.files!,
+      bucketAt: this.bucketAt,
+      onFailed,
+      paced: async (direction, bytes, run) => {
+        this.publish(pass)
+        const beganMs = time.refresh()
+        const isDone = await run()
+        if (isDone) this.counts[`${direction}Bytes`] += bytes
+        await this.pace.spend(bytes, time.refresh() - beganMs, false)
+        return isDone
+      },
+    })
+    return pass
+  }
+
+  private publish({ counts }: MoverPass): void {
+    this.progress = { ...counts, atMs: Math.floor(this.parts.node.wallMs()) }
+  }
+}

@@ -1,0 +1,126 @@
+import type { Bucket } from '@cassiopeia/bucket'
+import {
+  CassioError,
+  FeatureLevel,
+  type FilesSetting,
+  formatDuration,
+  isFilesSetting,
+  LOCAL_FILES,
+} from '@cassiopeia/protocol'
+import type { MemberLoads } from '../../../cluster/gossip/member-loads'
+import type { ClusterView } from '../../../cluster/topology/cluster-view'
+import type { Membership } from '../../../cluster/topology/membership'
+import { agreedSetting, isSameSetting } from './copy-core'
+
+/** The time for each request of a probe, and the pause after one that has failed. */
+const PROBE_MS = 10_000
+const MEMBERS_NAMED_MAX = 5
+
+export interface SettingAgreementParts {
+  /** The setting that this node's options ask for. */
+  readonly wanted: FilesSetting
+  readonly membership: Membership
+  readonly loads: Pick<MemberLoads, 'of' | 'refresh'>
+  readonly signal: AbortSignal
+  bucketAt(address: string): Bucket
+}
+
+/**
+ * Brings this node's `--files` into the cluster map. A node offers its setting in its heartbeats
+ * once it has written, read and deleted an object there. The leader of the voters changes the map
+ * when all members are live and offer the same.
+ */
+export class SettingAgreement {
+  offer: FilesSetting | undefined
+  /** Why this node cannot use the bucket that it was given. */
+  failure: CassioError | undefined
+  private isBusy = false
+  private nextProbeAtMs = 0
+
+  constructor(private readonly parts: SettingAgreementParts) {}
+
+  /** Call it regularly. */
+  tick(view: ClusterView, nowMs: number): void {
+    const { wanted, membership } = this.parts
+    if (wanted.address === LOCAL_FILES) this.offer = wanted
+    if (this.isBusy) return
+    if (this.offer === undefined && nowMs >= this.nextProbeAtMs) {
+      this.nextProbeAtMs = nowMs + PROBE_MS
+      void this.alone(() => this.probe(view))
+    } else if (membership.changes.authority.isLeader && !isSameSetting(wanted, view.map.files)) {
+      void this.alone(() => this.propose())
+    }
+  }
+
+  /** Says why the map does not have this node's setting; undefined if it has. */
+  obstacle(view: ClusterView): string | undefined {
+    const { wanted, membership } = this.parts
+    if (isSameSetting(wanted, view.map.files)) return undefined
+    const waits = `--files ${wanted.address} --files-keep ${formatDuration(wanted.keepMs)} is not in effect`
+    try {
+      membership.features.require(FeatureLevel.filesInBucket, 'files in a bucket')
+    } catch (error) {
+      return `${waits}: ${(error as Error).message}`
+    }
+    const others = view.everyone.filter((seat) => !isSameSetting(this.offerOf(view, seat), wanted))
+    if (others.length === 0) return `${waits}: the voters have no leader`
+    const names = others.slice(0, MEMBERS_NAMED_MAX).map((seat) => view.addressOf(seat))
+    if (others.length > names.length) names.push('…')
+    return `${waits}: these members are down, have other flags or cannot use the bucket: ${names.join(', ')}`
+  }
+
+  private offerOf(view: ClusterView, seat: number): FilesSetting | undefined {
+    if (seat === view.ownIndex) return this.offer
+    const offer = this.parts.loads.of(view.map.seats[seat]!)?.files?.offer
+    return view.isLive(seat) && isFilesSetting(offer) ? offer : undefined
+  }
+
+  private async probe({ map, ownIndex }: ClusterView): Promise<void> {
+    const { wanted, signal } = this.parts
+    const name = `${map.clusterId}/probe-${map.seats[ownIndex]}`
+    const bytes = Buffer.from(name)
+    const options = { signal, timeoutMs: PROBE_MS }
+    try {
+      const bucket = this.parts.bucketAt(wanted.address)
+      await bucket.put(name, bytes, options)
+      const found = await bucket.get(name, options)
+      // Object Lock or a policy may forbid it. Files can be stored and read all the same.
+      await bucket.delete(name, options).catch(() => {})
+      if (!found?.equals(bytes)) {
+        throw new CassioError(
+          'CASSIO_CORRUPT',
+          `${wanted.address} does not return what it is given`,
+        )
+      }
+      this.offer = wanted
+      this.failure = undefined
+    } catch (error) {
+      if (error instanceof CassioError) this.failure = error
+      throw error
+    }
+  }
+
+  private async propose(): Promise<void> {
+    const { membership, loads } = this.parts
+    if (!membership.features.has(FeatureLevel.filesInBucket)) return
+    await loads.refresh()
+    const view = membership.view!
+    const offers = view.everyone.map((seat) => this.offerOf(view, seat))
+    const agreed = agreedSetting(offers, view.map.files)
+    if (agreed === undefined) return
+    const files = { address: agreed.address, keepMs: agreed.keepMs }
+    await membership.changes.authority.propose({ epoch: view.map.epoch, files })
+  }
+
+  private async alone(run: () => Promise<void>): Promise<void> {
+    this.isBusy = true
+    try {
+      await run()
+    } catch (error) {
+      // A later tick tries again.
+      if (!(error instanceof CassioError) && !this.parts.signal.aborted) throw error
+    } finally {
+      this.isBusy = false
+    }
+  }
+}

@@ -1,0 +1,174 @@
+import { createHash } from 'node:crypto'
+import { SimS3 } from '@cassiopeia/bucket'
+import type { CassioClient } from '@cassiopeia/client'
+import { httpCall } from '../../../../../../test/sim/files/http-call'
+import type { NodeOptions, SimulatedCluster } from '../../../../src'
+import { collect, connectClient, failure, withCluster } from '../../../node/support'
+import { ask } from '../../../protocols/http/http-client'
+
+const FILES = 's3://acme/files'
+const CHUNKS = Buffer.from('\xff\0cassiopeia-files\0c', 'latin1')
+/** Text, in twelve chunks of 64 KiB. */
+const CONTENT = Array.from({ length: 12_000 }, (_, i) => hashOf(`${i}`)).join('')
+const KEY = hashOf(CONTENT)
+
+function hashOf(text: string): string {
+  return createHash('sha256').update(text).digest('hex')
+}
+
+class World {
+  readonly s3: SimS3
+
+  constructor(
+    readonly cluster: SimulatedCluster,
+    readonly client: CassioClient,
+  ) {
+    this.s3 = new SimS3(cluster.simulation)
+    Object.assign(cluster.simulation.variables, this.s3.variables)
+  }
+
+  async restart(options: Partial<NodeOptions>, indexes = [0, 1, 2]): Promise<void> {
+    for (const index of indexes) {
+      await this.cluster.run(this.cluster.restart(index, options))
+      await this.cluster.advance(2_000)
+    }
+  }
+
+  async until(isDone: () => boolean | Promise<boolean>): Promise<void> {
+    for (let seconds = 0; !(await isDone()); seconds += 2) {
+      if (seconds > 300) throw new Error(`not done: ${JSON.stringify(this.status.problems)}`)
+      await this.cluster.advance(2_000)
+    }
+  }
+
+  get status() {
+    return this.cluster.node(0).context.reports.status()
+  }
+
+  get problems(): string {
+    const found = this.status.problems!.filter(({ kind }) => kind === 'files')
+    return found.map(({ message }) => message).join('\n')
+  }
+
+  async chunks(): Promise<number> {
+    const keys = this.client.keys({ prefix: CHUNKS, keyEncoding: 'buffer' })
+    return (await this.cluster.run(collect(keys))).length
+  }
+
+  /** Uploads the file, and waits until it lies in the bucket. */
+  async moveOut(): Promise<void> {
+    await this.cluster.run(this.client.files.put(CONTENT))
+    await this.restart({ files: FILES, filesKeep: '1m' })
+    await this.until(() => this.status.files?.progress?.files === 1)
+  }
+
+  /** The SHA-256 of what the SDK reads. */
+  get(): Promise<string> {
+    return this.cluster.run(async () => {
+      const { content } = (await this.client.files.get(KEY))!
+      return hashOf(Buffer.concat(await collect<Buffer>(content)).toString())
+    })
+  }
+}
+
+function withWorld(body: (world: World) => Promise<void>, node = {}): Promise<unknown> {
+  const options = { node: { valueBytesMax: 65_536, partitionBits: 10, ...node } }
+  return withCluster(options, async (cluster) => {
+    await body(new World(cluster, await connectClient(cluster)))
+    expect(cluster.fatalErrors).toEqual([])
+  })
+}
+
+describe('files in a bucket', () => {
+  test('files in a bucket: out, read through all doors, deleted, and gone later', async () => {
+    await withWorld(async (world) => {
+      const { cluster, client, s3 } = world
+      await cluster.run(client.files.put('x'.repeat(512 * 1024 - 1)))
+      await world.moveOut()
+      expect([await world.chunks(), s3.objects.size]).toEqual([8, 1])
+      expect([...s3.objects.keys()][0]).toMatch(`files/${world.status.clusterId}/`)
+      expect(await world.get()).toBe(KEY)
+      let [open, most] = [0, 0]
+      s3.onRequest = async () => {
+        most = Math.max(most, ++open)
+        await new Promise<void>((resolve) => cluster.clientPorts('s3').timers.after(50, resolve))
+        open -= 1
+      }
+      expect(hashOf((await ask(cluster, 'GET', `/v1/files/${KEY}`)).body)).toBe(KEY)
+      expect(most).toBe(8)
+      const headers = { Range: 'bytes=65000-140000' }
+      const part = await ask(cluster, 'GET', `/v1/files/${KEY}`, { headers })
+      expect([part.status, part.body]).toEqual([206, CONTENT.slice(65_000, 140_001)])
+      const metrics = cluster.node(0).context.reports.metrics()
+      expect(metrics).toContain(`cassiopeia_bucket_files_bytes{state="stored"} ${CONTENT.length}`)
+      await cluster.run(client.files.delete(KEY))
+      await world.until(() => world.status.files?.progress?.keptBytes === CONTENT.length)
+      expect(s3.objects.size).toBe(1)
+      await world.until(() => s3.objects.size === 0)
+      expect(world.problems).toBe('')
+    })
+  })
+
+  test('files in a bucket: flags that differ or are dropped: the setting stays', async () => {
+    await withWorld(async (world) => {
+      const { cluster, s3 } = world
+      await world.moveOut()
+      await world.restart({ files: 'local' }, [0, 1])
+      await world.until(() => world.problems.includes('--files local --files-keep 30d is not in'))
+      expect(world.problems).toContain(`cannot use the bucket: ${cluster.contactPoints[2]}`)
+      await world.restart({})
+      expect(world.problems).toContain(`it has no --files, so it reads files from ${FILES}`)
+      expect(world.status.files).toMatchObject({ address: FILES, keepMs: 60_000 })
+      expect([await world.chunks(), await world.get()]).toEqual([0, KEY])
+      await world.restart({ files: 's3://acme/other/', filesKeep: '1s' })
+      const isMoved = () => [...s3.objects.keys()].every((key) => key.startsWith('other/'))
+      await world.until(isMoved)
+      expect([await world.chunks(), await world.get()]).toEqual([0, KEY])
+      await world.restart({ files: 'local', filesKeep: '1s' })
+      await world.until(() => s3.objects.size === 0)
+      expect([await world.chunks(), await world.get(), world.problems]).toEqual([12, KEY, ''])
+    })
+  })
+
+  test('files in a bucket: it is down, slow or wrong: clear errors, and uploads go on', async () => {
+    await withWorld(async (world) => {
+      const { cluster, client, s3 } = world
+      await world.moveOut()
+      const cases = [
+        [{ isDown: true }, 'CASSIO_UNAVAILABLE', /the bucket of this file fails: .*acme/],
+        [{ delayMsMax: 1e9 }, 'CASSIO_UNAVAILABLE', /the bucket of this file fails: .*acme/],
+        [{ expiredKeys: ['simulated'] }, 'CASSIO_UNAVAILABLE', /ExpiredToken/],
+        [{ wrongReads: 1 }, 'CASSIO_CORRUPT', /s3:\/\/acme\/files\/.* has wrong bytes/],
+      ] as const
+      for (const [faults, code, message] of cases) {
+        s3.faults = faults
+        const error = await failure(world.get())
+        expect([error.code, error.message]).toEqual([code, expect.stringMatching(message)])
+        expect(world.problems).toContain('downloads fail')
+      }
+      s3.faults = { isDown: true }
+      const call = { method: 'GET', path: `/v1/files/${KEY}` }
+      const answer = httpCall(cluster.clientPorts('curl'), cluster.contactPoints[0]!, call)
+      expect((await cluster.run(answer))?.status).toBe(503)
+      await cluster.run(client.files.put(`${CONTENT}!`))
+      await world.until(() => world.status.files?.progress?.waitingFiles === 1)
+      expect(await world.chunks()).toBe(12)
+      s3.faults = { errors: 0.2, lostAnswers: 0.1, delayMsMax: 500 }
+      await world.until(() => world.status.files?.progress?.files === 2)
+      expect([await world.chunks(), await world.get()]).toEqual([0, KEY])
+    })
+  })
+
+  test('files in a bucket: it does not exist, or the level is held back: nothing moves', async () => {
+    await withWorld(
+      async (world) => {
+        await world.restart({ files: 's3://typo/files' }, [0])
+        await world.until(() => world.problems.includes('it cannot use its --files'))
+        await world.restart({ files: FILES })
+        await world.until(() => world.problems.includes('feature level 4 is needed'))
+        expect([world.status.files, world.s3.objects.size]).toEqual([undefined, 0])
+      },
+      { featureLevelMax: 3 },
+    )
+  })
+})

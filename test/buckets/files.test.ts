@@ -1,0 +1,74 @@
+import { createHash, randomBytes } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import { openBucket } from '@cassiopeia/bucket'
+import { nodePortsWithHttp } from '@cassiopeia/env'
+import { all } from '../../packages/bucket/test/model'
+import { unpackReleased } from '../formats/released'
+import { Cluster, cassio } from '../integration/processes'
+import { Cleanup, until } from '../integration/world'
+import { startSeaweed, testWithSeaweed } from './seaweed'
+
+const ADDRESS = 's3://acme/files'
+const CHUNKS = Buffer.from('\xff\0cassiopeia-files\0c', 'latin1')
+const cleanup = new Cleanup()
+afterEach(() => cleanup.run())
+
+const hashOf = (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex')
+
+testWithSeaweed(
+  'files in a real bucket: released SDKs, HTTP and commands read them; then they move back',
+  async () => {
+    const { variables } = await startSeaweed(cleanup)
+    Object.assign(process.env, variables)
+    const cluster = await Cluster.start(cleanup, { flags: ['--partition-bits', '10'] })
+    const client = await cluster.client()
+    const restartWith = async (...flags: string[]) => {
+      await cluster.killAll()
+      for (const node of cluster.nodes) node.flagsOfBuild = flags
+      await cluster.startAll()
+    }
+    const untilChunks = (count: number) =>
+      until(
+        `the replicas have ${count} chunks`,
+        async () =>
+          (await all(client.keys({ prefix: CHUNKS, keyEncoding: 'buffer' }))).length === count,
+        90_000,
+      )
+    const bytes = randomBytes(17 * 1024 * 1024 + 1)
+    const { key } = await client.files.put(bytes, { references: 3 })
+    await restartWith('--files', ADDRESS)
+    await untilChunks(0)
+    const bucket = openBucket(ADDRESS, nodePortsWithHttp(), { variables })
+    const sizes = (await all(bucket.list(''))).map((object) => object.bytes).sort((a, b) => b - a)
+    expect(sizes).toEqual([16 * 1024 * 1024, 1024 * 1024 + 1])
+
+    for (const release of ['641741d', 'f8d857f6'] as const) {
+      const { sdk } = await unpackReleased(await cleanup.directory(), release)
+      const earlier = new sdk.CassioClient({ contactPoints: cluster.addresses })
+      cleanup.add(() => earlier.disconnect())
+      await earlier.connect()
+      // This rewrites the file's record without the fields that the release does not know.
+      await earlier.files.delete(key)
+      expect(hashOf(await buffer((await earlier.files.get(key))!.content))).toBe(key)
+    }
+    const [start, end] = [16 * 1024 * 1024 - 10, 16 * 1024 * 1024 + 10]
+    const headers = { Range: `bytes=${start}-${end - 1}` }
+    const answer = await fetch(`http://${cluster.addresses[1]}/v1/files/${key}`, { headers })
+    expect(Buffer.from(await answer.arrayBuffer())).toEqual(bytes.subarray(start, end))
+    const folder = await cleanup.directory()
+    const run = (...args: string[]) =>
+      cassio([...args, '--contact', cluster.addresses[0]!], cleanup)
+    expect(await run('files', '--save', folder)).toMatchObject({ code: 0 })
+    expect(hashOf(readFileSync(join(folder, key)))).toBe(key)
+    await until('status counts the file', async () =>
+      (await run('status')).stdout.includes(`large files in ${ADDRESS}: 1 (17`),
+    )
+
+    await restartWith('--files', 'local')
+    await untilChunks(35)
+    expect(hashOf(await buffer((await client.files.get(key))!.content))).toBe(key)
+  },
+  240_000,
+)
