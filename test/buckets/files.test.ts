@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,7 +7,7 @@ import { openBucket } from '@cassiopeia/bucket'
 import { nodePortsWithHttp } from '@cassiopeia/env'
 import { all } from '../../packages/bucket/test/model'
 import { unpackReleased } from '../formats/released'
-import { Cluster, cassio } from '../integration/processes'
+import { Cluster, cassio, ROOT } from '../integration/processes'
 import { Cleanup, until } from '../integration/world'
 import { startSeaweed, testWithSeaweed } from './seaweed'
 
@@ -16,6 +17,26 @@ const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
 const hashOf = (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex')
+
+test('files: a node without --files: loads no code for buckets, even for a missing key', () => {
+  const script = `
+    const { startCluster } = require('./packages/server')
+    const { CassioClient } = require('./packages/client')
+    startCluster({ nodes: 1, node: { partitionBits: 10 } }).then(async (cluster) => {
+      const client = new CassioClient({ contactPoints: cluster.contactPoints })
+      await client.connect()
+      const { key } = await client.files.put(Buffer.alloc(600_000))
+      await (await client.files.get(key)).content.toArray()
+      await client.get(Buffer.from([0xff, 1]))
+      await client.status()
+      await client.disconnect()
+      await cluster.close()
+      const late = /packages.bucket|services.files.bucket[^-]|aws4|@aws-sdk/
+      process.stdout.write(Object.keys(require.cache).filter((path) => late.test(path)).join())
+    })`
+  const output = execFileSync(process.execPath, ['-e', script], { cwd: ROOT, timeout: 60_000 })
+  expect(String(output)).toBe('')
+}, 90_000)
 
 testWithSeaweed(
   'files in a real bucket: released SDKs, HTTP and commands read them; then they move back',

@@ -2,7 +2,14 @@ import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import { Files, type FileWriter, readFileName, readUploadId } from '@cassiopeia/files'
+import {
+  decodeCopy,
+  Files,
+  type FileWriter,
+  objectOf,
+  readFileName,
+  readUploadId,
+} from '@cassiopeia/files'
 import { MemoryStore } from '../../packages/files/test/memory-store'
 
 interface Fixture {
@@ -38,6 +45,18 @@ describe('formats: files', () => {
       for await (const part of files.read(file)) hash.update(part)
       expect([size, hash.digest('hex')]).toEqual([size, key])
     }
+  })
+
+  test('formats: the record of a copy in a bucket, version 1: names its objects', () => {
+    const record = [
+      '9c01af73333a2f2f61636d652f66696c6573a36f776e',
+      `c410${'aa'.repeat(16)}c408${'bb'.repeat(8)}c420${'cc'.repeat(32)}`,
+      'ce01100001ce0008000007010400',
+    ]
+    const copy = decodeCopy(Buffer.from(record.join(''), 'hex'))
+    const file = { size: 17_825_793, chunkBytes: 524_288, storedAtMs: 7 }
+    expect(copy).toMatchObject({ address: 's3://acme/files', ...file, phase: 'stored', next: 4 })
+    expect(objectOf(copy, 32)).toBe(`own/${'aa'.repeat(16)}-${'bb'.repeat(8)}/1`)
   })
 
   test('formats: an interrupted upload, version 1: is resumed', async () => {

@@ -20,6 +20,7 @@ function numbered(letter: string, upload: Buffer, number: number): Buffer {
   return keyOf(letter, upload, suffix)
 }
 
+const CHUNKS_PREFIX = keyOf('c')
 /** Records of files. */
 export const FILES_PREFIX: Buffer = keyOf('f')
 /** Records of uploads. */
@@ -76,32 +77,21 @@ export function retiredKey(upload: Buffer, copy: Buffer): Buffer {
   return keyOf('b', upload, copy)
 }
 
-/** See `copiedChunkKey`. */
-export function copiedKey(upload: Buffer, copy: Buffer, number: number): Buffer {
-  return numbered('o', Buffer.concat([upload, copy]), number)
-}
-
-/** The chunk that a key asks for. */
+/** The chunk that a key names. */
 export interface ChunkName {
   readonly upload: Buffer
-  /** The id of a copy, if the key names one. */
-  readonly copy: Buffer | undefined
   readonly number: number
 }
 
 /**
- * Parses what `chunkKey` or `copiedKey` returns. The result shares the key's memory.
+ * Parses what `chunkKey` returns. The result shares the key's memory.
  * @returns undefined for all other keys.
  */
 export function readChunkKey(key: Buffer): ChunkName | undefined {
-  const uploadAt = FILE_KEY_PREFIX.length + 1
-  const copyAt = uploadAt + ID_BYTES
-  const letter = key.toString('latin1', uploadAt - 1, uploadAt)
-  const numberAt = letter === 'o' ? copyAt + COPY_ID_BYTES : copyAt
-  if ((letter !== 'c' && letter !== 'o') || key.length !== numberAt + 4) return undefined
-  if (FILE_KEY_PREFIX.compare(key, 0, FILE_KEY_PREFIX.length) !== 0) return undefined
-  const copy = letter === 'o' ? key.subarray(copyAt, numberAt) : undefined
-  return { upload: key.subarray(uploadAt, copyAt), copy, number: key.readUInt32BE(numberAt) }
+  const uploadAt = CHUNKS_PREFIX.length
+  const numberAt = uploadAt + ID_BYTES
+  if (key.length !== numberAt + 4 || CHUNKS_PREFIX.compare(key, 0, uploadAt) !== 0) return undefined
+  return { upload: key.subarray(uploadAt, numberAt), number: key.readUInt32BE(numberAt) }
 }
 
 /** A file's hash, as a caller gives it. */

@@ -5,7 +5,6 @@
 
 export {
   type CopyRecord,
-  copiedChunkKey,
   decodeCopy,
   encodeCopy,
   isCopyOf,

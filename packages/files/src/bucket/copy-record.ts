@@ -1,5 +1,5 @@
 import { pack } from '@cassiopeia/protocol'
-import { COPY_ID_BYTES, copiedKey, ID_BYTES } from '../file-keys'
+import { COPY_ID_BYTES, ID_BYTES } from '../file-keys'
 import { CHUNK_BYTES_MAX, chunksOf, HASH_BYTES } from '../layout'
 import { damaged, type FileRecord, fieldsOf, VERSION } from '../records'
 
@@ -100,12 +100,4 @@ export function isInBucket(copy: CopyRecord, sha256: Buffer, file: Layout): bool
 export function objectOf({ clusterId, upload, id }: CopyRecord, chunk: number): string {
   const number = Math.floor(chunk / OBJECT_CHUNKS)
   return `${clusterId}/${upload.toString('hex')}-${id.toString('hex')}/${number}`
-}
-
-/**
- * The key that nodes answer with a chunk of this copy for as long as its objects exist, even if the
- * file was deleted. It is never stored. The node does not check the chunk, so the caller must.
- */
-export function copiedChunkKey({ upload, id }: CopyRecord, chunk: number): Buffer {
-  return copiedKey(upload, id, chunk)
 }

@@ -106,9 +106,13 @@ function budgetsFor(options: MemoryOptions, storeBytes: number) {
     watchValues: budget(2 * MIB, 256 * MIB, 3),
     uploads: budget(5 * MIB, 160 * MIB, 2),
     downloads: budget(8 * MIB, 512 * MIB, 3),
-    bucket: options.movesFiles
-      ? budget(BUCKET_MOVER_BYTES + BUCKET_READS_BYTES_MIN, BUCKET_MOVER_BYTES + 128 * MIB, 3)
-      : budget(0, 0, 1),
+    ...(options.movesFiles === true && {
+      bucket: budget(
+        BUCKET_MOVER_BYTES + BUCKET_READS_BYTES_MIN,
+        BUCKET_MOVER_BYTES + 128 * MIB,
+        3,
+      ),
+    }),
     sqlTables: budget(8 * MIB, 512 * MIB, 46, { option: 'sqlBytesMax' }),
     sqlRequests: budget(MIB, 64 * MIB, 0.5),
     sqlResults: budget(2 * MIB, 256 * MIB, 1),
@@ -121,8 +125,8 @@ type Sizes = Record<BudgetName, number>
 export interface MemoryPlan {
   readonly totalBytes: number
   readonly source: 'option' | MemoryLimit['source']
-  /** The limit of each budget. */
-  readonly limits: Readonly<Sizes>
+  /** The limit of each budget. Only a node that moves files has `bucket`. */
+  readonly limits: Readonly<Omit<Sizes, 'bucket'> & Partial<Sizes>>
   /** The part of the total that each budget takes, and that of the `program`. */
   readonly shares: Readonly<Sizes & { program: number }>
   /** The budgets that only a higher total would raise. */

@@ -24,6 +24,18 @@ function violations(changes: object): string {
 }
 
 describe('node options', () => {
+  it('node options: files: one spelling, 30 days by default, and memory for the mover', () => {
+    const { filesSetting, memory } = parseNodeOptions({ ...OPTIONS, files: 'S3://acme//files/' })
+    expect(filesSetting).toEqual({ address: 's3://acme/files', keepMs: 30 * 86_400_000 })
+    expect(memory.limits.bucket).toBeGreaterThanOrEqual(26 * 1024 * 1024)
+    expect(parseNodeOptions(OPTIONS).memory.limits.bucket).toBeUndefined()
+    expect(violations({ files: '/mnt/files', filesKeep: '30' })).toMatch(
+      /files: expected s3:\/\/BUCKET\/PREFIX or local; filesKeep: not a duration/,
+    )
+    expect(violations({ files: 's3://key:secret@acme' })).not.toContain('secret')
+    expect(violations({ filesKeep: '1d' })).toContain('filesKeep needs files')
+  })
+
   it('node options: the minimum: defaults, sorted members, its own address advertised', () => {
     const settings = parseNodeOptions(OPTIONS)
     expect(settings).toMatchObject({

@@ -52,13 +52,14 @@ function rowsFor(text: string): string[] {
 
 describe('http: metrics', () => {
   test('http: metrics: docs/reference/metrics.md has all that a node gives, and nothing else', async () => {
-    // Only a node with TLS has the metrics of its certificate.
-    const node = { secret: 'sesame' }
+    // Only a node with TLS has the metrics of its certificate. Those of a bucket need `files`.
+    const node = { secret: 'sesame', files: 'local' }
     const headers = { Authorization: 'Bearer sesame' }
     await withCluster({ nodes: 3, seed: 'metrics', node }, async (cluster) => {
       expect((await ask(cluster, 'PUT', '/v1/keys/k', { body: '1', headers })).status).toBe(204)
       const body = JSON.stringify({ name: 'ann', byCertificate: true, limits: { connections: 1 } })
       expect((await ask(cluster, 'POST', '/v1/users', { body, headers })).status).toBe(201)
+      await cluster.advance(4_000)
       cluster.kill(2)
       await cluster.advance(10_000)
       const text = (await ask(cluster, 'GET', '/metrics', { headers })).body

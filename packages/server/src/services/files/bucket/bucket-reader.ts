@@ -15,11 +15,12 @@ import {
   matches,
   OBJECT_CHUNKS,
   objectOf,
-  retiredKey,
 } from '@cassiopeia/files'
 import { CassioError } from '@cassiopeia/protocol'
 import type { RequestBudget } from '../../keys/request-budget'
 
+/** Reads in progress, including those that wait for memory: about one for each download. */
+const READS_MAX = 1_024
 /** The files whose latest list of hashes is kept. A list has up to 128 KiB. */
 const READERS_MAX = 8
 /** The share of a read's time in which the bucket must answer, so that its error is not late. */
@@ -46,6 +47,7 @@ export interface BucketReaderParts {
 export class BucketReader {
   /** By the id of the copy, whose content never changes. */
   private readonly readers = new Map<string, FileReader>()
+  private reads = 0
 
   constructor(private readonly parts: BucketReaderParts) {}
 
@@ -56,48 +58,37 @@ export class BucketReader {
    *   codes of buckets, but show the text of this one, try other nodes, and wait.
    */
   async read(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined> {
-    if (name.copy !== undefined) return this.readOfCopy(name, name.copy, deadlineMs)
-    // The chunk may have returned since it was missed, and may have left again after that.
-    return (
-      (await this.readOfFile(name, deadlineMs)) ??
-      (await this.readAgain(name)) ??
-      (await this.readOfFile(name, deadlineMs))
-    )
+    if (this.reads >= READS_MAX) {
+      const message = `${READS_MAX} reads from a bucket are in progress here already`
+      throw new CassioError('CASSIO_OVERLOADED', message, { applied: 'none' })
+    }
+    this.reads += 1
+    try {
+      // The chunk may have returned since it was missed, and may have left again after that.
+      return (
+        (await this.readCopy(name, deadlineMs)) ??
+        (await this.readAgain(name)) ??
+        (await this.readCopy(name, deadlineMs))
+      )
+    } finally {
+      this.reads -= 1
+    }
   }
 
   private readAgain({ upload, number }: ChunkName): Promise<Buffer | undefined> {
     return this.parts.store.read(chunkKey(upload, number), 'most')
   }
 
-  private async readOfFile(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined> {
-    const copy = await this.findCopy(copyKey(name.upload), name.number)
-    if (copy === undefined) return undefined
-    const found = await this.parts.store.read(fileKey(copy.sha256), 'most')
+  private async readCopy(name: ChunkName, deadlineMs: number): Promise<Buffer | undefined> {
+    const { store } = this.parts
+    const stored = await store.read(copyKey(name.upload), 'most')
+    const copy = stored && decodeCopy(stored)
+    if (copy === undefined || name.number >= chunksOf(copy.size, copy.chunkBytes)) return undefined
+    const found = await store.read(fileKey(copy.sha256), 'most')
     const file = found && decodeFile(found)
     if (file === undefined || !isInBucket(copy, copy.sha256, file)) return undefined
     const hash = await this.hashOf(copy, file, name.number)
-    return hash && this.fetch(copy, name.number, deadlineMs, (bytes) => matches(bytes, hash))
-  }
-
-  /** Serves a backup, whose file may have been deleted with its hashes since the cut. */
-  private async readOfCopy(
-    { upload, number }: ChunkName,
-    id: Buffer,
-    deadlineMs: number,
-  ): Promise<Buffer | undefined> {
-    const current = await this.findCopy(copyKey(upload), number)
-    const copy = current?.id.equals(id)
-      ? current
-      : await this.findCopy(retiredKey(upload, id), number)
-    if (copy === undefined || copy.phase === 'copying' || copy.phase === 'deleting')
-      return undefined
-    return this.fetch(copy, number, deadlineMs, () => true)
-  }
-
-  private async findCopy(key: Buffer, chunk: number): Promise<CopyRecord | undefined> {
-    const found = await this.parts.store.read(key, 'most')
-    const copy = found && decodeCopy(found)
-    return copy !== undefined && chunk < chunksOf(copy.size, copy.chunkBytes) ? copy : undefined
+    return hash && this.fetch(copy, name.number, deadlineMs, hash)
   }
 
   private async hashOf(
@@ -125,7 +116,7 @@ export class BucketReader {
     copy: CopyRecord,
     chunk: number,
     deadlineMs: number,
-    isIntact: (bytes: Buffer) => boolean,
+    hash: Buffer,
   ): Promise<Buffer> {
     const { budget, signal, nowMs, onFetched } = this.parts
     const { address, size, chunkBytes } = copy
@@ -138,7 +129,7 @@ export class BucketReader {
       for (let attempt = 1; ; attempt += 1) {
         const timeoutMs = Math.max(1, Math.floor((deadlineMs - nowMs()) * TIME_SHARE))
         const bytes = await bucket.get(name, { range, signal, timeoutMs })
-        if (bytes?.length === length && isIntact(bytes)) {
+        if (bytes !== undefined && matches(bytes, hash)) {
           onFetched(length)
           return bytes
         }

@@ -82,7 +82,10 @@ export class BucketService {
     const { signal } = this.stopping
     const nowMs = () => node.transport.time.refresh()
     const { bucketAt } = this
-    const readBytes = Math.max(BUCKET_READS_BYTES_MIN, memory.limits.bucket - BUCKET_MOVER_BYTES)
+    const readBytes = Math.max(
+      BUCKET_READS_BYTES_MIN,
+      (memory.limits.bucket ?? 0) - BUCKET_MOVER_BYTES,
+    )
     const budget = new RequestBudget(readBytes, ports.timers, nowMs)
     const store = new ReplicaFileStore(node)
     const onFetched = (bytes: number, error?: CassioError) => this.onFetched(bytes, error)

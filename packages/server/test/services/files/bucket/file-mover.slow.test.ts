@@ -1,4 +1,4 @@
-import { chunkKey, copiedChunkKey, decodeCopy, encodeCopy, linkFile } from '@cassiopeia/files'
+import { chunkKey, decodeCopy, encodeCopy, linkFile } from '@cassiopeia/files'
 import { CassioError } from '@cassiopeia/protocol'
 import { A, B, beforeEachCall, KEEP_MS, LOCAL, MoverWorld } from './mover-world'
 
@@ -183,19 +183,17 @@ describe('file mover', () => {
     expect(await world.placeOf(later)).toMatchObject({ chunks: 0, copy: { address: B } })
   })
 
-  test('file mover: a deleted file: a backup can read it until its objects go', async () => {
+  test('file mover: a deleted file: is unreadable immediately, and its objects stay for a time', async () => {
     const { world, bytes } = await worldWithFile(A, A)
-    const { copy } = await world.placeOf(bytes)
-    const read = () => world.storeWithBucket(() => {}).read(copiedChunkKey(copy!, 4), 'most')
     await world.remove(bytes)
-    expect(await read()).toEqual(bytes.subarray(4 * 4_096))
+    expect(await world.storeWithBucket(() => {}).read(chunkKey(ID, 4), 'most')).toBeUndefined()
     expect((await world.pass()).counts.keptBytes).toBe(bytes.length)
     world.store.nowMs += KEEP_MS - 1
     await world.pass()
-    expect(await read()).toEqual(bytes.subarray(4 * 4_096))
+    expect(world.inventory.a).toBe(1)
     world.store.nowMs += 1
     await world.pass()
-    expect([await read(), world.inventory]).toEqual([undefined, NOTHING])
+    expect(world.inventory).toEqual(NOTHING)
   })
 
   test('file mover: restored in place under another id: read, and never deleted', async () => {
