@@ -172,7 +172,7 @@ export function planMemory(options: MemoryOptions, limit: MemoryLimit): MemoryPl
     const { totalMemoryBytes, nodesOnMachine, valueBytesMax, memtableBytes, movesFiles } = options
     const rest = { totalMemoryBytes, nodesOnMachine, valueBytesMax, memtableBytes, movesFiles }
     const usual = planMemory(rest, limit).limits
-    for (const { name, full } of budgets) sizes[name] = Math.min(full, usual[name])
+    for (const { name, full } of budgets) sizes[name] = Math.min(full, usual[name] ?? full)
   }
   const limits = sizesOf(budgets, ({ name, least, full }) =>
     sizes[name] === full ? full : Math.max(least, wholeMib(sizes[name])),
