@@ -73,6 +73,9 @@ describe('http: metrics', () => {
       expect(missing).toEqual([
         'cassiopeia_tls_ca_expiry_time_seconds',
         'cassiopeia_repair_unverified_seconds',
+        'cassiopeia_backup_age_seconds',
+        'cassiopeia_backup_interval_seconds',
+        'cassiopeia_restore_done_ratio',
         'cassiopeia_leases_held',
         'cassiopeia_leases_overdue',
       ])
