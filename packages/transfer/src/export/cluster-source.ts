@@ -10,8 +10,6 @@ import { savedBatches } from './saved-batches'
 
 /** An export asks for this many cuts, before it goes on by a scan. */
 const CUTS_MAX = 3
-/** Errors of reading that another cut or a scan would not mend. */
-const FINAL: ReadonlySet<string> = new Set(['CASSIO_CORRUPT', 'CASSIO_STORAGE'])
 
 /** How to get a cut; or, as a sentence without its full stop, why there can be none. */
 export type Cutter = { takeCut(): Promise<Cut>; readonly scratch: Scratch } | string
@@ -72,10 +70,15 @@ export class ClusterSource implements ExportSource {
         return
       } catch (error) {
         const { code, message } = error as CassioError
-        if (this.options.signal.aborted || code === undefined || FINAL.has(code)) throw error
-        if (after !== undefined) this.notSnapshotBecause ??= `its cut was lost: ${message}`
+        const isFinal = code === undefined || code === 'CASSIO_CORRUPT'
+        if (isFinal || this.options.signal.aborted) throw error
         await this.close()
-        await this.open()
+        // A scan needs no temporary file.
+        if (code === 'CASSIO_STORAGE') this.notSnapshotBecause ??= message
+        else {
+          if (after !== undefined) this.notSnapshotBecause ??= `its cut was lost: ${message}`
+          await this.open()
+        }
       }
     }
     yield* this.scanBatches(after)

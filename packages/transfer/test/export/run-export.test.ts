@@ -1,6 +1,6 @@
 import { type CellSource, type Cut, MemoryCells, type Scratch } from '@cassiopeia/backup'
 import { StoredValue } from '@cassiopeia/client'
-import { CassioError, cellKey } from '@cassiopeia/protocol'
+import { CassioError, cellKey, type ErrorCode } from '@cassiopeia/protocol'
 import {
   cellsIn,
   plainCell,
@@ -45,13 +45,16 @@ const client = {
 } as unknown as TransferClient
 
 /** The cells, of which only this many pages can be read. */
-function lostAfter(pages: number): CellSource & Pick<Cut, 'takenAtMs' | 'close'> {
+function lostAfter(
+  pages: number,
+  code: ErrorCode = 'CASSIO_UNAVAILABLE',
+): CellSource & Pick<Cut, 'takenAtMs' | 'close'> {
   return {
     ...{ partitionBits: 10, takenAtMs: 5_000, close: jest.fn(), records: () => CELLS.records() },
     async *cells(options) {
       let left = pages
       for await (const page of CELLS.cells(options)) {
-        if (left-- === 0) throw new CassioError('CASSIO_UNAVAILABLE', 'the pins have ended')
+        if (left-- === 0) throw new CassioError(code, 'the pins have ended')
         yield page
       }
     },
@@ -94,7 +97,7 @@ describe('export', () => {
     ['there is no cut', [], 'no quorum was held', true],
   ])('export: %s: each key once, and the truth about the moment', (_, pages, why, lacksFences) =>
     withScratch(async (scratch) => {
-      const [lines, cuts] = [new Lines(), pages.map(lostAfter)]
+      const [lines, cuts] = [new Lines(), pages.map((each) => lostAfter(each))]
       const left = [...cuts]
       const takeCut = async () =>
         (left.shift() as Cut | undefined) ?? Promise.reject(new Error('no quorum was held'))
@@ -106,6 +109,15 @@ describe('export', () => {
       for (const { close } of cuts) expect(close).toHaveBeenCalledTimes(1)
     }),
   )
+
+  test('export: no space for a temporary file: it ends by a scan', () =>
+    withScratch(async (scratch) => {
+      const lines = new Lines()
+      const takeCut = jest.fn(async () => lostAfter(2, 'CASSIO_STORAGE') as Cut)
+      const options = { ...lines.options, cutter: { takeCut, scratch }, request: {}, clock }
+      expect(await runExport(client, lines, options)).toMatchObject({ lacksFences: true })
+      expect([lines.keys, takeCut.mock.calls.length]).toEqual([KEYS.toSorted(), 1])
+    }))
 
   test('export: resumed with a new cut: each key once, and not of one moment', () =>
     withScratch(async (scratch) => {
