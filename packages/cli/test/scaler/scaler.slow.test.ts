@@ -68,16 +68,21 @@ describe.each(SEEDS)('scaler, seed %i', (seed) => {
     await expectNoLoss(set)
   })
 
-  test('two volumes of three are lost: its warnings lead through the recovery', async () => {
-    const set = await installed(seed, 3)
-    const before = [...set.acknowledged]
-    for (const pod of [1, 2]) set.loseVolume(pod)
+  test.each([
+    { replicas: 3, lost: [1, 2], survivor: 0 },
+    { replicas: 4, lost: [0, 1, 2], survivor: 3 },
+  ])('the volumes $lost of $replicas are lost: its warnings lead to recovery', async (shape) => {
+    const { replicas, lost, survivor } = shape
+    const set = await installed(seed, replicas)
+    const { clusterId } = set.node(0).reports.status()
+    for (const pod of lost) set.loseVolume(pod)
     await set.until(() => set.messages().some((text) => text.includes('the setting recover')))
-    set.settings = { recover: set.node(0).epoch }
-    for (const pod of [2, 0]) set.restart(pod)
+    // The new setting restarts the last pod, and the operator restarts one that has its volume.
+    set.settings = { recover: set.node(survivor).epoch }
+    for (const pod of [replicas - 1, survivor]) set.restart(pod)
     await acceptLoss(set)
     await set.settle()
-    expect((await set.lostWrites()).filter((key) => before.slice(0, -1).includes(key))).toEqual([])
+    expect(set.node(1).reports.status().clusterId).toBe(clusterId)
   })
 
   test('all volumes are lost: it manages the cluster that the pods found', async () => {

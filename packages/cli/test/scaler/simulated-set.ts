@@ -168,7 +168,7 @@ export class SimulatedSet {
   }
 
   private async start(pod: Pod): Promise<void> {
-    pod.node = await startNode({
+    const starting: Promise<Node> = startNode({
       listen: `${pod.machine.host}:9000`,
       members: this.founders,
       join: this.founders,
@@ -179,8 +179,10 @@ export class SimulatedSet {
       antiEntropy: false,
       ...this.settings,
       ports: pod.machine.restart(),
-      onFatal: () => this.stop(pod),
+      // Like `cassio node`, a node that has left closes and starts again.
+      onFatal: () => void starting.then((node) => node.close()).then(() => this.stop(pod)),
     })
+    pod.node = await starting
   }
 
   private stop(pod: Pod): void {
