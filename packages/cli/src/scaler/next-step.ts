@@ -8,7 +8,7 @@ export interface Observation {
   readonly replicas: number
   /** The number of pods that the StatefulSet is set to. */
   readonly pods: number
-  /** undefined if no member answers. */
+  /** undefined if the cluster cannot be reached. The chart names its founders as contacts. */
   readonly cluster: ObservedCluster | undefined
   /** The time since the number of pods, the members or their liveness last changed. */
   readonly unchangedMs: number
@@ -42,6 +42,9 @@ export type Step = { readonly text: string } & (
  */
 export const PATIENCE_MS = 120_000
 
+const RECOVER_ADVICE =
+  'If their volumes are lost for good, another node has to take over with the setting recover'
+
 /**
  * Returns the first of these steps that applies, where N is `replicas`:
  *
@@ -65,13 +68,14 @@ export function nextStep(observation: Observation): Step {
   const needed = Math.max(replicas, podsNeeded(members))
   if (pods < needed) return { kind: 'scale', pods: needed, text: `scaling up to ${count(needed)}` }
   const patience = unchangedMs < PATIENCE_MS ? 'wait' : 'blocked'
-  if (cluster === undefined) return { kind: patience, text: 'no member of the cluster answers' }
+  if (cluster === undefined) {
+    const text = 'the founders of the cluster do not answer'
+    return { kind: patience, text: patience === 'wait' ? text : `${text}. ${RECOVER_ADVICE}` }
+  }
 
   const own = members.filter(({ pod }) => pod !== FOREIGN)
   if (!hasMajority(members, Number.POSITIVE_INFINITY)) {
-    const text =
-      'most voters do not answer, so the members cannot change. If their volumes are lost for ' +
-      'good, a node that is left has to take over with the setting recover'
+    const text = `most voters do not answer, so the members cannot change. ${RECOVER_ADVICE}`
     return { kind: patience, text }
   }
   const mending = replaceLost(own, name) ?? removeGone(own, pods)

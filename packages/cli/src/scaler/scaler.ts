@@ -93,7 +93,7 @@ export class Scaler {
       if (this.closed || !(await this.take(step, scale, sighting))) return
       this.failingSinceMs = undefined
       const type = step.kind === 'blocked' ? 'Warning' : 'Normal'
-      const cause = found instanceof Error && step.kind === 'blocked' ? `: ${found.message}` : ''
+      const cause = found instanceof Error && step.kind === 'blocked' ? ` (${found.message})` : ''
       const event = { type, reason: REASONS[step.kind], message: step.text + cause } as const
       await this.report(scale, event, step.text)
     } catch (error) {

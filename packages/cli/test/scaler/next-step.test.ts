@@ -39,8 +39,8 @@ const replace = (old: string, by: string) => ({ old, by })
 // biome-ignore format: a table
 const CASES: [string, Observation, object][] = [
   ['a new StatefulSet', observe(3, 1, ''), scale(3)],
-  ['no cluster yet', observe(3, 3, ''), says('wait', 'no member')],
-  ['no cluster, and too many pods', observe(3, 5, '', LATE), says('blocked', 'no member')],
+  ['no cluster yet', observe(3, 3, ''), says('wait', 'do not answer')],
+  ['no cluster, and too many pods', observe(3, 5, '', LATE), says('blocked', 'recover')],
   ['all is as wanted', observe(3, 3, '0 1 2'), says('done', '3 nodes')],
   ['more replicas', observe(5, 3, '0 1 2'), scale(5)],
   ['kubectl scale has stopped members', observe(3, 3, '0 1 2 3x 4dx'), scale(5)],
