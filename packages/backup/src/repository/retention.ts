@@ -1,7 +1,7 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, invariant } from '@cassiopeia/protocol'
 import { Chain, forEach } from './chain'
 import { isUnreadable } from './errors'
-import { manifestName, type PointName } from './names'
+import { manifestName, type PointName, uploadsFolder } from './names'
 import { type ChainListing, REQUESTS_MAX, type Repository, type Sizes } from './repository'
 import { readSavedFiles, segmentsOf } from './saved-files'
 
@@ -90,6 +90,9 @@ export async function applyRetention(
   repository: Repository,
   { newest, keepMs, segmentsBefore }: RetentionOptions,
 ): Promise<Deleted> {
+  for (const name of segmentsBefore.keys()) {
+    invariant(name.startsWith(uploadsFolder(newest.cluster)), 'retention stays in its own cluster')
+  }
   const deleted: Deleted = { chains: 0, objects: 0, bytes: 0 }
   const remove = (names: Iterable<string>, sizes: Sizes, limit = REQUESTS_MAX) =>
     forEach(names, limit, async (name) => {

@@ -25,7 +25,7 @@ const Method = Object.freeze({ stored: 0, brotli: 1 })
 const BLOCK_HEAD_BYTES = 5
 /** The most that a block may expand to. The largest ones are a manifest and a cell of 16 MiB. */
 const BLOCK_BYTES_MAX = 256 * 1024 * 1024
-/** This level is some three times as fast as DEFLATE's fastest, and skips random bytes quickly. */
+/** Higher levels would take most of the processor time of a backup. */
 const BROTLI_QUALITY = 1
 
 const MAGIC = Buffer.from('CSBK')

@@ -1,7 +1,7 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { type Ports, sleep } from '@cassiopeia/env'
 import { withRetries } from '@cassiopeia/files'
-import { BACKUP_LEASE_PREFIX, sha256Hex } from '@cassiopeia/protocol'
+import { BACKUP_LEASE_PREFIX, CassioError, sha256Hex } from '@cassiopeia/protocol'
 import type { Cut, CutOptions } from '../cut/cut'
 import { takeCut } from '../cut/take-cut'
 import { type ReportedBackup, reportBackup } from '../state/backup-state'
@@ -19,7 +19,10 @@ export class ClientCluster implements LiveCluster {
 
   async connect(): Promise<string> {
     await this.client.connect()
-    return this.client.clusterMap().clusterId
+    // The client's map may still be that of a lost cluster at the same addresses.
+    const { clusterId } = await this.client.status()
+    if (clusterId !== '') return clusterId
+    throw new CassioError('CASSIO_UNAVAILABLE', 'the cluster has not formed yet')
   }
 
   /**

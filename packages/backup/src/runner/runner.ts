@@ -182,6 +182,12 @@ export class Runner {
       keepsTombstonesFor: repository.address,
       signal,
     })
+    if (cut.clusterId !== clusterId) {
+      // After a disaster the client follows a new cluster at the same addresses.
+      await cut.close()
+      const message = `cluster ${cut.clusterId} has taken the place of cluster ${clusterId}`
+      throw new CassioError('CASSIO_REFUSED', message, { advice: 'Try again.' })
+    }
     const written = await this.write(run, cut, cut.isIncrement ? path : [], segmentsBefore)
     const { point, manifest } = written
     this.ownAtMs = point.takenAtMs

@@ -1,13 +1,17 @@
-import { openBucket, SimS3 } from '@cassiopeia/bucket'
+import { MemoryBucket, openBucket, SimS3 } from '@cassiopeia/bucket'
 import { CassioClient } from '@cassiopeia/client'
+import { nodePorts } from '@cassiopeia/env'
 import { decodeFile, fileKey } from '@cassiopeia/files'
 import { cellKey, cellValue, isTombstone, sha256Of, unpackCells } from '@cassiopeia/protocol'
-import { startCluster } from '@cassiopeia/server'
+import { startCluster, startNode } from '@cassiopeia/server'
+import { Cleanup, freePorts, LOCAL_HOST, until } from '../../../../test/integration/world'
 import { fixedSeed } from '../../../../test/seed'
 import { ClientCluster, openPoint, Repository, Runner, type SavedBackup, Scratch } from '../../src'
 import { all, joined, KEY } from './world'
 
 const KEYS = 2_000
+const cleanup = new Cleanup()
+afterEach(() => cleanup.run())
 
 test('runner: simulated nodes, two users with only the grant backup: they take turns, and 1 % of changes store under 3 %', async () => {
   const secret = 'known to the nodes and to root'
@@ -70,4 +74,29 @@ test('runner: simulated nodes, two users with only the grant backup: they take t
     await Promise.all([root, first!.client, second!.client].map((each) => each.disconnect()))
   })
   await cluster.close()
+})
+
+test('runner: a new cluster at the address of a lost one: is backed up into a folder of its own', async () => {
+  const listen = `${LOCAL_HOST}:${await freePorts(1)}`
+  const start = async () => {
+    const node = await startNode({
+      listen,
+      members: [listen],
+      dataDirectory: await cleanup.directory(),
+    })
+    cleanup.add(() => node.close())
+    return node
+  }
+  const lost = await start()
+  const ports = nodePorts()
+  const client = new CassioClient({ contactPoints: [listen] })
+  cleanup.add(() => client.disconnect())
+  const repository = new Repository(new MemoryBucket(), ports.random)
+  const runner = new Runner(new ClientCluster(client, ports), repository, ports)
+  await runner.backUp()
+  await lost.close()
+  await start()
+  const { fullBecause } = await until('the new cluster is saved', () => runner.backUp())
+  expect(fullBecause).toMatch(/the first of this cluster/)
+  expect(await repository.clusters()).toHaveLength(2)
 })
