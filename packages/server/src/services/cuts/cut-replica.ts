@@ -50,7 +50,7 @@ export class CutReplica implements CutPeer {
 
   constructor(private readonly parts: CutReplicaParts) {
     this.pageBytes = pageBytesOf(parts.ports)
-    this.skippedMax = tuningOf(parts.ports).threshold('cuts.skipped-cells', SKIPPED_CELLS_MAX, 3)
+    this.skippedMax = tuningOf(parts.ports).threshold('cuts.skipped-cells', SKIPPED_CELLS_MAX, 20)
   }
 
   async prepare({ epoch }: { readonly epoch: number }): Promise<Prepared> {

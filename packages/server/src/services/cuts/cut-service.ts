@@ -20,12 +20,15 @@ import type { MembersService } from '../../cluster/members/members-service'
 import { activeHolds, HOLD_LAPSE_MS, type HoldEdit } from '../../cluster/members/tombstone-holds'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { type Fields, fieldsOf } from '../../cluster/topology/peer-interface'
+import { votersOf } from '../../cluster/topology/voters'
 import { CutAttempt, type ValidCut } from './cut-attempt'
 import { CUT_PEERS, type CutPeer, hasId, QUICK_STEP_MS } from './cut-peer'
 import { CutReplica, type CutReplicaParts } from './cut-replica'
 import { encodeBase, type IncrementPlan, planIncrement } from './increment-rule'
 
 const ID_BYTES = 16
+/** How long a change of a hold waits for the voters to have a leader. */
+const ELECTION_MS = 6_000
 /** A hold is renewed only for a gain of this much, since each renewal changes the cluster map. */
 const RENEWAL_MS_MIN = 3_600_000
 
@@ -149,13 +152,13 @@ export class CutService {
   /** Never rejects: without the voters a cut is still valid, and at worst the next one is full. */
   private async editHolds(edit: HoldEdit): Promise<void> {
     const { members, membership, time, ports } = this.parts
+    const { view } = this
+    const voters = votersOf(view.map)
+    const live = voters.filter((id) => view.isLive(view.seatOf(id)))
+    // An election takes some seconds, but needs a majority.
+    const deadlineMs = time.refresh() + (2 * live.length > voters.length ? ELECTION_MS : 0)
     try {
-      const answer = await members.answer(
-        'tombstone-hold',
-        edit,
-        '',
-        time.refresh() + QUICK_STEP_MS,
-      )
+      const answer = await members.answer('tombstone-hold', edit, '', deadlineMs)
       await membership.reach((answer as { readonly epoch: number }).epoch, QUICK_STEP_MS)
     } catch (error) {
       ports.logger.warn('the hold on tombstones is unchanged', { reason: (error as Error).message })

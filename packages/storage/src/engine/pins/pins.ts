@@ -15,8 +15,8 @@ const CHECK_EVERY_MS = 1_000
 /**
  * A store's holds and pins. A hold has these steps:
  *
- * 1. Begin a new memtable. Pending writes still go to the old one, all later ones to the new one.
- * 2. Wait until the pending writes are visible. The old memtables never change again.
+ * 1. Begin a new memtable. Pending batches still go to the old one, all later ones to the new one.
+ * 2. Wait until the pending batches are visible. The old memtables never change again.
  * 3. Pin them and the tables, and commit nothing until the release. This takes constant time.
  *
  * The flusher then writes the old memtables to tables as usual. It may not rewrite them, because
