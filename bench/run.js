@@ -15,6 +15,7 @@ const BENCHMARKS = {
   collections: { about: 'commands on up to ten million elements; a queue after many jobs' },
   compare: { about: 'nodes beside Redis, etcd and Cassandra', printsHelp: true },
   convergence: { about: 'how fast a node catches up, by hints and by repair' },
+  cuts: { about: 'how long a backup holds writes, and the cost of reading its cut' },
   'disk-space': { about: 'JSON and a time series on disk, and what compression costs' },
   'fan-out': { about: 'messages for watches and PUBLISH in simulated clusters of 3 to 48 nodes' },
   files: { about: 'files over HTTP, beside nginx' },
