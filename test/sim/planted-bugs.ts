@@ -6,6 +6,7 @@
  */
 import { ACCESS_BUGS } from './planted/access'
 import { ATOMIC_BUGS } from './planted/atomic'
+import { BACKUP_BUGS } from './planted/backups'
 import { CLOCK_BUGS } from './planted/clocks'
 import { COLLECTION_BUGS } from './planted/collections'
 import { CONTENTION_BUGS } from './planted/contention'
@@ -46,6 +47,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...FILE_BUGS,
   ...LEASE_BUGS,
   ...ACCESS_BUGS,
+  ...BACKUP_BUGS,
   ...LEVEL_BUGS,
   ...GOSSIP_BUGS,
   ...OVERLOAD_BUGS,

@@ -1,6 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import type { FaultKind } from '../faults'
 import type { Plan } from '../plan'
+import { BYTE_FAULTS } from './scene'
 import { WORKLOADS } from './workloads'
 
 /** The workloads of a run. Each draws the rest from the plan's seed. */
@@ -13,11 +14,11 @@ export interface PlannedWorkloads {
 }
 
 /**
- * Faults that these runs leave out. Redis and HTTP rely on TCP to deliver bytes intact and in
- * order, and the workloads judge expiry by the world's time and expect every key to be readable.
+ * Faults that these runs leave out, except those of backups. The other workloads use Redis and HTTP
+ * throughout, judge expiry by the world's time, and expect every key to be readable.
  */
 const LEFT_OUT: readonly FaultKind[] = [
-  ...(['lose', 'duplicate', 'reorder', 'corrupt'] as const),
+  ...BYTE_FAULTS,
   ...(['jump', 'strobe', 'unset', 'rot', 'diskFull'] as const),
 ]
 /** The share of runs without faults: most wrong answers have needed none. */
@@ -26,6 +27,10 @@ const CALM_SHARE = 0.4
 const PAIR_SHARE = 0.3
 /** The share of runs in which collections become large with their first element, or after a few. */
 const LARGE_SHARE = 0.5
+/** The share of runs with backups, which have no other workload, and keep all faults. */
+const BACKUP_SHARE = 0.08
+/** In them, proofs move on several times. */
+const BACKUP_REPAIR = { antiEntropy: true, repairIntervalMs: 2_000, repairLagMs: 300 }
 const SMALL_COLLECTION_BYTES = 24
 const WORKERS = [2, 6] as const
 const PAUSE_MS = { min: 10, max: 200 }
@@ -36,15 +41,18 @@ const MIB = 1024 * 1024
 /** The plan's cluster and faults, under the workloads of all protocols. */
 export function withProtocols(plan: Plan): Plan {
   const random = new KeyedRandom(plan.seed, 'plan:protocols')
-  const all = Object.keys(WORKLOADS)
+  const hasBackups = new KeyedRandom(plan.seed, 'plan:backups').chance(BACKUP_SHARE)
+  const all = Object.keys(WORKLOADS).filter((name) => name !== 'backups')
   const draw = () => all[random.below(all.length)]!
-  const names = [...new Set(random.chance(PAIR_SHARE) ? [draw(), draw()] : [draw()])]
+  const drawn = [...new Set(random.chance(PAIR_SHARE) ? [draw(), draw()] : [draw()])]
+  const names = hasBackups ? ['backups'] : drawn
   const workers = Math.round(random.between(...WORKERS))
   const pauseMs = Math.round(PAUSE_MS.min * (PAUSE_MS.max / PAUSE_MS.min) ** random.unit())
-  const isCalm = plan.mood === 'calm' || (plan.mood !== 'members' && random.chance(CALM_SHARE))
-  const isLarge = random.chance(LARGE_SHARE) || names.includes('collections')
+  const mayBeCalm = plan.mood !== 'members' && !hasBackups
+  const isCalm = plan.mood === 'calm' || (mayBeCalm && random.chance(CALM_SHARE))
+  const isLarge = random.chance(LARGE_SHARE) || names.includes('collections') || hasBackups
   const smallCollectionBytesMax = random.below(2) * SMALL_COLLECTION_BYTES
-  const isKept = (kind: FaultKind) => !isCalm && !LEFT_OUT.includes(kind)
+  const isKept = (kind: FaultKind) => !isCalm && (hasBackups || !LEFT_OUT.includes(kind))
   const chaosMs = Math.min(plan.chaosMs, CHAOS_MS_MAX)
   const { staysDead, ...rest } = plan
   return {
@@ -60,6 +68,7 @@ export function withProtocols(plan: Plan): Plan {
       ...plan.node,
       memtableBytes: 256 * 1024,
       memoryBytesMax: 16 * MIB,
+      ...(hasBackups && BACKUP_REPAIR),
       ...(isLarge && { smallCollectionBytesMax }),
     },
     client: isCalm ? { ...plan.client, timeoutMs: 5_000 } : plan.client,

@@ -1,6 +1,6 @@
 import { CassioClient, type ClientOptions } from '@cassiopeia/client'
 import { KeyedRandom, type Ports } from '@cassiopeia/env'
-import { clientName } from '../faults'
+import { clientName, type FaultKind } from '../faults'
 import { type HttpAnswer, type HttpCall, httpCall } from '../files/http-call'
 import type { History } from '../history'
 import type { Plan } from '../plan'
@@ -26,6 +26,9 @@ export interface Workload {
   /** Runs after all faults have ended: reads what is left, judges it, and closes what is open. */
   finish(): Promise<void>
 }
+
+/** Redis and HTTP rely on TCP to deliver bytes intact and in order, which these faults do not. */
+export const BYTE_FAULTS: readonly FaultKind[] = ['lose', 'duplicate', 'reorder', 'corrupt']
 
 const FAILURE_PAUSE_MS = 50
 const PERSIST_TRIES = 60
@@ -162,7 +165,7 @@ export class Scene {
   }
 
   /** The workers share the machines of the plan's clients, so the faults of links affect them. */
-  private portsOf(index: number): Ports {
+  portsOf(index: number): Ports {
     return this.world.clientPorts(clientName(index % this.plan.operations.length))
   }
 }

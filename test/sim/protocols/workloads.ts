@@ -1,3 +1,4 @@
+import { backups } from './backups'
 import { bank } from './bank'
 import { collections } from './collections'
 import { counters } from './counters'
@@ -28,4 +29,5 @@ export const WORKLOADS: Readonly<Record<string, (scene: Scene) => Workload>> = O
   timestamps,
   tables,
   collections,
+  backups,
 })

@@ -1,0 +1,102 @@
+import { cellSize, withoutRecord } from '@cassiopeia/protocol'
+import { LockResolver } from '../../../packages/backup/src/cells/lock-resolver'
+import { PinnedNodes } from '../../../packages/backup/src/cut/pinned-nodes'
+import { HeldTombstones } from '../../../packages/server/src/replication/replica/held-tombstones'
+import { CutAttempt } from '../../../packages/server/src/services/cuts/cut-attempt'
+import { Pins } from '../../../packages/storage/src/engine/pins/pins'
+import { type PlantedBug, replace } from './planted-bug'
+
+const MISSING = ['backup-stale', 'backup-hole', 'backup-torn']
+const workload = 'backups'
+
+/** Bugs in cuts and increments. */
+export const BACKUP_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'a cut pins the stores without holding their commits',
+    workload,
+    needs: ['delay'],
+    seedsMax: 60,
+    rules: MISSING,
+    plant: () =>
+      replace(
+        Pins,
+        'begin',
+        (begin) =>
+          function (this: Pins, limitMs, resume) {
+            const hold = begin.call(this, limitMs, resume)
+            resume()
+            return hold
+          },
+      ),
+  },
+  {
+    name: 'a cut is read from one replica of each partition',
+    workload,
+    needs: [],
+    seedsMax: 60,
+    rules: MISSING,
+    plant: () =>
+      replace(
+        PinnedNodes,
+        'choose',
+        (choose) =>
+          function (this: PinnedNodes, partition) {
+            return choose.call(this, partition).slice(0, 1)
+          },
+      ),
+  },
+  {
+    name: 'a restore gives each locked key its old value',
+    workload,
+    needs: [],
+    seedsMax: 60,
+    rules: MISSING,
+    plant: () =>
+      replace(
+        LockResolver,
+        'resolve',
+        () => (cells, at) => withoutRecord(cells.subarray(at, at + cellSize(cells, at)), 0),
+      ),
+  },
+  {
+    name: 'an increment begins at the time of the previous cut, and not at its proof',
+    workload,
+    needs: [],
+    seedsMax: 60,
+    rules: MISSING,
+    plant: () =>
+      replace(
+        CutAttempt,
+        'run',
+        (run) =>
+          async function (this: CutAttempt, to) {
+            const cut = await run.call(this, to)
+            return { ...cut, provenMs: cut.takenAtMs }
+          },
+      ),
+  },
+  {
+    name: 'stores purge the tombstones that an increment needs',
+    workload,
+    needs: [],
+    seedsMax: 60,
+    rules: MISSING,
+    plant: () => replace(HeldTombstones, 'limit', () => (proofs) => proofs),
+  },
+  {
+    name: 'a store does not end a hold whose release is lost',
+    workload,
+    needs: ['partition'],
+    seedsMax: 60,
+    rules: ['long-hold'],
+    plant: () =>
+      replace(
+        Pins,
+        'begin',
+        (begin) =>
+          function (this: Pins, limitMs, resume) {
+            return begin.call(this, 100 * limitMs, resume)
+          },
+      ),
+  },
+]
