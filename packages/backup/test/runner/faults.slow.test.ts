@@ -90,7 +90,7 @@ async function schedules(world: World, runners: number, minutes: number, each = 
   const stop = new AbortController()
   const log: string[] = []
   await world.run(async () => {
-    const running = Array.from({ length: runners }, () => {
+    const schedule = () => {
       const { runner, ports } = world.start({ everyMs: 60_000, packBytes: 4_000 })
       return runSchedule(runner, ports, {
         everyMs: 60_000,
@@ -99,7 +99,7 @@ async function schedules(world: World, runners: number, minutes: number, each = 
         onSkipped: () => {},
         onFailure: ({ code }) => void log.push(code),
       })
-    })
+    }
     const changing = async () => {
       for (let minute = 0; minute < minutes; minute++) {
         each(minute)
@@ -109,7 +109,7 @@ async function schedules(world: World, runners: number, minutes: number, each = 
       }
       stop.abort()
     }
-    await Promise.all([changing(), ...running])
+    await Promise.all([changing(), ...Array.from({ length: runners }, schedule)])
   })
   return log
 }
