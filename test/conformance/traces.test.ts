@@ -1,7 +1,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, connect } from 'node:net'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import {
@@ -12,7 +12,7 @@ import {
 import { releasedClient } from '../formats/mixed-cluster'
 import { unpackReleased } from '../formats/released'
 import { Child, Cluster, startCassio } from '../integration/processes'
-import { Cleanup, freePorts, isFree, LOCAL_HOST, until } from '../integration/world'
+import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -36,14 +36,24 @@ function screenOf(output: string): string[] {
   return rows.map((each) => each.join(''))
 }
 
+function accepts(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(port, LOCAL_HOST).on('error', () => resolve(false))
+    socket.on('connect', () => resolve(socket.destroy().destroyed))
+  })
+}
+
 async function startCollector() {
   const port = await freePorts(2)
   const flags = `--host ${LOCAL_HOST} --http ${port} --grpc ${port + 1} --disable-internal-metrics`
-  const command = `stty rows ${ROWS} cols ${COLUMNS}; exec otel-tui ${flags}`
+  const command = `stty rows ${ROWS} cols ${COLUMNS}; echo pid $$.; exec otel-tui ${flags}`
   const env = { PATH: process.env.PATH, TERM: 'xterm', LANG: 'C.UTF-8' }
   const child = new Child(spawn('script', ['-qefc', command, '/dev/null'], { env }))
   cleanup.add(() => child.kill())
-  await until('the collector listens', async () => child.stdout !== '' && !(await isFree(port)))
+  // The collector would outlive its terminal.
+  const pid = await until('its process id', () => /pid (\d+)\./.exec(child.stdout)?.[1])
+  cleanup.add(() => child.exit ?? process.kill(Number(pid), 'SIGKILL'))
+  await until('the collector listens', () => accepts(port))
   return {
     endpoint: `http://${LOCAL_HOST}:${port}`,
     screen: () => screenOf(child.stdout),

@@ -25,7 +25,8 @@ export function readTraceOptions(
   if (endpoint === undefined || isDisabled) return undefined
   if (ofExporter('PROTOCOL')?.toLowerCase() === 'grpc') {
     return off(
-      "the node has no gRPC: set OTEL_EXPORTER_OTLP_PROTOCOL to http/json, and name the collector's HTTP port, usually 4318",
+      'the node has no gRPC: set OTEL_EXPORTER_OTLP_PROTOCOL to http/json, ' +
+        "and name the collector's HTTP port, usually 4318",
     )
   }
   const headers = parsePairs(ofExporter('HEADERS'))

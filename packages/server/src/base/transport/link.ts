@@ -35,8 +35,8 @@ const BORROWED_TYPES: ReadonlySet<number> = new Set([
 /** The receiver of a link's messages. */
 export interface LinkOwner {
   /**
-   * The owner may keep `buffer`, except with GET, PUT, READ, WRITE and TRACE. There it is used again
-   * after the call.
+   * The owner may keep `buffer`, except with GET, PUT, READ, WRITE and TRACE. There it is used
+   * again after the call.
    */
   onMessage(type: number, buffer: Buffer, from: number, to: number): void
   /** Called once, whichever side has closed. */
