@@ -11,6 +11,7 @@ const ROOT = join(__dirname, '..')
  */
 const BENCHMARKS = {
   backlog: { about: 'a million jobs of BullMQ, Celery or Sidekiq while a node is killed' },
+  backup: { about: 'the cost of backups and restores; a drill in which all disks are lost' },
   'cold-gets': { about: 'bytes read for a GET with up to 1,000 times more data than memory' },
   collections: { about: 'commands on up to ten million elements; a queue after many jobs' },
   compare: { about: 'nodes beside Redis, etcd and Cassandra', printsHelp: true },
