@@ -28,7 +28,7 @@ const { describeMachine } = require('./common/machine')
 const { number, table, whole } = require('./common/markdown')
 const { NodeProcess } = require('./common/node-process')
 const { stop } = require('./common/processes')
-const { machineLine } = require('./common/report')
+const { fail, machineLine } = require('./common/report')
 const { writeResults } = require('./common/write-results')
 
 const { values } = parseArgs({
@@ -58,7 +58,9 @@ function start(args, nodes) {
   const contact = nodes ? ['--contact', nodes.map(({ address }) => address).join(',')] : []
   const words = [LAUNCHER, ...args, ...contact, '--key-file', keyFile, '--json']
   const child = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] })
-  process.once('exit', () => child.kill('SIGKILL'))
+  const kill = () => child.kill('SIGKILL')
+  process.once('exit', kill)
+  child.once('exit', () => process.off('exit', kill))
   return child
 }
 
@@ -89,9 +91,9 @@ function withCluster(count, use) {
   return NodeProcess.use(count, NODES, async (nodes) => {
     await Promise.all(nodes.map((node) => node.start()))
     const contactPoints = nodes.map(({ address }) => address)
-    const client = new CassioClient({ contactPoints, connectTimeoutMs: 60_000, timeoutMs: 30_000 })
+    const client = new CassioClient({ contactPoints, connectTimeoutMs: 60_000, timeoutMs: 10_000 })
     await client.connect()
-    return use(nodes, client).finally(() => client.disconnect())
+    return use(nodes, client).finally(() => void client.disconnect())
   })
 }
 
@@ -135,7 +137,7 @@ async function drill(to, data) {
     await fill(nodes, client, data)
     say(`three nodes have ${whole(data.count)} keys with values of ${data.valueBytes} bytes`)
     const clients = new Clients(client)
-    await clients.start()
+    await clients.start(values.small ? 40 : 400)
     await sleep(CALM_MS)
     say(`transfers run between accounts that add up to ${whole(SUM)}`)
     say(`$ cassio backup ADDRESS --every ${EVERY} --keep 14d`)
@@ -156,10 +158,8 @@ async function drill(to, data) {
       say('1 % of the keys have new values')
     }
     const { transfers, errors } = clients
-    const stopped = clients.stop()
+    clients.stop()
     await Promise.all([...nodes.map((node) => node.stop('SIGKILL')), stop(runner, 'SIGKILL')])
-    await client.disconnect()
-    await stopped
     say(
       `kill -9 of all, after ${whole(transfers)} transfers and ${errors.length} errors of clients`,
     )
@@ -194,7 +194,7 @@ function renderCosts({ keys, steps }) {
     name,
     ...[step.seconds, step.commandSeconds, step.nodesSeconds].map((s) => `${number(s)} s`),
     megabytes(step.peakBytes),
-    step.result.kind === undefined ? '' : megabytes(step.result.packBytes),
+    name === step.result.kind ? megabytes(step.result.packBytes) : '',
   ])
   const head = ['', 'time', 'processor: command', 'nodes', "command's memory", 'stored']
   const about = `${whole(keys)} keys with random values of ${values['value-bytes']} bytes.`
@@ -223,7 +223,7 @@ async function main() {
   }
   for (const name of values.only.split(',')) {
     const [run, gigabytes, render] = groups[name]
-    const data = new Data(values.small ? 2e6 : gigabytes * 1e9, Number(values['value-bytes']))
+    const data = new Data(values.small ? 1e6 : gigabytes * 1e9, Number(values['value-bytes']))
     results[name] = await run(`${values.to ?? directory}/${name}-${Date.now()}`, data)
     parts.push(render(results[name]))
   }
@@ -232,4 +232,6 @@ async function main() {
   process.stdout.write(values.json ? json : markdown)
 }
 
-main().finally(() => rmSync(directory, { recursive: true, force: true }))
+main()
+  .finally(() => rmSync(directory, { recursive: true, force: true }))
+  .catch(fail)

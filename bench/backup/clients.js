@@ -5,7 +5,6 @@ const ACCOUNTS = Array.from({ length: 100 }, (_, i) => `account/${i}`)
 const BALANCE = 1_000
 const TRANSFER_LOOPS = 4
 const TRANSFER_PAUSE_MS = 50
-const REQUESTS_PER_SECOND = 400
 
 const pick = (count) => Math.floor(Math.random() * count)
 
@@ -24,15 +23,14 @@ class Clients {
     this.client = client
   }
 
-  async start() {
+  async start(requestsPerSecond) {
     await this.client.setMany(ACCOUNTS.map((key) => [key, BALANCE]))
-    const loops = Array.from({ length: TRANSFER_LOOPS }, () => this.transfer())
-    this.ended = Promise.all([...loops, this.request()])
+    for (let i = 0; i < TRANSFER_LOOPS; i += 1) void this.transfer()
+    void this.request(requestsPerSecond)
   }
 
   stop() {
     this.isRunning = false
-    return this.ended
   }
 
   /** The percentiles of the requests whose time satisfies `isMeant`. */
@@ -59,9 +57,9 @@ class Clients {
   }
 
   /** Latency counts from when a request was due, so a stall is not hidden. */
-  async request() {
+  async request(perSecond) {
     const startMs = performance.now()
-    const dueOf = (sent) => startMs + (sent * 1_000) / REQUESTS_PER_SECOND
+    const dueOf = (sent) => startMs + (sent * 1_000) / perSecond
     for (let sent = 0; this.isRunning; await sleep(1)) {
       while (dueOf(sent) <= performance.now()) {
         const dueMs = dueOf(sent)

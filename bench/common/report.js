@@ -30,4 +30,4 @@ function fail(error) {
   process.exit(1)
 }
 
-module.exports = { machineLine, fail, machineLine, printReport, readFlags }
+module.exports = { fail, machineLine, printReport, readFlags }

@@ -230,3 +230,14 @@ test(
   },
   TIMEOUT_MS,
 )
+
+test(
+  'benchmarks: backup, small: after all disks are lost, the accounts add up as before',
+  () => {
+    const { drill } = JSON.parse(run('bench/backup.js', '--small', '--only', 'drill', '--json'))
+    expect(drill.sum).toBe(100_000)
+    expect(drill.points[0].kind).toBe('full')
+    expect(drill.points.at(-1).kind).toBe('increment')
+  },
+  TIMEOUT_MS,
+)
