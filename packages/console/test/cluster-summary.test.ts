@@ -1,5 +1,5 @@
 import type { MemberStatus, NodeStatus } from '@cassiopeia/protocol'
-import { shareOf, summarise } from '../src/cluster-summary'
+import { lastBackupOf, shareOf, summarise } from '../src/cluster-summary'
 
 function statusOf(states: readonly MemberStatus['state'][], more: Partial<NodeStatus> = {}) {
   const members = states.map((state) => ({ state }))
@@ -23,6 +23,19 @@ describe('console: summary', () => {
     [[], 'warn', 'The cluster has not formed yet'],
   ] as const)('summary: %j: %s', (states, tone, title) => {
     expect(summarise(statusOf(states))).toMatchObject({ tone, title })
+  })
+
+  test('summary: a late backup or an unfinished restore: warns, and shows the newest age', () => {
+    const late = { to: '/a', takenAtMs: 1, ageMs: 7_200_000, everyMs: 60_000, isLate: true }
+    const backups = [late, { ...late, to: '/b', ageMs: 120_000, isLate: false }]
+    expect(summarise(statusOf(['alive'], { backups }))).toMatchObject({
+      tone: 'warn',
+      detail: 'Backups to /a are late.',
+    })
+    expect(lastBackupOf({ backups })).toMatch(/^2 min.* ago$/)
+    expect(lastBackupOf({})).toBe('None')
+    const restore = { from: '/a', point: 'p', done: 0.4, sinceMs: 1, silentMs: 1 }
+    expect(summarise(statusOf(['alive'], { restore })).detail).toMatch(/^A restore is at 40%/)
   })
 
   test('summary: before the cluster has formed: names the missing nodes', () => {

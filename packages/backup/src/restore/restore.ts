@@ -137,7 +137,8 @@ class RestoreRun {
       permissions.write.isAll && permissions.read.isAll
         ? await sendReport(target, { action: 'read' })
         : undefined
-    const hasData = await this.findData(permissions)
+    const hasKeys = await this.findKey(permissions)
+    const hasData = hasKeys || (permissions.has('read-files') && (await this.findFile()))
     const isOnce = options.isOnce === true
     const start: Start = known
       ? chooseStart({ known, request, isFull, isOnce, hasData })
@@ -146,9 +147,9 @@ class RestoreRun {
 
     const record = start.do === 'continue' ? start.record : undefined
     const point = await this.source.open(record?.point)
-    // A cluster that was emptied since has lost what the earlier run wrote.
     const earlier = record && parsePosition(record.position)
-    const resumed = hasData ? earlier : undefined
+    // A cluster that was emptied since has lost what the earlier run wrote.
+    const resumed = hasKeys ? earlier : undefined
     options.onPoint?.(point, resumed && record?.done)
     const { users, tls } = accessOf(point)
     const withUsers = prefix.length === 0 && options.skipsUsers !== true && users.length > 0
@@ -157,7 +158,7 @@ class RestoreRun {
 
     const position = resumed ?? {
       restoreId: earlier?.restoreId ?? this.id,
-      isBlind: !hasData,
+      isBlind: !hasData || earlier?.isBlind === true,
       after: undefined,
       fileBytes: 0,
     }
@@ -200,13 +201,16 @@ class RestoreRun {
     return { permissions, isOpen: whoami.method === 'none' }
   }
 
-  /** Whether the caller sees any key or file. */
-  private async findData(permissions: Permissions): Promise<boolean> {
+  /** Whether the caller sees any key. */
+  private async findKey(permissions: Permissions): Promise<boolean> {
     const { target } = this
     const isSpared = await target.spareKeys(permissions.isRoot)
     for await (const key of target.keys(NO_PREFIX)) if (!isSpared(key)) return true
-    if (!permissions.has('read-files')) return false
-    for await (const _ of target.keys(FILES_PREFIX)) return true
+    return false
+  }
+
+  private async findFile(): Promise<boolean> {
+    for await (const _ of this.target.keys(FILES_PREFIX)) return true
     return false
   }
 

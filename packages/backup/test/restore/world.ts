@@ -1,0 +1,134 @@
+import { MemoryBucket } from '@cassiopeia/bucket'
+import { CassioClient, type ClientOptions, StoredValue } from '@cassiopeia/client'
+import { cellSize, sha256Hex } from '@cassiopeia/protocol'
+import { type ClusterOptions, type SimulatedCluster, startCluster } from '../../../server/src'
+import {
+  type CellPage,
+  CollectionDigest,
+  choosePoint,
+  openPoint,
+  Repository,
+  type RestoreOptions,
+  type RestoreResult,
+  type SavedPoint,
+  Scratch,
+} from '../../src'
+import { partitionOfCell } from '../../src/cells/cell-pages'
+import { restore } from '../../src/restore/restore'
+import { ClientCluster } from '../../src/runner/client-cluster'
+import { Runner } from '../../src/runner/runner'
+
+export const SECRET = 'a secret of more than twenty characters'
+const KEY = Buffer.from('0123456789abcdef'.repeat(4))
+
+export interface RunOptions extends Partial<RestoreOptions> {
+  readonly login?: ClientOptions
+  /** Changes the point before it is used. */
+  readonly alter?: (point: SavedPoint) => SavedPoint
+}
+
+/** A simulated cluster with a root client, whose backups go to a bucket in memory. */
+export class Site {
+  private processes = 0
+
+  private constructor(
+    readonly cluster: SimulatedCluster,
+    readonly client: CassioClient,
+    readonly bucket: MemoryBucket,
+    private readonly login: ClientOptions,
+  ) {}
+
+  /** @param from The site whose bucket it shares. Its clock is behind that site's. */
+  static async start(seed: string | number, options: ClusterOptions, from?: Site): Promise<Site> {
+    const node = { partitionBits: 10, ...options.node }
+    const cluster = await startCluster({ simulated: true, seed, nodes: 1, ...options, node })
+    const login = node.secret === undefined ? {} : { secret: node.secret }
+    const ports = cluster.clientPorts()
+    const client = new CassioClient({ contactPoints: cluster.contactPoints, ports, ...login })
+    await cluster.run(client.connect())
+    return new Site(cluster, client, from?.bucket ?? new MemoryBucket(), login)
+  }
+
+  run<Result>(work: Promise<Result> | (() => Promise<Result>)): Promise<Result> {
+    return this.cluster.run(work)
+  }
+
+  async backUp(): Promise<void> {
+    const ports = this.cluster.clientPorts()
+    const repository = new Repository(this.bucket, ports.random, { key: KEY })
+    await this.run(new Runner(new ClientCluster(this.client, ports), repository, ports).backUp())
+  }
+
+  /** Begins a restore of the latest point in a new process. It needs virtual time. */
+  begin({ login = this.login, alter = (point) => point, ...options }: RunOptions = {}) {
+    const process = this.cluster.simulation.process(`restore-${++this.processes}`)
+    const { ports } = process
+    const client = new CassioClient({ contactPoints: this.cluster.contactPoints, ports, ...login })
+    const repository = new Repository(this.bucket, ports.random, { key: KEY })
+    const scratch = new Scratch(ports, '/')
+    const open = async (name: string | undefined) =>
+      alter(await openPoint(repository, await choosePoint(repository, { name }), scratch))
+    const source = { address: repository.address, choice: '', open }
+    const confirm = async () => true
+    const result = client
+      .connect()
+      .then(() => restore(client, source, { ports, scratch, confirm, ...options }))
+      .finally(() => client.disconnect())
+    return { process, result }
+  }
+
+  async restore(options?: RunOptions) {
+    const result = await this.run(() => this.begin(options).result)
+    return result as Exclude<RestoreResult, { outcome: 'done-before' }>
+  }
+
+  /** All keys and files, in a form that is the same for equal contents. */
+  contents(): Promise<Record<string, unknown>> {
+    const { client } = this
+    return this.run(async () => {
+      const found: Record<string, unknown> = {}
+      const entries = client.scan<StoredValue>({ valueEncoding: 'stored', keyEncoding: 'buffer' })
+      for await (const { key, value, expiresAtMs, collection } of entries) {
+        const content = collection
+          ? await this.digestOf(key)
+          : `${value.kind} ${sha256Hex(value.bytes)}`
+        found[key.toString('latin1')] = [content, expiresAtMs]
+      }
+      for await (const info of client.files.list()) {
+        const parts: Buffer[] = []
+        for await (const part of (await client.files.get(`sha1:${info.sha1}`))!.content)
+          parts.push(part)
+        found[`file ${info.key}`] = [info, sha256Hex(Buffer.concat(parts))]
+      }
+      return found
+    })
+  }
+
+  private async digestOf(key: Buffer): Promise<CollectionDigest> {
+    const digest = new CollectionDigest()
+    for await (const { stored } of this.client.itemPages(key)) digest.add(stored!.bytes)
+    return digest
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.cluster.close()
+  }
+}
+
+/** Gives each cell a page of its own, so that a small point has many positions. */
+export function inSmallPages(point: SavedPoint): SavedPoint {
+  async function* cells(options?: Parameters<SavedPoint['cells']>[0]): AsyncGenerator<CellPage> {
+    for await (const page of point.cells(options)) {
+      for (let at = 0; at < page.cells.length; at += cellSize(page.cells, at)) {
+        const partition = partitionOfCell(page.cells, at, point.partitionBits)
+        const cell = page.cells.subarray(at, at + cellSize(page.cells, at))
+        yield { cells: cell, firstPartition: partition, lastPartition: partition }
+      }
+    }
+  }
+  return { ...point, cells }
+}
+
+export function dataType(bytes: Buffer): StoredValue {
+  return new StoredValue('dataType', bytes)
+}

@@ -1,0 +1,67 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { CommandWorld, run, SECRET } from '../../access/command-world'
+
+describe('cassio restore', () => {
+  const [old, fresh] = [new CommandWorld(), new CommandWorld()]
+  const address = join(old.directory, 'db')
+  const keyFile = old.write('backup.key', `${'k'.repeat(40)}\n`)
+  const variables = { CASSIO_SECRET: SECRET, CASSIO_BACKUP_KEY_FILE: keyFile }
+  const on = (world: CommandWorld, line: string) => world.run(line.replace('@', address), variables)
+
+  beforeAll(async () => {
+    const node = { partitionBits: 10 }
+    await Promise.all([old.start({ node }), fresh.start({ node })])
+    await on(old, 'mset user/1 a user/2 b order/1 c')
+    expect(await on(old, 'backup @')).toMatchObject({ code: 0 })
+  })
+  afterAll(() => Promise.all([old.close(), fresh.close()]))
+
+  test('--once: passes over the backups of the new cluster, and then does nothing', async () => {
+    expect(await on(fresh, 'backup @')).toMatchObject({ code: 0 })
+    const unclear = await on(fresh, 'restore @')
+    expect(unclear).toMatchObject({ code: 2, err: expect.stringContaining('--cluster ID') })
+    const { code, out } = await on(fresh, 'restore @ --once --json')
+    expect([code, JSON.parse(out)]).toMatchObject([0, { outcome: 'restored', keys: { added: 3 } }])
+    expect((await on(fresh, 'get user/2')).out).toContain('b')
+    expect(await on(fresh, 'restore @ --once')).toMatchObject({
+      code: 0,
+      out: expect.stringMatching(/^nothing to do: this cluster was restored from /),
+    })
+    expect((await on(old, 'restore @ --once')).code).toBe(2)
+    expect((await on(old, 'status')).out).toMatch(/^last backup to .*db: (just now|.* ago)$/m)
+  })
+
+  test('after a wrong delete-prefix: it shows the plan, and needs --yes without a terminal', async () => {
+    const { clusterId } = JSON.parse((await on(old, 'status --json')).out)
+    await on(old, 'delete-prefix user/ --yes')
+    const line = `restore @ --cluster ${clusterId.slice(0, 8)} --prefix user/ --missing`
+    const plan = 'keys:  2 to add, 0 to change, 0 to delete, 0 unchanged'
+    expect((await on(old, `${line} --dry-run`)).out).toBe(`${plan}\n14 B would be written`)
+    expect(await on(old, line)).toMatchObject({ code: 2, err: expect.stringContaining('--yes') })
+    expect((await on(old, `${line} --at 1h`)).err).toMatch(/has no point from .* or earlier/)
+    expect((await on(old, `${line} --yes`)).out).toMatch(/^keys: {2}2 added, .*\nrestored 14 B in /)
+
+    const file = join(old.directory, 'old.jsonl')
+    const exported = await run(
+      ['restore', address, '--cluster', clusterId, '--to', file],
+      variables,
+    )
+    expect(exported.out).toMatch(/^exported 3 keys/)
+    expect(readFileSync(file, 'utf8')).toContain('"order/1"')
+    expect((await on(old, `import ${file} --verify --extra`)).code).toBe(0)
+  })
+
+  test.each([
+    [['restore'], /needs ADDRESS/],
+    [['restore', address, '--prefix', ''], /the prefix is empty/],
+    [['restore', address, '--once', '--missing'], /exclude each other/],
+    [['restore', address, '--at', 'yesterday'], /--at: not a time/],
+    [['restore', join(address, 'other')], /has no backups/],
+  ])('a wrong command (%#): says what is wrong', async (words, message) => {
+    expect(await old.run(words, variables)).toMatchObject({
+      code: 2,
+      err: expect.stringMatching(message),
+    })
+  })
+})
