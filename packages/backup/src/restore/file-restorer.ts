@@ -81,7 +81,10 @@ export class FileRestorer {
   /** After a loss of replicas, a file may have its record and lack chunks. */
   private async isIntact(file: Parameters<Files['read']>[0]): Promise<boolean> {
     try {
-      for await (const _ of this.files.read(file)) this.target.checkRunning()
+      for await (const _ of this.files.read(file)) {
+        this.target.checkRunning()
+        this.target.retryPolicy.succeeded()
+      }
       return true
     } catch (error) {
       if ((error as CassioError).code === 'CASSIO_CORRUPT') return false

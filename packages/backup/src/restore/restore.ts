@@ -63,6 +63,8 @@ export interface RestoreOptions {
   /** Called when a pass begins. Its progress can be read at any time. */
   onPass?(kind: 'compare' | 'write', pass: Pick<RestorePass, 'changes' | 'progress'>): void
   readonly signal?: AbortSignal | undefined
+  /** The time limit of each request. */
+  readonly timeoutMs?: number | undefined
   /** How often the position is saved. Default: `RESTORE_REPORT_MS`. */
   readonly reportEveryMs?: number | undefined
 }
@@ -88,7 +90,7 @@ export async function restore(
   source: RestoreSource,
   options: RestoreOptions,
 ): Promise<RestoreResult> {
-  const target = new Target(client, options.ports, options.signal)
+  const target = new Target(client, options.ports, options)
   try {
     return await new RestoreRun(target, source, options).run()
   } catch (error) {
@@ -100,7 +102,7 @@ export async function restore(
 
 /** Forgets all unfinished restores, and leaves the data as it is. @returns how many there were. */
 export async function cancelRestores(client: CassioClient, ports: RestorePorts): Promise<number> {
-  const target = new Target(client, ports, undefined)
+  const target = new Target(client, ports)
   const { fullRestore, partialRestore } = await sendReport(target, { action: 'read' })
   await sendReport(target, { action: 'cancel' })
   return [fullRestore, partialRestore].filter((record) => record?.isEnded === false).length

@@ -1,4 +1,4 @@
-import type { CassioClient } from '@cassiopeia/client'
+import type { CallOptions, CassioClient } from '@cassiopeia/client'
 import { type Ports, RetryPolicy, sleep } from '@cassiopeia/env'
 import { CassioError, isTransient, LEASE_KEY_PREFIX, OWN_KEY_PREFIX } from '@cassiopeia/protocol'
 import { loadDecoders } from '../cells/decoders'
@@ -14,19 +14,27 @@ export class Target {
   readonly control: Control
   readonly retryPolicy: RetryPolicy
   /** The options of all reads and writes. */
-  readonly request: { readonly consistency: 'QUORUM'; readonly signal: AbortSignal }
+  readonly request: {
+    readonly consistency: 'QUORUM'
+    readonly signal: AbortSignal
+    readonly timeoutMs?: number
+  }
   private readonly ending = new AbortController()
 
   constructor(
     readonly client: CassioClient,
     readonly ports: RestorePorts,
-    signal: AbortSignal | undefined,
+    { signal, timeoutMs }: CallOptions = {},
   ) {
     this.control = controlOf(client)
     const clock = { nowMs: () => ports.clock.monotonicMs(), pause: this.pause }
     this.retryPolicy = new RetryPolicy(clock, isTransient)
     const signals = [this.ending.signal, ...(signal === undefined ? [] : [signal])]
-    this.request = Object.freeze({ consistency: 'QUORUM', signal: AbortSignal.any(signals) })
+    this.request = Object.freeze({
+      consistency: 'QUORUM',
+      signal: AbortSignal.any(signals),
+      ...(timeoutMs !== undefined && { timeoutMs }),
+    })
   }
 
   readonly pause = (ms: number): Promise<void> => sleep(this.ports.timers, ms)

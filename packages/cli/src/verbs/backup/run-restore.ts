@@ -100,7 +100,7 @@ function optionsOf(
   const { input, note } = call
   const prefix = input.data('prefix')
   return {
-    ...{ ports, scratch, signal: call.request.signal },
+    ...{ ports, scratch, signal: call.request.signal, timeoutMs: call.request.timeoutMs },
     prefix: prefix === undefined ? undefined : Buffer.from(prefix),
     onlyMissing: input.flag('missing'),
     isOnce: input.flag('once'),
