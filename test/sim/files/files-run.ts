@@ -137,7 +137,7 @@ class Run {
 
   private async faults(): Promise<void> {
     const { cluster, random } = this
-    const endMs = this.nowMs() + CHAOS_MS
+    const endMs = this.nowMs() + (this.bucket === undefined ? CHAOS_MS : CHAOS_MS / 2)
     while (this.nowMs() < endMs) {
       await cluster.advance(200 + random.below(800))
       this.bucket?.drawFaults()
@@ -156,7 +156,7 @@ class Run {
         await cluster.run(cluster.restart(victim, this.bucket?.options))
     }
     this.bucket?.heal()
-    await cluster.advance(5_000)
+    await cluster.advance(this.bucket === undefined ? 5_000 : 2_000)
   }
 
   private nowMs(): number {

@@ -23,6 +23,7 @@ export function chunkRequester(
     session.onFound(id, cell, 0)
   }
   return {
+    spanOf: (id) => session.spanOf?.(id),
     onWritten: (...written) => session.onWritten(...written),
     onFound: (id, cell, at) => session.onFound(id, cell, at),
     onFailed: (id, error) => session.onFailed(id, error),

@@ -1,5 +1,5 @@
 import type { Bucket } from '@cassiopeia/bucket'
-import { type Ports, tuningOf } from '@cassiopeia/env'
+import { type Ports, Sleeper, tuningOf } from '@cassiopeia/env'
 import type { ChunkName } from '@cassiopeia/files'
 import {
   CassioError,
@@ -12,7 +12,6 @@ import type { MemberLoads } from '../../../cluster/gossip/member-loads'
 import type { Finding } from '../../../cluster/health/own-problems'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
 import type { Membership } from '../../../cluster/topology/membership'
-import { Pace } from '../../../replication/streaming/pace'
 import type { NodeContext } from '../../keys/node-context'
 import { RequestBudget } from '../../keys/request-budget'
 import type { BucketCounts } from '../../reports/metric'
@@ -27,6 +26,8 @@ import { SettingAgreement } from './setting-agreement'
 const PAUSE_FACTOR = 50
 const PAUSE_MIN_MS = 10_000
 const PAUSE_MAX_MS = 3_600_000
+/** A step that takes longer has waited for the bucket, and cost the node little. */
+const REST_MAX_MS = 1_000
 /** Nodes that start together agree within this time, so it is not reported. */
 const AGREEMENT_MS = 30_000
 /** A failed read is reported for this long, unless a later one succeeds. */
@@ -64,7 +65,7 @@ export class BucketService {
   private readonly agreement: SettingAgreement | undefined
   private readonly buckets = new Map<string, Bucket>()
   private readonly stopping = new AbortController()
-  private readonly pace: Pace
+  private readonly sleeper: Sleeper
   private readonly fileBytesMin: number
   private readonly pauseMinMs: number
   private readonly startedMs: number
@@ -78,7 +79,7 @@ export class BucketService {
 
   constructor(private readonly parts: BucketServiceParts) {
     const { node, ports } = parts
-    const { memory, filesSetting: wanted, moveBytesPerSecondMax } = node.settings
+    const { memory, filesSetting: wanted } = node.settings
     const { signal } = this.stopping
     const nowMs = () => node.transport.time.refresh()
     const { bucketAt } = this
@@ -91,8 +92,7 @@ export class BucketService {
     const onFetched = (bytes: number, error?: CassioError) => this.onFetched(bytes, error)
     this.reader = new BucketReader({ store, budget, signal, nowMs, bucketAt, onFetched })
     this.agreement = wanted && new SettingAgreement({ ...parts, wanted, signal, bucketAt })
-    const isBusy = () => node.coordinator.size > 0
-    this.pace = new Pace(moveBytesPerSecondMax, isBusy, ports.clock, ports.timers)
+    this.sleeper = new Sleeper(ports.timers)
     this.fileBytesMin = tuningOf(ports).threshold('files.bucket-bytes', FILE_BYTES_MIN, 1)
     this.pauseMinMs = tuningOf(ports).threshold('files.pass-pause-ms', PAUSE_MIN_MS, 1)
     this.startedMs = nowMs()
@@ -150,7 +150,7 @@ export class BucketService {
 
   close(): void {
     this.stopping.abort()
-    this.pace.close()
+    this.sleeper.wake()
   }
 
   private readonly bucketAt = (address: string): Bucket => {
@@ -224,16 +224,26 @@ export class BucketService {
       setting: () => node.view.map.files!,
       bucketAt: this.bucketAt,
       onFailed,
-      paced: async (direction, bytes, run) => {
+      paced: async (kind, bytes, run) => {
         this.publish(pass)
         const beganMs = time.refresh()
         const isDone = await run()
-        if (isDone) this.counts[`${direction}Bytes`] += bytes
-        await this.pace.spend(bytes, time.refresh() - beganMs, false)
+        if (isDone && kind === 'copy') this.counts.outBytes += bytes
+        if (isDone && kind === 'restore') this.counts.backBytes += bytes
+        await this.rest(bytes, time.refresh() - beganMs)
         return isDone
       },
     })
     return pass
+  }
+
+  /** Keeps below the rate of moves. While the node serves requests, it works half of the time. */
+  private async rest(bytes: number, tookMs: number): Promise<void> {
+    const { node } = this.parts
+    if (this.stopping.signal.aborted) return
+    const forRateMs = (bytes * 1_000) / node.settings.moveBytesPerSecondMax - tookMs
+    const forClientsMs = node.coordinator.unanswered > 0 ? Math.min(tookMs, REST_MAX_MS) : 0
+    await this.sleeper.sleep(Math.max(forRateMs, forClientsMs))
   }
 
   private publish({ counts }: MoverPass): void {

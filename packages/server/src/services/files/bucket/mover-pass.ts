@@ -16,8 +16,8 @@ const FAILURES_MAX = 3
 const CURRENT_KEY_BYTES = COPIES_PREFIX.length + ID_BYTES
 
 export interface MoverPassParts extends FileMoverParts {
-  /** Runs a step that copies this many bytes, and then pauses. */
-  paced(direction: 'out' | 'back', bytes: number, run: () => Promise<boolean>): Promise<boolean>
+  /** Runs a step that handles this many bytes of chunks, and then pauses. */
+  paced(kind: Step['kind'], bytes: number, run: () => Promise<boolean>): Promise<boolean>
   onFailed(error: CassioError, sha256: Buffer | undefined): void
 }
 
@@ -112,10 +112,11 @@ export class MoverPass {
   private async take(upload: Upload, step: Step): Promise<boolean> {
     const { kind, from, to } = step
     const run = () => this.mover.take(upload, step)
-    if (kind !== 'copy' && kind !== 'restore') return run()
+    if (from === to) return run()
     const { address, size, chunkBytes } = upload.copy!
     const bytes = Math.min(size, to * chunkBytes) - from * chunkBytes
-    const paced = () => this.parts.paced(kind === 'copy' ? 'out' : 'back', bytes, run)
+    const paced = () => this.parts.paced(kind, bytes, run)
+    if (kind === 'release') return paced()
     try {
       return (await this.unlessBroken(address, paced)) ?? false
     } catch (error) {

@@ -68,7 +68,7 @@ export class MoverWorld {
       signal: new AbortController().signal,
       setting: () => this.setting,
       bucketAt: (address) => this.bucketAt(address, gate),
-      paced: (_direction, _bytes, run) => run(),
+      paced: (_kind, _bytes, run) => run(),
       onFailed: ({ message }) => this.failures.push(message),
     })
     if (await pass.survey()) await pass.work()
