@@ -64,6 +64,7 @@ const SERVER_LAYERS = {
     'keys',
     'collections',
     'files',
+    'bucket',
     'leases',
     'cuts',
     'sql/thread',

@@ -31,7 +31,7 @@ test('files: a node without --files: loads no code for buckets, even for a missi
       await client.status()
       await client.disconnect()
       await cluster.close()
-      const late = /packages.bucket|services.files.bucket[^-]|aws4|@aws-sdk/
+      const late = /packages.bucket|services.bucket.(?!bucket-loader)|aws4|@aws-sdk/
       process.stdout.write(Object.keys(require.cache).filter((path) => late.test(path)).join())
     })`
   const output = execFileSync(process.execPath, ['-e', script], { cwd: ROOT, timeout: 60_000 })

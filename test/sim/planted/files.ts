@@ -1,15 +1,15 @@
 import { FileReader } from '../../../packages/files/src/file-reader'
 import { FileWriter } from '../../../packages/files/src/file-writer'
 import { Uploads } from '../../../packages/files/src/uploads'
-import { BucketReader } from '../../../packages/server/src/services/files/bucket/bucket-reader'
-import { FileMover } from '../../../packages/server/src/services/files/bucket/file-mover'
+import { BucketReader } from '../../../packages/server/src/services/bucket/bucket-reader'
+import { FileMover } from '../../../packages/server/src/services/bucket/file-mover'
 import { type PlantedBug, replace } from './planted-bug'
 
 const FOUND_BY = { rig: 'tests', suites: ['test/sim/files'] } as const
 
 const OF_MOVER = {
   rig: 'tests',
-  suites: ['packages/server/test/services/files/bucket/file-mover'],
+  suites: ['packages/server/test/services/bucket/file-mover'],
 } as const
 
 /** Bugs in what stores files. */

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto'
 import { SimS3 } from '@cassiopeia/bucket'
 import type { CassioClient } from '@cassiopeia/client'
-import { httpCall } from '../../../../../../test/sim/files/http-call'
-import type { NodeOptions, SimulatedCluster } from '../../../../src'
-import { collect, connectClient, failure, withCluster } from '../../../node/support'
-import { ask } from '../../../protocols/http/http-client'
+import { httpCall } from '../../../../../test/sim/files/http-call'
+import type { NodeOptions, SimulatedCluster } from '../../../src'
+import { collect, connectClient, failure, withCluster } from '../../node/support'
+import { ask } from '../../protocols/http/http-client'
 
 const FILES = 's3://acme/files'
 const CHUNKS = Buffer.from('\xff\0cassiopeia-files\0c', 'latin1')

@@ -17,7 +17,7 @@ import {
   objectOf,
 } from '@cassiopeia/files'
 import { CassioError } from '@cassiopeia/protocol'
-import type { RequestBudget } from '../../keys/request-budget'
+import type { RequestBudget } from '../keys/request-budget'
 
 /** Reads in progress, including those that wait for memory: about one for each download. */
 const READS_MAX = 1_024

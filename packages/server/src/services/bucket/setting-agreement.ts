@@ -7,9 +7,9 @@ import {
   isFilesSetting,
   LOCAL_FILES,
 } from '@cassiopeia/protocol'
-import type { MemberLoads } from '../../../cluster/gossip/member-loads'
-import type { ClusterView } from '../../../cluster/topology/cluster-view'
-import type { Membership } from '../../../cluster/topology/membership'
+import type { MemberLoads } from '../../cluster/gossip/member-loads'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import type { Membership } from '../../cluster/topology/membership'
 import { agreedSetting, isSameSetting } from './copy-core'
 
 /** The time for each request of a probe, and the pause after one that has failed. */

@@ -2,7 +2,7 @@ import type { ChunkName } from '@cassiopeia/files'
 import { type FilesLoad, LOCAL_FILES } from '@cassiopeia/protocol'
 import type { Finding } from '../../cluster/health/own-problems'
 import type { BucketCounts } from '../reports/metric'
-import type { BucketService, BucketServiceParts } from './bucket/bucket-service'
+import type { BucketService, BucketServiceParts } from './bucket-service'
 
 /**
  * Loads the code for files in a bucket when this node has `--files`, or first misses a chunk. A
@@ -59,7 +59,7 @@ export class BucketLoader {
   }
 
   private loaded(): BucketService {
-    const code = require('./bucket/bucket-service') as typeof import('./bucket/bucket-service')
+    const code = require('./bucket-service') as typeof import('./bucket-service')
     this.service ??= new code.BucketService(this.parts)
     if (this.isClosed) this.service.close()
     return this.service

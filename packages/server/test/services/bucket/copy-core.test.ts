@@ -1,5 +1,5 @@
 import type { CopyRecord, FileRecord } from '@cassiopeia/files'
-import { agreedSetting, fateOf, nextStep } from '../../../../src/services/files/bucket/copy-core'
+import { agreedSetting, fateOf, nextStep } from '../../../src/services/bucket/copy-core'
 
 const A = { address: 's3://a/files', keepMs: 1_000 }
 const B = { ...A, address: 's3://b/files' }
