@@ -71,7 +71,8 @@ export function decodeCopy(bytes: Buffer): CopyRecord {
     isIntegerIn(chunkBytes, 1, CHUNK_BYTES_MAX) &&
     isIntegerIn(size, 1, chunkBytes * 2 ** 22) &&
     isIntegerIn(next, 0, chunksOf(size, chunkBytes))
-  if (!isIntact || phase === undefined) throw damaged()
+  const isAtObject = next % OBJECT_CHUNKS === 0 && next * chunkBytes < size
+  if (!isIntact || phase === undefined || (phase === 'copying' && !isAtObject)) throw damaged()
   const file = { sha256, size, chunkBytes, storedAtMs }
   return { address, clusterId, upload, id, ...file, phase, next, retiredAtMs }
 }

@@ -233,6 +233,7 @@ describe('file mover', () => {
     ['a path as the cluster', { clusterId: '../other' }],
     ['no chunks', { chunkBytes: 0 }],
     ['a position after the end', { next: 6 }],
+    ['a position within an object', { phase: 'copying', next: 3 } as const],
   ])('file mover: a record with %s: refused', async (_, change) => {
     const { world, bytes } = await worldWithFile(A, A)
     const { copy } = await world.placeOf(bytes)
