@@ -54,7 +54,7 @@ function jobOf(objects: Record<string, Resource>): Resource {
 const EVERYTHING = {
   settings: { tls: 'required', 'value-bytes-max': 2_097_152 },
   tlsNames: ['db.example.com'],
-  files: { awsSecret: 'for-files' },
+  files: { to: 's3://acme/files', awsSecret: 'for-files' },
   backup: {
     to: 's3://acme/db',
     keySecret: 'key',
@@ -109,6 +109,7 @@ testWithHelm(
       members: [0, 1, 2].map((pod) => `db-${pod}.${domain}`),
       tlsNames: ['db', 'db.shop', 'db.shop.svc', 'db.shop.svc.cluster.local', 'db.example.com'],
       valueBytesMax: 2_097_152,
+      files: 's3://acme/files',
     })
     expect(settingsOf('db-3')).toMatchObject({ members: [], join: [domain] })
     expect(containerOf(nodes).resources.limits).toEqual({ memory: '2Gi' })

@@ -33,8 +33,8 @@ interface Container {
  * - A pod is a process of the built `cassio`, whatever its image. Each pod gets a new address.
  * - A volume is a directory. Arguments and variables that name its mount get that path instead.
  * - Readiness probes and `preStop` work. Other probes, limits and users do not.
- * - Names are lines in /etc/hosts, made from the real EndpointSlices. There is no proxy, so the name
- *   of a Service resolves to its ready pods.
+ * - Names are lines in /etc/hosts, made from the real EndpointSlices. There is no proxy, so the
+ *   name of a Service resolves to its ready pods.
  */
 export class Kubelet {
   /** How often each pod's process has ended by itself with an error. */

@@ -117,7 +117,7 @@ export class Scaler {
       const { replicationFactor, move } = status
       return { client, status, cluster: { replicationFactor, members, isMoving: Boolean(move) } }
     } catch (error) {
-      // A client stays with its first cluster, but the pods found a new one if all volumes are lost.
+      // A client stays with its first cluster, but pods that lose all volumes found a new one.
       await this.dropClient()
       throw error
     }
@@ -168,7 +168,7 @@ export class Scaler {
     await this.report(scale, { type: 'Warning', reason: REASONS.blocked, message }, subject)
   }
 
-  /** Logs an event and gives it to Kubernetes, unless the last one had the same type and subject. */
+  /** Logs an event and sends it to Kubernetes, unless the last one had this type and subject. */
   private async report(
     scale: Scale | undefined,
     event: StatefulSetEvent,

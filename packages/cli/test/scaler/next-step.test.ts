@@ -36,7 +36,6 @@ const change = (request: object) => ({ kind: 'change', change: request })
 const says = (kind: string, text: string) => ({ kind, text: expect.stringContaining(text) })
 const replace = (old: string, by: string) => ({ old, by })
 
-// biome-ignore format: a table
 const CASES: [string, Observation, object][] = [
   ['a new StatefulSet', observe(3, 1, ''), scale(3)],
   ['no cluster yet', observe(3, 3, ''), says('wait', 'do not answer')],
@@ -55,22 +54,50 @@ const CASES: [string, Observation, object][] = [
   ['more replicas during a drain', observe(4, 5, '0 1 2 3d 4d'), change({ add: ['3d'] })],
   ['far more replicas during a drain', observe(6, 6, '0 1 2 3d 4j'), change({ add: ['3d'] })],
   ['the last pod is drained', observe(3, 5, '0 1 2 3d 4j'), scale(4)],
-  ['only an earlier pod is drained', observe(3, 5, '0 1 2 3j 4d', { isMoving: true }), says('wait', 'to move')],
+  [
+    'only an earlier pod is drained',
+    observe(3, 5, '0 1 2 3j 4d', { isMoving: true }),
+    says('wait', 'to move'),
+  ],
   ['drained pods still run', observe(3, 3, '0 1 2 3j'), says('done', '3 nodes')],
   ['drained pods have stopped', observe(3, 3, '0 1 2 3jx 4jx'), change({ remove: ['3jx', '4jx'] })],
   ['a member is down', observe(3, 3, '0 1x 2', LATE), says('blocked', 'db-1 to answer')],
   ['a lost volume', observe(3, 3, '0 1x 1j 2'), change({ replace: [replace('1x', '1j')] })],
-  ['a volume lost during a drain', observe(3, 4, '0 1 2 3dx 3j'), change({ replace: [replace('3dx', '3j')] })],
-  ['a volume lost twice', observe(3, 3, '0 1jx 1x 1j 2'), change({ replace: [replace('1x', '1j')] })],
+  [
+    'a volume lost during a drain',
+    observe(3, 4, '0 1 2 3dx 3j'),
+    change({ replace: [replace('3dx', '3j')] }),
+  ],
+  [
+    'a volume lost twice',
+    observe(3, 3, '0 1jx 1x 1j 2'),
+    change({ replace: [replace('1x', '1j')] }),
+  ],
   ['the successor is down too', observe(3, 3, '0 1x 1jx 2'), says('wait', 'db-1 to answer')],
   ['the former volume is back', observe(3, 3, '0 1 1jx 2'), change({ remove: ['1jx'] })],
   ['the successor was added by hand', observe(3, 3, '0 1x 1 2'), change({ remove: ['1x'] })],
-  ['two lost volumes', observe(5, 5, '0 1 2 3x 3j 4x 4j'), change({ replace: [replace('3x', '3j'), replace('4x', '4j')] })],
+  [
+    'two lost volumes',
+    observe(5, 5, '0 1 2 3x 3j 4x 4j'),
+    change({ replace: [replace('3x', '3j'), replace('4x', '4j')] }),
+  ],
   ['most voters are lost', observe(3, 3, '0 1x 2x', LATE), says('blocked', 'recover')],
-  ['replicas below the factor', observe(2, 3, '0 1 2'), says('blocked', 'set replicas to 3 or more')],
-  ['replicas below the factor, and a lost volume', observe(2, 3, '0 1 2x 2j'), change({ replace: [replace('2x', '2j')] })],
+  [
+    'replicas below the factor',
+    observe(2, 3, '0 1 2'),
+    says('blocked', 'set replicas to 3 or more'),
+  ],
+  [
+    'replicas below the factor, and a lost volume',
+    observe(2, 3, '0 1 2x 2j'),
+    change({ replace: [replace('2x', '2j')] }),
+  ],
   ['drained pods are most voters', observe(1, 3, '0v 1jv 2jv', SINGLE), scale(2)],
-  ['drained pods are needed as voters', observe(3, 5, '0v 1vx 2vx 3jv 4jv'), says('wait', 'to answer')],
+  [
+    'drained pods are needed as voters',
+    observe(3, 5, '0v 1vx 2vx 3jv 4jv'),
+    says('wait', 'to answer'),
+  ],
   ['a drained pod is the only voter', observe(1, 2, '0 1jv', SINGLE), change({ drain: ['1jv'] })],
   ['most voters were stopped', observe(1, 1, '0v 1jvx 2jvx', SINGLE), scale(3)],
 ]

@@ -25,7 +25,7 @@ async function acceptLoss(set: SimulatedSet): Promise<void> {
 }
 
 describe.each(SEEDS)('scaler, seed %i', (seed) => {
-  test('replicas changes during a drain, and the scaler is killed at any step: no loss', async () => {
+  test('replicas changes during a drain, and the scaler is often killed: no loss', async () => {
     const set = await installed(seed, 5)
     const random = set.simulation.random('kills')
     set.setReplicas(3)
@@ -56,7 +56,7 @@ describe.each(SEEDS)('scaler, seed %i', (seed) => {
     await expectNoLoss(set)
   })
 
-  test('two volumes of five are lost: it accepts no loss, and goes on when one is back', async () => {
+  test('two volumes of five are lost: it accepts no loss, and waits until one is back', async () => {
     const set = await installed(seed, 5)
     const giveBack = set.loseVolume(1)
     set.loseVolume(4)
