@@ -71,12 +71,12 @@ describe.each(SEEDS)('scaler, seed %i', (seed) => {
   test.each([
     { replicas: 3, lost: [1, 2], survivor: 0 },
     { replicas: 4, lost: [0, 1, 2], survivor: 3 },
-  ])('the volumes $lost of $replicas are lost: its warnings lead to recovery', async (shape) => {
+  ])('the volumes $lost of $replicas are lost: recover and its advice mend that', async (shape) => {
     const { replicas, lost, survivor } = shape
     const set = await installed(seed, replicas)
     const { clusterId } = set.node(0).reports.status()
     for (const pod of lost) set.loseVolume(pod)
-    await set.until(() => set.messages().some((text) => text.includes('the setting recover')))
+    await set.until(() => set.messages().at(-1)!.includes('do not answer'))
     // The new setting restarts the last pod, and the operator restarts one that has its volume.
     set.settings = { recover: set.node(survivor).epoch }
     for (const pod of [replicas - 1, survivor]) set.restart(pod)
