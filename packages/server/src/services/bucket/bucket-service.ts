@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events'
 import type { Bucket } from '@cassiopeia/bucket'
 import { type Ports, Sleeper, tuningOf } from '@cassiopeia/env'
 import type { ChunkName } from '@cassiopeia/files'
@@ -23,7 +24,7 @@ import { MoverPass } from './mover-pass'
 import { SettingAgreement } from './setting-agreement'
 
 /** The pause between passes is this many times what a survey takes, within these limits. */
-const PAUSE_FACTOR = 50
+const PAUSE_FACTOR = 10
 const PAUSE_MIN_MS = 10_000
 const PAUSE_MAX_MS = 3_600_000
 /** A step that takes longer has waited for the bucket, and cost the node little. */
@@ -81,6 +82,8 @@ export class BucketService {
     const { node, ports } = parts
     const { memory, filesSetting: wanted } = node.settings
     const { signal } = this.stopping
+    // Each request to a bucket listens to it, and Node warns from the eleventh on.
+    setMaxListeners(0, signal)
     const nowMs = () => node.transport.time.refresh()
     const { bucketAt } = this
     const readBytes = Math.max(
