@@ -95,6 +95,16 @@ export class ConnectionPool implements ConnectionOwner {
     this.login = new LoginState(pool, this.source, settings.secret !== undefined)
   }
 
+  /**
+   * Whether nodes are connected, but none is known to belong to the map's cluster. They had no
+   * cluster when they answered, and may have founded a new one since.
+   */
+  get hasOnlyStrangers(): boolean {
+    const isKnown = ({ connection }: PoolNode) => connection?.clusterId === this.clusterId
+    const isMember = ({ id }: ClusterMember) => this.isReached(id)
+    return this.ready.length > 0 && !this.ready.some(isKnown) && !this.members.some(isMember)
+  }
+
   /** Dials the contact points. */
   open(): void {
     this.isOpen = true

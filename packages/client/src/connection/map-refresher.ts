@@ -75,7 +75,7 @@ export class MapRefresher {
       this.isRefreshing = false
       // Requests go on with an old map, and the next CASSIO_STALE_MAP triggers a refresh. Without a
       // map they wait, and nothing else would trigger one.
-      if (this.dispatcher.view === undefined) this.refreshLater()
+      if (this.knownView === undefined) this.refreshLater()
     }
     this.fetch(REFRESH_TIMEOUT_MS, undefined).then(done, done)
   }
@@ -84,6 +84,11 @@ export class MapRefresher {
     this.isClosed = true
     this.retry?.cancel()
     this.pollTimer?.cancel()
+  }
+
+  /** The map in use, unless it may be that of a cluster which is gone. */
+  private get knownView(): ClusterView | undefined {
+    return this.dispatcher.pool.hasOnlyStrangers ? undefined : this.dispatcher.view
   }
 
   private schedulePoll(): void {
@@ -101,7 +106,7 @@ export class MapRefresher {
   }
 
   private async fetch(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    const known = this.dispatcher.view?.epoch
+    const known = this.knownView?.epoch
     const params = known === undefined ? null : { epoch: known }
     const bytes = await this.dispatcher.submit<unknown>({
       body: { type: MessageType.CALL, method: 'map', params },
@@ -116,7 +121,8 @@ export class MapRefresher {
     const view = parseView(bytes)
     const current = this.dispatcher.view
     const isOurs = current === undefined || view.map.clusterId === current.map.clusterId
-    if (isOurs && view.epoch > (current?.epoch ?? 0)) this.dispatcher.install(view)
+    const isWanted = isOurs ? view.epoch > (current?.epoch ?? 0) : this.knownView === undefined
+    if (isWanted) this.dispatcher.install(view)
   }
 }
 

@@ -220,7 +220,8 @@ export class Dispatcher implements PoolOwner {
 
   onNodeReady(welcome: Welcome): void {
     this.routes.refresh()
-    if (this.view !== undefined && welcome.epoch > this.view.epoch) this.onMapWanted()
+    const { view, pool } = this
+    if (view && (welcome.epoch > view.epoch || pool.hasOnlyStrangers)) this.onMapWanted()
     this.resume('connection')
   }
 

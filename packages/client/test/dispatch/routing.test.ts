@@ -1,5 +1,5 @@
 import { CassioError, MessageType } from '@cassiopeia/protocol'
-import { clusterMap, World } from '../world'
+import { clusterMap, nodeId, World } from '../world'
 
 const NAMES = ['n1', 'n2', 'n3', 'n4', 'n5']
 
@@ -188,4 +188,30 @@ describe('client: routing', () => {
     const epochs = world.all.flatMap((node) => node.ofType(MessageType.PUT)).map((r) => r.epoch)
     expect(epochs.every((epoch) => epoch <= 1)).toBe(true)
   })
+
+  it.each([1, 8])(
+    'client: new nodes that answer before they found a cluster, after epoch %i: its map is used',
+    async (epoch) => {
+      const world = await World.make()
+      world.cluster.map = clusterMap(['n1', 'n2', 'n3'], epoch)
+      const client = await world.connected()
+      for (const name of ['n1', 'n2', 'n3']) world.process(name).kill()
+      world.cluster.map = undefined
+      for (const n of [1, 2, 3]) {
+        await world.restart(`n${n}`)
+        Object.assign(world.node(`n${n}`).options, { nodeId: nodeId(`n${n + 3}`) })
+      }
+      await world.simulation.advance(5_000)
+      const anew = clusterMap(['n4', 'n5', 'n6'], 1, 3, 'anew')
+      const members = anew.members.map((member, i) => ({ ...member, address: `n${i + 1}:9000` }))
+      world.cluster.map = { ...anew, members }
+      await world.simulation.advance(2_000)
+      await world.run(client.set('key', 1))
+      expect(client.clusterMap()).toMatchObject({ clusterId: 'anew', epoch: 1 })
+      const calls = () => world.all.flatMap((node) => node.ofType(MessageType.CALL)).length
+      const before = calls()
+      await world.simulation.advance(30_000)
+      expect(calls() - before).toBeLessThanOrEqual(1)
+    },
+  )
 })
