@@ -9,6 +9,8 @@ export interface Cut extends CellSource, Moment {
   readonly isIncrement: boolean
   /** Why the cut is a full one although `since` was given, as a sentence for the user. */
   readonly fullBecause?: string | undefined
+  /** All cells of the moment, also those that an increment leaves out. */
+  readonly whole: CellSource
   /** The `since` of the next increment. It is opaque, and is saved with the point. */
   readonly next: Buffer
   /** The longest time for which a node held its writes. */

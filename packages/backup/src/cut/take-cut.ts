@@ -8,7 +8,7 @@ import {
   type ErrorCode,
   PIN_IDLE_MS,
 } from '@cassiopeia/protocol'
-import type { CellPage, CellsOptions } from '../cells/cell-source'
+import type { CellPage, CellSource, CellsOptions } from '../cells/cell-source'
 import { type Control, controlOf } from '../common/control'
 import type { Cut, CutOptions } from './cut'
 import { CutReader } from './cut-reader'
@@ -126,8 +126,9 @@ class PinnedCut implements Cut {
   readonly fullBecause: string | undefined
   readonly next: Buffer
   readonly heldMs: number
+  readonly whole: CellSource
+  private readonly wanted: CellSource
   private readonly id: string
-  private readonly aboveMs: number
   private readonly reader: CutReader
   private keeping: Timer | undefined
   private closing: Promise<void> | undefined
@@ -143,7 +144,8 @@ class PinnedCut implements Cut {
     this.featureLevel = answer.featureLevel
     this.takenAtMs = answer.takenAtMs
     this.access = answer.access
-    this.aboveMs = answer.aboveMs
+    this.whole = this.above(-1)
+    this.wanted = this.above(answer.aboveMs)
     this.isIncrement = answer.aboveMs >= 0
     this.fullBecause = answer.fullBecause
     this.next = answer.next
@@ -158,12 +160,11 @@ class PinnedCut implements Cut {
   }
 
   records(): AsyncIterable<CellPage> {
-    return this.read({ records: true }, {})
+    return this.wanted.records()
   }
 
-  cells(options: CellsOptions = {}): AsyncIterable<CellPage> {
-    const { prefix, withoutHidden, withoutFileContent } = options
-    return this.read({ records: false, prefix, withoutHidden, withoutFileContent }, options)
+  cells(options?: CellsOptions): AsyncIterable<CellPage> {
+    return this.wanted.cells(options)
   }
 
   close(): Promise<void> {
@@ -171,12 +172,25 @@ class PinnedCut implements Cut {
     return this.closing
   }
 
+  /** The cells with stamps above this time. */
+  private above(aboveMs: number): CellSource {
+    return {
+      partitionBits: this.partitionBits,
+      records: () => this.read({ records: true, aboveMs }, {}),
+      cells: (options = {}) => {
+        const { prefix, withoutHidden, withoutFileContent } = options
+        const selection = { records: false, aboveMs, prefix, withoutHidden, withoutFileContent }
+        return this.read(selection, options)
+      },
+    }
+  }
+
   private read(
-    selection: Omit<CutSelection, 'aboveMs'>,
+    selection: CutSelection,
     { fromPartition: from = 0, toPartition = Number.POSITIVE_INFINITY }: CellsOptions,
   ): AsyncIterable<CellPage> {
     const to = Math.min(toPartition, 2 ** this.partitionBits)
-    return this.reader.read({ ...selection, aboveMs: this.aboveMs }, { from, to })
+    return this.reader.read(selection, { from, to })
   }
 
   /** The reader may pause for long, and it leaves the spare replicas alone until it needs them. */

@@ -24,10 +24,19 @@ export async function choosePoint(
     throw new CassioError('CASSIO_INVALID', message, { advice: 'Choose one with --cluster ID.' })
   }
   const cluster = clusters[0]!
-  const point = await repository.latestPoint(cluster, atMs)
+  if (atMs !== undefined) return pointAt(repository, cluster, atMs)
+  const point = await repository.latestPoint(cluster)
+  if (point === undefined) throw noBackups(repository)
+  return point
+}
+
+/** Goes by the times alone: a point of a clock that was set back must not hide the earlier ones. */
+async function pointAt(repository: Repository, cluster: string, atMs: number): Promise<PointName> {
+  const points = (await repository.points(cluster)).sort((a, b) => a.takenAtMs - b.takenAtMs)
+  const point = points.filter(({ takenAtMs }) => takenAtMs <= atMs).at(-1)
   if (point !== undefined) return point
-  const [oldest] = await repository.points(cluster)
-  if (oldest === undefined || atMs === undefined) throw noBackups(repository)
+  const [oldest] = points
+  if (oldest === undefined) throw noBackups(repository)
   const message =
     `${repository.address} has no point from ${formatTime(atMs)} or earlier; ` +
     `the oldest is from ${formatTime(oldest.takenAtMs)}`

@@ -20,7 +20,7 @@ export interface Manifest extends Moment {
   /** The large files that this point adds to its chain, and their size. */
   readonly fileCount: number
   readonly fileBytes: number
-  /** Those that it leaves in the cluster's own bucket. */
+  /** Those that `--files-in-place` leaves in the cluster's own bucket. */
   readonly inPlaceCount: number
   readonly packs: Readonly<Record<Stream, readonly PackEntry[]>>
 }

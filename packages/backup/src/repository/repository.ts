@@ -113,12 +113,10 @@ export class Repository {
     return chains.flat()
   }
 
-  /** The last point of a cluster that was taken at `atMs` or earlier. */
-  async latestPoint(cluster: string, atMs = Infinity): Promise<PointName | undefined> {
+  /** The point of a cluster that was taken last, whatever the clocks said. */
+  async latestPoint(cluster: string): Promise<PointName | undefined> {
     for (const chain of (await this.chains(cluster)).reverse()) {
-      if (chain.takenAtMs > atMs) continue
-      const { points } = await this.listChain(chain.name)
-      const point = points.filter(({ takenAtMs }) => takenAtMs <= atMs).at(-1)
+      const point = (await this.listChain(chain.name)).points.at(-1)
       if (point !== undefined) return point
     }
     return undefined

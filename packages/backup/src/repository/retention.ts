@@ -7,7 +7,8 @@ import { readSavedFiles, segmentsOf } from './saved-files'
 
 /**
  * Deletes what has expired, after a full backup was written and read back. It looks only at the
- * folder of that backup's cluster, and counts from that backup, not from today.
+ * folder of that backup's cluster, and counts from that backup, not from today. The cluster's
+ * clock and the runner's must agree that something has expired.
  *
  * 1. A chain expires when the next one began `keepMs` ago or earlier. So a point remains for each
  *    time within `keepMs`, also after weeks without backups. Manifests go first, from the newest:
@@ -36,12 +37,12 @@ export interface RetentionPlan {
 /** Pure. @param chains Those of one cluster, from the oldest. */
 export function planRetention(
   chains: readonly ChainListing[],
-  newest: PointName,
-  keepMs: number,
+  { newest, keepMs, cutAtMs }: RetentionOptions,
 ): RetentionPlan {
   const points = chains.flatMap((chain) => chain.points)
   const isBefore = (a: PointName, b: PointName) => a.takenAtMs < b.takenAtMs && !isLater(a, b)
-  const horizonMs = newest.takenAtMs - keepMs
+  const nowMs = Math.min(newest.takenAtMs, cutAtMs)
+  const horizonMs = nowMs - keepMs
   const isOld = (point: PointName, limitMs: number) =>
     point.takenAtMs <= limitMs && !isLater(point, newest)
   const complete = chains.filter((chain) => chain.points.length > 0)
@@ -50,7 +51,7 @@ export function planRetention(
     return next?.number === 0 && [...chain.points, next].every((point) => isOld(point, horizonMs))
   })
   // The runner of an earlier point had lost the lock when this one was taken.
-  const settled = points.filter((point) => isOld(point, newest.takenAtMs - LEFTOVER_MS)).at(-1)
+  const settled = points.filter((point) => isOld(point, nowMs - LEFTOVER_MS)).at(-1)
   const isAbandoned = (point: PointName) => settled !== undefined && isBefore(point, settled)
   const others = chains.filter((chain) => !expired.includes(chain))
   return {
@@ -81,6 +82,8 @@ export interface RetentionOptions {
   /** A full backup. */
   readonly newest: PointName
   readonly keepMs: number
+  /** The runner's own clock at the cut of `newest`. */
+  readonly cutAtMs: number
   /** The segments that the repository had before the cut of `newest`. */
   readonly segmentsBefore: Sizes
 }
@@ -88,8 +91,9 @@ export interface RetentionOptions {
 /** Stops at the first failure, such as a delete that the bucket refuses, and returns it. */
 export async function applyRetention(
   repository: Repository,
-  { newest, keepMs, segmentsBefore }: RetentionOptions,
+  options: RetentionOptions,
 ): Promise<Deleted> {
+  const { newest, segmentsBefore } = options
   for (const name of segmentsBefore.keys()) {
     invariant(name.startsWith(uploadsFolder(newest.cluster)), 'retention stays in its own cluster')
   }
@@ -105,7 +109,12 @@ export async function applyRetention(
     for (const { name } of await repository.chains(newest.cluster)) {
       chains.push(await repository.listChain(name))
     }
-    const plan = planRetention(chains, newest, keepMs)
+    // Some servers list new objects late. The copies of files would then look unused.
+    if (!chains.some(({ points }) => points.some(({ name }) => name === newest.name))) {
+      const message = `${repository.address} does not list the new point yet`
+      throw new CassioError('CASSIO_BUCKET_UNAVAILABLE', message)
+    }
+    const plan = planRetention(chains, options)
     for (const { points, sizes } of plan.expired) {
       const manifests = new Set(points.map(({ name }) => manifestName(name)).reverse())
       await remove(manifests, sizes, 1)
@@ -136,9 +145,9 @@ async function unnamed(
   for (const { points } of [...chains].reverse()) {
     if (names.size === 0) break
     const chain = await Chain.load(repository, points[0]!.chain)
-    await forEach(chain.listing.points, REQUESTS_MAX, async ({ name, cluster }) => {
-      const point = chain.point(name)
-      if (!('manifest' in point)) throw point
+    await forEach(points, REQUESTS_MAX, async ({ name, cluster }) => {
+      // The path also shows a point that the listing lacks.
+      const point = chain.pathTo(name).at(-1)!
       for await (const file of readSavedFiles(repository, name, point.manifest)) {
         for (const segment of segmentsOf(cluster, file)) names.delete(segment.name)
       }

@@ -25,7 +25,7 @@ export interface FileContent {
 }
 
 export interface SavedFile extends FileContent {
-  /** Empty if the file was deleted between the cut and its copy, or if it stays in place. */
+  /** Empty if the file stays in place, is damaged in the cluster, or is not in the cut after all. */
   readonly segments: readonly Segment[]
   /** Whether the content was left in the bucket in which the cluster keeps its files. */
   readonly isInPlace: boolean

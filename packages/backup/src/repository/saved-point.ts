@@ -18,10 +18,10 @@ export interface SavedPoint extends CellSource, Moment {
   readonly valueBytesMax: number
   /**
    * Whether `chunksOf` has this large file. If not, and it is not in place either, the file was
-   * deleted before the runner could copy it.
+   * damaged in the cluster.
    */
   hasFile(upload: Buffer): boolean
-  /** Whether the content of this file was left in the cluster's own bucket: `--files-in-place`. */
+  /** Whether the content of this file was left in the cluster's own bucket. */
   isInPlace(upload: Buffer): boolean
   /**
    * The chunks of a large file in their order. They are saved apart from the chains, so `cells`

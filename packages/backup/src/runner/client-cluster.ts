@@ -19,7 +19,7 @@ export class ClientCluster implements LiveCluster {
 
   async connect(): Promise<string> {
     await this.client.connect()
-    // The client's map may still be that of a lost cluster at the same addresses.
+    // The client's map may be that of a lost cluster, until its next refresh.
     const { clusterId } = await this.client.status()
     if (clusterId !== '') return clusterId
     throw new CassioError('CASSIO_UNAVAILABLE', 'the cluster has not formed yet')

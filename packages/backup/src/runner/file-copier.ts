@@ -10,16 +10,14 @@ import {
   segmentObject,
 } from '../repository/saved-files'
 import type { LiveCluster } from './live-cluster'
+import type { NoContent, PinnedFiles } from './pinned-files'
 
 /** Files from this size on are copied fewer at a time: each needs up to four times 8 MiB. */
 const LARGE_BYTES = 1024 * 1024
 const LARGE_COPIES_MAX = 4
 
-/** The file is no longer in the cluster, or the cluster has lost a part of it. */
-export type LeftOut = 'deleted' | 'damaged'
-
 class UnreadableFile extends Error {
-  constructor(readonly reason: LeftOut) {
+  constructor(readonly reason: NoContent) {
     super(`the file is ${reason}`)
   }
 }
@@ -36,6 +34,7 @@ export class FileCopier {
   constructor(
     private readonly repository: Repository,
     private readonly cluster: Pick<LiveCluster, 'readFile'>,
+    private readonly pinned: PinnedFiles,
     private readonly clusterId: string,
     /** Returns the segments of an upload that the repository has. */
     private readonly segmentsOf: (upload: string) => Promise<Sizes>,
@@ -43,7 +42,7 @@ export class FileCopier {
     private readonly onSaved: (bytes: number) => void,
   ) {}
 
-  async save(file: FileContent): Promise<Segment[] | LeftOut> {
+  async save(file: FileContent): Promise<Segment[] | NoContent> {
     try {
       const save = () => this.saveSegments(file)
       return await (file.size < LARGE_BYTES ? save() : this.large.run(save))
@@ -98,23 +97,37 @@ export class FileCopier {
     return [copy, sealedBytes]
   }
 
-  /** The file is read by its SHA-256, so a later upload of the same content serves as well. */
-  private async read({ sha256 }: FileContent, start: number, end: number): Promise<Buffer> {
+  /**
+   * An ordinary read needs one replica, reaches the nodes' bucket, and outlasts the cut's pins. It
+   * asks for the SHA-256, so a later upload of the same content serves as well.
+   */
+  private async read(file: FileContent, start: number, end: number): Promise<Buffer> {
+    const live = await this.readLive(file, start, end)
+    if (Buffer.isBuffer(live)) return live
+    const pinned = await this.pinned.read(file, start, end)
+    if (Buffer.isBuffer(pinned)) return pinned
+    throw new UnreadableFile(pinned === 'inBucket' && live === 'damaged' ? live : pinned)
+  }
+
+  private async readLive(
+    { sha256 }: FileContent,
+    start: number,
+    end: number,
+  ): Promise<Buffer | 'deleted' | 'damaged'> {
     try {
       const content = await this.cluster.readFile(sha256, start, end)
-      if (content === undefined) throw new UnreadableFile('deleted')
+      if (content === undefined) return 'deleted'
       const parts: Buffer[] = []
       for await (const part of content) parts.push(part)
       const bytes = Buffer.concat(parts)
-      if (bytes.length !== end - start) throw new UnreadableFile('damaged')
-      return bytes
+      return bytes.length === end - start ? bytes : 'damaged'
     } catch (error) {
       if (!(error instanceof CassioError)) throw error
-      if (error.code === 'CASSIO_CORRUPT') throw new UnreadableFile('damaged')
+      if (error.code === 'CASSIO_CORRUPT') return 'damaged'
       if (error.code !== 'CASSIO_REFUSED') throw error
       // Other refusals have the same code as the deletion of a file that is being read.
       if ((await this.cluster.readFile(sha256, 0, 0)) !== undefined) throw error
-      throw new UnreadableFile('deleted')
+      return 'deleted'
     }
   }
 }

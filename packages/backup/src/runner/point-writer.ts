@@ -12,8 +12,9 @@ import {
   type SavedFile,
 } from '../repository/saved-files'
 import { CellSurvey } from './cell-survey'
-import { FileCopier, type LeftOut } from './file-copier'
+import { FileCopier } from './file-copier'
 import type { LiveCluster } from './live-cluster'
+import { PinnedFiles } from './pinned-files'
 
 /** Smaller pages are joined into one block, which compresses better. */
 const BLOCK_BYTES_MIN = 256 * 1024
@@ -36,6 +37,13 @@ export interface PointWriterOptions {
   readonly packBytes?: number | undefined
 }
 
+/** The files whose content a point lacks, each by its SHA-256. */
+export interface LeftOut {
+  /** They were deleted after the cut, when only the nodes' bucket had them. They stay in place. */
+  readonly inBucket: string[]
+  readonly damaged: string[]
+}
+
 /** What the repository has already. It is only asked if the cut has large files. */
 export interface EarlierFiles {
   /** The files that the earlier points of the chain name. */
@@ -45,11 +53,11 @@ export interface EarlierFiles {
 
 /** Writes the objects of one point. Call its methods in their order. */
 export class PointWriter {
-  /** The SHA-256 of each file that the point lacks. */
-  readonly leftOut: Readonly<Record<LeftOut, string[]>> = { deleted: [], damaged: [] }
+  readonly leftOut: LeftOut = { inBucket: [], damaged: [] }
   copiedFileBytes = 0
   /** The large files that the point adds to its chain. */
-  readonly files: SavedFile[] = []
+  private readonly files: SavedFile[] = []
+  private inPlaceCount = 0
   private readonly survey = new CellSurvey()
   private readonly packs: Record<Stream, PackEntry[]> = { records: [], cells: [], uploads: [] }
 
@@ -60,7 +68,6 @@ export class PointWriter {
     private readonly options: PointWriterOptions = {},
   ) {}
 
-  /** The cut may be closed afterwards. */
   async saveCells(): Promise<void> {
     const { cut, survey } = this
     await this.savePages('records', cut.records(), (page) => survey.addRecords(page))
@@ -76,6 +83,7 @@ export class PointWriter {
     })
   }
 
+  /** The cut may be closed afterwards. */
   async saveFiles(cluster: Pick<LiveCluster, 'readFile'>, earlier: EarlierFiles): Promise<void> {
     const { repository, survey, files, point } = this
     const wanted: FileContent[] = []
@@ -84,18 +92,21 @@ export class PointWriter {
       if (isInPlace) files.push({ ...file, segments: [], isInPlace })
       else wanted.push(file)
     }
+    this.inPlaceCount = files.length
     const total = wanted.reduce((sum, { size }) => sum + size, 0)
     let bytes = 0
     const onSaved = (more: number) => {
       bytes += more
       this.options.onProgress?.({ point, step: 'files', bytes, share: bytes / total })
     }
-    const copier = new FileCopier(repository, cluster, point.cluster, earlier.segmentsOf, onSaved)
+    const pinned = new PinnedFiles(this.cut.whole)
+    const { segmentsOf } = earlier
+    const copier = new FileCopier(repository, cluster, pinned, point.cluster, segmentsOf, onSaved)
     await forEach(wanted, REQUESTS_MAX, async (file) => {
       const saved = await copier.save(file)
       const isLeftOut = typeof saved === 'string'
-      if (isLeftOut && survey.files.has(file.upload)) this.leftOut[saved].push(file.sha256)
-      files.push({ ...file, segments: isLeftOut ? [] : saved, isInPlace: false })
+      if (isLeftOut && saved !== 'absent') this.leftOut[saved].push(file.sha256)
+      files.push({ ...file, segments: isLeftOut ? [] : saved, isInPlace: saved === 'inBucket' })
     })
     this.copiedFileBytes = copier.copiedBytes
     await this.saveStream('uploads', async (writer) => {
@@ -116,7 +127,7 @@ export class PointWriter {
       ...{ cellCount, cellBytes, valueBytesMax },
       fileCount: files.length,
       fileBytes: files.reduce((sum, { size }) => sum + size, 0),
-      inPlaceCount: this.files.filter(({ isInPlace }) => isInPlace).length,
+      inPlaceCount: this.inPlaceCount,
       packs: this.packs,
     }
     const name = manifestName(this.point.name)

@@ -12,20 +12,19 @@ import {
   parseSegmentName,
 } from '../repository/names'
 import { REQUESTS_MAX, type Repository, type Sizes } from '../repository/repository'
-import { applyRetention, type Deleted } from '../repository/retention'
-import type { LeftOut } from './file-copier'
+import { applyRetention, type Deleted, LEFTOVER_MS } from '../repository/retention'
 import { type Base, LatestChain } from './latest-chain'
 import type { LiveCluster, RunLock } from './live-cluster'
 import { pause, withAny } from './pause'
-import { PointWriter, type PointWriterOptions } from './point-writer'
+import { type LeftOut, PointWriter, type PointWriterOptions } from './point-writer'
 
 /**
  * Saves points of a cluster in a repository. The steps of one backup:
  *
  * 1. Take the repository's lock in the cluster.
  * 2. Find the chain to continue (`latest-chain`), and take a cut.
- * 3. Write its cells into packs, and end its pins. Then copy the large files that the chain lacks
- *    (`point-writer`). Every object is read back.
+ * 3. Write its cells into packs, copy the large files that the chain lacks (`point-writer`), and
+ *    end its pins. Every object is read back.
  * 4. Confirm the lock, and write the manifest. Only now does the point exist.
  * 5. Report the point to the cluster. After a full backup, delete what has expired.
  *
@@ -65,8 +64,9 @@ export interface SavedBackup {
   /** The size of the new packs, and of the content that was copied from large files. */
   readonly packBytes: number
   readonly copiedFileBytes: number
-  /** The SHA-256 of each file that the point lacks. */
-  readonly leftOut: Readonly<Record<LeftOut, readonly string[]>>
+  readonly leftOut: LeftOut
+  /** How far the cluster's clock was ahead of this machine's at the cut. */
+  readonly clockAheadMs: number
   readonly heldMs: number
   readonly elapsedMs: number
   /** Absent unless retention has run. */
@@ -182,6 +182,7 @@ export class Runner {
       keepsTombstonesFor: repository.address,
       signal,
     })
+    const cutAtMs = this.ports.clock.wallMs()
     if (cut.clusterId !== clusterId) {
       // After a disaster the client follows a new cluster at the same addresses.
       await cut.close()
@@ -197,13 +198,14 @@ export class Runner {
       cut.isIncrement || keepMs === undefined
         ? undefined
         : await applyRetention(repository, {
-            ...{ newest: point, keepMs },
+            ...{ newest: point, keepMs, cutAtMs },
             segmentsBefore: segmentsBefore ?? new Map(),
           })
     return {
       ...{ ...written, deleted, reportProblem },
       fullBecause: cut.isIncrement ? undefined : (reason ?? cut.fullBecause),
       packBytes: packBytesOf(manifest),
+      clockAheadMs: cut.takenAtMs - cutAtMs,
       heldMs: cut.heldMs,
       elapsedMs: this.ports.clock.monotonicMs() - startMs,
     }
@@ -215,10 +217,10 @@ export class Runner {
     const parent = path.at(-1)
     const point = nameOf(cut, parent, run)
     const writer = new PointWriter(repository, cut, point, this.options)
-    try {
+    const startMs = this.ports.clock.wallMs()
+    const saveObjects = async () => {
       await this.refuseWhileRestoring()
-        .then(() => writer.saveCells())
-        .finally(() => cut.close())
+      await writer.saveCells()
       const listed = segments && byUpload(segments)
       await writer.saveFiles(this.cluster, {
         inChain: () => this.latest.filesOf(repository, path),
@@ -227,13 +229,18 @@ export class Runner {
             ? (listed.get(upload) ?? new Map())
             : repository.listSegments(point.cluster, upload),
       })
+    }
+    try {
+      await saveObjects().finally(() => cut.close())
       if (!(await lock.isHeld())) throw lockLost()
     } catch (error) {
       await this.cleanUp(point)
       throw error
     }
     const manifest = await writer.saveManifest(parent?.name).finally(async () => {
-      if (!(await lock.isHeld().catch(() => false))) await this.withdrawIfIncomplete(point)
+      const isHeld = await lock.isHeld().catch(() => false)
+      const isLong = this.ports.clock.wallMs() - startMs >= LEFTOVER_MS / 2
+      if (!isHeld || isLong) await this.withdrawIfIncomplete(point)
     })
     return { point, manifest, leftOut: writer.leftOut, copiedFileBytes: writer.copiedFileBytes }
   }
@@ -246,8 +253,9 @@ export class Runner {
   }
 
   /**
-   * This process may have been paused for hours just before it wrote the manifest, while another
-   * runner deleted its packs as leftovers.
+   * Another runner may have deleted the packs as leftovers: while this process was paused just
+   * before it wrote the manifest, or because it reaches the repository by another address, and so
+   * has another lock.
    */
   private async withdrawIfIncomplete(point: PointName): Promise<void> {
     const chain = await Chain.load(this.repository, point.chain)
@@ -256,7 +264,9 @@ export class Runner {
     } catch (error) {
       if (!isDamage(error)) throw error
       await this.repository.delete(manifestName(point.name))
-      throw lockLost()
+      const message = `the point was withdrawn: ${error.message}`
+      const advice = 'Try again. All runners of one repository must give it the same address.'
+      throw new CassioError('CASSIO_REFUSED', message, { advice })
     }
   }
 

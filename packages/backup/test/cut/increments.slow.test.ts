@@ -1,5 +1,5 @@
 import type { CellStore } from '@cassiopeia/storage'
-import { filled, startCutCluster } from './cut-cluster'
+import { filled, REPOSITORY, startCutCluster, textsOf } from './cut-cluster'
 
 const DAY_MS = 24 * 3_600_000
 const QUIET = { antiEntropy: false }
@@ -27,7 +27,7 @@ async function backedUp(...options: Parameters<typeof startCutCluster>) {
 
 describe('increments', () => {
   test('deletes and expiry: tombstones stay for the slower of two repositories', async () => {
-    const { cluster, client, save, purge, full } = await backedUp(1, ALONE)
+    const { cluster, client, cut, save, purge, full } = await backedUp(1, ALONE)
     expect(full).toMatchObject({ isIncrement: false, fullBecause: undefined, texts: filled(50) })
     const slow = await save(undefined, 'slow')
     await cluster.run(client.set('k/0', 'new'))
@@ -42,6 +42,10 @@ describe('increments', () => {
     const first = await save(full.next)
     expect(first).toMatchObject({ isIncrement: true })
     expect(first.texts).toEqual(changes)
+    const again = await cut({ since: full.next, keepsTombstonesFor: REPOSITORY })
+    const whole = await cluster.run(textsOf(again.whole.cells()))
+    expect([again.isIncrement, whole]).toEqual([true, { ...filled(50), ...changes }])
+    await cluster.run(again.close())
     expect((await save(first.next)).texts).toEqual({})
     expect(await purge()).toBe(2)
     const late = await save(slow.next, 'slow')

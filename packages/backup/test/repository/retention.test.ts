@@ -30,16 +30,58 @@ test('retention: daily chains: whole ones go with their files, and each time wit
   expect(world.names(/uploads\//)).toHaveLength(5)
 })
 
-test('retention: a month without backups, or a clock that jumps: the last chain before stays', async () => {
+test('retention: a month without backups: the last chain before stays', async () => {
   const world = new World()
   await days(world, 2)
   await world.simulation.advance(30 * DAY_MS)
   await days(world, 1)
   expect(await daysKept(world)).toEqual([1, 1.5, 32, 32.5])
-  world.cluster.skewMs = 100 * DAY_MS
-  await world.backUp({ keepMs })
-  await world.backUp({ keepMs })
-  expect(await daysKept(world)).toEqual([32, 32.5, 133, 133])
+})
+
+test("retention: the cluster's clock jumps ahead, and then far back: no point is deleted or hidden", async () => {
+  const world = new World()
+  await days(world, 3)
+  const points = await world.repository.points(world.cluster.id)
+  for (const days of [100, 100, -100]) {
+    world.cluster.skewMs = days * DAY_MS
+    const { point, clockAheadMs } = await world.backUp({ keepMs, isFull: true })
+    expect(Math.round(clockAheadMs / DAY_MS)).toBe(days)
+    points.push(point)
+  }
+  expect(await world.expectAllRestore()).toEqual(points)
+  for (const point of points) {
+    expect(await choosePoint(world.repository, { atMs: point.takenAtMs })).toEqual(point)
+  }
+  expect(await choosePoint(world.repository)).toEqual(points.at(-1))
+})
+
+test('retention: a listing that lacks the new point, or a parent: their files stay', async () => {
+  for (const hidden of [/\/000002-[^/]+\/000000-/, /\/000001-[^/]+\/000001-/]) {
+    const world = new World()
+    const { cluster, s3 } = world
+    await world.backUp()
+    const file = world.putFile()
+    await world.backUp()
+    cluster.deleteFile(file)
+    await world.backUp()
+    // A run that fails has copied a file, which only the new point will name.
+    world.putFile()
+    cluster.afterCut = () => cluster.expireLock()
+    await expect(world.backUp()).rejects.toThrow(/lost its lock/)
+    cluster.afterCut = undefined
+    const objects = new Map<string, Buffer>()
+    s3.onRequest = ({ key }) => {
+      if (key !== '' || world.names(/manifest/).length < 4) return
+      for (const name of world.names(hidden)) {
+        objects.set(name, s3.objects.get(name)!)
+        s3.objects.delete(name)
+      }
+    }
+    const { deleted } = await world.backUp({ keepMs, isFull: true })
+    for (const [name, bytes] of objects) s3.objects.set(name, bytes)
+    expect(await world.expectAllRestore()).toHaveLength(4)
+    expect(deleted).toMatchObject({ objects: 0, problem: expect.any(Error) })
+  }
 })
 
 test('retention: a new, empty cluster after a disaster: the old backups stay, and restore asks', async () => {

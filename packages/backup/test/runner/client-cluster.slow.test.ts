@@ -1,7 +1,7 @@
 import { MemoryBucket, openBucket, SimS3 } from '@cassiopeia/bucket'
 import { CassioClient } from '@cassiopeia/client'
 import { nodePorts } from '@cassiopeia/env'
-import { decodeFile, fileKey } from '@cassiopeia/files'
+import { chunkKey, decodeFile, fileKey } from '@cassiopeia/files'
 import { cellKey, cellValue, isTombstone, sha256Of, unpackCells } from '@cassiopeia/protocol'
 import { startCluster, startNode } from '@cassiopeia/server'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../../../../test/integration/world'
@@ -72,6 +72,38 @@ test('runner: simulated nodes, two users with only the grant backup: they take t
     const chunks = await all(saved.chunksOf(decodeFile(record!).upload))
     expect(Buffer.concat(chunks).equals(content)).toBe(true)
     await Promise.all([root, first!.client, second!.client].map((each) => each.disconnect()))
+  })
+  await cluster.close()
+})
+
+test('runner: simulated nodes, a file with lists of hashes that is deleted after the cut: is read from the pins', async () => {
+  const node = { repairLagMs: 100, valueBytesMax: 8_192 }
+  const cluster = await startCluster({ simulated: true, nodes: 3, seed: fixedSeed(), node })
+  const { contactPoints, simulation } = cluster
+  await cluster.run(async () => {
+    const ports = cluster.clientPorts()
+    const client = new CassioClient({ contactPoints, ports })
+    await client.connect()
+    const live = new ClientCluster(client, ports)
+    const repository = new Repository(new MemoryBucket(), ports.random)
+    const runner = new Runner(live, repository, ports)
+    const content = simulation.random('content').bytes(600_000)
+    const { key } = await client.files.put(content)
+    const { upload, chunkBytes } = decodeFile(
+      (await client.get<Buffer>(fileKey(sha256Of(content))))!,
+    )
+    expect(content.length / chunkBytes).toBeGreaterThan(64)
+    const readFile = live.readFile.bind(live)
+    live.readFile = async (...call) => {
+      await client.files.delete(key)
+      await simulation.sleep(1_000)
+      expect(await client.get(chunkKey(upload, 0))).toBeUndefined()
+      return readFile(...call)
+    }
+    const { point } = await runner.backUp()
+    const saved = await openPoint(repository, point, new Scratch(ports, '/'))
+    expect(Buffer.concat(await all(saved.chunksOf(upload))).equals(content)).toBe(true)
+    await client.disconnect()
   })
   await cluster.close()
 })

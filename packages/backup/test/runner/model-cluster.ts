@@ -1,5 +1,12 @@
 import type { Simulation } from '@cassiopeia/env'
-import { type CopyRecord, copyKey, encodeCopy, encodeFile, fileKey } from '@cassiopeia/files'
+import {
+  type CopyRecord,
+  chunkKey,
+  copyKey,
+  encodeCopy,
+  encodeFile,
+  fileKey,
+} from '@cassiopeia/files'
 import {
   CassioError,
   CELL_STAMP_AT,
@@ -22,6 +29,17 @@ export interface ModelFile {
   readonly content: Buffer
 }
 
+function cellOf(key: Buffer, value: Buffer, flags = 0): Buffer {
+  const cell = Buffer.alloc(cellBytes(key.length, value.length))
+  writeCell(cell, 0, key, value, flags, 0)
+  return cell
+}
+
+function chunksIn(content: Buffer): Buffer[] {
+  const length = Math.ceil(content.length / CHUNK_BYTES)
+  return Array.from({ length }, (_, i) => content.subarray(i * CHUNK_BYTES, (i + 1) * CHUNK_BYTES))
+}
+
 /** What a cut had. */
 export interface Snapshot {
   readonly cells: readonly Buffer[]
@@ -34,6 +52,8 @@ export class ModelCluster implements LiveCluster {
   readonly reports: ReportedBackup[] = []
   readonly files: Map<string, ModelFile> = new Map()
   readonly damagedFiles: Set<string> = new Set()
+  /** The files of which the replicas have no chunks, by their SHA-256. */
+  readonly withoutChunks: Set<string> = new Set()
   fileBytesRead = 0
   openCuts = 0
   skewMs = 0
@@ -54,15 +74,14 @@ export class ModelCluster implements LiveCluster {
   /** @param value Undefined deletes the key. */
   set(name: string | Buffer, value: string | Buffer | undefined): void {
     const [key, bytes] = [Buffer.from(name), Buffer.from(value ?? '')]
-    const cell = Buffer.alloc(cellBytes(key.length, bytes.length))
-    writeCell(cell, 0, key, bytes, value === undefined ? CellFlag.tombstone : 0, 0)
+    const cell = cellOf(key, bytes, value === undefined ? CellFlag.tombstone : 0)
     cell.writeUInt32BE(++this.version, CELL_STAMP_AT)
     this.cells.set(key.toString('hex'), cell)
   }
 
   putFile(content: Buffer, upload = sha256Of(Buffer.from(`${this.version}`)).subarray(16)) {
     const file: ModelFile = { upload, sha256: sha256Of(content), content }
-    const pieces = Buffer.alloc(32 * Math.ceil(content.length / CHUNK_BYTES))
+    const pieces = Buffer.concat(chunksIn(content).map((chunk) => sha256Of(chunk)))
     const about = { sha1: Buffer.alloc(20), references: 1, type: '', name: '', storedAtMs: 0 }
     const record = { size: content.length, chunkBytes: CHUNK_BYTES, upload, pieces, ...about }
     this.set(fileKey(file.sha256), encodeFile(record))
@@ -119,11 +138,17 @@ export class ModelCluster implements LiveCluster {
     const changed = cells.filter((cell) => cell.readUInt32BE(CELL_STAMP_AT) > floor)
     const source = MemoryCells.of(changed, PARTITION_BITS, 200)
     const next = Buffer.from(`${this.version}`)
+    const chunks = [...this.files]
+      .filter(([sha256]) => !this.withoutChunks.has(sha256))
+      .flatMap(([, { upload, content }]) =>
+        chunksIn(content).map((chunk, i) => cellOf(chunkKey(upload, i), chunk)),
+      )
     this.openCuts += 1
     this.afterCut?.()
     return {
       ...{ clusterId: this.id, takenAtMs, featureLevel: 4, access: Buffer.from('users'), next },
       ...{ isIncrement, fullBecause: this.fullBecause, heldMs: 1, partitionBits: PARTITION_BITS },
+      whole: MemoryCells.of([...cells, ...chunks], PARTITION_BITS),
       records: () => source.records(),
       cells: () => source.cells(),
       close: async () => {

@@ -1,7 +1,7 @@
 import { encodeFile, fileKey } from '@cassiopeia/files'
 import { pack } from '@cassiopeia/protocol'
 import { loadDecoders } from '../../src/cells/decoders'
-import { all, DAY_MS, HOUR_MS, World } from './world'
+import { DAY_MS, HOUR_MS, World } from './world'
 
 const MIB = 2 ** 20
 
@@ -64,7 +64,7 @@ test('runner: interrupted in a large file: the next run copies only the other se
   await world.expectAllRestore()
 })
 
-test('runner: files that are deleted, uploaded again or damaged after the cut: the point says which it lacks', async () => {
+test('runner: files that are deleted, uploaded again or damaged after the cut: the point has them', async () => {
   const world = new World()
   const { cluster } = world
   const [deleted, replaced, lost] = [world.putFile(), world.putFile(), world.putFile()]
@@ -73,14 +73,42 @@ test('runner: files that are deleted, uploaded again or damaged after the cut: t
     cluster.putFile(replaced.content)
     cluster.damagedFiles.add(lost.sha256.toString('hex'))
   }
+  expect((await world.backUp()).leftOut).toEqual({ inBucket: [], damaged: [] })
+  await world.expectAllRestore()
+})
+
+test('runner: files whose chunks are neither in the cut nor readable: the point says which, and the chain goes on', async () => {
+  const world = new World()
+  const { cluster } = world
+  const [moved, lost] = [world.putFile(), world.putFile()]
+  const [first, last] = [moved, lost].map(({ sha256 }) => sha256.toString('hex'))
+  cluster.setCopy(moved, 'stored')
+  cluster.withoutChunks.add(first!).add(last!)
+  cluster.damagedFiles.add(last!)
+  cluster.afterCut = () => cluster.deleteFile(moved)
   const { point, leftOut } = await world.backUp()
-  const [first, last] = [deleted, lost].map(({ sha256 }) => [sha256.toString('hex')])
-  expect(leftOut).toEqual({ deleted: first, damaged: last })
+  expect(leftOut).toEqual({ inBucket: [first], damaged: [last] })
   const saved = await world.open(point)
-  const has = [deleted, replaced, lost].map(({ upload }) => saved.hasFile(upload))
-  expect(has).toEqual([false, true, false])
-  expect(await all(saved.chunksOf(replaced.upload))).toEqual([replaced.content])
+  const places = [moved, lost].map(({ upload }) => [saved.hasFile(upload), saved.isInPlace(upload)])
+  expect(places.flat()).toEqual([false, true, false, false])
   expect((await world.verify()).map(({ problem }) => problem)).toEqual([undefined])
+  cluster.setCopy(moved, 'retired')
+  expect(await world.backUp()).toMatchObject({ point: { number: 1 }, leftOut: { inBucket: [] } })
+})
+
+test('runner: hours of work, while a runner with another lock deletes its packs: no point is listed', async () => {
+  const world = new World()
+  const { cluster, s3, simulation } = world
+  world.change()
+  world.putFile()
+  const readFile = cluster.readFile.bind(cluster)
+  cluster.readFile = async (...call) => {
+    await simulation.sleep(2 * HOUR_MS)
+    s3.objects.delete(world.names(/cells-000000/)[0]!)
+    return readFile(...call)
+  }
+  await expect(world.backUp()).rejects.toThrow(/was withdrawn: .*cells-000000 is missing/)
+  expect(world.names(/manifest/)).toEqual([])
 })
 
 test('runner: an upload id that is used again for another file: each point has its own content', async () => {

@@ -5,6 +5,9 @@ import { formatBytes, formatDuration } from '../../output/units'
 
 /** Texts and JSON about points. Pure. */
 
+/** Clocks that differ by less do little harm to backups. */
+const CLOCK_WARNING_MS = 600_000
+
 export function counted(count: number, noun: string): string {
   return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
 }
@@ -30,13 +33,24 @@ export function renderBackup(backup: SavedBackup): string {
   return lines.join('\n')
 }
 
-export function warningsOf({ leftOut, deleted, reportProblem }: SavedBackup): string[] {
+export function warningsOf(backup: SavedBackup): string[] {
+  const { leftOut, clockAheadMs, deleted, reportProblem } = backup
   const warnings = leftOut.damaged.map(
     (sha256) => `the point lacks the file ${sha256}, which is damaged in the cluster; put it again`,
   )
-  if (leftOut.deleted.length > 0) {
-    const files = counted(leftOut.deleted.length, 'file')
-    warnings.push(`the point lacks ${files} that a client deleted during the backup`)
+  if (leftOut.inBucket.length > 0) {
+    const files = counted(leftOut.inBucket.length, 'file')
+    warnings.push(
+      `the point needs the nodes' bucket for ${files} that a client deleted during the backup; ` +
+        'the content stays there for --files-keep',
+    )
+  }
+  if (Math.abs(clockAheadMs) >= CLOCK_WARNING_MS) {
+    const [gap, side] = [Math.abs(clockAheadMs), clockAheadMs > 0 ? 'ahead of' : 'behind']
+    warnings.push(
+      `the cluster's clock is ${formatDuration(gap)} ${side} this machine's; ` +
+        'the times of points, the length of chains and --keep need both',
+    )
   }
   const add = (what: string, problem: CassioError | undefined) => {
     if (problem !== undefined) warnings.push(`${what}: ${problem.message}`)

@@ -32,7 +32,7 @@ export function remarksOn({ expired, leased, files }: Changes['leftOut']): strin
   return [
     ...(keys.length > 0 ? [`Left out: ${keys.join(' and ')}.`] : []),
     ...(files > 0
-      ? [`Left out: ${counted(files, 'file')} whose content was deleted before it could be saved.`]
+      ? [`Left out: ${counted(files, 'file')} whose content was damaged or gone.`]
       : []),
   ]
 }

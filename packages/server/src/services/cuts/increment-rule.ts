@@ -49,6 +49,11 @@ const ENDS: Readonly<Record<HoldEnd, string>> = {
   disk: 'a disk was nearly full, so the cluster has not kept its deletes',
 }
 
+/** An increment above stamp 0 would have every cell, and only make its chain longer. */
+const UNPROVEN =
+  'the replicas had not all been compared at the previous backup; ' +
+  'if this repeats, start all nodes and run cassio repair'
+
 /** @param since The encoded base, if the client asks for an increment. */
 export function planIncrement(since: Buffer | undefined, facts: IncrementFacts): IncrementPlan {
   const { clusterId, takenAtMs, provenMs, holds } = facts
@@ -73,7 +78,7 @@ function whyFull(
   if (base.holdEpoch === 0) return 'the cluster could not keep its deletes for this repository'
   if (base.holdEpoch !== holdEpoch) return ENDS[lastEnd ?? 'lapse']
   if (base.sinceMs < limitMs) return 'the cluster keeps its deletes only since a later backup'
-  if (base.sinceMs === 0) return 'the replicas had not all been compared at the previous backup'
+  if (base.sinceMs === 0) return UNPROVEN
   return undefined
 }
 
