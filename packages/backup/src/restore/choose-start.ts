@@ -10,6 +10,11 @@ import {
  * user, and the keys before its position may be gone again.
  */
 const PARTIAL_KEPT_MS = 3_600_000
+/**
+ * A job continues its restore for this long. It retries within minutes, so a later run is a new job,
+ * as after an upgrade. By then programs may use the cluster, and it would overwrite their values.
+ */
+const ONCE_KEPT_MS = 2 * 3_600_000
 
 export interface Situation {
   /** The restores that the cluster knows. */
@@ -39,6 +44,11 @@ export function chooseStart({ known, request, isFull, isOnce, hasData }: Situati
   if (isOnce && record?.isEnded === true) return { do: 'nothing', ended: record }
   if (record?.isEnded === false) {
     const silentMs = known.nowMs - record.activeAtMs
+    if (isOnce && hasData && record.request === request && silentMs >= ONCE_KEPT_MS) {
+      const message = 'the restore stopped hours ago, and the cluster may be in use since'
+      const advice = 'To continue it, restore without --once. To end it: cassio restore --cancel'
+      throw new CassioError('CASSIO_REFUSED', message, { advice })
+    }
     if (record.request === request && (isFull || silentMs < PARTIAL_KEPT_MS)) {
       return { do: 'continue', record }
     }

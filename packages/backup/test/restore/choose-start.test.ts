@@ -14,6 +14,7 @@ test.each([
   ['full', 'other', 60_000, 'begin'],
   ['once', undefined, 0, /the cluster has data/],
   ['once', 'same', HOUR_MS, 'continue'],
+  ['once', 'same', 2 * HOUR_MS, /may be in use since/],
   ['once', 'other', HOUR_MS, /the cluster has data/],
   ['once', 'other', 'ended', 'nothing'],
   ['partial', 'same', 60_000, 'continue'],
