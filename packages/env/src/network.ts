@@ -22,8 +22,10 @@ export interface Network {
    * With `tls`, `onOpen` follows the TLS handshake, for which the caller sets a time limit. The
    * connection fails with the code 'ENOTLS' if the other side answers in plain text, and with
    * 'ECERTIFICATE' if its certificate does not pass the check.
+   *
+   * @param turn If the name has several addresses, this many move from the front to the back.
    */
-  dial(address: Address, handlers: ConnectionHandlers, tls?: DialTls): Connection
+  dial(address: Address, handlers: ConnectionHandlers, tls?: DialTls, turn?: number): Connection
 }
 
 /** A host and a port. */

@@ -1,5 +1,5 @@
 import { lookup as systemLookup } from 'node:dns'
-import { connect, createServer, type Server } from 'node:net'
+import { connect, createServer, type LookupFunction, type Server } from 'node:net'
 import { drainHighWaterBytes, formatAddress } from '../format'
 import { type Logger, silentLogger } from '../logger'
 import type { Address, Connection, ConnectionHandlers, Listener, Network } from '../network'
@@ -63,12 +63,12 @@ export class TcpNetwork implements Network {
     return new TcpListener(servers, address.host, lines)
   }
 
-  dial(address: Address, handlers: ConnectionHandlers, tls?: DialTls): Connection {
+  dial(address: Address, handlers: ConnectionHandlers, tls?: DialTls, turn = 0): Connection {
     const options = {
       ...socketOptions,
       host: address.host,
       port: address.port,
-      lookup: this.lookup,
+      lookup: turn === 0 ? this.lookup : rotated(this.lookup, turn),
       autoSelectFamilyAttemptTimeout: attemptTimeoutMs,
     }
     if (tls !== undefined) return TlsConnection.dialled(connect(options), address, tls, handlers)
@@ -83,6 +83,15 @@ export class TcpNetwork implements Network {
     connection.setHandlers(handlers)
     return connection
   }
+}
+
+function rotated(lookup: LookupFunction, turn: number): LookupFunction {
+  return (host, options, done) =>
+    lookup(host, options, (error, found, family) => {
+      if (!Array.isArray(found)) return done(error, found, family)
+      const at = turn % found.length
+      done(error, [...found.slice(at), ...found.slice(0, at)])
+    })
 }
 
 class TcpListener implements Listener {

@@ -54,6 +54,11 @@ export interface PeerLinkOptions {
   readonly backoffMinMs: number
   readonly backoffMaxMs: number
   readonly limits: LinkLimits
+  /**
+   * Whether the name may stand for several nodes. Each attempt then begins with another of its
+   * addresses. The resolver would not do that: glibc may put the machine's own one first.
+   */
+  readonly isAnyNode?: boolean
 }
 
 /**
@@ -134,6 +139,8 @@ export class PeerLink implements LinkOwner {
   private stopped = false
   /** Once the peer has used TLS, a later claim that it has no TLS is treated as an attack. */
   private hasHadTls = false
+  /** The number of the present attempt, from 0. */
+  private attempt = -1
   private readonly backoff: Backoff
   private readonly held: HeldMessages
 
@@ -321,7 +328,10 @@ export class PeerLink implements LinkOwner {
         else link.onConnectionClosed(error)
       },
     }
-    const connection = network.dial(this.address, handlers, isFallback ? undefined : tls?.dial)
+    if (!isFallback) this.attempt += 1
+    const turn = this.options.isAnyNode === true ? this.attempt : 0
+    const dialTls = isFallback ? undefined : tls?.dial
+    const connection = network.dial(this.address, handlers, dialTls, turn)
     const { outputBytesMax } = this.options.limits
     // Reading never pauses on this link. Otherwise both sides might wait for each other, and each
     // would consider the other dead.

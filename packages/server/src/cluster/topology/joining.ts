@@ -71,7 +71,7 @@ export class Joining implements PeerLinkOwner {
       tls,
     }
     const hello = () => ({ protocol: PROTOCOL_VERSION, role: 'client' }) as const
-    const options = { ...settings, limits: settings }
+    const options = { ...settings, limits: settings, isAnyNode: true }
     this.linkTo = (seed) => new PeerLink(parseAddress(seed), hello, this, options, transport)
     for (const seed of settings.join) this.addSeed(seed)
   }
@@ -112,7 +112,7 @@ export class Joining implements PeerLinkOwner {
   }
 
   onPeerOpen(peer: PeerLink, { epoch }: Welcome): void {
-    // One name may stand for several nodes, including this one. The next attempt may reach another.
+    // One name may stand for several nodes, including this one. The next attempt tries another.
     if (epoch === 0) {
       peer.refuse(
         new CassioError('CASSIO_UNAVAILABLE', `${peer.name} has not joined a cluster itself yet`),
