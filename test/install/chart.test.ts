@@ -1,5 +1,8 @@
-import { spawnSync } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { devNull } from 'node:os'
 import { join } from 'node:path'
 import { parse, parseAllDocuments } from 'yaml'
@@ -167,4 +170,50 @@ testWithHelm.each([
   [{ serviceMonitor: { enabled: true } }, 'needs serviceMonitor.secret'],
 ])('chart: %j: is refused, and the message says %s', (values, text) => {
   expect(helm(TEMPLATE, values)).toMatchObject({ status: 1, stderr: expect.stringContaining(text) })
+})
+
+/**
+ * Renders the chart against an API server that knows the kinds of `known`, and has `installed`.
+ * @returns all that Helm prints.
+ */
+async function renderOver(known: Resource[], installed: Resource[]): Promise<string> {
+  const groups: object[] = []
+  const answers: Resource = {
+    '/version': { gitVersion: 'v1.34.0' },
+    '/api': { versions: ['v1'] },
+    '/apis': { groups },
+  }
+  for (const { apiVersion: groupVersion, kind } of known) {
+    const [name, version] = groupVersion.split('/')
+    const root = version === undefined ? '/api/v1' : `/apis/${groupVersion}`
+    if (version && !answers[root]) groups.push({ name, versions: [{ groupVersion, version }] })
+    const plural = `${kind.toLowerCase()}s`
+    answers[root] ??= { groupVersion, resources: [] }
+    answers[root].resources.push({ name: plural, kind, namespaced: true })
+    const found = installed.find((each) => each.kind === kind)
+    if (found) answers[`${root}/namespaces/shop/${plural}/${found.metadata.name}`] = found
+  }
+  const server = createServer(({ url }, response) => {
+    const answer = answers[url!.split('?')[0]!]
+    response.writeHead(answer === undefined ? 404 : 200, { 'content-type': 'application/json' })
+    response.end(JSON.stringify(answer ?? {}))
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const address = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const flags = ['--dry-run=server', '--disable-openapi-validation', '--take-ownership']
+  const args = [...TEMPLATE.slice(0, -2), ...flags, '--kube-apiserver', address]
+  const env = { PATH: process.env.PATH, KUBECONFIG: devNull, KUBECACHEDIR: devNull }
+  return new Promise<string>((resolve) => {
+    execFile('helm', args, { env }, (_, stdout, stderr) => resolve(stdout + stderr))
+  }).finally(() => server.close())
+}
+
+testWithHelm('chart: an upgrade: keeps the secret of the nodes, or is refused', async () => {
+  const objects = render({})
+  const { 'StatefulSet db': nodes, 'Secret db': secret } = objects
+  const withOwn = render({ existingSecret: 'mine' })['StatefulSet db']
+  const over = (...installed: Resource[]) => renderOver(Object.values(objects), installed)
+  expect(await over(nodes, secret)).toContain(secret.data.secret)
+  expect(await over(nodes)).toContain('the Secret db is gone')
+  expect(await over(withOwn, secret)).toContain('from the Secret mine')
 })

@@ -1,5 +1,17 @@
 {{- if not .Values.existingSecret }}
-{{- $installed := lookup "v1" "Secret" .Release.Namespace (include "cassiopeia.name" .) -}}
+{{- $name := include "cassiopeia.name" . }}
+{{- $installed := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- /* A node with another secret cannot reach the others, and neither can the scaler. */}}
+{{- $nodes := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- range dig "spec" "template" "spec" "volumes" list $nodes }}
+{{- if eq .name "secret" }}
+{{- if ne .secret.secretName $name }}
+{{- fail (printf "the nodes have their secret from the Secret %s: set existingSecret" .secret.secretName) }}
+{{- else if not $installed }}
+{{- fail (printf "the Secret %s is gone, and a new one would split the cluster: put /secrets/cluster/secret of a running pod into a Secret, and set existingSecret" $name) }}
+{{- end }}
+{{- end }}
+{{- end -}}
 apiVersion: v1
 kind: Secret
 metadata:
