@@ -14,8 +14,8 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'a cut pins the stores without holding their commits',
     workload,
-    needs: ['delay'],
-    seedsMax: 60,
+    needs: [],
+    seedsMax: 16,
     rules: MISSING,
     plant: () =>
       replace(
@@ -33,7 +33,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
     name: 'a cut is read from one replica of each partition',
     workload,
     needs: [],
-    seedsMax: 60,
+    seedsMax: 12,
     rules: MISSING,
     plant: () =>
       replace(
@@ -49,7 +49,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
     name: 'a restore gives each locked key its old value',
     workload,
     needs: [],
-    seedsMax: 60,
+    seedsMax: 12,
     rules: MISSING,
     plant: () =>
       replace(
@@ -62,7 +62,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
     name: 'an increment begins at the time of the previous cut, and not at its proof',
     workload,
     needs: [],
-    seedsMax: 60,
+    seedsMax: 12,
     rules: MISSING,
     plant: () =>
       replace(
@@ -79,16 +79,15 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
     name: 'stores purge the tombstones that an increment needs',
     workload,
     needs: [],
-    seedsMax: 60,
+    seedsMax: 12,
     rules: MISSING,
     plant: () => replace(HeldTombstones, 'limit', () => (proofs) => proofs),
   },
   {
     name: 'a store does not end a hold whose release is lost',
-    workload,
-    needs: ['partition'],
-    seedsMax: 60,
-    rules: ['long-hold'],
+    rig: 'tests',
+    suites: ['packages/storage/test/engine/pins/pins'],
+    tests: 'without a release',
     plant: () =>
       replace(
         Pins,

@@ -1,6 +1,8 @@
 import type { CassioClient } from '@cassiopeia/client'
+import { sleep } from '@cassiopeia/env'
 import { type CassioError, PIN_IDLE_MS } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
+import type { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
 import type { FaultKind } from '../faults'
 import { storeOf } from '../node-gauges'
 import { BackupRunner, type RestoredPoint } from './backup-runner'
@@ -21,6 +23,7 @@ const COMPACT_SHARE = 0.4
 /** The share of runs in which a runner is killed while it has a cut. */
 const KILL_SHARE = 0.2
 const HOLD_MS_MAX = 100
+const HOLD_DELAY_MS_MAX = 60
 /** Under these faults a node's timers are late. */
 const LATE_TIMERS: readonly FaultKind[] = ['pause', 'longPause', 'slowProcessor', 'drift']
 const FINAL_ATTEMPTS = 10
@@ -46,8 +49,9 @@ export function backups(scene: Scene): Workload {
     world.lives.alive
       .filter((node) => world.cluster.isRunning(node))
       .map((node) => storeOf(world.cluster.node(node)))
+  const timeoutMs = scene.isCalm ? 10_000 : 2_000
   // A repeated write may take effect twice, also after its removal.
-  const writer = (node: number) => scene.sdk(node, { timeoutMs: 2_000, attemptTimeoutMs: 2_000 })
+  const writer = (node: number) => scene.sdk(node, { timeoutMs, attemptTimeoutMs: timeoutMs })
 
   async function repeat(step: () => Promise<unknown>): Promise<void> {
     while (!scene.isOver) {
@@ -124,13 +128,18 @@ export function backups(scene: Scene): Workload {
     if (heldMs > HOLD_MS_MAX && !hasAny(LATE_TIMERS)) scene.wrong('long-hold', `${heldMs} ms`)
   }
 
-  /** Also covers the holds that do not count, such as those whose release was lost. */
+  /**
+   * Lets holds begin at different times, as on busy machines. Also checks the length of those that
+   * do not count, such as those whose release was lost.
+   */
   function watchHolds(store: CellStore): void {
-    if (watched.has(store) || hasAny(LATE_TIMERS)) return
+    if (watched.has(store)) return
     watched.add(store)
     const hold = store.hold.bind(store)
     store.hold = async (limitMs) => {
+      await sleep((store as StoreEngine).parts.ports.timers, random.between(0, HOLD_DELAY_MS_MAX))
       const held = await hold(limitMs)
+      if (hasAny(LATE_TIMERS)) return held
       world.simulation.at(scene.nowMs + HOLD_MS_MAX, () => {
         if (!stores().includes(store) || held.release() === undefined) return
         scene.wrong('long-hold', `a store was held for ${HOLD_MS_MAX} ms`)
@@ -184,7 +193,8 @@ export function backups(scene: Scene): Workload {
           for (const account of ACCOUNTS) transaction.set(account, String(OPENING_BALANCE))
         }),
       )
-      // Increments need a proof of every partition.
+      // Increments need a leader of the voters, and a proof of every partition.
+      await scene.persist(() => sdk.members())
       await scene.persist(() => sdk.repair())
     },
     async work(worker) {

@@ -71,7 +71,7 @@ export class PointLedger {
       }
     }
     for (const [name, { creation, removal }] of this.items) {
-      const [last, verb] = has(name) ? [removal, 'has removed'] : [creation, 'lacks']
+      const [last, verb] = has(name) ? [removal, 'still has'] : [creation, 'lacks']
       if (last === undefined || last.ackMs >= completeMs) continue
       // A creation with an unknown outcome may take effect after the removal.
       if (has(name) ? creation.outcome !== 'ok' : mayCount(removal)) continue

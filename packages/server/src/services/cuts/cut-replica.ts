@@ -23,7 +23,7 @@ import {
 import { readPinnedPage, SKIPPED_CELLS_MAX } from './pinned-page'
 
 /** A hold may last 100 ms. The node ends it earlier, because timers can be late. */
-export const HOLD_LIMIT_MS = 90
+export const HOLD_LIMIT_MS = 80
 /** The most cuts for which a node keeps pins. A killed runner leaves one for a minute. */
 export const PINS_MAX = 8
 
