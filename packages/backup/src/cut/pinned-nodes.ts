@@ -65,7 +65,7 @@ export class PinnedNodes {
   private tooFew(): CassioError {
     const causes = [...this.causes.values()]
     const reasons = causes.map(({ node, message }) => `${node}: ${message}`).join('; ')
-    const message = `the cut cannot be read to its end, since too few replicas are left (${reasons})`
+    const message = `the cut cannot be read: too few replicas are left (${reasons})`
     return new CassioError('CASSIO_UNAVAILABLE', message, { causes, advice: 'Try again.' })
   }
 }

@@ -65,7 +65,7 @@ export async function takeCut(
   }
 }
 
-/** The calls and pauses of one cut. They end with it, with its client, and at the caller's signal. */
+/** The calls and pauses of one cut. They end with it, with its client, or at the signal. */
 class CutCalls {
   private readonly aborter = new AbortController()
   readonly ended = this.aborter.signal

@@ -11,7 +11,7 @@ import {
 /**
  * The holds on tombstones in the cluster map. Pure.
  *
- *   begin ──▶ held ── advance ──▶ held ── lapse, loss, low disk ──▶ ended ── a day ──▶ removed
+ *   begin ──▶ held ── lapse, loss, low disk ──▶ ended ── a day ──▶ removed
  *
  * Only a change of the map ends a hold, never a node's own clock. So a node whose map has the hold
  * with its first epoch has kept its tombstones all the time.

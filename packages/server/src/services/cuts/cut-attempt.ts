@@ -49,8 +49,8 @@ export interface ValidCut {
 /**
  * One attempt to pin the stores of all nodes at the same moment:
  *
- * 1. **Prepare.** The nodes catch up with the map, and report their proofs. Without a quorum of each
- *    row the attempt ends here, and no write has waited.
+ * 1. **Prepare.** The nodes catch up with the map, and report their proofs. Without a quorum of
+ *    each row the attempt ends here, and no write has waited.
  * 2. **Hold.** Each node stops its commits, pins its store, and answers.
  * 3. **Release.** A node counts if its answer came before this step began, and it was still held
  *    when the release arrived. So all that count were held when the step began, by no clock.

@@ -5,7 +5,7 @@ import type { Held } from './cut-peer'
 /**
  * The rule by which a cut may be an increment. Pure.
  *
- * An increment has the cells above the oldest proof *P* that was known before the previous cut. That
+ * An increment has the cells above the oldest proof *P* that was known at the previous cut. That
  * cut had the newest cell up to *P* of each key, or a later one, and no other cell this old can
  * still arrive. The time of the previous cut would not do: writes with earlier stamps were in
  * flight, and clocks differ.
