@@ -32,7 +32,8 @@ export function summarise(status: NodeStatus): Summary {
   }
   const all = members.length === 1 ? 'The only node is up' : `All ${members.length} nodes are up`
   if (status.restore !== undefined) {
-    const detail = `A restore is at ${Math.floor(status.restore.done * 100)}%: the data is incomplete until it has ended.`
+    const percent = Math.floor(status.restore.done * 100)
+    const detail = `A restore is at ${percent}%: the data is incomplete until it has ended.`
     return { tone: 'warn', title: all, detail }
   }
   const late = (status.backups ?? []).filter(({ isLate }) => isLate).map(({ to }) => to)

@@ -48,7 +48,7 @@ export function checkMayRestoreUsers({ permissions, isOpen }: Caller, point: Sav
 export function checkLevel(map: { readonly featureLevel?: number }, point: SavedPoint): void {
   const level = featureLevelOf(map)
   if (level >= point.featureLevel) return
-  const message = `the backup needs feature level ${point.featureLevel}, and the cluster has ${level}`
+  const message = `the backup needs feature level ${point.featureLevel}; the cluster has ${level}`
   const advice = 'cassio status names the members that hold the level back.'
   throw new CassioError('CASSIO_REFUSED', message, { advice })
 }

@@ -26,7 +26,7 @@ import { type RestorePorts, Target } from './target'
  * 3. Unless the cluster is empty, a dry `restore-pass` counts the changes, and the user confirms.
  * 4. The run takes the record over. `restore-record` reports its position from then on.
  * 5. A second pass writes (`contents-writer`), and deletes what the point lacks (`saved-names`).
- * 6. `saved-users` sets the users. They come last, so that no program of theirs meets half the data.
+ * 6. `saved-users` sets the users. They come last, so their programs never meet half the data.
  * 7. The record is marked as ended.
  *
  * Each step may be repeated, and a position is reported only when all before it was acknowledged

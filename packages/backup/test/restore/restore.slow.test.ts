@@ -56,7 +56,7 @@ async function smallSite(nodes = 1): Promise<Site> {
 }
 
 describe(`restore (seed ${SEED})`, () => {
-  test('every kind of data, in a full backup and an increment: the same in another cluster', async () => {
+  test('every kind of data, with an increment: the same in a cluster of another size', async () => {
     const node = { secret: SECRET, smallCollectionBytesMax: 40 }
     await using old = await Site.start(SEED, { nodes: 3, node })
     const { client } = old

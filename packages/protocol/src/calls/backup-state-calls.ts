@@ -50,7 +50,7 @@ export interface RestoreAnswer {
 export interface BackupStatus {
   /** The repository's address. */
   readonly to: string
-  /** When the latest point was taken, in milliseconds since the Unix epoch; null before the first. */
+  /** The latest point's time in milliseconds since the Unix epoch; null before the first. */
   readonly takenAtMs: number | null
   /** The age of that point in milliseconds; null before the first. */
   readonly ageMs: number | null

@@ -43,7 +43,8 @@ export async function exportToFile(
   const elapsedMs = Math.round(meter.elapsedMs)
   const file = path === '-' ? null : path
   const json = { outcome: 'exported', point: point.name, exported: keys, bytes, elapsedMs, file }
-  const text = `exported ${renderKeys(keys)} (${formatBytes(bytes)}) in ${formatDuration(elapsedMs)}`
+  const time = formatDuration(elapsedMs)
+  const text = `exported ${renderKeys(keys)} (${formatBytes(bytes)}) in ${time}`
   if (file === null) note(text, json)
   else await print(text, json)
   return 'found'

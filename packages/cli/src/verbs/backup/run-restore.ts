@@ -128,8 +128,9 @@ async function confirm({ input, ask, client }: VerbCall, plan: Changes): Promise
   if (input.flag('yes')) return true
   const changes = renderChanges(plan, false)
   if (ask === undefined) {
+    const line = changes.replaceAll('\n', '; ').replaceAll('  ', ' ')
     throw invalid(
-      `the cluster has data, and there is no terminal to confirm this: ${changes.replaceAll(/\s*\n/g, '; ').replaceAll('  ', ' ')}`,
+      `the cluster has data, and there is no terminal to confirm this: ${line}`,
       'To skip the question, add --yes.',
     )
   }
@@ -146,7 +147,8 @@ async function printResult(
   const { outcome } = result
   if (result.outcome === 'done-before') {
     const { from, point, activeAtMs } = result.record
-    const text = `nothing to do: this cluster was restored from ${from} at ${formatTime(activeAtMs)}`
+    const time = formatTime(activeAtMs)
+    const text = `nothing to do: this cluster was restored from ${from} at ${time}`
     await print(text, { outcome, point })
     return 'found'
   }
@@ -205,8 +207,9 @@ class RestoreProgress {
     const { isWatched, showProgress, note } = this.call
     this.stop()
     this.hasWritten ||= kind === 'write'
+    const doing = kind === 'write' ? 'restoring' : 'comparing'
     const meter = new ProgressMeter(processClock.nowMs, (progress, ...pace) => {
-      const text = `${kind === 'write' ? 'restoring' : 'comparing'} ${renderTransfer(progress, ...pace)}`
+      const text = `${doing} ${renderTransfer(progress, ...pace)}`
       if (isWatched) showProgress(text)
       else note(text, { pass: kind, ...progress })
     })
