@@ -1,3 +1,4 @@
+import { SimS3 } from '@cassiopeia/bucket'
 import { StoredValue } from '@cassiopeia/client'
 import { sleep } from '@cassiopeia/env'
 import { chunkKey, decodeFile, fileKey } from '@cassiopeia/files'
@@ -327,6 +328,36 @@ describe(`restore (seed ${SEED})`, () => {
     )
     await redisOf(site, 'shop', 'pass')
     expect((await site.run(client.access.users())).users).toHaveLength(2)
+  })
+
+  test('a file left in its bucket: is read from there, until its objects are gone', async () => {
+    const node = { valueBytesMax: 8_192 }
+    const withS3 = ({ cluster }: Site) => {
+      const s3 = new SimS3(cluster.simulation)
+      Object.assign(cluster.simulation.variables, s3.variables)
+      return s3
+    }
+    await using old = await Site.start(SEED, { node })
+    const { objects } = withS3(old)
+    // More than 64 chunks, so it has a list of hashes.
+    const { key } = await old.run(old.client.files.put(Buffer.alloc(600_000, 'in place')))
+    await old.run(old.cluster.restart(0, { files: 's3://acme/files', filesKeep: '1m' }))
+    while (old.cluster.node(0).reports.status().files?.progress?.files !== 1) {
+      await old.cluster.advance(2_000)
+    }
+    await old.backUp({ leavesFilesInPlace: true })
+    const expected = await old.contents()
+
+    await using site = await Site.start(`${SEED} new`, { node }, old)
+    const copy = withS3(site)
+    for (const [name, bytes] of objects) copy.objects.set(name, bytes)
+    await site.run(site.cluster.restart(0))
+    expect((await site.restore()).changes).toMatchObject({ files: { added: 1 }, bytes: 0 })
+    expect(await site.contents()).toEqual(expected)
+
+    await old.run(old.client.files.delete(key))
+    while (objects.size > 0) await old.cluster.advance(60_000)
+    expect((await old.restore()).changes).toMatchObject({ files: NONE, leftOut: { files: 1 } })
   })
 
   test('what would fail halfway: is refused before the first write', async () => {

@@ -16,7 +16,7 @@ import {
 import { partitionOfCell } from '../../src/cells/cell-pages'
 import { restore } from '../../src/restore/restore'
 import { ClientCluster } from '../../src/runner/client-cluster'
-import { Runner } from '../../src/runner/runner'
+import { Runner, type RunnerOptions } from '../../src/runner/runner'
 
 export const SECRET = 'a secret of more than twenty characters'
 const KEY = Buffer.from('0123456789abcdef'.repeat(4))
@@ -53,10 +53,12 @@ export class Site {
     return this.cluster.run(work)
   }
 
-  async backUp(): Promise<void> {
+  async backUp(options: RunnerOptions = {}): Promise<void> {
     const ports = this.cluster.clientPorts()
     const repository = new Repository(this.bucket, ports.random, { key: KEY })
-    await this.run(new Runner(new ClientCluster(this.client, ports), repository, ports).backUp())
+    await this.run(
+      new Runner(new ClientCluster(this.client, ports), repository, ports, options).backUp(),
+    )
   }
 
   /** Begins a restore of the latest point in a new process. It needs virtual time. */
