@@ -8,6 +8,7 @@ import { chooseSeed } from '../../../../test/seed'
 import { connectClient, failure } from '../../../server/test/node/support'
 import { RespClient } from '../../../server/test/protocols/redis/resp-client'
 import type { SavedPoint } from '../../src'
+import { SavedCollection } from '../../src/contents/saved-collection'
 import { cancelRestores } from '../../src/restore/restore'
 import { dataType, inSmallPages, SECRET, Site } from './world'
 
@@ -29,11 +30,12 @@ async function redisOf({ cluster }: Site, ...login: string[]) {
   return (line: string) => cluster.run(redis.ask(...line.split(' ')))
 }
 
-/** Writes a list above 4 MiB, which a restore can only write in pages. */
+/** Writes a list of two pages. Until the test ends, restores take it for too large for a value. */
 async function writeLongList({ client }: Site, key: string): Promise<void> {
+  jest.spyOn(SavedCollection.prototype, 'whole').mockResolvedValue(undefined)
   const staged = client.stage(key)
   for (const page of [0, 1, 2]) {
-    const items = Array.from({ length: 400 }, (_, i) => Buffer.alloc(3_600, `${page} ${i}`))
+    const items = Array.from({ length: 700 }, (_, i) => Buffer.from(`${page} ${i}`))
     await staged.append(dataType(storedList(items)))
   }
   await staged.commit({ expiresAtMs: FAR_MS })
@@ -57,6 +59,8 @@ async function smallSite(nodes = 1): Promise<Site> {
 }
 
 describe(`restore (seed ${SEED})`, () => {
+  afterEach(() => jest.restoreAllMocks())
+
   test('every kind of data, with an increment: the same in a cluster of another size', async () => {
     const node = { secret: SECRET, smallCollectionBytesMax: 40 }
     await using old = await Site.start(SEED, { nodes: 3, node })
@@ -142,6 +146,7 @@ describe(`restore (seed ${SEED})`, () => {
     site.bucket.objects.clear()
     await site.backUp()
     await using third = await Site.start(`${SEED} third`, { node: { secret: SECRET } }, site)
+    jest.restoreAllMocks()
     await third.restore()
     expect(await (await redisOf(third, 'shop', 'second'))('GET key/1')).toBe('changed')
     const again = await third.restore({ isDryRun: true })
