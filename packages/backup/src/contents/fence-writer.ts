@@ -1,8 +1,9 @@
 import type { CallOptions, CassioClient, WriteOptions, WriteReceipt } from '@cassiopeia/client'
 import {
   CassioError,
+  FeatureLevel,
+  featureLevelOf,
   formatDuration,
-  MALFORMED_COMMAND,
   type PassTimeAnswer,
   parseStamp,
   type SerialParams,
@@ -50,7 +51,8 @@ export class FenceWriter {
   /**
    * Resolves when the cluster's stamps are later than `ms`. If they are more than seconds behind,
    * they are moved ahead.
-   * @throws CassioError CASSIO_FORBIDDEN if that is needed and the user is not root.
+   * @throws CassioError CASSIO_FORBIDDEN if that is needed and the user is not root;
+   *   CASSIO_REFUSED if they would have to move by more than the nodes allow.
    */
   async passTime(ms: number): Promise<void> {
     while (ms >= this.passedMs && !this.isEarlier) {
@@ -69,13 +71,15 @@ export class FenceWriter {
     options: WriteOptions = {},
   ): Promise<WriteReceipt> {
     const { client } = this
+    const tokenMs = timeOfToken(saved)
     if (options.timestamp !== undefined) {
-      // An atomic write cannot keep a stamp.
+      // An atomic write cannot keep a stamp. The fence comes second, or the value would discard it.
+      this.checkMayRaise()
+      await this.passTime(tokenMs)
       const receipt = await client.set(key, value, options)
       await this.raise(key, saved, options)
       return receipt
     }
-    const tokenMs = timeOfToken(saved)
     await this.passTime(tokenMs)
     const receipt = await client
       .set(key, value, { ...options, fence: saved.fence })
@@ -96,16 +100,18 @@ export class FenceWriter {
     saved: SavedFence,
     { timeoutMs, signal }: CallOptions = {},
   ): Promise<void> {
+    this.checkMayRaise()
     await this.passTime(timeOfToken(saved))
     const command = { do: 'fence', fence: saved.fence.toString(16).padStart(16, '0') } as const
     const params: SerialParams = { key: Buffer.from(key), command, token: '' }
-    try {
-      await controlOf(this.client).call('serial', params, { timeoutMs, signal })
-    } catch (error) {
-      if ((error as Error).message !== MALFORMED_COMMAND) throw error
-      const message = 'a node has an older version, which cannot give this key its fence'
-      throw new CassioError('CASSIO_REFUSED', message, { advice: 'Upgrade all nodes.' })
-    }
+    await controlOf(this.client).call('serial', params, { timeoutMs, signal })
+  }
+
+  private checkMayRaise(): void {
+    if (featureLevelOf(this.client.clusterMap()) >= FeatureLevel.cuts) return
+    const message = `the fence of this key needs feature level ${FeatureLevel.cuts}`
+    const advice = 'Upgrade all nodes, or add --skip-fences.'
+    throw new CassioError('CASSIO_REFUSED', message, { advice })
   }
 
   /** A write with a condition keeps the key's higher fence. A plain one would discard it. */
@@ -152,6 +158,6 @@ function checkPassed(stamp: string, tokenMs: number): void {
   if (behindMs <= 0) return
   const message = `the cluster's clock is ${formatDuration(behindMs)} behind this key's fence`
   const advice =
-    'New holders of its lock would be refused. Correct the clocks, or upgrade the nodes.'
+    'New holders of its lock would be refused. Correct the clocks, or add --skip-fences.'
   throw new CassioError('CASSIO_REFUSED', message, { advice })
 }

@@ -31,6 +31,11 @@ export function changesAnything({ keys, files, users }: Changes): boolean {
   return [keys, files, users].some(({ added, changed, deleted }) => added + changed + deleted > 0)
 }
 
+/** Whether anything that the cluster has would be lost. */
+export function replacesAnything({ keys, files, users }: Changes): boolean {
+  return [keys, files, users].some(({ changed, deleted }) => changed + deleted > 0)
+}
+
 /** How the keys and files of a point meet those of the cluster. */
 export interface Mode {
   /** Compares and counts, and writes nothing. */

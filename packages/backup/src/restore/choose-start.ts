@@ -11,10 +11,11 @@ import {
  */
 const PARTIAL_KEPT_MS = 3_600_000
 /**
- * A job continues its restore for this long. It retries within minutes, so a later run is a new job,
- * as after an upgrade. By then programs may use the cluster, and it would overwrite their values.
+ * The position of a full restore is trusted for this long. By then programs may use the cluster,
+ * so a later run compares everything again. A job retries within minutes: its later run is a new
+ * job, as after an upgrade, which cannot ask and is refused.
  */
-const ONCE_KEPT_MS = 2 * 3_600_000
+const FULL_KEPT_MS = 2 * 3_600_000
 
 export interface Situation {
   /** The restores that the cluster knows. */
@@ -31,6 +32,8 @@ export type Start =
   /** A restore has ended in this cluster, and this one was only for a new cluster. */
   | { readonly do: 'nothing'; readonly ended: RestoreRecord }
   | { readonly do: 'continue'; readonly record: RestoreRecord }
+  /** As 'continue', but from the beginning of the record's point. */
+  | { readonly do: 'repeat'; readonly record: RestoreRecord }
   | { readonly do: 'begin' }
   /** Another partial restore is running, and keeps the only record for those. */
   | { readonly do: 'begin-unrecorded' }
@@ -44,7 +47,8 @@ export function chooseStart({ known, request, isFull, isOnce, hasData }: Situati
   if (isOnce && record?.isEnded === true) return { do: 'nothing', ended: record }
   if (record?.isEnded === false) {
     const silentMs = known.nowMs - record.activeAtMs
-    if (isOnce && hasData && record.request === request && silentMs >= ONCE_KEPT_MS) {
+    if (isFull && record.request === request && silentMs >= FULL_KEPT_MS) {
+      if (!isOnce || !hasData) return { do: 'repeat', record }
       const message = 'the restore stopped hours ago, and the cluster may be in use since'
       const advice = 'To continue it, restore without --once. To end it: cassio restore --cancel'
       throw new CassioError('CASSIO_REFUSED', message, { advice })

@@ -28,7 +28,7 @@ export interface Checkpoint {
 export interface WriterParts {
   readonly target: Target
   readonly point: SavedPoint
-  readonly fences: FenceWriter
+  readonly fences: FenceWriter | undefined
   readonly restoreId: string
 }
 

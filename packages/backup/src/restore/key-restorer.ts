@@ -5,7 +5,14 @@ import type { FenceWriter } from '../contents/fence-writer'
 import { CollectionDigest } from '../copy/collection-digest'
 import { digestOfKey, readEntry, StagedWrite } from '../copy/collection-pages'
 import type { Change, Mode } from './changes'
+import { isSqlDeletion, isSqlKey } from './sql-deletions'
 import type { Target } from './target'
+
+interface Comparison {
+  readonly change: Change
+  /** Set if the key counts as missing, because it has only the mark of a deleted row. */
+  readonly ifStamp?: string
+}
 
 /**
  * Restores single keys. A key that is as in the point is not written again, so it keeps its stamp
@@ -15,27 +22,28 @@ import type { Target } from './target'
 export class KeyRestorer {
   constructor(
     private readonly target: Target,
-    private readonly fences: FenceWriter,
+    private readonly fences: FenceWriter | undefined,
     private readonly mode: Mode,
   ) {}
 
   /** Makes one attempt, which may be repeated. */
   async restore(saved: KeyFacts, value: StoredValue): Promise<Change> {
-    const { target, mode } = this
+    const { target, fences, mode } = this
     const { key, expiresAtMs, fence } = saved
-    const change = mode.isBlind ? 'added' : await this.compare(saved, value)
+    const { change, ifStamp } = await this.compare(saved, value)
     if (change === 'unchanged') return this.keepFence(saved)
     if (mode.isDry) {
       this.checkSize(key, value)
       return change
     }
+    if (ifStamp !== undefined && (await this.replaceMark(saved, value, ifStamp))) return change
     const isPlain = expiresAtMs === undefined && !mode.onlyMissing
     const options = isPlain
       ? target.request
       : { ...target.request, expiresAtMs, ifAbsent: mode.onlyMissing }
-    const receipt = await (fence === undefined
+    const receipt = await (fence === undefined || fences === undefined
       ? target.client.set(key, value, options)
-      : this.fences.set(key, value, { fence, stamp: saved.stamp }, options))
+      : fences.set(key, value, { fence, stamp: saved.stamp }, options))
     return receipt.applied === false ? 'unchanged' : change
   }
 
@@ -57,12 +65,21 @@ export class KeyRestorer {
     }
   }
 
-  private async compare({ key, expiresAtMs }: KeyFacts, value: StoredValue): Promise<Change> {
+  private async compare({ key, expiresAtMs }: KeyFacts, value: StoredValue): Promise<Comparison> {
     const { client, request } = this.target
-    if (this.mode.onlyMissing) return (await client.has(key, request)) ? 'unchanged' : 'added'
+    const { isBlind, onlyMissing } = this.mode
+    if (isBlind) return { change: 'added' }
+    if (onlyMissing && !isSqlKey(key)) {
+      return { change: (await client.has(key, request)) ? 'unchanged' : 'added' }
+    }
     const found = await readEntry(client, key, request).catch(ifDamaged)
-    if (found === undefined) return 'added'
-    return typeof found === 'object' && isSame(found, value, expiresAtMs) ? 'unchanged' : 'changed'
+    if (found === undefined) return { change: 'added' }
+    const entry = typeof found === 'object' ? found : undefined
+    if (entry && isSame(entry, value, expiresAtMs)) return { change: 'unchanged' }
+    if (!onlyMissing) return { change: 'changed' }
+    return entry && isSqlDeletion(entry)
+      ? { change: 'added', ifStamp: entry.stamp }
+      : { change: 'unchanged' }
   }
 
   private async comparePages(saved: CollectionPart): Promise<Change> {
@@ -79,6 +96,15 @@ export class KeyRestorer {
     return digest.equals(found.digest) ? 'unchanged' : 'changed'
   }
 
+  /** @returns false if the mark has expired, or a writer has replaced it. */
+  private async replaceMark(saved: KeyFacts, value: StoredValue, ifStamp: string) {
+    const { client, request } = this.target
+    const options = { ...request, expiresAtMs: saved.expiresAtMs, ifStamp }
+    if ((await client.set(saved.key, value, options)).applied === false) return false
+    await this.raiseFence(saved)
+    return true
+  }
+
   /** A key may have the saved value, and have lost its fence to a plain write. */
   private async keepFence(saved: KeyFacts): Promise<'unchanged'> {
     if (!this.mode.isDry && !this.mode.onlyMissing) await this.raiseFence(saved)
@@ -88,7 +114,7 @@ export class KeyRestorer {
   private async raiseFence(saved: KeyFacts): Promise<void> {
     const { key, fence } = saved
     if (fence === undefined) return
-    await this.fences.raise(key, { fence, stamp: saved.stamp }, this.target.request)
+    await this.fences?.raise(key, { fence, stamp: saved.stamp }, this.target.request)
   }
 
   private checkSize(key: Buffer, { kind, bytes }: StoredValue): void {

@@ -1,6 +1,6 @@
 import { FILES_PREFIX } from '@cassiopeia/files'
 import type { Scratch } from '../cells/scratch'
-import { FenceWriter } from '../contents/fence-writer'
+import type { FenceWriter } from '../contents/fence-writer'
 import { readContents } from '../contents/read-contents'
 import { InFlightCalls } from '../copy/in-flight-calls'
 import type { SavedPoint } from '../repository/saved-point'
@@ -19,6 +19,10 @@ export interface PassParts {
   readonly scratch: Scratch
   readonly prefix: Buffer
   readonly isRoot: boolean
+  /** Undefined if the fences are left out. */
+  readonly fences: FenceWriter | undefined
+  /** Keys that have expired by then are left out. */
+  readonly nowMs: number
   /** Where the pass begins. */
   readonly start: Position
   /** The names of the point, if the keys and files that it lacks are to be deleted. */
@@ -28,16 +32,14 @@ export interface PassParts {
 /** One pass over a point: it writes what differs, and then deletes. A dry pass only counts. */
 export class RestorePass {
   readonly changes: Changes = noChanges()
-  private readonly fences: FenceWriter
   private readonly writer: ContentsWriter
 
   constructor(
     private readonly parts: PassParts,
     private readonly mode: Mode,
   ) {
-    const { target, point, start } = parts
-    this.fences = new FenceWriter(target.client, target.pause)
-    const writerParts = { target, point, fences: this.fences, restoreId: start.restoreId }
+    const { target, point, fences, start } = parts
+    const writerParts = { target, point, fences, restoreId: start.restoreId }
     this.writer = new ContentsWriter(writerParts, mode, this.changes, start)
   }
 
@@ -47,9 +49,9 @@ export class RestorePass {
   }
 
   async run(): Promise<void> {
-    const { target, point, scratch, prefix, start, names } = this.parts
+    const { target, point, scratch, prefix, nowMs, start, names } = this.parts
     const { writer, changes, mode } = this
-    const options = { nowMs: target.ports.clock.wallMs(), prefix }
+    const options = { nowMs, prefix }
     // The dry pass collects the names for both. It needs all, wherever the restore continues.
     const collecting = mode.isDry ? names : undefined
     const { after } = start
@@ -59,7 +61,6 @@ export class RestorePass {
         await collecting.add(part)
       }
     }
-    if (!mode.isDry) await target.retried(() => this.fences.passTime(point.takenAtMs))
     const { leftOut } = changes
     for await (const part of readContents(point, scratch, { ...options, after, leftOut })) {
       if (after === undefined) await collecting?.add(part)

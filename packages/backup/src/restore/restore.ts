@@ -8,8 +8,9 @@ import {
   sha256Hex,
 } from '@cassiopeia/protocol'
 import type { Scratch } from '../cells/scratch'
+import { FenceWriter } from '../contents/fence-writer'
 import type { SavedPoint } from '../repository/saved-point'
-import { type Changes, changesAnything } from './changes'
+import { type Changes, changesAnything, replacesAnything } from './changes'
 import { type Caller, checkGrants, checkLevel, checkMayRestoreUsers, lackOfSpace } from './checks'
 import { chooseStart, type Start } from './choose-start'
 import { type PassParts, RestorePass } from './restore-pass'
@@ -55,6 +56,7 @@ export interface RestoreOptions {
   readonly isOnce?: boolean | undefined
   readonly isDryRun?: boolean | undefined
   readonly skipsUsers?: boolean | undefined
+  readonly skipsFences?: boolean | undefined
   readonly ignoresSpace?: boolean | undefined
   /** Decides whether a cluster with data may be changed like this. */
   confirm(plan: Changes): Promise<boolean>
@@ -147,11 +149,11 @@ class RestoreRun {
       : { do: 'begin-unrecorded' }
     if (start.do === 'nothing') return { outcome: 'done-before', record: start.ended }
 
-    const record = start.do === 'continue' ? start.record : undefined
+    const record = 'record' in start ? start.record : undefined
     const point = await this.source.open(record?.point)
     const earlier = record && parsePosition(record.position)
     // A cluster that was emptied since has lost what the earlier run wrote.
-    const resumed = hasKeys ? earlier : undefined
+    const resumed = hasKeys && start.do === 'continue' ? earlier : undefined
     options.onPoint?.(point, resumed && record?.done)
     const { users, tls } = accessOf(point)
     const withUsers = prefix.length === 0 && options.skipsUsers !== true && users.length > 0
@@ -160,7 +162,7 @@ class RestoreRun {
 
     const position = resumed ?? {
       restoreId: earlier?.restoreId ?? this.id,
-      isBlind: !hasData || earlier?.isBlind === true,
+      isBlind: !hasData || (start.do === 'continue' && earlier?.isBlind === true),
       after: undefined,
       fileBytes: 0,
     }
@@ -168,22 +170,28 @@ class RestoreRun {
     const { partitionBits } = target.client.clusterMap()
     const names =
       isBlind || onlyMissing ? undefined : new SavedNames(partitionBits, options.scratch)
+    const fences = options.skipsFences ? undefined : new FenceWriter(target.client, target.pause)
     const parts: PassParts = {
-      ...{ target, point, scratch: options.scratch, prefix, names },
+      ...{ target, point, scratch: options.scratch, prefix, names, fences },
+      nowMs: await target.passedMs(),
       isRoot: permissions.isRoot,
       start: position,
     }
     // Users that were added to a new cluster are meant as they are, such as that of its backups.
-    const keepsUsers = onlyMissing || isBlind
+    const keepsUsers = onlyMissing || isBlind || earlier?.isBlind === true
     const facts = { point, requiredTls: tls === 'required' }
     const plan = await this.plan(parts, permissions)
     if (plan !== undefined) {
       if (withUsers) Object.assign(plan.users, await countUsers(target, point, keepsUsers))
       if (options.isDryRun) return { outcome: 'planned', changes: plan, ...facts }
-      if (!isBlind && changesAnything(plan) && !(await options.confirm(plan))) {
+      // A restore that was begun before adds the rest of its point without a further question.
+      const isAsked = record === undefined ? changesAnything(plan) : replacesAnything(plan)
+      if (!isBlind && isAsked && !(await options.confirm(plan))) {
         return { outcome: 'declined', changes: plan, ...facts }
       }
     }
+    // New tokens must also exceed those whose holders had not written yet.
+    await target.retried(async () => fences?.passTime(point.takenAtMs))
     const pass = new RestorePass(parts, { isDry: false, isBlind, onlyMissing })
     const write = async () => {
       options.onPass?.('write', pass)

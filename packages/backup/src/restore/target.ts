@@ -1,6 +1,12 @@
 import type { CallOptions, CassioClient } from '@cassiopeia/client'
 import { type Ports, RetryPolicy, sleep } from '@cassiopeia/env'
-import { CassioError, isTransient, LEASE_KEY_PREFIX, OWN_KEY_PREFIX } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  isTransient,
+  LEASE_KEY_PREFIX,
+  OWN_KEY_PREFIX,
+  type PassTimeAnswer,
+} from '@cassiopeia/protocol'
 import { loadDecoders } from '../cells/decoders'
 import { type Control, controlOf } from '../common/control'
 import { retried } from '../copy/retried'
@@ -61,6 +67,16 @@ export class Target {
     if (this.request.signal.aborted) {
       throw new CassioError('CASSIO_ABORTED', 'the restore was interrupted')
     }
+  }
+
+  /**
+   * Returns a time that has passed for this process and for the cluster. By a clock that is ahead,
+   * a restore would leave out keys that have not expired, and delete them in the cluster.
+   */
+  async passedMs(): Promise<number> {
+    const { signal } = this.request
+    const ask = () => this.control.call<PassTimeAnswer>('pass-time', { ms: 0 }, { signal })
+    return Math.min((await this.retried(ask)).stampTimeMs, this.ports.clock.wallMs())
   }
 
   /** All keys with a prefix, by partition and key. After an error it continues where it was. */

@@ -73,6 +73,39 @@ describe('fences', () => {
     }),
   )
 
+  test('fences: from a clock that was far ahead, at once or in steps: refused', () =>
+    withCluster({ nodes: 3, seed: 'far ahead' }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const stampMs = async () => msOf((await cluster.run(client.set('clock', ''))).stamp)
+      const nowMs = await stampMs()
+      const fences = writerOf(cluster, client)
+      await cluster.run(fences.passTime(nowMs + DAY_MS))
+      const timestamp = `${nowMs + DAY_MS}-7-00000000000000aa`
+      for (const ms of [nowMs + 2 * DAY_MS, 2 ** 48 - 1]) {
+        for (const options of [{}, { timestamp }]) {
+          const error = await failure(cluster.run(fences.set('key', 1, savedAt(ms), options)))
+          expect([error.code, error.message]).toEqual([
+            'CASSIO_REFUSED',
+            expect.stringMatching(/ahead of this cluster's/),
+          ])
+        }
+      }
+      expect(await cluster.run(client.has('key'))).toBe(false)
+      expect(await stampMs()).toBeLessThan(nowMs + DAY_MS + 60_000)
+    }))
+
+  test('fences: with a stamp, below feature level 4: refused before the value is written', () =>
+    withCluster({ nodes: 1, seed: 'level', node: { featureLevelMax: 3 } }, async (cluster) => {
+      const client = await connectClient(cluster)
+      const fences = writerOf(cluster, client)
+      const saved = { fence: 5n, stamp: '1' }
+      const timestamp = (await cluster.run(client.set('clock', ''))).stamp
+      const error = await failure(cluster.run(fences.set('key', 1, saved, { timestamp })))
+      expect(error.advice).toMatch(/--skip-fences/)
+      expect(await cluster.run(client.has('key'))).toBe(false)
+      expect((await cluster.run(fences.set('key', 1, saved))).applied).toBe(true)
+    }))
+
   test('fences: a number of the user: the stamps stay where they are', () =>
     withCluster({ nodes: 1, seed: 'own numbers' }, async (cluster) => {
       const client = await connectClient(cluster)

@@ -8,7 +8,8 @@ const GIB = 2 ** 30
 test.each([
   // The kind of run; the request of the record, how long it has been silent, or whether it ended.
   ['full', undefined, 0, 'begin'],
-  ['full', 'same', 100 * HOUR_MS, 'continue'],
+  ['full', 'same', HOUR_MS, 'continue'],
+  ['full', 'same', 100 * HOUR_MS, 'repeat'],
   ['full', 'same', 'ended', 'begin'],
   ['full', 'other', 1_000, /was running a moment ago/],
   ['full', 'other', 60_000, 'begin'],

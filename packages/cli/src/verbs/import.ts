@@ -28,6 +28,7 @@ export const importVerb: Verb = {
       name: 'stamps',
       summary: 'write with the stamps in the file, so that newer versions in the cluster are kept',
     },
+    { name: 'skip-fences', summary: 'write the keys of an export without their fences' },
     { name: 'verify', summary: 'compare the file with the cluster, and write nothing' },
     { name: 'extra', summary: 'with --verify: also list keys that only the cluster has' },
     { name: 'dry-run', summary: 'only read the file, and write nothing' },

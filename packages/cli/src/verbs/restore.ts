@@ -20,6 +20,7 @@ export const restore: Verb = {
     { name: 'yes', summary: 'do not ask for confirmation, for scripts' },
     { name: 'once', summary: 'for jobs: restore only into a new cluster, and only once' },
     { name: 'skip-users', summary: 'leave out the users of the backup' },
+    { name: 'skip-fences', summary: 'write the keys without their fences' },
     { name: 'ignore-space', summary: 'begin even if the disks seem too small' },
     { name: 'to', value: 'FILE', summary: 'write the keys to an export instead; needs no cluster' },
     { name: 'cancel', summary: 'give up an unfinished restore, and keep the data as it is' },

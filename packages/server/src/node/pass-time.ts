@@ -5,7 +5,6 @@ import {
   type PassTimeAnswer,
   type PassTimeParams,
 } from '@cassiopeia/protocol'
-import { STAMP_TIME_MS_MAX } from '../base/clock/stamp-time'
 import type { Stamper } from '../base/clock/stamper'
 import type { PeerCalls } from '../base/transport/peer-calls'
 import type { Login } from '../cluster/access/login'
@@ -21,12 +20,17 @@ import type { NodeContext } from '../services/keys/node-context'
 
 /** A client waits for a time that is no further ahead, and the stamps are not moved. */
 const WAITED_MS_MAX = 5_000
+/**
+ * Stamps never go back, and while they are ahead, writes with a client's `timestamp` lose. So they
+ * are moved no further ahead of the wall clock than this, which covers a wrong time zone.
+ */
+const MOVED_MS_MAX = 25 * 3_600_000
 const ANSWER_MS = 2_000
 
 export interface PassTimeParts {
   readonly stamper: Pick<Stamper, 'hybridMs' | 'clockProblem' | 'refusal' | 'skipTo'>
   readonly calls: PeerCalls
-  readonly node: Pick<NodeContext, 'features' | 'settings'>
+  readonly node: Pick<NodeContext, 'features' | 'wallMs'>
 }
 
 /**
@@ -42,10 +46,11 @@ export async function passTime(
   const ms = timeIn(params)
   const found = await askAll(parts, view, 0)
   if (ms - found.stampTimeMs <= WAITED_MS_MAX) return found
+  checkBound(parts, ms)
   if (!login.permissions.isRoot) {
     const by = formatDuration(ms - found.stampTimeMs)
     const message = `the cluster's clock is ${by} behind, and only root may move its stamps ahead`
-    const advice = 'Correct the clocks of the nodes, or run this with the secret.'
+    const advice = 'Correct the clocks of the nodes, or run this with the secret or --skip-fences.'
     throw new CassioError('CASSIO_FORBIDDEN', message, { advice })
   }
   parts.node.features.require(FeatureLevel.cuts, 'fences from a clock that is ahead')
@@ -53,8 +58,12 @@ export async function passTime(
 }
 
 /** Answers another node. The time 0 moves nothing. */
-export function passOwnTime({ stamper }: PassTimeParts, params: unknown): PassTimeAnswer | null {
-  stamper.skipTo(timeIn(params))
+export function passOwnTime(parts: PassTimeParts, params: unknown): PassTimeAnswer | null {
+  const { stamper } = parts
+  const ms = timeIn(params)
+  // The clock of the node that asks may be wrong.
+  if (ms >= stamper.hybridMs) checkBound(parts, ms)
+  stamper.skipTo(ms)
   if (stamper.clockProblem !== undefined) return null
   const isSettled = stamper.refusal()?.code !== 'CASSIO_STAMP_AHEAD'
   return { stampTimeMs: Math.floor(stamper.hybridMs), isSettled }
@@ -76,9 +85,21 @@ async function askAll(parts: PassTimeParts, view: ClusterView, ms: number) {
   }
 }
 
+function checkBound({ node }: PassTimeParts, ms: number): void {
+  const aheadMs = ms - node.wallMs()
+  if (aheadMs <= MOVED_MS_MAX) return
+  const message =
+    `the fences come from a clock that is ${formatDuration(aheadMs)} ahead of this cluster's, ` +
+    `and stamps can be moved by at most ${formatDuration(MOVED_MS_MAX)}`
+  const advice =
+    "If this cluster's clocks are wrong, correct them. " +
+    'Otherwise end all former holders of locks, and add --skip-fences.'
+  throw new CassioError('CASSIO_REFUSED', message, { advice })
+}
+
 function timeIn(params: unknown): number {
   const { ms } = (params ?? {}) as Partial<PassTimeParams>
-  if (Number.isSafeInteger(ms) && ms! >= 0 && ms! < STAMP_TIME_MS_MAX / 2) return ms!
+  if (Number.isSafeInteger(ms) && ms! >= 0) return ms!
   throw new CassioError('CASSIO_INVALID', 'the request names no time that stamps can have')
 }
 

@@ -18,6 +18,8 @@ export interface ImportOptions {
   readonly hasUniqueKeys: () => boolean
   /** Whether to write with the stamps of the file. */
   readonly withStamps: boolean
+  /** Whether to write keys without the fences that the file has. */
+  readonly skipsFences?: boolean | undefined
   /** The time to live of entries without an expiry. */
   readonly ttlMs: number | undefined
   /** The prefix of all keys in the cluster. */
@@ -256,7 +258,7 @@ class ImportRun {
         const { expiresAtMs, stamp } = record
         const expiry = expiresAtMs === undefined ? { ttlMs } : { expiresAtMs }
         const unlessNewerThan = withStamps ? stamp : undefined
-        const { fence } = record
+        const fence = this.fenceOf(record)
         if (fence !== undefined && client !== undefined) {
           const saved = { fence, stamp: stamp! }
           await retried(retryPolicy, async () => (await this.fences()).raise(key, saved, request))
@@ -290,7 +292,8 @@ class ImportRun {
     }
     const options = this.writeOptions(record)
     const count = isRepeated ? this.countRepeated : this.countWritten
-    const { fence, stamp } = record
+    const { stamp } = record
+    const fence = this.fenceOf(record)
     const write = () =>
       fence === undefined
         ? client.set(key, value, options)
@@ -300,6 +303,10 @@ class ImportRun {
         throw explained(error, record)
       }),
     )
+  }
+
+  private fenceOf({ fence }: TransferRecord): bigint | undefined {
+    return this.options.skipsFences === true ? undefined : fence
   }
 
   /** New tokens must also exceed those whose holders had not written yet when the export began. */

@@ -27,7 +27,7 @@ const LOG_EVERY_MS = 30_000
 
 /** The options that cannot be given with each of these. */
 const EXCLUDED: Readonly<Record<string, readonly string[]>> = Object.freeze({
-  to: ['missing', 'dry-run', 'once', 'skip-users', 'ignore-space'],
+  to: ['missing', 'dry-run', 'once', 'skip-users', 'skip-fences', 'ignore-space'],
   once: ['prefix', 'missing', 'yes'],
   cancel: ['at', 'prefix', 'missing', 'dry-run', 'once', 'to'],
 })
@@ -106,6 +106,7 @@ function optionsOf(
     isOnce: input.flag('once'),
     isDryRun: input.flag('dry-run'),
     skipsUsers: input.flag('skip-users'),
+    skipsFences: input.flag('skip-fences'),
     ignoresSpace: input.flag('ignore-space'),
     onPoint(point, done) {
       if (input.flag('json')) return

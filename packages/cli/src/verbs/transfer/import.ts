@@ -106,6 +106,7 @@ class ImportJob {
       withStamps,
       ttlMs,
       prefix,
+      skipsFences: input.flag('skip-fences'),
       exportedAtMs: () => source.exportedAtMs(),
       state,
       signal,

@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { CassioClient, type ClientOptions, StoredValue } from '@cassiopeia/client'
@@ -99,6 +99,18 @@ describe('export: one moment', () => {
     const next = await client.coordination.lock('lock')
     expect((await client.set('copy/guarded/text', 'v', { fence: next.fence })).applied).toBe(true)
     await next.release()
+  })
+
+  test('import: a file that is dated far ahead: refused, or written without fences', async () => {
+    const text = readFileSync(FIXTURE, 'utf8').replace(/"exportedAt":"\d+/, '"exportedAt":"2999')
+    writeFileSync(join(folder, 'ahead'), text)
+    const line = 'import @/ahead --prefix ahead/ --unchecked'
+    await expect(run(line)).rejects.toThrow(/ahead of this cluster's/)
+    await run(`${line} --skip-fences`)
+    expect((await run(`${line} --verify`)).finding).toBe('found')
+    const { key } = linesIn(Buffer.from(text)).find(({ fence }) => fence !== undefined)
+    const { stamp } = await client.set(`ahead/${key}`, 'v', { fence: 1n })
+    expect(new Date(Number.parseInt(stamp, 10)).getFullYear()).toBeLessThan(2999)
   })
 
   test('import: the fixture with fences: each key refuses the token before its own', async () => {
