@@ -146,7 +146,11 @@ export class FileRestorer {
     if (this.mode.isDry) return 'added'
     const { store } = this
     for (const [number, list] of lists.entries()) {
-      await store.write(listKey(record.upload, number), list)
+      const key = listKey(record.upload, number)
+      const found = await store.read(key, 'most')
+      // Clients may choose the id of an upload, so another file may have it by now.
+      if (found?.equals(list) === false) return 'gone'
+      await store.write(key, list)
     }
     const { clusterId } = this.target.client.clusterMap()
     const outcome = await linkFile(store, clusterId, sha256, record, decodeCopy(copy))

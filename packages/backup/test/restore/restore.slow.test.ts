@@ -251,11 +251,13 @@ describe(`restore (seed ${SEED})`, () => {
   })
 
   test('--missing while writers set the same keys: no value of theirs is overwritten', async () => {
-    await using site = await Site.start(SEED, { nodes: 3 })
+    await using site = await Site.start(SEED, { nodes: 3, node: SMALL })
     const { client, cluster } = site
     const keys = numbered('user/', 150)
     await site.run(client.setMany(keys))
-    await site.run(writeLongList(site, 'user/long'))
+    await (await redisOf(site))('RPUSH user/long a b c')
+    // The list is written in pages, as one above 4 MiB would be.
+    const whole = jest.spyOn(SavedCollection.prototype, 'whole').mockResolvedValue(undefined)
     await site.backUp()
     await site.run(client.deletePrefix('user/'))
     const { timers } = cluster.clientPorts()
@@ -277,7 +279,7 @@ describe(`restore (seed ${SEED})`, () => {
           if (kind === 'write') for (const [i, [key]] of keys.entries()) write(key, i / 10)
         },
       })
-      .finally(() => spy.mockRestore())
+      .finally(() => [spy, whole].map((each) => each.mockRestore()))
     await site.run(Promise.all(writes))
     const values = await site.run(client.getMany([...keys.map(([key]) => key), 'user/long']))
     expect(new Set(values)).toEqual(new Set(['theirs']))

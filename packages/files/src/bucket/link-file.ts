@@ -1,13 +1,14 @@
-import { aliasKey, copyKey, fileKey, retiredKey } from '../file-keys'
+import { aliasKey, copyKey, fileKey, retiredKey, uploadKey } from '../file-keys'
 import type { FileStore, RecordChange } from '../file-store'
 import { chunksOf } from '../layout'
-import { encodeFile, type FileRecord } from '../records'
+import { decodeUpload, encodeFile, type FileRecord } from '../records'
 import { type CopyRecord, decodeCopy, encodeCopy } from './copy-record'
 
 /**
  * Restores a file whose backup has left its content in the bucket. Its lists of hashes must have
  * been written. All records change in one transaction, because the mover retires a copy that has no
- * file. If this cluster has retired the copy, its objects are no longer deleted.
+ * file. If this cluster has retired the copy, its objects are no longer deleted. If the file's
+ * deletion was cut off, no sweep completes it.
  *
  * @param clusterId The cluster of `store`.
  * @returns 'exists' if the cluster has the file; 'gone' if it has deleted the objects, or uses the
@@ -25,7 +26,9 @@ export function linkFile(
   const aliasAt = aliasKey(record.sha1)
   const copyAt = copyKey(saved.upload)
   const retiredAt = retiredKey(saved.upload, saved.id)
-  return store.change([fileAt, aliasAt, copyAt, retiredAt], ([file, alias, current, retired]) => {
+  const uploadAt = uploadKey(saved.upload)
+  const keys = [fileAt, aliasAt, copyAt, retiredAt, uploadAt]
+  return store.change(keys, ([file, alias, current, retired, upload]) => {
     if (file !== undefined) return { changes: [], result: 'exists' }
     const known = [current, retired].map((bytes) => bytes && decodeCopy(bytes))
     const isTaken = known[0]?.id.equals(saved.id) === false
@@ -41,6 +44,7 @@ export function linkFile(
     ]
     if (alias === undefined) changes.push({ key: aliasAt, value: sha256 })
     if (retired !== undefined) changes.push({ key: retiredAt, value: null })
+    if (upload && decodeUpload(upload).isDropped) changes.push({ key: uploadAt, value: null })
     return { changes, result: 'linked' }
   })
 }

@@ -71,7 +71,10 @@ export class Permissions {
         : grants.filter(({ kind }) => kinds.includes(kind)).map(({ prefix }) => prefix)
     const abilities = grants.flatMap(({ kind }): Ability[] => {
       if (kind === 'files') return ['read-files', 'write-files']
-      if (kind === 'backup') return ['backup', 'read-files', 'metrics']
+      if (kind === 'backup') {
+        // A cut has all keys.
+        return [...(withheld.includes('read') ? [] : [kind]), 'read-files', 'metrics']
+      }
       if (kind === 'members') return ['members', 'metrics']
       return kind === 'metrics' || kind === 'users' ? [kind] : []
     })

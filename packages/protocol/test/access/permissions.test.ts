@@ -60,6 +60,13 @@ describe(`permissions (seed ${SEED})`, () => {
     expect(files.within(FILE_KEY_PREFIX).mayRead(file)).toBe(false)
   })
 
+  it('permissions: the grant backup: no cuts for a user whose reading is withheld', () => {
+    const grants = [{ kind: 'backup', prefix: Buffer.alloc(0) }] as const
+    const mayCut = (withheld: User['withheld']) =>
+      Permissions.ofUser(userWith(grants, withheld)).has('backup')
+    expect([mayCut([]), mayCut(['write']), mayCut(['read'])]).toEqual([true, true, false])
+  })
+
   it("permissions: the root user's permissions, narrowed or copied: are no longer root", () => {
     const { ROOT } = Permissions
     const derived = [ROOT.readOnly(), ROOT.within(Buffer.alloc(0)), Permissions.of(ROOT.list)]
