@@ -73,12 +73,17 @@ function edited(holds: Holds, edit: HoldEdit, epoch: number, nowMs: number): Hol
     case 'lapse':
       return holds
         .filter(({ isEnded, untilMs }) => !isEnded || nowMs < untilMs + HOLD_LAPSE_MS)
-        .map((hold) => (nowMs < hold.untilMs ? hold : ended(hold, 'lapse')))
+        .map((hold) => (hasLapsed(hold, nowMs) ? ended(hold, 'lapse') : hold))
     case 'end':
       return holds.map((hold) => ended(hold, edit.reason))
     default:
       return holds
   }
+}
+
+/** An end that is days away was set by a clock that was ahead. */
+function hasLapsed({ untilMs }: TombstoneHold, nowMs: number): boolean {
+  return untilMs <= nowMs || untilMs > nowMs + 2 * HOLD_LAPSE_MS
 }
 
 function begun(holds: Holds, to: string, epoch: number, nowMs: number): Holds {

@@ -35,6 +35,12 @@ describe('holds on tombstones', () => {
     expect(later.backups!.holds).toEqual([])
   })
 
+  test('a leader whose clock was a year ahead: the hold ends once the clock is right', () => {
+    const map = after({ epoch: 1 }, { action: 'begin', to: 'a' }, NOW_MS + 365 * HOLD_LAPSE_MS)
+    expect(activeHolds(after(map, { action: 'lapse' }))).toEqual([])
+    expect(after(BEGUN, { action: 'lapse' }, NOW_MS - 60_000)).toBe(BEGUN)
+  })
+
   test('a hold after one has ended: it has a new epoch, and knows why', () => {
     const ended = after(BEGUN, { action: 'end', reason: 'disk' })
     expect(after(ended, ADVANCE)).toBe(ended)
