@@ -13,7 +13,10 @@ export interface Cut extends CellSource, Moment {
   readonly whole: CellSource
   /** The `since` of the next increment. It is opaque, and is saved with the point. */
   readonly next: Buffer
-  /** The longest time for which a node held its writes. */
+  /**
+   * The longest time for which one of the cut's nodes held its writes, with any stall of its
+   * process. Failed attempts, and nodes that ended their holds themselves, are not included.
+   */
   readonly heldMs: number
   /** Ends the pins. It may be called twice, and never rejects. */
   close(): Promise<void>

@@ -35,8 +35,8 @@ const REPEATED_CODES: ReadonlySet<ErrorCode> = new Set([
 export type CutPorts = Pick<Ports, 'timers' | 'random'>
 
 /**
- * Pins the stores of a cluster at one moment. Writes wait for at most 100 ms in each attempt.
- * The caller must close the cut.
+ * Pins the stores of a cluster at one moment. Each attempt holds writes for at most 100 ms,
+ * unless a node is stalled for longer. The caller must close the cut.
  *
  * @throws CassioError CASSIO_UNAVAILABLE if no attempt had a quorum of each partition's replicas;
  *   CASSIO_FORBIDDEN without the grant `backup`; CASSIO_REFUSED below feature level 4;

@@ -34,8 +34,8 @@ export async function startCutCluster(nodes: number, node: ClusterOptions['node'
       const saved = await cut({ since, keepsTombstonesFor })
       const texts = await cluster.run(textsOf(saved.cells()))
       await cluster.run(saved.close())
-      const { next, isIncrement, fullBecause } = saved
-      return { next, isIncrement, fullBecause, texts }
+      const { next, takenAtMs, isIncrement, fullBecause } = saved
+      return { next, takenAtMs, isIncrement, fullBecause, texts }
     },
   }
 }

@@ -1,4 +1,5 @@
 import type { CellStore } from '@cassiopeia/storage'
+import { reportBackup } from '../../src/state/backup-state'
 import { filled, REPOSITORY, startCutCluster, textsOf } from './cut-cluster'
 
 const DAY_MS = 24 * 3_600_000
@@ -102,6 +103,42 @@ describe('increments', () => {
     await cluster.advance(2_000)
     const { isIncrement, texts } = await save(full.next)
     expect({ isIncrement, texts }).toEqual({ isIncrement: true, texts: { 'k/3': null } })
+    await cluster.close()
+  })
+
+  test('the disks are put back from copies: the chain ends', async () => {
+    const { cluster, client, save, fill, prove } = await startCutCluster(1, ALONE)
+    const { disk } = cluster.machine(0)
+    /** @returns a function that puts the copy back. */
+    const copy = async () => {
+      cluster.kill(0)
+      const files = disk.paths().map((path) => [path, disk.peek(path)] as const)
+      await cluster.run(cluster.restart(0))
+      return async () => {
+        cluster.kill(0)
+        disk.wipe()
+        for (const [path, bytes] of files) disk.put(path, bytes)
+        await cluster.run(cluster.restart(0))
+      }
+    }
+    const backUp = async (since?: Buffer) => {
+      const saved = await save(since)
+      await cluster.run(reportBackup(client, { to: REPOSITORY, takenAtMs: saved.takenAtMs }))
+      return saved
+    }
+    await fill(2)
+    await prove()
+    const beforeAll = await copy()
+    const full = await backUp()
+    const beforeDelete = await copy()
+    await cluster.run(client.del('k/0'))
+    const { next, texts } = await backUp(full.next)
+    expect(texts).toEqual({ 'k/0': null })
+    for (const putBack of [beforeDelete, beforeAll]) {
+      await putBack()
+      const fullBecause = expect.stringContaining('no record of the previous backup')
+      expect(await save(next)).toMatchObject({ fullBecause, texts: filled(2) })
+    }
     await cluster.close()
   })
 

@@ -1,7 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import { cellKey, FILE_KEY_PREFIX, PIN_IDLE_MS, unpackCells } from '@cassiopeia/protocol'
 import { type CellPage, type CellsOptions, takeCut } from '../../src'
-import { filled, startCutCluster, textsOf } from './cut-cluster'
+import { filled, REPOSITORY, startCutCluster, textsOf } from './cut-cluster'
 
 const SECRET = 'a secret that is long enough'
 
@@ -96,14 +96,17 @@ describe('a cut', () => {
     await cluster.close()
   })
 
-  test('runners that were killed: their pins are bounded, and end after a minute', async () => {
+  test('many pins: exports leave two for backups, and all end a minute after a kill', async () => {
     const { cluster, ports, cut } = await startCutCluster(1, { replicationFactor: 1 })
     const killed = new CassioClient({ contactPoints: cluster.contactPoints, ports })
     await cluster.run(killed.connect())
-    for (let i = 0; i < 8; i += 1) await cluster.run(takeCut(killed, ports))
+    const backup = { keepsTombstonesFor: REPOSITORY }
+    for (let i = 0; i < 6; i += 1) await cluster.run(takeCut(killed, ports))
+    await expect(cut()).rejects.toMatchObject({ code: 'CASSIO_UNAVAILABLE' })
+    for (let i = 0; i < 2; i += 1) await cluster.run(takeCut(killed, ports, backup))
     await cluster.run(killed.disconnect())
     const causes = [{ message: 'it is pinned for 8 other cuts' }]
-    await expect(cut()).rejects.toMatchObject({ causes })
+    await expect(cut(backup)).rejects.toMatchObject({ causes })
     await cluster.advance(PIN_IDLE_MS)
     await cut()
     await cluster.close()

@@ -78,7 +78,7 @@ export class CutAttempt {
   async run(to: string | undefined): Promise<ValidCut> {
     const { id } = this
     const { membership, wallMs } = this.parts
-    const prepared = await this.prepare()
+    const prepared = await this.prepare(to)
     const before = this.view
     const seats = [...prepared.keys()]
     const hold = (peer: CutPeer) => peer.hold({ id, to })
@@ -93,13 +93,13 @@ export class CutAttempt {
     return { takenAtMs, nodes, groups, provenMs: oldestProof(prepared, groups.length) }
   }
 
-  private async prepare(): Promise<ReadonlyMap<number, Prepared>> {
+  private async prepare(to: string | undefined): Promise<ReadonlyMap<number, Prepared>> {
     const { view } = this
     const live = view.everyone.filter((seat) => view.isLive(seat))
     for (const seat of view.everyone) {
       if (!live.includes(seat)) this.causes.set(seat, downCause(view, seat))
     }
-    const prepare = (peer: CutPeer) => peer.prepare({ epoch: view.map.epoch })
+    const prepare = (peer: CutPeer) => peer.prepare({ epoch: view.map.epoch, to })
     const prepared = await this.step(live, prepare, PREPARE_GRACE_MS, SLOW_STEP_MS)
     if (!this.isEnough(prepared)) throw this.tooFew('are ready')
     return prepared

@@ -4,13 +4,18 @@ import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/pee
 /** A node's part in a cut. */
 export interface CutPeer {
   /** Catches up with the map, and makes memory for a hold. Writes go on. */
-  prepare(call: { readonly epoch: number }): Promise<Prepared>
+  prepare(call: { readonly epoch: number } & Purpose): Promise<Prepared>
   /** Holds the store's commits, and pins it. */
-  hold(call: { readonly id: string; readonly to?: string | undefined }): Promise<Held>
+  hold(call: { readonly id: string } & Purpose): Promise<Held>
   /** @returns null if the hold has ended before, or has not begun yet. Its pin ends then. */
   release(call: { readonly id: string }): Promise<Released | null>
   page(call: CutPageParams): Promise<PackedPage>
   keep(call: CutKeepParams): Promise<null>
+}
+
+interface Purpose {
+  /** The repository of a backup. An export has none. */
+  readonly to?: string | undefined
 }
 
 export interface Prepared {

@@ -25,7 +25,9 @@ import { readPinnedPage, SKIPPED_CELLS_MAX } from './pinned-page'
 /** A hold may last 100 ms. The node ends it earlier, because timers can be late. */
 export const HOLD_LIMIT_MS = 80
 /** The most cuts for which a node keeps pins. A killed runner leaves one for a minute. */
-export const PINS_MAX = 8
+const PINS_MAX = 8
+/** Exports leave this many pins to backups. They may wait for a reader for days, and can scan. */
+const BACKUP_PINS = 2
 
 export interface CutReplicaParts {
   readonly store: CellStore
@@ -53,9 +55,9 @@ export class CutReplica implements CutPeer {
     this.skippedMax = tuningOf(parts.ports).threshold('cuts.skipped-cells', SKIPPED_CELLS_MAX, 20)
   }
 
-  async prepare({ epoch }: { readonly epoch: number }): Promise<Prepared> {
+  async prepare({ epoch, to }: Parameters<CutPeer['prepare']>[0]): Promise<Prepared> {
     const { store, membership, cutoffs } = this.parts
-    this.checkSpace()
+    this.checkSpace(to)
     await membership.reach(epoch, QUICK_STEP_MS)
     if (membership.epoch < epoch) {
       throw new CassioError('CASSIO_STALE_MAP', `it is still at epoch ${membership.epoch}`)
@@ -70,7 +72,7 @@ export class CutReplica implements CutPeer {
 
   async hold({ id, to }: Parameters<CutPeer['hold']>[0]): Promise<Held> {
     const { store, membership } = this.parts
-    this.checkSpace()
+    this.checkSpace(to)
     if (this.cuts.has(id)) throw new CassioError('CASSIO_INVALID', 'the cut has begun already')
     const cut: PinnedCut = { hold: undefined, idle: this.idleTimer(id) }
     this.cuts.set(id, cut)
@@ -118,10 +120,11 @@ export class CutReplica implements CutPeer {
     for (const id of this.cuts.keys()) this.end(id)
   }
 
-  private checkSpace(): void {
+  private checkSpace(to: string | undefined): void {
     if (this.isClosed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
-    if (this.cuts.size < PINS_MAX) return
-    throw new CassioError('CASSIO_OVERLOADED', `it is pinned for ${PINS_MAX} other cuts`)
+    const { size } = this.cuts
+    if (size < (to === undefined ? PINS_MAX - BACKUP_PINS : PINS_MAX)) return
+    throw new CassioError('CASSIO_OVERLOADED', `it is pinned for ${size} other cuts`)
   }
 
   private renew(id: string): PinnedCut | undefined {

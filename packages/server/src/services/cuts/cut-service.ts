@@ -104,6 +104,7 @@ export class CutService {
       provenMs: cut.provenMs,
       holds: [...cut.nodes.values()].map(({ tombstones }) => tombstones),
       lastEnd: backups?.holds?.find((hold) => hold.to === to)?.lastEnd,
+      reported: backups?.repositories.find((each) => each.to === to),
     })
     const answer = this.answerOf(id, cut, plan)
     ports.logger.info('cut', { to, nodes: cut.nodes.size, heldMs: Math.ceil(answer.heldMs) })

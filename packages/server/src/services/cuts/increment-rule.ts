@@ -1,4 +1,4 @@
-import { type HoldEnd, pack, unpack } from '@cassiopeia/protocol'
+import { type HoldEnd, pack, type RepositoryRecord, unpack } from '@cassiopeia/protocol'
 import { fieldsOf } from '../../cluster/topology/peer-interface'
 import type { Held } from './cut-peer'
 
@@ -13,6 +13,9 @@ import type { Held } from './cut-peer'
  * The increment must also find each tombstone above *P*. So all nodes that count must still have
  * the hold that they had at the previous cut, with a limit that is not above *P*. A limit only
  * rises, and a hold that has ended never comes back with the same epoch.
+ *
+ * All disks may have been put back from copies. The cluster then has the same id and holds, but the
+ * previous point is not part of its past. So the map must show traces of that point.
  */
 
 /** The base of the next increment. Clients save it as opaque bytes. */
@@ -34,6 +37,8 @@ export interface IncrementFacts {
   readonly holds: readonly Held['tombstones'][]
   /** Why a hold of the repository has last ended. */
   readonly lastEnd: HoldEnd | undefined
+  /** What the repository's runners have reported. */
+  readonly reported: RepositoryRecord | undefined
 }
 
 export interface IncrementPlan {
@@ -72,13 +77,16 @@ function whyFull(
   base: IncrementBase | undefined,
   holdEpoch: number,
   limitMs: number,
-  { clusterId, lastEnd }: IncrementFacts,
+  { clusterId, lastEnd, reported }: IncrementFacts,
 ): string | undefined {
   if (base?.clusterId !== clusterId) return 'the previous backup is not of this cluster'
   if (base.holdEpoch === 0) return 'the cluster could not keep its deletes for this repository'
   if (base.holdEpoch !== holdEpoch) return ENDS[lastEnd ?? 'lapse']
   if (base.sinceMs < limitMs) return 'the cluster keeps its deletes only since a later backup'
   if (base.sinceMs === 0) return UNPROVEN
+  // A chain's first cut raises the limit, and a runner reports each point that it has saved.
+  const isUnreported = reported !== undefined && (reported.takenAtMs ?? 0) < base.takenAtMs
+  if (limitMs === 0 || isUnreported) return 'the cluster has no record of the previous backup'
   return undefined
 }
 
