@@ -13,6 +13,8 @@ import { startSeaweed, testWithSeaweed } from './seaweed'
 
 const ADDRESS = 's3://acme/files'
 const CHUNKS = Buffer.from('\xff\0cassiopeia-files\0c', 'latin1')
+const CHUNK_BYTES = 65_536
+const OBJECT_BYTES = 32 * CHUNK_BYTES
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
@@ -43,11 +45,12 @@ testWithSeaweed(
   async () => {
     const { variables } = await startSeaweed(cleanup)
     Object.assign(process.env, variables)
-    const cluster = await Cluster.start(cleanup, { flags: ['--partition-bits', '10'] })
+    const flags = ['--partition-bits', '10', '--value-bytes-max', `${CHUNK_BYTES}`]
+    const cluster = await Cluster.start(cleanup, { nodes: 1, rf: 1, flags })
     const client = await cluster.client()
-    const restartWith = async (...flags: string[]) => {
+    const restartWith = async (...more: string[]) => {
       await cluster.killAll()
-      for (const node of cluster.nodes) node.flagsOfBuild = flags
+      for (const node of cluster.nodes) node.flagsOfBuild = more
       await cluster.startAll()
     }
     const untilChunks = (count: number) =>
@@ -57,13 +60,13 @@ testWithSeaweed(
           (await all(client.keys({ prefix: CHUNKS, keyEncoding: 'buffer' }))).length === count,
         90_000,
       )
-    const bytes = randomBytes(17 * 1024 * 1024 + 1)
+    const bytes = randomBytes(OBJECT_BYTES + 2 * CHUNK_BYTES + 1)
     const { key } = await client.files.put(bytes, { references: 3 })
     await restartWith('--files', ADDRESS)
     await untilChunks(0)
     const bucket = openBucket(ADDRESS, nodePortsWithHttp(), { variables })
     const sizes = (await all(bucket.list(''))).map((object) => object.bytes).sort((a, b) => b - a)
-    expect(sizes).toEqual([16 * 1024 * 1024, 1024 * 1024 + 1])
+    expect(sizes).toEqual([OBJECT_BYTES, 2 * CHUNK_BYTES + 1])
 
     for (const release of ['641741d', 'f8d857f6'] as const) {
       const { sdk } = await unpackReleased(await cleanup.directory(), release)
@@ -74,9 +77,9 @@ testWithSeaweed(
       await earlier.files.delete(key)
       expect(hashOf(await buffer((await earlier.files.get(key))!.content))).toBe(key)
     }
-    const [start, end] = [16 * 1024 * 1024 - 10, 16 * 1024 * 1024 + 10]
+    const [start, end] = [OBJECT_BYTES - 10, OBJECT_BYTES + 10]
     const headers = { Range: `bytes=${start}-${end - 1}` }
-    const answer = await fetch(`http://${cluster.addresses[1]}/v1/files/${key}`, { headers })
+    const answer = await fetch(`http://${cluster.addresses[0]}/v1/files/${key}`, { headers })
     expect(Buffer.from(await answer.arrayBuffer())).toEqual(bytes.subarray(start, end))
     const folder = await cleanup.directory()
     const run = (...args: string[]) =>
@@ -84,7 +87,7 @@ testWithSeaweed(
     expect(await run('files', '--save', folder)).toMatchObject({ code: 0 })
     expect(hashOf(readFileSync(join(folder, key)))).toBe(key)
     await until('status counts the file', async () =>
-      (await run('status')).stdout.includes(`large files in ${ADDRESS}: 1 (17`),
+      (await run('status')).stdout.includes(`large files in ${ADDRESS}: 1 (2`),
     )
 
     await restartWith('--files', 'local')

@@ -1,4 +1,4 @@
-import { CassioError, FILE_KEY_PREFIX } from '@cassiopeia/protocol'
+import { CassioError, COPY_KEY_PREFIX, FILE_KEY_PREFIX } from '@cassiopeia/protocol'
 
 /**
  * The keys under which files are stored: `FILE_KEY_PREFIX`, a letter for the kind of record, and an
@@ -26,7 +26,7 @@ export const FILES_PREFIX: Buffer = keyOf('f')
 /** Records of uploads. */
 export const UPLOADS_PREFIX: Buffer = keyOf('u')
 /** Records of copies in a bucket, current and retired ones. */
-export const COPIES_PREFIX: Buffer = keyOf('b')
+export const COPIES_PREFIX: Buffer = COPY_KEY_PREFIX
 /** This key exists while there may be uploads. */
 export const HAS_UPLOADS_KEY: Buffer = keyOf('m')
 
@@ -69,12 +69,12 @@ export function listKey(upload: Buffer, number: number): Buffer {
 
 /** The record of the upload's current copy in a bucket. */
 export function copyKey(upload: Buffer): Buffer {
-  return keyOf('b', upload)
+  return Buffer.concat([COPIES_PREFIX, upload])
 }
 
 /** The record of a copy that no file needs any more. */
 export function retiredKey(upload: Buffer, copy: Buffer): Buffer {
-  return keyOf('b', upload, copy)
+  return Buffer.concat([COPIES_PREFIX, upload, copy])
 }
 
 /** The chunk that a key names. */

@@ -282,6 +282,7 @@ export {
   tagByContent,
 } from './cells/given-stamp'
 export {
+  COPY_KEY_PREFIX,
   FILE_KEY_PREFIX,
   HIDDEN_KEYS,
   isTransactionRecord,

@@ -41,6 +41,7 @@ export async function openPoint(
     valueBytesMax: manifests.reduce((most, each) => Math.max(most, each.valueBytesMax), 0),
     records: () => merged.records(),
     cells: (options) => merged.cells(options),
+    hasFilesInPlace: manifests.some(({ inPlaceCount }) => inPlaceCount > 0),
     isInPlace: (upload) => fileOf(upload)?.isInPlace === true,
     chunksOf: (upload) => {
       invariant(hasFile(upload), 'only a saved file is read')

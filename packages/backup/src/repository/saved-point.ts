@@ -21,6 +21,8 @@ export interface SavedPoint extends CellSource, Moment {
    * damaged in the cluster.
    */
   hasFile(upload: Buffer): boolean
+  /** Whether `isInPlace` holds for any file of the chain. */
+  readonly hasFilesInPlace: boolean
   /** Whether the content of this file was left in the cluster's own bucket. */
   isInPlace(upload: Buffer): boolean
   /**

@@ -44,6 +44,13 @@ export function checkMayRestoreUsers({ permissions, isOpen }: Caller, point: Sav
   throw new CassioError('CASSIO_FORBIDDEN', `${has}, and only root may restore users`, { advice })
 }
 
+/** @throws CassioError CASSIO_FORBIDDEN. */
+export function checkMayLinkFiles({ permissions }: Caller, point: SavedPoint): void {
+  if (permissions.isRoot || !point.hasFilesInPlace) return
+  const message = 'the backup has left files in a bucket, and only root may point nodes to one'
+  throw new CassioError('CASSIO_FORBIDDEN', message, { advice: 'Log in with --secret-file.' })
+}
+
 /** @throws CassioError CASSIO_REFUSED. */
 export function checkLevel(map: { readonly featureLevel?: number }, point: SavedPoint): void {
   const level = featureLevelOf(map)

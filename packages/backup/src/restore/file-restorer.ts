@@ -1,5 +1,6 @@
 import {
   aliasKey,
+  chunkKey,
   decodeCopy,
   decodeFile,
   encodeFile,
@@ -31,6 +32,8 @@ const FACTS = ['name', 'type', 'references', 'storedAtMs'] as const
 export class FileRestorer {
   private readonly store: FileStore
   private readonly files: Files
+  /** Whether the nodes have failed to reach a bucket. */
+  private isBucketDown = false
 
   /**
    * @param restoreId The same for all runs of one restore, so that they continue an upload.
@@ -66,13 +69,14 @@ export class FileRestorer {
     return found === undefined ? 'added' : 'changed'
   }
 
-  /** Deletes a file, however often it was uploaded. */
-  async remove(sha256: Buffer): Promise<void> {
+  /** Takes back this many uploads of a file; by default all, which deletes it. */
+  async remove(sha256: Buffer, uploads = Number.POSITIVE_INFINITY): Promise<void> {
     const key = fileKey(sha256)
     await this.store.change([key], ([found]) => {
       const record = found && decodeFile(found)
       const isShared = record !== undefined && record.references > 1
-      const changes = isShared ? [{ key, value: encodeFile({ ...record, references: 1 }) }] : []
+      const references = Math.max(1, (record?.references ?? 0) - uploads + 1)
+      const changes = isShared ? [{ key, value: encodeFile({ ...record, references }) }] : []
       return { changes, result: undefined }
     })
     await this.files.remove({ hash: 'sha256', digest: sha256 })
@@ -154,7 +158,26 @@ export class FileRestorer {
     }
     const { clusterId } = this.target.client.clusterMap()
     const outcome = await linkFile(store, clusterId, sha256, record, decodeCopy(copy))
-    return ({ linked: 'added', exists: 'unchanged', gone: 'gone' } as const)[outcome]
+    if (outcome !== 'linked') return outcome === 'exists' ? 'unchanged' : 'gone'
+    if (!(await this.lacksObjects(record))) return 'added'
+    // A client may have uploaded the same file meanwhile.
+    await this.remove(sha256, record.references)
+    return 'gone'
+  }
+
+  /**
+   * The cluster that wrote a file's objects may have deleted them, which begins with the first one.
+   * A bucket that does not answer proves nothing, and must not hold up the restore of the keys.
+   */
+  private async lacksObjects({ upload }: FileRecord): Promise<boolean> {
+    if (this.isBucketDown) return false
+    try {
+      await this.store.read(chunkKey(upload, 0), 'most')
+    } catch (error) {
+      if ((error as CassioError).code === 'CASSIO_CORRUPT') return true
+      this.isBucketDown = true
+    }
+    return false
   }
 }
 

@@ -11,7 +11,14 @@ import type { Scratch } from '../cells/scratch'
 import { FenceWriter } from '../contents/fence-writer'
 import type { SavedPoint } from '../repository/saved-point'
 import { type Changes, changesAnything, replacesAnything } from './changes'
-import { type Caller, checkGrants, checkLevel, checkMayRestoreUsers, lackOfSpace } from './checks'
+import {
+  type Caller,
+  checkGrants,
+  checkLevel,
+  checkMayLinkFiles,
+  checkMayRestoreUsers,
+  lackOfSpace,
+} from './checks'
 import { chooseStart, type Start } from './choose-start'
 import { type PassParts, RestorePass } from './restore-pass'
 import { formatPosition, ProgressReporter, parsePosition, sendReport } from './restore-record'
@@ -159,6 +166,7 @@ class RestoreRun {
     const withUsers = prefix.length === 0 && options.skipsUsers !== true && users.length > 0
     checkLevel(target.client.clusterMap(), point)
     if (withUsers) checkMayRestoreUsers(caller, point)
+    if (prefix.length === 0) checkMayLinkFiles(caller, point)
 
     const position = resumed ?? {
       restoreId: earlier?.restoreId ?? this.id,

@@ -61,7 +61,7 @@ export function decodeCopy(bytes: Buffer): CopyRecord {
   ) as readonly [string, string, Buffer, Buffer, Buffer, ...Six<number>]
   const [phaseNumber, next, retiredAtMs] = state
   const phase = PHASES[phaseNumber]
-  // Clients can write this record, and it decides which objects a node asks for.
+  // A restore writes this record, and it decides which objects a node asks for.
   const isIntact =
     address.startsWith('s3://') &&
     /^[\w-]{1,64}$/.test(clusterId) &&

@@ -1,4 +1,4 @@
-import { FILE_KEY_PREFIX, OWN_KEY_PREFIX } from '../cells/hidden-keys'
+import { COPY_KEY_PREFIX, FILE_KEY_PREFIX, OWN_KEY_PREFIX } from '../cells/hidden-keys'
 import type { Category, GrantKind, User } from './cluster-access'
 import { beginsWith, PrefixSet } from './prefix-set'
 
@@ -27,7 +27,7 @@ const EVERY = PrefixSet.ALL.prefixes
  * permissions.
  *
  * No grant of keys covers the cluster's own keys. Those of files need the abilities for files, and
- * all others are for the root user alone.
+ * all others are for the root user alone. So is writing a key with `COPY_KEY_PREFIX`.
  */
 export class Permissions {
   static readonly NONE = new Permissions(NOTHING)
@@ -145,6 +145,7 @@ export class Permissions {
     to: number,
   ): boolean {
     if (!beginsWith(bytes, from, to, OWN_KEY_PREFIX)) return keys.has(bytes, from, to)
+    if (ofFiles === 'write-files' && beginsWith(bytes, from, to, COPY_KEY_PREFIX)) return false
     return beginsWith(bytes, from, to, FILE_KEY_PREFIX) && this.has(ofFiles)
   }
 }

@@ -7,6 +7,11 @@ import type { KeyBounds, KeySpan } from './key-span'
  * prefix selects nothing else.
  */
 export const FILE_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-files\0', 'latin1')
+/**
+ * The prefix of the records of files in a bucket. Nodes read and delete the objects that these
+ * name with their own credentials, so only root may write them.
+ */
+export const COPY_KEY_PREFIX: Buffer = Buffer.concat([FILE_KEY_PREFIX, Buffer.from('b')])
 /** The prefix of the records and heartbeats of leases. They are hidden like the parts of files. */
 export const LEASE_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-leases\0', 'latin1')
 /** The prefix of the records of transactions. Scans leave them out, whatever their prefix. */

@@ -1,6 +1,7 @@
 import {
   type AuditEntry,
   CassioError,
+  COPY_KEY_PREFIX,
   checkNotColocated,
   endOfToken,
   FILE_KEY_PREFIX,
@@ -142,7 +143,7 @@ export class Login {
   refuse(given: Need, what: string, name?: Uint8Array): CassioError {
     if (this.ended !== undefined) return this.ended
     const isFile = name !== undefined && FILE_KEY_PREFIX.equals(name.subarray(0, FILE_BYTES))
-    const need = isFile ? (given === 'read' ? 'read-files' : 'write-files') : given
+    const need = isFile ? needOfFileKey(given, name) : given
     const key = name === undefined || isFile ? undefined : keyText(name)
     this.note('refusal', what, { ...(key !== undefined && { key }), need }, 'CASSIO_FORBIDDEN')
     const isToken = this.principal.method === 'token' || this.principal.method === 'http-token'
@@ -196,6 +197,11 @@ export class Login {
 }
 
 const FILE_BYTES = FILE_KEY_PREFIX.length
+
+function needOfFileKey(given: Need, key: Uint8Array): Need {
+  if (given === 'read') return 'read-files'
+  return COPY_KEY_PREFIX.equals(key.subarray(0, COPY_KEY_PREFIX.length)) ? 'root' : 'write-files'
+}
 
 export function unauthorized(message: string): CassioError {
   const advice = 'Check the user, and its password or token. `cassio users` lists the users.'

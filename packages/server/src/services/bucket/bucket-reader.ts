@@ -27,6 +27,9 @@ const READERS_MAX = 8
 const TIME_SHARE = 0.9
 /** Wrong bytes may have been damaged on their way, so they are fetched once more. */
 const FETCHES_MAX = 2
+const BORROWED =
+  'The file was restored in place, and the cluster that wrote its objects deletes them ' +
+  'after --files-keep once it no longer needs them'
 
 export interface BucketReaderParts {
   /** Its reads ask only the replicas. */
@@ -34,6 +37,7 @@ export interface BucketReaderParts {
   /** Limits the chunks that are on their way from buckets. */
   readonly budget: RequestBudget
   readonly signal: AbortSignal
+  clusterId(): string
   nowMs(): number
   bucketAt(address: string): Bucket
   /** Called after each request for a chunk, with its error if it has failed. */
@@ -133,7 +137,11 @@ export class BucketReader {
           onFetched(length)
           return bytes
         }
-        if (attempt === FETCHES_MAX) throw damaged(`${address}/${name}`, bytes === undefined)
+        if (attempt < FETCHES_MAX) continue
+        const object = `${address}/${name}`
+        if (bytes !== undefined) throw damaged(`${object} has wrong bytes`)
+        if (copy.clusterId === this.parts.clusterId()) throw damaged(`${object} is missing`)
+        throw damaged(`${object} is missing. ${BORROWED}`)
       }
     } catch (cause) {
       if (signal.aborted) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
@@ -147,9 +155,8 @@ export class BucketReader {
   }
 }
 
-function damaged(object: string, isMissing: boolean): CassioError {
-  const message = `a part of the file cannot be read: ${object} ${isMissing ? 'is missing' : 'has wrong bytes'}`
-  return new CassioError('CASSIO_CORRUPT', message, {
+function damaged(reason: string): CassioError {
+  return new CassioError('CASSIO_CORRUPT', `a part of the file cannot be read: ${reason}`, {
     advice: 'Put that object back, or upload the same file once more.',
   })
 }

@@ -1,3 +1,4 @@
+// biome-ignore lint/style/noRestrictedImports: it only sets a limit, and reaches nothing outside
 import { setMaxListeners } from 'node:events'
 import type { Bucket } from '@cassiopeia/bucket'
 import { type Ports, Sleeper, tuningOf } from '@cassiopeia/env'
@@ -93,7 +94,8 @@ export class BucketService {
     const budget = new RequestBudget(readBytes, ports.timers, nowMs)
     const store = new ReplicaFileStore(node)
     const onFetched = (bytes: number, error?: CassioError) => this.onFetched(bytes, error)
-    this.reader = new BucketReader({ store, budget, signal, nowMs, bucketAt, onFetched })
+    const clusterId = () => node.view.map.clusterId
+    this.reader = new BucketReader({ store, budget, signal, clusterId, nowMs, bucketAt, onFetched })
     this.agreement = wanted && new SettingAgreement({ ...parts, wanted, signal, bucketAt })
     this.sleeper = new Sleeper(ports.timers)
     this.fileBytesMin = tuningOf(ports).threshold('files.bucket-bytes', FILE_BYTES_MIN, 1)

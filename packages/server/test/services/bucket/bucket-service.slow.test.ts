@@ -27,8 +27,8 @@ class World {
     Object.assign(cluster.simulation.variables, this.s3.variables)
   }
 
-  async restart(options: Partial<NodeOptions>, indexes = [0, 1, 2]): Promise<void> {
-    for (const index of indexes) {
+  async restart(options: Partial<NodeOptions>, indexes?: number[]): Promise<void> {
+    for (const index of indexes ?? this.cluster.contactPoints.keys()) {
       await this.cluster.run(this.cluster.restart(index, options))
       await this.cluster.advance(2_000)
     }
@@ -58,7 +58,7 @@ class World {
   /** Uploads the file, and waits until it lies in the bucket. */
   async moveOut(): Promise<void> {
     await this.cluster.run(this.client.files.put(CONTENT))
-    await this.restart({ files: FILES, filesKeep: '1m' })
+    await this.restart({ files: FILES, filesKeep: '5s' })
     await this.until(() => this.status.files?.progress?.files === 1)
   }
 
@@ -71,8 +71,12 @@ class World {
   }
 }
 
-function withWorld(body: (world: World) => Promise<void>, node = {}): Promise<unknown> {
-  const options = { node: { valueBytesMax: 65_536, partitionBits: 10, ...node } }
+function withWorld(
+  nodes: number,
+  body: (world: World) => Promise<void>,
+  node = {},
+): Promise<unknown> {
+  const options = { nodes, node: { valueBytesMax: 65_536, partitionBits: 10, ...node } }
   return withCluster(options, async (cluster) => {
     await body(new World(cluster, await connectClient(cluster)))
     expect(cluster.fatalErrors).toEqual([])
@@ -81,7 +85,7 @@ function withWorld(body: (world: World) => Promise<void>, node = {}): Promise<un
 
 describe('files in a bucket', () => {
   test('files in a bucket: out, read through all doors, deleted, and gone later', async () => {
-    await withWorld(async (world) => {
+    await withWorld(3, async (world) => {
       const { cluster, client, s3 } = world
       await cluster.run(client.files.put('x'.repeat(512 * 1024 - 1)))
       await world.moveOut()
@@ -110,15 +114,15 @@ describe('files in a bucket', () => {
   })
 
   test('files in a bucket: flags that differ or are dropped: the setting stays', async () => {
-    await withWorld(async (world) => {
+    await withWorld(2, async (world) => {
       const { cluster, s3 } = world
       await world.moveOut()
-      await world.restart({ files: 'local' }, [0, 1])
+      await world.restart({ files: 'local' }, [0])
       await world.until(() => world.problems.includes('--files local --files-keep 30d is not in'))
-      expect(world.problems).toContain(`cannot use the bucket: ${cluster.contactPoints[2]}`)
+      expect(world.problems).toContain(`cannot use the bucket: ${cluster.contactPoints[1]}`)
       await world.restart({})
       expect(world.problems).toContain(`it has no --files, so it reads files from ${FILES}`)
-      expect(world.status.files).toMatchObject({ address: FILES, keepMs: 60_000 })
+      expect(world.status.files).toMatchObject({ address: FILES, keepMs: 5_000 })
       expect([await world.chunks(), await world.get()]).toEqual([0, KEY])
       await world.restart({ files: 's3://acme/other/', filesKeep: '1s' })
       const isMoved = () => [...s3.objects.keys()].every((key) => key.startsWith('other/'))
@@ -131,7 +135,7 @@ describe('files in a bucket', () => {
   })
 
   test('files in a bucket: it is down, slow or wrong: clear errors, and uploads go on', async () => {
-    await withWorld(async (world) => {
+    await withWorld(1, async (world) => {
       const { cluster, client, s3 } = world
       await world.moveOut()
       const cases = [
@@ -161,6 +165,7 @@ describe('files in a bucket', () => {
 
   test('files in a bucket: it does not exist, or the level is held back: nothing moves', async () => {
     await withWorld(
+      1,
       async (world) => {
         await world.restart({ files: 's3://typo/files' }, [0])
         await world.until(() => world.problems.includes('it cannot use its --files'))

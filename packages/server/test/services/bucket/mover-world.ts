@@ -107,6 +107,7 @@ export class MoverWorld {
       store,
       budget: new RequestBudget(2 ** 30, undefined as never, () => 0),
       signal: new AbortController().signal,
+      clusterId: () => this.clusterId,
       nowMs: () => 0,
       bucketAt: (address) => this.bucketAt(address, gate),
       onFetched: () => {},
