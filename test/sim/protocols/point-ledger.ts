@@ -1,8 +1,5 @@
 import type { Outcome, Scene } from './scene'
 
-/** Under contention a transaction may run out of time, also where no cut is taken. */
-const LOST_TO_OTHERS = /other clients have changed its keys/
-
 /** One call that changes something. */
 export interface Change {
   readonly invokeMs: number
@@ -43,7 +40,7 @@ export class PointLedger {
     const { outcome, error } = await scene.attempt(what, call)
     change.outcome = outcome
     if (outcome === 'ok') change.ackMs = scene.nowMs
-    else if (scene.isCalm && !LOST_TO_OTHERS.test(error!)) {
+    else if (scene.isCalm) {
       scene.wrong('backup-disturbs', `${what}: ${error}`)
     }
   }

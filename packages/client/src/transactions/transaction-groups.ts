@@ -206,6 +206,8 @@ export class TransactionGroups {
     await this.commit(prepared)
     timer.cancel()
     end()
+    // A slow commit has ended its group before it put the transactions back.
+    this.scheduleStart()
   }
 
   private async runGroup({ jobs }: Group<TransactionJob>): Promise<Prepared> {

@@ -30,6 +30,8 @@ export class ModelStore {
   /** Called when a commit arrives; may throw. */
   onCommit: (params: TransactionParams) => void = () => {}
   onRead: (name: string) => Promise<void> | undefined = () => undefined
+  /** How much longer the next commit is on its way. */
+  nextCommitDelayMs = 0
   private version = 0
   private readonly random: KeyedRandom
 
@@ -65,6 +67,9 @@ export class ModelStore {
     options: CallOptions,
   ): Promise<TransactionAnswer> {
     this.commits.push(params)
+    const delayMs = this.nextCommitDelayMs
+    this.nextCommitDelayMs = 0
+    if (delayMs > 0) await this.simulation.sleep(delayMs)
     await this.travel(options)
     if (this.happens(this.faults.refused)) throw new CassioError('CASSIO_UNAVAILABLE', 'refused')
     const isLost = this.happens(this.faults.lost)

@@ -181,6 +181,16 @@ test('the answer to a group is lost: writers get one error, and readers retry', 
   expect(await valueAt(shop, 'n')).toBe(1)
 })
 
+test('a slow commit that loses to another client: runs again, though nothing else happens', async () => {
+  const { simulation, store, groups } = open()
+  store.nextCommitDelayMs = 1_500
+  const slow = groups.run(add('n'), TIMEOUT_MS, undefined)
+  await simulation.advance(100)
+  const other = store.client(simulation.process('other'))
+  expect(await simulation.run(other.run(add('n'), TIMEOUT_MS, undefined))).toBe(1)
+  expect(await simulation.run(slow)).toBe(2)
+})
+
 test('one transaction of a group cannot commit: the others do', async () => {
   const shop = open()
   const { simulation, store, groups } = shop
