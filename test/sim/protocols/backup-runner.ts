@@ -12,7 +12,7 @@ const FULL_SHARE = 0.1
 const SLOW_SHARE = 0.3
 const SLOW_MS_MAX = 1_500
 
-/** What a restore of a point would write. Values that expire count as removed. */
+/** The data that a restore of a point would write. Values that expire count as removed. */
 export interface RestoredPoint extends CutTime {
   readonly name: string
   readonly heldMs: number

@@ -42,7 +42,7 @@ export interface CellPage {
   readonly lastPartition: number
 }
 
-/** What is known about the moment of a cut, besides its cells. */
+/** The facts about the moment of a cut, besides its cells. */
 export interface Moment {
   readonly clusterId: string
   /** The cluster's clock when the stores were held. It names the point, and orders no writes. */

@@ -1,11 +1,11 @@
 import type { StoredValue } from '@cassiopeia/client'
 import type { FileRecord } from '@cassiopeia/files'
 
-/** What users have stored, as `readContents` returns it. */
+/** The users' data, as `readContents` returns it. */
 export type ContentPart = KeysPart | CollectionPart | FilesPart
 
 interface Part {
-  /** As `ContentsOptions.after`, it continues behind this part. It fits only the same cells. */
+  /** Pass it as `ContentsOptions.after` to go on after this part. It fits only the same cells. */
   readonly position: string
   /** Roughly how much of the cells has been read, from 0 to 1. */
   readonly share: number
@@ -17,7 +17,7 @@ export interface KeysPart extends Part {
   readonly keys: readonly SavedKey[]
 }
 
-/** What every key has besides its value. */
+/** The fields of every key besides its value. */
 export interface KeyFacts {
   readonly key: Buffer
   /** Undefined if the value never expires. */

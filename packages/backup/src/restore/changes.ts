@@ -1,16 +1,16 @@
-/** What a restore does to one key, file or user. */
+/** The effect of a restore on one key, file or user. */
 export type Change = 'added' | 'changed' | 'deleted' | 'unchanged'
 
 export type Counts = Record<Change, number>
 
-/** What a restore would do, or what one of its runs has done. */
+/** The changes that a restore would make, or that one of its runs has made. */
 export interface Changes {
   readonly keys: Counts
   readonly files: Counts
   readonly users: Counts
   /** The size of the keys, values and files that are written. */
   bytes: number
-  /** What the point has, but a restore does not write. */
+  /** The parts of the point that a restore does not write. */
   readonly leftOut: {
     /** Keys that have expired. */
     expired: number

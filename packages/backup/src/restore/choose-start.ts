@@ -32,7 +32,7 @@ export type Start =
   /** A restore has ended in this cluster, and this one was only for a new cluster. */
   | { readonly do: 'nothing'; readonly ended: RestoreRecord }
   | { readonly do: 'continue'; readonly record: RestoreRecord }
-  /** As 'continue', but from the beginning of the record's point. */
+  /** Like 'continue', but from the beginning of the record's point. */
   | { readonly do: 'repeat'; readonly record: RestoreRecord }
   | { readonly do: 'begin' }
   /** Another partial restore is running, and keeps the only record for those. */

@@ -12,7 +12,7 @@ import type { Mode } from './changes'
 import type { Checkpoint } from './contents-writer'
 import type { Target } from './target'
 
-/** What a later run needs to continue a restore. */
+/** The state from which a later run continues a restore. */
 export interface Position extends Checkpoint, Pick<Mode, 'isBlind'> {
   readonly restoreId: string
 }

@@ -9,7 +9,7 @@ export const CHAIN_MS = (24 * 60 - 10) * 60_000
 /** The points of a day at one a minute. A restore has to merge them all. */
 export const CHAIN_POINTS_MAX = 1_440
 
-/** What the next point of a cluster builds on. */
+/** The basis of a cluster's next point. */
 export interface Base {
   /** The number of a new chain. */
   readonly chainNumber: number

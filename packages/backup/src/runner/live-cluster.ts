@@ -1,7 +1,7 @@
 import type { Cut, CutOptions } from '../cut/cut'
 import type { ReportedBackup } from '../state/backup-state'
 
-/** What the runner needs of the cluster that it backs up. */
+/** The runner's port to the cluster that it backs up. */
 export interface LiveCluster {
   /** Connects, unless that has succeeded before. @returns the cluster's id. */
   connect(): Promise<string>

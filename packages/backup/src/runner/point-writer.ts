@@ -44,7 +44,7 @@ export interface LeftOut {
   readonly damaged: string[]
 }
 
-/** What the repository has already. It is only asked if the cut has large files. */
+/** The repository's present copies. It is only asked if the cut has large files. */
 export interface EarlierFiles {
   /** The files that the earlier points of the chain name. */
   inChain(): Promise<ReadonlyMap<string, SavedFile>>

@@ -305,7 +305,7 @@ describe(`restore (seed ${SEED})`, () => {
       await client.files.put('surplus')
       await client.access.setPassword('shop', { password: 'changed' })
       await client.access.addUser('later')
-      // As after a loss of replicas.
+      // The same happens after a loss of replicas.
       for await (const { key, name } of client.files.list()) {
         if (name !== 'large') continue
         const { upload } = decodeFile((await client.get(fileKey(Buffer.from(key, 'hex'))))!)

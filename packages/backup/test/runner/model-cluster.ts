@@ -40,7 +40,7 @@ function chunksIn(content: Buffer): Buffer[] {
   return Array.from({ length }, (_, i) => content.subarray(i * CHUNK_BYTES, (i + 1) * CHUNK_BYTES))
 }
 
-/** What a cut had. */
+/** The contents of a cut. */
 export interface Snapshot {
   readonly cells: readonly Buffer[]
   readonly files: readonly ModelFile[]

@@ -44,7 +44,7 @@ export interface S3Request<Result> {
   /** The size of the largest right answer, and of the usual one. */
   readonly bytesMax: number
   readonly bytesExpected: number
-  /** What the request does, for messages: "read s3://…". */
+  /** The request's purpose, for messages: "read s3://…". */
   readonly action: string
   /** Returns undefined for an error, and for a success that cannot be right. */
   accept(response: HttpClientResponse): { readonly result: Result } | undefined

@@ -4,7 +4,7 @@ import { isRegion } from './failures'
 
 export type Variables = Readonly<Record<string, string | undefined>>
 
-/** What AWS's usual environment variables say. */
+/** The settings in AWS's usual environment variables. */
 export interface S3Settings {
   /** Another server than Amazon's. */
   readonly endpoint: URL | undefined

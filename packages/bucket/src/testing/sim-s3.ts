@@ -7,7 +7,7 @@ import {
   type Simulation,
 } from '@cassiopeia/env'
 
-/** What goes wrong. Numbers from 0 to 1 are the share of requests that it happens to. */
+/** The faults. Numbers from 0 to 1 are the share of requests that it happens to. */
 export interface S3Faults {
   /** Connections are refused. */
   isDown?: boolean

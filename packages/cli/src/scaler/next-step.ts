@@ -1,6 +1,6 @@
 import type { MemberRole, MembersRequest } from '@cassiopeia/protocol'
 
-/** What the scaler knows in one round. */
+/** The scaler's input for one round. */
 export interface Observation {
   /** The name of the StatefulSet. Its pods are NAME-0, NAME-1 and so on. */
   readonly name: string

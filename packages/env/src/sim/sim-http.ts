@@ -6,7 +6,7 @@ import type { Scheduler } from './scheduler'
 /** How long a request or a response is on its way. */
 const LATENCY_MS = 1
 
-/** What a simulated server knows besides the request. */
+/** A simulated server's input besides the request. */
 export interface SimHttpContext {
   /** The name of the process that sent the request. */
   readonly from: string

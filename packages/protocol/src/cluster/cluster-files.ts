@@ -25,7 +25,7 @@ export interface FilesProgress {
   readonly keptBytes: number
 }
 
-/** What a node with the option `files` reports about it. */
+/** The report of a node that has the option `files`. */
 export interface FilesLoad {
   /** The setting of its options, once it has found that the bucket works. */
   readonly offer?: FilesSetting

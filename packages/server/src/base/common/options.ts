@@ -753,7 +753,7 @@ export type NodeSettings = {
 } & {
   /** Whether the node keeps its options after a lost disk, and then replaces its former self. */
   readonly replacesItself: boolean
-  /** What `files` and `filesKeep` ask for. The cluster map has the setting that is in effect. */
+  /** The setting that `files` and `filesKeep` ask for. The cluster map has the one in effect. */
   readonly filesSetting: FilesSetting | undefined
   readonly memory: MemoryPlan
   /** `outputBytesMax` before a small total lowers it. See `LinkLimits`. */

@@ -37,7 +37,7 @@ export interface IncrementFacts {
   readonly holds: readonly Held['tombstones'][]
   /** Why a hold of the repository has last ended. */
   readonly lastEnd: HoldEnd | undefined
-  /** What the repository's runners have reported. */
+  /** The reports of the repository's runners. */
   readonly reported: RepositoryRecord | undefined
 }
 

@@ -5,7 +5,7 @@ import { joined, makeMap, makeMember } from './support'
 
 const idOf = (name: string) => makeMember(name).id
 
-/** What node a does with its last map `own`, when the cluster has these members by now. */
+/** Returns node a's decision for its last map `own`, when the cluster has these members by now. */
 function verdict(own: ClusterMap, names: string, now: Partial<ClusterMap> = {}, more = {}) {
   const { isMoving = false, hasHandedOver = false } = more as Record<string, boolean>
   const map = { ...makeMap(names, 1), clusterId: own.clusterId, epoch: 9, ...now }
