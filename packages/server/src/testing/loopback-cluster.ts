@@ -1,4 +1,10 @@
-import { nodePortsWithHttp, type Ports, silentLogger, temporaryDirectory } from '@cassiopeia/env'
+import {
+  type Logger,
+  nodePortsWithHttp,
+  type Ports,
+  silentLogger,
+  temporaryDirectory,
+} from '@cassiopeia/env'
 import { CassioError, formatAddress } from '@cassiopeia/protocol'
 import type { NodeOptions } from '../base/common/options'
 import type { Node } from '../node/node'
@@ -162,7 +168,7 @@ export class LoopbackCluster {
       listen: this.contactPoints[index]!,
       ...(index < this.founders.length ? { members: this.founders } : { join: this.founders }),
       dataDirectory: `${this.directory.path}/${index}`,
-      ports: this.ports,
+      ports: { ...this.ports, logger: quietLogger() },
       onFatal: () => {
         this.nodes[index] = undefined
       },
@@ -179,4 +185,11 @@ async function freeAddresses(count: number, { network }: Ports): Promise<string[
   )
   await Promise.all(listeners.map((listener) => listener.close()))
   return listeners.map((listener) => formatAddress(listener.address))
+}
+
+/** Writes nothing at any level, but has one, so that a tested program may call `logLevel`. */
+function quietLogger(): Logger {
+  const levelControl = { usual: 'silent', level: 'silent' } as const
+  const logger: Logger = { ...silentLogger, levelControl: { ...levelControl }, child: () => logger }
+  return logger
 }
