@@ -83,6 +83,41 @@ function printChanges(title, changes, sizes) {
   })
 }
 
+/** Like `printChanges`, for keyspaces of several factors that share one table. */
+function printSlotOrder(title, changes, factors) {
+  console.log(`\n${title}`)
+  console.log('factor  fullest  emptiest  moved/minimum: worst, all')
+  const results = factors.map(() => [])
+  let table
+  let slowestMs = 0
+  for (const members of changes) {
+    const uses = factors.map((factor) => ({ factor, before: table?.firstSlots(factor) }))
+    const started = performance.now()
+    const after = placement.nextSharedPlacement(uses, members, OPTIONS.partitionBits)
+    slowestMs = Math.max(slowestMs, performance.now() - started)
+    uses.forEach(({ factor, before }, at) => {
+      if (before === undefined) return
+      const first = after.firstSlots(factor)
+      const least = placement.minimumMovement(before, members, first)
+      const moved = placement.movement(before, first)
+      results[at].push({ ...placement.balance(first, members), moved, least })
+    })
+    table = after
+  }
+  factors.forEach((factor, at) => {
+    const all = (figure) => results[at].map(figure)
+    const sum = (figure) => all(figure).reduce((total, each) => total + each)
+    const figures = [
+      Math.max(...all((r) => r.fullest)),
+      Math.min(...all((r) => r.emptiest)),
+      Math.max(...all((r) => r.moved / Math.max(1, r.least))),
+      sum((r) => r.moved) / sum((r) => r.least),
+    ]
+    console.log(`${factor}       ${figures.map((figure) => figure.toFixed(4)).join('   ')}`)
+  })
+  console.log(`slowest change: ${slowestMs.toFixed(0)} ms`)
+}
+
 function printNanoseconds(name, inputs, operation) {
   const rounds = 1_000
   let best = Number.POSITIVE_INFINITY
@@ -104,6 +139,13 @@ printChanges(
   `100 random joins and leaves, 10 to 60 nodes, seed ${SEED}`,
   joinsAndLeaves(membersOf(130), { start: 25, least: 10, most: 60, count: 100 }),
   [],
+)
+printSlotOrder('factors that share a table, joins from 5 to 50', joins(membersOf(50), 5), [1, 3, 5])
+printSlotOrder('the same in 3 racks, 6 to 50', joins(membersOf(50, 3), 6), [1, 2, 3])
+printSlotOrder(
+  `the same for 50 random joins and leaves, 6 to 30 nodes, seed ${SEED}`,
+  joinsAndLeaves(membersOf(80), { start: 12, least: 6, most: 30, count: 50 }),
+  [1, 3, 5],
 )
 
 const strings = Array.from({ length: 1_000 }, (_, i) => `user:profile:${10_000 + i}`)

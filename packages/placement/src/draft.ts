@@ -1,7 +1,15 @@
-import { type Holdings, newcomersTo } from './holdings'
+import { type Holdings, holds, newcomersTo } from './holdings'
 import { PlacementTable } from './placement-table'
 import { HOLE } from './placement-table-codec'
 import type { Layout } from './rack-rule'
+
+/** Limits the holders of each partition. Both tables have the members of the layout. */
+export interface Bounds {
+  /** These holders must be among them. */
+  readonly inner?: PlacementTable | undefined
+  /** Only these holders may be among them. */
+  readonly outer?: PlacementTable | undefined
+}
 
 /**
  * A table while it is being changed. It knows which members held each partition before the change,
@@ -25,6 +33,7 @@ export class Draft {
     before: Holdings | undefined,
     /** The fair share of each member, which shows how full it is. */
     readonly shares: readonly number[],
+    private readonly bounds: Bounds = {},
   ) {
     const { members, partitionCount, racks, replicationFactor } = layout
     this.slotsBefore = before?.replicationFactor ?? 0
@@ -33,14 +42,22 @@ export class Draft {
     const isNewcomer = newcomersTo(before)
     this.isNew = members.map(({ id }) => isNewcomer(id))
     this.rackCounts = new Uint8Array(racks.length)
-    const width = Math.max(replicationFactor, this.slotsBefore)
+    const pinned = bounds.inner?.replicationFactor ?? 0
+    const width = Math.max(replicationFactor, this.slotsBefore + pinned)
     this.slots = new Uint16Array(partitionCount * width).fill(HOLE)
     this.width = width
     for (let partition = 0; partition < partitionCount; partition++) {
       let slot = 0
+      for (let i = 0; i < pinned; i++) {
+        const member = bounds.inner!.replica(partition, i)
+        if (member < 0) continue
+        this.slots[partition * width + slot++] = member
+        this.loads[member]! += 1
+      }
       for (let i = 0; i < this.slotsBefore; i++) {
         const member = this.before[partition * this.slotsBefore + i]!
-        if (member === HOLE) continue
+        if (member === HOLE || !this.isAllowed(partition, member)) continue
+        if (this.isPinned(partition, member)) continue
         this.slots[partition * width + slot++] = member
         this.loads[member]! += 1
       }
@@ -76,6 +93,7 @@ export class Draft {
 
   /** Whether a member may fill a hole of a partition. */
   mayAdd(partition: number, member: number): boolean {
+    if (!this.isAllowed(partition, member)) return false
     const { rackOf, rackMost, replicas, rackLeastSum } = this.layout
     const rack = rackOf[member]!
     let placed = 0
@@ -96,6 +114,8 @@ export class Draft {
 
   /** Whether a member may replace the one in a slot. */
   mayReplace(partition: number, slot: number, member: number): boolean {
+    if (!this.isAllowed(partition, member)) return false
+    if (this.isPinned(partition, this.member(partition, slot))) return false
     const { rackOf, rackLeast, rackMost } = this.layout
     const rackIn = rackOf[member]!
     const rackOut = rackOf[this.member(partition, slot)]!
@@ -164,13 +184,23 @@ export class Draft {
     return new PlacementTable(partitionBits, replicationFactor, ids, assignment)
   }
 
+  private isAllowed(partition: number, member: number): boolean {
+    const { outer } = this.bounds
+    return outer === undefined || holds(outer, partition, member)
+  }
+
+  private isPinned(partition: number, member: number): boolean {
+    const { inner } = this.bounds
+    return inner !== undefined && holds(inner, partition, member)
+  }
+
   /** Removes the fullest of the members that fit. The last replica moves to its slot. */
   private dropFullest(partition: number, fits: (member: number) => boolean): number {
     let fullest = -1
     const last = this.placed(partition) - 1
     for (let slot = 0; slot <= last; slot++) {
       const member = this.member(partition, slot)
-      if (!fits(member)) continue
+      if (!fits(member) || this.isPinned(partition, member)) continue
       if (fullest === -1 || this.isFuller(member, fullest)) fullest = member
     }
     const slot = this.slotOf(partition, fullest)

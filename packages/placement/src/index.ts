@@ -27,4 +27,5 @@ export {
 export { nextPlacement } from './placement'
 export { PlacementTable } from './placement-table'
 export { type MembershipPreview, previewMembership } from './preview'
+export { type FactorUse, nextSharedPlacement } from './slot-order'
 export { KEY_LANES, keyVector, lanes, similarity } from './vector'

@@ -7,8 +7,8 @@ import { decodePlacementTable, encodePlacementTable, HOLE } from './placement-ta
  * `nextPlacement` makes a new one. Immutable.
  *
  * A partition has `replicationFactor` slots. Each contains the index of a member in `memberIds`. If
- * there are fewer members than replicas, the last slots are holes. The order of the slots has no
- * meaning: no replica leads.
+ * there are fewer members than replicas, the last slots are holes. A keyspace with a smaller factor
+ * uses the first slots: see `slot-order.ts`.
  */
 export class PlacementTable {
   readonly memberIds: readonly string[]
@@ -78,6 +78,19 @@ export class PlacementTable {
   /** How many partitions a member, given by its index, holds. */
   partitionsOf(memberIndex: number): number {
     return this.loads[memberIndex] ?? 0
+  }
+
+  /** The table of the first slots of each partition; this table if it has no more than these. */
+  firstSlots(count: number): PlacementTable {
+    const { partitionBits, partitionCount, replicationFactor, memberIds, assignment } = this
+    if (count >= replicationFactor) return this
+    const first = new Uint16Array(partitionCount * count)
+    for (let partition = 0; partition < partitionCount; partition++) {
+      for (let slot = 0; slot < count; slot++) {
+        first[partition * count + slot] = assignment[partition * replicationFactor + slot]!
+      }
+    }
+    return new PlacementTable(partitionBits, count, memberIds, first)
   }
 
   /** The encoded table. docs/internals/placement.md describes the layout. */

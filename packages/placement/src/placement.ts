@@ -10,7 +10,7 @@
  * After step 3 every partition has all its replicas, and later steps only replace one holder by
  * another. No step breaks the rack rule.
  */
-import { Draft } from './draft'
+import { type Bounds, Draft } from './draft'
 import { evenOut } from './even-out'
 import { leastFor, quotasOf, sharesOf } from './fair-share'
 import type { Holdings } from './holdings'
@@ -44,6 +44,19 @@ export function nextPlacement(
   members: readonly PlacementMember[],
   options: PlacementOptions,
 ): PlacementTable {
+  return placeWithin({}, before, members, options)
+}
+
+/**
+ * `nextPlacement` with limits on the holders of each partition. The bounds must follow the rack
+ * rule for their own factors. Balance is then as good as they allow.
+ */
+export function placeWithin(
+  bounds: Bounds,
+  before: Holdings | undefined,
+  members: readonly PlacementMember[],
+  options: PlacementOptions,
+): PlacementTable {
   const layout = layoutOf(members, options)
   if (before !== undefined && before.partitionBits !== layout.partitionBits) {
     throw new RangeError(
@@ -54,7 +67,7 @@ export function nextPlacement(
   if (members.length <= options.replicationFactor) return allMembersHoldAll(layout)
 
   const shares = sharesOf(layout)
-  const draft = new Draft(layout, before, shares)
+  const draft = new Draft(layout, before, shares, bounds)
   draft.dropMisplaced()
   const quotas = quotasOf(layout, shares, draft.loads)
   const vectors = new LazyNodeVectors(layout)
