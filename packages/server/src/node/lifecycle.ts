@@ -162,6 +162,7 @@ export class Lifecycle {
     transactions.close()
     const promisesKept = serial.close()
     parts.calls.close()
+    parts.remoteRate.close()
     parts.joining?.close()
     services.membership.close()
     await Promise.all([services.mover.close(), services.repair.close(), sqlClosed])

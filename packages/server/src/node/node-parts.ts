@@ -25,6 +25,7 @@ import { withoutShortcuts } from '../base/common/shortcuts'
 import { LoopTime } from '../base/transport/loop-time'
 import { NodeTls } from '../base/transport/node-tls'
 import { PeerCalls } from '../base/transport/peer-calls'
+import { RemoteRate } from '../base/transport/remote-rate'
 import { AuditFile } from '../cluster/access/audit-file'
 import { AuditLog } from '../cluster/access/audit-log'
 import { DamageWatch } from '../cluster/members/damaged-replicas'
@@ -78,6 +79,7 @@ export interface NodeParts {
   readonly local: LocalReplica
   readonly journal: ChangeJournal
   readonly calls: PeerCalls
+  readonly remoteRate: RemoteRate
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
   readonly damage: DamageWatch
@@ -201,6 +203,7 @@ async function openParts(
   const store = await spare.use(() => openNodeStore(settings, ports, proof, hooks))
   const time = new LoopTime(ports.clock)
   const counters = new Counters()
+  const remoteRate = new RemoteRate(settings.remoteBytesPerSecondMax, ports)
   const carrier = new HintTransport(time, ports.buggify, store)
   try {
     const tracing = openTracing(settings, identity, ports, counters)
@@ -264,6 +267,7 @@ async function openParts(
       local,
       journal,
       calls,
+      remoteRate,
       serial,
       transactions,
       damage,

@@ -225,6 +225,11 @@ export interface NodeOptions {
   readonly gossipIntervalMs?: number | undefined
   /** Bytes per second that this node copies from others when members change. Default 50 MiB. */
   readonly moveBytesPerSecondMax?: number | undefined
+  /**
+   * Bytes per second that this node sends to other datacenters for hints, repairs and moves.
+   * Default 32 MiB.
+   */
+  readonly remoteBytesPerSecondMax?: number | undefined
   /** The suspicion (phi) at which a silent member counts as down. 1 to 100; default 8. */
   readonly phiThreshold?: number | undefined
   /**
@@ -585,6 +590,12 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     1024,
     2 ** 40,
     'Bytes per second that this node copies from others when members change, or moves to or from a bucket.',
+  ),
+  remoteBytesPerSecondMax: integer(
+    32 * 1024 * 1024,
+    16 * 1024,
+    2 ** 40,
+    'Bytes per second that this node sends to other datacenters for hints, repairs and moves. The writes of clients are not limited.',
   ),
   phiThreshold: integer(
     8,
