@@ -1,9 +1,21 @@
-import { isColocatedKey, keyHash, mix32, partitionOfToken, tokenOfKey } from '@cassiopeia/protocol'
+import {
+  hasHashTags,
+  hashTagOf,
+  isColocatedKey,
+  KEYSPACE_PREFIX_BYTES,
+  keyHash,
+  keyspaceIdOfKey,
+  keyspaceNumber,
+  mix32,
+  partitionOfToken,
+  tokenOfKey,
+} from '@cassiopeia/protocol'
 import { KEY_LANES, laneOrigin, laneStep, normalise } from './vector'
 
 /** Bound here, because a call through another package's exports is slower outside the bundle. */
 const mix = mix32
-const isColocated = isColocatedKey
+/** Colocated keys and those in keyspaces begin with this byte, which UTF-8 never uses. */
+const RESERVED_BYTE = 0xff
 
 /** One bit for each lane. */
 export const PARTITION_BITS_MIN = KEY_LANES
@@ -27,7 +39,7 @@ export function checkPartitionBits(partitionBits: number): void {
 
 /**
  * The partition of a hashed key: the cell of the grid that contains its vector, computed lane by
- * lane. Use {@link partitionOfKey} if the key may be colocated.
+ * lane. Use {@link partitionOfKey} if the key may be colocated, or in a keyspace.
  *
  * Bit `i` of the partition (0 to 9) is the sign bit of lane `i`. Bit `10 + i` is the bit below that
  * sign, from lanes 0 to `partitionBits − 11` only. So a finer grid refines a coarser one: the low
@@ -55,7 +67,11 @@ export function partitionOf(hash: number, partitionBits: number): number {
   return partition
 }
 
-/** The partition of any key. A colocated key names it, and all others are hashed to it. */
+/**
+ * The partition of any key: its keyspace's number × 2^`partitionBits`, plus its position in the
+ * grid. A colocated key names the position. Others are hashed to it, without the keyspace's prefix,
+ * and only by their hash tag if the keyspace has these.
+ */
 export function partitionOfKey(key: Uint8Array, partitionBits: number): number {
   return partitionOfKeyAt(key, 0, key.length, keyHash(key, 0, key.length), partitionBits)
 }
@@ -68,8 +84,16 @@ export function partitionOfKeyAt(
   hash: number,
   partitionBits: number,
 ): number {
-  if (!isColocated(bytes, from, to)) return partitionOf(hash, partitionBits)
-  return partitionOfToken(tokenOfKey(bytes, from), partitionBits)
+  if (bytes[from] !== RESERVED_BYTE) return partitionOf(hash, partitionBits)
+  const id = keyspaceIdOfKey(bytes, from, to)
+  const block = keyspaceNumber(id) << partitionBits
+  if (isColocatedKey(bytes, from, to)) {
+    return block + partitionOfToken(tokenOfKey(bytes, from), partitionBits)
+  }
+  if (id === 0) return partitionOf(hash, partitionBits)
+  const start = from + KEYSPACE_PREFIX_BYTES
+  const tag = hasHashTags(id) ? hashTagOf(bytes, start, to) : undefined
+  return block + partitionOf(keyHash(bytes, tag?.from ?? start, tag?.to ?? to), partitionBits)
 }
 
 /**

@@ -293,6 +293,7 @@ export {
 } from './cells/hidden-keys'
 export { keyHash } from './cells/key-hash'
 export { afterPrefix, isWithin, type KeyBounds, type KeySpan, spanOf } from './cells/key-span'
+export * from './cells/keyspace-keys'
 export { CellPacker, packedCellsFault, packedSize, unpackCells } from './cells/packed-cells'
 export * from './cells/serial-record'
 export { checkSizes, keyLengthError, sizeFault, valueLengthError } from './cells/sizes'
@@ -331,6 +332,7 @@ export {
 export {
   type ClusterMap,
   type ClusterMember,
+  type DatacenterTable,
   decodeClusterMap,
   decodeMapChange,
   encodeClusterMap,
@@ -351,6 +353,7 @@ export {
   consistencyName,
   isBelowQuorum,
   isConsistencyCode,
+  isLocalLevel,
   parseConsistencyLevel,
   quorum,
   requiredReplicas,
@@ -364,6 +367,8 @@ export {
   isFeatureLevel,
   type LevelBlocker,
 } from './cluster/feature-level'
+export * from './cluster/keyspace'
+export type { ReplicaGroup } from './cluster/level-groups'
 export type {
   JoinParams,
   MapUpdate,
@@ -379,14 +384,16 @@ export type {
   PlannedMember,
 } from './cluster/members'
 export {
-  type ReplicaGroup,
+  type QuorumRow,
   ReplicaQuorum,
   ROW_HOLDERS_MAX,
   type RowQuorum,
   replicaBits,
   rowQuorum,
+  type Sites,
 } from './cluster/replica-quorum'
 export type { ReplicaRow, RowMove } from './cluster/replica-rows'
+export * from './cluster/scheme'
 export {
   copyBytes,
   readUint16,

@@ -45,6 +45,10 @@ export const linkDefaults: Readonly<LinkOptions> = Object.freeze({
 /** One direction between two processes. */
 export class Link {
   cut = false
+  /** Added to every latency, as between datacenters. Changes of the options leave it alone. */
+  distanceMs = 0
+  /** The bytes of data that were sent, without those of TCP's headers. */
+  sentBytes = 0
   readonly random: KeyedRandom
   private overrides: Partial<LinkOptions> = {}
   private merged: LinkOptions
@@ -76,7 +80,7 @@ export class Link {
   latencyMs(): number {
     const { latencyMinMs, latencyMaxMs, tailProbability, tailMaxMs } = this.merged
     const slow = this.random.chance(tailProbability)
-    return this.random.between(latencyMinMs, slow ? tailMaxMs : latencyMaxMs)
+    return this.distanceMs + this.random.between(latencyMinMs, slow ? tailMaxMs : latencyMaxMs)
   }
 }
 

@@ -40,6 +40,7 @@ export class SimPipe {
   send(packet: Packet, extraMs = 0, inOrder = true): void {
     const length = packet.type === 'data' ? packet.bytes.length : 0
     const detail = packet.type === 'data' ? packet.hash ^ length : 0
+    this.link.sentBytes += length
     const arrivalMs = this.arrivalMs(length, extraMs, inOrder)
     if (inOrder) this.wire.push(packet)
     const run = inOrder ? () => this.arriveInOrder() : () => this.arriveLate(packet)

@@ -227,6 +227,17 @@ export class Simulation {
     else this.fabric.links.configure(nameOf(from), nameOf(to), options)
   }
 
+  /** Adds `ms` to the latency between two processes in each direction, whatever `setLink` says. */
+  setDistance(a: ProcessName, b: ProcessName, ms: number): void {
+    this.fabric.links.get(nameOf(a), nameOf(b)).distanceMs = ms
+    this.fabric.links.get(nameOf(b), nameOf(a)).distanceMs = ms
+  }
+
+  /** How many bytes one process has sent to another. */
+  bytesSent(from: ProcessName, to: ProcessName): number {
+    return this.fabric.links.get(nameOf(from), nameOf(to)).sentBytes
+  }
+
   /** Ends every connection between two processes with ECONNRESET on both sides. */
   resetConnections(a: ProcessName, b: ProcessName): void {
     this.fabric.resetConnections(nameOf(a), nameOf(b))

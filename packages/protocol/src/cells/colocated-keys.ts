@@ -1,14 +1,15 @@
 import { readUint32 } from '../common/bytes'
 import { CassioError } from '../common/errors'
+import { KEYSPACE_ID_AT, keyspaceIdOfKey } from './keyspace-keys'
 
 /**
  * A colocated key names its partition instead of being hashed to it. So the keys that share a token
  * have the same replicas, and lie next to each other in the store.
  *
  *  0  14 B  `COLOCATED_KEY_PREFIX`, which lies in `HIDDEN_KEYS`
- * 14  u32   keyspace, below 2^24; 0
+ * 14  u32   the id of the keyspace
  * 18  u32   table; 0 for the elements of collections
- * 22  u32   token: its highest `partitionBits` bits are the partition
+ * 22  u32   token: its highest `partitionBits` bits are the partition within the keyspace
  * 26        the rest of the key
  *
  * Earlier releases stored any key. So only keys with this whole layout count: shorter ones, and
@@ -27,7 +28,7 @@ export function isColocatedKey(bytes: Uint8Array, from = 0, to: number = bytes.l
   if (bytes[from] !== FIRST_BYTE || to - from < COLOCATED_REST_AT) return false
   const { length } = COLOCATED_KEY_PREFIX
   for (let i = 1; i < length; i += 1) if (bytes[from + i] !== COLOCATED_KEY_PREFIX[i]) return false
-  return bytes[from + length] === 0
+  return bytes[from + length] === 0 || keyspaceIdOfKey(bytes, from, to) !== 0
 }
 
 /** The token of the colocated key that begins at `bytes[from]`. */
@@ -55,11 +56,12 @@ export function partitionOfToken(token: number, partitionBits: number): number {
   return token >>> (32 - partitionBits)
 }
 
-/** Returns a new key of keyspace 0 and table 0. */
-export function colocatedKey(token: number, rest: Uint8Array): Buffer {
+/** Returns a new key of table 0. */
+export function colocatedKey(token: number, rest: Uint8Array, keyspaceId = 0): Buffer {
   const key = Buffer.allocUnsafe(COLOCATED_REST_AT + rest.length)
   key.set(COLOCATED_KEY_PREFIX)
   key.fill(0, COLOCATED_KEY_PREFIX.length, COLOCATED_TOKEN_AT)
+  key.writeUInt32BE(keyspaceId, KEYSPACE_ID_AT)
   key.writeUInt32BE(token, COLOCATED_TOKEN_AT)
   key.set(rest, COLOCATED_REST_AT)
   return key

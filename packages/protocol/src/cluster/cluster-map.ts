@@ -4,7 +4,9 @@ import { parseAddress } from './address'
 import { type ClusterBackups, isClusterBackups } from './cluster-backups'
 import { type FilesSetting, isFilesSetting } from './cluster-files'
 import { isFeatureLevel } from './feature-level'
-import { MOVE_STAGES, packRows, type ReplicaRow } from './replica-rows'
+import { isKeyspaceList, type Keyspace, partitionCountOf } from './keyspace'
+import { MOVE_STAGES, packRows, type ReplicaRow, SCHEME_CODE_MIN, SchemeList } from './replica-rows'
+import { homeFactor, isScheme, type Scheme } from './scheme'
 
 /** A node as the cluster map describes it. */
 export interface ClusterMember {
@@ -38,6 +40,16 @@ export interface RemovedMember {
   readonly address: string
   /** The first epoch in which it was no longer a member. */
   readonly epoch: number
+  /** Its datacenter. Absent if it was removed below feature level 5. */
+  readonly datacenter?: string
+}
+
+/** The placement among the members of one datacenter. */
+export interface DatacenterTable {
+  /** The datacenter's name. */
+  readonly datacenter: string
+  /** The encoded placement table. */
+  readonly placement: Buffer
 }
 
 /**
@@ -51,6 +63,12 @@ export interface TargetPlacement {
   readonly replicationFactor: number
   /** The encoded placement table. */
   readonly placement: Buffer
+  /** The replicas of keyspace 0 by datacenter. Absent while all nodes count as one datacenter. */
+  readonly scheme?: Scheme
+  /** With a scheme: a table for each datacenter. `placement` is then that of the first home. */
+  readonly tables?: readonly DatacenterTable[]
+  /** The keyspaces besides keyspace 0, sorted by number. */
+  readonly keyspaces?: readonly Keyspace[]
 }
 
 /**
@@ -64,7 +82,7 @@ export interface ClusterMap {
   readonly epoch: number
   /** The present members, sorted by id. */
   readonly members: readonly ClusterMember[]
-  /** How many replicas each key should have. */
+  /** How many replicas each key of keyspace 0 should have; with a scheme, how many in the home. */
   readonly replicationFactor: number
   /** The cluster has 2 to this power of partitions. */
   readonly partitionBits: number
@@ -73,6 +91,14 @@ export interface ClusterMap {
    * be.
    */
   readonly placement: Buffer
+  /** The replicas of keyspace 0 by datacenter. Absent while all nodes count as one datacenter. */
+  readonly scheme?: Scheme
+  /** With a scheme: a table for each datacenter. `placement` is then that of the first home. */
+  readonly tables?: readonly DatacenterTable[]
+  /** The keyspaces besides keyspace 0, sorted by number. */
+  readonly keyspaces?: readonly Keyspace[]
+  /** How many keyspaces have ever been created. */
+  readonly keyspacesCreated?: number
   /**
    * The ids of all present and former members. A node's index in this list is its **seat**, which
    * never changes.
@@ -87,7 +113,10 @@ export interface ClusterMap {
   readonly removed: readonly RemovedMember[]
   /** Partitions whose replicas are not, or not yet, where the placement table puts them. */
   readonly rows: ReadonlyMap<number, ReplicaRow>
-  /** Indexed by partition: the epoch in which its replicas last changed. */
+  /**
+   * Indexed by partition: the epoch in which its replicas last changed. It has one block of
+   * partitions for each number of a keyspace, up to the highest in use.
+   */
   readonly versions: Uint32Array
   /** The target before the current change; absent once all partitions have arrived. */
   readonly before?: TargetPlacement
@@ -108,6 +137,11 @@ export interface MapChange {
   readonly members?: readonly ClusterMember[]
   readonly replicationFactor?: number
   readonly placement?: Buffer
+  /** null, here and in `tables`: the first change by datacenter is cancelled. */
+  readonly scheme?: Scheme | null
+  readonly tables?: readonly DatacenterTable[] | null
+  readonly keyspaces?: readonly Keyspace[]
+  readonly keyspacesCreated?: number
   readonly voters?: readonly string[]
   /** null: there is no longer a change that could be cancelled. */
   readonly before?: TargetPlacement | null
@@ -129,6 +163,9 @@ export type FoundingMap = Pick<
   | 'replicationFactor'
   | 'partitionBits'
   | 'placement'
+  | 'scheme'
+  | 'tables'
+  | 'keyspaces'
   | 'featureLevel'
 >
 
@@ -140,7 +177,7 @@ export function unchangedMap(founding: FoundingMap): ClusterMap {
     voters: [],
     removed: [],
     rows: new Map(),
-    versions: new Uint32Array(2 ** founding.partitionBits).fill(founding.epoch),
+    versions: new Uint32Array(partitionCountOf(founding)).fill(founding.epoch),
   }
 }
 
@@ -169,15 +206,19 @@ export function encodeClusterMap(map: ClusterMap): Buffer {
   const later = { format, ...(access && { access: storedAccess(access) }) }
   // `packRows` is faster than `pack`. So pack an empty array as the last field, which takes one
   // byte, and replace that byte by the rows.
-  const start = pack({ ...rest, ...later, versions: bytes, rows: [] })
-  return Buffer.concat([start.subarray(0, -1), packRows(rows)])
+  const list = new SchemeList()
+  const packed = packRows(rows, list)
+  const start = pack({ ...rest, ...later, ...schemesOf(list), versions: bytes, rows: [] })
+  return Buffer.concat([start.subarray(0, -1), packed])
 }
 
 export function encodeMapChange(change: MapChange): Buffer {
   const { rows, access } = change
+  const list = new SchemeList()
   return pack({
     ...change,
-    ...(rows && { rows: encodeRows(rows) }),
+    ...(rows && { rows: encodeRows(rows, list) }),
+    ...schemesOf(list),
     ...(access && { access: storedAccess(access) }),
   })
 }
@@ -206,8 +247,9 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
     seats: map.seats,
     voters: map.voters,
     removed: map.removed,
-    rows: new Map(parseRows(map.rows, 2 ** partitionBits, map.seats.length)),
-    versions: parseVersions(map.versions, 2 ** partitionBits),
+    rows: new Map(parseRows(map, partitionCountOf(founding), map.seats.length)),
+    versions: parseVersions(map.versions, partitionCountOf(founding)),
+    ...parseCreated(map),
     ...(map.before === undefined
       ? {}
       : { before: parseTarget(map.before as Fields<TargetPlacement>) }),
@@ -225,13 +267,17 @@ export function decodeMapChange(bytes: Buffer, map: ClusterMap): MapChange {
   const change = unpack(bytes, LIMITS) as Fields<MapChange> | null
   if (!isIntegerIn(change?.epoch, 1, EPOCH_MAX)) throw invalidField('epoch')
   const { epoch, members, replicationFactor, placement, voters, before, rows, access } = change!
-  const { featureLevel } = change!
+  const { featureLevel, scheme, tables, keyspaces } = change!
   const { members: known, replicationFactor: factor, placement: table } = map
   const target = parseTarget({
     members: members ?? known,
     replicationFactor: replicationFactor ?? factor,
     placement: placement ?? table,
+    scheme: scheme ?? undefined,
+    tables: tables ?? undefined,
+    keyspaces: keyspaces ?? map.keyspaces,
   })
+  const partitions = partitionCountOf({ ...target, partitionBits: map.partitionBits })
   if (voters !== undefined && !isStringArray(voters)) throw invalidField('voters')
   // The change may add members, and with them seats.
   const seats = map.seats.length + target.members.length
@@ -240,11 +286,15 @@ export function decodeMapChange(bytes: Buffer, map: ClusterMap): MapChange {
     ...(members === undefined ? {} : { members: target.members }),
     ...(replicationFactor === undefined ? {} : { replicationFactor: target.replicationFactor }),
     ...(placement === undefined ? {} : { placement: target.placement }),
+    ...(scheme === undefined ? {} : { scheme: target.scheme ?? null }),
+    ...(tables === undefined ? {} : { tables: target.tables ?? null }),
+    ...(keyspaces === undefined ? {} : { keyspaces: target.keyspaces ?? [] }),
+    ...parseCreated(change!),
     ...(voters === undefined ? {} : { voters }),
     ...(before === undefined
       ? {}
       : { before: before === null ? null : parseTarget(before as Fields<TargetPlacement>) }),
-    ...(rows === undefined ? {} : { rows: parseRows(rows, map.versions.length, seats) }),
+    ...(rows === undefined ? {} : { rows: parseRows(change!, partitions, seats) }),
     ...(access === undefined ? {} : { access: parseAccess(access) }),
     ...parseBackups(change!),
     ...parseFiles(change!),
@@ -252,7 +302,10 @@ export function decodeMapChange(bytes: Buffer, map: ClusterMap): MapChange {
   }
 }
 
-type Fields<T> = { readonly [Name in keyof T]?: unknown } & { readonly format?: unknown }
+type Fields<T> = { readonly [Name in keyof T]?: unknown } & {
+  readonly format?: unknown
+  readonly schemes?: unknown
+}
 
 const EPOCH_MAX = 2 ** 32 - 1
 /** The largest map has 2^20 rows, and a row has about 16 elements. */
@@ -260,42 +313,59 @@ const LIMITS = Object.freeze({ elementsMax: 2 ** 25 })
 
 /**
  * A row is [partition, factor, holders], and during a move also [stage, joiner, leaver, factor].
+ * `SchemeList` encodes the factors.
  */
-function encodeRows(rows: readonly (readonly [number, ReplicaRow])[]): unknown[] {
-  return rows.map(([partition, { holders, factor, move }]) => {
-    const row = [partition, factor, holders]
+function encodeRows(rows: readonly (readonly [number, ReplicaRow])[], list: SchemeList): unknown[] {
+  return rows.map(([partition, given]) => {
+    const { holders, move } = given
+    const row = [partition, list.codeOf(given), holders]
     if (move === undefined) return row
-    return [...row, [MOVE_STAGES.indexOf(move.stage), move.joiner, move.leaver, move.factor]]
+    return [...row, [MOVE_STAGES.indexOf(move.stage), move.joiner, move.leaver, list.codeOf(move)]]
   })
 }
 
-function parseRows(rows: unknown, partitions: number, seats: number): [number, ReplicaRow][] {
+function schemesOf({ schemes }: SchemeList): { readonly schemes?: readonly Scheme[] } {
+  return schemes.length === 0 ? {} : { schemes }
+}
+
+function parseRows(
+  { rows, schemes = [] }: Fields<MapChange>,
+  partitions: number,
+  seats: number,
+): [number, ReplicaRow][] {
   if (!Array.isArray(rows)) throw invalidField('rows')
+  if (!Array.isArray(schemes) || !schemes.every(isScheme)) throw invalidField('schemes')
+  const isCode = (code: unknown) => isIntegerIn(code, 1, SCHEME_CODE_MIN + schemes.length - 1)
+  const decode = (code: number): Pick<ReplicaRow, 'factor' | 'scheme'> => {
+    if (code < SCHEME_CODE_MIN) return { factor: code }
+    const scheme = schemes[code - SCHEME_CODE_MIN]!
+    return { factor: homeFactor(scheme), scheme }
+  }
   const isSeat = (seat: unknown) => isIntegerIn(seat, 0, seats - 1)
   return rows.map((row: unknown) => {
     const [partition, factor, holders, move] = Array.isArray(row) ? row : []
     const isValid =
       isIntegerIn(partition, 0, partitions - 1) &&
-      isIntegerIn(factor, 1, 255) &&
+      isCode(factor) &&
       Array.isArray(holders) &&
       holders.length > 0 &&
       holders.every(isSeat) &&
       new Set(holders).size === holders.length
     if (!isValid) throw invalidField('a row')
-    if (move === undefined) return [partition, { holders, factor }]
+    if (move === undefined) return [partition, { holders, ...decode(factor) }]
     const [stage, joiner, leaver, next] = Array.isArray(move) ? move : []
     const isMove =
       isIntegerIn(stage, 0, 1) &&
       (joiner === -1 || (isSeat(joiner) && !holders.includes(joiner))) &&
       (leaver === -1 || holders.includes(leaver)) &&
-      isIntegerIn(next, 1, 255)
+      isCode(next)
     if (!isMove) throw invalidField('the move of a row')
     return [
       partition,
       {
         holders,
-        factor,
-        move: { stage: MOVE_STAGES[stage as 0 | 1], joiner, leaver, factor: next },
+        ...decode(factor),
+        move: { stage: MOVE_STAGES[stage as 0 | 1], joiner, leaver, ...decode(next) },
       },
     ]
   })
@@ -319,6 +389,14 @@ function parseBackups({ backups }: Fields<MapChange>): Pick<ClusterMap, 'backups
   return { backups }
 }
 
+function parseCreated({
+  keyspacesCreated,
+}: Fields<MapChange>): Pick<ClusterMap, 'keyspacesCreated'> {
+  if (keyspacesCreated === undefined) return {}
+  if (!isIntegerIn(keyspacesCreated, 0, EPOCH_MAX)) throw invalidField('keyspacesCreated')
+  return { keyspacesCreated: keyspacesCreated as number }
+}
+
 function parseLevel(level: unknown): number {
   if (!isFeatureLevel(level) || level === 0) throw invalidField('featureLevel')
   return level
@@ -333,16 +411,32 @@ function parseVersions(bytes: unknown, partitions: number): Uint32Array {
 
 function parseTarget(target: Fields<TargetPlacement> | null): TargetPlacement {
   if (typeof target !== 'object' || target === null) throw invalidField('a goal')
-  const { members, replicationFactor, placement } = target
+  const { members, replicationFactor, placement, scheme, tables, keyspaces } = target
   if (!Array.isArray(members) || members.length === 0) throw invalidField('members')
   members.forEach(checkMember)
   if (!isIntegerIn(replicationFactor, 1, 255)) throw invalidField('replicationFactor')
   if (!(placement instanceof Uint8Array)) throw invalidField('placement')
+  if (scheme !== undefined && !isScheme(scheme)) throw invalidField('scheme')
+  if (keyspaces !== undefined && !isKeyspaceList(keyspaces)) throw invalidField('keyspaces')
   return {
     members,
     replicationFactor: replicationFactor as number,
     placement: Buffer.from(placement),
+    ...(scheme === undefined ? {} : { scheme }),
+    ...(tables === undefined ? {} : { tables: parseTables(tables) }),
+    ...(keyspaces === undefined ? {} : { keyspaces }),
   }
+}
+
+function parseTables(tables: unknown): DatacenterTable[] {
+  if (!Array.isArray(tables)) throw invalidField('tables')
+  return tables.map((table: Fields<DatacenterTable> | null) => {
+    const { datacenter, placement } = table ?? {}
+    if (typeof datacenter !== 'string' || !(placement instanceof Uint8Array)) {
+      throw invalidField('a table')
+    }
+    return { datacenter, placement: Buffer.from(placement) }
+  })
 }
 
 function checkMember(member: ClusterMember): void {

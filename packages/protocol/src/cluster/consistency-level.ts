@@ -2,8 +2,20 @@
  * How many replicas must answer before a request is answered. The numbers are part of the protocol
  * and never change.
  */
-export const ConsistencyLevel = Object.freeze({ ONE: 1, TWO: 2, THREE: 3, QUORUM: 4, ALL: 5 })
-/** How many replicas must answer: 'ONE', 'TWO', 'THREE', 'QUORUM' (a majority) or 'ALL'. */
+export const ConsistencyLevel = Object.freeze({
+  ONE: 1,
+  TWO: 2,
+  THREE: 3,
+  QUORUM: 4,
+  ALL: 5,
+  LOCAL_ONE: 6,
+  LOCAL_QUORUM: 7,
+  EACH_QUORUM: 8,
+})
+/**
+ * How many replicas must answer: 'ONE', 'TWO', 'THREE', 'QUORUM' (a majority of the home) or 'ALL';
+ * 'LOCAL_ONE' or 'LOCAL_QUORUM' in the caller's datacenter; 'EACH_QUORUM' in every datacenter.
+ */
 export type ConsistencyLevel = keyof typeof ConsistencyLevel
 export type ConsistencyCode = (typeof ConsistencyLevel)[ConsistencyLevel]
 
@@ -13,7 +25,12 @@ export const CONSISTENCY_LEVELS = Object.freeze(
 ) as readonly ConsistencyLevel[]
 
 export function isConsistencyCode(code: number): code is ConsistencyCode {
-  return code >= ConsistencyLevel.ONE && code <= ConsistencyLevel.ALL
+  return code >= ConsistencyLevel.ONE && code <= ConsistencyLevel.EACH_QUORUM
+}
+
+/** Whether the level depends on the datacenter of the coordinator. */
+export function isLocalLevel(code: number): boolean {
+  return code === ConsistencyLevel.LOCAL_ONE || code === ConsistencyLevel.LOCAL_QUORUM
 }
 
 /**
@@ -40,13 +57,13 @@ export function quorum(replicationFactor: number): number {
 }
 
 /**
- * How many replicas must answer. For TWO and THREE this may be more than exist; such a request is
+ * How many replicas of one group must answer. For TWO and THREE this may be more than exist; such a request is
  * UNAVAILABLE.
  */
 export function requiredReplicas(code: ConsistencyCode, replicationFactor: number): number {
-  if (code === ConsistencyLevel.QUORUM) return quorum(replicationFactor)
+  if (code < ConsistencyLevel.QUORUM) return code
   if (code === ConsistencyLevel.ALL) return replicationFactor
-  return code
+  return code === ConsistencyLevel.LOCAL_ONE ? 1 : quorum(replicationFactor)
 }
 
 /**

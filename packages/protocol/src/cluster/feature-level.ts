@@ -41,10 +41,14 @@ export const FeatureLevel = Object.freeze({
   filesInBucket: 4,
   /** Nodes pass the context of a trace on to each other. */
   traces: 4,
+  /** Rows may have a scheme: replicas by datacenter, and a home. */
+  datacenters: 5,
+  /** The map may list keyspaces, each with a block of partitions. */
+  keyspaces: 5,
 })
 
 /** The highest level that this release supports. */
-export const FEATURE_LEVEL_MAX: number = FeatureLevel.cuts
+export const FEATURE_LEVEL_MAX: number = FeatureLevel.datacenters
 
 /** The manifest has two bytes for a level. */
 const LEVEL_LIMIT = 0xffff

@@ -1,18 +1,14 @@
-import { type ConsistencyCode, requiredReplicas } from './consistency-level'
+import { invariant } from '../common/invariant'
+import type { ConsistencyCode } from './consistency-level'
+import { levelGroups, type ReplicaGroup } from './level-groups'
 import type { RowMove } from './replica-rows'
+import type { Scheme } from './scheme'
 
 /**
  * How many replicas may hold a partition. With one more that joins them, they are the bits of a
  * number.
  */
 export const ROW_HOLDERS_MAX = 31
-
-/** A subset of an operation's replicas, as bits, and how many of them must agree. */
-export interface ReplicaGroup {
-  readonly replicas: number
-  /** May exceed the number of replicas. The quorum can then not be met. */
-  readonly required: number
-}
 
 /**
  * Which replicas must agree before a request is answered, or before a change of members continues.
@@ -91,31 +87,53 @@ export interface RowQuorum {
    * `next`.
    */
   readonly joint: ReplicaQuorum
-  /** In that stage the bit of the replica that counts only in `present`; otherwise 0. */
+  /** In that stage the bits of the replicas that count only in `present`; otherwise 0. */
   readonly leaving: number
+}
+
+/** The datacenters of nodes, as a coordinator sees them. */
+export interface Sites {
+  /** The coordinator's datacenter. Only the LOCAL levels depend on it. */
+  readonly own: string | undefined
+  /** The datacenter of a member, or of a former one. */
+  of(seat: number): string | undefined
+}
+
+/** The parts of a row that determine its quorums. */
+export interface QuorumRow {
+  readonly factor: number
+  readonly scheme?: Scheme | undefined
+  readonly move?: RowMove | undefined
 }
 
 /**
  * @param replicas Seats in the order of their bits: the holders in any order, then the joining one.
+ * @param sites Needed if the row or its move has a scheme.
  */
 export function rowQuorum(
-  { factor, move }: { readonly factor: number; readonly move?: RowMove | undefined },
+  row: QuorumRow,
   replicas: readonly number[],
   level: ConsistencyCode,
+  sites?: Sites,
 ): RowQuorum {
-  const holders = replicaBits(replicas, (seat) => seat !== move?.joiner)
-  const presentGroup = { replicas: holders, required: requiredReplicas(level, factor) }
-  const present = new ReplicaQuorum([presentGroup])
+  const { move } = row
+  const bitsIn = (datacenter: string): number => {
+    invariant(sites !== undefined, 'the quorums of a scheme are made with the datacenters of seats')
+    return replicaBits(replicas, (seat) => sites.of(seat) === datacenter)
+  }
+  const quorumWithout = (absent: number | undefined, { factor, scheme }: QuorumRow) => {
+    const holders = replicaBits(replicas, (seat) => seat !== absent)
+    return new ReplicaQuorum(levelGroups({ holders, factor, scheme, bitsIn }, level, sites?.own))
+  }
+  const present = quorumWithout(move?.joiner, row)
   if (move === undefined) return { present, next: present, joint: present, leaving: 0 }
-  const nextHolders = replicaBits(replicas, (seat) => seat !== move.leaver)
-  const nextGroup = { replicas: nextHolders, required: requiredReplicas(level, move.factor) }
-  const next = new ReplicaQuorum([nextGroup])
+  const next = quorumWithout(move.leaver, move)
   if (move.stage === 'copying') return { present, next, joint: present, leaving: 0 }
   return {
     present,
     next,
-    joint: new ReplicaQuorum([presentGroup, nextGroup]),
-    leaving: holders & ~nextHolders,
+    joint: new ReplicaQuorum([...present.groups, ...next.groups]),
+    leaving: present.replicas & ~next.replicas,
   }
 }
 

@@ -1,3 +1,5 @@
+import { isSameScheme, type Scheme } from './scheme'
+
 /**
  * The replicas of one partition, if they differ from those in the placement table. Nodes are given
  * by seat.
@@ -5,8 +7,13 @@
 export interface ReplicaRow {
   /** The seats of the nodes that hold the partition now. */
   readonly holders: readonly number[]
-  /** The replication factor by which consistency levels among the holders are computed. */
+  /**
+   * The replication factor by which consistency levels among the holders are computed. With a
+   * scheme it is the factor of the home.
+   */
   readonly factor: number
+  /** The datacenters that count. Without a scheme, all holders count as one group. */
+  readonly scheme?: Scheme | undefined
   /** The step to the next set of holders. It adds a node, removes one, or both. */
   readonly move?: RowMove
 }
@@ -24,7 +31,24 @@ export interface RowMove {
   readonly leaver: number
   /** The `ReplicaRow.factor` of the next set of holders. */
   readonly factor: number
+  /** The `ReplicaRow.scheme` of the next set of holders. */
+  readonly scheme?: Scheme | undefined
 }
+
+/** Numbers the schemes of rows for their encoding. */
+export class SchemeList {
+  readonly schemes: Scheme[] = []
+
+  /** A factor is encoded as itself, and scheme *i* of the list as `SCHEME_CODE_MIN` + *i*. */
+  codeOf({ factor, scheme }: Pick<ReplicaRow, 'factor' | 'scheme'>): number {
+    if (scheme === undefined) return factor
+    const known = this.schemes.findIndex((each) => isSameScheme(each, scheme))
+    return SCHEME_CODE_MIN + (known < 0 ? this.schemes.push(scheme) - 1 : known)
+  }
+}
+
+/** Above all factors, so that an earlier release refuses a row with a scheme. */
+export const SCHEME_CODE_MIN = 256
 
 /** A stage is encoded as its index in this list. */
 export const MOVE_STAGES = ['copying', 'joining'] as const
@@ -37,15 +61,16 @@ const HOLDER_BYTES_MAX = 5
  * [stage, joiner, leaver, factor] as a fourth element while a row moves. The general packer needs
  * five times as long, and each node encodes thousands of rows for each change while data moves.
  */
-export function packRows(rows: ReadonlyMap<number, ReplicaRow>): Buffer {
+export function packRows(rows: ReadonlyMap<number, ReplicaRow>, list = new SchemeList()): Buffer {
   let size = HOLDER_BYTES_MAX
   for (const { holders } of rows.values()) size += ROW_BYTES_MAX + holders.length * HOLDER_BYTES_MAX
   const bytes = Buffer.allocUnsafe(size)
   let at = writeArrayHead(bytes, 0, rows.size)
-  for (const [partition, { holders, factor, move }] of rows) {
+  for (const [partition, row] of rows) {
+    const { holders, move } = row
     at = writeArrayHead(bytes, at, move === undefined ? 3 : 4)
     at = writeWhole(bytes, at, partition)
-    at = writeWhole(bytes, at, factor)
+    at = writeWhole(bytes, at, list.codeOf(row))
     at = writeArrayHead(bytes, at, holders.length)
     for (const seat of holders) at = writeWhole(bytes, at, seat)
     if (move === undefined) continue
@@ -53,7 +78,7 @@ export function packRows(rows: ReadonlyMap<number, ReplicaRow>): Buffer {
     at = writeWhole(bytes, at, MOVE_STAGES.indexOf(move.stage))
     at = writeWhole(bytes, at, move.joiner)
     at = writeWhole(bytes, at, move.leaver)
-    at = writeWhole(bytes, at, move.factor)
+    at = writeWhole(bytes, at, list.codeOf(move))
   }
   return bytes.subarray(0, at)
 }

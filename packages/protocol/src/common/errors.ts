@@ -12,6 +12,8 @@ export const ERROR_CODES = Object.freeze({
   CASSIO_INVALID: 'The request cannot be carried out as written; correct it.',
   CASSIO_KEY_TOO_LARGE: 'Keys are 1 to 65,535 bytes; use a shorter key.',
   CASSIO_VALUE_TOO_LARGE: 'The value is larger than allowed; split it, or raise --value-bytes-max.',
+  CASSIO_NO_KEYSPACE: 'The keyspace does not exist, or was dropped; `cassio keyspaces` lists them.',
+  CASSIO_QUOTA: 'The keyspace is larger than its quota; delete keys, or raise it with --quota.',
   CASSIO_STAMP_AHEAD: 'The stamp is too far in the future; set the clocks right, or omit it.',
   CASSIO_STAMP_OLD:
     'The stamp is too old: the replicas were already compared. Use a newer one, or omit it.',

@@ -10,6 +10,11 @@ export interface ClusterOptions {
   /** How many nodes to start. 1 to 100; default 3. */
   readonly nodes?: number
   /**
+   * How many nodes to start in each datacenter instead, as in `{ east: 3, west: 3 }`. The first is
+   * the home, and each has up to three replicas, unless `node.home` or `node.replicas` say otherwise.
+   */
+  readonly datacenters?: Readonly<Record<string, number>>
+  /**
    * Options for every node, such as `replicationFactor` or `secret`. The cluster sets addresses,
    * members, directories and ports itself.
    */
@@ -20,6 +25,8 @@ export interface ClusterOptions {
 export interface SimulatedClusterOptions extends ClusterOptions {
   /** Simulates clock, network and disks. */
   readonly simulated: true
+  /** The time that a message needs from one datacenter to another. Default 0. */
+  readonly latencyMs?: number
   /** The same seed replays the same run. Default 1. */
   readonly seed?: number | string
   /** 'drawn' lets the seed lower thresholds and switch shortcuts off. Default: as in production. */
@@ -40,8 +47,8 @@ export interface SimulatedClusterOptions extends ClusterOptions {
 // Test clusters warn about options that have no effect. An error would break existing tests, but
 // silence lets a test that was meant to have a secret pass without one.
 
-const SIMULATION_OPTIONS = ['seed', 'tuning', 'virtualTimers', 'virtualDate']
-const CLUSTER_OPTIONS = ['nodes', 'node', 'simulated', ...SIMULATION_OPTIONS]
+const SIMULATION_OPTIONS = ['seed', 'tuning', 'virtualTimers', 'virtualDate', 'latencyMs']
+const CLUSTER_OPTIONS = ['nodes', 'datacenters', 'node', 'simulated', ...SIMULATION_OPTIONS]
 
 /** The node options that a test cluster overwrites with its own values. */
 const OVERWRITTEN: readonly string[] = [

@@ -10,6 +10,7 @@ import type { NodeOptions } from '../base/common/options'
 import type { Node } from '../node/node'
 import { startNode } from '../node/start-node'
 import { clusterCa } from './cluster-ca'
+import { type ClusterLayout, NodeSites } from './cluster-layout'
 import type { ClusterOptions } from './cluster-options'
 import { warnOfNodeOptions } from './cluster-options'
 import { MemberChanges } from './member-changes'
@@ -35,6 +36,7 @@ export class LoopbackCluster {
   private constructor(
     private readonly founders: readonly string[],
     private readonly options: Partial<NodeOptions>,
+    private readonly sites: NodeSites,
     private readonly directory: { readonly path: string; remove(): Promise<void> },
     private readonly ports: Ports,
   ) {
@@ -50,12 +52,18 @@ export class LoopbackCluster {
     })
   }
 
-  static async start(count: number, options: Partial<NodeOptions>): Promise<LoopbackCluster> {
+  static start(count: number, options: Partial<NodeOptions>): Promise<LoopbackCluster> {
+    return LoopbackCluster.startIn({ options, datacenters: Array(count).fill(undefined) })
+  }
+
+  /** @internal */
+  static async startIn(layout: ClusterLayout): Promise<LoopbackCluster> {
     const ports = nodePortsWithHttp({ logger: silentLogger })
     for (let attempt = 1; ; attempt += 1) {
       const directory = await temporaryDirectory('cassiopeia')
-      const addresses = await freeAddresses(count, ports)
-      const cluster = new LoopbackCluster(addresses, options, directory, ports)
+      const addresses = await freeAddresses(layout.datacenters.length, ports)
+      const sites = new NodeSites(layout)
+      const cluster = new LoopbackCluster(addresses, layout.options, sites, directory, ports)
       try {
         const nodes = await Promise.all(
           addresses.map((_, index) => cluster.startNode(index, { foundImmediately: true })),
@@ -79,6 +87,11 @@ export class LoopbackCluster {
     const node = this.nodes[index]
     if (node === undefined) throw new CassioError('CASSIO_CLOSED', `node ${index} is stopped`)
     return node
+  }
+
+  /** The indexes of the nodes in a datacenter. */
+  nodesIn(datacenter: string): number[] {
+    return this.sites.nodesIn(datacenter)
   }
 
   /** The certificate of the CA that is derived from the secret, for a client's `tls: { ca }`. */
@@ -164,7 +177,7 @@ export class LoopbackCluster {
     const node = await startNode({
       nodesOnMachine: this.contactPoints.length,
       ...this.options,
-      ...changes,
+      ...this.sites.place(index, changes),
       listen: this.contactPoints[index]!,
       ...(index < this.founders.length ? { members: this.founders } : { join: this.founders }),
       dataDirectory: `${this.directory.path}/${index}`,

@@ -4,8 +4,10 @@ import type { NodeOptions } from '../base/common/options'
 import type { Node } from '../node/node'
 import { startNode } from '../node/start-node'
 import { clusterCa } from './cluster-ca'
+import { type ClusterLayout, NodeSites } from './cluster-layout'
 import type { ClusterOptions } from './cluster-options'
 import { warnOfNodeOptions } from './cluster-options'
+import { LongLinks } from './long-links'
 import { MemberChanges } from './member-changes'
 import { processorCost, stepsOf } from './node-work'
 import { until } from './until'
@@ -28,16 +30,18 @@ export class SimulatedCluster {
   private readonly nodes: (Node | undefined)[] = []
   /** The errors with which nodes have stopped by themselves. */
   readonly fatalErrors: CassioError[] = []
+  private readonly options: Partial<NodeOptions>
+  private readonly sites: NodeSites
+  private readonly longLinks: LongLinks
 
-  private constructor(
-    count: number,
-    private readonly options: Partial<NodeOptions>,
-    world: SimulationOptions,
-  ) {
+  private constructor(layout: ClusterLayout, world: SimulationOptions, latencyMs: number) {
     this.simulation = new Simulation(world)
+    this.options = layout.options
+    this.sites = new NodeSites(layout)
+    this.longLinks = new LongLinks(this.simulation, latencyMs)
     // These names exist only in the simulation. So a client without its ports cannot reach a real
     // cluster.
-    this.machines = Array.from({ length: count }, (_, index) => this.newMachine(index))
+    this.machines = layout.datacenters.map((_, index) => this.newMachine(index))
     this.founders = this.machines.map(addressOf)
     this.contactPoints = [...this.founders]
     this.members = new MemberChanges({
@@ -51,12 +55,25 @@ export class SimulatedCluster {
     })
   }
 
-  static async start(
+  static start(
     count: number,
     options: Partial<NodeOptions>,
     world: SimulationOptions,
   ): Promise<SimulatedCluster> {
-    const cluster = new SimulatedCluster(count, options, world)
+    return SimulatedCluster.startIn(
+      { options, datacenters: Array(count).fill(undefined) },
+      world,
+      0,
+    )
+  }
+
+  /** @internal */
+  static async startIn(
+    layout: ClusterLayout,
+    world: SimulationOptions,
+    latencyMs: number,
+  ): Promise<SimulatedCluster> {
+    const cluster = new SimulatedCluster(layout, world, latencyMs)
     await cluster.run(async () => {
       const nodes = await Promise.all(
         cluster.machines.map((machine, index) =>
@@ -79,6 +96,11 @@ export class SimulatedCluster {
     return node
   }
 
+  /** The indexes of the nodes in a datacenter. */
+  nodesIn(datacenter: string): number[] {
+    return this.sites.nodesIn(datacenter)
+  }
+
   /** The certificate of the CA that is derived from the secret, for a client's `tls: { ca }`. */
   ca(): Promise<string> {
     return clusterCa(this.options, this.machine(0).ports.network)
@@ -89,8 +111,12 @@ export class SimulatedCluster {
     return this.machine(index).alive && this.nodes[index] !== undefined
   }
 
-  /** The ports of a client on its own machine: `new CassioClient({ ports, … })`. */
-  clientPorts(name = 'client'): Ports {
+  /**
+   * The ports of a client on its own machine: `new CassioClient({ ports, … })`.
+   * @param datacenter Where the machine stands. Without one it is near all nodes, and never cut off.
+   */
+  clientPorts(name = 'client', datacenter?: string): Ports {
+    if (datacenter !== undefined) this.longLinks.place(name, datacenter)
     const known = this.simulation.processes.find((process) => process.name === name)
     const { ports } = known ?? this.simulation.process(name)
     const onStandstill = (listener: (error: Error) => void) =>
@@ -114,6 +140,20 @@ export class SimulatedCluster {
   /** Cuts every link between nodes of different groups. Clients can be given by name. */
   partition(groups: readonly (readonly (number | string)[])[]): void {
     this.simulation.partition(groups.map((group) => group.map((each) => this.nameOf(each))))
+  }
+
+  /**
+   * Cuts the links between a datacenter and all others, until `heal`.
+   * @param direction With 'out' or 'in', only messages that leave or enter it are held up.
+   */
+  cutDatacenter(datacenter: string, direction: 'both' | 'out' | 'in' = 'both'): void {
+    this.sites.nodesIn(datacenter)
+    this.longLinks.cut(datacenter, direction)
+  }
+
+  /** How many bytes have been sent from one datacenter to another; by default between any two. */
+  bytesBetween(from?: string, to?: string): number {
+    return this.longLinks.bytesSent(from, to)
   }
 
   /** Restores all links. */
@@ -253,9 +293,11 @@ export class SimulatedCluster {
     changes: Partial<NodeOptions> = {},
   ): Promise<Node> {
     warnOfNodeOptions(changes)
+    const own = this.sites.place(index, changes)
+    this.longLinks.place(this.nameOf(index), own.datacenter ?? 'dc1')
     const node = await startNode({
       ...this.options,
-      ...changes,
+      ...own,
       listen: this.contactPoints[index]!,
       ...(index < this.founders.length ? { members: this.founders } : { join: this.founders }),
       dataDirectory: '/data',

@@ -1,3 +1,4 @@
+import { layoutOf } from './cluster-layout'
 import {
   type ClusterOptions,
   type SimulatedClusterOptions,
@@ -40,16 +41,13 @@ export async function startCluster(
   options: SimulatedClusterOptions | (ClusterOptions & { readonly simulated?: false }) = {},
 ): Promise<SimulatedCluster | LoopbackCluster> {
   warnOfClusterOptions(options)
-  const nodes = options.nodes ?? 3
-  if (!Number.isInteger(nodes) || nodes < 1 || nodes > 100) {
-    throw new RangeError(`a test cluster has 1 to 100 nodes, not ${nodes}`)
+  const layout = layoutOf(options)
+  if (options.simulated !== true) return LoopbackCluster.startIn(layout)
+  const world = {
+    seed: options.seed ?? 1,
+    tuning: options.tuning,
+    virtualTimers: options.virtualTimers ?? true,
+    virtualDate: options.virtualDate ?? false,
   }
-  return options.simulated === true
-    ? SimulatedCluster.start(nodes, options.node ?? {}, {
-        seed: options.seed ?? 1,
-        tuning: options.tuning,
-        virtualTimers: options.virtualTimers ?? true,
-        virtualDate: options.virtualDate ?? false,
-      })
-    : LoopbackCluster.start(nodes, options.node ?? {})
+  return SimulatedCluster.startIn(layout, world, options.latencyMs ?? 0)
 }

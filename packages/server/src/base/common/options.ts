@@ -18,6 +18,7 @@ import type { Compression, SyncMode } from '@cassiopeia/storage'
 import { filesSettingOf, filesViolations } from './files-options'
 import { MEMBERS_MAX } from './members-max'
 import { MEMTABLE_BYTES, type MemoryPlan, planMemory, STORE_BYTES } from './memory-plan'
+import { schemeViolations } from './scheme-options'
 import { SHORTCUTS } from './shortcuts'
 import { tlsViolations } from './tls-options'
 import { type TraceOptions, traceViolations } from './trace-options'
@@ -68,6 +69,13 @@ export interface NodeOptions {
   readonly advertise?: string | undefined
   /** Replicas of each key; fewer if there are fewer members. 1 to 16; default 3. */
   readonly replicationFactor?: number | undefined
+  /**
+   * Founds the cluster with replicas by datacenter instead, as in 'east=3,west=3'. It has no effect
+   * once the cluster exists.
+   */
+  readonly replicas?: string | undefined
+  /** The datacenters that form the home, as in 'east,west'. Default: the first in `replicas`. */
+  readonly home?: string | undefined
   /** The key space is divided into 2 to this power of partitions. 10 to 20; default 12. */
   readonly partitionBits?: number | undefined
   /**
@@ -362,6 +370,16 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     doc: 'Address by which others reach this node; `listen` by default.',
   },
   replicationFactor: integer(3, 1, 16, 'Replicas of each key; fewer if there are fewer members.'),
+  replicas: {
+    type: 'text',
+    optional: true,
+    doc: 'Found the cluster with replicas by datacenter, as in east=3,west=3.',
+  },
+  home: {
+    type: 'text',
+    optional: true,
+    doc: 'Found it with this home, as in east,west; by default the first datacenter of the replicas.',
+  },
   partitionBits: integer(
     12,
     10,
@@ -940,7 +958,7 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
   if (parsed.auditLog === undefined && parsed.auditPrefixes !== undefined) {
     violations.push('auditPrefixes needs auditLog, the file to write to')
   }
-  violations.push(...traceViolations(parsed.traces))
+  violations.push(...traceViolations(parsed.traces), ...schemeViolations(parsed))
   violations.push(
     ...tlsViolations(parsed),
     ...filesViolations(parsed),

@@ -2,7 +2,7 @@ import { ConsistencyLevel } from '@cassiopeia/protocol'
 import { CLOCK_ADVICE } from '../../base/clock/clock-check'
 import type { Stamper } from '../../base/clock/stamper'
 import { type ClusterView, quorumOf } from '../topology/cluster-view'
-import { GoalRows, placementTableOf } from '../topology/map-change'
+import { GoalRows, placementTableOf } from '../topology/goal-rows'
 
 /**
  * Why a load balancer should send requests of this level to another node; undefined if this node
@@ -26,7 +26,7 @@ export function unreadiness(
  * former member at its address has been copied. A supervisor would otherwise stop the next node.
  */
 export function replacementReason(view: ClusterView): string | undefined {
-  const { members, removed, seats, rows, placement, before, replicationFactor } = view.map
+  const { members, removed, seats, rows, placement, before } = view.map
   const { id: ownId, address } = view.memberAt(view.ownIndex)!
   const isFormer = (each: { readonly id: string; readonly address: string }) =>
     each.address === address && each.id !== ownId
@@ -40,7 +40,7 @@ export function replacementReason(view: ClusterView): string | undefined {
   if (former.length === 0) return undefined
   // After an accepted loss, rows drop their lost holders before the copy begins.
   const isReplacing = before !== undefined && namesFormer(before.placement)
-  const goal = new GoalRows(placement, replicationFactor, seats)
+  const goal = new GoalRows(view.map, seats)
   for (const [partition, { holders }] of rows) {
     const isOwed =
       isReplacing &&

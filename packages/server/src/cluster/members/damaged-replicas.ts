@@ -1,6 +1,6 @@
 import type { ClusterMap, MapChange, MoveReport, ReplicaRow } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
-import { GoalRows } from '../topology/map-change'
+import { GoalRows } from '../topology/goal-rows'
 
 /** At most this many partitions at a time lack a replica because of damage. */
 const ROWS_MAX = 64
@@ -31,7 +31,7 @@ export class DamagedReplicas {
   /** @param isLive Whether the node with this seat answers. */
   next(map: ClusterMap, isLive: (seat: number) => boolean): MapChange | undefined {
     if (this.reports.size === 0 || map.rows.size >= ROWS_MAX) return undefined
-    const placed = new GoalRows(map.placement, map.replicationFactor, map.seats)
+    const placed = new GoalRows(map, map.seats)
     const rows: [number, ReplicaRow][] = []
     for (const [partition, { seat, version }] of this.reports) {
       if (rows.length >= ROWS_MAX) break

@@ -1,5 +1,6 @@
 import { type ClusterMap, replicaBits } from '@cassiopeia/protocol'
-import { allRows, placementTableOf } from '../topology/map-change'
+import { placementTableOf } from '../topology/goal-rows'
+import { allRows } from '../topology/map-change'
 import { majoritiesOf, replicasOf } from './row-moves'
 
 /**

@@ -1,5 +1,5 @@
 import { type ClusterMap, invariant } from '@cassiopeia/protocol'
-import { GoalRows } from '../topology/map-change'
+import { GoalRows, isSameGoal } from '../topology/goal-rows'
 import { differenceOf, isLost, type RowDifference } from './row-moves'
 
 /** The rows of a cluster map that do not match its placement, updated from one map to the next. */
@@ -26,7 +26,7 @@ export class MisplacedRows {
     const { map: last } = this
     if (last === map) return
     this.map = map
-    if (last === undefined || this.goal === undefined || !isSameGoal(last, map)) {
+    if (last === undefined || this.goal === undefined || !isFollowable(last, map)) {
       this.begin(map)
       return
     }
@@ -39,7 +39,7 @@ export class MisplacedRows {
 
   /** Whether the node holds a partition, or will by the placement. */
   isInUse(seat: number): boolean {
-    return this.uses[seat]! > 0 || this.goal!.table.memberIds.includes(this.map!.seats[seat]!)
+    return this.uses[seat]! > 0 || this.goal!.memberIds.includes(this.map!.seats[seat]!)
   }
 
   /** Partitions whose differences have changed since the last call. */
@@ -52,7 +52,7 @@ export class MisplacedRows {
   private begin(map: ClusterMap): void {
     this.goalsSeen += 1
     this.changed = []
-    this.goal = new GoalRows(map.placement, map.replicationFactor, map.seats)
+    this.goal = new GoalRows(map, map.seats)
     this.moving.clear()
     this.waiting.clear()
     this.mending.clear()
@@ -91,13 +91,12 @@ export class MisplacedRows {
 }
 
 /** Whether the versions of the rows show everything that has changed since the last map. */
-function isSameGoal(last: ClusterMap, map: ClusterMap): boolean {
+function isFollowable(last: ClusterMap, map: ClusterMap): boolean {
   return (
     last.clusterId === map.clusterId &&
     last.epoch <= map.epoch &&
     last.seats.length === map.seats.length &&
     last.removed.length === map.removed.length &&
-    last.replicationFactor === map.replicationFactor &&
-    (last.placement === map.placement || last.placement.equals(map.placement))
+    isSameGoal(last, map)
   )
 }

@@ -1,5 +1,5 @@
 import type { ClusterMap, TargetPlacement } from '@cassiopeia/protocol'
-import { GoalRows } from '../topology/map-change'
+import { GoalRows } from '../topology/goal-rows'
 
 export interface PlanProgress {
   /** How many replicas the current change moves in all, and how many have arrived. */
@@ -94,7 +94,7 @@ function isSameTable(
 }
 
 function rowsOf(goal: Omit<TargetPlacement, 'members'>, { seats }: ClusterMap): GoalRows {
-  return new GoalRows(goal.placement, goal.replicationFactor, seats)
+  return new GoalRows(goal, seats)
 }
 
 function without(seats: readonly number[], others: readonly number[]): readonly number[] {

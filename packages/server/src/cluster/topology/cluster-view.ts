@@ -11,9 +11,11 @@ import {
   type RowMove,
   type RowQuorum,
   rowQuorum,
+  type Scheme,
+  type Sites,
 } from '@cassiopeia/protocol'
 import type { PeerLink } from '../../base/transport/peer-link'
-import { placementTableOf } from './map-change'
+import { GoalRows, isSameGoal, placementTableOf } from './goal-rows'
 
 /** The replicas of one partition, as this node uses them. Nodes are given by their seats. */
 export interface Row {
@@ -27,6 +29,9 @@ export interface Row {
   readonly targets: readonly number[]
   /** The replication factor by which consistency levels among the read replicas are computed. */
   readonly factor: number
+  /** The datacenters that count; undefined if all holders count as one group. */
+  readonly scheme?: Scheme | undefined
+  readonly sites?: Sites
   /** Usually undefined, because the partition does not move. */
   readonly move: RowMove | undefined
   /** By consistency level; filled by `quorumOf`. */
@@ -34,13 +39,13 @@ export interface Row {
 }
 
 /**
- * Which of a row's `targets` a consistency level requires. There is one object for each row and
- * level.
+ * Which of a row's `targets` a consistency level requires when this node coordinates. There is one
+ * object for each row and level.
  */
 export function quorumOf(row: Row, level: ConsistencyCode): RowQuorum {
   const known = row.quorums[level]
   if (known !== undefined) return known
-  const quorum = rowQuorum(row, row.targets, level)
+  const quorum = rowQuorum(row, row.targets, level, row.sites)
   row.quorums[level] = quorum
   return quorum
 }
@@ -50,8 +55,13 @@ export function quorumOf(row: Row, level: ConsistencyCode): RowQuorum {
  * when a member is found at another address.
  */
 export class ClusterView {
-  /** Where replicas should be. `rowOf` returns where they are now. */
+  /** The only placement table, or that of the first home. Its size is that of one keyspace. */
   readonly table: PlacementTable
+  /** Where replicas should be. `rowOf` returns where they are now. */
+  readonly goal: GoalRows
+  /** Whether the map or one of its rows has a scheme. Otherwise all nodes count as near. */
+  readonly hasDatacenters: boolean
+  readonly ownDatacenter: string
   readonly ownIndex: number
   /**
    * The epoch since which the members and their addresses have been the same, as far as this node
@@ -73,8 +83,7 @@ export class ClusterView {
   /** By seat: the latest verdict of the failure detector. All views of a node share this array. */
   readonly suspected: boolean[]
   private readonly members: readonly (ClusterMember | undefined)[]
-  /** From the placement table's numbers to seats. */
-  private readonly tableSeats: readonly number[]
+  private readonly sites: Sites
   private readonly seatsByAddress: ReadonlyMap<string | undefined, number>
   private readonly rows: (Row | undefined)[]
   private readonly sharedRows = new Map<string, Row>()
@@ -111,10 +120,13 @@ export class ClusterView {
     this.membersEpoch = isSame ? previous.membersEpoch : map.epoch
     this.hasBaseline = featureLevelOf(map) >= FeatureLevel.baseline
     this.everyone = map.members.map(({ id }) => map.seats.indexOf(id))
-    this.tableSeats = this.table.memberIds.map((id) => map.seats.indexOf(id))
-    if (this.tableSeats.includes(-1) || this.everyone.includes(-1)) {
+    if (this.table.memberIds.some((id) => !map.seats.includes(id)) || this.everyone.includes(-1)) {
       throw new CassioError('CASSIO_CORRUPT', 'the cluster map and its placement table disagree')
     }
+    this.goal = new GoalRows(map, map.seats)
+    this.sites = sitesOf(map, this.ownIndex)
+    this.ownDatacenter = this.sites.own!
+    this.hasDatacenters = hasSchemes(map)
     // If two members have the same address, it belongs to the one that joined last. The other one
     // has lost its disk, and waits to be replaced.
     this.seatsByAddress = new Map(this.members.map((member, seat) => [member?.address, seat]))
@@ -137,10 +149,7 @@ export class ClusterView {
   private rowsFor(map: ClusterMap): (Row | undefined)[] | undefined {
     const { map: own, rows } = this
     // With another placement, the same holders may be in another order.
-    const hasSameGoal =
-      own.clusterId === map.clusterId &&
-      own.replicationFactor === map.replicationFactor &&
-      (own.placement === map.placement || own.placement.equals(map.placement))
+    const hasSameGoal = own.clusterId === map.clusterId && isSameGoal(own, map)
     if (!hasSameGoal || own.versions.length !== map.versions.length) return undefined
     return rows.map((row, partition) =>
       own.versions[partition] === map.versions[partition] ? row : undefined,
@@ -172,13 +181,31 @@ export class ClusterView {
     return this.seatsByAddress.get(this.members[seat]?.address) !== seat
   }
 
+  /** The number of partitions in all blocks, also in those that no keyspace uses. */
+  get partitionCount(): number {
+    return this.map.versions.length
+  }
+
+  /** Also works for former members. */
+  datacenterOf(seat: number): string | undefined {
+    return this.sites.of(seat)
+  }
+
+  /** Whether messages to a member cross the link between datacenters. */
+  isRemote(seat: number): boolean {
+    return this.hasDatacenters && this.sites.of(seat) !== this.ownDatacenter
+  }
+
+  /** A partition that no keyspace uses has a row without holders. */
   rowOf(partition: number): Row {
     return this.rows[partition] ?? this.findRow(partition)
   }
 
   /** The rows of all partitions, without repetitions. */
   get allRows(): readonly Row[] {
-    this.distinctRows ??= [...new Set(this.rows.map((_, partition) => this.rowOf(partition)))]
+    this.distinctRows ??= [
+      ...new Set(this.rows.map((_, partition) => this.rowOf(partition))),
+    ].filter(({ holders }) => holders.length > 0)
     return this.distinctRows
   }
 
@@ -207,14 +234,12 @@ export class ClusterView {
 
   private findRow(partition: number): Row {
     const { map, ownIndex } = this
-    const known = map.rows.get(partition)
+    const { holders, factor, scheme, move } = map.rows.get(partition) ?? this.goal.rowOf(partition)
     const version = map.versions[partition]!
-    const holders = known?.holders ?? this.placed(partition)
-    const factor = known?.factor ?? map.replicationFactor
-    const move = known?.move
+    const counting = scheme === undefined ? factor : JSON.stringify(scheme)
     // Many partitions have the same replicas. One shared object for all of them stays in the
     // processor's cache.
-    const name = move === undefined ? `${version} ${factor} ${holders.join()}` : `${partition}`
+    const name = move === undefined ? `${version} ${counting} ${holders.join()}` : `${partition}`
     let row = this.sharedRows.get(name)
     if (row === undefined) {
       const isHolder = holders.includes(ownIndex)
@@ -222,8 +247,10 @@ export class ClusterView {
       const readReplicas = isHolder ? [ownIndex, ...others] : holders
       const isJoined = move !== undefined && move.joiner >= 0
       const targets = isJoined ? [...readReplicas, move.joiner] : readReplicas
-      const quorums = move === undefined ? this.quorumsAtRest(holders.length, factor) : []
-      row = { version, holders, readReplicas, targets, factor, move, quorums }
+      const isPlain = move === undefined && scheme === undefined
+      const quorums = isPlain ? this.quorumsAtRest(holders.length, factor) : []
+      const { sites } = this
+      row = { version, holders, readReplicas, targets, factor, scheme, sites, move, quorums }
       this.sharedRows.set(name, row)
     }
     this.rows[partition] = row
@@ -247,14 +274,8 @@ export class ClusterView {
   }
 
   /** The seats to which the placement table gives a partition. */
-  placed(partition: number): number[] {
-    const { table, tableSeats } = this
-    const holders: number[] = []
-    for (let slot = 0; slot < table.replicationFactor; slot += 1) {
-      const index = table.replica(partition, slot)
-      if (index >= 0) holders.push(tableSeats[index]!)
-    }
-    return holders
+  placed(partition: number): readonly number[] {
+    return this.goal.rowOf(partition).holders
   }
 
   /**
@@ -292,7 +313,7 @@ export class ClusterView {
     return known?.address ?? id
   }
 
-  /** How many partitions the member holds. */
+  /** How many partitions of keyspace 0 the member holds. */
   partitionsOf(seat: number): number {
     this.loads ??= this.countLoads()
     return this.loads[seat]!
@@ -300,15 +321,30 @@ export class ClusterView {
 
   private countLoads(): Uint32Array {
     const loads = new Uint32Array(this.map.seats.length)
-    this.tableSeats.forEach((seat, index) => {
-      loads[seat] = this.table.partitionsOf(index)
-    })
+    const size = this.table.partitionCount
+    this.goal.addLoads(loads)
     for (const [partition, { holders }] of this.map.rows) {
+      if (partition >= size) continue
       for (const seat of this.placed(partition)) loads[seat]! -= 1
       for (const seat of holders) loads[seat]! += 1
     }
     return loads
   }
+}
+
+/** The datacenters of all seats, as the node with the seat `own` sees them. */
+export function sitesOf(map: ClusterMap, own = -1): Sites {
+  const byId = new Map([...map.removed, ...map.members].map((each) => [each.id, each.datacenter]))
+  const names = map.seats.map((id) => byId.get(id))
+  return { own: names[own], of: (seat) => names[seat] }
+}
+
+function hasSchemes(map: ClusterMap): boolean {
+  if (map.scheme !== undefined) return true
+  // Rows keep their schemes for a while when the first change by datacenter is cancelled.
+  if (featureLevelOf(map) < FeatureLevel.datacenters) return false
+  for (const { scheme, move } of map.rows.values()) if (scheme ?? move?.scheme) return true
+  return false
 }
 
 function hasSameMembers(a: ClusterMap, b: ClusterMap): boolean {

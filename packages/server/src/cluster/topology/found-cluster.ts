@@ -3,13 +3,19 @@ import {
   CassioError,
   type ClusterMap,
   type ClusterMember,
+  FeatureLevel,
   featureLevelOf,
+  homeFactor,
+  homeOf,
   invariant,
   nodeTag,
+  type Scheme,
   sha256Hex,
   unchangedMap,
 } from '@cassiopeia/protocol'
+import { foundingScheme, type SchemeOptions } from '../../base/common/scheme-options'
 import { decodeFounder, type FoundingView } from './founding-core'
+import type { Goal } from './goal-rows'
 
 /**
  * The first cluster map. Every founding member computes the same one from the same facts. The
@@ -17,11 +23,11 @@ import { decodeFounder, type FoundingView } from './founding-core'
  * id.
  *
  * @throws CassioError CASSIO_IDENTITY when two members have the same node id, or the same part of
- * it that breaks ties between stamps.
+ * it that breaks ties between stamps; CASSIO_CONFIG when the founders do not fit the scheme.
  */
 export function foundCluster(
   view: FoundingView,
-  options: { replicationFactor: number; partitionBits: number },
+  options: { replicationFactor: number; partitionBits: number } & SchemeOptions,
 ): ClusterMap {
   const founders = Object.entries(view).map(([address, text]) => ({
     ...decodeFounder(text),
@@ -35,16 +41,54 @@ export function foundCluster(
   refuseTwins(members)
   invariant(members.length > 0, 'a founding member is among the founders')
   const { replicationFactor, partitionBits } = options
-  const table = nextPlacement(undefined, members, options)
+  const scheme = foundingScheme(options)
+  if (scheme !== undefined) checkFounders(scheme, members, featureLevel)
   return unchangedMap({
     clusterId: clusterIdOf(members, replicationFactor, partitionBits),
     epoch: 1,
     members,
     replicationFactor,
     partitionBits,
-    placement: Buffer.from(table.toBytes()),
+    ...(scheme === undefined
+      ? { placement: firstTable(members, replicationFactor, partitionBits) }
+      : firstTables(members, scheme, partitionBits)),
     ...(featureLevel > 0 ? { featureLevel } : {}),
   })
+}
+
+function firstTable(
+  members: readonly ClusterMember[],
+  replicationFactor: number,
+  partitionBits: number,
+): Buffer {
+  const table = nextPlacement(undefined, members, { replicationFactor, partitionBits })
+  return Buffer.from(table.toBytes())
+}
+
+function firstTables(members: readonly ClusterMember[], scheme: Scheme, bits: number): Goal {
+  const tables = scheme.map(({ datacenter, factor }) => {
+    const own = members.filter((member) => member.datacenter === datacenter)
+    return { datacenter, placement: firstTable(own, factor, bits) }
+  })
+  const { placement } = tables.find(({ datacenter }) => datacenter === homeOf(scheme)[0])!
+  return { replicationFactor: homeFactor(scheme), placement, scheme, tables }
+}
+
+function checkFounders(scheme: Scheme, members: readonly ClusterMember[], level: number): void {
+  const refuse = (why: string) => new CassioError('CASSIO_CONFIG', `replicas: ${why}`)
+  if (level < FeatureLevel.datacenters) {
+    throw refuse(`all founding members must support feature level ${FeatureLevel.datacenters}`)
+  }
+  const names = scheme.map(({ datacenter }) => datacenter)
+  const stray = members.find(({ datacenter }) => !names.includes(datacenter))
+  if (stray !== undefined) {
+    const known = names.join(', ')
+    throw refuse(`${stray.address} is in the datacenter ${stray.datacenter}, not one of ${known}`)
+  }
+  for (const { datacenter, factor } of scheme) {
+    const count = members.filter((member) => member.datacenter === datacenter).length
+    if (count < factor) throw refuse(`${datacenter}=${factor} needs as many members, not ${count}`)
+  }
 }
 
 function refuseTwins(members: readonly ClusterMember[]): void {

@@ -1,16 +1,20 @@
-import { PlacementTable } from '@cassiopeia/placement'
 import {
   type ClusterMap,
   type ClusterMember,
+  FeatureLevel,
   featureLevelOf,
+  keyspaceAt,
   type MapChange,
+  partitionCountOf,
   type RemovedMember,
   type ReplicaRow,
 } from '@cassiopeia/protocol'
+import { type Goal, GoalRows, hasSameTables, isSameBlockGoal } from './goal-rows'
 
 /**
  * The map after a change. All nodes compute the same one. A new placement alone moves nothing: a
- * partition keeps its replicas until a change has a new row for it. Pure.
+ * partition keeps its replicas until a change has a new row for it. Only a new keyspace has its
+ * replicas immediately, since it has no data. Pure.
  *
  * @returns the same map if the change was made for another epoch.
  * @throws RangeError for a change that is invalid for every map.
@@ -21,11 +25,12 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
   const members = [...(change.members ?? map.members)].sort((a, b) => (a.id < b.id ? -1 : 1))
   const seats = seatsOf(map, members)
   const removed = removedOf(map, members, epoch)
-  const { replicationFactor = map.replicationFactor, placement = map.placement } = change
-  const goal = new GoalRows(placement, replicationFactor, seats)
-  const hasNewGoal = change.placement !== undefined || change.replicationFactor !== undefined
-  const rows = hasNewGoal ? allRows(map) : new Map(map.rows)
-  const versions = Uint32Array.from(map.versions)
+  const target = goalAfter(map, change)
+  const { replicationFactor, placement, ...laterFields } = target
+  const goal = new GoalRows(target, seats)
+  const hasNewGoal = GOAL_FIELDS.some((field) => change[field] !== undefined)
+  const rows = hasNewGoal ? keptRows(map, target, goal) : new Map(map.rows)
+  const versions = versionsAfter(map, target, epoch)
   for (const [partition, row] of change.rows ?? []) {
     rows.set(partition, row)
     versions[partition] = epoch
@@ -39,6 +44,7 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
   const access = change.access ?? map.access
   const files = change.files ?? map.files
   const backups = change.backups ?? map.backups
+  const keyspacesCreated = change.keyspacesCreated ?? map.keyspacesCreated
   const featureLevel = Math.max(featureLevelOf(map), featureLevelOf(change))
   return {
     clusterId: map.clusterId,
@@ -47,6 +53,8 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
     replicationFactor,
     partitionBits: map.partitionBits,
     placement,
+    ...laterFields,
+    ...(keyspacesCreated ? { keyspacesCreated } : {}),
     seats,
     voters: change.voters ?? map.voters,
     removed,
@@ -60,48 +68,66 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
   }
 }
 
-/** The row of each partition, with its move if there is one. */
-export function allRows(map: ClusterMap): Map<number, ReplicaRow> {
-  const placed = new GoalRows(map.placement, map.replicationFactor, map.seats)
+const GOAL_FIELDS = ['placement', 'replicationFactor', 'scheme', 'tables', 'keyspaces'] as const
+
+function goalAfter(map: ClusterMap, change: MapChange): Goal {
+  const { replicationFactor = map.replicationFactor, placement = map.placement } = change
+  const { scheme = map.scheme, tables = map.tables, keyspaces = map.keyspaces } = change
+  return {
+    replicationFactor,
+    placement,
+    ...(scheme ? { scheme } : {}),
+    ...(tables ? { tables } : {}),
+    ...(keyspaces?.length ? { keyspaces } : {}),
+  }
+}
+
+/** The present rows of the keyspaces that stay, as far as they may differ from a new goal. */
+function keptRows(map: ClusterMap, target: Goal, goal: GoalRows): Map<number, ReplicaRow> {
+  const placed = new GoalRows(map, map.seats)
+  const hasNewTables = !hasSameTables(map, target)
+  const size = 2 ** map.partitionBits
   const rows = new Map<number, ReplicaRow>()
-  for (let partition = 0; partition < map.versions.length; partition += 1) {
-    rows.set(partition, map.rows.get(partition) ?? placed.rowOf(partition))
+  for (let number = 0; number * size < map.versions.length; number += 1) {
+    const block = placed.blockAt(number)
+    if (block === undefined || keyspaceAt(map, number)?.id !== keyspaceAt(target, number)?.id)
+      continue
+    const isNew = hasNewTables || !isSameBlockGoal(block, goal.blockAt(number))
+    if (!isNew && map.rows.size === 0) continue
+    for (let partition = number * size; partition < (number + 1) * size; partition += 1) {
+      const row = map.rows.get(partition) ?? (isNew ? placed.rowOf(partition) : undefined)
+      if (row !== undefined) rows.set(partition, row)
+    }
   }
   return rows
 }
 
-/** The rows that a placement table asks for, with nodes given by seat. */
-export class GoalRows {
-  readonly table: PlacementTable
-  private readonly seats: readonly number[]
-
-  /** @throws RangeError when the table names a node that has no seat. */
-  constructor(
-    placement: Buffer,
-    private readonly factor: number,
-    seats: readonly string[],
-  ) {
-    this.table = placementTableOf(placement)
-    this.seats = this.table.memberIds.map((id) => seats.indexOf(id))
-    if (this.seats.includes(-1)) throw new RangeError('the placement table names an unknown node')
+/**
+ * All rows of a keyspace get a new version when it is created, dropped, restored or purged. So its
+ * replicas refuse the requests of coordinators that do not know of that.
+ */
+function versionsAfter(map: ClusterMap, target: Goal, epoch: number): Uint32Array {
+  if (target.keyspaces === map.keyspaces) return map.versions.slice()
+  const { partitionBits } = map
+  const size = 2 ** partitionBits
+  const versions = new Uint32Array(partitionCountOf({ ...target, partitionBits })).fill(epoch)
+  for (let first = 0; first < Math.min(versions.length, map.versions.length); first += size) {
+    const [was, is] = [keyspaceAt(map, first / size), keyspaceAt(target, first / size)]
+    if (was?.id !== is?.id || was?.isDropped !== is?.isDropped) continue
+    versions.set(map.versions.subarray(first, first + size), first)
   }
+  return versions
+}
 
-  rowOf(partition: number): ReplicaRow {
-    const { table, seats, factor } = this
-    const holders: number[] = []
-    for (let slot = 0; slot < table.replicationFactor; slot += 1) {
-      const index = table.replica(partition, slot)
-      if (index >= 0) holders.push(seats[index]!)
-    }
-    return { holders, factor }
+/** The row of each partition that a keyspace uses, with its move if there is one. */
+export function allRows(map: ClusterMap): Map<number, ReplicaRow> {
+  const placed = new GoalRows(map, map.seats)
+  const rows = new Map<number, ReplicaRow>()
+  for (let partition = 0; partition < map.versions.length; partition += 1) {
+    const row = map.rows.get(partition) ?? placed.rowOf(partition)
+    if (row.holders.length > 0) rows.set(partition, row)
   }
-
-  /** Whether the row is the one that the table asks for, and does not move. */
-  isMet(partition: number, { holders, factor, move }: ReplicaRow): boolean {
-    if (move !== undefined || factor !== this.factor) return false
-    const wanted = this.rowOf(partition).holders
-    return wanted.length === holders.length && wanted.every((seat) => holders.includes(seat))
-  }
+  return rows
 }
 
 function seatsOf(map: ClusterMap, members: readonly ClusterMember[]): readonly string[] {
@@ -120,23 +146,13 @@ function removedOf(
 ): readonly RemovedMember[] {
   const present = new Set(members.map(({ id }) => id))
   const gone = map.members.filter(({ id }) => !present.has(id))
-  return [...map.removed, ...gone.map(({ id, address }) => ({ id, address, epoch }))]
-}
-
-const decoded = new WeakMap<Buffer, PlacementTable>()
-
-/**
- * Decodes the placement table of a cluster map. While data moves, hundreds of maps share one
- * encoded table, which is decoded only once.
- *
- * @param bytes Must not change afterwards.
- * @throws RangeError when the bytes are not a placement table.
- */
-export function placementTableOf(bytes: Buffer): PlacementTable {
-  let table = decoded.get(bytes)
-  if (table === undefined) {
-    table = PlacementTable.fromBytes(bytes)
-    decoded.set(bytes, table)
-  }
-  return table
+  // Rows may name a removed node for a while, and their quorums need its datacenter.
+  const hasSites = featureLevelOf(map) >= FeatureLevel.datacenters
+  const added = gone.map(({ id, address, datacenter }) => ({
+    id,
+    address,
+    epoch,
+    ...(hasSites ? { datacenter } : {}),
+  }))
+  return [...map.removed, ...added]
 }

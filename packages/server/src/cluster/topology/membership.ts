@@ -4,6 +4,7 @@ import {
   CassioError,
   type ClusterMap,
   decodeClusterMap,
+  describeScheme,
   featureLevelOf,
   type Hello,
   invariant,
@@ -15,6 +16,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { NodeSettings } from '../../base/common/options'
+import { foundingScheme } from '../../base/common/scheme-options'
 import { PeerLink, type PeerLinkOwner } from '../../base/transport/peer-link'
 import type { TransportPorts } from '../../base/transport/transport-ports'
 import { checkMember, removedError } from './admission'
@@ -84,9 +86,11 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     private readonly ports: TransportPorts & Pick<Ports, 'disk' | 'tuning'>,
   ) {
     const { members } = settings
+    const scheme = foundingScheme(settings)
+    const replicas = scheme === undefined ? settings.replicationFactor : describeScheme(scheme)
     this.features = new FeatureGate(this, settings.featureLevelMax)
     this.foundingText =
-      `${members.join(',')} with ${settings.replicationFactor} replicas and ` +
+      `${members.join(',')} with ${replicas} replicas and ` +
       `${settings.partitionBits} partition bits`
     this.founding = new Founding(settings, identity.nodeId, this, ports)
     this.mapStore = new MapStore(clusterMapPath(settings.dataDirectory), ports.disk, this)

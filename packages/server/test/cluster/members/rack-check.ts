@@ -1,6 +1,6 @@
 import type { ClusterMap, ReplicaRow } from '@cassiopeia/protocol'
 import { isLost, nextHolders } from '../../../src/cluster/members/row-moves'
-import { GoalRows } from '../../../src/cluster/topology/map-change'
+import { GoalRows } from '../../../src/cluster/topology/goal-rows'
 
 /**
  * Judges the rows that have changed from one epoch to the next. Neither their holders nor their
@@ -10,7 +10,7 @@ import { GoalRows } from '../../../src/cluster/topology/map-change'
  * @returns the first violation in words; undefined if there is none.
  */
 export function crowdedRack(before: ClusterMap, after: ClusterMap): string | undefined {
-  const goal = new GoalRows(before.placement, before.replicationFactor, before.seats)
+  const goal = new GoalRows(before, before.seats)
   const racks = before.seats.map((id) => before.members.find((each) => each.id === id)?.rack)
   const names = new Set(before.members.map(({ rack }) => rack))
   const count = (seats: readonly number[], rack: string) =>

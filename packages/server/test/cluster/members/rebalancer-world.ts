@@ -10,7 +10,8 @@ import {
 import type { RebalancerFacts } from '../../../src/cluster/members/node-liveness'
 import { Rebalancer, type RebalancerOptions } from '../../../src/cluster/members/rebalancer'
 import { differenceOf, nextHolders, workerOf } from '../../../src/cluster/members/row-moves'
-import { allRows, applyChange, GoalRows } from '../../../src/cluster/topology/map-change'
+import { GoalRows } from '../../../src/cluster/topology/goal-rows'
+import { allRows, applyChange } from '../../../src/cluster/topology/map-change'
 import { crowdedRack } from './rack-check'
 
 /** A cluster in which only the map is real: nodes are silent or not, and work is done by saying so. */
@@ -123,7 +124,7 @@ export class RebalancerWorld implements RebalancerFacts {
 
   /** How many moves the rows need at least. */
   distance(): number {
-    const goal = new GoalRows(this.map.placement, this.map.replicationFactor, this.map.seats)
+    const goal = new GoalRows(this.map, this.map.seats)
     let sum = 0
     for (const [partition, row] of this.map.rows) {
       const { missing, surplus } = differenceOf(row, goal.rowOf(partition).holders)
@@ -134,7 +135,7 @@ export class RebalancerWorld implements RebalancerFacts {
 
   describe(): string {
     const { rows, members, seats, before, placement, replicationFactor } = this.map
-    const goal = new GoalRows(placement, replicationFactor, seats)
+    const goal = new GoalRows({ placement, replicationFactor }, seats)
     const first = [...rows][0]
     return JSON.stringify({
       rows: rows.size,

@@ -3,7 +3,8 @@ import type { ClusterMap, ClusterMember, MapChange, ReplicaRow } from '@cassiope
 import type { PlanFacts } from '../../../src/cluster/members/plan-input'
 import { foundCluster } from '../../../src/cluster/topology/found-cluster'
 import { encodeFounder } from '../../../src/cluster/topology/founding-core'
-import { applyChange, GoalRows } from '../../../src/cluster/topology/map-change'
+import { GoalRows } from '../../../src/cluster/topology/goal-rows'
+import { applyChange } from '../../../src/cluster/topology/map-change'
 
 export const BITS = 10
 
@@ -73,7 +74,7 @@ export function joined(map: ClusterMap, ...newcomers: readonly ClusterMember[]):
  * to move, drained members leave and the change ends.
  */
 export function advance(map: ClusterMap, random?: KeyedRandom): ClusterMap {
-  const goal = new GoalRows(map.placement, map.replicationFactor, map.seats)
+  const goal = new GoalRows(map, map.seats)
   const rows = [...map.rows]
     .filter(() => random === undefined || random.chance(0.5))
     .map(([partition, row]) => [partition, nextStage(row, goal.rowOf(partition))] as const)

@@ -1,6 +1,7 @@
 import type { ClusterMap, MoveReport, ReplicaRow } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
-import { allRows, applyChange, GoalRows } from '../../../src/cluster/topology/map-change'
+import { GoalRows } from '../../../src/cluster/topology/goal-rows'
+import { allRows, applyChange } from '../../../src/cluster/topology/map-change'
 import type { Membership } from '../../../src/cluster/topology/membership'
 
 type Change = (row: ReplicaRow, partition: number) => ReplicaRow | undefined
@@ -81,9 +82,7 @@ export class ManualRebalancer {
 
   holdersOf(partition: number): readonly number[] {
     const row = this.map.rows.get(partition)
-    return (
-      row?.holders ?? new GoalRows(this.map.placement, 3, this.map.seats).rowOf(partition).holders
-    )
+    return row?.holders ?? new GoalRows(this.map, this.map.seats).rowOf(partition).holders
   }
 
   get moving(): number {

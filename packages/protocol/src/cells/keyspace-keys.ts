@@ -1,0 +1,113 @@
+import { readUint32 } from '../common/bytes'
+
+/**
+ * The keys of keyspace 0 are stored as users give them. Those of any other keyspace begin with 18
+ * bytes, so that code which identifies keys by their bytes needs to know nothing of keyspaces:
+ *
+ *  0  14 B  `KEYSPACE_KEY_PREFIX`, which lies in `HIDDEN_KEYS`
+ * 14  u32   the keyspace's id
+ * 18        the user's key
+ *
+ * An id consists of a count of creations (24 bits), a zero, a bit for hash tags, and the keyspace's
+ * number (6 bits). Numbers are reused, ids never. Colocated keys have the id at the same offset.
+ *
+ * Earlier releases stored any key. So keys in which text follows the prefix, or the number 0,
+ * belong to keyspace 0 as before.
+ *
+ * @see docs/internals/keyspaces.md
+ */
+export const KEYSPACE_KEY_PREFIX: Buffer = Buffer.from('\xff\0cassiopeia-k', 'latin1')
+export const KEYSPACE_ID_AT = 14
+export const KEYSPACE_PREFIX_BYTES = 18
+/** The most keyspaces of a cluster, with keyspace 0. */
+export const KEYSPACES_MAX = 64
+/** The highest count in an id. It keeps the id's first byte below those of printable text. */
+export const KEYSPACE_COUNT_MAX = 2 ** 21 - 1
+
+const FIRST_BYTE = 0xff
+const KIND_AT = KEYSPACE_ID_AT - 1
+const KEYSPACE_KIND = 'k'.charCodeAt(0)
+const COLOCATED_KIND = 'g'.charCodeAt(0)
+/** The length of the fixed part of a colocated key. */
+const COLOCATED_BYTES = 26
+const HASH_TAGS = 0x40
+const OPENING_BRACE = 0x7b
+const CLOSING_BRACE = 0x7d
+const NO_PREFIX = Buffer.alloc(0)
+
+export function keyspaceId(parts: {
+  readonly count: number
+  readonly number: number
+  readonly hasHashTags?: boolean | undefined
+}): number {
+  return parts.count * 256 + (parts.hasHashTags === true ? HASH_TAGS : 0) + parts.number
+}
+
+/** Whether a value can be the id of a keyspace other than 0. */
+export function isKeyspaceId(id: unknown): id is number {
+  if (typeof id !== 'number' || !Number.isInteger(id) || id < 0) return false
+  return id < (KEYSPACE_COUNT_MAX + 1) * 256 && (id & 0x80) === 0 && keyspaceNumber(id) !== 0
+}
+
+/** The keyspace's block of partitions, and its number for Redis' SELECT. */
+export function keyspaceNumber(id: number): number {
+  return id & (KEYSPACES_MAX - 1)
+}
+
+export function hasHashTags(id: number): boolean {
+  return (id & HASH_TAGS) !== 0
+}
+
+/** The bytes with which all keys of a keyspace begin; none for keyspace 0. */
+export function keyspacePrefix(id: number): Buffer {
+  if (id === 0) return NO_PREFIX
+  const prefix = Buffer.alloc(KEYSPACE_PREFIX_BYTES)
+  prefix.set(KEYSPACE_KEY_PREFIX)
+  prefix.writeUInt32BE(id, KEYSPACE_ID_AT)
+  return prefix
+}
+
+/**
+ * The id of the keyspace to which `bytes[from..to)` belongs, be it a key, the prefix of a scan, or
+ * a colocated key. Nearly all keys of keyspace 0 cost one comparison.
+ */
+export function keyspaceIdOfKey(bytes: Uint8Array, from = 0, to: number = bytes.length): number {
+  if (bytes[from] !== FIRST_BYTE || to - from < KEYSPACE_PREFIX_BYTES) return 0
+  for (let i = 1; i < KIND_AT; i += 1) if (bytes[from + i] !== KEYSPACE_KEY_PREFIX[i]) return 0
+  const kind = bytes[from + KIND_AT]
+  const hasId = kind === KEYSPACE_KIND || (kind === COLOCATED_KIND && to - from >= COLOCATED_BYTES)
+  const id = readUint32(bytes, from + KEYSPACE_ID_AT)
+  return hasId && isKeyspaceId(id) ? id : 0
+}
+
+/** Whether `bytes[from..to)` begins with the 18 bytes of a keyspace. Colocated keys do not. */
+export function isKeyspaceKey(bytes: Uint8Array, from = 0, to: number = bytes.length): boolean {
+  return keyspaceIdOfKey(bytes, from, to) !== 0 && bytes[from + KIND_AT] === KEYSPACE_KIND
+}
+
+/** The key as users know it. The result shares the memory of `key`. */
+export function withoutKeyspace(key: Buffer): Buffer {
+  return isKeyspaceKey(key) ? key.subarray(KEYSPACE_PREFIX_BYTES) : key
+}
+
+/** The key as it is stored. For keyspace 0 this is `key` itself. */
+export function inKeyspace(id: number, key: Buffer): Buffer {
+  return id === 0 ? key : Buffer.concat([keyspacePrefix(id), key])
+}
+
+/**
+ * Finds the hash tag of `bytes[from..to)` by the rule of Redis Cluster: the text between the first
+ * '{' and the next '}', unless it is empty.
+ * @returns the offsets of the tag without its braces.
+ */
+export function hashTagOf(
+  bytes: Uint8Array,
+  from = 0,
+  to: number = bytes.length,
+): { readonly from: number; readonly to: number } | undefined {
+  let start = from
+  while (start < to && bytes[start] !== OPENING_BRACE) start += 1
+  let end = start + 1
+  while (end < to && bytes[end] !== CLOSING_BRACE) end += 1
+  return end < to && end > start + 1 ? { from: start + 1, to: end } : undefined
+}

@@ -1,0 +1,88 @@
+import { isKeyspaceId, keyspaceNumber } from '../cells/keyspace-keys'
+import { CassioError } from '../common/errors'
+import { CONSISTENCY_LEVELS, type ConsistencyLevel } from './consistency-level'
+import { homeFactor, isScheme, type Scheme } from './scheme'
+
+/** The name of keyspace 0, which every cluster has. The cluster map does not list it. */
+export const DEFAULT_KEYSPACE = 'default'
+
+/** A set of keys with replicas and defaults of its own, as the cluster map describes it. */
+export interface Keyspace {
+  /** Unique among the keyspaces that are not dropped. */
+  readonly name: string
+  /** It contains the keyspace's number, and is never used again. */
+  readonly id: number
+  /** How many replicas each key should have; with a scheme, how many in the home. */
+  readonly replicationFactor: number
+  /** The replicas by datacenter. Present exactly if the cluster has a scheme. */
+  readonly scheme?: Scheme
+  /** The consistency level of requests that name none. */
+  readonly level?: ConsistencyLevel
+  /** The time to live of writes that name none, in milliseconds. */
+  readonly ttlMs?: number
+  /** The size above which sets are refused. */
+  readonly quotaBytes?: number
+  /** Set when requests are refused, and the data waits to be restored or purged. */
+  readonly isDropped?: true
+}
+
+interface WithKeyspaces {
+  readonly keyspaces?: readonly Keyspace[] | undefined
+}
+
+/**
+ * @returns undefined for keyspace 0.
+ * @throws CassioError CASSIO_NO_KEYSPACE, which lists the right names.
+ */
+export function keyspaceByName(map: WithKeyspaces, name: string): Keyspace | undefined {
+  if (name === DEFAULT_KEYSPACE) return undefined
+  const found = map.keyspaces?.find((each) => each.name === name && each.isDropped !== true)
+  if (found === undefined) throw noKeyspaceError(map, JSON.stringify(name))
+  return found
+}
+
+/** The keyspace with this number, even if it is dropped; undefined for 0 and for unused numbers. */
+export function keyspaceAt(map: WithKeyspaces, number: number): Keyspace | undefined {
+  return map.keyspaces?.find(({ id }) => keyspaceNumber(id) === number)
+}
+
+/** The keyspace with this id, even if it is dropped; undefined for 0 and for purged ones. */
+export function keyspaceById(map: WithKeyspaces, id: number): Keyspace | undefined {
+  return map.keyspaces?.find((each) => each.id === id)
+}
+
+/** @param given The name or number that the caller has given, for the message. */
+export function noKeyspaceError(map: WithKeyspaces, given: string): CassioError {
+  const names = (map.keyspaces ?? []).flatMap(({ name, isDropped }) => (isDropped ? [] : [name]))
+  const known = [DEFAULT_KEYSPACE, ...names].join(', ')
+  return new CassioError('CASSIO_NO_KEYSPACE', `there is no keyspace ${given}; keyspaces: ${known}`)
+}
+
+/** The number of partitions in all blocks, up to the highest number in use. */
+export function partitionCountOf(map: WithKeyspaces & { readonly partitionBits: number }): number {
+  const highest = Math.max(0, ...(map.keyspaces ?? []).map(({ id }) => keyspaceNumber(id)))
+  return (highest + 1) * 2 ** map.partitionBits
+}
+
+/** Checks the list in a cluster map: valid entries, and no number twice. */
+export function isKeyspaceList(value: unknown): value is Keyspace[] {
+  if (!Array.isArray(value) || !value.every(isKeyspace)) return false
+  return new Set(value.map(({ id }) => keyspaceNumber(id))).size === value.length
+}
+
+function isKeyspace(given: Keyspace | null): boolean {
+  if (typeof given?.name !== 'string' || !isKeyspaceId(given.id)) return false
+  const { replicationFactor, scheme, level, ttlMs, quotaBytes, isDropped } = given
+  return (
+    isPositive(replicationFactor) &&
+    (scheme === undefined || (isScheme(scheme) && homeFactor(scheme) === replicationFactor)) &&
+    (level === undefined || CONSISTENCY_LEVELS.includes(level)) &&
+    (ttlMs === undefined || isPositive(ttlMs)) &&
+    (quotaBytes === undefined || isPositive(quotaBytes)) &&
+    (isDropped === undefined || isDropped === true)
+  )
+}
+
+function isPositive(value: number): boolean {
+  return Number.isSafeInteger(value) && value > 0
+}
