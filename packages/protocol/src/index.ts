@@ -381,7 +381,10 @@ export type {
   MoveCutoffsParams,
   MoveProgress,
   MoveReport,
+  MoveStep,
+  PlannedDatacenter,
   PlannedMember,
+  SlowerLevel,
 } from './cluster/members'
 export {
   type QuorumRow,

@@ -1,4 +1,4 @@
-import type { ClusterMember, MembersRequest } from '@cassiopeia/protocol'
+import { type ClusterMember, type MembersRequest, parseFactors } from '@cassiopeia/protocol'
 import { splitList } from '../commands/node-flags'
 import { invalid, type VerbInput } from '../verbs/verb'
 
@@ -7,6 +7,7 @@ import { invalid, type VerbInput } from '../verbs/verb'
  * value makes sense.
  */
 const NUMBER_MAX = 255
+const PLACE = 'NODE=DATACENTER/RACK'
 
 /**
  * Parses the change that the options of `members` ask for; undefined if they ask for none. Pure.
@@ -20,15 +21,26 @@ export function parseRequest(input: VerbInput): MembersRequest | undefined {
     ...listed('remove', names(input, 'remove')),
     ...listed('replace', pairs(input, 'replace', 'OLD=NEW').map(asReplacement)),
     ...listed('weights', pairs(input, 'weight', 'NODE=N').map(asWeight)),
+    ...readReplicas(input),
+    ...listed('home', names(input, 'home', 'datacenter')),
+    ...listed('lost', names(input, 'lost', 'datacenter')),
+    ...listed('place', pairs(input, 'place', PLACE).map(asPlace)),
   }
-  const replicationFactor = input.wholeNumber('rf', 1, NUMBER_MAX)
-  const isEmpty = Object.keys(requested).length === 0 && replicationFactor === undefined
+  const isEmpty = Object.keys(requested).length === 0
   if (isEmpty && !input.flag('accept-loss')) return undefined
-  if (isEmpty) throw invalid('--accept-loss needs --remove or --replace')
-  return {
-    ...requested,
-    ...(replicationFactor === undefined ? {} : { replicationFactor }),
-    ...(input.flag('accept-loss') ? { acceptLoss: true } : {}),
+  if (isEmpty) throw invalid('--accept-loss needs --remove or --replace, or --lost')
+  return { ...requested, ...(input.flag('accept-loss') ? { acceptLoss: true } : {}) }
+}
+
+/** Reads `--rf 3`, or `--rf east=3,west=3`. */
+function readReplicas(input: VerbInput): MembersRequest {
+  const text = input.text('rf')
+  if (text === undefined) return {}
+  if (!text.includes('=')) return { replicationFactor: input.wholeNumber('rf', 1, NUMBER_MAX)! }
+  try {
+    return { factors: parseFactors(text) }
+  } catch (error) {
+    throw invalid(`--rf: ${(error as Error).message}`)
   }
 }
 
@@ -38,19 +50,22 @@ export function parseRequest(input: VerbInput): MembersRequest | undefined {
  */
 export function withWholeAddresses(
   requested: MembersRequest,
-  members: readonly Pick<ClusterMember, 'address'>[],
+  members: readonly (Pick<ClusterMember, 'address'> & { readonly datacenter?: string })[],
 ): MembersRequest {
   const whole = (name: string) => {
+    // A datacentre with several nodes may be named like one of their hosts.
+    if (requested.factors && members.some(({ datacenter }) => datacenter === name)) return name
     const meant = members.filter(({ address }) => hostOf(address) === name.toLowerCase())
     return meant.length === 1 ? meant[0]!.address : name
   }
-  const { add, drain, remove, replace, weights } = requested
+  const { add, drain, remove, replace, weights, place } = requested
   return {
     ...requested,
     ...(add && { add: add.map(whole) }),
     ...(drain && { drain: drain.map(whole) }),
     ...(remove && { remove: remove.map(whole) }),
     ...(replace && { replace: replace.map(({ old, by }) => ({ old: whole(old), by: whole(by) })) }),
+    ...(place && { place: place.map((each) => ({ ...each, node: whole(each.node) })) }),
     ...(weights && {
       weights: weights.map(({ node, weight }) => ({ node: whole(node), weight })),
     }),
@@ -65,10 +80,11 @@ function listed(name: keyof MembersRequest, values: readonly unknown[]): Members
   return values.length === 0 ? {} : { [name]: values }
 }
 
-/** The nodes that an option names, as separate words or with commas. */
-function names(input: VerbInput, option: string): string[] {
+/** The names in an option, as separate words or with commas. */
+function names(input: VerbInput, option: string, kind: 'node' | 'datacenter' = 'node'): string[] {
   const found = input.values(option).flatMap((value) => splitList(String(value)))
   if (input.values(option).length > 0 && found.length === 0) {
+    if (kind === 'datacenter') throw invalid(`--${option} names no datacenter`)
     throw invalid(`--${option} names no node; expected HOST:PORT or the beginning of an id`)
   }
   return found
@@ -85,6 +101,14 @@ function pairs(input: VerbInput, option: string, expected: string): [string, str
 
 function asReplacement([old, by]: [string, string]): { old: string; by: string } {
   return { old, by }
+}
+
+function asPlace([node, text]: [string, string]): NonNullable<MembersRequest['place']>[number] {
+  const [datacenter = '', rack, ...more] = text.split('/')
+  if (datacenter === '' || rack === '' || more.length > 0) {
+    throw invalid(`--place: expected ${PLACE}, not ${JSON.stringify(`${node}=${text}`)}`)
+  }
+  return { node, datacenter, ...(rack !== undefined && { rack }) }
 }
 
 function asWeight([node, text]: [string, string]): { node: string; weight: number } {

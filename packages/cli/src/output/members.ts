@@ -10,9 +10,19 @@ import type { Style } from './style'
 import { type Column, renderTable } from './table'
 import { formatBytes, formatDuration } from './units'
 
+const STEPS = Object.freeze({
+  fill: 'fill',
+  prove: 'prove',
+  count: 'count',
+  home: 'change home',
+  remove: 'remove',
+})
+
 /** Lists the members, with the part of all keys that each one holds. Pure. */
 export function renderMemberList({ members, partitionBits }: NodeStatus, style: Style): string {
+  const isSpread = members.some(({ datacenter }) => datacenter !== members[0]!.datacenter)
   const columns: Column[] = [
+    ...(isSpread ? [{ title: 'PLACE' }] : []),
     { title: 'ADDRESS' },
     { title: 'ID' },
     { title: 'ROLE' },
@@ -23,8 +33,9 @@ export function renderMemberList({ members, partitionBits }: NodeStatus, style: 
     { title: 'FREE', align: 'right', spare: 1 },
   ]
   const rows = [...members]
-    .sort(byAddress)
+    .sort(byPlace)
     .map((member) => [
+      ...(isSpread ? [`${member.datacenter}/${member.rack}`] : []),
       member.address,
       member.id.slice(0, 8),
       renderRole(member, style),
@@ -42,7 +53,7 @@ function renderRole({ role = 'normal' }: MemberStatus, style: Style): string {
 }
 
 /** Suggests commands for members that need attention. Pure. */
-export function adviseOnMembers({ members, replicationFactor }: NodeStatus): string[] {
+export function adviseOnMembers({ members, replicationFactor, scheme }: NodeStatus): string[] {
   const holders = members.filter(({ role }) => role !== 'joined')
   const joined = members
     .filter((each) => each.role === 'joined' && each.state === 'alive')
@@ -50,9 +61,12 @@ export function adviseOnMembers({ members, replicationFactor }: NodeStatus): str
     .filter(({ address }, i, all) => all.findIndex((each) => each.address === address) === i)
   const advice: string[] = []
   const newcomers: string[] = []
-  for (const { address } of [...joined].sort(byAddress)) {
+  const newDatacenters = new Map<string, number>()
+  for (const { address, datacenter } of [...joined].sort(byAddress)) {
     const former = holders.find((each) => each.address === address)
-    if (former === undefined) newcomers.push(address)
+    if (former === undefined && !holders.some((each) => each.datacenter === datacenter)) {
+      newDatacenters.set(datacenter, (newDatacenters.get(datacenter) ?? 0) + 1)
+    } else if (former === undefined) newcomers.push(address)
     else {
       const replacement = `${former.id.slice(0, 8)}=${address}`
       advice.push(
@@ -64,6 +78,11 @@ export function adviseOnMembers({ members, replicationFactor }: NodeStatus): str
     const list = newcomers.join(' ')
     advice.push(`nodes without data: move some to them with: cassio members --add ${list}`)
   }
+  for (const [name, nodes] of newDatacenters) {
+    const command = `cassio members --add ${name} --rf ${name}=${Math.min(3, nodes)}`
+    advice.push(`${name} has no data: give it replicas with: ${command}`)
+  }
+  if (scheme !== undefined) return advice
   const onReplicas = adviseOnReplicas(replicationFactor, holders.length)
   return onReplicas === undefined ? advice : [...advice, onReplicas]
 }
@@ -77,7 +96,9 @@ export function adviseOnReplicas(replicationFactor: number, nodes: number): stri
 
 /** Shows what a planned change will move. Pure. */
 export function renderMembersPlan(plan: MembersPlan, style: Style): string {
+  const hasPlaces = plan.datacenters !== undefined
   const columns: Column[] = [
+    ...(hasPlaces ? [{ title: 'DATACENTER' }] : []),
     { title: 'NODE' },
     { title: 'NOW', align: 'right' },
     { title: 'THEN', align: 'right' },
@@ -85,15 +106,41 @@ export function renderMembersPlan(plan: MembersPlan, style: Style): string {
     { title: 'FREE THEN', align: 'right' },
   ]
   const rows = [...plan.members]
-    .sort(byAddress)
+    .sort(byPlace)
     .map((member) => [
+      ...(hasPlaces ? [member.datacenter ?? ''] : []),
       member.address,
       member.now === 0 ? '-' : formatBytes(member.now),
       member.isMember ? formatBytes(member.then) : 'leaves',
       renderMoves(member),
       member.freeThen === null || !member.isMember ? '-' : formatBytes(member.freeThen),
     ])
-  return `${renderTable(columns, rows, style)}\n${renderCost(plan)}`
+  const notes = (plan.notes ?? []).map((note) => `${note[0]!.toUpperCase()}${note.slice(1)}`)
+  const lines = [renderCost(plan), ...renderDatacenters(plan), ...renderSlower(plan), ...notes]
+  return [renderTable(columns, rows, style), ...lines].join('\n')
+}
+
+function renderDatacenters({ datacenters }: MembersPlan): string[] {
+  if (datacenters === undefined) return []
+  const replicas = datacenters
+    .filter(({ factor }) => factor > 0)
+    .map(({ datacenter, factor, isHome }) => `${factor} in ${datacenter}${isHome ? ' (home)' : ''}`)
+  const far = datacenters
+    .filter(({ remoteBytes }) => remoteBytes > 0)
+    .map((each) => `${formatBytes(each.remoteBytes)} to ${each.datacenter}`)
+  const crossing = far.length === 0 ? 'nothing' : far.join(', ')
+  return [`Replicas then: ${replicas.join(', ')}. Between datacenters: ${crossing}.`]
+}
+
+/** One line for the levels of each datacentre that slow down alike. */
+function renderSlower({ slower = [] }: MembersPlan): string[] {
+  const lines = new Map<string, string[]>()
+  const time = (ms: number) => (ms < 1 ? 'under 1 ms' : `${Math.round(ms)} ms`)
+  for (const { datacenter, level, nowMs, thenMs } of slower) {
+    const line = `Slower in ${datacenter}, from ${time(nowMs)} to ${time(thenMs)}`
+    lines.set(line, [...(lines.get(line) ?? []), level])
+  }
+  return [...lines].map(([line, levels]) => `${line}: ${levels.join(', ')}.`)
 }
 
 function renderMoves({ in: comes, out: goes }: PlannedMember): string {
@@ -131,7 +178,8 @@ export function renderMove(move: MoveProgress): string {
   return `moving: ${partsOf(move).join(', ')}`
 }
 
-function partsOf({ total, done, bytesPerSecond, secondsLeft, waiting }: MoveProgress): string[] {
+function partsOf(move: MoveProgress): string[] {
+  const { total, done, bytesPerSecond, secondsLeft, waiting, steps = [] } = move
   return [
     `${count(done)} of ${count(total)} replicas`,
     ...(bytesPerSecond > 0 ? [`${formatBytes(Math.round(bytesPerSecond))}/s`] : []),
@@ -139,11 +187,21 @@ function partsOf({ total, done, bytesPerSecond, secondsLeft, waiting }: MoveProg
     ...waiting.map(
       ({ node, replicas, reason }) => `${count(replicas)} wait for ${node}: ${reason}`,
     ),
+    ...steps.map((each) => `${each.datacenter}: ${count(each.partitions)} to ${STEPS[each.step]}`),
   ]
 }
 
 function count(number: number): string {
   return number.toLocaleString('en')
+}
+
+interface Placed {
+  readonly address: string
+  readonly datacenter?: string
+}
+
+function byPlace(a: Placed, b: Placed): number {
+  return (a.datacenter ?? '').localeCompare(b.datacenter ?? '', 'en') || byAddress(a, b)
 }
 
 /** Sorts ports by number: 9000 before 10000. */

@@ -17,6 +17,7 @@ import type { CallRequest, VerbClient } from './client'
 import { invalid, type Verb, type VerbCall, type VerbOutcome } from './verb'
 
 const NODES = Object.freeze({ value: 'HOST:PORT', many: true })
+const DATACENTERS = Object.freeze({ value: 'DATACENTER', many: true })
 
 export const members: Verb = {
   name: 'members',
@@ -38,7 +39,15 @@ export const members: Verb = {
       many: true,
       summary: 'relative share of the data (default 1)',
     },
-    { name: 'rf', value: 'N', summary: 'replicas of each key' },
+    { name: 'rf', value: 'N', summary: 'replicas of each key; or by datacenter: east=3,west=3' },
+    { ...DATACENTERS, name: 'home', summary: 'the datacenters that decide at QUORUM' },
+    { ...DATACENTERS, name: 'lost', summary: 'give up datacenters whose nodes have stopped' },
+    {
+      name: 'place',
+      value: 'NODE=DC/RACK',
+      many: true,
+      summary: 'correct these names, before the first --rf by datacenter',
+    },
     { name: 'accept-loss', summary: 'continue even if all replicas of some writes may be lost' },
     { name: 'cancel', summary: 'undo the change that is in progress' },
     { name: 'plan', summary: 'only show what would move' },
@@ -50,11 +59,15 @@ export const members: Verb = {
     'members --add 10.0.0.4:9000 --drain 10.0.0.1:9000',
     'members --replace 10.0.0.2:9000=10.0.0.5:9000',
     'members --remove 10.0.0.3:9000 --rf 2 --plan',
+    'members --add west --rf west=3',
+    'members --drain west --rf west=0',
+    'members --lost east --home west --accept-loss',
     'members --cancel',
   ],
   notes:
     'A new node must join first: cassio node --join 10.0.0.1:9000 --data DIR. Several options make one change, which ' +
-    'moves as little data as possible. Name nodes by address, or by the beginning of an id. The verb shows what will ' +
+    'moves as little data as possible. Name nodes by address, or by the beginning of an id. The name of a ' +
+    'datacenter stands for all its nodes, and --rf changes only the datacenters that it names. The verb shows what will ' +
     'move, asks for confirmation, and then shows the progress. After Ctrl-C the move continues; members without ' +
     'options shows its progress.',
   takesConsistency: false,
@@ -84,10 +97,10 @@ async function list(call: VerbCall): Promise<VerbOutcome> {
     renderMemberList(status, style),
     move === null ? '' : renderMove(move),
   ].filter((part) => part !== '')
-  const { epoch, replicationFactor } = status
+  const { epoch, replicationFactor, scheme } = status
   await print(
     parts.join('\n\n'),
-    toJson({ epoch, replicationFactor, members: status.members, move }),
+    toJson({ epoch, replicationFactor, ...(scheme && { scheme }), members: status.members, move }),
   )
   if (move === null) for (const advice of adviseOnMembers(status)) note(advice)
   if (move !== null && input.flag('wait')) await follow(call, client, epoch)

@@ -4,6 +4,7 @@ import type { FilesLoad, FilesStatus } from '../cluster/cluster-files'
 import type { ConsistencyLevel } from '../cluster/consistency-level'
 import type { LevelBlocker } from '../cluster/feature-level'
 import type { MemberRole, MoveProgress } from '../cluster/members'
+import type { Scheme } from '../cluster/scheme'
 import { type CassioError, errorFromWire, errorToWire, type WireError } from '../common/errors'
 import { pack, unpack } from '../values/message-pack'
 import type { BackupStateMethod, BackupStatus, RestoreStatus } from './backup-state-calls'
@@ -74,6 +75,7 @@ export type ControlMethod =
   | 'members'
   | 'join'
   | 'feature-level'
+  | 'datacenters'
   | 'states'
   | 'move-report'
   | 'move-damage'
@@ -213,6 +215,8 @@ export interface NodeStatus {
   readonly featureLevelBlockers?: readonly LevelBlocker[]
   /** How many replicas each key has. */
   readonly replicationFactor: number
+  /** The replicas by datacenter. Absent while all nodes count as one datacenter. */
+  readonly scheme?: Scheme
   /** The cluster has 2 to this power of partitions. */
   readonly partitionBits: number
   /** The founding members that this node has not reached; empty once the cluster has formed. */

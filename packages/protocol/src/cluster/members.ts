@@ -2,7 +2,8 @@ import type { MemberPhase } from './cluster-map'
 
 /**
  * A change of the cluster's members that an operator asks for. Nodes are named by address or id. An
- * id may be shortened to its first characters if no other id begins with them.
+ * id may be shortened to its first characters if no other id begins with them. In `add`, `drain`
+ * and `remove`, the name of a datacenter stands for all its nodes.
  */
 export interface MembersRequest {
   /** Joined nodes that should get their share of the data. */
@@ -17,6 +18,21 @@ export interface MembersRequest {
   readonly weights?: readonly { readonly node: string; readonly weight: number }[]
   /** How many replicas each key should have from now on. */
   readonly replicationFactor?: number
+  /**
+   * How many replicas each key should have in these datacenters, as in `{ west: 3 }`. Others stay
+   * as they are, and 0 removes one. From then on `replicationFactor` is refused.
+   */
+  readonly factors?: Readonly<Record<string, number>>
+  /** The datacenters whose replicas should decide at QUORUM, and on atomic operations. */
+  readonly home?: readonly string[]
+  /** Datacenters that will not come back. Their nodes must have stopped. */
+  readonly lost?: readonly string[]
+  /** Corrects the datacenters and racks of nodes. Possible only until `factors` is first used. */
+  readonly place?: readonly {
+    readonly node: string
+    readonly datacenter: string
+    readonly rack?: string
+  }[]
   /** Continue even if the lost replicas may have been the only ones with acknowledged writes. */
   readonly acceptLoss?: boolean
 }
@@ -68,6 +84,38 @@ export interface MembersPlan {
   readonly seconds: number
   /** Describes the data that is lost with the nodes that are given up. Absent if there is none. */
   readonly lost?: string
+  /** The effect on each datacenter. Absent unless replicas are set by datacenter. */
+  readonly datacenters?: readonly PlannedDatacenter[]
+  /** The consistency levels that will take longer. Absent if there are none. */
+  readonly slower?: readonly SlowerLevel[]
+  /** Other consequences that an operator should know, one sentence each. */
+  readonly notes?: readonly string[]
+}
+
+/** The effect of a planned change on one datacenter. */
+export interface PlannedDatacenter {
+  /** Its name. */
+  readonly datacenter: string
+  /** How many replicas of each key of the default keyspace it will have. */
+  readonly factor: number
+  /** Whether it will be part of the default keyspace's home. */
+  readonly isHome: boolean
+  /** How many bytes its nodes will receive. */
+  readonly bytes: number
+  /** How many of these come from other datacenters. */
+  readonly remoteBytes: number
+}
+
+/** A consistency level that a planned change makes slower in the default keyspace. */
+export interface SlowerLevel {
+  /** The datacenter of the clients. */
+  readonly datacenter: string
+  /** The name of the level. */
+  readonly level: string
+  /** How long a request waits for its replicas now, by the round trips that nodes have measured. */
+  readonly nowMs: number
+  /** How long it will wait after the change. */
+  readonly thenMs: number
 }
 
 /** The effect of a planned change on one node. */
@@ -76,6 +124,8 @@ export interface PlannedMember {
   readonly id: string
   /** Its address, HOST:PORT. */
   readonly address: string
+  /** The name of its datacenter. Absent unless replicas are set by datacenter. */
+  readonly datacenter?: string
   /** How many bytes of data it has now. */
   readonly now: number
   /** How many it will have after the change. */
@@ -106,6 +156,22 @@ export interface MoveProgress {
     readonly replicas: number
     readonly reason: string
   }[]
+  /** The unfinished steps in each datacenter. Absent unless replicas are set by datacenter. */
+  readonly steps?: readonly MoveStep[]
+}
+
+/** How many partitions are at one step of a change in one datacenter. */
+export interface MoveStep {
+  /** The name of the datacenter. */
+  readonly datacenter: string
+  /**
+   * 'fill': replicas are copied to it. 'prove': they are compared with the others. 'count': they
+   * begin to count towards consistency levels. 'home': it joins or leaves the home. 'remove': its
+   * replicas are given up.
+   */
+  readonly step: 'fill' | 'prove' | 'count' | 'home' | 'remove'
+  /** How many partitions are at this step, or wait for it. */
+  readonly partitions: number
 }
 
 /**

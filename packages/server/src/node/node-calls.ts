@@ -20,6 +20,7 @@ import { type AccessCalls, audited } from '../cluster/access/access-calls'
 import { checkCall } from '../cluster/access/check-call'
 import type { Login } from '../cluster/access/login'
 import type { GossipService } from '../cluster/gossip/gossip-service'
+import { SURVEY_PEERS } from '../cluster/members/datacenter-survey'
 import { LEVEL_PEERS } from '../cluster/members/feature-level-raiser'
 import { isLeaderMethod, type LeaderMethod } from '../cluster/members/leader-calls'
 import type { MembersService } from '../cluster/members/members-service'
@@ -296,6 +297,7 @@ export class NodeCalls {
     }
     if (isLeaderMethod(method)) return members.answer(method, params, from, 0)
     if (LEVEL_PEERS.has(method)) return LEVEL_PEERS.answer(members.level, method, params)
+    if (SURVEY_PEERS.has(method)) return SURVEY_PEERS.answer(members.survey, method, params)
     if (method === 'serial-many') {
       const serve = (each: string, given: unknown) => this.answerPeer(from, each, given, deadlineMs)
       return serveTogether(params, serve, serial.tuning.batchBytes)

@@ -20,7 +20,13 @@ import { ClockWatch } from '../base/clock/clock-watch'
 import { Stamper } from '../base/clock/stamper'
 import { Counters } from '../base/common/counters'
 import type { MemoryPlan } from '../base/common/memory-plan'
-import { DEFAULT_PORT, type NodeSettings, withOwnAddress } from '../base/common/options'
+import {
+  DEFAULT_DATACENTER,
+  DEFAULT_PORT,
+  DEFAULT_RACK,
+  type NodeSettings,
+  withOwnAddress,
+} from '../base/common/options'
 import { withoutShortcuts } from '../base/common/shortcuts'
 import { LoopTime } from '../base/transport/loop-time'
 import { NodeTls } from '../base/transport/node-tls'
@@ -30,7 +36,12 @@ import { AuditFile } from '../cluster/access/audit-file'
 import { AuditLog } from '../cluster/access/audit-log'
 import { DamageWatch } from '../cluster/members/damaged-replicas'
 import { Joining } from '../cluster/topology/joining'
-import { type NodeIdentity, openIdentity, readFoundedNode } from '../cluster/topology/node-identity'
+import {
+  type GivenPlace,
+  type NodeIdentity,
+  openIdentity,
+  readFoundedNode,
+} from '../cluster/topology/node-identity'
 import { openHints } from '../replication/hints/hint-service'
 import { HintTransport } from '../replication/hints/hint-transport'
 import type { Hints } from '../replication/hints/hints'
@@ -169,6 +180,14 @@ async function resolveLayout(
   }
 }
 
+/** A default is no claim: after `members --place`, a node may restart with its old options. */
+function givenPlace({ datacenter, rack }: NodeSettings): GivenPlace {
+  return {
+    ...(datacenter !== DEFAULT_DATACENTER && { datacenter }),
+    ...(rack !== DEFAULT_RACK && { rack }),
+  }
+}
+
 async function openParts(
   settings: NodeSettings,
   ports: Ports,
@@ -178,7 +197,12 @@ async function openParts(
   const { dataDirectory } = settings
   const { advertise: address, members, replicationFactor, partitionBits } = settings
   const founding = { address, members, replicationFactor, partitionBits }
-  const identity = await openIdentity(dataDirectory, founding, { disk, random })
+  const identity = await openIdentity(
+    dataDirectory,
+    founding,
+    { disk, random },
+    givenPlace(settings),
+  )
   const audit = await openAuditLog(settings, ports)
   const cutoffs = new RepairCutoffs(2 ** partitionBits)
   const repairState = await RepairState.open(disk, `${dataDirectory}/repair`, cutoffs)

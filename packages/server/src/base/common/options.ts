@@ -23,6 +23,9 @@ import { SHORTCUTS } from './shortcuts'
 import { tlsViolations } from './tls-options'
 import { type TraceOptions, traceViolations } from './trace-options'
 
+export const DEFAULT_DATACENTER = 'dc1'
+export const DEFAULT_RACK = 'rack1'
+
 /** How to run one node. It needs `dataDirectory`, and `members`, `join`, both, or `found`. */
 export interface NodeOptions {
   /**
@@ -388,10 +391,10 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
   ),
   rack: {
     type: 'text',
-    default: 'rack1',
+    default: DEFAULT_RACK,
     doc: 'Nodes in a rack can fail together; replicas use different racks if possible.',
   },
-  datacenter: { type: 'text', default: 'dc1', doc: 'Name of the datacenter.' },
+  datacenter: { type: 'text', default: DEFAULT_DATACENTER, doc: 'Name of the datacenter.' },
   weight: integer(1, 1, 64, "This node's share of the data, relative to the other nodes."),
   secret: { type: 'text', optional: true, doc: 'The secret that nodes and clients share.' },
   secretsAlso: {

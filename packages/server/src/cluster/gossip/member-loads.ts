@@ -31,6 +31,11 @@ export class MemberLoads {
   /** The load that a member last reported. */
   readonly of = (nodeId: string): NodeLoad | undefined => this.parts.core.stateOf(nodeId)?.load
 
+  /** When that report arrived, by the monotonic clock; -Infinity if none has. */
+  arrivedMs(nodeId: string): number {
+    return this.parts.core.arrivedMs(nodeId)
+  }
+
   /**
    * Asks the live members whose loads are not current, and resolves when they have answered. Never
    * rejects.

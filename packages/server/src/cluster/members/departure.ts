@@ -1,7 +1,9 @@
-import { type ClusterMap, replicaBits } from '@cassiopeia/protocol'
+import { type ClusterMap, type ReplicaRow, replicaBits } from '@cassiopeia/protocol'
 import { placementTableOf } from '../topology/goal-rows'
 import { allRows } from '../topology/map-change'
-import { majoritiesOf, replicasOf } from './row-moves'
+import { hasLostQuorum } from './losses'
+import { datacentersBySeat } from './replications'
+import { majoritiesOf, nextHolders, replicasOf } from './row-moves'
 
 /**
  * Decides whether a node that has left its cluster may delete its data. It may if the cluster has
@@ -13,6 +15,9 @@ import { majoritiesOf, replicasOf } from './row-moves'
  * 2. It was removed as dead, but in each row of its last map the holders that are still members
  *    share a replica with every quorum. So each such write was on one of them. Those members may
  *    have lost their disks too, so the cluster must also have rebuilt the rows, which needs them.
+ *
+ * It also may if its whole datacentre was given up, as by `--lost`, and another one has kept each
+ * of its partitions. The operator has then accepted the loss of the last writes.
  *
  * Otherwise the cluster may have gone on by `--accept-loss` or `--recover`, and this directory may
  * hold the only copy of some writes. The map does not record that, so the data stays in doubt.
@@ -73,14 +78,35 @@ export function holdsNothing(map: ClusterMap, nodeId: string): boolean {
 /** Counts the node's partitions in which a quorum may consist of former members alone. */
 function partitionsAtRisk({ map, nodeId }: FormerMember, members: ReadonlySet<string>): number {
   const ownSeat = map.seats.indexOf(nodeId)
+  const sites = datacentersBySeat(map)
+  const isGone = (seat: number) => !members.has(map.seats[seat]!)
   let count = 0
   for (const row of allRows(map).values()) {
     const replicas = replicasOf(row)
     if (!replicas.includes(ownSeat)) continue
-    const left = replicaBits(replicas, (seat) => members.has(map.seats[seat]!))
+    if (row.scheme !== undefined || row.move?.scheme !== undefined) {
+      if (isAtRiskByDatacenter(row, sites[ownSeat]!, isGone, sites)) count += 1
+      continue
+    }
+    const left = replicaBits(replicas, (seat) => !isGone(seat))
     // The move may have ended since, and later writes needed only the next holders.
     const { present, next } = majoritiesOf(row)
     if (!present.isWitnessed(left) || !next.isWitnessed(left)) count += 1
   }
   return count
+}
+
+function isAtRiskByDatacenter(
+  row: ReplicaRow,
+  own: string,
+  isGone: (seat: number) => boolean,
+  sites: readonly string[],
+): boolean {
+  const isGivenUp = sites.every((name, seat) => name !== own || isGone(seat))
+  const { holders, scheme = [], move } = row
+  const isKeptIn = ({ datacenter, factor }: (typeof scheme)[number]) =>
+    holders.filter((seat) => sites[seat] === datacenter && !isGone(seat)).length * 2 > factor
+  if (isGivenUp && scheme.some(isKeptIn)) return false
+  const next = move && { ...move, holders: nextHolders(row) }
+  return [row, next ?? row].some((each) => hasLostQuorum(each, isGone, sites))
 }

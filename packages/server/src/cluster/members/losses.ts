@@ -1,5 +1,6 @@
-import type { ClusterMap } from '@cassiopeia/protocol'
+import type { ClusterMap, ReplicaRow } from '@cassiopeia/protocol'
 import { allRows } from '../topology/map-change'
+import { datacentersBySeat, datacentersOf, sharingIn } from './replications'
 import { isLost } from './row-moves'
 
 export interface LossFacts {
@@ -24,8 +25,8 @@ export interface Losses {
 }
 
 /**
- * Finds partitions that have lost a quorum of their replicas. An acknowledged write survives any
- * smaller loss. Replicas of former members count as lost too until their partition has moved,
+ * Finds partitions that have lost a quorum of their replicas, in the home or in another datacentre.
+ * An acknowledged write survives any smaller loss. Replicas of former members count as lost too until their partition has moved,
  * because `--recover` removes members without moving data.
  */
 export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {
@@ -35,8 +36,9 @@ export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {
   const groups = new Map<string, number>()
   const missing = new Set<number>()
   let [gone, stale] = [0, 0]
-  if (!isGone.includes(true))
-    return { partitions: map.versions.length, gone, stale, groups, missing }
+  const partitions = (1 + (map.keyspaces?.length ?? 0)) * 2 ** map.partitionBits
+  if (!isGone.includes(true)) return { partitions, gone, stale, groups, missing }
+  const sites = datacentersBySeat(map)
   for (const row of allRows(map).values()) {
     const { holders } = row
     if (!holders.some((seat) => isGone[seat])) continue
@@ -44,14 +46,35 @@ export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {
     const mustAnswer = holders.some((seat) => isDead[seat])
     const isLeft = (seat: number) => !isGone[seat] && (!mustAnswer || isLive(seat))
     const left = holders.filter(isLeft).length
-    if (!isLost(row, (seat) => !isLeft(seat))) continue
+    if (!hasLostQuorum(row, (seat) => !isLeft(seat), sites)) continue
     if (left === 0) gone += 1
     else stale += 1
     const group = `${left} of ${holders.length} replica${holders.length === 1 ? '' : 's'}`
     groups.set(group, (groups.get(group) ?? 0) + 1)
     for (const seat of holders) if (!isLeft(seat)) missing.add(seat)
   }
-  return { partitions: map.versions.length, gone, stale, groups, missing }
+  return { partitions, gone, stale, groups, missing }
+}
+
+/**
+ * Whether the home has lost a majority, or another datacentre that counts: that one may have been
+ * alone with its latest writes at LOCAL_QUORUM.
+ */
+export function hasLostQuorum(
+  row: ReplicaRow,
+  isGone: (seat: number) => boolean,
+  sites: readonly string[],
+): boolean {
+  const { scheme, holders } = row
+  if (scheme === undefined) return isLost(row, isGone)
+  const home = scheme.filter(({ isHome }) => isHome)
+  const groups = [home, ...scheme.filter(({ isHome }) => !isHome).map((part) => [part])]
+  return groups.some((parts) => {
+    const seats = holders.filter((seat) => parts.some((part) => part.datacenter === sites[seat]))
+    const factor = parts.reduce((sum, part) => sum + part.factor, 0)
+    const lost = seats.filter(isGone).length
+    return lost * 2 > factor || (lost > 0 && lost === seats.length)
+  })
 }
 
 /** The losses from nodes that have already been removed. */
@@ -75,12 +98,27 @@ export function describeLosses({ partitions, gone, stale }: Losses): string | un
 }
 
 /** The command that lets a cluster continue with what is left after `--recover`. */
-export function acceptLossCommand({ members, replicationFactor }: ClusterMap): string {
+export function acceptLossCommand(map: ClusterMap): string {
+  const { members, replicationFactor, scheme, tables = [] } = map
+  const left = (name: string) => sharingIn(members, name).length
+  const lost = datacentersOf(tables).filter((name) => !datacentersOf(members).includes(name))
+  if (lost.length > 0) {
+    const kept = scheme!.filter(({ datacenter }) => !lost.includes(datacenter))
+    const heir = kept[0]?.datacenter ?? members[0]!.datacenter
+    const home = kept.some(({ isHome }) => isHome) ? '' : ` --home ${heir}`
+    return `cassio members --lost ${lost.join(',')}${home} --accept-loss`
+  }
   const joined = members.filter(({ phase }) => phase === 'joined').map(({ address }) => address)
   // A node that has lost its disk twice is in the list twice.
   const addresses = [...new Set(joined)].join(' ')
   if (addresses !== '') return `cassio members --add ${addresses} --accept-loss`
-  const sharing = members.filter(({ phase }) => phase === undefined).length
+  if (scheme !== undefined) {
+    const factors = scheme.map(
+      (each) => `${each.datacenter}=${Math.min(each.factor, left(each.datacenter))}`,
+    )
+    return `cassio members --rf ${factors.join(',')} --accept-loss`
+  }
+  const sharing = sharingIn(members, undefined).length
   const factor = Math.max(1, Math.min(replicationFactor, sharing))
   return `cassio members --rf ${factor} --accept-loss`
 }

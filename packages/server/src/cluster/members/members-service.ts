@@ -11,6 +11,7 @@ import {
   type MapChange,
   type MembersAnswer,
   type MembersParams,
+  type MembersRequest,
   type MoveReport,
   type RestoreAnswer,
 } from '@cassiopeia/protocol'
@@ -30,18 +31,22 @@ import type { NodeIdentity } from '../topology/node-identity'
 import { chooseVoters, votersOf } from '../topology/voters'
 import type { DamageWatch } from './damaged-replicas'
 import { DamagedReplicas } from './damaged-replicas'
+import {
+  DatacenterSurvey,
+  refuseAnswering,
+  type SurveyAnswer,
+  surveyFacts,
+} from './datacenter-survey'
 import { NO_BACKUPS, withBackupReport, withRestoreReport } from './edit-backups'
 import { LevelRaiser } from './feature-level-raiser'
-import { isFulfilled } from './fulfilled'
 import { joinedMap } from './join'
 import { BAD_REPORT, LEADER, type Leader, type LeaderMethod } from './leader-calls'
 import { isMoving, MoveWatch } from './move-watch'
 import type { RebalancerFacts } from './node-liveness'
-import { cancelChange, planChange } from './plan'
-import type { PlanFacts } from './plan-input'
-import { parseRequest } from './plan-input'
+import { type PlanFacts, parseRequest, usesDatacenters } from './plan-input'
 import { Rebalancer, ROWS_MOVING_MAX } from './rebalancer'
 import { VoterRecovery } from './recovery'
+import { successorOf, Takeover } from './takeover'
 import { activeHolds, editHolds, type HoldEdit } from './tombstone-holds'
 
 /** A voter that has been silent for this long is replaced by another member. */
@@ -100,10 +105,12 @@ export class MembersService {
   /** The damaged partitions that this node last reported. */
   private damagedPartitions = ''
   private readonly recovery: VoterRecovery
+  private readonly takeover: Takeover
 
   /** The progress of moves. */
   readonly watch: MoveWatch
   readonly level: LevelRaiser
+  readonly survey: DatacenterSurvey
 
   constructor(private readonly parts: MembersServiceParts) {
     const rowsMovingMax = tuningOf(parts).threshold('moves.rows-moving', ROWS_MOVING_MAX, 200)
@@ -111,6 +118,8 @@ export class MembersService {
     this.watch = new MoveWatch(() => parts.membership.view, parts.loads)
     this.level = new LevelRaiser(parts)
     this.recovery = new VoterRecovery({ ...parts, level: this.level })
+    this.takeover = new Takeover({ ...parts, level: this.level })
+    this.survey = new DatacenterSurvey(parts)
   }
 
   /** This node's own entry for the cluster map. */
@@ -198,6 +207,7 @@ export class MembersService {
     const { view } = membership
     if (view === undefined) return
     for (const seat of view.everyone) if (view.isLive(seat)) this.seenMs[seat] = time.nowMs
+    if (view.map.scheme !== undefined) this.survey.tick(view)
     this.announceAddress(view)
     const { damage, store } = this.parts
     damage.tick(time.nowMs, store, (partitions) => this.rebuild(partitions))
@@ -217,10 +227,11 @@ export class MembersService {
     // The leader first checks whether the change has been made already.
     const given = passed.isUnclear ? { ...(params as object), isRepeat: true } : params
     if (changes.authority.isLeader) return LEADER.answer(this.leaderFor(passed.from), method, given)
+    const successor = method === 'members' ? successorOf(view, lostIn(params)) : undefined
+    if (successor === view.ownIndex) return this.giveUp(view, given as MembersParams)
     if (passed.hops >= HOPS_MAX) throw this.withoutLeader(view)
-    const { leader } = changes.authority
-    const voters = votersOf(view.map)
-    const candidates = leader === undefined ? voters : [leader]
+    const leader = successor === undefined ? changes.authority.leader : view.map.seats[successor]
+    const candidates = leader === undefined ? votersOf(view.map) : [leader]
     const call = { ...(given as object), hops: passed.hops + 1, by: passed.from }
     for (const id of candidates) {
       const peer = membership.peerOf(id)
@@ -249,7 +260,9 @@ export class MembersService {
         ? 'the voters are electing a leader: try again in a few seconds'
         : `${away.length} of ${voters.length} voters do not answer (${names}): data is still served, but members and users cannot change`
     const applied = isUnclear ? 'unknown' : 'none'
-    return new CassioError('CASSIO_UNAVAILABLE', message, { applied })
+    const mayBeLost = map.scheme !== undefined && away.length * 2 >= voters.length
+    const advice = 'If a datacenter is lost for good: cassio members --lost NAME --home OTHER'
+    return new CassioError('CASSIO_UNAVAILABLE', message, { applied, ...(mayBeLost && { advice }) })
   }
 
   /** This node as the leader, for a call of the node `from`. */
@@ -353,14 +366,15 @@ export class MembersService {
 
   private async members(params: MembersParams): Promise<MembersAnswer> {
     const { watch } = this
-    const { membership, loads } = this.parts
-    const { authority } = membership.changes
+    const { authority } = this.parts.membership.changes
     const { action, wish: requested = {}, epoch, isRepeat = false } = params
-    if (action === 'plan' || action === 'change') await loads.refresh()
+    const isPlanned = action === 'plan' || action === 'change'
+    const facts = this.planFacts(isPlanned ? await this.inquire(requested) : [])
     const map = authority.map!
     if (action === 'progress') return { epoch: map.epoch, move: watch.progressOf(map) }
+    const { planChange, cancelChange, isFulfilled } = loadPlanner()
     if (action === 'plan') {
-      const { plan } = planChange(map, requested, this.planFacts())
+      const { plan } = planChange(map, requested, facts)
       return { epoch: map.epoch, plan, move: watch.progressOf(map) }
     }
     const isDone = (current: ClusterMap) =>
@@ -373,7 +387,7 @@ export class MembersService {
     const changed = await this.change((current) => {
       if (isDone(current)) return undefined
       if (action === 'cancel') return cancelChange(current, isRepeat)
-      const planned = planChange(current, requested, this.planFacts())
+      const planned = planChange(current, requested, facts)
       plan = planned.plan
       return planned.change
     })
@@ -386,6 +400,35 @@ export class MembersService {
     })
     void this.rebalance()
     return { epoch: changed.epoch, ...(plan && { plan }), move: watch.progressOf(changed) }
+  }
+
+  /** Plans or makes a change with `lost` without a leader, whose voters are lost too. */
+  private async giveUp(view: ClusterView, { action, wish }: MembersParams): Promise<MembersAnswer> {
+    const answers = await this.inquire(wish!)
+    const planned = loadPlanner().planChange(view.map, wish!, this.planFacts(answers))
+    this.takeover.check(view, wish!.lost!, answers)
+    const map = action === 'change' ? await this.takeover.commit(view, planned) : view.map
+    return { epoch: map.epoch, plan: planned.plan, move: this.watch.progressOf(map) }
+  }
+
+  /**
+   * Gets what a plan needs from the members: their loads, and how they see other datacentres.
+   * @throws CassioError if the request is malformed, needs a higher feature level, or gives up a
+   * datacentre that answers.
+   */
+  private async inquire(requested: MembersRequest): Promise<SurveyAnswer[]> {
+    const { membership, loads } = this.parts
+    const { features } = membership
+    const view = membership.view!
+    const { members } = view.map
+    if (usesDatacenters(view.map, parseRequest(requested))) {
+      features.require(FeatureLevel.datacenters, 'datacenters')
+    }
+    const isSpread = members.some(({ datacenter }) => datacenter !== members[0]!.datacenter)
+    const isAsked = isSpread && features.has(FeatureLevel.datacenters)
+    const [answers] = await Promise.all([isAsked ? this.survey.askAll(view) : [], loads.refresh()])
+    if (view.map.scheme !== undefined) refuseAnswering(answers, requested.lost ?? [])
+    return answers
   }
 
   /**
@@ -475,7 +518,7 @@ export class MembersService {
     const { voters } = authority
     const isFit = (id: string) => this.silentMs(view, view.seatOf(id)) < VOTER_SILENCE_MS
     const isLive = (id: string) => view.isLive(view.seatOf(id))
-    const wanted = chooseVoters(map.members, voters, isFit, isLive)
+    const wanted = chooseVoters(map.members, voters, isFit, isLive, map.scheme)
     authority.tendVoters(wanted)
     if (authority.isChangingVoters || map.epoch === 1) return
     const known = votersOf(map)
@@ -519,11 +562,25 @@ export class MembersService {
     }
   }
 
-  private planFacts(): PlanFacts {
+  private planFacts(answers: readonly SurveyAnswer[]): PlanFacts {
     const { membership, settings, loads } = this.parts
     const isLive = (seat: number) => membership.view!.isLive(seat)
-    return { isLive, load: loads.of, bytesPerSecondMax: settings.moveBytesPerSecondMax }
+    const { moveBytesPerSecondMax: bytesPerSecondMax, remoteBytesPerSecondMax } = settings
+    const far = answers.length > 0 && { ...surveyFacts(answers), remoteBytesPerSecondMax }
+    return { isLive, load: loads.of, bytesPerSecondMax, ...far }
   }
+}
+
+/** Most nodes never plan a change. */
+function loadPlanner(): typeof import('./plan') & typeof import('./fulfilled') {
+  return { ...require('./plan'), ...require('./fulfilled') }
+}
+
+/** The datacentres that a call of `members` gives up. @throws CassioError CASSIO_INVALID. */
+function lostIn(params: unknown): readonly string[] {
+  const { action, wish } = (params ?? {}) as Partial<MembersParams>
+  if (wish?.lost === undefined || (action !== 'plan' && action !== 'change')) return []
+  return parseRequest(wish).lost!
 }
 
 /** Whether the disk is low, and the delete log has a notable share of what is still free. */

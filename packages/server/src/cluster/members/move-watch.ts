@@ -56,7 +56,7 @@ export class MoveWatch {
 
   progressOf(map: ClusterMap): MoveProgress | null {
     if (!isMoving(map)) return null
-    const { total, done, waiting } = this.of(map)
+    const { total, done, waiting, steps } = this.of(map)
     const doneRate = this.perSecond('done')
     const view = this.view()!
     return {
@@ -71,6 +71,7 @@ export class MoveWatch {
           replicas,
           reason: 'it does not answer',
         })),
+      ...(steps && { steps }),
     }
   }
 

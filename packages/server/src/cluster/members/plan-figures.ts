@@ -1,32 +1,96 @@
-import { type Holdings, minimumMovement, PlacementTable } from '@cassiopeia/placement'
-import type { ClusterMap, ClusterMember, MembersPlan, PlannedMember } from '@cassiopeia/protocol'
-import { allRows } from '../topology/map-change'
+import { type Holdings, minimumMovement } from '@cassiopeia/placement'
+import type {
+  ClusterMap,
+  MembersPlan,
+  PlannedDatacenter,
+  PlannedMember,
+  TargetPlacement,
+} from '@cassiopeia/protocol'
+import { GoalRows } from '../topology/goal-rows'
 import type { PlanFacts } from './plan-input'
+import { holdingsOf } from './plan-tables'
+import {
+  datacentersOf,
+  factorIn,
+  firstPartitionOf,
+  type Replication,
+  replicationsOf,
+  sharingIn,
+  sitesOf,
+} from './replications'
 
-export interface PlanSubject {
-  readonly map: ClusterMap
-  /** The members after the change. */
-  readonly members: readonly ClusterMember[]
-  readonly table: PlacementTable
-  readonly facts: PlanFacts
+/** The rate at which even empty partitions move. */
+const REPLICAS_PER_SECOND = 400
+
+/** Numbers of partitions or of bytes, by seat. */
+interface Moves {
+  readonly held: number[]
+  readonly incoming: number[]
+  readonly outgoing: number[]
+  /** The part of `incoming` that comes from another datacentre. */
+  readonly remote: number[]
 }
 
-/** Estimates how much data a change will move, as if all partitions had the same size. */
-export function planFigures({ map, members, table, facts }: PlanSubject): MembersPlan {
-  const present = holdingsOf(map)
-  const { held, incoming, outgoing } = countMoves(map, present, table)
-  const partitionBytes = bytesOfPartition(map, held, facts)
-  const next = new Map(members.map((member) => [member.id, member]))
-  const planned = map.members.map(({ id, address }): PlannedMember => {
+/**
+ * Estimates how much data a change will move, as if all partitions of a keyspace had the same size.
+ */
+export function planFigures(
+  map: ClusterMap,
+  target: TargetPlacement,
+  facts: PlanFacts,
+): MembersPlan {
+  const goal = new GoalRows(target, map.seats)
+  const bytes = noMoves(map)
+  let [replicas, leastReplicas] = [0, 0]
+  const counted = replicationsOf(target).map((keyspace) => {
+    const present = holdingsOf(map, [keyspace])
+    const moves = countMoves(map, present, goal, firstPartitionOf(keyspace, map.partitionBits))
+    const moved = sum(moves.incoming)
+    replicas += moved
+    if (moved > 0) leastReplicas += Math.min(moved, leastMoves(present, target, keyspace))
+    return { keyspace, moves }
+  })
+  const sizes = partitionSizes(map, counted, facts)
+  counted.forEach(({ moves }, at) => {
+    for (const figure of ['held', 'incoming', 'outgoing', 'remote'] as const) {
+      moves[figure].forEach((partitions, seat) => {
+        bytes[figure][seat]! += partitions * sizes[at]!
+      })
+    }
+  })
+  const members = plannedMembers(map, target, bytes, facts)
+  const most = Math.max(...members.map((member) => member.in))
+  const mostRemote = Math.max(...bytes.remote) / (facts.remoteBytesPerSecondMax ?? Infinity)
+  return {
+    members,
+    replicas,
+    leastReplicas,
+    bytes: sum(members.map((member) => member.in)),
+    seconds: Math.ceil(
+      Math.max(most / facts.bytesPerSecondMax, mostRemote, replicas / REPLICAS_PER_SECOND),
+    ),
+    ...(target.scheme && { datacenters: plannedDatacenters(map, target, bytes) }),
+  }
+}
+
+function plannedMembers(
+  map: ClusterMap,
+  target: TargetPlacement,
+  { held, incoming, outgoing }: Moves,
+  facts: PlanFacts,
+): PlannedMember[] {
+  const next = new Map(target.members.map((member) => [member.id, member]))
+  return map.members.map(({ id, address, datacenter }) => {
     const seat = map.seats.indexOf(id)
     const load = facts.load(id)
-    const now = load?.cellBytes ?? Math.round(held[seat]! * partitionBytes)
-    const comes = Math.round(incoming[seat]! * partitionBytes)
+    const now = load?.cellBytes ?? Math.round(held[seat]!)
+    const comes = Math.round(incoming[seat]!)
     const goes = held[seat] === 0 ? 0 : Math.round((now * outgoing[seat]!) / held[seat]!)
     const free = load?.freeBytes
     return {
       id,
       address,
+      ...(target.scheme && { datacenter }),
       now,
       // biome-ignore lint/suspicious/noThenProperty: it is a number, not a method
       then: now + comes - goes,
@@ -36,37 +100,65 @@ export function planFigures({ map, members, table, facts }: PlanSubject): Member
       isMember: next.has(id) && next.get(id)!.phase !== 'draining',
     }
   })
-  const replicas = sum(incoming)
-  const options = { replicationFactor: table.replicationFactor, partitionBits: map.partitionBits }
-  const sharing = members.filter(({ phase }) => phase === undefined)
-  const most = Math.max(...planned.map((member) => member.in))
-  return {
-    members: planned,
-    replicas,
-    leastReplicas: Math.min(replicas, minimumMovement(present, sharing, options)),
-    bytes: sum(planned.map((member) => member.in)),
-    seconds: Math.ceil(Math.max(most / facts.bytesPerSecondMax, replicas / REPLICAS_PER_SECOND)),
-  }
 }
 
-/** The rate at which even empty partitions move. */
-const REPLICAS_PER_SECOND = 400
-
-/** By seat: how many partitions each node holds, will receive, and will give away. */
-function countMoves(map: ClusterMap, present: Holdings, table: PlacementTable) {
-  const counts = () => new Array<number>(map.seats.length).fill(0)
-  const [held, incoming, outgoing] = [counts(), counts(), counts()]
-  const seats = table.memberIds.map((id) => map.seats.indexOf(id))
-  for (let partition = 0; partition < table.partitionCount; partition += 1) {
-    const holders = replicasIn(present, partition)
-    const wanted = replicasIn(table, partition).map((index) => seats[index]!)
-    for (const seat of holders) {
-      held[seat]! += 1
-      if (!wanted.includes(seat)) outgoing[seat]! += 1
+function plannedDatacenters(
+  map: ClusterMap,
+  { scheme }: TargetPlacement,
+  { incoming, remote }: Moves,
+): PlannedDatacenter[] {
+  return datacentersOf(map.members).map((name) => {
+    const part = scheme!.find(({ datacenter }) => datacenter === name)
+    const members = map.members.filter(({ datacenter }) => datacenter === name)
+    const total = (bySeat: readonly number[]) =>
+      sum(members.map(({ id }) => Math.round(bySeat[map.seats.indexOf(id)]!)))
+    return {
+      datacenter: name,
+      factor: part?.factor ?? 0,
+      isHome: part?.isHome ?? false,
+      bytes: total(incoming),
+      remoteBytes: total(remote),
     }
-    for (const seat of wanted) if (!holders.includes(seat)) incoming[seat]! += 1
+  })
+}
+
+function noMoves({ seats }: ClusterMap): Moves {
+  const counts = () => seats.map(() => 0)
+  return { held: counts(), incoming: counts(), outgoing: counts(), remote: counts() }
+}
+
+/** Counts the partitions of one keyspace, which begin at `first`. */
+function countMoves(map: ClusterMap, present: Holdings, goal: GoalRows, first: number): Moves {
+  const moves = noMoves(map)
+  const sites = map.seats.map((id) => map.members.find((each) => each.id === id)?.datacenter)
+  for (let position = 0; position < 2 ** map.partitionBits; position += 1) {
+    const holders = replicasIn(present, position)
+    const wanted = goal.rowOf(first + position).holders
+    for (const seat of holders) {
+      moves.held[seat]! += 1
+      if (!wanted.includes(seat)) moves.outgoing[seat]! += 1
+    }
+    for (const seat of wanted) {
+      if (holders.includes(seat)) continue
+      moves.incoming[seat]! += 1
+      // The first copy in a datacentre is the source of its others.
+      if (!holders.some((each) => sites[each] === sites[seat])) moves.remote[seat]! += 1
+      holders.push(seat)
+    }
   }
-  return { held, incoming, outgoing }
+  return moves
+}
+
+function leastMoves(present: Holdings, target: TargetPlacement, keyspace: Replication): number {
+  const { partitionBits } = present
+  return sum(
+    sitesOf(target).map((site) => {
+      const replicationFactor = factorIn(keyspace, site)
+      const sharing = sharingIn(target.members, site)
+      if (replicationFactor === 0 || sharing.length === 0) return 0
+      return minimumMovement(present, sharing, { replicationFactor, partitionBits })
+    }),
+  )
 }
 
 function replicasIn(holdings: Holdings, partition: number): number[] {
@@ -78,58 +170,24 @@ function replicasIn(holdings: Holdings, partition: number): number[] {
   return replicas
 }
 
-/** The mean over all members whose load is known. */
-function bytesOfPartition(map: ClusterMap, held: readonly number[], facts: PlanFacts): number {
+/** The size of a partition of each keyspace: the mean over all members whose load is known. */
+function partitionSizes(
+  map: ClusterMap,
+  counted: readonly { readonly keyspace: Replication; readonly moves: Moves }[],
+  facts: PlanFacts,
+): number[] {
   let bytes = 0
   let partitions = 0
   for (const { id } of map.members) {
     const load = facts.load(id)
-    const count = held[map.seats.indexOf(id)]!
+    const count = sum(counted.map(({ moves }) => moves.held[map.seats.indexOf(id)]!))
     if (load === undefined || count === 0) continue
     bytes += load.cellBytes
     partitions += count
   }
-  return partitions === 0 ? 0 : bytes / partitions
+  return counted.map(() => (partitions === 0 ? 0 : bytes / partitions))
 }
 
 function sum(numbers: readonly number[]): number {
   return numbers.reduce((total, each) => total + each, 0)
-}
-
-export interface HoldingsOptions {
-  /**
-   * If a partition is being copied to one of these members, that member counts as its holder, and
-   * the leaving one does not.
-   */
-  readonly staying?: ReadonlySet<string>
-  /**
-   * Replacements: from the new member's id to the id of the member whose partitions it takes over.
-   * The new member counts as their holder.
-   */
-  readonly heirs?: ReadonlyMap<string, string>
-}
-
-/**
- * The partitions that each member holds, also during a change. Members are numbered by their seats.
- */
-export function holdingsOf(map: ClusterMap, options: HoldingsOptions = {}): Holdings {
-  const { staying, heirs = new Map<string, string>() } = options
-  const rows = [...allRows(map).values()].map(({ holders, move }) => {
-    if (move === undefined || !staying?.has(map.seats[move.joiner]!)) return holders
-    return [...holders.filter((seat) => seat !== move.leaver), move.joiner]
-  })
-  const memberIds = [...map.seats]
-  for (const [heir, old] of heirs) {
-    memberIds[map.seats.indexOf(old)] = heir
-    memberIds[map.seats.indexOf(heir)] = old
-  }
-  const settled = PlacementTable.fromBytes((map.before ?? map).placement)
-  const settledSeats = new Set(settled.memberIds.map((id) => map.seats.indexOf(id)))
-  return {
-    partitionBits: map.partitionBits,
-    replicationFactor: rows.reduce((most, { length }) => Math.max(most, length), 1),
-    memberIds,
-    newcomers: new Set(memberIds.filter((_, seat) => !settledSeats.has(seat))),
-    replica: (partition, slot) => rows[partition]![slot] ?? -1,
-  }
 }

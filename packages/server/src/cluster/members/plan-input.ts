@@ -5,6 +5,7 @@ import {
   isObject,
   type MembersRequest,
 } from '@cassiopeia/protocol'
+import { datacentersOf } from './replications'
 
 type Check = (value: unknown) => boolean
 
@@ -21,6 +22,17 @@ const PARTS: Readonly<Record<keyof MembersRequest, Check>> = {
   replace: arrayOf(recordOf({ old: isText, by: isText })),
   weights: arrayOf(recordOf({ node: isText, weight: isNumber })),
   replicationFactor: isNumber,
+  factors: (value) =>
+    isObject(value) && !Array.isArray(value) && Object.values(value).every(isNumber),
+  home: arrayOf(isText),
+  lost: arrayOf(isText),
+  place: arrayOf(
+    recordOf({
+      node: isText,
+      datacenter: isText,
+      rack: (value) => value === undefined || isText(value),
+    }),
+  ),
   acceptLoss: (value) => typeof value === 'boolean',
 }
 
@@ -36,6 +48,38 @@ export function parseRequest(value: unknown): MembersRequest {
       throw invalid(`'${name}' has the wrong type`)
   }
   return value
+}
+
+/** Whether a request needs `FeatureLevel.datacenters`. */
+export function usesDatacenters(map: ClusterMap, requested: MembersRequest): boolean {
+  const { factors, home, lost, place, add = [], drain = [], remove = [] } = requested
+  if ((factors ?? home ?? lost ?? place) !== undefined) return true
+  return [...add, ...drain, ...remove].some((name) => namesDatacenter(map, requested, name))
+}
+
+/**
+ * Whether a name in a list of nodes stands for a datacentre. A name such as 'dc1' may also begin an
+ * id. It then means that node, unless the cluster or the request has replicas by datacentre.
+ */
+export function namesDatacenter(map: ClusterMap, requested: MembersRequest, name: string): boolean {
+  if (!map.members.some(({ datacenter }) => datacenter === name)) return false
+  if ((map.scheme ?? requested.factors ?? requested.home) !== undefined) return true
+  return !map.members.some(({ id }) => id.startsWith(name.toLowerCase()))
+}
+
+/** @throws CassioError CASSIO_REFUSED with the right names, unless the datacentre is known. */
+export function checkDatacenter(map: ClusterMap, name: string): void {
+  const known = knownDatacenters(map)
+  if (known.includes(name)) return
+  throw refuse(
+    `there is no datacenter '${name.slice(0, 80)}': its nodes join first, with --datacenter. ` +
+      `Datacenters: ${known.join(', ')}`,
+  )
+}
+
+/** After `--recover`, a scheme may name a datacentre that has no member. */
+function knownDatacenters(map: ClusterMap): string[] {
+  return datacentersOf([...map.members, ...(map.tables ?? [])])
 }
 
 function arrayOf(isItem: Check): Check {
@@ -59,12 +103,26 @@ export interface PlanFacts {
   load(id: string): { readonly cellBytes: number; readonly freeBytes?: number } | undefined
   /** The rate at which a node may receive data. */
   readonly bytesPerSecondMax: number
+  /** The rate at which it may receive data from other datacentres. */
+  readonly remoteBytesPerSecondMax?: number
+  /** The usual round trip from one datacentre to another; undefined if it was not measured. */
+  roundTripMs?(from: string, to: string): number | undefined
+  /** The time since anything arrived from a datacentre; undefined if no node remembers. */
+  silentMs?(datacenter: string): number | undefined
 }
 
 const LISTED_MAX = 20
 
 export function refuse(message: string): CassioError {
   return new CassioError('CASSIO_REFUSED', message)
+}
+
+/** The refusal to give up a datacentre that has running nodes. */
+export function stillAnswers(datacenter: string, addresses: string): CassioError {
+  return refuse(
+    `${datacenter} still answers, at ${addresses}: stop all its nodes first, ` +
+      `or remove it without loss by --drain ${datacenter} --rf ${datacenter}=0`,
+  )
 }
 
 /**
@@ -94,9 +152,11 @@ export function findMember(
     gone === undefined
       ? 'is not a member: a new node joins first, with --join'
       : `was removed at epoch ${gone.epoch}: it can join again with an empty directory`
-  throw refuse(
-    `${name === '' ? 'a node without a name' : name} ${why}. Members: ${listOf(map.members)}`,
-  )
+  const datacenters = knownDatacenters(map)
+  const others =
+    isAddress || datacenters.length < 2 ? '' : `. Datacenters: ${datacenters.join(', ')}`
+  const subject = name === '' ? 'a node without a name' : name
+  throw refuse(`${subject} ${why}. Members: ${listOf(map.members)}${others}`)
 }
 
 /** Lists addresses, the first 20 of them. */

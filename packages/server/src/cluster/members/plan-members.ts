@@ -1,7 +1,18 @@
-import { PlacementTable, WEIGHT_MAX } from '@cassiopeia/placement'
+import { WEIGHT_MAX } from '@cassiopeia/placement'
 import type { ClusterMap, ClusterMember, MembersRequest } from '@cassiopeia/protocol'
 import type { PlanFacts } from './plan-input'
-import { findMember, refuse } from './plan-input'
+import {
+  checkDatacenter,
+  findMember,
+  listOf,
+  namesDatacenter,
+  refuse,
+  stillAnswers,
+} from './plan-input'
+import { placedIds } from './plan-tables'
+
+/** `--rf` and `--place` must be able to name it, so it has none of their separators. */
+const PLACE_NAME = /^[^\s,=/]{1,64}$/
 
 export interface PlannedMembers {
   readonly members: readonly ClusterMember[]
@@ -45,7 +56,25 @@ export function plannedMembers(
     members.delete(id)
     dead.add(id)
   }
+  /** Replaces a datacentre's name by the ids of its members to which an option applies. */
+  const nodesIn = (names: readonly string[] = [], applies: (member: ClusterMember) => boolean) =>
+    names.flatMap((name) => {
+      if (!namesDatacenter(map, requested, name)) return [name]
+      const all = map.members.filter(({ datacenter }) => datacenter === name)
+      // If it applies to none, the first one gives the reason.
+      return (all.some(applies) ? all.filter(applies) : [all[0]!]).map(({ id }) => id)
+    })
 
+  for (const name of new Set(requested.lost)) {
+    if (map.scheme === undefined) {
+      throw refuse('this cluster has no replicas by datacenter: remove dead nodes with --remove')
+    }
+    checkDatacenter(map, name)
+    const lost = map.members.filter(({ datacenter }) => datacenter === name)
+    const running = lost.filter(answers)
+    if (running.length > 0) throw stillAnswers(name, listOf(running))
+    for (const { id } of lost) bury(take(id, isThere))
+  }
   for (const { old, by } of requested.replace ?? []) {
     const leaver = take(old, hasData)
     const heir = take(by, isThere)
@@ -54,6 +83,12 @@ export function plannedMembers(
     }
     if (!isJoined(heir))
       throw refuse(`${heir.address} has data already: it cannot replace another node`)
+    if (map.scheme !== undefined && heir.datacenter !== leaver.datacenter) {
+      throw refuse(
+        `${heir.address} is in ${heir.datacenter}: ` +
+          `it cannot replace ${leaver.address}, which is in ${leaver.datacenter}`,
+      )
+    }
     setPhase({ ...heir, weight: leaver.weight })
     // A node that was lost before it had data has no partitions to hand over: its replacement gets
     // a share of its own.
@@ -61,18 +96,18 @@ export function plannedMembers(
     if (answers(leaver)) setPhase(leaver, 'draining')
     else bury(leaver)
   }
-  for (const name of requested.add ?? []) {
+  for (const name of nodesIn(requested.add, (m) => m.phase !== undefined && isThere(m))) {
     const member = take(name, isThere)
     if (member.phase === undefined) throw refuse(`${member.address} has its share already`)
     setPhase(member)
   }
-  for (const name of requested.drain ?? []) {
+  for (const name of nodesIn(requested.drain, ({ phase }) => phase !== 'draining')) {
     const member = take(name, hasData)
     if (member.phase === 'draining')
       throw refuse(`${member.address} is being drained already; to keep it after all, use --add`)
     setPhase(member, 'draining')
   }
-  for (const name of requested.remove ?? []) {
+  for (const name of nodesIn(requested.remove, () => true)) {
     const member = take(name, (each) => !answers(each))
     if (answers(member)) throw refuse(`${member.address} answers: drain it instead`)
     bury(member)
@@ -87,15 +122,13 @@ export function plannedMembers(
     members.set(id, { ...member, weight })
   }
 
-  const { replicationFactor = map.replicationFactor } = requested
-  const isSame =
-    !namesFormerMembers(map) &&
-    replicationFactor === map.replicationFactor &&
-    map.members.every((member) => {
-      const next = members.get(member.id)
-      return next?.phase === member.phase && next?.weight === member.weight
-    })
-  if (isSame) throw refuse('nothing would change')
+  for (const { node, ...names } of requested.place ?? []) {
+    checkPlace(map, requested, names)
+    const { id, address } = findMember(map, node, (each) => isThere(each) && members.has(each.id))
+    const member = members.get(id)
+    if (member === undefined) throw refuse(`${address} is to be removed: it needs no place`)
+    members.set(id, { ...member, datacenter: names.datacenter, rack: names.rack ?? member.rack })
+  }
   return { members: [...members.values()], dead, heirs }
 }
 
@@ -103,9 +136,31 @@ export function plannedMembers(
  * Whether the placement still names nodes that `--recover` has removed. The next change of members
  * places their partitions elsewhere.
  */
-export function namesFormerMembers({ members, placement }: ClusterMap): boolean {
-  const present = new Set(members.map(({ id }) => id))
-  return PlacementTable.fromBytes(placement).memberIds.some((id) => !present.has(id))
+export function namesFormerMembers(map: ClusterMap): boolean {
+  const present = new Set(map.members.map(({ id }) => id))
+  return placedIds(map).some((id) => !present.has(id))
+}
+
+function checkPlace(
+  map: ClusterMap,
+  { factors, home }: MembersRequest,
+  { datacenter, rack }: { readonly datacenter: string; readonly rack?: string },
+): void {
+  if (map.scheme !== undefined) {
+    throw refuse(
+      'datacenters and racks are permanent once replicas are set by datacenter: ' +
+        'add a node that has the right names, and drain this one',
+    )
+  }
+  if ((factors ?? home) !== undefined) {
+    throw refuse('--place is a change of its own: make it before --rf or --home')
+  }
+  const wrong = [datacenter, rack].find((name) => name !== undefined && !PLACE_NAME.test(name))
+  if (wrong === undefined) return
+  throw refuse(
+    `'${wrong.slice(0, 80)}' is no name for a datacenter or rack: ` +
+      'use 1 to 64 characters, without spaces, commas, = and /',
+  )
 }
 
 function isJoined({ phase }: ClusterMember): boolean {

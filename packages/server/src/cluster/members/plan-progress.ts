@@ -1,13 +1,27 @@
-import type { ClusterMap, TargetPlacement } from '@cassiopeia/protocol'
-import { GoalRows } from '../topology/goal-rows'
+import {
+  type ClusterMap,
+  isSameScheme,
+  type MoveStep,
+  type ReplicaRow,
+  type Scheme,
+} from '@cassiopeia/protocol'
+import { GoalRows, isSameGoal } from '../topology/goal-rows'
+import { datacentersBySeat, datacentersOf } from './replications'
 
 export interface PlanProgress {
-  /** How many replicas the current change moves in all, and how many have arrived. */
+  /**
+   * How many replicas the current change moves in all, and how many have arrived. A new scheme for
+   * a partition counts as one more.
+   */
   readonly total: number
   readonly done: number
   /** By seat: how many replicas the node still has to receive. */
   readonly waiting: ReadonlyMap<number, number>
+  /** Absent without a scheme. */
+  readonly steps?: readonly MoveStep[]
 }
+
+const STEPS: readonly MoveStep['step'][] = ['fill', 'prove', 'count', 'home', 'remove']
 
 /**
  * Counts how many replicas have moved since the last change of members. For a new map it looks only
@@ -20,12 +34,20 @@ export class PlanProgressCount {
   private total = 0
   private left = 0
   private waiting: number[] = []
+  private sites: readonly string[] = []
+  /** By datacentre, in the order of `STEPS`: numbers of partitions. Empty without a scheme. */
+  private steps = new Map<string, number[]>()
 
   of(map: ClusterMap): PlanProgress {
     this.follow(map)
     const { total, left } = this
     const waiting = new Map([...this.waiting.entries()].filter(([, replicas]) => replicas > 0))
-    return { total, done: total - left, waiting }
+    const steps = [...this.steps]
+      .flatMap(([datacenter, counts]) =>
+        STEPS.map((step, at) => ({ datacenter, step, partitions: counts[at]! })),
+      )
+      .filter(({ partitions }) => partitions > 0)
+    return { total, done: total - left, waiting, ...(map.scheme && { steps }) }
   }
 
   private follow(map: ClusterMap): void {
@@ -44,11 +66,14 @@ export class PlanProgressCount {
   }
 
   private begin(map: ClusterMap): void {
-    this.goal = rowsOf(map, map)
-    this.before = map.before && rowsOf(map.before, map)
+    this.goal = new GoalRows(map, map.seats)
+    this.before = map.before && new GoalRows(map.before, map.seats)
     this.total = 0
     this.left = 0
     this.waiting = map.seats.map(() => 0)
+    this.sites = map.scheme === undefined ? [] : datacentersBySeat(map)
+    const names = datacentersOf(this.sites.map((datacenter) => ({ datacenter })))
+    this.steps = new Map(names.map((name) => [name, STEPS.map(() => 0)]))
   }
 
   /** @param by -1 subtracts what was counted for the partition. */
@@ -56,15 +81,48 @@ export class PlanProgressCount {
     const { before, waiting } = this
     const row = map.rows.get(partition)
     if (before === undefined && row === undefined) return
-    const wanted = this.goal!.rowOf(partition).holders
+    const goal = this.goal!.rowOf(partition)
+    const wanted = goal.holders
     const holders = row?.holders ?? wanted
     const missing = without(wanted, holders)
     for (const seat of missing) waiting[seat]! += by
-    const toDo = Math.max(missing.length, without(holders, wanted).length)
-    const had = before?.rowOf(partition).holders ?? wanted
+    const toDo = distance(row ?? goal, goal)
+    const had = before?.rowOf(partition) ?? goal
+    // A keyspace that was created or purged during the change moves nothing.
+    const isKept = had.holders.length > 0 && wanted.length > 0
     this.left += by * toDo
-    this.total += by * Math.max(toDo, without(wanted, had).length, without(had, wanted).length)
+    this.total += by * Math.max(toDo, isKept ? distance(had, goal) : 0)
+    if (row === undefined) return
+    for (const [name, counts] of this.steps) {
+      const step = stepOf(row, goal, name, this.sites)
+      if (step !== undefined) counts[STEPS.indexOf(step)]! += by
+    }
   }
+}
+
+function distance(row: ReplicaRow, goal: ReplicaRow): number {
+  const [comes, goes] = [without(goal.holders, row.holders), without(row.holders, goal.holders)]
+  return Math.max(comes.length, goes.length) + (isSameScheme(row.scheme, goal.scheme) ? 0 : 1)
+}
+
+/** The next thing that a row must do in a datacentre; undefined if it is done there. */
+function stepOf(
+  { holders, scheme, move }: ReplicaRow,
+  goal: ReplicaRow,
+  name: string,
+  sites: readonly string[],
+): MoveStep['step'] | undefined {
+  const isHere = (seat: number) => sites[seat] === name
+  const partIn = (parts: Scheme | undefined) => parts?.find((part) => part.datacenter === name)
+  const [present, wanted] = [partIn(scheme), partIn(goal.scheme)]
+  if (without(goal.holders, holders).some(isHere)) return 'fill'
+  if (scheme !== undefined && (present?.isHome ?? false) !== (wanted?.isHome ?? false))
+    return 'home'
+  if (without(holders, goal.holders).some(isHere)) return 'remove'
+  if (wanted === undefined || present !== undefined) return undefined
+  // Without a scheme, the holders are the home already.
+  if (scheme === undefined && wanted.isHome) return undefined
+  return move?.stage === 'joining' && partIn(move.scheme) !== undefined ? 'count' : 'prove'
 }
 
 export function planProgress(map: ClusterMap): PlanProgress {
@@ -78,23 +136,11 @@ export function planProgress(map: ClusterMap): PlanProgress {
 export function isSameChange(a: ClusterMap, b: ClusterMap): boolean {
   return (
     a.clusterId === b.clusterId &&
-    a.replicationFactor === b.replicationFactor &&
     a.seats.length === b.seats.length &&
-    isSameTable(a, b) &&
+    isSameGoal(a, b) &&
     (a.before === b.before ||
-      (a.before !== undefined && b.before !== undefined && isSameTable(a.before, b.before)))
+      (a.before !== undefined && b.before !== undefined && isSameGoal(a.before, b.before)))
   )
-}
-
-function isSameTable(
-  a: Pick<TargetPlacement, 'placement'>,
-  b: Pick<TargetPlacement, 'placement'>,
-): boolean {
-  return a.placement === b.placement || a.placement.equals(b.placement)
-}
-
-function rowsOf(goal: Omit<TargetPlacement, 'members'>, { seats }: ClusterMap): GoalRows {
-  return new GoalRows(goal, seats)
 }
 
 function without(seats: readonly number[], others: readonly number[]): readonly number[] {

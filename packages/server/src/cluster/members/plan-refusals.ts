@@ -1,39 +1,123 @@
 import {
   type ClusterMap,
-  type ClusterMember,
+  formatDuration,
   type MembersPlan,
+  type MembersRequest,
   ROW_HOLDERS_MAX,
-  type TargetPlacement,
 } from '@cassiopeia/protocol'
 import type { Losses } from './losses'
 import type { PlanFacts } from './plan-input'
-import { listOf, refuse } from './plan-input'
+import { listOf, namesDatacenter, refuse } from './plan-input'
+import {
+  datacentersOf,
+  factorIn,
+  type Replication,
+  replicationsOf,
+  type Sharing,
+  type Site,
+  sharingIn,
+  sitesOf,
+} from './replications'
 
 /**
- * @throws CassioError CASSIO_REFUSED when fewer nodes than replicas would be left. A cluster that
- * has too few already may change as long as it gets no worse.
+ * @param earlier The present target, and any other that the cluster has had. A cluster that has too
+ * few nodes already may change as long as it gets no worse than one of them.
+ * @throws CassioError CASSIO_REFUSED when a keyspace would have fewer nodes than replicas.
  */
-export function refuseTooFew(
-  map: ClusterMap,
-  { members, replicationFactor }: Pick<TargetPlacement, 'members' | 'replicationFactor'>,
-): void {
-  const left = sharing(members)
+export function refuseTooFew(goal: Sharing, earlier: readonly Sharing[]): void {
+  for (const keyspace of replicationsOf(goal)) {
+    refuseTooMany(keyspace, earlier[0]!)
+    for (const site of sitesOf(goal)) {
+      const factor = factorIn(keyspace, site)
+      const left = sharingIn(goal.members, site).length
+      // A cluster may have been founded with fewer nodes than replicas.
+      const isNoWorse = (target: Sharing) =>
+        left >= sharingIn(target.members, target.scheme && site).length &&
+        replicationsOf(target).some((each) => factor <= factorIn(each, site))
+      if (left >= factor || (left > 0 && earlier.some(isNoWorse))) continue
+      throw refuse(describeTooFew(keyspace, site, left))
+    }
+  }
+}
+
+function describeTooFew(keyspace: Replication, site: Site, left: number): string {
+  const { id, name, isDropped } = keyspace
+  const factor = factorIn(keyspace, site)
+  const needs = `${count(factor, 'node')}${site === undefined ? '' : ` in ${site}`}`
+  const lower = `--rf ${site === undefined ? '' : `${site}=`}${left}`
+  if (id === 0) {
+    const other = site !== undefined ? `, or give ${lower}` : left > 0 ? ', or lower --rf' : ''
+    return `RF ${factor} needs ${needs}, ${left} would be left: add one${other}`
+  }
+  const subject = `${isDropped ? 'the dropped ' : ''}keyspace ${name}`
+  const first = `first type: cassio keyspace ${name} ${isDropped ? '--purge' : lower}`
+  return `${subject} needs ${needs}, ${left} would be left: add nodes, or ${first}`
+}
+
+/** The replicas of a row are the bits of a number, also while old and new ones exist together. */
+function refuseTooMany(keyspace: Replication, present: Sharing): void {
+  const { id, replicationFactor, scheme } = keyspace
   const isFactor = Number.isInteger(replicationFactor) && replicationFactor > 0
-  if (!isFactor || replicationFactor > ROW_HOLDERS_MAX) {
+  if (scheme === undefined && (!isFactor || replicationFactor > ROW_HOLDERS_MAX)) {
     const range = `a whole number from 1 to ${ROW_HOLDERS_MAX}`
     throw refuse(`a replication factor is ${range}, not ${replicationFactor}`)
   }
-  if (left >= replicationFactor) return
-  // A cluster may have been founded with fewer nodes than replicas.
-  if (left > 0 && left >= sharing(map.members) && replicationFactor <= map.replicationFactor) return
-  const needs = `RF ${replicationFactor} needs ${count(replicationFactor, 'node')}`
-  const advice = left === 0 ? 'add one' : 'add one, or lower --rf'
-  throw refuse(`${needs}, ${left} would be left: ${advice}`)
+  if (scheme === undefined) return
+  const former = replicationsOf(present).find((each) => each.id === id)?.scheme ?? []
+  const parts = [...scheme, ...former]
+  const most = (name: string) =>
+    Math.max(...parts.filter(({ datacenter }) => datacenter === name).map(({ factor }) => factor))
+  const replicas = datacentersOf(parts).reduce((sum, name) => sum + most(name), 0)
+  if (replicas <= ROW_HOLDERS_MAX) return
+  throw refuse(`a key would have up to ${replicas} replicas, and ${ROW_HOLDERS_MAX} is the limit`)
 }
 
-/** @throws CassioError CASSIO_REFUSED when acknowledged writes may be lost. */
-export function refuseLoss(map: ClusterMap, { groups, missing }: Losses): void {
+/**
+ * @throws CassioError CASSIO_REFUSED if a new datacentre is added without a factor. With a scheme,
+ * its nodes would get no data. Without one, they would get a part of each quorum.
+ */
+export function refuseIdleNodes(map: ClusterMap, goal: Sharing, requested: MembersRequest): void {
+  const { factors = {}, add = [] } = requested
+  const known = [...datacentersOf(sharingIn(map.members, undefined)), ...sitesOf(goal)]
+  const added =
+    goal.scheme === undefined
+      ? add.filter((name) => namesDatacenter(map, requested, name))
+      : datacentersOf(sharingIn(goal.members, undefined))
+  const idle = added.find((name) => !known.includes(name) && !Object.hasOwn(factors, name))
+  if (idle === undefined) return
+  const factor = Math.min(3, sharingIn(goal.members, idle).length)
+  throw refuse(
+    `${idle} is a new datacenter: give its replicas, as in --rf ${idle}=${factor}, ` +
+      `or --rf ${idle}=0 if only other keyspaces will use it`,
+  )
+}
+
+/** Says since when nothing has arrived from a datacentre that is given up. */
+export function describeSilence(datacenter: string, facts: PlanFacts): string {
+  const silentMs = facts.silentMs?.(datacenter)
+  const since =
+    silentMs === undefined
+      ? 'since the other nodes started'
+      : `for ${formatDuration(Math.round(silentMs / 1000) * 1000)}`
+  return (
+    `nothing has arrived from ${datacenter} ${since}. A network failure looks the same: ` +
+    'make sure that its nodes are stopped, or they go on acknowledging writes that are then lost'
+  )
+}
+
+/**
+ * @param silences From `describeSilence`, for each datacentre that is given up.
+ * @throws CassioError CASSIO_REFUSED when acknowledged writes may be lost.
+ */
+export function refuseLoss(
+  map: ClusterMap,
+  { groups, missing }: Losses,
+  silences: readonly string[],
+): void {
   if (groups.size === 0) return
+  if (silences.length > 0) {
+    throw refuse(`acknowledged writes may be lost: ${silences.join('; ')}. Then add --accept-loss`)
+  }
   const [first, ...more] = [...groups].sort(([a], [b]) => (a < b ? -1 : 1))
   const parts = [
     `${count(first![1], 'partition')} ${first![1] === 1 ? 'has' : 'have'} ${first![0]} left`,
@@ -61,10 +145,6 @@ export function refuseFullDisks(
     const needs = `${address} would need ${sizeText(incoming)} and has ${sizeText(freeBytes)} free`
     throw refuse(`${needs}: add more nodes, or lower its --weight`)
   })
-}
-
-function sharing(members: readonly ClusterMember[]): number {
-  return members.filter(({ phase }) => phase === undefined).length
 }
 
 function count(number: number, noun: string): string {

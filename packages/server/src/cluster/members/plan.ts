@@ -1,17 +1,36 @@
-import { nextPlacement, PlacementTable } from '@cassiopeia/placement'
 import type {
   ClusterMap,
   ClusterMember,
+  Keyspace,
   MapChange,
   MembersPlan,
   MembersRequest,
   TargetPlacement,
 } from '@cassiopeia/protocol'
+import { hasSameTables, isSameBlockGoal } from '../topology/goal-rows'
 import { describeLosses, lossesOf } from './losses'
-import { holdingsOf, planFigures } from './plan-figures'
+import { planFigures } from './plan-figures'
 import { type PlanFacts, parseRequest, refuse } from './plan-input'
+import { slowerLevels } from './plan-latency'
 import { namesFormerMembers, plannedMembers } from './plan-members'
-import { refuseFullDisks, refuseLoss, refuseTooFew } from './plan-refusals'
+import {
+  describeSilence,
+  refuseFullDisks,
+  refuseIdleNodes,
+  refuseLoss,
+  refuseTooFew,
+} from './plan-refusals'
+import {
+  holdingDatacenters,
+  keyspaceNotes,
+  plannedReplicas,
+  type Replicas,
+  replicasOf,
+  schemeIn,
+} from './plan-schemes'
+import { nextTables } from './plan-tables'
+import { changeTo, nextTarget, targetOf } from './plan-target'
+import { replicationsOf, type Sharing, sitesOf } from './replications'
 import { endHoldsAfterLoss } from './tombstone-holds'
 
 export interface PlannedChange {
@@ -19,11 +38,14 @@ export interface PlannedChange {
   readonly plan: MembersPlan
 }
 
-type Sharing = Pick<TargetPlacement, 'members' | 'replicationFactor'>
-
 /**
  * The change of the cluster map that begins a requested change of members, and an estimate of what
- * it will move. It contains only the new placement: `Rebalancer` moves the rows afterwards.
+ * it will move. It contains only the new target: `Rebalancer` moves the rows afterwards.
+ *
+ * 1. `plannedMembers` applies the request to the members.
+ * 2. `plannedReplicas` applies it to the factors and schemes of the keyspaces.
+ * 3. `nextTables` places the partitions, separately in each datacentre.
+ * 4. `planFigures` and `slowerLevels` estimate the cost.
  *
  * @param requested May come unchecked from a client.
  * @throws CassioError CASSIO_REFUSED when the change is impossible; the message says why, and what
@@ -35,32 +57,39 @@ export function planChange(
   facts: PlanFacts,
 ): PlannedChange {
   const { members, dead, heirs } = plannedMembers(map, parseRequest(requested), facts)
-  const { replicationFactor = map.replicationFactor } = requested
-  refuseTooFew(map, { members, replicationFactor })
+  const goal = { ...targetOf(map), members, ...plannedReplicas(map, requested) }
+  if (isSameSharing(goal, map) && !namesFormerMembers(map)) throw refuse('nothing would change')
+  refuseIdleNodes(map, goal, requested)
+  refuseTooFew(goal, [map])
   const losses = lossesOf(map, { dead, isLive: (seat) => facts.isLive(seat) })
-  if (requested.acceptLoss !== true) refuseLoss(map, losses)
-  const table = tableFor(map, { members, replicationFactor }, heirs)
-  const plan = planFigures({ map, members, table, facts })
-  refuseFullDisks(plan, map.before && presentFigures(map, facts), facts)
-  const placement = Buffer.from(table.toBytes())
+  const silences = (requested.lost ?? []).map((name) => describeSilence(name, facts))
+  if (requested.acceptLoss !== true) refuseLoss(map, losses, silences)
+  const target = { ...goal, ...nextTables(map, goal, { heirs }) }
+  const plan = planFigures(map, target, facts)
+  refuseFullDisks(plan, map.before && planFigures(map, map, facts), facts)
   const lost = describeLosses(losses)
+  const slower = slowerLevels(map, target, facts)
+  const notes = [...silences, ...keyspaceNotes(map, goal)]
   return {
     change: {
       epoch: map.epoch,
-      members,
-      ...(placement.equals(map.placement) ? {} : { placement }),
-      ...(replicationFactor === map.replicationFactor ? {} : { replicationFactor }),
-      ...(map.before === undefined ? { before: goalOf(map) } : {}),
+      ...changeTo(map, target),
+      ...(map.before === undefined ? { before: targetOf(map) } : {}),
       ...(lost === undefined ? {} : endHoldsAfterLoss(map)),
     },
-    plan: { ...plan, ...(lost === undefined ? {} : { lost }) },
+    plan: {
+      ...plan,
+      ...(lost !== undefined && { lost }),
+      ...(slower.length > 0 && { slower }),
+      ...(notes.length > 0 && { notes }),
+    },
   }
 }
 
 /**
- * The change that restores the members and the placement from before the current change. Members
- * that were removed meanwhile stay out, because their ids are banned. Nodes that have joined since
- * stay members without data.
+ * The change that restores the target from before the current change. Members that were removed
+ * meanwhile stay out, because their ids are banned. Nodes that have joined since stay members
+ * without data, and keyspaces that were created since stay as they are.
  *
  * @param isRepeat The client may have sent this request before.
  * @returns undefined for a repeated request that has been carried out.
@@ -71,68 +100,58 @@ export function cancelChange(map: ClusterMap, isRepeat: boolean): MapChange | un
 export function cancelChange(map: ClusterMap, isRepeat = false): MapChange | undefined {
   const { before } = map
   if (before === undefined) throw refuse('there is no change to cancel')
-  const { replicationFactor } = before
-  const members = map.members.map((member) => asBefore(member, before))
-  const present = new Set(map.members.map(({ id }) => id))
-  const isWhole = PlacementTable.fromBytes(before.placement).memberIds.every((id) =>
-    present.has(id),
-  )
-  // Some of the former members are gone, so there may be too few for the former factor.
-  if (!isWhole) refuseTooFew(map, { members, replicationFactor })
-  const placement = isWhole
-    ? before.placement
-    : Buffer.from(tableFor(map, { members, replicationFactor }).toBytes())
-  const isBack =
-    placement.equals(map.placement) &&
-    replicationFactor === map.replicationFactor &&
-    members.every((member, at) => isSameShare(member, map.members[at]!))
+  const members = map.members.map((member) => asBefore(map, member, before))
+  const goal = { members, ...replicasBefore(map, before) }
+  const gone = sitesOf(goal).find((site) => site && !members.some((m) => m.datacenter === site))
+  if (gone !== undefined) {
+    throw refuse(`the nodes of ${gone} have left, so the change cannot be undone: add new ones`)
+  }
+  const target = nextTarget(map, goal, { restored: before })
+  const isBack = hasSameTables(target, map) && isSameSharing(target, map)
   if (isBack && isRepeat) return undefined
   if (isBack) throw refuse('the change is being cancelled already')
-  const goal = { members, replicationFactor, placement }
-  return { epoch: map.epoch, ...goal, before: goal }
+  const { replicationFactor, placement } = target
+  const whole = { replicationFactor, placement, before: target }
+  return { epoch: map.epoch, ...changeTo(map, target), ...whole }
 }
 
-/** The figures of the change that is under way. */
-function presentFigures(map: ClusterMap, facts: PlanFacts): MembersPlan {
-  const table = PlacementTable.fromBytes(map.placement)
-  return planFigures({ map, members: map.members, table, facts })
+/** The former factors and schemes. A cluster that has got its first scheme keeps one. */
+function replicasBefore(map: ClusterMap, before: TargetPlacement): Replicas {
+  const holding = holdingDatacenters(
+    map.members.filter(({ id }) => before.members.some((m) => m.id === id && m.phase !== 'joined')),
+  )
+  const isFirstScheme = before.scheme === undefined && map.scheme !== undefined
+  if (isFirstScheme && holding.length !== 1) {
+    throw refuse('the first --rf by datacenter cannot be undone: give other factors with --rf')
+  }
+  const [first, ...others] = replicationsOf(before).map((former) => {
+    const { id, replicationFactor } = former
+    const scheme = isFirstScheme ? schemeIn(holding[0]!, former) : former.scheme
+    return { id, replicas: scheme === undefined ? { replicationFactor } : replicasOf(scheme) }
+  })
+  const keyspaces = map.keyspaces?.map(
+    (each): Keyspace => ({ ...each, ...others.find(({ id }) => id === each.id)?.replicas }),
+  )
+  return { ...first!.replicas, ...(keyspaces && { keyspaces }) }
 }
 
-/** The placement among the members that share the data, chosen so that the least data moves. */
-function tableFor(
-  map: ClusterMap,
-  { members, replicationFactor }: Sharing,
-  heirs: ReadonlyMap<string, string> = new Map(),
-): PlacementTable {
-  const sharing = sharingOf(members)
-  const present = sharingOf(map.members)
-  const isSame =
-    !namesFormerMembers(map) &&
-    replicationFactor === map.replicationFactor &&
-    sharing.length === present.length &&
-    sharing.every((member, at) => isSameShare(member, present[at]!))
-  if (isSame) return PlacementTable.fromBytes(map.placement)
-  const options = { replicationFactor, partitionBits: map.partitionBits }
-  const staying = new Set([...sharing.map(({ id }) => id), ...heirs.values()])
-  return nextPlacement(holdingsOf(map, { staying, heirs }), sharing, options)
-}
-
-function asBefore(member: ClusterMember, before: TargetPlacement): ClusterMember {
+function asBefore(map: ClusterMap, member: ClusterMember, before: TargetPlacement): ClusterMember {
   const known = before.members.find(({ id }) => id === member.id)
   const { phase: _, ...rest } = member
   if (known === undefined) return { ...rest, phase: 'joined' }
-  const { weight, phase } = known
-  return { ...rest, weight, ...(phase === undefined ? {} : { phase }) }
+  const { weight, phase, datacenter, rack } = known
+  // With a scheme, the names are permanent.
+  const names = map.scheme === undefined ? { datacenter, rack } : {}
+  return { ...rest, ...names, weight, ...(phase === undefined ? {} : { phase }) }
 }
 
-function isSameShare(one: ClusterMember, other: ClusterMember): boolean {
-  return one.id === other.id && one.phase === other.phase && one.weight === other.weight
-}
-
-function sharingOf(members: readonly ClusterMember[]): readonly ClusterMember[] {
-  return members.filter(({ phase }) => phase === undefined)
-}
-
-function goalOf({ members, replicationFactor, placement }: ClusterMap): TargetPlacement {
-  return { members, replicationFactor, placement }
+/** @param b Has the same keyspaces as `a`. */
+function isSameSharing(a: Sharing, b: Sharing): boolean {
+  const fields = ['id', 'phase', 'weight', 'datacenter', 'rack'] as const
+  const others = replicationsOf(b)
+  return (
+    replicationsOf(a).every((keyspace, at) => isSameBlockGoal(keyspace, others[at])) &&
+    a.members.length === b.members.length &&
+    a.members.every((member, at) => fields.every((name) => member[name] === b.members[at]![name]))
+  )
 }

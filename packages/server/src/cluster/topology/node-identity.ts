@@ -19,6 +19,12 @@ export interface FoundingSettings {
   readonly partitionBits: number
 }
 
+/** The datacentre and rack that a node was started with, unless it has left them out. */
+export interface GivenPlace {
+  readonly datacenter?: string | undefined
+  readonly rack?: string | undefined
+}
+
 interface IdentityRecord extends Omit<NodeIdentity, 'diskMark'>, FoundingSettings {}
 
 export function identityPath(dataDirectory: string): string {
@@ -49,6 +55,7 @@ export async function openIdentity(
   dataDirectory: string,
   founding: FoundingSettings,
   ports: { disk: Disk; random: Random },
+  place: GivenPlace = {},
 ): Promise<NodeIdentity & { commit(): Promise<void> }> {
   const { disk, random } = ports
   const path = identityPath(dataDirectory)
@@ -56,6 +63,7 @@ export async function openIdentity(
   const mapBytes = await readRecord(disk, clusterMapPath(dataDirectory))
   const map = mapBytes === undefined ? undefined : decodeClusterMap(mapBytes)
   if (known !== undefined) refuseOtherFounding(known, founding, map, dataDirectory)
+  if (known !== undefined && map !== undefined) refuseOtherPlace(map, known.nodeId, place)
   const generations = known === undefined ? [] : await readGenerationFiles(disk, dataDirectory)
   const diskMark = await DiskMark.open(`${dataDirectory}/mark`, disk)
   const identity = {
@@ -125,6 +133,26 @@ function refuseOtherFounding(
   throw new CassioError(
     'CASSIO_FOUNDING_MISMATCH',
     `the data in ${dataDirectory} was founded with other settings: ${differences.join('; ')}`,
+  )
+}
+
+/**
+ * Once the cluster has a scheme, the names in the map are permanent. A node with other ones may
+ * have been moved, or have the wrong disk, and its replicas would not be where the levels assume.
+ */
+function refuseOtherPlace(map: ClusterMap, nodeId: string, given: GivenPlace): void {
+  const own = map.members.find(({ id }) => id === nodeId)
+  if (map.scheme === undefined || own === undefined) return
+  const { datacenter = own.datacenter, rack = own.rack } = given
+  if (datacenter === own.datacenter && rack === own.rack) return
+  throw new CassioError(
+    'CASSIO_FOUNDING_MISMATCH',
+    `this node is in ${own.datacenter}/${own.rack}, but was started with ${datacenter}/${rack}`,
+    {
+      advice:
+        `Start it with --datacenter ${own.datacenter} --rack ${own.rack}. To move it, drain it, ` +
+        'and let it join with an empty directory.',
+    },
   )
 }
 

@@ -1,4 +1,4 @@
-import type { ClusterMap, ClusterMember } from '@cassiopeia/protocol'
+import type { ClusterMap, ClusterMember, Scheme } from '@cassiopeia/protocol'
 
 /** The first voters of a cluster. All founding members compute the same ones. */
 export function foundingVoters(map: ClusterMap): string[] {
@@ -7,6 +7,7 @@ export function foundingVoters(map: ClusterMap): string[] {
     [],
     () => true,
     () => true,
+    map.scheme,
   )
 }
 
@@ -17,7 +18,7 @@ export function votersOf(map: ClusterMap): readonly string[] {
 
 /**
  * Chooses the voters: one for up to 2 members, three for up to 4, otherwise five. They are spread
- * over racks. Present voters are preferred, so that as few as possible change.
+ * over racks, and with a scheme first over datacentres (`votesByDatacenter`). Present voters are preferred, so that as few as possible change.
  *
  * @param isFit Whether a member answers, or has been silent only for a short time.
  * @param isLive Whether the member answers now. When the number of voters falls, live ones stay.
@@ -27,10 +28,66 @@ export function chooseVoters(
   present: readonly string[],
   isFit: (id: string) => boolean,
   isLive: (id: string) => boolean,
+  scheme?: Scheme,
 ): string[] {
   const staying = members.filter(({ phase }) => phase !== 'draining')
-  const candidates = staying.length > 0 ? staying : members
-  const wanted = voterCount(staying.length)
+  const fit = staying.filter(({ id }) => isFit(id))
+  const isSpread = staying.some(({ datacenter }) => datacenter !== fit[0]?.datacenter)
+  if (scheme === undefined || fit.length === 0 || !isSpread) {
+    const candidates = staying.length > 0 ? staying : members
+    return overRacks(candidates, voterCount(staying.length), { present, isFit, isLive })
+  }
+  return votesByDatacenter(fit, present, scheme).flatMap(({ candidates, votes }) =>
+    overRacks(candidates, votes, { present, isFit, isLive }),
+  )
+}
+
+interface Location {
+  readonly candidates: readonly ClusterMember[]
+  votes: number
+}
+
+/**
+ * Divides the votes among the datacentres, as evenly as their members allow. Among three or more,
+ * none gets a majority, so the voters outlive any one. Of two, one must have it, and that is the
+ * home. If the members do not allow this, there are fewer voters. A datacentre without data counts
+ * like any other, so that one small node in a third location breaks ties.
+ */
+function votesByDatacenter(
+  members: readonly ClusterMember[],
+  present: readonly string[],
+  scheme: Scheme,
+): Location[] {
+  const ranked = [...new Set(members.map(({ datacenter }) => datacenter))].sort().map((name) => {
+    const candidates = members.filter(({ datacenter }) => datacenter === name)
+    const part = scheme.find(({ datacenter }) => datacenter === name)
+    const role = part === undefined ? 0 : part.isHome ? 2 : 1
+    return { candidates, role, voters: candidates.filter(({ id }) => present.includes(id)).length }
+  })
+  // The first ones get the votes that are left over.
+  ranked.sort((a, b) => b.role - a.role || b.voters - a.voters)
+  for (let count = voterCount(members.length); ; count -= 2) {
+    const locations = ranked.map(({ candidates }): Location => ({ candidates, votes: 0 }))
+    for (let given = 0; given < count; given += 1) {
+      const open = locations.filter(({ candidates, votes }) => votes < candidates.length)
+      open.reduce((one, other) => (other.votes < one.votes ? other : one)).votes += 1
+    }
+    const majority = locations.findIndex(({ votes }) => votes * 2 > count)
+    if (count === 1 || majority === (locations.length > 2 ? -1 : 0)) return locations
+  }
+}
+
+interface Preferences {
+  readonly present: readonly string[]
+  readonly isFit: (id: string) => boolean
+  readonly isLive: (id: string) => boolean
+}
+
+function overRacks(
+  candidates: readonly ClusterMember[],
+  wanted: number,
+  { present, isFit, isLive }: Preferences,
+): string[] {
   const chosen: ClusterMember[] = []
   const racks = new Map<string, number>()
   const rackOf = ({ datacenter, rack }: ClusterMember) => JSON.stringify([datacenter, rack])

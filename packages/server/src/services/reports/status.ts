@@ -58,6 +58,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     featureLevel: membership.features.level,
     featureLevelBlockers: membership.features.blockers(),
     replicationFactor: map?.replicationFactor ?? settings.replicationFactor,
+    ...(map?.scheme && { scheme: map.scheme }),
     partitionBits: settings.partitionBits,
     missing: membership.missing(),
     members,

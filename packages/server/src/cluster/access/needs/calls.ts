@@ -68,6 +68,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'page-by-key': 'peer',
   vote: 'peer',
   'feature-level': 'peer',
+  datacenters: 'peer',
   states: 'peer',
   'move-report': 'peer',
   'move-damage': 'peer',

@@ -47,8 +47,10 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
       parameters: {},
       answers: { 200: { doc: 'The members.', content: { [JSON_TYPE]: MEMBERS } } },
       async run(exchange) {
-        const { clusterId, epoch, replicationFactor, members, move } = await status(exchange)
-        exchange.sendJson(200, { clusterId, epoch, replicationFactor, members, move: move ?? null })
+        const { clusterId, epoch, replicationFactor, scheme, members, move } =
+          await status(exchange)
+        const replicas = { replicationFactor, ...(scheme && { scheme }) }
+        exchange.sendJson(200, { clusterId, epoch, ...replicas, members, move: move ?? null })
       },
     }),
     route({
@@ -196,6 +198,11 @@ const MEMBER = {
     load: { type: ['object', 'null'] },
   },
 } as const
+const DATACENTER = {
+  type: 'object',
+  required: ['datacenter', 'factor', 'isHome'],
+  properties: { datacenter: TEXT, factor: COUNT, isHome: { type: 'boolean' } },
+} as const
 const MEMBERS = {
   type: 'object',
   required: ['clusterId', 'epoch', 'replicationFactor', 'members', 'move'],
@@ -203,6 +210,7 @@ const MEMBERS = {
     clusterId: TEXT,
     epoch: COUNT,
     replicationFactor: COUNT,
+    scheme: { type: 'array', items: DATACENTER },
     members: { type: 'array', items: MEMBER },
     move: { type: ['object', 'null'] },
   },

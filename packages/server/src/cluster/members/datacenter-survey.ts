@@ -1,0 +1,138 @@
+import { isObject } from '@cassiopeia/protocol'
+import type { LoopTime } from '../../base/transport/loop-time'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { MemberLoads } from '../gossip/member-loads'
+import type { ClusterView } from '../topology/cluster-view'
+import type { Membership } from '../topology/membership'
+import { fieldsOf, PeerInterface } from '../topology/peer-interface'
+import { type PlanFacts, stillAnswers } from './plan-input'
+
+/** One datacentre as one node sees it. */
+export interface Sighting {
+  readonly datacenter: string
+  /** The addresses of its live members. */
+  readonly live: readonly string[]
+  /** The shortest of the usual round trips to them; absent if none is measured. */
+  readonly roundTripMs?: number
+  /** The time since a heartbeat arrived from it; absent if none has since this node started. */
+  readonly silentMs?: number
+}
+
+export interface SurveyAnswer {
+  readonly epoch: number
+  readonly datacenter: string
+  readonly sightings: readonly Sighting[]
+}
+
+/** The call that a member serves for the node that plans a change. */
+export interface SurveyPeer {
+  look(call: null): Promise<SurveyAnswer>
+}
+
+/** A member that has not answered within this time is left out. */
+const TIMEOUT_MS = 2_000
+
+export const SURVEY_PEERS = new PeerInterface<SurveyPeer>({
+  look: { method: 'datacenters', timeoutMs: TIMEOUT_MS, isAnswer: isSurveyAnswer },
+})
+
+export interface SurveyParts {
+  readonly membership: Membership
+  readonly calls: PeerCalls
+  readonly loads: Pick<MemberLoads, 'arrivedMs'>
+  readonly time: LoopTime
+}
+
+/**
+ * Collects what the members know of the links between datacentres. A single node knows only its
+ * own links: it cannot measure those between two other datacentres, and it may be the only one that
+ * is cut off.
+ */
+export class DatacenterSurvey implements SurveyPeer {
+  /**
+   * By seat: when a heartbeat last arrived. It is noted only while the member is live, because the
+   * old states of dead members are passed on too.
+   */
+  private readonly heardMs: number[] = []
+
+  constructor(private readonly parts: SurveyParts) {}
+
+  /** Call this regularly in a cluster with schemes. */
+  tick(view: ClusterView): void {
+    for (const seat of view.everyone) {
+      if (view.isLive(seat)) this.heardMs[seat] = this.parts.loads.arrivedMs(view.map.seats[seat]!)
+    }
+  }
+
+  /** The answers of this node and of all live members that answer in time. Never rejects. */
+  async askAll(view: ClusterView): Promise<SurveyAnswer[]> {
+    const asked = view.everyone
+      .filter((seat) => view.isLive(seat))
+      .map((seat) =>
+        seat === view.ownIndex ? this : SURVEY_PEERS.remote(this.parts.calls, view.peers[seat]),
+      )
+    const results = await Promise.allSettled(asked.map((peer) => peer.look(null)))
+    return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
+  }
+
+  async look(): Promise<SurveyAnswer> {
+    const { membership, time } = this.parts
+    const { view } = membership
+    if (view === undefined) throw membership.notFormed()
+    const nameOf = (seat: number) => view.memberAt(seat)!.datacenter
+    const sightings = [...new Set(view.everyone.map(nameOf))].map((datacenter): Sighting => {
+      const seats = view.everyone.filter((seat) => nameOf(seat) === datacenter)
+      const live = seats.filter((seat) => view.isLive(seat))
+      const roundTripMs = Math.min(...live.map((seat) => view.peers[seat]?.latencyMs || Infinity))
+      const silentMs =
+        time.nowMs - Math.max(...seats.map((seat) => this.heardMs[seat] ?? -Infinity))
+      return {
+        datacenter,
+        live: live.map((seat) => view.addressOf(seat)),
+        ...(Number.isFinite(roundTripMs) && { roundTripMs }),
+        ...(Number.isFinite(silentMs) && { silentMs }),
+      }
+    })
+    return { epoch: view.map.epoch, datacenter: nameOf(view.ownIndex), sightings }
+  }
+}
+
+/** The planner's facts from the answers. Pure. */
+export function surveyFacts(
+  answers: readonly SurveyAnswer[],
+): Required<Pick<PlanFacts, 'roundTripMs' | 'silentMs'>> {
+  const least = (from: string | undefined, to: string, figure: 'roundTripMs' | 'silentMs') => {
+    const seers = answers.filter(({ datacenter }) => from === undefined || datacenter === from)
+    const found = Math.min(...sightingsOf(seers, to).map((each) => each[figure] ?? Infinity))
+    return Number.isFinite(found) ? found : undefined
+  }
+  const roundTrips = new Map<string, number | undefined>()
+  return {
+    roundTripMs: (from, to) => {
+      const pair = JSON.stringify([from, to])
+      // A lone node has no neighbour to measure.
+      const own = from === to ? 0 : undefined
+      if (!roundTrips.has(pair)) roundTrips.set(pair, least(from, to, 'roundTripMs') ?? own)
+      return roundTrips.get(pair)
+    },
+    silentMs: (datacenter) => least(undefined, datacenter, 'silentMs'),
+  }
+}
+
+/** @throws CassioError CASSIO_REFUSED if any member still reaches a node of a lost datacentre. */
+export function refuseAnswering(answers: readonly SurveyAnswer[], lost: readonly string[]): void {
+  for (const name of lost) {
+    const live = new Set(sightingsOf(answers, name).flatMap((each) => each.live))
+    if (live.size > 0) throw stillAnswers(name, [...live].join(', '))
+  }
+}
+
+function sightingsOf(answers: readonly SurveyAnswer[], name: string): Sighting[] {
+  return answers.flatMap(({ sightings }) => sightings.filter((each) => each.datacenter === name))
+}
+
+function isSurveyAnswer(answer: unknown): boolean {
+  const { epoch, sightings } = fieldsOf<SurveyAnswer>(answer)
+  const isSighting = (each: unknown) => isObject(each) && Array.isArray(each.live)
+  return Number.isSafeInteger(epoch) && Array.isArray(sightings) && sightings.every(isSighting)
+}

@@ -1,0 +1,184 @@
+import {
+  type ClusterMap,
+  type ClusterMember,
+  describeScheme,
+  homeFactor,
+  homeOf,
+  isSameScheme,
+  type Keyspace,
+  type MembersRequest,
+  ROW_HOLDERS_MAX,
+  type Scheme,
+  schemeOf,
+} from '@cassiopeia/protocol'
+import { checkDatacenter, refuse } from './plan-input'
+import { datacentersOf, type Replication, type Sharing } from './replications'
+
+/** The factors and schemes of all keyspaces. */
+export type Replicas = Omit<Sharing, 'members'>
+
+export type SchemeRequest = Pick<MembersRequest, 'factors' | 'home'>
+
+/**
+ * The factors and schemes after a change of members. `--rf` and `--home` change keyspace 0. Other
+ * keyspaces change only with the cluster's first scheme, and when a datacentre is lost.
+ *
+ * @throws CassioError CASSIO_REFUSED if the request is impossible.
+ */
+export function plannedReplicas(map: ClusterMap, requested: MembersRequest): Replicas {
+  const { replicationFactor, factors, home, lost = [] } = requested
+  const isByDatacenter = factors !== undefined || home !== undefined
+  if (replicationFactor !== undefined && (isByDatacenter || map.scheme !== undefined)) {
+    const names = map.scheme ? datacentersOf(map.scheme) : holdingDatacenters(map.members)
+    const example = names.map((name) => `${name}=${replicationFactor}`).join(',')
+    throw refuse(`replicas are set for each datacenter: name them, as in --rf ${example}`)
+  }
+  if (!isByDatacenter && lost.length === 0) {
+    return { replicationFactor: replicationFactor ?? map.replicationFactor }
+  }
+  const kept = lost.find((name) => factors?.[name] || home?.includes(name))
+  if (kept !== undefined) throw refuse(`${kept} is lost: it cannot have replicas, or be the home`)
+  const present = map.scheme ?? firstScheme(map, requested)
+  const remains = present.filter(({ datacenter }) => !lost.includes(datacenter))
+  const scheme = changedScheme(map, remains, requested)
+  const isFirst = map.scheme === undefined
+  if (map.keyspaces === undefined || !(isFirst || lost.length > 0)) return replicasOf(scheme)
+  const keyspaces = map.keyspaces.map((keyspace): Keyspace => {
+    const own = isFirst ? followedScheme(map, keyspace, scheme) : without(lost, keyspace, scheme)
+    return { ...keyspace, ...replicasOf(own) }
+  })
+  return { ...replicasOf(scheme), keyspaces }
+}
+
+/**
+ * A scheme after `--rf` and `--home`. Only the datacentres that they name change; a factor of 0
+ * removes one.
+ *
+ * @throws CassioError CASSIO_REFUSED for unknown names, and if no home would be left.
+ */
+export function changedScheme(
+  map: ClusterMap,
+  present: Scheme,
+  { factors = {}, home }: SchemeRequest,
+): Scheme {
+  const next = new Map(present.map(({ datacenter, factor }) => [datacenter, factor]))
+  for (const name of [...Object.keys(factors), ...(home ?? [])]) checkDatacenter(map, name)
+  for (const [name, factor] of Object.entries(factors)) {
+    if (!Number.isInteger(factor) || factor < 0 || factor > ROW_HOLDERS_MAX) {
+      const range = `a whole number from 0 to ${ROW_HOLDERS_MAX}`
+      throw refuse(`the replication factor of ${name} is ${range}, not ${factor}`)
+    }
+    if (factor === 0) next.delete(name)
+    else next.set(name, factor)
+  }
+  if (next.size === 0) {
+    throw refuse('no datacenter would have replicas: give one a factor, with --rf NAME=N')
+  }
+  const empty = home?.find((name) => !next.has(name))
+  if (empty !== undefined) {
+    throw refuse(`${empty} has no replicas, so it cannot be the home: add --rf ${empty}=N`)
+  }
+  const homes = home ?? homeOf(present)
+  const names = [...next.keys()].sort()
+  if (!names.some((name) => homes.includes(name))) {
+    throw refuse(`no datacenter would be the home: name one of ${names.join(', ')} with --home`)
+  }
+  return schemeOf(Object.fromEntries(next), homes)
+}
+
+/**
+ * The scheme that the first `--rf` by datacentre starts from. If all data is in one datacentre,
+ * that keeps its factor and is the home. Otherwise nothing can be assumed.
+ */
+function firstScheme(map: ClusterMap, { factors = {} }: SchemeRequest): Scheme {
+  const holding = holdingDatacenters(map.members)
+  if (holding.length === 1) return schemeIn(holding[0]!, map)
+  for (const name of Object.keys(factors)) checkDatacenter(map, name)
+  const unnamed = holding.filter((name) => !Object.hasOwn(factors, name))
+  if (unnamed.length === 0) return []
+  const example = holding.map((name) => `${name}=${map.replicationFactor}`).join(',')
+  throw refuse(
+    `the first --rf by datacenter must name all that hold data, also ${unnamed.join(', ')}: ` +
+      `as in --rf ${example} --home ${holding[0]}`,
+  )
+}
+
+/**
+ * The first scheme of another keyspace than 0. It has used all members so far, so it gets the
+ * datacentres and the home of keyspace 0. If it had the same factor, it gets the same factors.
+ * Otherwise it keeps its own: in a datacentre that held all data, and elsewhere up to that of
+ * keyspace 0.
+ */
+function followedScheme(map: ClusterMap, { replicationFactor }: Keyspace, first: Scheme): Scheme {
+  if (replicationFactor === map.replicationFactor) return first
+  const holding = holdingDatacenters(map.members)
+  return first.map((part) => {
+    const heldAll = holding.length === 1 && holding[0] === part.datacenter
+    const factor = heldAll ? replicationFactor : Math.min(replicationFactor, part.factor)
+    return { ...part, factor }
+  })
+}
+
+/**
+ * A keyspace's scheme without lost datacentres. If its home was lost, it moves to that of keyspace
+ * 0, or else to the datacentre with most replicas. A keyspace that has lost all its replicas starts
+ * again in the home of keyspace 0.
+ */
+function without(lost: readonly string[], keyspace: Keyspace, first: Scheme): Scheme {
+  const left = keyspace.scheme!.filter(({ datacenter }) => !lost.includes(datacenter))
+  if (left.some(({ isHome }) => isHome)) return left
+  const homes = first.filter(({ isHome }) => isHome)
+  if (left.length === 0) {
+    return [{ ...homes[0]!, factor: Math.min(keyspace.replicationFactor, homes[0]!.factor) }]
+  }
+  const shared = left.filter(({ datacenter }) => homeOf(first).includes(datacenter))
+  const largest = left.reduce((one, other) => (other.factor > one.factor ? other : one))
+  const chosen = shared.length > 0 ? shared : [largest]
+  return left.map((part) => ({ ...part, isHome: chosen.includes(part) }))
+}
+
+/** The scheme that has all replicas in one datacentre. */
+export function schemeIn(
+  datacenter: string,
+  { replicationFactor }: Pick<Replication, 'replicationFactor'>,
+): Scheme {
+  return [{ datacenter, factor: replicationFactor, isHome: true }]
+}
+
+export function replicasOf(scheme: Scheme): { replicationFactor: number; scheme: Scheme } {
+  return { replicationFactor: homeFactor(scheme), scheme }
+}
+
+/** The datacentres of the members that have data. */
+export function holdingDatacenters(members: readonly ClusterMember[]): string[] {
+  return datacentersOf(members.filter(({ phase }) => phase !== 'joined'))
+}
+
+/** Tells an operator how a change affects the keyspaces other than 0, or that it leaves them out. */
+export function keyspaceNotes(
+  map: ClusterMap,
+  { scheme = [], keyspaces = [] }: Replicas,
+): string[] {
+  const added = datacentersOf(scheme).filter((name) => !hasReplicas(map.scheme, name))
+  const [oldHome, newHome] = [homeOf(map.scheme ?? []).join(), homeOf(scheme).join()]
+  return keyspaces.flatMap(({ name, id, scheme: own, isDropped }) => {
+    if (own === undefined || isDropped) return []
+    const former = map.keyspaces!.find((each) => each.id === id)!.scheme
+    if (!isSameScheme(former, own)) {
+      return [`keyspace ${name} gets ${describeScheme(own)}`]
+    }
+    const lacking = added.filter((datacenter) => !hasReplicas(own, datacenter))
+    const keepsHome = scheme.length > 0 && homeOf(own).join() === oldHome && oldHome !== newHome
+    const change = `cassio keyspace ${name}`
+    return [
+      ...lacking.map(
+        (each) => `keyspace ${name} gets no replicas in ${each}: ${change} --rf ${each}=N`,
+      ),
+      ...(keepsHome ? [`keyspace ${name} keeps its home: ${change} --home ${newHome}`] : []),
+    ]
+  })
+}
+
+function hasReplicas(scheme: Scheme | undefined, name: string): boolean {
+  return scheme?.some(({ datacenter }) => datacenter === name) === true
+}

@@ -1,0 +1,58 @@
+import {
+  type ClusterMap,
+  isSameScheme,
+  type MapChange,
+  type TargetPlacement,
+} from '@cassiopeia/protocol'
+import { hasSameTables } from '../topology/goal-rows'
+import { refuseTooFew } from './plan-refusals'
+import { nextTables, type TableOptions } from './plan-tables'
+import type { Sharing } from './replications'
+
+/** The fields of a map that say where its data should be. */
+export function targetOf(map: TargetPlacement): TargetPlacement {
+  const { members, replicationFactor, placement, scheme, tables, keyspaces } = map
+  return {
+    members,
+    replicationFactor,
+    placement,
+    ...(scheme && { scheme }),
+    ...(tables && { tables }),
+    ...(keyspaces && { keyspaces }),
+  }
+}
+
+/**
+ * The map's target with other members, factors, schemes or keyspaces, and the tables for them.
+ * @throws CassioError CASSIO_REFUSED if there are too few nodes for a factor.
+ */
+export function nextTarget(
+  map: ClusterMap,
+  changes: Partial<Sharing>,
+  options: TableOptions = {},
+): TargetPlacement {
+  const goal = { ...targetOf(map), ...changes }
+  refuseTooFew(goal, options.restored === undefined ? [map] : [map, options.restored])
+  return { ...goal, ...nextTables(map, goal, options) }
+}
+
+/**
+ * The fields of a change of the map that lead to `nextTarget`.
+ * @throws CassioError as `nextTarget` does.
+ */
+export function targetChange(map: ClusterMap, changes: Partial<Sharing>): Omit<MapChange, 'epoch'> {
+  return changeTo(map, nextTarget(map, changes))
+}
+
+/** The fields in which a target differs from the map. Lists are compared by identity. */
+export function changeTo(map: ClusterMap, target: TargetPlacement): Omit<MapChange, 'epoch'> {
+  const { members, replicationFactor, placement, scheme, tables, keyspaces } = target
+  return {
+    ...(members !== map.members && { members }),
+    ...(!placement.equals(map.placement) && { placement }),
+    ...(replicationFactor !== map.replicationFactor && { replicationFactor }),
+    ...(scheme && !isSameScheme(scheme, map.scheme) && { scheme }),
+    ...(tables && !hasSameTables(target, map) && { tables }),
+    ...(keyspaces && keyspaces !== map.keyspaces && { keyspaces }),
+  }
+}

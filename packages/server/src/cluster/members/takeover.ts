@@ -1,0 +1,101 @@
+import type { Logger } from '@cassiopeia/env'
+import { CassioError, type ClusterMap } from '@cassiopeia/protocol'
+import type { ClusterView } from '../topology/cluster-view'
+import { applyChange } from '../topology/map-change'
+import type { Membership } from '../topology/membership'
+import { votersOf } from '../topology/voters'
+import type { SurveyAnswer } from './datacenter-survey'
+import type { LevelRaiser } from './feature-level-raiser'
+import type { PlannedChange } from './plan'
+import { refuse } from './plan-input'
+
+/**
+ * The lost voters may have gone on changing the map while they were cut off. The new map skips this
+ * many epochs, so that clients and returning nodes see it as newer than any of theirs.
+ */
+const SKIPPED_EPOCHS = 100_000
+
+/**
+ * The member that carries out `--lost` because the other voters cannot elect a leader; undefined if
+ * they can. It is the live member with the lowest seat outside the lost datacentres. Pure.
+ */
+export function successorOf(view: ClusterView, lost: readonly string[]): number | undefined {
+  if (lost.length === 0) return undefined
+  const survivors = survivorsOf(view, lost)
+  const voters = votersOf(view.map)
+  const left = voters.filter((id) => survivors.includes(view.seatOf(id)))
+  if (left.length * 2 > voters.length) return undefined
+  const live = survivors.filter((seat) => view.isLive(seat))
+  return live.length === 0 ? undefined : Math.min(...live)
+}
+
+function survivorsOf(view: ClusterView, lost: readonly string[]): number[] {
+  return view.everyone.filter((seat) => !lost.includes(view.memberAt(seat)!.datacenter))
+}
+
+export interface TakeoverParts {
+  readonly membership: Membership
+  readonly level: Pick<LevelRaiser, 'levelToRecover'>
+  readonly logger: Logger
+}
+
+/**
+ * Gives up datacentres that held the majority of the voters. No leader can commit that change, so
+ * the successor makes it alone, and is the only voter afterwards, as with the option `recover`. It
+ * then chooses further voters as any leader does.
+ *
+ * This replaces a vote, so it is done only if all of these hold:
+ *
+ * 1. The voters outside the lost datacentres are no majority, so they have no leader.
+ * 2. No member that answers reaches a node of those datacentres: see `refuseAnswering`.
+ * 3. Most other members answer, so two groups of survivors cannot both take over.
+ * 4. None of them has a newer map.
+ *
+ * That the lost nodes have stopped cannot be checked; the operator confirms it. The new map bans
+ * their ids, so they stop as soon as they reach a survivor.
+ */
+export class Takeover {
+  private isRunning = false
+
+  constructor(private readonly parts: TakeoverParts) {}
+
+  /** @throws CassioError CASSIO_REFUSED or CASSIO_UNAVAILABLE if condition 3 or 4 fails. */
+  check(view: ClusterView, lost: readonly string[], answers: readonly SurveyAnswer[]): void {
+    const survivors = survivorsOf(view, lost)
+    if (answers.length * 2 <= survivors.length) {
+      const away = survivors.filter((seat) => !view.isLive(seat)).map((s) => view.addressOf(s))
+      if (away.length * 2 < survivors.length) throw busy('some members have not answered')
+      throw refuse(
+        `most voters are lost, so most other members must answer: start ${away.join(', ')}, ` +
+          'or start a surviving node with --recover',
+      )
+    }
+    if (answers.some(({ epoch }) => epoch > view.map.epoch)) throw busy('a member has a newer map')
+  }
+
+  /** @param view The one that was checked, and for whose map the change was planned. */
+  async commit(view: ClusterView, { change, plan }: PlannedChange): Promise<ClusterMap> {
+    const { membership, level, logger } = this.parts
+    if (this.isRunning) throw busy('this node is taking over from the lost voters')
+    this.isRunning = true
+    try {
+      const featureLevel = await level.levelToRecover(view)
+      if (membership.latest !== view.map) throw busy('the cluster map has just changed')
+      const voters = [view.map.seats[view.ownIndex]!]
+      const next = applyChange(view.map, { ...change, voters, featureLevel })
+      const map: ClusterMap = { ...next, epoch: next.epoch + SKIPPED_EPOCHS }
+      await membership.changes.authority.recover(map)
+      logger.warn('this node decides on members from now on; a lost datacenter is removed', {
+        epoch: map.epoch,
+        losses: plan.lost ?? 'none',
+      })
+      return map
+    } finally {
+      this.isRunning = false
+    }
+  }
+}
+
+function busy(reason: string): CassioError {
+  return new CassioError('CASSIO_UNAVAILABLE', `${reason}: try again in a few seconds`)
+}
