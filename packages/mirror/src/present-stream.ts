@@ -9,6 +9,7 @@ import {
   omittedIn,
   type ValueKind,
   valueNotation,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 import type { MirrorChange } from './change-reader'
 import type { Mirror } from './mirror'
@@ -101,7 +102,7 @@ function dataOf(
 ): object {
   if (change.type === 'delete') {
     const { name, stamp, isExpired } = change
-    const key = keyNotation(keyOfName(name))
+    const key = keyNotation(withoutKeyspace(keyOfName(name)))
     return { key, ...(stamp && { stamp }), deleted: true, ...(isExpired && { expired: true }) }
   }
   const { cell } = change
@@ -109,7 +110,7 @@ function dataOf(
   // The line of an omitted collection keeps its value, because followers copy that.
   const collection = omittedIn(cellKind(cell, 0), cellValue(cell, 0))
   return {
-    key: keyNotation(cellKey(cell, 0)),
+    key: keyNotation(withoutKeyspace(cellKey(cell, 0))),
     stamp: formatStamp(cell, CELL_STAMP_AT),
     value: value(cellKind(cell, 0), cellValue(cell, 0)),
     ...(collection && { collection }),

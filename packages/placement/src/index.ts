@@ -23,6 +23,7 @@ export {
   partitionOfKeyAt,
   partitionOfVector,
   partitionVector,
+  positionHash,
 } from './partition'
 export { nextPlacement } from './placement'
 export { PlacementTable } from './placement-table'

@@ -91,9 +91,15 @@ export function partitionOfKeyAt(
     return block + partitionOfToken(tokenOfKey(bytes, from), partitionBits)
   }
   if (id === 0) return partitionOf(hash, partitionBits)
-  const start = from + KEYSPACE_PREFIX_BYTES
+  return block + partitionOf(positionHash(bytes, from, to), partitionBits)
+}
+
+/** The hash that gives the key `bytes[from..to)` its position in the grid, unless it is colocated. */
+export function positionHash(bytes: Uint8Array, from = 0, to: number = bytes.length): number {
+  const id = keyspaceIdOfKey(bytes, from, to)
+  const start = id === 0 ? from : from + KEYSPACE_PREFIX_BYTES
   const tag = hasHashTags(id) ? hashTagOf(bytes, start, to) : undefined
-  return block + partitionOf(keyHash(bytes, tag?.from ?? start, tag?.to ?? to), partitionBits)
+  return keyHash(bytes, tag?.from ?? start, tag?.to ?? to)
 }
 
 /**

@@ -304,6 +304,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     if (this.parts.tls?.follow(view.map) === true) this.services.acceptor.endPlain()
     this.watches.setView(view)
     this.services.redis.remoteSubscribers.onView()
+    this.services.redis.keyspaceEvents.onView()
     this.parts.hints.wake()
     this.lifecycle.onMap(view.map)
     const { epoch, members, rows } = view.map

@@ -1,6 +1,8 @@
 import { type MemoryLimit, NodeUsage, ORDINARY_MEMORY, type Ports } from '@cassiopeia/env'
 import {
   type CassioError,
+  CONSISTENCY_LEVELS,
+  type ConsistencyLevel,
   DATA_TYPE_BYTES_MAX,
   FEATURE_LEVEL_MAX,
   type FilesSetting,
@@ -309,6 +311,11 @@ export interface NodeOptions {
    * false.
    */
   readonly respAtomicOnly?: boolean | undefined
+  /**
+   * The consistency level of Redis and HTTP requests, unless the client or the keyspace names one.
+   * Default 'QUORUM'.
+   */
+  readonly defaultLevel?: ConsistencyLevel | undefined
   /** Milliseconds between pings to a peer. 10 to 600,000; default 1,000. */
   readonly pingIntervalMs?: number | undefined
   /**
@@ -711,6 +718,12 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     type: 'flag',
     default: false,
     doc: 'EXEC refuses transactions with commands that cannot be part of one, such as SCAN.',
+  },
+  defaultLevel: {
+    type: 'choice',
+    default: 'QUORUM',
+    choices: CONSISTENCY_LEVELS,
+    doc: 'The level of Redis and HTTP requests, unless the client or the keyspace names one.',
   },
   pingIntervalMs: integer(
     1_000,

@@ -12,7 +12,7 @@ import type { HttpSession } from './exchange/http-session'
 import { CallerGone } from './exchange/http-session'
 import { Logins } from './exchange/logins'
 import { checkOrigin } from './exchange/other-sites'
-import { INVALID, parseParameters } from './exchange/parameters'
+import { INVALID, parseParameters, peekParameter } from './exchange/parameters'
 import { HttpProblem, problemOf } from './exchange/problem'
 import { nameOf, type Route } from './exchange/route'
 import { checkHeaders } from './framing'
@@ -62,7 +62,9 @@ export class Api {
     const queryAt = `${url}?`.indexOf('?')
     const path = url.slice(0, queryAt)
     const found = this.router.find(method, path)
-    const exchange = new Exchange(request, response, session, found?.pathVariables ?? {})
+    const query = url.slice(queryAt + 1)
+    const pathVariables = found?.pathVariables ?? {}
+    const exchange = new Exchange(request, response, session, pathVariables, this.node.keyspace)
     session.begin(exchange)
     try {
       this.node.transport.time.refresh()
@@ -88,13 +90,14 @@ export class Api {
         const { tracing } = this.node.transport
         if (tracing !== undefined) trace(exchange, route, tracing)
         checkLimits(exchange)
+        if (route.parameters.keyspace !== undefined) this.chooseKeyspace(exchange, query)
         checkRoute(exchange, need)
         if (!session.admit()) {
           throw new CassioError('CASSIO_OVERLOADED', 'this node has too many clients already')
         }
       }
       if (isChange) checkIfMatchSupported(route, exchange.header('if-match'))
-      let parameters = parseParameters(route.parameters, url.slice(queryAt + 1), request.headers)
+      let parameters = parseParameters(route.parameters, query, request.headers)
       await session.untilTurnOf(exchange)
       if (!this.node.coordinator.gate.isOpen && GATED_PATHS.has(route.path)) {
         const timeout = await this.untilTurn(parameters.timeout as number | undefined)
@@ -107,6 +110,18 @@ export class Api {
     } catch (error) {
       this.fail(exchange, error, `${method} ${found?.route.path ?? ''}`)
     }
+  }
+
+  /**
+   * Reads the parameter `keyspace`, on which the caller's permissions depend.
+   * @throws CassioError CASSIO_NO_KEYSPACE; CASSIO_UNAVAILABLE before the cluster has formed.
+   */
+  private chooseKeyspace(exchange: Exchange, query: string): void {
+    const { node } = this
+    const name = peekParameter('keyspace', query, exchange.request.headers)
+    if (name === undefined) return
+    if (node.epoch === 0) throw node.notFormed()
+    exchange.keyspace = node.keyspace.named(name)
   }
 
   /** @throws CallerGone */

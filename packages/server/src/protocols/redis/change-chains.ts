@@ -64,7 +64,9 @@ export class ChangeChains {
     { source, starts, ends }: RequestReader,
   ): Chain | undefined {
     for (const chain of this.open) {
-      if (chain.hash !== hash || chain.key.compare(source, starts[1], ends[1]) !== 0) continue
+      if (chain.hash !== hash) continue
+      const { length } = this.session.keyspace.prefix
+      if (chain.key.compare(source, starts[1], ends[1], length) !== 0) continue
       return this.mayJoin(chain, spec) ? chain : undefined
     }
     return undefined

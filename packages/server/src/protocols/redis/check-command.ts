@@ -1,14 +1,9 @@
-import {
-  type CassioError,
-  checkNotColocated,
-  isColocatedKey,
-  type Permissions,
-} from '@cassiopeia/protocol'
+import type { CassioError, Permissions } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
 import type { KeyNeed, Need } from '../../cluster/access/needs/need'
+import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { CommandSpec } from './command'
 import { type Demand, demandsOf, isAllowed, rowOf } from './demands'
-import { keysOf } from './multi-key-command'
 import { ReplyError } from './protocol/reply'
 import { isEventChannel } from './pubsub/channel-access'
 
@@ -18,11 +13,16 @@ const CHANNELS = 'access one of the channels used as arguments'
 /**
  * Checks a request before it runs. Requests of clients, of transactions and of scripts all come
  * here, except for those of `KeyRequests` that are allowed and not audited.
+ * @param args The result of `withWholeKeys`.
  * @throws ReplyError NOPERM; the error of arguments in which the keys cannot be found.
  * @throws CassioError CASSIO_UNAUTHORIZED if the login has ended.
  */
-export function checkCommand(login: Login, spec: CommandSpec, args: readonly Buffer[]): void {
-  checkKeyNames(spec, args)
+export function checkCommand(
+  login: Login,
+  spec: CommandSpec,
+  args: readonly Buffer[],
+  keyspace: ClientKeyspace,
+): void {
   if (login.isUnchecked) return
   let row: string
   let demands: readonly Demand[]
@@ -35,8 +35,12 @@ export function checkCommand(login: Login, spec: CommandSpec, args: readonly Buf
     throw error
   }
   const what = row.replace('|', ' ').toUpperCase()
-  const unmet = demands.find((demand) => !isAllowed(demand, login.permissions))
+  const unmet = demands.find((demand) => !isAllowed(demand, login.permissions, keyspace))
   if (unmet?.of === 'command') throw commandRefused(login.refuse(unmet.need, what), row)
+  if (unmet?.of === 'keyspace') {
+    const prefix = keyspace.id === 0 ? undefined : keyspace.prefix
+    throw commandRefused(login.refuse('write-all', what, prefix), row)
+  }
   if (unmet?.of === 'key') throw noPermission(login.refuse(unmet.need, what, unmet.name), KEYS)
   if (unmet !== undefined) {
     throw noPermission(login.refuse(channelNeed(unmet.of, unmet.name), what, unmet.name), CHANNELS)
@@ -44,14 +48,6 @@ export function checkCommand(login: Login, spec: CommandSpec, args: readonly Buf
   if (login.ended !== undefined) throw login.ended
   // Only a request that is allowed as a whole is recorded as an access.
   for (const each of demands) if (each.of === 'key') login.checkKey(each.need, what, each.name)
-}
-
-/** @throws CassioError CASSIO_INVALID if a request names a colocated key, whatever its user. */
-export function checkKeyNames(spec: CommandSpec, args: readonly Buffer[]): void {
-  // Finding the keys costs more than looking at the first byte of every argument.
-  if (!args.some((arg) => isColocatedKey(arg))) return
-  const keys = spec.subcommands === undefined ? keysOf(spec, args) : args
-  for (const key of keys) checkNotColocated(key)
 }
 
 /** Checks a key that is not among a request's arguments. @throws as `checkCommand`. */
@@ -71,8 +67,11 @@ export function firstUnmet(
   permissions: Permissions,
   spec: CommandSpec,
   args: readonly Buffer[],
+  keyspace: ClientKeyspace,
 ): Demand | undefined {
-  return demandsOf(rowOf(spec, args), spec, args).find((each) => !isAllowed(each, permissions))
+  return demandsOf(rowOf(spec, args), spec, args).find(
+    (each) => !isAllowed(each, permissions, keyspace),
+  )
 }
 
 export function commandRefused(refusal: CassioError, row: string): Error {

@@ -1,17 +1,20 @@
-import { type ConsistencyCode, ConsistencyLevel } from '@cassiopeia/protocol'
+import type { ConsistencyCode } from '@cassiopeia/protocol'
 import type { ClientAccount } from '../../base/transport/client-budget'
+import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { RespVersion } from './protocol/reply'
 import type { Subscriptions } from './pubsub/channels'
 import type { Transaction } from './transaction'
 import type { WatchedKeys } from './watched-keys'
 
 /**
- * The state of one client's connection: its protocol version, consistency level, name, transaction
- * and subscriptions. Pure.
+ * The state of one client's connection: its protocol version, keyspace, consistency level, name,
+ * transaction and subscriptions. Pure.
  */
 export class ClientState {
   version: RespVersion = 2
-  level: ConsistencyCode = ConsistencyLevel.QUORUM
+  keyspace: ClientKeyspace
+  /** The level of its requests: the one that it has chosen, or else that of its keyspace. */
+  level: ConsistencyCode
   /** Set by `CLIENT SETNAME`; `library` is set by `CLIENT SETINFO`. */
   name = ''
   readonly library = new Map<string, string>()
@@ -29,13 +32,35 @@ export class ClientState {
   /** When the node last sent something to the client. */
   sentMs = 0
   lastCommand = 'NULL'
+  private chosenLevel: ConsistencyCode | undefined
 
   /** @param account Counts the memory of its transaction, subscriptions and blocked command. */
-  constructor(readonly account: ClientAccount) {}
+  constructor(
+    readonly account: ClientAccount,
+    private readonly firstKeyspace: ClientKeyspace,
+  ) {
+    this.keyspace = firstKeyspace
+    this.level = firstKeyspace.level
+  }
 
   get subscriptions(): number {
     const { subscribed } = this
     return subscribed === undefined ? 0 : subscribed.channels.size + subscribed.patterns.size
+  }
+
+  /** Also call it before each request in a keyspace, whose level may have changed. */
+  select(keyspace: ClientKeyspace): void {
+    this.keyspace = keyspace
+    this.level = this.levelIn(keyspace)
+  }
+
+  levelIn(keyspace: ClientKeyspace): ConsistencyCode {
+    return this.chosenLevel ?? keyspace.level
+  }
+
+  chooseLevel(level: ConsistencyCode): void {
+    this.chosenLevel = level
+    this.level = level
   }
 
   unwatch(): void {
@@ -53,7 +78,8 @@ export class ClientState {
   /** Resets what the client has chosen, as for a new connection. */
   protected resetChoices(): void {
     this.version = 2
-    this.level = ConsistencyLevel.QUORUM
+    this.chosenLevel = undefined
+    this.select(this.firstKeyspace)
     this.name = ''
     this.discard()
   }

@@ -1,4 +1,5 @@
 import { keyHash } from '@cassiopeia/protocol'
+import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { UpdateOptions } from '../../services/keys/key-service'
 import type { CommandArgument } from './arguments/command-arguments'
 import type { KeyPlan } from './key-command'
@@ -41,6 +42,12 @@ export interface CommandSpec {
   /** For commands that read keys whose names they compute: the prefixes of these keys. */
   readonly prefixesIn?: (args: readonly Buffer[]) => readonly Buffer[]
   /**
+   * For commands that need more than whole keys to work in a keyspace: see `whole-keys.ts`. The
+   * result must say everything, because it may run later or on another node.
+   * @param args Their keys are whole already.
+   */
+  readonly withKeyspace?: (keyspace: ClientKeyspace, args: Buffer[]) => Buffer[]
+  /**
    * Whether the command waits until all earlier requests of the connection are answered, and later
    * ones wait for it.
    */
@@ -78,6 +85,8 @@ export interface CommandSpec {
    * client's. Undefined if it cannot be forwarded.
    */
   readonly forwardedAs?: (caller: Caller, args: readonly Buffer[]) => readonly Buffer[] | undefined
+  /** Called between MULTI and EXEC. Returns the command that EXEC runs in place of this one. */
+  readonly whenQueued?: (session: RespSession, args: readonly Buffer[]) => Command
   /** For commands on one key: returns the command's effect as a function of the key's value. */
   readonly plan?: KeyPlan
   /**
@@ -87,9 +96,10 @@ export interface CommandSpec {
   readonly update?: Pick<UpdateOptions, 'mayBeIdle'> | undefined
   /**
    * @param args The arguments without the name. The command may keep and change the array.
+   * @param keyspace For commands on all keys, if a script has selected another than its client.
    * @throws ReplyError, CassioError
    */
-  run(session: RespSession, args: Buffer[]): Reply | Promise<Reply>
+  run(session: RespSession, args: Buffer[], keyspace?: ClientKeyspace): Reply | Promise<Reply>
 }
 
 /**
@@ -109,7 +119,7 @@ export class Command {
    * Returns the hash of the request's only key, or the constant that says for which requests it
    * waits.
    */
-  hashOf(request: RequestReader): number {
+  hashOf(request: RequestReader, { id, prefix }: ClientKeyspace): number {
     const { keys, alone, isTransaction } = this.spec
     if (isTransaction === true) return IN_ORDER
     if (alone === true) return EVERY_KEY
@@ -118,7 +128,11 @@ export class Command {
     // HELP has no key, even if the other subcommands have one.
     if (count <= keys.first) return NO_KEY
     const isSingle = keys.last === keys.first || count <= keys.first + keys.step
-    return isSingle ? keyHash(source, starts[keys.first]!, ends[keys.first]!) : EVERY_KEY
+    if (!isSingle) return EVERY_KEY
+    if (id === 0) return keyHash(source, starts[keys.first]!, ends[keys.first]!)
+    // `KeyRequests` orders the requests for this key by the hash of its whole form.
+    const key = Buffer.concat([prefix, source.subarray(starts[keys.first], ends[keys.first])])
+    return keyHash(key, 0, key.length)
   }
 
   run(session: RespSession, args: Buffer[]): Reply | Promise<Reply> {

@@ -1,6 +1,7 @@
 import type { Permissions } from '@cassiopeia/protocol'
 import { isMet, type KeyNeed, type Need } from '../../cluster/access/needs/need'
 import { REDIS_NEEDS, type RedisNeed } from '../../cluster/access/needs/redis'
+import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import { Glob } from './arguments/glob'
 import type { CommandSpec } from './command'
 import { keysOf } from './multi-key-command'
@@ -14,6 +15,8 @@ import { findSubcommand } from './subcommands'
 
 export type Demand =
   | { readonly of: 'command'; readonly need: Need }
+  /** To read and write all keys of the client's keyspace. */
+  | { readonly of: 'keyspace' }
   | { readonly of: 'key'; readonly need: KeyNeed; readonly name: Buffer }
   | { readonly of: 'publish' | 'subscribe' | 'pattern'; readonly name: Buffer }
 
@@ -42,6 +45,7 @@ export function needOf(row: string): RedisNeed {
 export function demandsOf(row: string, spec: CommandSpec, args: readonly Buffer[]): Demand[] {
   const need = READING_OPTIONS.get(row)?.(args) ? 'update' : needOf(row)
   if (need === 'channel') return channelsOf(row, args)
+  if (row === 'flushdb' || row === 'flushall') return [{ of: 'keyspace' }]
   const isOfKeys = need === 'read' || need === 'write' || need === 'update'
   if (typeof need === 'string' && !isOfKeys) return [{ of: 'command', need }]
   const [first, others] = typeof need === 'string' ? [need, need] : need
@@ -52,11 +56,17 @@ export function demandsOf(row: string, spec: CommandSpec, args: readonly Buffer[
   return demands
 }
 
-export function isAllowed(demand: Demand, permissions: Permissions): boolean {
+export function isAllowed(
+  demand: Demand,
+  permissions: Permissions,
+  keyspace: ClientKeyspace,
+): boolean {
   if (permissions.isRoot) return true
   switch (demand.of) {
     case 'command':
       return isMet(demand.need, permissions)
+    case 'keyspace':
+      return mayFlush(permissions, keyspace)
     case 'key':
       return (
         (demand.need === 'write' || permissions.mayRead(demand.name)) &&
@@ -67,10 +77,15 @@ export function isAllowed(demand: Demand, permissions: Permissions): boolean {
       return !isEventChannel(name) && permissions.publish.has(name, 0, name.length)
     }
     case 'subscribe':
-      return maySubscribe(permissions, demand.name)
+      return maySubscribe(permissions, demand.name, keyspace)
     case 'pattern':
-      return mayMatch(permissions, new Glob(demand.name).prefix)
+      return mayMatch(permissions, new Glob(demand.name).prefix, keyspace)
   }
+}
+
+/** Only a grant without a prefix covers the keyspace's 18 bytes themselves. */
+export function mayFlush(permissions: Permissions, { prefix }: ClientKeyspace): boolean {
+  return permissions.mayRead(prefix) && permissions.mayWrite(prefix)
 }
 
 function channelsOf(row: string, args: readonly Buffer[]): Demand[] {

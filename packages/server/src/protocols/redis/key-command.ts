@@ -1,4 +1,5 @@
 import {
+  type ConsistencyCode,
   ConsistencyLevel,
   DataType,
   HEADER_KIND,
@@ -18,6 +19,7 @@ import type { ScanPage, ScanRequest } from './data-types/scan-items'
 import { changeKey, forwarderFor } from './forwarding'
 import { isLong } from './protocol/long-reply'
 import { Encoded, type Reply } from './protocol/reply'
+import type { RespGateway } from './resp-gateway'
 import type { RespSession } from './resp-session'
 import { valueText } from './value-text'
 
@@ -152,14 +154,21 @@ function readKey(
   }
   const read = keyService.readInPlace(key, level, answer, encodedBytes, undefined, recall)
   if (final !== undefined) return final
-  // One replica may have old elements, which later reads must not get.
-  if (level === ConsistencyLevel.ONE || !knownReplies.covers(command.name)) return read
+  if (!knownReplies.covers(command.name) || mayMissElements(gateway, level)) return read
   return read.then((reply) => {
     if (name !== undefined && header !== undefined && reply instanceof Encoded) {
       knownReplies.keep(name, header.stamp, reply.bytes)
     }
     return reply
   })
+}
+
+/** Whether the replicas that a level asks may have old elements, which later reads must not get. */
+function mayMissElements({ node }: RespGateway, level: ConsistencyCode): boolean {
+  const { ONE, LOCAL_ONE, QUORUM, EACH_QUORUM, ALL } = ConsistencyLevel
+  if (node.coordinator.shared.view?.hasDatacenters !== true)
+    return level === ONE || level === LOCAL_ONE
+  return level !== QUORUM && level !== EACH_QUORUM && level !== ALL
 }
 
 /**

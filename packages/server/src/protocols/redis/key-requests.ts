@@ -1,4 +1,4 @@
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   CELL_HEADER_BYTES,
   type ConsistencyCode,
@@ -63,7 +63,7 @@ export class KeyRequests {
     }
     const hash = keyHash(source, from, to)
     if (!this.order.admits(hash, gathered.count)) return BeginResult.later
-    const partition = partitionOf(hash, shared.view.table.partitionBits)
+    const partition = partitionOfKeyAt(source, from, to, hash, shared.view.table.partitionBits)
     if (!reads.isLocalRead(partition, level)) {
       // The gathered GETs came first, and have no number yet.
       this.readGathered(level)
@@ -143,7 +143,7 @@ export class KeyRequests {
       const key = answers.takePostponed()
       if (key === undefined) return
       const hash = keyHash(key, 0, key.length)
-      const partition = partitionOf(hash, shared.view!.table.partitionBits)
+      const partition = partitionOfKeyAt(key, 0, key.length, hash, shared.view!.table.partitionBits)
       reads.get(this.requester, head, level, deadlineMs, key, 0, key.length, partition, hash)
     }
   }
@@ -202,7 +202,7 @@ export class KeyRequests {
     const from = starts[keyIndex]!
     const to = ends[keyIndex]!
     const valueFrom = starts[valueIndex]!
-    const partition = partitionOf(hash, shared.view!.table.partitionBits)
+    const partition = partitionOfKeyAt(source, from, to, hash, shared.view!.table.partitionBits)
     const at = writes.reserve(size)
     const cell = writes.reservedBuffer
     writeCellParts(cell, at, source, from, to, valueFrom, ends[valueIndex]!, ValueKind.untyped)

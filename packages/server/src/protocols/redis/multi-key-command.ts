@@ -54,10 +54,14 @@ export function keysOf(
 ): readonly Buffer[] {
   if (keysIn !== undefined) return keysIn(args)
   if (keys === undefined) return []
-  const last = keys.last < 0 ? args.length + keys.last : keys.last - 1
-  return args.filter(
-    (_, i) => i >= keys.first - 1 && i <= last && (i + 1 - keys.first) % keys.step === 0,
-  )
+  return args.filter((_, index) => isKeyAt(keys, index, args.length))
+}
+
+/** Whether the argument with this index is a key. @param count The number of arguments. */
+export function isKeyAt(keys: CommandSpec['keys'], index: number, count: number): boolean {
+  if (keys === undefined) return false
+  const last = keys.last < 0 ? count + keys.last : keys.last - 1
+  return index >= keys.first - 1 && index <= last && (index + 1 - keys.first) % keys.step === 0
 }
 
 /**

@@ -1,10 +1,11 @@
+import { isKeyspaceKey } from '@cassiopeia/protocol'
 import type { Requester } from '../../replication/coordinator/operation'
 import type { BudgetWaiter } from '../../services/keys/request-budget'
 import { ChangeChains } from './change-chains'
-import { checkCommand, checkKeyNames } from './check-command'
+import { checkCommand } from './check-command'
 import { Command, NO_KEY } from './command'
 import { BeginResult, KeyRequests } from './key-requests'
-import { type PlainName, plainNameOf, plainTtlMs } from './protocol/plain-request'
+import { type PlainName, plainNameOf, plainTtlMs, type Request } from './protocol/plain-request'
 import { type Reply, Status } from './protocol/reply'
 import { replyErrorOf } from './protocol/reply-errors'
 import type { RequestReader } from './protocol/request-reader'
@@ -14,6 +15,7 @@ import type { RespSession } from './resp-session'
 import type { SessionLogin } from './session-login'
 import { SessionTurn, takesTurn } from './session-turn'
 import { findSubcommand } from './subcommands'
+import { wholeRequest, withWholeKeys } from './whole-keys'
 
 /**
  * When a connection's answers of one turn exceed this size, its next command waits until they are
@@ -68,10 +70,12 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
   /** @returns whether the request has begun. If not, the caller tries again later. */
   begin(): boolean {
     const { reader, session } = this
+    const { keyspace } = session
+    if (keyspace.id !== 0) session.select(keyspace)
     const name = this.takesPlainRequests ? plainNameOf(reader) : undefined
     if (name !== undefined) {
       if (!this.turn.allows()) return false
-      const begun = this.beginPlain(name)
+      const begun = keyspace.id === 0 ? this.beginPlain(name, reader) : this.beginInKeyspace(name)
       if (begun !== BeginResult.no) {
         session.lastCommand = name
         return begun === BeginResult.yes
@@ -103,36 +107,48 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     this.writer.answer(number, replyErrorOf(error))
   }
 
-  private beginPlain(name: PlainName): BeginResult {
-    const { reader, keys } = this
-    const { source, starts, ends, count } = reader
+  private beginInKeyspace(name: PlainName): BeginResult {
+    const { reader } = this
+    const { isDropped, prefix } = this.session.keyspace
+    if (isDropped) return BeginResult.no
+    const request = wholeRequest(prefix, reader, name === 'mset' ? 2 : reader.count)
+    return request === undefined ? BeginResult.no : this.beginPlain(name, request)
+  }
+
+  private beginPlain(name: PlainName, request: Request): BeginResult {
+    const { keys } = this
+    const { source, starts, ends, count } = request
     const { level } = this.session
-    if (count < 2 || !this.mayUseFastPath(name, 1)) return BeginResult.no
+    if (count < 2 || !this.mayUseFastPath(name, request, 1)) return BeginResult.no
     if (name === 'get') {
       return count === 2 ? keys.get(level, source, starts[1]!, ends[1]!) : BeginResult.no
     }
     keys.readGathered(level)
     if (name === 'mset') {
-      for (let i = 3; i < count; i += 2) if (!this.mayUseFastPath(name, i)) return BeginResult.no
-      return keys.setMany(level, reader)
+      for (let i = 3; i < count; i += 2) {
+        if (!this.mayUseFastPath(name, request, i)) return BeginResult.no
+      }
+      return keys.setMany(level, request)
     }
-    if (name === 'set' && count === 3) return keys.set(level, reader, 2, 0)
-    const ttlMs = plainTtlMs(name, reader)
-    return ttlMs > 0 ? keys.set(level, reader, name === 'set' ? 2 : 3, ttlMs) : BeginResult.no
+    if (name === 'set' && count === 3) return keys.set(level, request, 2, 0)
+    const ttlMs = plainTtlMs(name, request)
+    return ttlMs > 0 ? keys.set(level, request, name === 'set' ? 2 : 3, ttlMs) : BeginResult.no
   }
 
   /**
    * Whether the use of the key in this word is allowed, and neither audited nor limited. The
    * general path deals with the others.
    */
-  private mayUseFastPath(name: PlainName, index: number): boolean {
-    const { login } = this.auth
-    if (login.isUnchecked) return true
-    const { source, starts, ends } = this.reader
-    const { permissions, quota } = login
-    if (quota?.limits.requestsPerSecond !== undefined) return false
+  private mayUseFastPath(name: PlainName, request: Request, index: number): boolean {
+    const { source, starts, ends } = request
     const from = starts[index]!
     const to = ends[index]!
+    // In keyspace 0 the client has sent these bytes itself.
+    if (isKeyspaceKey(source, from, to) && request === this.reader) return false
+    const { login } = this.auth
+    if (login.isUnchecked) return true
+    const { permissions, quota } = login
+    if (quota?.limits.requestsPerSecond !== undefined) return false
     if (this.gateway.node.access.audit.prefixes.has(source, from, to)) return false
     if (name === 'get') return permissions.mayRead(source, from, to)
     return permissions.mayWrite(source, from, to)
@@ -144,7 +160,8 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const { order } = writer
     const found = this.gateway.findCommand(reader, session)
     const isQueued = found instanceof Command && this.shouldQueue(found)
-    const hash = found instanceof Error || isQueued ? NO_KEY : found.hashOf(reader)
+    const hash =
+      found instanceof Error || isQueued ? NO_KEY : found.hashOf(reader, session.keyspace)
     const isCrowded = this.gateway.keyService.values.isShort && order.head < order.tail
     if (isCrowded || writer.pendingBytes > TURN_ANSWER_BYTES) return false
     const spec = found instanceof Command && !isQueued ? found.spec : undefined
@@ -164,9 +181,10 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     try {
       if (refusal !== undefined) throw refusal
       if (this.auth.login.quota !== undefined) this.checkRate(found)
-      const args = reader.argumentsAfter(1)
-      if (!isQueued && !this.auth.login.isUnchecked) this.auth.check(found.spec, args)
-      else if (!isQueued) checkKeyNames(found.spec, args)
+      const { keyspace } = session
+      const given = reader.argumentsAfter(1)
+      const args = isQueued ? given : withWholeKeys(keyspace, found.spec, given)
+      if (!isQueued && !this.auth.login.isUnchecked) this.auth.check(found.spec, args, keyspace)
       if (isChained) {
         this.chains.add(chain, hash, number, found.spec, args)
         return true
@@ -208,14 +226,22 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     return this.session.transaction !== undefined && !NEVER_QUEUED.has(spec.name)
   }
 
-  private enqueue(command: Command, args: Buffer[]): Reply {
+  private enqueue(command: Command, given: Buffer[]): Reply {
     const { name, subcommands } = command.spec
+    const transaction = this.session.transaction!
+    const { keyspace } = transaction
+    const { login } = this.auth
     try {
-      if (subcommands !== undefined && args.length > 0) findSubcommand(name, subcommands, args)
-      checkCommand(this.auth.login, command.spec, args)
-      this.session.transaction!.add(command, args, this.auth.login.permissions)
+      if (subcommands !== undefined && given.length > 0) findSubcommand(name, subcommands, given)
+      const args = withWholeKeys(keyspace, command.spec, given)
+      checkCommand(login, command.spec, args, keyspace)
+      transaction.add(
+        command.spec.whenQueued?.(this.session, args) ?? command,
+        args,
+        login.permissions,
+      )
     } catch (error) {
-      this.session.transaction!.abort()
+      transaction.abort()
       throw error
     }
     return QUEUED

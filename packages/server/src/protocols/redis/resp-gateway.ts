@@ -177,6 +177,7 @@ export class RespGateway {
       timers,
       () => this.keyspaceEvents.end(),
       () => this.settings.areEventsAskedFor,
+      node.keyspace,
     )
     const { messages, scripts } = node.settings.memory.limits
     this.unreadMessages = new UnreadMessages(messages)
@@ -184,7 +185,7 @@ export class RespGateway {
     this.remoteSubscribers = new RemoteSubscribers(this.channels, featureLevelMax, ports)
     this.keyspaceEvents = new KeyspaceEvents(
       (channel, message) => this.channels.publish(channel, message),
-      () => node.watches,
+      node,
       timers,
       repeatedLines,
       () => this.settings.events,
@@ -236,9 +237,13 @@ export class RespGateway {
     this.node.counters.entriesSqueezed += entries
   }
 
-  /** Sends a message to a channel's subscribers on all nodes. @returns their number. */
-  async publish(channel: Buffer, message: Buffer): Promise<number> {
-    const remoteCount = this.remoteSubscribers.publish(channel, message)
+  /**
+   * Sends a message to a channel's subscribers on all nodes.
+   * @param isLocal Whether subscribers in other datacenters are neither awaited nor counted.
+   * @returns their number.
+   */
+  async publish(channel: Buffer, message: Buffer, isLocal = false): Promise<number> {
+    const remoteCount = this.remoteSubscribers.publish(channel, message, isLocal)
     const localCount = this.channels.publish(channel, message)
     return localCount + (await remoteCount)
   }

@@ -67,7 +67,7 @@ export class RespSession
     readonly connection: Connection,
     readonly gateway: RespGateway,
   ) {
-    super(new ClientAccount(gateway.node.budgets.redis))
+    super(new ClientAccount(gateway.node.budgets.redis), gateway.node.keyspace)
     const { timers, node } = gateway
     this.input = new InputShare(node.budgets.input, this)
     this.auth = new SessionLogin(node.access, originOf('redis', connection), this)

@@ -3,6 +3,7 @@ import type { AccessControl } from '../../cluster/access/access-control'
 import type { Origin } from '../../cluster/access/authorization'
 import { Login } from '../../cluster/access/login'
 import { ConnectionSlot } from '../../cluster/access/user-quotas'
+import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import { checkCommand } from './check-command'
 import type { CommandSpec } from './command'
 import { ReplyError } from './protocol/reply'
@@ -70,10 +71,10 @@ export class SessionLogin {
   }
 
   /** Checks a command that is about to run. @throws as `checkCommand`. */
-  check(spec: CommandSpec, args: readonly Buffer[]): void {
-    checkCommand(this.login, spec, args)
+  check(spec: CommandSpec, args: readonly Buffer[], keyspace: ClientKeyspace): void {
+    checkCommand(this.login, spec, args, keyspace)
     const kept = spec.flags.includes('blocking') ? [...args] : undefined
-    this.checkBlocked = kept && (() => checkCommand(this.login, spec, kept))
+    this.checkBlocked = kept && (() => checkCommand(this.login, spec, kept, keyspace))
   }
 
   /** Lets go of a blocking command's arguments when it has ended. */

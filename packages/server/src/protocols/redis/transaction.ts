@@ -1,6 +1,7 @@
 import { CassioError, invariant, type Permissions } from '@cassiopeia/protocol'
 import type { ClientAccount } from '../../base/transport/client-budget'
 import type { Login } from '../../cluster/access/login'
+import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { AtomicKeys, TransactionKeys } from '../../services/keys/transaction-keys'
 import { checkCommand, checkKey } from './check-command'
 import type { Command } from './command'
@@ -18,6 +19,7 @@ interface Queued {
   readonly args: Buffer[]
   /** The permissions with which the command was checked when it was queued. */
   readonly permissions: Permissions
+  readonly keyspace: ClientKeyspace
 }
 
 /** The version that each watched key had at WATCH, by the key's bytes as a latin1 string. */
@@ -55,7 +57,11 @@ export class Transaction {
   private page: Buffer | undefined
   private pageAt = 0
 
-  constructor(private readonly account: ClientAccount) {}
+  /** @param keyspace That of the next command. A queued SELECT changes it. */
+  constructor(
+    private readonly account: ClientAccount,
+    public keyspace: ClientKeyspace,
+  ) {}
 
   /** @throws ReplyError, CassioError if the transaction becomes too large. */
   add(command: Command, args: Buffer[], permissions: Permissions): void {
@@ -69,7 +75,7 @@ export class Transaction {
     this.account.take(taken, 'split the transaction')
     this.takenBytes += taken
     const kept = this.queue.length < UNCOPIED_MAX ? args : args.map((arg) => this.copyOf(arg))
-    this.queue.push({ command, args: kept, permissions })
+    this.queue.push({ command, args: kept, permissions, keyspace: this.keyspace })
   }
 
   /** Call it when a command was refused. The others are dropped, because they will never run. */
@@ -279,8 +285,8 @@ async function hasChanged(session: RespSession, watched: Watched): Promise<boole
   return names.some((name, i) => watched.get(name) !== stamps[i])
 }
 
-function checkIfChanged(login: Login, { command, args, permissions }: Queued): void {
-  if (login.permissions !== permissions) checkCommand(login, command.spec, args)
+function checkIfChanged(login: Login, { command, args, permissions, keyspace }: Queued): void {
+  if (login.permissions !== permissions) checkCommand(login, command.spec, args, keyspace)
 }
 
 /** Runs one command on its own. A reply that does not fit into `size` is replaced by an error. */

@@ -13,6 +13,7 @@ import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Watches } from '../../replication/watch/watches'
 import type { NodeReports } from '../reports/node-reports'
 import type { ClientBudgets } from './client-budgets'
+import { ClientKeyspace } from './client-keyspace'
 import type { CollectionReader } from './collection-reader'
 import type { KeyService } from './key-service'
 
@@ -65,6 +66,8 @@ export class NodeContext {
   readonly access: AccessControl
   readonly bucket: BucketChunks
   readonly call: NodeContextParts['call']
+  /** Keyspace 0, in which clients begin. It finds the others. */
+  readonly keyspace: ClientKeyspace
 
   constructor(private readonly parts: NodeContextParts) {
     this.settings = parts.settings
@@ -80,6 +83,10 @@ export class NodeContext {
     this.access = parts.access
     this.bucket = parts.bucket
     this.call = parts.call
+    this.keyspace = new ClientKeyspace({
+      map: () => this.coordinator.shared.view?.map,
+      defaultLevel: parts.settings.defaultLevel,
+    })
   }
 
   /**

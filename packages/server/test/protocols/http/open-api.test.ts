@@ -87,7 +87,7 @@ describe('http: description', () => {
       const namesIn = (place: string) =>
         put!.parameters.filter((each) => each.in === place).map(({ name }) => name)
       expect(namesIn('header')).toEqual(['If-Match', 'If-None-Match'])
-      expect(namesIn('query')).toEqual(['consistency', 'timeout', 'ttl', 'json'])
+      expect(namesIn('query')).toEqual(['keyspace', 'consistency', 'timeout', 'ttl', 'json'])
       const { pattern } = put!.parameters.find(({ name }) => name === 'ttl')!.schema
       for (const ttl of ['30s', '1h30m', '0.5s', '0s', '5', '', 's', '1 s']) {
         const { status } = await ask(cluster, 'PUT', `/v1/keys/k?ttl=${encodeURIComponent(ttl)}`)

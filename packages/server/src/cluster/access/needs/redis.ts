@@ -124,6 +124,7 @@ export const REDIS_NEEDS: Readonly<Record<string, RedisNeed>> = {
   persist: 'write',
   rename: MOVE,
   renamenx: MOVE,
+  move: MOVE,
   copy: COPY,
   sort: COPY,
   memory: 'login',

@@ -2,6 +2,7 @@ import type { HttpRequest, HttpResponse } from '@cassiopeia/env'
 import { CassioError, type Permissions } from '@cassiopeia/protocol'
 import type { Span } from '../../../base/telemetry/tracing'
 import type { Login } from '../../../cluster/access/login'
+import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import { EVENTS, eventText, isSentAsEvent } from './event-stream'
 import { CallerGone, type HttpSession } from './http-session'
 import { type Headers, HttpProblem, PROBLEM_TYPE, problemDocument, problemOf } from './problem'
@@ -48,6 +49,8 @@ export class Exchange {
     readonly session: HttpSession,
     /** The path's variables, still percent-encoded. See `decodePercent`. */
     readonly pathVariables: Readonly<Record<string, string | undefined>>,
+    /** Keyspace 0, until the parameter `keyspace` is read. */
+    public keyspace: ClientKeyspace,
   ) {
     response.on('drain', () => this.wake())
     response.on('close', () => this.abort())

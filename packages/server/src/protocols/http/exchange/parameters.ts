@@ -62,7 +62,26 @@ export function parseParameters<P extends Parameters>(
   return Object.fromEntries(entries) as ParameterValues<P>
 }
 
+/**
+ * Returns one parameter before the others are checked; undefined if it is not given. Mistakes are
+ * left to `parseParameters`.
+ */
+export function peekParameter(
+  name: string,
+  query: string,
+  headers: Readonly<Record<string, unknown>>,
+): string | undefined {
+  const header = headers[HEADER_PREFIX + name]
+  const all = header === undefined ? query : `${query}&${name}=${header}`
+  if (!all.includes(name) && !all.includes('%')) return undefined
+  return new URLSearchParams(`&${all}`).get(name) ?? undefined
+}
+
 function unknownParameter(name: string, known: readonly string[]): HttpProblem {
+  if (/^(cassio-)?keyspace$/.test(name)) {
+    const message = 'this path has no keyspace; files and SQL tables are in the keyspace "default"'
+    return new HttpProblem(400, message, {}, INVALID)
+  }
   const others = known.length === 0 ? 'this path has none' : `this path has ${known.join(', ')}`
   return new HttpProblem(400, `unknown parameter ${JSON.stringify(name)}; ${others}`, {}, INVALID)
 }

@@ -1,4 +1,9 @@
-import { ConsistencyLevel, checkNotColocated, checkSizes } from '@cassiopeia/protocol'
+import {
+  type ConsistencyCode,
+  ConsistencyLevel,
+  checkNotColocated,
+  checkSizes,
+} from '@cassiopeia/protocol'
 import type { NodeContext } from '../../../services/keys/node-context'
 import { RequestBudget } from '../../../services/keys/request-budget'
 import type { Exchange } from './exchange'
@@ -11,7 +16,13 @@ const TIMEOUT_MAX_MS = 600_000
 export const LEVEL = {
   type: 'choice',
   choices: Object.keys(ConsistencyLevel) as (keyof typeof ConsistencyLevel)[],
-  doc: 'How many replicas must answer. Default QUORUM.',
+  doc: 'How many replicas must answer. Default: the level of the keyspace, else that of the node, usually QUORUM.',
+} as const satisfies Parameter
+
+/** `Api` reads this parameter into `Exchange.keyspace`. */
+export const KEYSPACE = {
+  type: 'text',
+  doc: 'The name of the keyspace. Default: the keyspace named default.',
 } as const satisfies Parameter
 
 export const TIMEOUT = {
@@ -78,12 +89,21 @@ export class HttpServices {
   }
 }
 
+/** Returns the level that a request names, or else that of its keyspace. */
+export function levelOf(
+  { keyspace }: Exchange,
+  given: ConsistencyLevel | undefined,
+): ConsistencyCode {
+  return given === undefined ? keyspace.level : ConsistencyLevel[given]
+}
+
 /**
- * Returns the key at the end of the path.
+ * Returns the key at the end of the path, with the 18 bytes of its keyspace.
  * @throws HttpProblem, CassioError
  */
 export function keyIn(exchange: Exchange): Buffer {
-  const key = decodePercent(exchange.pathVariables.rest ?? exchange.pathVariables.key ?? '')
+  const { pathVariables, keyspace } = exchange
+  const key = keyspace.wholeKey(decodePercent(pathVariables.rest ?? pathVariables.key ?? ''))
   checkSizes(key)
   checkNotColocated(key)
   exchange.span?.carry(key)

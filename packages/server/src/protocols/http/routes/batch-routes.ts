@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import {
   CassioError,
-  ConsistencyLevel,
+  type ConsistencyCode,
   EXPIRY_MS_MAX,
   encodeText,
   errorToWire,
@@ -21,7 +21,7 @@ import { checkNotReadOnlyToken } from '../exchange/access'
 import type { Exchange } from '../exchange/exchange'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm, valueField } from '../exchange/json-forms'
 import { type Route, route } from '../exchange/route'
-import { type HttpServices, LEVEL, TIMEOUT } from '../exchange/services'
+import { type HttpServices, KEYSPACE, LEVEL, levelOf, TIMEOUT } from '../exchange/services'
 import { JSON_LINES } from './list-routes'
 
 const BODY_BYTES_MAX = 32 * 1024 * 1024
@@ -38,7 +38,8 @@ const READS_AT_ONCE = 16
 /** One line of a batch. */
 interface Operation {
   readonly do: 'get' | 'set' | 'delete'
-  readonly key: Buffer
+  /** It gets the 18 bytes of its keyspace once all lines are parsed. */
+  key: Buffer
   /** The new value, for 'set' and 'delete'. */
   readonly next?: StoredValue | null
 }
@@ -52,6 +53,7 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
     path: '/v1/batch',
     summary: 'Reads, sets and deletes many keys',
     parameters: {
+      keyspace: KEYSPACE,
       atomic: {
         type: 'flag',
         doc: `Executes all lines atomically, or none; at most ${ATOMIC_MAX} lines.`,
@@ -68,11 +70,12 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
       },
     },
     async run(exchange, parameters) {
-      const { atomic = false, consistency = 'QUORUM', timeout } = parameters
+      const { atomic = false, consistency, timeout } = parameters
       const json = jsonForm(parameters.json)
       const lineOf = (result: object) => `${json.write(result)}\n`
       const { body, deadlineMs } = await services.receive(exchange, BODY_BYTES_MAX, timeout)
       const operations = parseOperations(body, node.wallMs(), json)
+      for (const each of operations) each.key = exchange.keyspace.wholeKey(each.key)
       if (exchange.span !== undefined) for (const { key } of operations) exchange.span.carry(key)
       const changes = operations.some((each) => each.do !== 'get')
       if (changes) checkNotReadOnlyToken(exchange)
@@ -88,7 +91,7 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
         return
       }
       exchange.begin(200, { 'Content-Type': JSON_LINES })
-      const level = ConsistencyLevel[consistency]
+      const level = levelOf(exchange, consistency)
       // This is a function of its own, so that the values are not kept while the client reads.
       const runSome = async (some: readonly Operation[]): Promise<void> => {
         exchange.checkAgain()
@@ -104,7 +107,7 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
 
   async function runOne(
     { key, next }: Operation,
-    level: (typeof ConsistencyLevel)[keyof typeof ConsistencyLevel],
+    level: ConsistencyCode,
     deadlineMs: number,
     json: JsonForm,
   ): Promise<object> {

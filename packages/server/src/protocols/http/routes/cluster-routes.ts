@@ -1,22 +1,22 @@
-import { keyVector, nodeVectors, partitionOf, partitionVector } from '@cassiopeia/placement'
 import {
-  type Explanation,
-  keyHash,
-  type NodeStatus,
-  type RepairParams,
-  type RepairProgress,
-} from '@cassiopeia/protocol'
+  keyVector,
+  nodeVectors,
+  partitionOfKey,
+  partitionVector,
+  positionHash,
+} from '@cassiopeia/placement'
+import type { Explanation, NodeStatus, RepairParams, RepairProgress } from '@cassiopeia/protocol'
 import type { Exchange } from '../exchange/exchange'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
-import { type HttpServices, keyIn, TIMEOUT } from '../exchange/services'
+import { type HttpServices, KEYSPACE, keyIn, TIMEOUT } from '../exchange/services'
 
 const JSON_TYPE = 'application/json'
 
 /** Routes about the state of the cluster, and about the placement of keys. */
 export function clusterRoutes(services: HttpServices): readonly Route[] {
   const { node } = services
-  const parameters = { timeout: TIMEOUT } as const
+  const parameters = { keyspace: KEYSPACE, timeout: TIMEOUT } as const
   const status = async (exchange: Exchange) =>
     (await node.call(
       'status',
@@ -57,15 +57,15 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
       method: 'GET',
       path: '/v1/where/{key...}',
       summary: 'Returns the nodes that hold a key',
-      parameters: {},
+      parameters: { keyspace: KEYSPACE },
       answers: {
         200: { doc: "The key's partition and replicas.", content: { [JSON_TYPE]: WHERE } },
       },
       run(exchange) {
         const key = keyIn(exchange)
         const view = node.view
-        const hash = keyHash(key, 0, key.length)
-        const partition = partitionOf(hash, view.table.partitionBits)
+        const { partitionBits } = view.table
+        const partition = partitionOfKey(key, partitionBits)
         const { map } = view
         const replicas = view.rowOf(partition).holders.map((seat) => {
           const { id, address, rack, datacenter } = map.members.find(
@@ -82,8 +82,10 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
         exchange.sendJson(200, {
           partition,
           epoch: map.epoch,
-          vector: Array.from(keyVector(hash)),
-          partitionVector: Array.from(partitionVector(partition, view.table.partitionBits)),
+          vector: Array.from(keyVector(positionHash(key))),
+          partitionVector: Array.from(
+            partitionVector(partition % 2 ** partitionBits, partitionBits),
+          ),
           replicas,
         })
       },

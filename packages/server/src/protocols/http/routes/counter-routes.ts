@@ -2,7 +2,7 @@ import { EXPIRY_MS_MAX, ValueKind } from '@cassiopeia/protocol'
 import { readOnlyError } from '../../../services/keys/read-only'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
-import { type HttpServices, keyIn, TIMEOUT } from '../exchange/services'
+import { type HttpServices, KEYSPACE, keyIn, TIMEOUT } from '../exchange/services'
 
 const NUMBER = {
   type: 'integer',
@@ -18,6 +18,7 @@ export function counterRoutes(services: HttpServices): readonly Route[] {
     path: '/v1/counters/{key...}',
     summary: 'Adds to an integer. A key without a value counts as 0',
     parameters: {
+      keyspace: KEYSPACE,
       by: { ...NUMBER, doc: 'The number to add. Default 1.' },
       min: { ...NUMBER, doc: 'Adds only if the sum is not below this.' },
       max: { ...NUMBER, doc: 'Adds only if the sum is not above this.' },

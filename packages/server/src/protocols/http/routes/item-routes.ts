@@ -1,4 +1,5 @@
 import {
+  consistencyName,
   decodeItems,
   formatStamp,
   type ItemsAnswer,
@@ -10,7 +11,7 @@ import { PAGE_BYTES_MAX } from '../../../replication/replica/page-reader'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
-import { type HttpServices, keyIn, LEVEL, TIMEOUT } from '../exchange/services'
+import { type HttpServices, KEYSPACE, keyIn, LEVEL, levelOf, TIMEOUT } from '../exchange/services'
 
 const PAGE = Object.freeze({
   type: 'object',
@@ -41,6 +42,7 @@ export function itemRoutes(services: HttpServices): readonly Route[] {
     path: '/v1/items/{key...}',
     summary: 'Returns a page of a hash, list, set, sorted set or stream of any size',
     parameters: {
+      keyspace: KEYSPACE,
       from: { type: 'text', doc: 'Continues after the page that had this cursor.' },
       limit: {
         type: 'integer',
@@ -58,11 +60,11 @@ export function itemRoutes(services: HttpServices): readonly Route[] {
       404: { doc: 'The key has no value.' },
     },
     async run(exchange, parameters) {
-      const { from, limit = PAGE_ITEMS_DEFAULT, consistency: level = 'QUORUM' } = parameters
+      const { from, limit = PAGE_ITEMS_DEFAULT, consistency } = parameters
       // An empty cursor means the beginning: clients that read pages in a loop begin with it.
       const params: ItemsParams = {
         key: keyIn(exchange),
-        level,
+        level: consistencyName(levelOf(exchange, consistency)),
         limit,
         ...(from && { cursor: from }),
       }

@@ -1,5 +1,4 @@
 import {
-  ConsistencyLevel,
   checkNotOmitted,
   EXPIRY_MS_MAX,
   formatStamp,
@@ -16,7 +15,7 @@ import { JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'
 import { bodyOf, VALUE_CONTENT, valueIn } from '../exchange/media-types'
 import { type Headers, HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
-import { type HttpServices, keyIn, LEVEL, TIMEOUT } from '../exchange/services'
+import { type HttpServices, KEYSPACE, keyIn, LEVEL, levelOf, TIMEOUT } from '../exchange/services'
 
 const SERIAL = 'SERIAL'
 const READ_LEVEL = {
@@ -54,7 +53,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
     method: 'GET',
     path: '/v1/keys/{key...}',
     summary: 'Returns the value of a key, with its own media type',
-    parameters: { consistency: READ_LEVEL, timeout: TIMEOUT, json: JSON_FORM },
+    parameters: { keyspace: KEYSPACE, consistency: READ_LEVEL, timeout: TIMEOUT, json: JSON_FORM },
     headers: {
       'If-None-Match': 'ETags of versions that the client already has. They are not sent again.',
       'If-Match': 'ETags of the versions that the client wants. Other versions are not sent.',
@@ -66,13 +65,13 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
       412: { doc: "The key's version is not in If-Match." },
       413: { doc: 'The value is a collection above 4 MiB. /v1/items has its items.' },
     },
-    async run(exchange, { consistency = 'QUORUM', timeout, json }) {
+    async run(exchange, { consistency, timeout, json }) {
       const key = keyIn(exchange)
       const deadlineMs = services.deadlineMs(timeout)
       // This is a function of its own, because a waiting function keeps all its variables. So the
       // value is not kept in memory, and is read again when there is space for it.
       const sendIfItFits = async () => {
-        const level = consistency === SERIAL ? SERIAL : ConsistencyLevel[consistency]
+        const level = consistency === SERIAL ? SERIAL : levelOf(exchange, consistency)
         const found = await collections.read(key, level, deadlineMs)
         if (found === undefined) throw new HttpProblem(404, 'the key has no value')
         checkNotOmitted(found.kind, found.bytes, 'GET /v1/items/{key}')
@@ -93,6 +92,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
     path: '/v1/keys/{key...}',
     summary: 'Sets the value of a key',
     parameters: {
+      keyspace: KEYSPACE,
       consistency: LEVEL,
       timeout: TIMEOUT,
       ttl: { type: 'duration', doc: 'How long the value lives, such as 30s or 7d.' },
@@ -105,7 +105,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
       412: UNCHANGED,
       413: { doc: "The value exceeds the node's limit." },
     },
-    async run(exchange, { consistency = 'QUORUM', timeout, ttl, json }) {
+    async run(exchange, { consistency, timeout, ttl, json }) {
       const key = keyIn(exchange)
       const when = writeCondition(exchange, key)
       const { valueBytesMax } = node.settings
@@ -115,7 +115,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
         ttl === undefined ? 0 : Math.min(Math.floor(node.wallMs()) + ttl, EXPIRY_MS_MAX)
       const value = { kind, bytes, expiryMs }
       if (when === undefined) {
-        const level = ConsistencyLevel[consistency]
+        const level = levelOf(exchange, consistency)
         confirm(exchange, await keyService.write(key, value, level, deadlineMs))
         return
       }
@@ -127,7 +127,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
     method: 'DELETE',
     path: '/v1/keys/{key...}',
     summary: 'Deletes a key',
-    parameters: { consistency: LEVEL, timeout: TIMEOUT },
+    parameters: { keyspace: KEYSPACE, consistency: LEVEL, timeout: TIMEOUT },
     headers: CONDITIONS,
     answers: {
       204: {
@@ -136,12 +136,12 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
       },
       412: UNCHANGED,
     },
-    async run(exchange, { consistency = 'QUORUM', timeout }) {
+    async run(exchange, { consistency, timeout }) {
       const key = keyIn(exchange)
       const when = writeCondition(exchange, key)
       const deadlineMs = services.deadlineMs(timeout)
       if (when === undefined) {
-        const level = ConsistencyLevel[consistency]
+        const level = levelOf(exchange, consistency)
         confirm(exchange, await keyService.write(key, null, level, deadlineMs))
         return
       }

@@ -6,16 +6,18 @@ import {
   cellKind,
   cellSize,
   cellValue,
+  consistencyName,
   formatStamp,
   keyNotation,
   type PackedScanPage,
   type ScanCursor,
   type ScanParams,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { PAGE_BYTES_MAX, PAGE_CELLS_MAX } from '../../../replication/replica/page-reader'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm, valueField } from '../exchange/json-forms'
 import { type Route, route } from '../exchange/route'
-import { type HttpServices, LEVEL, TIMEOUT } from '../exchange/services'
+import { type HttpServices, KEYSPACE, LEVEL, levelOf, TIMEOUT } from '../exchange/services'
 
 export const JSON_LINES = 'application/jsonl'
 
@@ -27,6 +29,7 @@ export function listRoutes(services: HttpServices): readonly Route[] {
     path: '/v1/keys',
     summary: 'Lists keys and their values, one in each line',
     parameters: {
+      keyspace: KEYSPACE,
       prefix: { type: 'key', doc: 'Returns only keys that begin with this.' },
       from: { type: 'key', doc: 'Returns only keys from this one on.' },
       to: { type: 'key', doc: 'Returns only keys below this one.' },
@@ -60,12 +63,23 @@ export function listRoutes(services: HttpServices): readonly Route[] {
       },
     },
     async run(exchange, parameters) {
-      const { prefix, from, to, after, limit = Number.POSITIVE_INFINITY, order } = parameters
-      const { consistency: level = 'QUORUM', 'keys-only': keysOnly = false, timeout } = parameters
+      const { keyspace } = exchange
+      const { limit = Number.POSITIVE_INFINITY, order } = parameters
+      const prefix =
+        parameters.prefix === undefined && keyspace.id === 0
+          ? undefined
+          : keyspace.wholePrefix(parameters.prefix ?? Buffer.alloc(0))
+      const [from, to] = [parameters.from, parameters.to].map(
+        (key) => key && keyspace.wholePrefix(key),
+      )
+      const after = parameters.after && keyspace.wholeKey(parameters.after)
+      const level = consistencyName(levelOf(exchange, parameters.consistency))
+      const { 'keys-only': keysOnly = false, timeout } = parameters
       const json = jsonForm(parameters.json)
       const isByKey = order === 'key'
       const bounds = { ...(prefix && { prefix }), ...(from && { from }), ...(to && { to }) }
-      let cursor: ScanCursor | undefined = { partition: 0 }
+      const first = isByKey ? 0 : keyspace.number * 2 ** node.view.table.partitionBits
+      let cursor: ScanCursor | undefined = { partition: first }
       // An empty key means the beginning: clients that list pages in a loop begin with it.
       if (after !== undefined && after.length > 0) {
         cursor = { partition: isByKey ? 0 : partitionIn(services, after), afterKey: after }
@@ -118,7 +132,7 @@ function linesOf(cells: Buffer, keysOnly: boolean, limit: number, json: JsonForm
   for (let at = 0; at < cells.length && lines.length < limit; at += cellSize(cells, at)) {
     const expiresAtMs = cellExpiryMs(cells, at)
     const line = {
-      key: keyNotation(cellKey(cells, at)),
+      key: keyNotation(withoutKeyspace(cellKey(cells, at))),
       ...(!keysOnly && valueField(json, cellKind(cells, at), cellValue(cells, at))),
       ...(expiresAtMs > 0 && { expiresAtMs }),
       stamp: formatStamp(cells, at + CELL_STAMP_AT),

@@ -1,7 +1,12 @@
-import { type HotKeysReport, keyNotation } from '@cassiopeia/protocol'
+import {
+  type HotKeysReport,
+  keyNotation,
+  keyspaceIdOfKey,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
 import { EXPOSITION_TYPE } from '../../../services/reports/exposition'
 import { type Route, route } from '../exchange/route'
-import type { HttpServices } from '../exchange/services'
+import { type HttpServices, KEYSPACE } from '../exchange/services'
 
 /** Routes about the load of the nodes, for people and for Prometheus. */
 export function trafficRoutes(services: HttpServices): readonly Route[] {
@@ -27,26 +32,36 @@ export function trafficRoutes(services: HttpServices): readonly Route[] {
       method: 'GET',
       path: '/v1/hot-keys',
       summary: 'Returns the keys with the most requests',
-      parameters: {},
+      parameters: {
+        keyspace: {
+          ...KEYSPACE,
+          doc: 'Returns only keys of this keyspace. Default: those of all.',
+        },
+      },
       answers: {
         200: {
           doc: 'Estimated requests per second in the last minute, and the keys with at least a hundredth of them.',
           content: { 'application/json': HOT_KEYS },
         },
       },
-      async run(exchange) {
+      async run(exchange, parameters) {
         const deadlineMs = services.deadlineMs(undefined)
         const found = await services.node.call('hot-keys', undefined, deadlineMs, exchange.login)
         const { requests, keys } = found as HotKeysReport
-        exchange.sendJson(200, {
-          requests: Math.round(requests),
-          keys: keys.map(({ key, keyBytes, reads, writes }) => ({
-            key: keyNotation(key),
-            keyBytes,
+        const wanted =
+          parameters.keyspace === undefined ? exchange.keyspace.all() : [exchange.keyspace]
+        const shown = keys.flatMap(({ key, keyBytes, reads, writes }) => {
+          const keyspace = wanted.find(({ id }) => id === keyspaceIdOfKey(key))
+          if (keyspace === undefined) return []
+          return {
+            ...(keyspace.id !== 0 && { keyspace: keyspace.name }),
+            key: keyNotation(withoutKeyspace(key)),
+            keyBytes: keyBytes - keyspace.prefix.length,
             reads: Math.round(reads),
             writes: Math.round(writes),
-          })),
+          }
         })
+        exchange.sendJson(200, { requests: Math.round(requests), keys: shown })
       },
     }),
     route({
@@ -94,6 +109,7 @@ const HOT_KEYS = {
         type: 'object',
         required: ['key', 'keyBytes', 'reads', 'writes'],
         properties: {
+          keyspace: { ...TEXT, description: 'Absent for the keyspace named default.' },
           key: {
             description: 'Text, or {"$bytes": BASE64}; only the first 256 bytes of a longer key.',
           },

@@ -8,6 +8,7 @@ import {
   formatStamp,
   isTombstone,
   keyNotation,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { decodeCursor } from '../../../replication/watch/cursor'
 import { parseFilter, prefixesOf, readableFilter } from '../../../replication/watch/filter'
@@ -19,7 +20,7 @@ import { COLLECTION, JSON_FORM, type JsonForm, jsonForm, valueField } from '../e
 import { INVALID } from '../exchange/parameters'
 import { type Headers, HttpProblem, problemDocument, problemOf } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
-import type { HttpServices } from '../exchange/services'
+import { type HttpServices, KEYSPACE } from '../exchange/services'
 import { JSON_LINES } from './list-routes'
 import type { PresentValues } from './present-values'
 
@@ -43,6 +44,7 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
     path: '/v1/watch',
     summary: 'Reports changes as they happen, until the client disconnects',
     parameters: {
+      keyspace: KEYSPACE,
       key: { type: 'key', doc: 'Reports only changes of this key.' },
       prefix: {
         type: 'key',
@@ -76,8 +78,12 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         const message = 'values=present follows a prefix from its beginning: leave out key and from'
         throw new HttpProblem(400, message, {}, INVALID)
       }
-      const { login, what } = exchange
-      const asked = parseFilter(key === undefined ? { prefix: prefix ?? NO_BYTES } : { key })
+      const { login, what, keyspace } = exchange
+      const asked = parseFilter(
+        key === undefined
+          ? { prefix: keyspace.wholePrefix(prefix ?? NO_BYTES) }
+          : { key: keyspace.wholeKey(key) },
+      )
       const filter = readableFilter(asked, login, what)
       exchange.require(() => {
         const names = 'key' in filter ? [filter.key] : prefixesOf(filter)
@@ -147,6 +153,7 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
     const sleeper = new Sleeper(timers)
     const wake = () => sleeper.wake()
     for (;;) {
+      exchange.keyspace.check()
       // Meanwhile the events wait in the watcher, which shares them with other watchers.
       if (watcher.backlogBytes > 0) {
         await exchange.untilMemoryFor(Math.min(watcher.backlogBytes, BATCH_BYTES_MAX))
@@ -209,7 +216,10 @@ function formatEvent(event: WatchEvent, writing: EventFormat, cursor: string | u
   if (event.type === 'gap') return writing.line('gap', { reason: event.reason }, cursor)
   const { cell, isOverwritten } = event
   const expiresAtMs = cellExpiryMs(cell, 0)
-  const known = { key: keyNotation(cellKey(cell, 0)), stamp: formatStamp(cell, CELL_STAMP_AT) }
+  const known = {
+    key: keyNotation(withoutKeyspace(cellKey(cell, 0))),
+    stamp: formatStamp(cell, CELL_STAMP_AT),
+  }
   if (isTombstone(cell, 0)) return writing.line('change', { ...known, deleted: true }, cursor)
   const value = isOverwritten
     ? { overwritten: true }

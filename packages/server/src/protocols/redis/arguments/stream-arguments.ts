@@ -1,4 +1,4 @@
-import { ValueKind, valueBytesMax } from '@cassiopeia/protocol'
+import { ValueKind, valueBytesMax, withoutKeyspace } from '@cassiopeia/protocol'
 import type { Trim, WantedId } from '../data-types/stream'
 import {
   after,
@@ -120,12 +120,12 @@ export function entryReply({ id, fields }: StreamEntry): Reply {
 
 /** @param rest The end of the error's text, after the names. */
 export function noGroup(key: Buffer, group: Buffer, rest = ''): ReplyError {
-  const names = [key, group].map((name) => shown(name, name.length))
+  const names = [withoutKeyspace(key), group].map((name) => shown(name, name.length))
   return new ReplyError(`NOGROUP No such key '${names[0]}' or consumer group '${names[1]}'${rest}`)
 }
 
 /** Like `noGroup`, with the message of XGROUP and XINFO. */
 export function noGroupFor(key: Buffer, group: Buffer): ReplyError {
-  const names = [group, key].map((name) => shown(name, name.length))
+  const names = [group, withoutKeyspace(key)].map((name) => shown(name, name.length))
   return new ReplyError(`NOGROUP No such consumer group '${names[0]}' for key name '${names[1]}'`)
 }

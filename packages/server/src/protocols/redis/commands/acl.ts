@@ -7,6 +7,7 @@ import {
   ROOT_USER,
   type UserInfo,
   type UsersAnswer,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { argument, many, oneOf, optional, word } from '../arguments/command-arguments'
 import { firstUnmet } from '../check-command'
@@ -17,6 +18,7 @@ import { refusal, shown, wrongCount, wrongUse } from '../protocol/refusals'
 import { OK, type Reply } from '../protocol/reply'
 import type { RespSession } from '../resp-session'
 import { runSubcommand, type Subcommands } from '../subcommands'
+import { withWholeKeys } from '../whole-keys'
 import { parseRules } from './acl-rules'
 import { ACL_CATEGORIES, commandsIn, logEntry, rootUser, userFields, userLine } from './acl-texts'
 import { unsupported } from './unsupported'
@@ -165,14 +167,17 @@ function dryRun(session: RespSession, [name, command, ...args]: Buffer[], find: 
   const count = args.length + 1
   if (spec.arity >= 0 ? count !== spec.arity : count < -spec.arity) throw wrongCount(spec.name)
   if (user === undefined) return OK
-  const unmet = firstUnmet(Permissions.ofUser(user), spec, args)
+  const { keyspace } = session
+  const whole = withWholeKeys(keyspace, spec, args)
+  const unmet = firstUnmet(Permissions.ofUser(user), spec, whole, keyspace)
   const isWithheld = spec.name.startsWith('flush') && user.withheld.includes('flush')
-  if (isWithheld || unmet?.of === 'command') {
+  if (isWithheld || unmet?.of === 'command' || unmet?.of === 'keyspace') {
     return `This user has no permissions to run the '${rowOf(spec, args)}' command`
   }
   if (unmet === undefined) return OK
-  const kind = unmet.of === 'key' ? 'key' : 'channel'
-  return `This user has no permissions to access the '${shown(unmet.name)}' ${kind}`
+  const [kind, bytes] =
+    unmet.of === 'key' ? ['key', withoutKeyspace(unmet.name)] : ['channel', unmet.name]
+  return `This user has no permissions to access the '${shown(bytes)}' ${kind}`
 }
 
 function generatePassword({ gateway }: RespSession, [given, ...more]: Buffer[]): Reply {

@@ -1,5 +1,10 @@
 import { sleep } from '@cassiopeia/env'
-import { type ConsistencyCode, ConsistencyLevel } from '@cassiopeia/protocol'
+import {
+  type ConsistencyCode,
+  ConsistencyLevel,
+  isLocalLevel,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
 import { INPUT_FREE_BYTES } from '../../../base/transport/input-budget'
 import type { FoundValue } from '../../../services/keys/key-operation'
 import { argument, KEY, many } from '../arguments/command-arguments'
@@ -219,7 +224,7 @@ async function takeFrom(
   })) as readonly Reply[] | null
   if (taken === null) return undefined
   if (!isGone()) {
-    const answer = [key, ...taken]
+    const answer = [withoutKeyspace(key), ...taken]
     if (!session.isInputEnded || session.isExecuting) return answer
     const rest = await beginAnswer(session, answer)
     if (rest !== undefined) return rest
@@ -286,13 +291,20 @@ async function waitFor(
  * enough, because the command then asks a quorum itself. A miss is checked again at `level`.
  */
 export async function seemsToHold(
-  { gateway: { keyService } }: RespSession,
+  session: RespSession,
   key: Buffer,
   level: ConsistencyCode,
   isThere: (borrowed: FoundValue | undefined) => boolean,
 ): Promise<boolean> {
-  if (await keyService.readInPlace(key, ConsistencyLevel.ONE, isThere)) return true
-  return level !== ConsistencyLevel.ONE && keyService.readInPlace(key, level, isThere)
+  const { keyService } = session.gateway
+  const nearest = nearestLevel(session)
+  if (await keyService.readInPlace(key, nearest, isThere)) return true
+  return level !== nearest && keyService.readInPlace(key, level, isThere)
+}
+
+/** The level that asks one replica, and stays in the datacenter if the client does. */
+function nearestLevel({ level }: RespSession): ConsistencyCode {
+  return isLocalLevel(level) ? ConsistencyLevel.LOCAL_ONE : ConsistencyLevel.ONE
 }
 
 /**
@@ -333,10 +345,11 @@ export async function waitUntil(
       // Redis does the same: the clients then connect to another node and wait there.
       if (node.isStopping) session.drop()
       const hasChanged = !node.isStopping && (await waiter.wait(Math.min(leftMs, POLL_EVERY_MS)))
+      session.keyspace.check()
       if (session.login.permissions !== checked) session.auth.checkBlocked?.()
       checked = session.login.permissions
       const asksQuorum = hasChanged || attempt % QUORUM_POLL_EVERY === 0
-      const level = asksQuorum ? session.level : ConsistencyLevel.ONE
+      const level = asksQuorum ? session.level : nearestLevel(session)
       const reply = session.isInputEnded ? undefined : await find(attempt, level)
       if (reply !== undefined) return reply
     }

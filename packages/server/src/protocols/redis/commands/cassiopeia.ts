@@ -1,10 +1,5 @@
-import { partitionOf } from '@cassiopeia/placement'
-import {
-  ConsistencyLevel,
-  consistencyName,
-  keyHash,
-  parseConsistencyLevel,
-} from '@cassiopeia/protocol'
+import { partitionOfKey } from '@cassiopeia/placement'
+import { ConsistencyLevel, consistencyName, parseConsistencyLevel } from '@cassiopeia/protocol'
 import { argument, KEY, optional } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
 import { ownRefusal, wrongCount } from '../protocol/refusals'
@@ -28,7 +23,9 @@ export const CASSIOPEIA_COMMANDS: readonly CommandSpec[] = [
       if (more.length > 0) throw wrongCount('cassio.consistency')
       if (level === undefined) return consistencyName(session.level)
       try {
-        session.level = ConsistencyLevel[parseConsistencyLevel(level.toString('latin1', 0, 32))]
+        session.chooseLevel(
+          ConsistencyLevel[parseConsistencyLevel(level.toString('latin1', 0, 32))],
+        )
       } catch (error) {
         throw ownRefusal((error as Error).message)
       }
@@ -47,7 +44,7 @@ export const CASSIOPEIA_COMMANDS: readonly CommandSpec[] = [
     run: (session, [key]) => {
       const { view } = session.gateway.node
       const { table, map } = view
-      const partition = partitionOf(keyHash(key!, 0, key!.length), table.partitionBits)
+      const partition = partitionOfKey(key!, table.partitionBits)
       return new Map<string, Reply>([
         ['partition', partition],
         ['epoch', map.epoch],

@@ -119,7 +119,7 @@ function describe(session: RespSession): string {
     age: Math.floor((nowMs - startedMs) / 1000),
     idle: Math.floor((nowMs - receivedMs) / 1000),
     flags: 'N',
-    db: 0,
+    db: session.keyspace.number,
     sub: 0,
     psub: 0,
     multi: -1,

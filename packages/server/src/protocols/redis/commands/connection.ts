@@ -7,11 +7,10 @@ import { OK, type Reply, ReplyError, Status } from '../protocol/reply'
 import type { RespSession } from '../resp-session'
 import { setName } from './client'
 import { REDIS_VERSION } from './info'
+import { SELECT_COMMAND } from './select'
 
 const PONG = new Status('PONG')
 const RESET = new Status('RESET')
-/** Databases are numbered by integers of 32 bits. */
-const INT_MAX = 2n ** 31n - 1n
 const HELLO = optional(
   block(
     'arguments',
@@ -77,25 +76,9 @@ export const CONNECTION_COMMANDS: readonly CommandSpec[] = [
     since: '6.0.0',
     arguments: [HELLO],
     summary: 'Selects the protocol version. Can also authenticate and name the connection.',
-    run: hello,
+    run: (session, args) => hello(session, args),
   },
-  {
-    name: 'select',
-    arity: 2,
-    flags: ['loading', 'stale', 'fast'],
-    group: 'connection',
-    since: '1.0.0',
-    arguments: [argument('index', 'integer')],
-    summary: 'Selects database 0, which is the only one.',
-    run: (_session, [index]) => {
-      const database = parseInteger(index!)
-      if (database < -INT_MAX - 1n || database > INT_MAX) {
-        throw refusal(`value is out of range, value must between ${-INT_MAX - 1n} and ${INT_MAX}`)
-      }
-      if (database !== 0n) throw refusal('DB index is out of range')
-      return OK
-    },
-  },
+  SELECT_COMMAND,
   {
     name: 'reset',
     arity: 1,

@@ -1,16 +1,19 @@
-import { CassioError, HEADER_KIND } from '@cassiopeia/protocol'
+import { CassioError, HEADER_KIND, withoutKeyspace } from '@cassiopeia/protocol'
 import type { CopyOrder } from '../../../services/collections/copy-collection'
-import { argument, optional, word } from '../arguments/command-arguments'
+import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
+import { argument, KEY, optional, word } from '../arguments/command-arguments'
 import type { Caller, CommandSpec } from '../command'
 import { forwarderFor } from '../forwarding'
-import type { MultiKeyOperation } from '../multi-key-command'
-import { parseInteger } from '../protocol/integers'
+import { FIRST_KEY, type MultiKeyOperation, multiKeyCommand } from '../multi-key-command'
+import { parseInteger, smallInteger } from '../protocol/integers'
 import { refusal, syntaxError } from '../protocol/refusals'
 import type { Reply } from '../protocol/reply'
 import type { RespSession } from '../resp-session'
 import { TWO_KEYS } from './list-moves'
+import { OUT_OF_RANGE } from './select'
 
 const ID_BYTES = 16
+const SAME = 'source and destination objects are the same'
 
 export const COPY_COMMAND: CommandSpec = {
   name: 'copy',
@@ -26,8 +29,55 @@ export const COPY_COMMAND: CommandSpec = {
     optional(word('REPLACE')),
   ],
   summary: 'Copies the value of a key to another key.',
+  // The option DB turns into the destination's 18 bytes. It stays only if it is wrong.
+  withKeyspace: (keyspace, [from, to, ...options]) => {
+    const rest: Buffer[] = []
+    let whole = to!
+    for (let i = 0; i < options.length; i += 1) {
+      if (options[i]!.toString('latin1').toUpperCase() !== 'DB') rest.push(options[i]!)
+      else {
+        const other = keyIn(keyspace, options[i + 1], to!)
+        if (other === undefined) return [from!, to!, ...rest, ...options.slice(i)]
+        whole = other
+        i += 1
+      }
+    }
+    return [from!, whole, ...rest]
+  },
   multiKey: (caller, args) => copying(caller, orderOf(args), 'whole'),
   run: copy,
+}
+
+export const MOVE_COMMAND: CommandSpec = multiKeyCommand({
+  name: 'move',
+  arity: 3,
+  flags: ['write', 'fast'],
+  keys: FIRST_KEY,
+  keysIn: ([from, _number, ...to]) => [from!, ...to],
+  alone: true,
+  group: 'generic',
+  since: '1.0.0',
+  arguments: [KEY, argument('db', 'integer')],
+  summary: 'Moves a key to another keyspace, unless it has a value there.',
+  // The destination becomes a third argument, if its keyspace exists.
+  withKeyspace: (keyspace, args) => {
+    const to = keyIn(keyspace, args[1], args[0]!)
+    return to === undefined ? args : [...args, to]
+  },
+  multiKey: (caller, [from, number, to]) => {
+    parseInteger(number!)
+    if (to === undefined) throw refusal(OUT_OF_RANGE)
+    if (from!.equals(to)) throw refusal(SAME)
+    // A large collection is copied, because the keys of its elements name their keyspace.
+    const copy = copying(caller, { from: from!, to, isReplacing: false }, 'whole')
+    return (keys) => (copy(keys) === 0 ? 0 : keys.update(from!, () => ({ next: null, reply: 1 })))
+  },
+})
+
+/** Returns the same key in the keyspace with a number; undefined if there is no such keyspace. */
+function keyIn(own: ClientKeyspace, word: Buffer | undefined, key: Buffer): Buffer | undefined {
+  const number = word && smallInteger(word)
+  return number === undefined ? undefined : own.at(number)?.wholeKey(withoutKeyspace(key))
 }
 
 /**
@@ -75,10 +125,10 @@ function orderOf([from, to, ...options]: readonly Buffer[]): CopyOrder {
     if (option === 'REPLACE') isReplacing = true
     else if (option === 'DB' && options[i + 1] !== undefined) {
       i += 1
-      if (parseInteger(options[i]!) !== 0n) throw refusal('DB index is out of range')
+      if (parseInteger(options[i]!) !== 0n) throw refusal(OUT_OF_RANGE)
     } else throw syntaxError()
   }
-  if (from!.equals(to!)) throw refusal('source and destination objects are the same')
+  if (from!.equals(to!)) throw refusal(SAME)
   return { from: from!, to: to!, isReplacing }
 }
 

@@ -3,6 +3,7 @@ import { deleteKeys } from '../../../replication/coordinator/delete-keys'
 import { oneOf, optional, word } from '../arguments/command-arguments'
 import { commandRefused } from '../check-command'
 import type { CommandSpec } from '../command'
+import { mayFlush } from '../demands'
 import { syntaxError } from '../protocol/refusals'
 import { OK, type Reply } from '../protocol/reply'
 import type { RespSession } from '../resp-session'
@@ -17,8 +18,7 @@ export const FLUSH_COMMANDS: readonly CommandSpec[] = ['flushdb', 'flushall'].ma
   group: 'server',
   since: '1.0.0',
   arguments: [MODE],
-  summary:
-    'Deletes all keys of the cluster, one by one. Returns OK when all are deleted, even with ASYNC.',
+  summary: `Deletes all keys of ${name === 'flushdb' ? 'the keyspace' : 'all keyspaces'}, one by one. Returns OK when all are deleted, even with ASYNC.`,
   run: (session, args) => flush(name, session, args),
 }))
 
@@ -35,11 +35,16 @@ async function flush(name: string, session: RespSession, args: Buffer[]): Promis
     const message = `the user ${login.user} may not delete all keys with one command`
     throw commandRefused(new CassioError('CASSIO_FORBIDDEN', message, { advice }), name)
   }
+  if (name === 'flushdb') session.keyspace.check()
   login.note('write', name.toUpperCase())
-  await deleteKeys(node, {
-    level: session.level,
-    timeoutMs: node.settings.respTimeoutMs,
-    isWanted: () => !session.closed,
-  })
+  for (const keyspace of name === 'flushdb' ? [session.keyspace] : node.keyspace.all()) {
+    if (keyspace.isDropped || !mayFlush(login.permissions, keyspace)) continue
+    await deleteKeys(node, {
+      ...(keyspace.id !== 0 && { prefix: keyspace.prefix }),
+      level: session.levelIn(keyspace),
+      timeoutMs: node.settings.respTimeoutMs,
+      isWanted: () => !session.closed,
+    })
+  }
   return OK
 }

@@ -3,10 +3,13 @@ import {
   cellKey,
   cellSize,
   consistencyName,
+  isKeyspaceKey,
   type PackedScanPage,
   type ScanCursor,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { PAGE_CELLS_MAX } from '../../../replication/replica/page-reader'
+import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import { ReplySizeLimit } from '../key-batch'
 import type { RespSession } from '../resp-session'
 
@@ -16,10 +19,10 @@ import type { RespSession } from '../resp-session'
  */
 const PARTIAL_GROWTH = 8
 
-/** The keys of consecutive whole partitions. */
+/** The keys of consecutive whole partitions, as clients see them. */
 export interface KeyRange {
   readonly keys: readonly Buffer[]
-  /** The partition at which to continue; 0 if that was the last one. */
+  /** The partition at which to continue, counted from the keyspace's first; 0 if that was the last one. */
   readonly next: number
 }
 
@@ -30,26 +33,32 @@ export interface KeyRange {
  *
  * @param count How many keys are wanted, approximately. The result may be empty, and it contains
  *   the whole of a partition that has more keys.
- * @param prefix Returns only keys that begin with these bytes.
+ * @param start Returns only keys that begin with these bytes.
  * @throws CassioError as reads do.
  */
 export async function scanKeys(
   session: RespSession,
+  keyspace: ClientKeyspace,
   from: number,
   count: number,
-  prefix?: Buffer,
+  start?: Buffer,
 ): Promise<KeyRange> {
   const { gateway, level, login } = session
   const { node } = gateway
   const { view } = node
   const { partitionBits } = view.table
   const { permissions } = login
+  keyspace.check()
+  if (keyspace.id === 0 && start !== undefined && isKeyspaceKey(start)) return { keys: [], next: 0 }
+  const prefix = keyspace.id === 0 ? start : keyspace.wholePrefix(start ?? Buffer.alloc(0))
+  const first = keyspace.number * 2 ** partitionBits
   // A pattern outside the caller's prefixes matches nothing. A caller that has none is refused.
   const isOutside = prefix !== undefined && permissions.readableWithin(prefix).isEmpty
-  if (isOutside && !permissions.read.isEmpty) return { keys: [], next: 0 }
+  if (isOutside && !permissions.readableWithin(keyspace.prefix).isEmpty)
+    return { keys: [], next: 0 }
   const budget = new ReplySizeLimit(session)
   const keys: Buffer[] = []
-  let cursor: ScanCursor = { partition: from }
+  let cursor: ScanCursor = { partition: first + from }
   // One more than wanted, because a full page does not show whether its last partition is complete.
   let limit = count + 1
   for (;;) {
@@ -67,10 +76,11 @@ export async function scanKeys(
       keys.push(key)
     }
     // The partition in which the page ends is incomplete. Earlier ones are complete.
-    const wholeTo = page.next?.partition ?? 2 ** partitionBits
-    if (page.next === undefined || wholeTo > from) {
+    const wholeTo = page.next?.partition ?? first + 2 ** partitionBits
+    if (page.next === undefined || wholeTo > first + from) {
       while (keys.length > 0 && partitionOfKey(keys.at(-1)!, partitionBits) >= wholeTo) keys.pop()
-      return { keys, next: wholeTo % 2 ** partitionBits }
+      const named = keyspace.id === 0 ? keys : keys.map((key) => withoutKeyspace(key))
+      return { keys: named, next: wholeTo % 2 ** partitionBits }
     }
     cursor = page.next
     limit *= PARTIAL_GROWTH

@@ -36,6 +36,7 @@ export const MEMORY_COMMANDS: readonly CommandSpec[] = [
     flags: [],
     group: 'server',
     since: '4.0.0',
+    keysIn: (args) => args.slice(1, 2),
     subcommands: SUBCOMMANDS,
     summary: 'Returns how much memory a key needs.',
     run: runSubcommand('memory', SUBCOMMANDS),

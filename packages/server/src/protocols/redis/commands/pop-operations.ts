@@ -1,3 +1,4 @@
+import { withoutKeyspace } from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../../services/keys/key-operation'
 import { parseIndex } from '../arguments/data-arguments'
 import type { Side } from '../data-types/list'
@@ -86,7 +87,7 @@ export function popFirst({ keys, pop }: PopRequest): MultiKeyOperation {
   return (at) => {
     for (const key of keys) {
       const found = at.update(key, pop.take()) as readonly Reply[] | null
-      if (found !== null) return [key, ...found]
+      if (found !== null) return [withoutKeyspace(key), ...found]
     }
     return NO_ARRAY
   }

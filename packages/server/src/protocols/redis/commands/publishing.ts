@@ -1,3 +1,4 @@
+import { isLocalLevel } from '@cassiopeia/protocol'
 import { argument, many, optional } from '../arguments/command-arguments'
 import { Glob } from '../arguments/glob'
 import type { CommandSpec } from '../command'
@@ -36,12 +37,12 @@ const SUBCOMMANDS: Subcommands = {
     arity: -2,
     arguments: [optional(PATTERN)],
     summary: 'Returns the channels that clients have subscribed to.',
-    run: async ({ gateway, login }, [pattern]) => {
+    run: async ({ gateway, login, keyspace }, [pattern]) => {
       const glob = pattern && new Glob(pattern)
       const names = (await subscribersOf(gateway, [], true)).flatMap((each) => each.names)
       const distinct = new Map(names.map((name) => [name.toString('latin1'), name])).values()
       return [...distinct].filter(
-        (name) => maySubscribe(login.permissions, name) && (glob?.matches(name) ?? true),
+        (name) => maySubscribe(login.permissions, name, keyspace) && (glob?.matches(name) ?? true),
       )
     },
   },
@@ -81,9 +82,9 @@ export const PUBLISHING_COMMANDS: readonly CommandSpec[] = [
     since: '2.0.0',
     arguments: [CHANNEL, argument('message')],
     summary: "Sends a message to a channel's subscribers on all nodes. Returns their number.",
-    run: ({ gateway }, [channel, message]) => {
+    run: ({ gateway, level }, [channel, message]) => {
       checkChannelSize(channel!)
-      return gateway.publish(channel!, message!)
+      return gateway.publish(channel!, message!, isLocalLevel(level))
     },
   },
   {
@@ -122,10 +123,13 @@ function subscribing(
       const replies = new MultipleReplies(names.map((each, i) => new Push([name, each, counts[i]])))
       // The subscription is confirmed when no message and no change can be missed any more.
       const announced = isFirst ? remoteSubscribers.announce() : undefined
-      const isAboutKeys = names.some((each) => channels.isAboutKeys(each.toString('latin1')))
+      const aboutKeys = names.filter((each) => channels.isAboutKeys(each.toString('latin1')))
+      const isAboutKeys = aboutKeys.length > 0
       if (announced === undefined && !isAboutKeys) return replies
       if (isFirst) session.writer.holdMessages()
-      return Promise.all([announced, isAboutKeys && keyspaceEvents.begin()]).then(() => replies)
+      return Promise.all([announced, isAboutKeys && keyspaceEvents.begin(aboutKeys)]).then(
+        () => replies,
+      )
     },
   }
 }

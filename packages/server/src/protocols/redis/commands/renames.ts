@@ -2,7 +2,7 @@ import type { CommandSpec } from '../command'
 import { type MultiKeyOperation, multiKeyCommand } from '../multi-key-command'
 import { refusal } from '../protocol/refusals'
 import { OK } from '../protocol/reply'
-import { COPY_COMMAND } from './copy'
+import { COPY_COMMAND, MOVE_COMMAND } from './copy'
 import { TWO_KEYS } from './list-moves'
 
 const KEYS = [
@@ -41,6 +41,7 @@ export const RENAME_COMMANDS: readonly CommandSpec[] = [
     multiKey: (_session, [from, to]) => renaming(from!, to!, false),
   }),
   COPY_COMMAND,
+  MOVE_COMMAND,
 ]
 
 /** The reply is 1 if the key was renamed. */

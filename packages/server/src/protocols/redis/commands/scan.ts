@@ -1,4 +1,5 @@
 import { CassioError } from '@cassiopeia/protocol'
+import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import { argument, optional } from '../arguments/command-arguments'
 import { Glob } from '../arguments/glob'
 import type { CommandSpec } from '../command'
@@ -40,11 +41,11 @@ export const SCAN_COMMANDS: readonly CommandSpec[] = [
     since: '1.0.0',
     arguments: [argument('pattern', 'pattern')],
     summary: 'Returns all keys that match a pattern.',
-    run: async (session, [pattern]) => {
+    run: async (session, [pattern], keyspace = session.keyspace) => {
       const glob = new Glob(pattern!)
       const budget = new ReplySizeLimit(session)
       const found: Buffer[] = []
-      await forAllKeys(session, glob.prefix, (key) => {
+      await forAllKeys(session, keyspace, glob.prefix, (key) => {
         if (!glob.matches(key)) return
         budget.take(key.length)
         found.push(key)
@@ -60,9 +61,9 @@ export const SCAN_COMMANDS: readonly CommandSpec[] = [
     group: 'server',
     since: '1.0.0',
     summary: 'Counts all keys, one by one.',
-    run: async (session) => {
+    run: async (session, _args, keyspace = session.keyspace) => {
       let count = 0
-      await forAllKeys(session, undefined, () => {
+      await forAllKeys(session, keyspace, undefined, () => {
         count += 1
       })
       return count
@@ -80,7 +81,11 @@ export const SCAN_COMMANDS: readonly CommandSpec[] = [
   },
 ]
 
-async function scan(session: RespSession, [cursor, ...args]: Buffer[]): Promise<Reply> {
+async function scan(
+  session: RespSession,
+  [cursor, ...args]: Buffer[],
+  keyspace: ClientKeyspace = session.keyspace,
+): Promise<Reply> {
   const from = parseCursor(session, cursor!)
   let count = COUNT_DEFAULT
   let glob: Glob | undefined
@@ -94,25 +99,29 @@ async function scan(session: RespSession, [cursor, ...args]: Buffer[]): Promise<
     else if (option === 'TYPE') type = value.toString('latin1').toLowerCase()
     else throw syntaxError()
   }
-  const { keys, next } = await scanKeys(session, from, count, glob?.prefix)
+  const { keys, next } = await scanKeys(session, keyspace, from, count, glob?.prefix)
   const matching = glob === undefined ? keys : keys.filter((key) => glob.matches(key))
-  return [String(next), type === undefined ? matching : await ofType(session, matching, type)]
+  return [
+    String(next),
+    type === undefined ? matching : await ofType(session, keyspace, matching, type),
+  ]
 }
 
 /** Scans do not return types, so each key is read. */
 async function ofType(
   session: RespSession,
+  keyspace: ClientKeyspace,
   keys: readonly Buffer[],
   type: string,
 ): Promise<Buffer[]> {
   const types = await forEach(session, keys, async (key) => {
-    const found = await session.gateway.keyService.read(key, session.level)
+    const found = await session.gateway.keyService.read(keyspace.wholeKey(key), session.level)
     return found && typeOf(found)
   })
   return keys.filter((_, i) => types[i] === type)
 }
 
-/** A cursor is the number of the partition at which to continue. */
+/** A cursor is the number of the partition at which to continue, within its keyspace. */
 function parseCursor(session: RespSession, text: Buffer): number {
   const { view } = session.gateway.node
   const cursor = /^\d{1,20}$/.test(text.toString('latin1')) ? Number(text) : -1
@@ -129,26 +138,31 @@ function parseCount(text: Buffer): number {
 /** Visits all keys of the cluster, while the client is connected. */
 async function forAllKeys(
   session: RespSession,
+  keyspace: ClientKeyspace,
   prefix: Buffer | undefined,
   visit: (key: Buffer) => void,
 ): Promise<void> {
   let from = 0
   do {
-    const { keys, next } = await scanKeys(session, from, COUNT_MAX, prefix)
+    const { keys, next } = await scanKeys(session, keyspace, from, COUNT_MAX, prefix)
     keys.forEach(visit)
     from = next
     if (session.closed) throw new CassioError('CASSIO_CLOSED', 'the client has disconnected')
   } while (from !== 0)
 }
 
-async function randomKey(session: RespSession): Promise<Reply> {
+async function randomKey(
+  session: RespSession,
+  _args: Buffer[],
+  keyspace: ClientKeyspace = session.keyspace,
+): Promise<Reply> {
   const { node, random } = session.gateway
   const { view } = node
   const start = Math.floor(random.unit() * 2 ** view.table.partitionBits)
   let from = start
   let hasWrapped = false
   for (;;) {
-    const { keys, next } = await scanKeys(session, from, 1)
+    const { keys, next } = await scanKeys(session, keyspace, from, 1)
     if (keys.length > 0) return keys[Math.floor(random.unit() * keys.length)]
     const isRound = next === 0 ? hasWrapped || start === 0 : hasWrapped && next >= start
     if (isRound || session.closed) return undefined

@@ -1,6 +1,7 @@
 import type { ScriptCall } from '@cassiopeia/lua'
-import { invariant } from '@cassiopeia/protocol'
+import { invariant, withoutKeyspace } from '@cassiopeia/protocol'
 import { NotForwarded } from '../../../replication/transactions/forwarding'
+import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { Glob } from '../arguments/glob'
 import { checkCommand, firstUnmet } from '../check-command'
@@ -9,12 +10,14 @@ import { seededUnit, type Unit } from '../data-types/picks'
 import { forwardedBytes } from '../forwarding'
 import type { PlanContext } from '../key-command'
 import { ownRefusal, refusal } from '../protocol/refusals'
-import { type Reply, ReplyError, Status } from '../protocol/reply'
+import { OK, type Reply, ReplyError, Status } from '../protocol/reply'
 import { replyErrorOf } from '../protocol/reply-errors'
 import { unpacked } from '../protocol/strings-reply'
 import { checkChannelSize } from '../pubsub/channels'
 import type { RespSession } from '../resp-session'
+import { prefixOf, withWholeKeys } from '../whole-keys'
 import { checkUsageOptions, usageOf } from './memory'
+import { findKeyspace } from './select'
 
 /**
  * The commands that scripts can call.
@@ -46,6 +49,7 @@ class AnswerNeeded extends ReplyError {
     readonly words: string,
     readonly spec: CommandSpec,
     readonly args: readonly Buffer[],
+    readonly keyspace: ClientKeyspace,
   ) {
     super(`ERR CASSIO_INVALID ${spec.name.toUpperCase()} ${WITHIN}`)
   }
@@ -66,7 +70,7 @@ export function answerFor(
       throw ownRefusal(`a script may scan keys ${ANSWERS_MAX} times; use a larger COUNT`)
     }
     invariant(!answers.has(error.words), 'a script stops once for each reply')
-    answers.set(error.words, await error.spec.run(session, [...error.args]))
+    answers.set(error.words, await error.spec.run(session, [...error.args], error.keyspace))
   }
 }
 
@@ -85,14 +89,18 @@ export interface ScriptOptions {
   readonly answers: Answers
   /** With the same seed, each run of the script picks the same random members. */
   readonly seed: number
+  /** The keyspace in which it begins. As in Redis, its SELECT does not affect its client. */
+  readonly keyspace: ClientKeyspace
 }
 
 export function callsOn(
   keys: AtomicKeys,
   session: Caller,
   find: (name: string) => CommandSpec | undefined,
-  { isReadOnly, answers, seed }: ScriptOptions,
+  options: ScriptOptions,
 ): ScriptCall {
+  const { isReadOnly, answers, seed } = options
+  let { keyspace } = options
   let randomKeys = 0
   const { login } = session
   const unit = seededUnit(seed)
@@ -101,7 +109,7 @@ export function callsOn(
     if (spec === undefined) return unknownCommand()
     const { name, arity, flags } = spec
     const count = words.length
-    const args = words.slice(1)
+    let args = words.slice(1)
     if (arity >= 0 ? count !== arity : count < -arity) return wrongArguments()
     if (isReadOnly && flags.includes('write')) {
       return refusal('Write commands are not allowed from read-only scripts.')
@@ -110,7 +118,12 @@ export function callsOn(
       return refusal(`${name} command is not allowed with BLOCK option from scripts`)
     }
     try {
-      checkCommand(login, spec, args)
+      args = withWholeKeys(keyspace, spec, args)
+      checkCommand(login, spec, args, keyspace)
+      if (name === 'select') {
+        keyspace = findKeyspace(session.gateway, args[0]!)
+        return OK
+      }
     } catch (error) {
       return replyErrorOf(error as Error)
     }
@@ -119,7 +132,12 @@ export function callsOn(
       // Each call of RANDOMKEY has a reply of its own. For the other commands, equal calls share
       // one.
       if (name === 'randomkey') randomKeys += 1
-      return lookedUp(keys, answers, spec, args, name === 'randomkey' ? randomKeys : 0)
+      return lookedUp(
+        keys,
+        answers,
+        { spec, args, keyspace },
+        name === 'randomkey' ? randomKeys : 0,
+      )
     }
     try {
       const own = OWN.get(name)
@@ -134,7 +152,8 @@ export function callsOn(
     const spec = find(name!.toString('latin1').toLowerCase())
     if (spec === undefined || args.length + 1 < Math.abs(spec.arity)) return false
     try {
-      return firstUnmet(login.permissions, spec, args) === undefined
+      const whole = withWholeKeys(keyspace, spec, args)
+      return firstUnmet(login.permissions, spec, whole, keyspace) === undefined
     } catch {
       // The keys cannot be found in these arguments, so a call would be refused.
       return false
@@ -212,28 +231,36 @@ const OWN: ReadonlyMap<string, OwnCommand> = new Map(Object.entries(OWN_COMMANDS
 function lookedUp(
   keys: AtomicKeys,
   answers: Answers,
-  spec: CommandSpec,
-  args: readonly Buffer[],
+  { spec, args, keyspace }: Pick<AnswerNeeded, 'spec' | 'args' | 'keyspace'>,
   callNumber: number,
 ): Reply {
-  const words = [spec.name, callNumber, ...args.map((arg) => arg.toString('hex'))].join(' ')
-  if (!answers.has(words)) throw new AnswerNeeded(words, spec, args)
+  const hex = args.map((arg) => arg.toString('hex'))
+  const words = [spec.name, keyspace.id, callNumber, ...hex].join(' ')
+  if (!answers.has(words)) throw new AnswerNeeded(words, spec, args, keyspace)
   const answer = answers.get(words)
-  return spec.name === 'keys' ? withChanges(keys, answer as readonly Buffer[], args[0]!) : answer
+  if (spec.name !== 'keys') return answer
+  return withChanges(keys, answer as readonly Buffer[], args[0]!, keyspace)
 }
 
 /**
  * Adds the keys that the script itself has created to the reply of KEYS, and removes those that it
  * has deleted.
  */
-function withChanges(keys: AtomicKeys, names: readonly Buffer[], pattern: Buffer): Reply {
-  const changed = [...keys.changedKeys]
+function withChanges(
+  keys: AtomicKeys,
+  names: readonly Buffer[],
+  pattern: Buffer,
+  keyspace: ClientKeyspace,
+): Reply {
+  const changed = [...keys.changedKeys].filter((key) => prefixOf(key).equals(keyspace.prefix))
   if (changed.length === 0) return names
   const glob = new Glob(pattern)
-  const own = new Set(changed.map((key) => key.toString('latin1')))
+  const own = new Set(changed.map((key) => withoutKeyspace(key).toString('latin1')))
   return [
     ...names.filter((name) => !own.has(name.toString('latin1'))),
-    ...changed.filter((key) => glob.matches(key) && keys.find(key) !== undefined),
+    ...changed
+      .filter((key) => glob.matches(withoutKeyspace(key)) && keys.find(key) !== undefined)
+      .map((key) => withoutKeyspace(key)),
   ]
 }
 

@@ -1,4 +1,5 @@
 import { readShebang, type Script } from '@cassiopeia/lua'
+import { withoutKeyspace } from '@cassiopeia/protocol'
 import { argument, KEY, many, optional } from '../arguments/command-arguments'
 import { parseIndex } from '../arguments/data-arguments'
 import type { Caller, CommandSpec } from '../command'
@@ -7,6 +8,7 @@ import type { MultiKeyOperation } from '../multi-key-command'
 import { readOnlyNode, refusal } from '../protocol/refusals'
 import { OK, ReplyError } from '../protocol/reply'
 import { runSubcommand, type Subcommands } from '../subcommands'
+import { prefixOf } from '../whole-keys'
 import { type Answers, answerFor, callsOn, checkAnswered, type ScriptOptions } from './script-calls'
 
 type Find = (name: string) => CommandSpec | undefined
@@ -90,16 +92,26 @@ const known: FindSource = ({ gateway }, name) => {
 
 function evaluating(name: string, since: string, find: Find, findSource: FindSource): CommandSpec {
   const isReadOnly = name.endsWith('_ro')
-  const read = (session: Caller, words: readonly Buffer[]): Script => {
+  const start = (
+    session: Caller,
+    words: readonly Buffer[],
+    answers: Answers,
+  ): MultiKeyOperation => {
+    const given = words[0]!
     const seed = session.gateway.random.u32()
-    const { source, sha1 } = findSource(session, words[0]!)
+    const keyspace = session.gateway.node.keyspace.of(given)
+    const { source, sha1 } = findSource(session, withoutKeyspace(given))
     const { keys, args } = parseWords(words)
-    return { source, sha1, keys, args, seed }
-  }
-  const start = (session: Caller, script: Script, answers: Answers): MultiKeyOperation => {
+    const script: Script = {
+      source,
+      sha1,
+      keys: keys.map((key) => withoutKeyspace(key)),
+      args,
+      seed,
+    }
     const isHarmless = isReadOnly || readShebang(script.source).isReadOnly
     if (!isHarmless && session.isReadOnly) throw readOnlyNode()
-    return runIn(session, script, find, { isReadOnly: isHarmless, answers, seed: script.seed })
+    return runIn(session, script, find, { isReadOnly: isHarmless, answers, seed, keyspace })
   }
   const command: CommandSpec = {
     name,
@@ -114,19 +126,25 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
         ? 'Runs a Lua script.'
         : 'Runs a Lua script that was sent to this node before, with EVAL or SCRIPT LOAD.',
     keysIn: (args) => parseWords(args).keys,
+    // A script names further keys while it runs, so its first word carries the keyspace too.
+    withKeyspace: (keyspace, args) => {
+      keyspace.check()
+      args[0] = keyspace.wholePrefix(args[0]!)
+      return args
+    },
     forwardedAs: (caller, [given, ...rest]) => {
       const plain = isReadOnly ? 'eval_ro' : 'eval'
+      if (findSource === sent) return [Buffer.from(plain), given!, ...rest]
       // SCRIPT FLUSH may have removed the script since the command began.
-      const source = findSource === sent ? given : caller.gateway.scripts.get(nameOf(given!))
-      return source && [Buffer.from(plain), source, ...rest]
+      const source = caller.gateway.scripts.get(nameOf(withoutKeyspace(given!)))
+      return source && [Buffer.from(plain), Buffer.concat([prefixOf(given!), source]), ...rest]
     },
-    multiKey: (session, args) => start(session, read(session, args), new Map()),
+    multiKey: (session, args) => start(session, args, new Map()),
     run: (session, args) => {
-      const script = read(session, args)
       const answers: Answers = new Map()
-      const operation = start(session, script, answers)
+      const operation = start(session, args, answers)
       const pass = forwarderFor(session, command, args)
-      return session.gateway.keyService.transact(operation, script.keys, {
+      return session.gateway.keyService.transact(operation, parseWords(args).keys, {
         line: session,
         elsewhere: (deadlineMs) => pass(deadlineMs)?.catch(checkAnswered),
         supplyFor: (error) => answerFor(session, answers, error),

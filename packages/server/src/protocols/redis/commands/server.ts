@@ -77,7 +77,7 @@ function settingsOf(session: RespSession): Readonly<Record<string, string>> {
     ...settings.all,
     appendfsync: FSYNC[options.sync]!,
     appendonly: 'yes',
-    databases: '1',
+    databases: String(node.keyspace.all().at(-1)!.number + 1),
     maxclients: String(options.connectionsMax),
     maxmemory: '0',
     'maxmemory-policy': 'noeviction',

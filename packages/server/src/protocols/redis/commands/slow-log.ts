@@ -1,3 +1,4 @@
+import { withoutKeyspace } from '@cassiopeia/protocol'
 import { argument, optional } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
 import { parseInteger } from '../protocol/integers'
@@ -59,7 +60,12 @@ function get(session: RespSession, [count]: Buffer[]): Reply {
       id,
       Math.floor(atMs / 1000),
       Math.round(tookMs * 1000),
-      [verb, ...(key !== undefined && permissions.mayRead(key) ? [key] : []), level, outcome],
+      [
+        verb,
+        ...(key !== undefined && permissions.mayRead(key) ? [withoutKeyspace(key)] : []),
+        level,
+        outcome,
+      ],
       // The client's address and name are not recorded.
       '',
       '',

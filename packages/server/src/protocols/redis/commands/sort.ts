@@ -1,4 +1,4 @@
-import { DataType, HEADER_KIND, KEY_BYTES_MAX } from '@cassiopeia/protocol'
+import { DataType, HEADER_KIND, isKeyspaceKey, KEY_BYTES_MAX } from '@cassiopeia/protocol'
 import type { Login } from '../../../cluster/access/login'
 import {
   type Collection,
@@ -26,6 +26,7 @@ import { FIRST_KEY, type MultiKeyOperation, multiKeyCommand } from '../multi-key
 import { ownRefusal, syntaxError } from '../protocol/refusals'
 import type { Reply } from '../protocol/reply'
 import { StringsReply } from '../protocol/strings-reply'
+import { prefixOf } from '../whole-keys'
 import { readAndRun } from './reading-command'
 
 interface SortRequest {
@@ -126,19 +127,24 @@ function parseRequest([key, ...args]: readonly Buffer[], mayStore: boolean): Sor
 }
 
 /** The parts of the BY and GET patterns before their stars. */
-function prefixesOf({ by, gets }: SortRequest): readonly Buffer[] {
+function prefixesOf({ key, by, gets }: SortRequest): readonly Buffer[] {
   const patterns = [by ?? NOTHING, ...gets].filter((pattern) => pattern.includes(STAR))
-  return patterns.map((pattern) => pattern.subarray(0, pattern.indexOf(STAR)))
+  return patterns.map((pattern) =>
+    Buffer.concat([prefixOf(key), pattern.subarray(0, pattern.indexOf(STAR))]),
+  )
 }
 
 function sort(request: SortRequest, login: Login): MultiKeyOperation {
   const { key, limit, gets, destination } = request
+  const prefix = prefixOf(key)
   return (keys) => {
     // A readable prefix is not enough: an element could complete it to one of the cluster's keys.
     const referred: Finder = {
       find: (name) => {
-        checkKey(login, 'read', 'SORT', name)
-        return keys.find(name)
+        const whole = prefix.length === 0 ? name : Buffer.concat([prefix, name])
+        checkKey(login, 'read', 'SORT', whole)
+        const isElsewhere = prefix.length === 0 && isKeyspaceKey(name)
+        return isElsewhere || whole.length > KEY_BYTES_MAX ? undefined : keys.find(whole)
       },
     }
     const source = keys.find(key)

@@ -1,4 +1,4 @@
-import { type ConsistencyCode, HEADER_KIND } from '@cassiopeia/protocol'
+import { type ConsistencyCode, HEADER_KIND, withoutKeyspace } from '@cassiopeia/protocol'
 import { NotForwarded } from '../../../replication/transactions/forwarding'
 import type { FoundValue, KeyOperation } from '../../../services/keys/key-operation'
 import { argument, block, KEY, many, optional, word } from '../arguments/command-arguments'
@@ -167,7 +167,8 @@ function findOrBlock(
 
 function answer(found: readonly Found[], version: RespVersion): Reply {
   if (found.length === 0) return undefined
-  return version === 3 ? new Map(found) : found
+  const named = found.map(([key, entries]): Found => [withoutKeyspace(key), entries])
+  return version === 3 ? new Map(named) : named
 }
 
 function entriesAfter(

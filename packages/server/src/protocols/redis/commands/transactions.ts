@@ -19,7 +19,7 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
     summary: 'Begins a transaction. The following commands are queued until EXEC.',
     run: (session) => {
       if (session.transaction !== undefined) throw refusal('MULTI calls can not be nested')
-      session.transaction = new Transaction(session.account)
+      session.transaction = new Transaction(session.account, session.keyspace)
       return OK
     },
   },

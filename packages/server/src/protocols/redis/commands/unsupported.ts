@@ -7,7 +7,7 @@ const OTHERS: ReadonlySet<string> = new Set(
     'asking bgrewriteaof bgsave cluster debug dump failover fcall fcall_ro geoadd ' +
     'geodist geohash geopos georadius georadius_ro georadiusbymember ' +
     'georadiusbymember_ro geosearch geosearchstore lastsave latency lcs lolwut migrate ' +
-    'module monitor move pfadd pfcount pfdebug pfmerge pfselftest psync readonly ' +
+    'module monitor pfadd pfcount pfdebug pfmerge pfselftest psync readonly ' +
     'readwrite replconf replicaof restore restore-asking role save shutdown slaveof ' +
     'spublish ssubscribe sunsubscribe swapdb sync wait waitaof'
   ).split(' '),

@@ -1,45 +1,76 @@
 import { beginsWith, type Permissions } from '@cassiopeia/protocol'
-import { EVENT_CHANNELS, KEYEVENT, KEYSPACE } from './keyspace-events'
+import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
+import { EVENT_CHANNELS, eventChannelOf } from './keyspace-events'
 
 /**
  * Who may receive which messages. An ordinary channel needs a grant of channels. A keyspace
  * notification needs the permission to read its key instead, whatever channels are granted. Pure.
+ *
+ * A channel names its keyspace by number. The argument `keyspace` serves only to find that one.
  */
 
 const EVENT_BYTES = Buffer.from(EVENT_CHANNELS)
-const KEYSPACE_BYTES = Buffer.from(KEYSPACE)
-const KEYEVENT_BYTES = Buffer.from(KEYEVENT)
 
 /** Only the root user may publish on these channels. Others could forge notifications. */
 export function isEventChannel(channel: Buffer): boolean {
-  return hasPrefix(channel, EVENT_BYTES)
+  return beginsWith(channel, 0, channel.length, EVENT_BYTES)
 }
 
-export function maySubscribe(permissions: Permissions, channel: Buffer): boolean {
+export function maySubscribe(
+  permissions: Permissions,
+  channel: Buffer,
+  keyspace: ClientKeyspace,
+): boolean {
   if (permissions.isRoot) return true
-  if (hasPrefix(channel, KEYEVENT_BYTES)) return !permissions.read.isEmpty
-  if (hasPrefix(channel, KEYSPACE_BYTES)) return permissions.mayRead(channel, KEYSPACE_BYTES.length)
-  return permissions.subscribe.has(channel, 0, channel.length)
+  const about = aboutKeys(channel, keyspace)
+  if (about === undefined) return permissions.subscribe.has(channel, 0, channel.length)
+  const { prefix, key } = about
+  return key === undefined ? mayReadSome(permissions, prefix) : permissions.mayRead(key)
 }
 
 /**
  * Whether a pattern may be subscribed to. `mayReceive` still decides on each message.
- * @param prefix The bytes with which all matches of the pattern begin.
+ * @param start The bytes with which all matches of the pattern begin.
  */
-export function mayMatch(permissions: Permissions, prefix: Buffer): boolean {
-  if (hasPrefix(prefix, KEYSPACE_BYTES)) {
-    return !permissions.readableWithin(prefix.subarray(KEYSPACE_BYTES.length)).isEmpty
-  }
-  if (isEventChannel(prefix) && !permissions.read.isEmpty) return true
-  return permissions.subscribe.has(prefix, 0, prefix.length)
+export function mayMatch(
+  permissions: Permissions,
+  start: Buffer,
+  keyspace: ClientKeyspace,
+): boolean {
+  const key = aboutKeys(start, keyspace)?.key
+  if (key !== undefined) return mayReadSome(permissions, key)
+  const isReadable = ({ prefix }: ClientKeyspace) => mayReadSome(permissions, prefix)
+  if (isEventChannel(start) && keyspace.all().some(isReadable)) return true
+  return permissions.subscribe.has(start, 0, start.length)
 }
 
-export function mayReceive(permissions: Permissions, channel: Buffer, message: Buffer): boolean {
+export function mayReceive(
+  permissions: Permissions,
+  channel: Buffer,
+  message: Buffer,
+  keyspace: ClientKeyspace,
+): boolean {
   if (permissions.isRoot) return true
-  if (hasPrefix(channel, KEYEVENT_BYTES)) return permissions.mayRead(message)
-  return maySubscribe(permissions, channel)
+  const about = aboutKeys(channel, keyspace)
+  if (about === undefined) return permissions.subscribe.has(channel, 0, channel.length)
+  return permissions.mayRead(about.key ?? Buffer.concat([about.prefix, message]))
 }
 
-function hasPrefix(bytes: Buffer, prefix: Buffer): boolean {
-  return beginsWith(bytes, 0, bytes.length, prefix)
+/**
+ * Returns the prefix of the keyspace that a channel is about, and the whole key if it names one;
+ * undefined for ordinary channels.
+ */
+function aboutKeys(
+  channel: Buffer,
+  keyspace: ClientKeyspace,
+): { readonly prefix: Buffer; readonly key?: Buffer } | undefined {
+  const found = isEventChannel(channel) ? eventChannelOf(channel) : undefined
+  const prefix = found && keyspace.at(found.number)?.prefix
+  if (prefix === undefined) return undefined
+  if (!found!.hasKey) return { prefix }
+  return { prefix, key: Buffer.concat([prefix, channel.subarray(found!.bytes)]) }
+}
+
+function mayReadSome(permissions: Permissions, prefix: Buffer): boolean {
+  return !permissions.readableWithin(prefix).isEmpty
 }

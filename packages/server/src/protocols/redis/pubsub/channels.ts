@@ -2,11 +2,12 @@ import type { Timers } from '@cassiopeia/env'
 import { CassioError, invariant, KEY_BYTES_MAX } from '@cassiopeia/protocol'
 import type { ClientAccount } from '../../../base/transport/client-budget'
 import type { Login } from '../../../cluster/access/login'
+import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import { Glob } from '../arguments/glob'
 import { ownRefusal } from '../protocol/refusals'
 import { encodeReply, Push, type RespVersion } from '../protocol/reply'
 import { mayMatch, mayReceive, maySubscribe } from './channel-access'
-import { checkChannel, isAboutKeys, KEYSPACE } from './keyspace-events'
+import { checkChannel, isAboutKeys } from './keyspace-events'
 import { type Message, messageOf } from './unread-messages'
 
 /** A client that can subscribe. */
@@ -51,7 +52,7 @@ export const NAMES_PER_TURN = 2_048
 /** V8 hashes longer strings by their length alone, so a map would compare each with all others. */
 const SUBSCRIBED_BYTES_MAX = 16_383
 /** Long enough for the notifications of any key. */
-const CHANNEL_BYTES_MAX = KEYSPACE.length + KEY_BYTES_MAX
+const CHANNEL_BYTES_MAX = '__keyspace@0__:'.length + KEY_BYTES_MAX
 /**
  * The limit for the `Glob.searchSteps` of all patterns. Matching the longest channel then takes
  * about as long as a script may run.
@@ -86,6 +87,7 @@ export class Channels {
     private readonly timers: Pick<Timers, 'soon'>,
     private readonly onUnwatched: () => void,
     private readonly areEventsAskedFor: () => boolean,
+    private readonly keyspace: ClientKeyspace,
   ) {}
 
   /** Whether no client has subscribed to anything. */
@@ -145,8 +147,12 @@ export class Channels {
   areAllowed({ login: { permissions }, subscribed }: Subscriber): boolean {
     const { channels = [], patterns = [] } = subscribed ?? {}
     return (
-      [...channels].every((name) => maySubscribe(permissions, Buffer.from(name, 'latin1'))) &&
-      [...patterns].every((name) => mayMatch(permissions, this.patterns.get(name)!.glob.prefix))
+      [...channels].every((name) =>
+        maySubscribe(permissions, Buffer.from(name, 'latin1'), this.keyspace),
+      ) &&
+      [...patterns].every((name) =>
+        mayMatch(permissions, this.patterns.get(name)!.glob.prefix, this.keyspace),
+      )
     )
   }
 
@@ -156,7 +162,8 @@ export class Channels {
       const encoded: Partial<Record<RespVersion, Message>> = {}
       let count = 0
       for (const { client } of subscribers) {
-        if (!client || !mayReceive(client.login.permissions, channel, message)) continue
+        if (!client || !mayReceive(client.login.permissions, channel, message, this.keyspace))
+          continue
         const { version } = client
         encoded[version] ??= messageOf(encodeReply(push, version))
         client.deliver(encoded[version])
@@ -200,7 +207,7 @@ export class Channels {
 
   private addChannel(own: Subscriptions, name: string, bytes: Buffer): void {
     checkChannelSize(bytes, SUBSCRIBED_BYTES_MAX)
-    checkChannel(name)
+    checkChannel(bytes, this.keyspace)
     own.account.take(subscriptionBytes(name), 'subscribe to fewer channels, or use a pattern')
     this.byName.set(name, (this.byName.get(name) ?? new Set()).add(own))
   }

@@ -6,21 +6,43 @@ import {
   DataType,
   ITEMS_TYPE_AT,
   isTombstone,
+  keyspaceIdOfKey,
+  keyspaceNumber,
   ValueKind,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 import type { ExpiryFeed } from '../../../replication/watch/expiry-feed'
-import type { WatchEvent, Watcher } from '../../../replication/watch/watcher'
+import type { WatchEvent } from '../../../replication/watch/watcher'
 import type { Watches } from '../../../replication/watch/watches'
+import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import { ownRefusal } from '../protocol/refusals'
+import { ChangeFollower } from './change-follower'
 
 /** The prefix of all channels for changes of keys. */
 export const EVENT_CHANNELS = '__key'
-export const KEYSPACE = '__keyspace@0__:'
-export const KEYEVENT = '__keyevent@0__:'
+/** The longest beginning of such a channel. */
+const EVENT_CHANNEL_BYTES_MAX = '__keyspace@63__:'.length
+const EVENT_CHANNEL = /^__key(space|event)@(0|[1-9]\d?)__:/
 /** The events that are reported for a change, whichever command has made it. */
 const EVENTS: readonly string[] = ['set', 'del', 'expired']
-const RETRY_MS = 500
-const NO_BYTES = Buffer.alloc(0)
+/** Stands for the keyspace of a pattern that names no number. */
+const ANY_KEYSPACE = 'any'
+
+/** The beginning of a channel of notifications, such as `__keyspace@1__:`. */
+export interface EventChannel {
+  /** Whether a key follows, and messages are events. Otherwise it is the other way round. */
+  readonly hasKey: boolean
+  /** The number of the keyspace. */
+  readonly number: number
+  readonly bytes: number
+}
+
+/** @returns undefined for other channels, and for patterns with a wildcard in this part. */
+export function eventChannelOf(name: Buffer): EventChannel | undefined {
+  const found = EVENT_CHANNEL.exec(name.toString('latin1', 0, EVENT_CHANNEL_BYTES_MAX))
+  if (found === null) return undefined
+  return { hasKey: found[1] === 'space', number: Number(found[2]), bytes: found[0].length }
+}
 
 /**
  * Whether a channel or a pattern is about changes of keys.
@@ -37,25 +59,29 @@ export function isAboutKeys(name: string, isAskedFor = false): boolean {
  * @throws ReplyError for events that are never sent: otherwise a client would wait for them in
  *   vain.
  */
-export function checkChannel(name: string): void {
-  if (!name.startsWith(KEYEVENT) || EVENTS.includes(name.slice(KEYEVENT.length))) return
+export function checkChannel(channel: Buffer, keyspace: ClientKeyspace): void {
+  const found = eventChannelOf(channel)
+  if (found === undefined || found.hasKey || keyspace.at(found.number) === undefined) return
+  const name = channel.toString('latin1')
+  if (EVENTS.includes(name.slice(found.bytes))) return
   throw ownRefusal(`${name} never has messages: the events of keys are "set", "del" and "expired"`)
 }
 
 /**
- * Keyspace notifications. While this node has subscribers, it follows all changes of keys in the
- * cluster. A change is reported as `set` or `del`, whichever command has made it, and a key that
+ * Keyspace notifications. While this node has subscribers, it follows all changes in the
+ * keyspaces that they have named. A change is reported as `set` or `del`, whichever command has made it, and a key that
  * expires as `expired`.
  */
 export class KeyspaceEvents {
-  private watcher: Watcher | undefined
+  /** By the id of the keyspace. */
+  private readonly followers = new Map<number, ChangeFollower>()
+  /** The numbers of the keyspaces that clients have asked for since the first subscribed. */
+  private readonly numbers = new Set<number | typeof ANY_KEYSPACE>()
   private expiries: ExpiryFeed | undefined
-  private beginning: Promise<void> | undefined
-  private isWanted = false
 
   constructor(
     private readonly publish: (channel: Buffer, message: Buffer) => void,
-    private readonly watches: () => Watches,
+    private readonly node: { readonly watches: Watches; readonly keyspace: ClientKeyspace },
     private readonly timers: Timers,
     private readonly repeatedLines: RepeatedLines,
     /** Returns the value of `notify-keyspace-events`, which selects the changes to report. */
@@ -64,65 +90,51 @@ export class KeyspaceEvents {
 
   /**
    * Resolves when all changes that begin from now on will be reported.
+   * @param names Channels or patterns that are about keys.
    * @throws CassioError if this node cannot follow changes.
    */
-  begin(): Promise<void> {
-    this.isWanted = true
-    this.beginning ??= this.open()
-    return this.beginning
+  async begin(names: readonly Buffer[]): Promise<void> {
+    for (const name of names) this.numbers.add(eventChannelOf(name)?.number ?? ANY_KEYSPACE)
+    this.expiries ??= this.node.watches.followExpiries((key) => {
+      if (this.followers.has(keyspaceIdOfKey(key))) this.publishEvent('expired', 'x', key)
+    })
+    this.adjustFollowers()
+    const begun = [...this.followers.values()].map((follower) => follower.begin())
+    await Promise.all([this.expiries.started, ...begun])
+  }
+
+  /** Call it when the map has changed, because keyspaces may have been created or dropped. */
+  onView(): void {
+    if (this.numbers.size > 0) for (const added of this.adjustFollowers()) added.keepTrying()
   }
 
   /** Called when the last subscriber has left. */
   end(): void {
-    this.isWanted = false
-    this.beginning = undefined
-    const { watcher } = this
-    this.watcher = undefined
-    watcher?.close()
+    this.numbers.clear()
+    this.adjustFollowers()
     this.expiries?.close()
     this.expiries = undefined
   }
 
-  private async open(): Promise<void> {
-    try {
-      this.expiries ??= this.watches().followExpiries((key) =>
-        this.publishEvent('expired', 'x', key),
-      )
-      const { started } = this.expiries
-      const watcher = await this.watches().open({ prefix: NO_BYTES }, undefined, false)
-      await started
-      // While the watch was opening, the last subscriber may have left, and another one may have
-      // come.
-      if (this.isWanted && this.watcher === undefined) this.follow(watcher)
-      else watcher.close()
-    } catch (error) {
-      this.beginning = undefined
-      throw error
+  /** Keeps a follower for each keyspace that is asked for. @returns those that are new. */
+  private adjustFollowers(): readonly ChangeFollower[] {
+    const { followers, numbers, node, timers, repeatedLines } = this
+    const asked = node.keyspace
+      .all()
+      .filter(({ number }) => numbers.has(number) || numbers.has(ANY_KEYSPACE))
+    for (const [id, follower] of followers) {
+      if (asked.some((each) => each.id === id)) continue
+      followers.delete(id)
+      follower.close()
     }
-  }
-
-  private follow(watcher: Watcher): void {
-    this.watcher = watcher
-    watcher.whenReady(() => {
-      if (this.watcher !== watcher) return
-      try {
-        for (const event of watcher.take().events) this.announce(event)
-        // A message may have disconnected the last subscriber.
-        if (this.watcher === watcher) this.follow(watcher)
-      } catch (error) {
-        // Changes during the interruption are not reported. Redis does not guarantee the delivery
-        // of messages either.
-        const reason = (error as Error).message
-        this.repeatedLines.warn('keyspace notifications are interrupted', { reason })
-        this.watcher = undefined
-        this.timers.after(RETRY_MS, () => this.reopen())
-      }
+    const added = asked.filter(({ id }) => !followers.has(id))
+    return added.map(({ id, prefix }) => {
+      const open = () => node.watches.open({ prefix }, undefined, false)
+      const announce = (event: WatchEvent) => this.announce(event)
+      const follower = new ChangeFollower({ open, announce, timers, repeatedLines })
+      followers.set(id, follower)
+      return follower
     })
-  }
-
-  private reopen(): void {
-    if (!this.isWanted || this.watcher !== undefined) return
-    this.open().catch(() => this.timers.after(RETRY_MS, () => this.reopen()))
   }
 
   private announce(event: WatchEvent): void {
@@ -137,13 +149,19 @@ export class KeyspaceEvents {
       )
   }
 
-  private publishEvent(eventName: string, letter: string, key: Buffer): void {
+  private publishEvent(eventName: string, letter: string, wholeKey: Buffer): void {
     const events = this.wanted()
     if (!includesEvent(events, letter)) return
+    const key = withoutKeyspace(wholeKey)
+    const number = keyspaceNumber(keyspaceIdOfKey(wholeKey))
     if (includesEvent(events, 'K')) {
-      this.publish(Buffer.concat([Buffer.from(KEYSPACE), key]), Buffer.from(eventName))
+      this.publish(
+        Buffer.concat([Buffer.from(`__keyspace@${number}__:`), key]),
+        Buffer.from(eventName),
+      )
     }
-    if (includesEvent(events, 'E')) this.publish(Buffer.from(`${KEYEVENT}${eventName}`), key)
+    if (includesEvent(events, 'E'))
+      this.publish(Buffer.from(`__keyevent@${number}__:${eventName}`), key)
   }
 }
 

@@ -37,9 +37,12 @@ export class RemoteSubscribers {
     this.quiet = new QuietNodes(ports)
   }
 
-  /** @returns how many clients of the nodes that answer in time have received the message. */
-  async publish(channel: Buffer, message: Buffer): Promise<number> {
-    const counts = await this.ask('publish', { channel, message })
+  /**
+   * @param isLocal Whether the answers of other datacenters are left out.
+   * @returns how many clients of the nodes that answer in time have received the message.
+   */
+  async publish(channel: Buffer, message: Buffer, isLocal = false): Promise<number> {
+    const counts = await this.ask('publish', { channel, message }, isLocal)
     return counts.reduce<number>((sum, count) => sum + Number(count), 0)
   }
 
@@ -99,11 +102,16 @@ export class RemoteSubscribers {
    * Calls the nodes that may have subscribers. The calls to one node keep their order.
    * @returns the results that come in time, without the promises.
    */
-  private async ask(method: ControlMethod, params: unknown): Promise<readonly unknown[]> {
+  private async ask(
+    method: ControlMethod,
+    params: unknown,
+    isLocal = false,
+  ): Promise<readonly unknown[]> {
     const quiet = this.quiet.current()
     const isAsked = (peer: PeerLink | undefined): peer is PeerLink =>
       peer?.isUsable === true && peer.isSerial === true && !quiet.has(peer.nodeId!)
-    const peers = this.ports.view()?.peers.filter(isAsked) ?? []
+    const view = this.ports.view()
+    const peers = view?.peers.filter(isAsked) ?? []
     if (peers.length === 0) return []
     const askedMs = this.ports.nowMs()
     const ask = async (peer: PeerLink): Promise<unknown[]> => {
@@ -113,7 +121,14 @@ export class RemoteSubscribers {
       this.quiet.onPromise(nodeId!, askedMs)
       return []
     }
-    const ended = await Promise.allSettled(peers.map(ask))
+    const ended = await Promise.allSettled(
+      peers.map((peer) => {
+        const answer = ask(peer)
+        if (!isLocal || !view!.isRemote(view!.seatOf(peer.nodeId!))) return answer
+        answer.catch(() => {})
+        return []
+      }),
+    )
     return ended.flatMap((end) => (end.status === 'fulfilled' ? end.value : []))
   }
 }

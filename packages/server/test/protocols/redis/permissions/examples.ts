@@ -6,6 +6,7 @@ export const ON_KEYS: readonly (readonly string[])[] = `
   exists $s $h; touch $s $h; type $s; ttl $s; pttl $s; expiretime $s; pexpiretime $s; watch $s $h
   cassio.explain $s; cassio.where $s; del $s $h; unlink $s $h; expire $s 900; pexpire $s 900000
   expireat $s 9000000000; pexpireat $s 9000000000000; persist $s; rename $s $s2; renamenx $s $s2
+  move $s 0
   copy $s $s2 REPLACE; sort $l ALPHA; sort $l ALPHA STORE $l2; sort_ro $l ALPHA
   sort $l BY $s* ALPHA; sort_ro $l ALPHA GET $s*; sort $l ALPHA GET # GET $h*->f STORE $l2
   memory usage $s; object encoding $s; object freq $s; object idletime $s; object refcount $s

@@ -2,6 +2,7 @@ import { type RepeatedLines, Simulation } from '@cassiopeia/env'
 import { KeyspaceEvents } from '../../../../src/protocols/redis/pubsub/keyspace-events'
 import { Backlogs, Watcher } from '../../../../src/replication/watch/watcher'
 import type { Watches } from '../../../../src/replication/watch/watches'
+import { ClientKeyspace } from '../../../../src/services/keys/client-keyspace'
 
 describe('resp: keyspace events', () => {
   test('resp: the last subscriber leaves and another joins while the watch starts: events come once', async () => {
@@ -19,16 +20,17 @@ describe('resp: keyspace events', () => {
         return watcher
       },
     } as unknown as Watches
+    const names = [Buffer.from('__keyevent@0__:set')]
     const lines = {} as RepeatedLines
     const events = new KeyspaceEvents(
       () => {},
-      () => watches,
+      { watches, keyspace: new ClientKeyspace({ map: () => undefined, defaultLevel: 'QUORUM' }) },
       timers,
       lines,
     )
-    void events.begin()
+    void events.begin(names)
     events.end()
-    await simulation.run(events.begin())
+    await simulation.run(events.begin(names))
     await simulation.advance(1_000)
     expect(open.size).toBe(1)
     events.end()

@@ -1,0 +1,75 @@
+import type { RepeatedLines, Timers } from '@cassiopeia/env'
+import type { WatchEvent, Watcher } from '../../../replication/watch/watcher'
+
+const RETRY_MS = 500
+
+export interface ChangeFollowerPorts {
+  /** Opens the watch of all keys of one keyspace. */
+  open(): Promise<Watcher>
+  announce(event: WatchEvent): void
+  readonly timers: Timers
+  readonly repeatedLines: RepeatedLines
+}
+
+/** Follows the changes of one keyspace for notifications, and begins again after failures. */
+export class ChangeFollower {
+  private watcher: Watcher | undefined
+  private beginning: Promise<void> | undefined
+  private closed = false
+
+  constructor(private readonly ports: ChangeFollowerPorts) {}
+
+  /**
+   * Resolves when all changes that begin from now on will be reported.
+   * @throws CassioError if this node cannot follow changes.
+   */
+  begin(): Promise<void> {
+    this.beginning ??= this.open().catch((error: unknown) => {
+      this.beginning = undefined
+      throw error
+    })
+    return this.beginning
+  }
+
+  /** Like `begin`, but tries until it succeeds or is closed. */
+  keepTrying(): void {
+    if (this.closed) return
+    this.begin().catch(() => this.ports.timers.after(RETRY_MS, () => this.keepTrying()))
+  }
+
+  /** Idempotent. */
+  close(): void {
+    this.closed = true
+    const { watcher } = this
+    this.watcher = undefined
+    watcher?.close()
+  }
+
+  private async open(): Promise<void> {
+    const watcher = await this.ports.open()
+    // The last subscriber may have left while the watch was opening.
+    if (this.closed) watcher.close()
+    else this.follow(watcher)
+  }
+
+  private follow(watcher: Watcher): void {
+    const { announce, repeatedLines, timers } = this.ports
+    this.watcher = watcher
+    watcher.whenReady(() => {
+      if (this.closed) return
+      try {
+        for (const event of watcher.take().events) announce(event)
+        // A message may have disconnected the last subscriber.
+        if (!this.closed) this.follow(watcher)
+      } catch (error) {
+        // Changes during the interruption are not reported. Redis does not guarantee the delivery
+        // of messages either.
+        const reason = (error as Error).message
+        repeatedLines.warn('keyspace notifications are interrupted', { reason })
+        this.watcher = undefined
+        this.beginning = undefined
+        timers.after(RETRY_MS, () => this.keepTrying())
+      }
+    })
+  }
+}

@@ -1,0 +1,103 @@
+import {
+  checkNotColocated,
+  copyBytes,
+  KEYSPACE_PREFIX_BYTES,
+  keyspaceIdOfKey,
+  keyspacePrefix,
+} from '@cassiopeia/protocol'
+import type { ClientKeyspace } from '../../services/keys/client-keyspace'
+import type { CommandSpec } from './command'
+import { isKeyAt, keysOf } from './multi-key-command'
+import type { Request } from './protocol/plain-request'
+
+/**
+ * Puts a client's requests into its keyspace. The keys among a request's words get the keyspace's
+ * 18 bytes here, before the request is checked, queued, run or forwarded. Commands therefore know
+ * only whole keys, and one that shows a key to its client calls `withoutKeyspace`. Pure.
+ */
+
+/** The first byte of all keys that the cluster reserves. */
+const RESERVED = 0xff
+
+/**
+ * Returns a command's arguments with whole keys. Every request of a client or a script comes here
+ * once, except for those of `KeyRequests`.
+ * @throws CassioError CASSIO_INVALID if the request names a colocated key or spells out the bytes
+ *   of a keyspace, whatever its user; CASSIO_NO_KEYSPACE if it has keys in a dropped keyspace.
+ */
+export function withWholeKeys(
+  keyspace: ClientKeyspace,
+  spec: CommandSpec,
+  args: Buffer[],
+): Buffer[] {
+  if (keyspace.id === 0) checkKeyNames(keyspace, spec, args)
+  const whole = keyspace.id === 0 ? args : prefixed(keyspace, spec, args)
+  return spec.withKeyspace === undefined ? whole : spec.withKeyspace(keyspace, whole)
+}
+
+function checkKeyNames(keyspace: ClientKeyspace, spec: CommandSpec, args: readonly Buffer[]): void {
+  // Finding the keys costs more than looking at the first two bytes of every argument.
+  if (!args.some((arg) => arg[0] === RESERVED && arg[1] === 0)) return
+  for (const key of spec.subcommands === undefined ? keysOf(spec, args) : args) {
+    checkNotColocated(key)
+    keyspace.wholeKey(key)
+  }
+}
+
+function prefixed(keyspace: ClientKeyspace, spec: CommandSpec, args: Buffer[]): Buffer[] {
+  // Keys are recognised by identity, and a script may pass one buffer as both key and value.
+  const words = spec.keysIn === undefined ? args : args.map((arg) => arg.subarray())
+  const isKey = keyTest(spec, words)
+  return words.map((word, index) => {
+    if (!isKey(word, index)) return word
+    keyspace.check()
+    return keyspace.wholeKey(word)
+  })
+}
+
+function keyTest(
+  { keys, keysIn }: CommandSpec,
+  words: readonly Buffer[],
+): (word: Buffer, index: number) => boolean {
+  if (keysIn === undefined) return (_, index) => isKeyAt(keys, index, words.length)
+  try {
+    const found = new Set(keysIn(words))
+    return (word) => found.has(word)
+  } catch {
+    // The command refuses these arguments too, before it touches a key, and with Redis' own text.
+    return () => false
+  }
+}
+
+/** Returns the 18 bytes with which a whole key begins; no bytes for a key of keyspace 0. */
+export function prefixOf(key: Buffer): Buffer {
+  return keyspacePrefix(keyspaceIdOfKey(key))
+}
+
+/**
+ * Returns a copy of a plain request whose keys are whole.
+ * @param step The keys are the word 1, and from there on each word with this distance.
+ * @returns undefined if a key is empty.
+ */
+export function wholeRequest(prefix: Buffer, request: Request, step: number): Request | undefined {
+  const { count } = request
+  const keys = Math.ceil((count - 1) / step)
+  const bytes = request.ends[count - 1]! - request.starts[0]! + keys * KEYSPACE_PREFIX_BYTES
+  const source = Buffer.allocUnsafe(bytes)
+  const starts: number[] = []
+  const ends: number[] = []
+  let at = 0
+  for (let i = 0; i < count; i += 1) {
+    const [from, to] = [request.starts[i]!, request.ends[i]!]
+    starts.push(at)
+    if (i > 0 && (i - 1) % step === 0) {
+      if (from === to) return undefined
+      source.set(prefix, at)
+      at += prefix.length
+    }
+    copyBytes(request.source, from, to, source, at)
+    at += to - from
+    ends.push(at)
+  }
+  return { source, starts, ends, count }
+}

@@ -1,0 +1,133 @@
+import {
+  CassioError,
+  type ClusterMap,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  DEFAULT_KEYSPACE,
+  isKeyspaceKey,
+  type Keyspace,
+  keyspaceByName,
+  keyspaceIdOfKey,
+  keyspaceNumber,
+  keyspacePrefix,
+} from '@cassiopeia/protocol'
+
+export interface KeyspacePorts {
+  /** Undefined until the cluster has formed. */
+  map(): ClusterMap | undefined
+  /** The level of requests for which neither the client nor the keyspace names one. */
+  readonly defaultLevel: ConsistencyLevel
+}
+
+/**
+ * The keyspace in which a client of Redis or HTTP works. These clients never see a keyspace's 18
+ * bytes, and all code below the two protocols sees only whole keys, which begin with them.
+ *
+ * It is known by its id. Once it is dropped it refuses all keys, even if a new keyspace has taken
+ * its name or number.
+ */
+export class ClientKeyspace {
+  /** The bytes with which its whole keys begin. Empty for keyspace 0. */
+  readonly prefix: Buffer
+  private checkedMap: ClusterMap | undefined
+  private listed: Keyspace | undefined
+
+  constructor(
+    private readonly ports: KeyspacePorts,
+    readonly id: number = 0,
+    readonly name: string = DEFAULT_KEYSPACE,
+  ) {
+    this.prefix = keyspacePrefix(id)
+  }
+
+  get number(): number {
+    return keyspaceNumber(this.id)
+  }
+
+  get isDropped(): boolean {
+    return this.id !== 0 && this.settings === undefined
+  }
+
+  /** The level of requests that name none. */
+  get level(): ConsistencyCode {
+    return ConsistencyLevel[this.settings?.level ?? this.ports.defaultLevel]
+  }
+
+  /** The present settings; undefined for keyspace 0, and once the keyspace is dropped. */
+  get settings(): Keyspace | undefined {
+    if (this.id === 0) return undefined
+    const map = this.ports.map()
+    if (map !== this.checkedMap) {
+      this.checkedMap = map
+      this.listed = this.others().find(({ id }) => id === this.id)
+    }
+    return this.listed
+  }
+
+  /** Returns all keyspaces of the cluster that are not dropped, by their numbers. */
+  all(): readonly ClientKeyspace[] {
+    const others = this.others().map(({ id, name }) => new ClientKeyspace(this.ports, id, name))
+    return [new ClientKeyspace(this.ports), ...others.sort((a, b) => a.number - b.number)]
+  }
+
+  /** Returns the keyspace with a number; undefined if there is none, or if it is dropped. */
+  at(number: number): ClientKeyspace | undefined {
+    if (number === this.number && !this.isDropped) return this
+    if (number === 0) return new ClientKeyspace(this.ports)
+    const found = this.others().find(({ id }) => keyspaceNumber(id) === number)
+    return found && new ClientKeyspace(this.ports, found.id, found.name)
+  }
+
+  /** Returns the keyspace of a whole key. @throws CassioError CASSIO_NO_KEYSPACE. */
+  of(key: Buffer): ClientKeyspace {
+    if (!isKeyspaceKey(key)) return this.at(0)!
+    const id = keyspaceIdOfKey(key)
+    const found = this.at(keyspaceNumber(id))
+    if (found?.id === id) return found
+    throw new CassioError('CASSIO_NO_KEYSPACE', `the keyspace was dropped; ${this.describeAll()}`)
+  }
+
+  /** Returns the keyspace with a name. @throws CassioError CASSIO_NO_KEYSPACE. */
+  named(name: string): ClientKeyspace {
+    return new ClientKeyspace(this.ports, keyspaceByName(this.ports.map() ?? {}, name)?.id, name)
+  }
+
+  /** @throws CassioError CASSIO_NO_KEYSPACE if the keyspace is dropped. */
+  check(): void {
+    if (!this.isDropped) return
+    const message = `the keyspace "${this.name}" was dropped; ${this.describeAll()}`
+    throw new CassioError('CASSIO_NO_KEYSPACE', message)
+  }
+
+  /** Lists the keyspaces, for an error. */
+  describeAll(): string {
+    const names = this.all().map(({ number, name }) => `${number} (${name})`)
+    return `the keyspaces are ${names.join(', ')}`
+  }
+
+  /**
+   * Returns the whole form of a client's key. The empty key stays empty, so that it is refused as
+   * in keyspace 0.
+   * @throws as `wholePrefix`.
+   */
+  wholeKey(key: Buffer): Buffer {
+    return key.length === 0 ? key : this.wholePrefix(key)
+  }
+
+  /**
+   * Returns the whole form of a prefix or a bound.
+   * @throws CassioError CASSIO_INVALID if a client in keyspace 0 has sent a keyspace's bytes.
+   */
+  wholePrefix(bytes: Buffer): Buffer {
+    if (this.id !== 0) return Buffer.concat([this.prefix, bytes])
+    if (!isKeyspaceKey(bytes)) return bytes
+    const message = 'keys that begin with the bytes FF 00 and "cassiopeia-k" belong to keyspaces'
+    throw new CassioError('CASSIO_INVALID', message, {
+      advice: 'Choose the keyspace by its name, and leave these bytes out.',
+    })
+  }
+
+  private others(): readonly Keyspace[] {
+    return this.ports.map()?.keyspaces?.filter(({ isDropped }) => isDropped !== true) ?? []
+  }
+}
