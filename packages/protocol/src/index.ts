@@ -24,7 +24,7 @@ export type {
   UsersAnswer,
   Whoami,
 } from './access/access-calls'
-export { EDIT_ID_BYTES, type EditId } from './access/access-calls'
+export { EDIT_ID_BYTES, type EditId, grantRule } from './access/access-calls'
 export { isInCidr, parseCidr } from './access/cidr'
 export {
   CATEGORIES,
@@ -33,6 +33,7 @@ export {
   GRANT_KINDS,
   type Grant,
   type GrantKind,
+  isKeyGrant,
   isPrivilege,
   isUserLimit,
   isUserName,
@@ -68,7 +69,13 @@ export {
   passwordSalt,
   SCRYPT_COST,
 } from './access/password'
-export { type Ability, type PermissionList, Permissions } from './access/permissions'
+export {
+  type Ability,
+  EVERY_KEYSPACE,
+  type KeyspacePermissions,
+  type PermissionList,
+  Permissions,
+} from './access/permissions'
 export { beginsWith, PrefixSet } from './access/prefix-set'
 export { whitespaceDifference, whitespaceIn } from './access/secret-whitespace'
 export {

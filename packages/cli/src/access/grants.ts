@@ -1,4 +1,11 @@
-import { GRANT_KINDS, type Grant, isPrivilege, type UserInfo } from '@cassiopeia/protocol'
+import {
+  DEFAULT_KEYSPACE,
+  GRANT_KINDS,
+  type Grant,
+  isKeyGrant,
+  isPrivilege,
+  type UserInfo,
+} from '@cassiopeia/protocol'
 import { renderGrant, renderGrants, renderWhoami, userToJson, whoamiToJson } from '../output/access'
 import { renderValue } from '../output/value'
 import { invalid, type VerbCall, type VerbOutcome } from '../verbs/verb'
@@ -54,11 +61,14 @@ function parseGrant({ input }: VerbCall): { name: UserInfo['name']; grant: Grant
   if (!isPrivilege(kind) && prefix === undefined) {
     throw invalid(`${kind} needs a PREFIX, such as orders/; '' covers everything`)
   }
-  return { name: String(name), grant: { kind, prefix: Buffer.from(prefix ?? '') } }
+  const keyspace = input.text('keyspace') ?? DEFAULT_KEYSPACE
+  const place = keyspace === DEFAULT_KEYSPACE ? {} : { keyspace }
+  if (!isKeyGrant(kind) && 'keyspace' in place) throw invalid(`${kind} belongs to no keyspace`)
+  return { name: String(name), grant: { kind, prefix: Buffer.from(prefix ?? ''), ...place } }
 }
 
 function isSame(a: Grant, b: Grant): boolean {
-  return a.kind === b.kind && a.prefix.equals(b.prefix)
+  return a.kind === b.kind && a.keyspace === b.keyspace && a.prefix.equals(b.prefix)
 }
 
 /** Whether `wide` allows everything that `narrow` does. */
@@ -68,5 +78,6 @@ function covers(wide: Grant, narrow: Grant): boolean {
     (wide.kind === 'write' && (narrow.kind === 'read' || narrow.kind === 'write-only')) ||
     (wide.kind === 'members' && narrow.kind === 'metrics') ||
     (wide.kind === 'backup' && (narrow.kind === 'metrics' || narrow.kind === 'read'))
-  return hasKind && wide.prefix.equals(narrow.prefix.subarray(0, wide.prefix.length))
+  const hasKeyspace = wide.keyspace === narrow.keyspace || wide.kind === 'backup'
+  return hasKind && hasKeyspace && wide.prefix.equals(narrow.prefix.subarray(0, wide.prefix.length))
 }

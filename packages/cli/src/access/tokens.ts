@@ -10,7 +10,7 @@ const LIFE_MS_MIN = 1_000
 /** A clock that is behind by less than this is not worth a warning. */
 const CLOCK_SLACK_MS = 5_000
 /** The options that restrict a token. */
-const LIMITS = Object.freeze(['expires', 'read-only', 'prefix', 'from', 'certificate'])
+const LIMITS = Object.freeze(['expires', 'read-only', 'prefix', 'keyspace', 'from', 'certificate'])
 
 /** `token [ACTION] [TOKEN]`, for the tokens of users. */
 export function runTokenVerb(call: VerbCall): Promise<VerbOutcome> {
@@ -92,6 +92,7 @@ function limitsOf({ input }: VerbCall): TokenLimits {
   return {
     readOnly: input.flag('read-only'),
     prefix,
+    keyspace: input.text('keyspace'),
     from: input.text('from'),
     // openssl prints "sha256 Fingerprint=AB:CD:…".
     certificate: input.text('certificate')?.replace(/^.*=/, ''),

@@ -52,8 +52,9 @@ export function renderGrants(grants: readonly Grant[]): string {
 }
 
 /** Returns the words that follow `grant NAME`. */
-export function renderGrant({ kind, prefix }: Grant): string {
-  return isPrivilege(kind) ? kind : `${kind} ${renderPrefix(prefix)}`
+export function renderGrant({ kind, prefix, keyspace }: Grant): string {
+  if (isPrivilege(kind)) return kind
+  return `${kind} ${renderPrefix(prefix)}${keyspace ? ` --keyspace ${keyspace}` : ''}`
 }
 
 function renderPrefix(prefix: Buffer): string {
@@ -65,8 +66,10 @@ function renderPrefix(prefix: Buffer): string {
 }
 
 export function userToJson(user: UserInfo) {
-  const grants = user.grants.map(({ kind, prefix }) => {
-    return isPrivilege(kind) ? { kind } : { kind, prefix: prefixToJson(prefix) }
+  const grants = user.grants.map(({ kind, prefix, keyspace }) => {
+    return isPrivilege(kind)
+      ? { kind }
+      : { kind, prefix: prefixToJson(prefix), ...(keyspace && { keyspace }) }
   })
   return { ...user, grants }
 }
@@ -85,6 +88,12 @@ export function renderWhoami(whoami: Whoami): string {
   const prefixes = (['read', 'write', 'subscribe', 'publish'] as const).flatMap((kind) => {
     return whoami[kind].map((prefix) => `${kind} ${renderPrefix(prefix)}`)
   })
+  for (const keyspace of whoami.keyspaces ?? []) {
+    const place = keyspace.name === '*' ? 'all keyspaces' : keyspace.name
+    for (const kind of ['read', 'write'] as const) {
+      prefixes.push(...keyspace[kind].map((each) => `${kind} ${renderPrefix(each)} in ${place}`))
+    }
+  }
   const token = tokenId === undefined ? '' : ` ${tokenId}, until ${formatTime(expiresAtMs!)}`
   return renderFields([
     ['user', user],
@@ -100,6 +109,11 @@ export function whoamiToJson(whoami: Whoami): unknown {
     write: whoami.write.map(prefixToJson),
     subscribe: whoami.subscribe.map(prefixToJson),
     publish: whoami.publish.map(prefixToJson),
+    keyspaces: whoami.keyspaces?.map(({ name, read, write }) => ({
+      name,
+      read: read.map(prefixToJson),
+      write: write.map(prefixToJson),
+    })),
   }
 }
 
@@ -115,7 +129,8 @@ export function renderToken(token: TokenInfo, nowMs: number): string {
   ])
 }
 
-function renderLimit({ prefix, expiresAtMs, from, certificate }: TokenLimits): string {
+function renderLimit({ prefix, keyspace, expiresAtMs, from, certificate }: TokenLimits): string {
+  if (keyspace !== undefined) return `keyspace ${keyspace}`
   if (prefix !== undefined) return `prefix ${renderPrefix(Buffer.from(prefix))}`
   if (expiresAtMs !== undefined) return `until ${formatTime(expiresAtMs)}`
   if (from !== undefined) return `from ${from}`
@@ -138,8 +153,8 @@ export function tokenToJson({ id, user, issuedMs, expiresAtMs, limits }: TokenIn
 export function renderRefusals(refusals: readonly AuditEntry[], style: Style): string {
   if (refusals.length === 0) return 'no request or login was refused since the nodes started'
   const rows = refusals.map((entry) => {
-    const { atMs, count, user, remote, protocol, event, what, need, key } = entry
-    const target = key === undefined ? '' : ` for "${key}"`
+    const { atMs, count, user, remote, protocol, event, what, need, key, keyspace } = entry
+    const target = key === undefined ? '' : ` for "${key}"${keyspace ? ` in ${keyspace}` : ''}`
     const lack = need === undefined ? `reached its ${what}` : `${what} needs ${need}${target}`
     const reason = entry.reason ?? (event === 'login' ? `login by ${what} failed` : lack)
     const cells = [formatTime(atMs), String(count), user || '-', remote, protocol, reason]

@@ -86,12 +86,21 @@ const GRANT_OPERANDS: readonly Operand[] = Object.freeze([
   { name: 'PREFIX', optional: true },
 ])
 
+const GRANT_OPTIONS: Verb['options'] = Object.freeze([
+  { name: 'keyspace', value: 'NAME', summary: 'the keyspace of the keys, if not the default one' },
+])
+
 export const grant: Verb = {
   name: 'grant',
   summary: 'give a user a permission',
   operands: GRANT_OPERANDS,
-  options: [],
-  examples: ['grant ryan write orders/', "grant audit read ''", 'grant grafana metrics'],
+  options: GRANT_OPTIONS,
+  examples: [
+    'grant ryan write orders/',
+    'grant ryan write carts/ --keyspace shop',
+    "grant audit read ''",
+    'grant grafana metrics',
+  ],
   notes:
     'read, write and write-only cover the keys with PREFIX, and channels the Redis channels with ' +
     "it; '' covers all. write includes reading. files, metrics, members, users and " +
@@ -105,7 +114,7 @@ export const revoke: Verb = {
   name: 'revoke',
   summary: 'take a permission from a user',
   operands: GRANT_OPERANDS,
-  options: [],
+  options: GRANT_OPTIONS,
   examples: ['revoke ryan write orders/', 'revoke grafana metrics'],
   notes:
     'Removes the grant with exactly this KIND and PREFIX, also for open connections. If the user ' +
@@ -132,6 +141,7 @@ export const token: Verb = {
       isData: true,
       summary: 'allow only keys and channels with this prefix',
     },
+    { name: 'keyspace', value: 'NAME', summary: 'allow only keys of this keyspace, and channels' },
     { name: 'from', value: 'CIDR', summary: 'allow only these addresses, such as 10.0.0.0/8' },
     {
       name: 'certificate',

@@ -9,6 +9,8 @@ import {
   GRANT_KINDS,
   type Grant,
   type GrantKind,
+  grantRule,
+  isKeyGrant,
   isPrivilege,
   isTokenId,
   isUserLimit,
@@ -34,6 +36,8 @@ export interface GrantRequest {
   readonly kind: GrantKind
   /** Required for 'read', 'write', 'write-only' and 'channels'. '' covers everything. */
   readonly prefix?: Key | undefined
+  /** For 'read', 'write' and 'write-only': the keyspace of the keys. Default: 'default'. */
+  readonly keyspace?: string | undefined
 }
 
 /** The options that `addUser` and `setPassword` share. */
@@ -99,7 +103,7 @@ const USER_NAMES: ReadonlySet<string> = new Set([
   'limits',
 ])
 const TOKEN_NAMES: ReadonlySet<string> = new Set([...OptionNames.call, 'user', 'ttlMs'])
-const GRANT_NAMES: ReadonlySet<string> = new Set(['kind', 'prefix'])
+const GRANT_NAMES: ReadonlySet<string> = new Set(['kind', 'prefix', 'keyspace'])
 
 /**
  * Users, their permissions and their tokens: `client.access`.
@@ -144,7 +148,7 @@ export class ClientAccess {
     const { byCertificate = false, grants = [], limits, ...rest } = options
     const rules: UserRule[] = [
       { do: 'certificate', isAccepted: checkSwitch(byCertificate) },
-      ...grants.map((grant) => ({ do: 'grant' as const, ...parseGrant(grant) })),
+      ...grants.map((grant) => grantRule('grant', parseGrant(grant))),
       ...(limits === undefined ? [] : [limitRule(limits)]),
     ]
     return this.withPassword('add-user', name, rules, rest)
@@ -208,12 +212,12 @@ export class ClientAccess {
    * await client.access.grant('shop', { kind: 'read', prefix: 'prices/' })
    */
   async grant(name: string, grant: GrantRequest, options?: CallOptions): Promise<AccessAnswer> {
-    return this.change(name, { do: 'grant', ...parseGrant(grant) }, options)
+    return this.change(name, grantRule('grant', parseGrant(grant)), options)
   }
 
-  /** Removes the grant with exactly this kind and prefix. Other grants may cover the same keys. */
+  /** Removes the grant with exactly this kind, prefix and keyspace. Others may cover the same keys. */
   async revoke(name: string, grant: GrantRequest, options?: CallOptions): Promise<AccessAnswer> {
-    return this.change(name, { do: 'revoke', ...parseGrant(grant) }, options)
+    return this.change(name, grantRule('revoke', parseGrant(grant)), options)
   }
 
   /**
@@ -284,9 +288,13 @@ export class ClientAccess {
   private edit(edit: AccessEdit, options?: CallOptions): Promise<AccessAnswer> {
     const editId = this.caller.session.ports.random.bytes(EDIT_ID_BYTES)
     return this.call<AccessAnswer>('access', { ...edit, editId }, options).catch((error) => {
-      // This is the answer of a node of 0.2.0 to the rule 'limit'.
+      // This is the answer of an earlier node to the rules 'limit', 'grant-in' and 'revoke-in'.
       if (error.message !== 'a rule for the user is malformed') throw error
-      const message = 'limits of users need feature level 1, and a node runs an earlier version'
+      const isInKeyspace = 'rules' in edit && edit.rules.some((rule) => 'keyspace' in rule)
+      const needs = isInKeyspace
+        ? 'keyspaces need feature level 5'
+        : 'limits of users need feature level 1'
+      const message = `${needs}, and a node runs an earlier version`
       throw new CassioError('CASSIO_REFUSED', message, { advice: 'Upgrade all nodes.' })
     })
   }
@@ -310,6 +318,7 @@ export function inspectToken(text: string): TokenInfo {
   const limits = token.caveats.map((caveat): TokenLimits => {
     if (caveat.type === 'read') return { readOnly: true }
     if (caveat.type === 'prefix') return { prefix: caveat.prefix }
+    if (caveat.type === 'keyspace') return { keyspace: caveat.name }
     if ('atMs' in caveat) return { expiresAtMs: caveat.atMs }
     return caveat.type === 'from' ? { from: caveat.cidr } : { certificate: caveat.fingerprint }
   })
@@ -327,7 +336,7 @@ function newPassword(draw: () => Buffer): string {
 
 function parseGrant(grant: GrantRequest): Grant {
   checkNames(grant, GRANT_NAMES)
-  const { kind, prefix } = grant
+  const { kind, prefix, keyspace } = grant
   if (!GRANT_KINDS.includes(kind)) {
     throw new RangeError(`a grant's kind must be one of ${GRANT_KINDS.join(', ')}`)
   }
@@ -335,7 +344,10 @@ function parseGrant(grant: GrantRequest): Grant {
   if (!isPrivilege(kind) && prefix === undefined) {
     throw new TypeError(`the grant ${kind} needs a prefix; '' covers everything`)
   }
-  return { kind, prefix: encodeBound(prefix ?? '') }
+  if (keyspace !== undefined && (typeof keyspace !== 'string' || !isKeyGrant(kind))) {
+    throw new TypeError('only the grants read, write and write-only take the name of a keyspace')
+  }
+  return { kind, prefix: encodeBound(prefix ?? ''), ...(keyspace !== undefined && { keyspace }) }
 }
 
 function limitRule(limits: UserLimits): UserRule {

@@ -24,7 +24,11 @@ export interface UserLine {
   readonly isEnabled: boolean
   readonly passwords: number
   readonly byCertificate: boolean
-  readonly grants: readonly { readonly kind: GrantKind; readonly prefix?: KeyName }[]
+  readonly grants: readonly {
+    readonly kind: GrantKind
+    readonly prefix?: KeyName
+    readonly keyspace?: string
+  }[]
   readonly withheld: readonly Category[]
   readonly limits?: UserLimits
 }

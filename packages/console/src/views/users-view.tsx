@@ -68,10 +68,11 @@ function UserRow({ user }: { readonly user: UserLine }) {
           NONE
         ) : (
           <ul class="grants">
-            {grants.map(({ kind, prefix }) => (
-              <li key={JSON.stringify([kind, prefix])}>
+            {grants.map(({ kind, prefix, keyspace }) => (
+              <li key={JSON.stringify([kind, prefix, keyspace])}>
                 {kind} {prefix === '' && <span class="quiet">all</span>}
                 {prefix !== undefined && <span class="key">{showKey(prefix)}</span>}
+                {keyspace !== undefined && <span class="quiet"> in {keyspace}</span>}
               </li>
             ))}
             {withheld.length > 0 && <li class="quiet">withheld: {withheld.join(', ')}</li>}

@@ -1,3 +1,4 @@
+import { DEFAULT_KEYSPACE } from '../cluster/keyspace'
 import type { Category, Grant, GrantKind, TlsRequirement, User, UserLimits } from './cluster-access'
 import type { PermissionList } from './permissions'
 
@@ -25,12 +26,20 @@ export type UserRule<Password = GivenPassword> =
   | { readonly do: 'remove-passwords' }
   | { readonly do: 'certificate'; readonly isAccepted: boolean }
   | ({ readonly do: 'grant' | 'revoke' } & Grant)
+  /** Earlier nodes refuse these rules. They would ignore a further field, and grant other keys. */
+  | ({ readonly do: 'grant-in' | 'revoke-in'; readonly keyspace: string } & Grant)
   | { readonly do: 'revoke-all'; readonly kinds: readonly GrantKind[] }
   | { readonly do: 'allow' | 'withhold'; readonly categories: readonly Category[] }
   /** Ends all tokens that were issued to the user so far. */
   | { readonly do: 'revoke-tokens' }
   /** Sets the limits that it names. 0 removes one. */
   | ({ readonly do: 'limit' } & UserLimits)
+
+/** The rule that adds or removes a grant, which names its keyspace by `keyspace`. */
+export function grantRule(action: 'grant' | 'revoke', { kind, prefix, keyspace }: Grant): UserRule {
+  if (keyspace === undefined || keyspace === DEFAULT_KEYSPACE) return { do: action, kind, prefix }
+  return { do: `${action}-in`, kind, prefix, keyspace }
+}
 
 export const EDIT_ID_BYTES = 8
 
@@ -177,6 +186,8 @@ export interface AuditEntry {
   readonly what: string
   /** The key or prefix, as `keyText` writes it. */
   readonly key?: string
+  /** The key's keyspace, unless it is the default one. */
+  readonly keyspace?: string
   /** The permission that a refused request lacked, such as 'write' or 'metrics'. */
   readonly need?: string
   /** 'ok', or an error code. For a read or write, 'ok' means that it was permitted. */

@@ -3,6 +3,8 @@
  * @see docs/internals/formats/cluster-map.md
  */
 
+import { isKeyspaceId } from '../cells/keyspace-keys'
+
 /** Grants that cover the keys, or the Redis channels, with a prefix. 'write' includes reading. */
 export const PREFIX_GRANTS = ['read', 'write', 'write-only', 'channels'] as const
 /** Grants that concern no keys. */
@@ -26,6 +28,15 @@ export interface Grant {
    * The keys or channels that it covers. Empty for all of them, and for a kind without a prefix.
    */
   readonly prefix: Buffer
+  /** The id of the keyspace whose keys it covers. Absent for the default keyspace. */
+  readonly keyspaceId?: number
+  /** That keyspace's name. Nodes add it when they list users; the cluster map has only the id. */
+  readonly keyspace?: string
+}
+
+/** Whether a kind of grant covers keys, and so belongs to one keyspace. */
+export function isKeyGrant(kind: GrantKind): boolean {
+  return kind === 'read' || kind === 'write' || kind === 'write-only'
 }
 
 /**
@@ -133,7 +144,11 @@ export function storedAccess({ users, revoked, tls, edits }: ClusterAccess): unk
       user.isEnabled,
       user.passwords,
       user.byCertificate,
-      user.grants.map(({ kind, prefix }) => [GRANT_KINDS.indexOf(kind), prefix]),
+      user.grants.map(({ kind, prefix, keyspaceId }) => [
+        GRANT_KINDS.indexOf(kind),
+        prefix,
+        ...(keyspaceId === undefined ? [] : [keyspaceId]),
+      ]),
       user.withheld.map((category) => CATEGORIES.indexOf(category)),
       ...((user.limits ?? user.saltClusterId)
         ? [LIMIT_NAMES.map((name) => user.limits?.[name] ?? 0)]
@@ -176,6 +191,7 @@ function parseUser(stored: unknown): User | undefined {
     areBytes(passwords) &&
     Array.isArray(grants) &&
     grants.every((grant) => isIndex(grant?.[0], GRANT_KINDS) && grant[1] instanceof Uint8Array) &&
+    grants.every((grant) => grant[2] === undefined || isKeyspaceId(grant[2])) &&
     Array.isArray(withheld) &&
     withheld.every((category) => isIndex(category, CATEGORIES))
   if (!isValid || !Array.isArray(limits) || !limits.every(isUserLimit)) return undefined
@@ -186,9 +202,10 @@ function parseUser(stored: unknown): User | undefined {
     isEnabled,
     passwords: passwords.map((hash) => Buffer.from(hash)),
     byCertificate,
-    grants: grants.map(([kind, prefix]) => ({
+    grants: grants.map(([kind, prefix, keyspaceId]) => ({
       kind: GRANT_KINDS[kind]!,
       prefix: Buffer.from(prefix),
+      ...(keyspaceId !== undefined && { keyspaceId }),
     })),
     withheld: withheld.map((category) => CATEGORIES[category]!),
     ...(saltClusterId !== '' && { saltClusterId }),

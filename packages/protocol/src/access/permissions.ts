@@ -1,4 +1,5 @@
 import { COPY_KEY_PREFIX, FILE_KEY_PREFIX, OWN_KEY_PREFIX } from '../cells/hidden-keys'
+import { isKeyspaceKey, KEYSPACE_PREFIX_BYTES, keyspaceIdOfKey } from '../cells/keyspace-keys'
 import type { Category, GrantKind, User } from './cluster-access'
 import { beginsWith, PrefixSet } from './prefix-set'
 
@@ -17,7 +18,24 @@ export interface PermissionList {
   readonly publish: readonly Buffer[]
   /** Its permissions that concern no key. */
   readonly abilities: readonly Ability[]
+  /** The keys that it may use outside the default keyspace. Absent if there are none. */
+  readonly keyspaces?: readonly KeyspacePermissions[]
 }
+
+/** A user's permissions for the keys of one keyspace. */
+export interface KeyspacePermissions {
+  /** The keyspace's id; -1 for all keyspaces besides the default one. */
+  readonly id: number
+  /** The keyspace's name. Only `whoami` has it. */
+  readonly name?: string
+  /** The prefixes of the keys that the user may read. */
+  readonly read: readonly Buffer[]
+  /** The prefixes of the keys that the user may write. */
+  readonly write: readonly Buffer[]
+}
+
+/** See `KeyspacePermissions.id`. */
+export const EVERY_KEYSPACE = -1
 
 const NOTHING: PermissionList = { read: [], write: [], subscribe: [], publish: [], abilities: [] }
 const EVERY = PrefixSet.ALL.prefixes
@@ -25,6 +43,9 @@ const EVERY = PrefixSet.ALL.prefixes
 /**
  * A caller's permissions. Immutable and pure: when its user changes, a session gets new
  * permissions.
+ *
+ * `read` and `write` concern the default keyspace. A key in another one is judged without its first
+ * 18 bytes, by the permissions for that keyspace's id.
  *
  * No grant of keys covers the cluster's own keys. Those of files need the abilities for files, and
  * all others are for the root user alone. So is writing a key with `COPY_KEY_PREFIX`.
@@ -47,6 +68,8 @@ export class Permissions {
   readonly subscribe: PrefixSet
   readonly publish: PrefixSet
   readonly abilities: ReadonlySet<Ability>
+  private readonly keyspaces: readonly KeyspacePermissions[]
+  private byKeyspace: Map<number, Permissions> | undefined
 
   private constructor(
     list: PermissionList,
@@ -57,6 +80,7 @@ export class Permissions {
     this.subscribe = new PrefixSet(list.subscribe)
     this.publish = new PrefixSet(list.publish)
     this.abilities = new Set(list.abilities)
+    this.keyspaces = (list.keyspaces ?? []).filter(({ read, write }) => read.length + write.length)
   }
 
   /** Makes permissions from a list. The result is never the root user's, whatever the list has. */
@@ -65,10 +89,17 @@ export class Permissions {
   }
 
   static ofUser({ grants, withheld }: User): Permissions {
-    const prefixes = (category: Category, ...kinds: GrantKind[]) =>
-      withheld.includes(category)
-        ? []
-        : grants.filter(({ kind }) => kinds.includes(kind)).map(({ prefix }) => prefix)
+    const prefixes = (id: number | undefined, category: Category, ...kinds: GrantKind[]) =>
+      grants
+        .filter(({ kind, keyspaceId }) => keyspaceId === id && kinds.includes(kind))
+        .flatMap(({ prefix }) => (withheld.includes(category) ? [] : [prefix]))
+    const keysIn = (id: number | undefined) => ({
+      read: prefixes(id, 'read', 'read', 'write', 'backup'),
+      write: prefixes(id, 'write', 'write', 'write-only'),
+    })
+    const ids = new Set(grants.flatMap(({ keyspaceId }) => keyspaceId ?? []))
+    const keyspaces = [...ids].map((id) => ({ id, ...keysIn(id) }))
+    keyspaces.push({ id: EVERY_KEYSPACE, read: prefixes(undefined, 'read', 'backup'), write: [] })
     const abilities = grants.flatMap(({ kind }): Ability[] => {
       if (kind === 'files') return ['read-files', 'write-files']
       if (kind === 'backup') {
@@ -78,10 +109,10 @@ export class Permissions {
       if (kind === 'members') return ['members', 'metrics']
       return kind === 'metrics' || kind === 'users' ? [kind] : []
     })
-    const channels = prefixes('channels', 'channels')
+    const channels = prefixes(undefined, 'channels', 'channels')
     return new Permissions({
-      read: prefixes('read', 'read', 'write', 'backup'),
-      write: prefixes('write', 'write', 'write-only'),
+      ...keysIn(undefined),
+      keyspaces,
       subscribe: channels,
       publish: channels,
       abilities,
@@ -95,7 +126,28 @@ export class Permissions {
       subscribe: this.subscribe.prefixes,
       publish: this.publish.prefixes,
       abilities: [...this.abilities],
+      ...(this.keyspaces.length > 0 && { keyspaces: this.keyspaces }),
     }
+  }
+
+  /**
+   * The permissions for the keys of a keyspace, as its users name them. For id 0 and for the root
+   * user, these are the permissions themselves.
+   */
+  inKeyspace(id: number): Permissions {
+    if (id === 0 || this.isRoot) return this
+    const isNamed = this.keyspaces.some((each) => each.id === id)
+    // Clients can send any id, so only those of grants get an entry.
+    const name = isNamed ? id : EVERY_KEYSPACE
+    this.byKeyspace ??= new Map()
+    let known = this.byKeyspace.get(name)
+    if (known === undefined) {
+      const own = this.keyspaces.filter((each) => each.id === id || each.id === EVERY_KEYSPACE)
+      const read = own.flatMap((each) => each.read)
+      known = Permissions.of({ read, write: own.flatMap((each) => each.write) })
+      this.byKeyspace.set(name, known)
+    }
+    return known
   }
 
   has(ability: Ability): boolean {
@@ -113,6 +165,13 @@ export class Permissions {
 
   /** The readable keys that begin with `prefix`. Scans and watches are limited to these. */
   readableWithin(prefix: Buffer): PrefixSet {
+    if (!this.isRoot && isKeyspaceKey(prefix)) {
+      const start = prefix.subarray(0, KEYSPACE_PREFIX_BYTES)
+      const own = this.inKeyspace(keyspaceIdOfKey(prefix))
+      const { prefixes } = own.read.within(prefix.subarray(KEYSPACE_PREFIX_BYTES))
+      const granted = prefixes.filter((each) => !isOwnKey(each))
+      return new PrefixSet(granted.map((each) => Buffer.concat([start, each])))
+    }
     if (!this.isRoot && !isOwnKey(prefix)) {
       const { prefixes } = this.read.within(prefix)
       return new PrefixSet(prefixes.filter((each) => !isOwnKey(each)))
@@ -124,12 +183,32 @@ export class Permissions {
   readOnly(): Permissions {
     const { read, subscribe, abilities } = this.list
     const kept = abilities.filter((each) => each === 'read-files' || each === 'metrics')
-    return Permissions.of({ read, subscribe, abilities: kept })
+    const keyspaces = this.keyspaces.map((each) => ({ ...each, write: [] }))
+    return Permissions.of({ read, subscribe, abilities: kept, keyspaces })
+  }
+
+  /**
+   * These permissions for the keys of one keyspace and for channels, and for nothing else.
+   * @param id Undefined for a keyspace that does not exist.
+   */
+  onlyKeyspace(id: number | undefined): Permissions {
+    const { subscribe, publish } = this.list
+    if (id === undefined) return Permissions.of({ subscribe, publish })
+    const { read, write } = this.inKeyspace(id).list
+    const keys = id === 0 ? { read, write } : { keyspaces: [{ id, read, write }] }
+    return Permissions.of({ subscribe, publish, ...keys })
   }
 
   /** These permissions for the keys and channels with a prefix, and for nothing else. */
   within(prefix: Buffer): Permissions {
+    const narrowed = (prefixes: readonly Buffer[]) =>
+      new PrefixSet(prefixes).within(prefix).prefixes
     return Permissions.of({
+      keyspaces: this.keyspaces.map(({ id, read, write }) => ({
+        id,
+        read: narrowed(read),
+        write: narrowed(write),
+      })),
       read: this.read.within(prefix).prefixes,
       write: this.write.within(prefix).prefixes,
       subscribe: this.subscribe.within(prefix).prefixes,
@@ -145,6 +224,12 @@ export class Permissions {
     to: number,
   ): boolean {
     if (!beginsWith(bytes, from, to, OWN_KEY_PREFIX)) return keys.has(bytes, from, to)
+    if (isKeyspaceKey(bytes, from, to)) {
+      const own = this.inKeyspace(keyspaceIdOfKey(bytes, from, to))
+      const start = from + KEYSPACE_PREFIX_BYTES
+      if (beginsWith(bytes, start, to, OWN_KEY_PREFIX)) return false
+      return (keys === this.read ? own.read : own.write).has(bytes, start, to)
+    }
     if (ofFiles === 'write-files' && beginsWith(bytes, from, to, COPY_KEY_PREFIX)) return false
     return beginsWith(bytes, from, to, FILE_KEY_PREFIX) && this.has(ofFiles)
   }

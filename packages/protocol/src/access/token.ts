@@ -42,6 +42,7 @@ export interface TokenClaims {
 export type Caveat =
   | { readonly type: 'read' }
   | { readonly type: 'prefix'; readonly prefix: Buffer }
+  | { readonly type: 'keyspace'; readonly name: string }
   | { readonly type: 'until'; readonly atMs: number }
   /** Only from these addresses, such as 10.0.0.0/8. */
   | { readonly type: 'from'; readonly cidr: string }
@@ -63,6 +64,8 @@ export interface TokenLimits {
   readonly readOnly?: boolean | undefined
   /** Only keys and channels with this prefix; no files, metrics or administration. */
   readonly prefix?: string | Uint8Array | undefined
+  /** Only keys of the keyspace with this name, and channels. Nodes of 0.3.0 refuse such a token. */
+  readonly keyspace?: string | undefined
   /** Milliseconds since the Unix epoch, judged by the clocks of the nodes. */
   readonly expiresAtMs?: number | undefined
   /** Only from these IP addresses, such as '10.0.0.0/8'. */
@@ -153,13 +156,14 @@ export function endOfToken({ expiresAtMs, caveats }: Token): number {
 }
 
 function caveatLinks(limits: TokenLimits): Buffer[] {
-  const { readOnly, prefix, expiresAtMs, from, certificate, ...others } = limits
+  const { readOnly, prefix, keyspace, expiresAtMs, from, certificate, ...others } = limits
   // A misspelt limit must not leave the token as wide as it was.
   const [unknown] = Object.keys(others)
   if (unknown !== undefined) throw invalid(`${unknown} is not a limit of a token`)
   const links: Buffer[] = []
   if (readOnly) links.push(Buffer.from('read'))
   if (prefix !== undefined) links.push(Buffer.concat([Buffer.from('prefix '), Buffer.from(prefix)]))
+  if (keyspace !== undefined) links.push(Buffer.from(`keyspace ${keyspace}`))
   if (expiresAtMs !== undefined) links.push(Buffer.from(`until ${Math.floor(expiresAtMs)}`))
   if (from !== undefined) links.push(Buffer.from(`from ${from}`))
   if (certificate !== undefined) {
@@ -174,6 +178,10 @@ function parseCaveat(link: Buffer): Caveat {
   if (text === 'read') return { type: 'read' }
   const [, type, value = ''] = /^(\w+) (.*)$/s.exec(text) ?? []
   if (type === 'prefix') return { type, prefix: Buffer.from(value, 'latin1') }
+  if (type === 'keyspace') {
+    if (/^[!-~]+$/.test(value)) return { type, name: value }
+    throw invalid("a token's keyspace must be the name of one")
+  }
   if (type === 'until') {
     if (/^\d{1,15}$/.test(value)) return { type, atMs: Number(value) }
     throw invalid("a token's expiry must be milliseconds since 1970")

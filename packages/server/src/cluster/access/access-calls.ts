@@ -8,6 +8,7 @@ import {
   EDIT_ID_BYTES,
   type EditId,
   FeatureLevel,
+  type Grant,
   isIdOf,
   type TokenParams,
   type UserRule,
@@ -51,7 +52,12 @@ export class AccessCalls {
     if (method === 'whoami') return login.whoami()
     if (method === 'users') return this.users()
     if (method === 'access')
-      return this.edit(parseEdit(params), this.idOf(params), deadlineMs, login)
+      return this.edit(
+        parseEdit(params, this.parts.access.directory),
+        this.idOf(params),
+        deadlineMs,
+        login,
+      )
     if (method === 'refusals') return this.refusalsOfAll()
     if (method !== 'token') return undefined
     const { user = login.user, ttlMs } = (params ?? {}) as Partial<TokenParams>
@@ -75,7 +81,7 @@ export class AccessCalls {
             isEnabled,
             passwords: passwords.length,
             byCertificate,
-            grants,
+            grants: grants.flatMap((grant) => this.withName(grant)),
             withheld,
           }
           return limits === undefined ? info : { ...info, limits }
@@ -84,6 +90,13 @@ export class AccessCalls {
       revoked,
       tls,
     }
+  }
+
+  /** @returns nothing if the grant's keyspace was purged. */
+  private withName(grant: Grant): Grant[] {
+    if (grant.keyspaceId === undefined) return [grant]
+    const keyspace = this.parts.access.keyspaceName(grant.keyspaceId)
+    return keyspace === undefined ? [] : [{ ...grant, keyspace }]
   }
 
   private async edit(

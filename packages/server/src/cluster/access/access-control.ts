@@ -2,6 +2,7 @@ import type { Ports, RepeatedLines } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
+  EVERY_KEYSPACE,
   endOfToken,
   formatDuration,
   isBrowserToken,
@@ -9,6 +10,7 @@ import {
   issueToken,
   isTokenOf,
   isUserName,
+  keyspaceById,
   type LoginMethod,
   NO_USERS,
   ownedIdStart,
@@ -82,6 +84,7 @@ const EVERY = PrefixSet.ALL.prefixes
 const HTTP_TOKEN_WRITER = Permissions.of({
   read: EVERY,
   write: EVERY,
+  keyspaces: [{ id: EVERY_KEYSPACE, read: EVERY, write: EVERY }],
   abilities: ['read-files', 'write-files', 'metrics'],
 })
 const HTTP_TOKEN_PERMISSIONS = { write: HTTP_TOKEN_WRITER, read: HTTP_TOKEN_WRITER.readOnly() }
@@ -252,14 +255,19 @@ export class AccessControl implements LoginOwner {
     return passwordSalt(this.directory.find(user)?.saltClusterId ?? this.clusterId, user)
   }
 
+  /** @returns undefined for the default keyspace, and for one that was purged. */
+  keyspaceName(id: number): string | undefined {
+    return keyspaceById(this.directory, id)?.name
+  }
+
   /** Call it with each cluster map, once that is durable. */
-  setMap({ clusterId, access = NO_USERS }: ClusterMap): void {
+  setMap({ clusterId, keyspaces, access = NO_USERS }: ClusterMap): void {
     if (this.clusterId === undefined) {
       this.tokenKeys = this.secrets.map((secret) => tokenKey(secret, clusterId))
     }
     this.clusterId = clusterId
-    if (access === this.directory.access) return
-    this.directory = new UserDirectory(access)
+    if (access === this.directory.access && keyspaces === this.directory.keyspaces) return
+    this.directory = new UserDirectory(access, keyspaces)
     this.quotas.setUsers(access.users)
     this.judgeAgain(() => true)
   }

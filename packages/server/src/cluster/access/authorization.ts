@@ -2,8 +2,10 @@ import type { Channel, Connection } from '@cassiopeia/env'
 import {
   type AuditEntry,
   type ClusterAccess,
+  DEFAULT_KEYSPACE,
   endOfToken,
   isInCidr,
+  type Keyspace,
   type LoginMethod,
   Permissions,
   parseCidr,
@@ -70,7 +72,10 @@ export class UserDirectory {
   private readonly revoked: ReadonlySet<string>
   private readonly permissions = new Map<User, Permissions>()
 
-  constructor(readonly access: ClusterAccess) {
+  constructor(
+    readonly access: ClusterAccess,
+    readonly keyspaces?: readonly Keyspace[],
+  ) {
     this.users = new Map(access.users.map((user) => [user.name, user]))
     this.revoked = new Set(access.revoked)
   }
@@ -105,6 +110,8 @@ export class UserDirectory {
     for (const caveat of token.caveats) {
       if (caveat.type === 'read') permissions = permissions.readOnly()
       else if (caveat.type === 'prefix') permissions = permissions.within(caveat.prefix)
+      else if (caveat.type === 'keyspace')
+        permissions = permissions.onlyKeyspace(this.idOf(caveat.name))
       else if (caveat.type === 'session' && this.revoked.has(caveat.id)) return LOGGED_OUT
       else if (caveat.type === 'from' && !isInCidr(hostOf(origin), parseCidr(caveat.cidr)!)) {
         return `the token is valid from ${caveat.cidr}, not from ${hostOf(origin)}`
@@ -116,6 +123,11 @@ export class UserDirectory {
       }
     }
     return permissions
+  }
+
+  private idOf(keyspace: string): number | undefined {
+    if (keyspace === DEFAULT_KEYSPACE) return 0
+    return this.keyspaces?.find(({ name, isDropped }) => name === keyspace && !isDropped)?.id
   }
 
   private permissionsOf(user: User): Permissions {

@@ -8,6 +8,8 @@ import {
   type Grant,
   type GrantKind,
   haveSameOwner,
+  type Keyspace,
+  keyspaceById,
   ownerPrefix,
   PREFIX_GRANTS,
   pack,
@@ -45,6 +47,8 @@ export interface EditContext {
   readonly epoch: number
   /** A time that has certainly passed. */
   readonly passedMs: number
+  /** The keyspaces of the map. Grants in others are removed, because ids never return. */
+  readonly keyspaces?: readonly Keyspace[] | undefined
 }
 
 export interface EditResult {
@@ -62,7 +66,8 @@ export function editAccess(
   edit: AccessEdit<HashedPassword>,
   context: EditContext,
 ): EditResult {
-  const { access, changed } = apply(before, edit, context.epoch)
+  const users = before.users.map((user) => withoutPurged(user, context))
+  const { access, changed } = apply({ ...before, users }, edit, context.epoch)
   if (changed === 0) return { access: before, changed }
   const isNeeded = (id: string) => expiryOfTokenId(id) + REVOKED_SLACK_MS > context.passedMs
   const pruned = { ...access, revoked: access.revoked.filter(isNeeded) }
@@ -74,6 +79,13 @@ export function editAccess(
     )
   }
   return { access: pruned, changed }
+}
+
+function withoutPurged(user: User, context: EditContext): User {
+  const grants = user.grants.filter(
+    ({ keyspaceId }) => keyspaceId === undefined || keyspaceById(context, keyspaceId) !== undefined,
+  )
+  return grants.length === user.grants.length ? user : { ...user, grants }
 }
 
 function checkOwnRevoked(revoked: readonly string[], id: string): void {
@@ -232,12 +244,16 @@ function applyRule(user: User, rule: UserRule<HashedPassword>, epoch: number): U
     case 'certificate':
       return { ...user, byCertificate: rule.isAccepted }
     case 'grant': {
-      const grant = { kind: rule.kind, prefix: rule.prefix }
+      const { kind, prefix, keyspaceId } = rule
+      const grant = { kind, prefix, ...(keyspaceId !== undefined && { keyspaceId }) }
       const isKnown = grants.some((each) => isSameGrant(each, grant))
       return isKnown ? user : { ...user, grants: [...grants, grant] }
     }
     case 'revoke':
       return { ...user, grants: grants.filter((each) => !isSameGrant(each, rule)) }
+    case 'grant-in':
+    case 'revoke-in':
+      throw new CassioError('CASSIO_INVALID', 'a rule for the user is malformed')
     case 'revoke-all':
       return { ...user, grants: grants.filter(({ kind }) => !rule.kinds.includes(kind)) }
     case 'allow':
@@ -265,7 +281,7 @@ function checkBounds({ name, grants, passwords }: User): void {
 }
 
 function isSameGrant(a: Grant, b: Grant): boolean {
-  return a.kind === b.kind && a.prefix.equals(b.prefix)
+  return a.kind === b.kind && a.keyspaceId === b.keyspaceId && a.prefix.equals(b.prefix)
 }
 
 function encodeAccess(access: ClusterAccess): Buffer {

@@ -3,14 +3,19 @@ import {
   CassioError,
   COPY_KEY_PREFIX,
   checkNotColocated,
+  EVERY_KEYSPACE,
   endOfToken,
   FILE_KEY_PREFIX,
   isIdOf,
+  isKeyspaceKey,
+  KEYSPACE_PREFIX_BYTES,
+  keyspaceIdOfKey,
   type LoginMethod,
   type PermissionList,
   Permissions,
   type PrefixSet,
   type Whoami,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 import type { AuditLog } from './audit-log'
 import type { Origin, Principal } from './authorization'
@@ -20,6 +25,7 @@ import type { UserQuota } from './user-quotas'
 
 export interface LoginOwner {
   readonly audit: Pick<AuditLog, 'note' | 'prefixes'>
+  keyspaceName?(id: number): string | undefined
   /** Keeps the login's permissions current. @returns a function that ends this. */
   follow(login: Login, onChange: () => void): () => void
 }
@@ -121,8 +127,10 @@ export class Login {
       (need === 'write' || permissions.mayRead(bytes, from, to)) &&
       (need === 'read' || permissions.mayWrite(bytes, from, to))
     if (!isAllowed) throw this.refuse(need, what, bytes.subarray(from, to))
-    if (!owner.audit.prefixes.has(bytes, from, to)) return
-    this.note(need === 'read' ? 'read' : 'write', what, { key: keyText(bytes.subarray(from, to)) })
+    // The audit log's prefixes apply in every keyspace.
+    const start = isKeyspaceKey(bytes, from, to) ? from + KEYSPACE_PREFIX_BYTES : from
+    if (!owner.audit.prefixes.has(bytes, start, to)) return
+    this.note(need === 'read' ? 'read' : 'write', what, this.describe(bytes.subarray(from, to)))
   }
 
   /**
@@ -133,8 +141,9 @@ export class Login {
     const readable = this.permissions.readableWithin(prefix)
     if (readable.isEmpty) throw this.refuse('read', what, prefix)
     const audited = this.owner.audit.prefixes
-    if (!this.isUnchecked && readable.prefixes.some((each) => !audited.within(each).isEmpty)) {
-      this.note('read', what, { key: keyText(prefix) })
+    const isAudited = (each: Buffer) => !audited.within(withoutKeyspace(each)).isEmpty
+    if (!this.isUnchecked && readable.prefixes.some(isAudited)) {
+      this.note('read', what, this.describe(prefix))
     }
     return readable
   }
@@ -144,20 +153,29 @@ export class Login {
     if (this.ended !== undefined) return this.ended
     const isFile = name !== undefined && FILE_KEY_PREFIX.equals(name.subarray(0, FILE_BYTES))
     const need = isFile ? needOfFileKey(given, name) : given
-    const key = name === undefined || isFile ? undefined : keyText(name)
-    this.note('refusal', what, { ...(key !== undefined && { key }), need }, 'CASSIO_FORBIDDEN')
+    const named = name === undefined || isFile ? {} : this.describe(name)
+    const { key, keyspace } = named
+    this.note('refusal', what, { ...named, need }, 'CASSIO_FORBIDDEN')
     const isToken = this.principal.method === 'token' || this.principal.method === 'http-token'
     const who = isToken ? `this token of the user ${this.user}` : `the user ${this.user}`
     const target = key === undefined ? '' : ` for "${key}"`
-    const message = `${who} lacks the permission "${need}"${target}, which ${what} needs`
-    return new CassioError('CASSIO_FORBIDDEN', message, { advice: this.adviceFor(need) })
+    const place = keyspace === undefined ? '' : ` in the keyspace ${keyspace}`
+    const message = `${who} lacks the permission "${need}"${target}${place}, which ${what} needs`
+    return new CassioError('CASSIO_FORBIDDEN', message, { advice: this.adviceFor(need, keyspace) })
+  }
+
+  private describe(key: Uint8Array): Pick<AuditEntry, 'key' | 'keyspace'> {
+    if (!isKeyspaceKey(key)) return { key: keyText(key) }
+    const id = keyspaceIdOfKey(key)
+    const keyspace = this.owner.keyspaceName?.(id) ?? `#${id}`
+    return { key: keyText(key.subarray(KEYSPACE_PREFIX_BYTES)), keyspace }
   }
 
   /** Writes to the audit log in the caller's name. */
   note(
     event: AuditEntry['event'],
     what: string,
-    details: Pick<AuditEntry, 'key' | 'need'> = {},
+    details: Pick<AuditEntry, 'key' | 'keyspace' | 'need'> = {},
     outcome = 'ok',
   ): void {
     const { user, tokenId } = this
@@ -168,12 +186,18 @@ export class Login {
 
   whoami(): Whoami {
     const { user, tokenId, expiresAtMs, permissions } = this
+    const { keyspaces: all = [], ...list } = permissions.list
+    const keyspaces = all.flatMap((each) => {
+      const name = each.id === EVERY_KEYSPACE ? '*' : this.owner.keyspaceName?.(each.id)
+      return name === undefined ? [] : [{ ...each, name }]
+    })
     return {
       user,
       method: this.principal.method,
       isRoot: permissions.isRoot,
       ...(tokenId !== undefined && { tokenId, expiresAtMs }),
-      ...permissions.list,
+      ...list,
+      ...(keyspaces.length > 0 && { keyspaces }),
     }
   }
 
@@ -185,11 +209,11 @@ export class Login {
     return { user, method: this.principal.method, tokenId, protocol, remote, ...list }
   }
 
-  private adviceFor(need: Need): string {
+  private adviceFor(need: Need, keyspace: string | undefined): string {
     const grant = grantFor(need)
     const { method } = this.principal
     if (grant === undefined || method === 'http-token') return "Use the cluster's secret."
-    const command = `cassio grant ${this.user} ${grant}`
+    const command = `cassio grant ${this.user} ${grant}${keyspace ? ` --keyspace ${keyspace}` : ''}`
     return method === 'token'
       ? `Use a token that is less restricted, or let an administrator type: ${command}`
       : `An administrator can allow it: ${command}`

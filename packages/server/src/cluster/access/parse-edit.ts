@@ -4,10 +4,13 @@ import {
   CassioError,
   GRANT_KINDS,
   type GrantKind,
+  isKeyGrant,
   isPrivilege,
   isTokenId,
   isUserLimit,
   isUserName,
+  type Keyspace,
+  keyspaceByName,
   LIMIT_NAMES,
   PASSWORD_HASH_BYTES,
   parseStoredAccess,
@@ -30,18 +33,19 @@ const PASSWORD_BYTES_MAX = 1_024
 export type DigestedPassword = { readonly sha256: Buffer }
 
 type Fields = Readonly<Record<string, unknown>>
+type Keyspaces = { readonly keyspaces?: readonly Keyspace[] | undefined }
 
 /**
  * Checks a caller's edit, and copies the fields that it may have. Pure.
- * @throws CassioError CASSIO_INVALID.
+ * @throws CassioError CASSIO_INVALID, CASSIO_NO_KEYSPACE.
  */
-export function parseEdit(given: unknown): AccessEdit<DigestedPassword> {
+export function parseEdit(given: unknown, map: Keyspaces = {}): AccessEdit<DigestedPassword> {
   const { do: action, name, names, rules, id, mode, users, onlyMissing } = (given ?? {}) as Fields
   switch (action) {
     case 'add-user':
     case 'change-user':
     case 'set-user': {
-      const read = listOf(rules, RULES_MAX, 'rules').map(parseRule)
+      const read = listOf(rules, RULES_MAX, 'rules').map((rule) => parseRule(rule, map))
       // Each password costs a hash.
       listOf(
         read.filter((rule) => 'sha256' in rule),
@@ -77,7 +81,7 @@ export function describeEdit(edit: AccessEdit<unknown>): string {
 function describeRule(rule: UserRule<unknown>): string {
   if ('kind' in rule) {
     const prefix = isPrivilege(rule.kind) ? '' : ` "${keyText(rule.prefix)}"`
-    return `${rule.do} ${rule.kind}${prefix}`
+    return `${rule.do} ${rule.kind}${prefix}${rule.keyspace ? ` in ${rule.keyspace}` : ''}`
   }
   if (rule.do === 'limit') {
     const named = LIMIT_NAMES.filter((name) => name in rule)
@@ -101,7 +105,7 @@ function parseUsers(given: unknown): readonly User[] {
   return users
 }
 
-function parseRule(given: unknown): UserRule<DigestedPassword> {
+function parseRule(given: unknown, map: Keyspaces): UserRule<DigestedPassword> {
   const rule = (given ?? {}) as Fields
   const action = rule.do
   switch (action) {
@@ -120,6 +124,9 @@ function parseRule(given: unknown): UserRule<DigestedPassword> {
       const kind = oneOf(rule.kind, GRANT_KINDS)
       return { do: action, kind, prefix: parsePrefix(kind, rule.prefix) }
     }
+    case 'grant-in':
+    case 'revoke-in':
+      return parseRuleInKeyspace(action === 'grant-in' ? 'grant' : 'revoke', rule, map)
     case 'revoke-all':
       return { do: action, kinds: someOf(rule.kinds, GRANT_KINDS) }
     case 'allow':
@@ -130,6 +137,20 @@ function parseRule(given: unknown): UserRule<DigestedPassword> {
     default:
       throw invalid('a rule for the user is malformed')
   }
+}
+
+/** A grant names its keyspace by id, so a later keyspace of the same name does not inherit it. */
+function parseRuleInKeyspace(
+  action: 'grant' | 'revoke',
+  rule: Fields,
+  map: Keyspaces,
+): UserRule<DigestedPassword> {
+  const kind = oneOf(rule.kind, GRANT_KINDS)
+  if (!isKeyGrant(kind)) throw invalid(`the grant ${kind} belongs to no keyspace`)
+  const grant = { do: action, kind, prefix: parsePrefix(kind, rule.prefix) }
+  const keyspace = keyspaceByName(map, String(rule.keyspace))
+  if (keyspace === undefined) return grant
+  return { ...grant, keyspaceId: keyspace.id, keyspace: keyspace.name }
 }
 
 function parseLimits(rule: Fields): UserLimits {

@@ -309,7 +309,7 @@ export class MembersService {
     let changed = 0
     const { epoch } = await this.change((map, view) => {
       const context = { epoch: map.epoch + 1, passedMs: this.parts.stamper.passedMs }
-      const edited = editOnce(map.access, edit, context)
+      const edited = editOnce(map.access, edit, { ...context, keyspaces: map.keyspaces })
       changed = edited?.changed ?? 0
       if (edited === undefined) return undefined
       if (map.access === undefined) checkAllReadAccess(map, view)

@@ -36,6 +36,11 @@ const SESSION = {
       type: 'array',
       items: { enum: ['read-files', 'write-files', 'metrics', 'members', 'users', 'backup'] },
     },
+    keyspaces: {
+      type: 'array',
+      description: 'The same prefixes for other keyspaces than the default one. * stands for all.',
+      items: { type: 'object', properties: { name: TEXT, read: PREFIXES, write: PREFIXES } },
+    },
   },
 } as const
 
@@ -175,9 +180,10 @@ export function sessionRoutes(services: HttpServices): readonly Route[] {
 
 function sessionOf(login: Login | undefined): object {
   if (login === undefined) return { rights: 'none', hasSecret: true }
-  const { user, method, tokenId, expiresAtMs, read, write, abilities } = login.whoami()
+  const { user, method, tokenId, expiresAtMs, read, write, abilities, keyspaces } = login.whoami()
+  const mayWrite = [{ write }, ...(keyspaces ?? [])].some((each) => each.write.length > 0)
   return {
-    rights: write.length > 0 || abilities.includes('write-files') ? 'write' : 'read',
+    rights: mayWrite || abilities.includes('write-files') ? 'write' : 'read',
     hasSecret: method !== 'none',
     user,
     method,
@@ -186,6 +192,11 @@ function sessionOf(login: Login | undefined): object {
     read: read.map(keyNotation),
     write: write.map(keyNotation),
     abilities,
+    keyspaces: keyspaces?.map((each) => ({
+      name: each.name,
+      read: each.read.map(keyNotation),
+      write: each.write.map(keyNotation),
+    })),
   }
 }
 

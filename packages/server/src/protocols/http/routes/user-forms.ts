@@ -3,6 +3,8 @@ import {
   GRANT_KINDS,
   type Grant,
   type GrantKind,
+  grantRule,
+  isKeyGrant,
   isObject,
   isPrivilege,
   keyNotation,
@@ -28,6 +30,7 @@ const GRANTS = {
         description:
           'For read, write, write-only and channels: text, or {"$bytes": BASE64}. "" covers all.',
       },
+      keyspace: { ...TEXT, description: 'For read, write and write-only. Default: default.' },
     },
   },
 } as const
@@ -87,8 +90,10 @@ export const USER_CHANGE = Object.freeze({
 })
 
 export function userDocument(user: UserInfo): object {
-  const grants = user.grants.map(({ kind, prefix }) =>
-    isPrivilege(kind) ? { kind } : { kind, prefix: keyNotation(prefix) },
+  const grants = user.grants.map(({ kind, prefix, keyspace }) =>
+    isPrivilege(kind)
+      ? { kind }
+      : { kind, prefix: keyNotation(prefix), ...(keyspace && { keyspace }) },
   )
   return { ...user, grants }
 }
@@ -114,8 +119,8 @@ export function rulesOf(fields: Fields, schema: { readonly properties: object })
   if (byCertificate !== undefined) {
     rules.push({ do: 'certificate', isAccepted: flagOf(byCertificate, 'byCertificate') })
   }
-  for (const each of grantsOf(revoke)) rules.push({ do: 'revoke', ...each })
-  for (const each of [grant, grants].flatMap(grantsOf)) rules.push({ do: 'grant', ...each })
+  for (const each of grantsOf(revoke)) rules.push(grantRule('revoke', each))
+  for (const each of [grant, grants].flatMap(grantsOf)) rules.push(grantRule('grant', each))
   return rules
 }
 
@@ -136,13 +141,17 @@ function grantOf(fields: Fields): Grant {
   if (!GRANT_KINDS.includes(kind)) {
     throw invalid(`the kind of a grant must be one of ${GRANT_KINDS.join(', ')}`)
   }
-  checkNames(fields, isPrivilege(kind) ? ['kind'] : ['kind', 'prefix'])
+  const names = ['kind', 'prefix', ...(isKeyGrant(kind) ? ['keyspace'] : [])]
+  checkNames(fields, isPrivilege(kind) ? ['kind'] : names)
+  const { keyspace } = fields
+  if (keyspace !== undefined && typeof keyspace !== 'string') throw invalid('keyspace must be text')
   if (isPrivilege(kind)) return { kind, prefix: Buffer.alloc(0) }
   // A forgotten prefix must not grant all keys.
   if (fields.prefix === undefined) throw invalid(`the grant ${kind} needs a prefix; "" covers all`)
   try {
     const prefix = readKeyNotation(fields.prefix)
-    return { kind, prefix: typeof prefix === 'string' ? encodeText(prefix, 'key') : prefix }
+    const bytes = typeof prefix === 'string' ? encodeText(prefix, 'key') : prefix
+    return { kind, prefix: bytes, ...(keyspace !== undefined && { keyspace }) }
   } catch (error) {
     throw invalid(`the prefix of a grant is wrong: ${(error as Error).message}`)
   }

@@ -74,7 +74,9 @@ function flagsOf({ name, isEnabled, passwords, byCertificate }: UserInfo): strin
 }
 
 function patternsOf({ grants }: UserInfo, isOfChannels: boolean): string[] {
+  // Redis' rules cannot name a keyspace, and these grants must not look like those of keyspace 0.
   return grants
+    .filter(({ keyspaceId }) => keyspaceId === undefined)
     .filter(({ kind }) => !isPrivilege(kind) && (kind === 'channels') === isOfChannels)
     .map(({ kind, prefix }) => {
       return `${MARKS[kind]}${prefix.toString('latin1').replace(/[*?[\\]/g, '\\$&')}*`
