@@ -52,7 +52,7 @@ export function changeTo(map: ClusterMap, target: TargetPlacement): Omit<MapChan
     ...(!placement.equals(map.placement) && { placement }),
     ...(replicationFactor !== map.replicationFactor && { replicationFactor }),
     ...(scheme && !isSameScheme(scheme, map.scheme) && { scheme }),
-    ...(tables && !hasSameTables(target, map) && { tables }),
+    ...(tables && !hasSameTables(target, { ...map, placement }) && { tables }),
     ...(keyspaces && keyspaces !== map.keyspaces && { keyspaces }),
   }
 }

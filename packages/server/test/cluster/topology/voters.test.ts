@@ -1,4 +1,4 @@
-import type { ClusterMember } from '@cassiopeia/protocol'
+import { type ClusterMember, schemeOf } from '@cassiopeia/protocol'
 import { chooseVoters } from '../../../src/cluster/topology/voters'
 
 function member(id: string, more: Partial<ClusterMember> = {}): ClusterMember {
@@ -18,4 +18,37 @@ test('voters: a briefly silent voter stays, although a replacement exists', () =
   const members = ['a', 'b', 'c', 'd'].map((id) => member(id))
   expect(chooseVoters(members, ALL, always, (id) => id !== 'a').toSorted()).toEqual(ALL)
   expect(chooseVoters(members, ALL, (id) => id !== 'a', always).toSorted()).toEqual(['b', 'c', 'd'])
+})
+
+describe('voters: by datacenter', () => {
+  /** 'eeww' stands for two members in each of the datacenters e and w. */
+  function choose(sites: string, home: string, present: string[] = [], unfit = ''): string[] {
+    const members = [...sites].map((datacenter, at) => member(`${datacenter}${at}`, { datacenter }))
+    const scheme = schemeOf({ e: 1, w: 1 }, [...home])
+    return chooseVoters(members, present, (id) => !unfit.includes(id[0]!), always, scheme).sort()
+  }
+
+  test.each([
+    ['eeewww', 'e', 'eeeww'],
+    ['eeewww', 'w', 'eewww'],
+    ['eewwww', 'e', 'eew'],
+    ['ewww', 'e', 'e'],
+    ['eeeeew', 'e', 'eeeew'],
+    ['eeewwwn', 'e', 'eenww'],
+    ['eeeewn', 'e', 'enw'],
+    ['eewwnnss', 'w', 'ensww'],
+  ])('members %s with the home %s: the voters are %s, and stay', (sites, home, wanted) => {
+    const chosen = choose(sites, home)
+    expect(chosen.map((id) => id[0]).join('')).toBe(wanted)
+    expect(choose(sites, home, chosen)).toEqual(chosen)
+  })
+
+  test('the home moves: one voter changes', () => {
+    expect(choose('eeewww', 'w', ['e0', 'e1', 'e2', 'w4', 'w5'])).toEqual(['e0', 'e1', 'w3', 'w4', 'w5'])
+  })
+
+  test('a datacenter is silent for long: it loses its votes', () => {
+    expect(choose('eewwwww', 'e', ['e0', 'e1', 'w2'], 'w')).toEqual(['e0'])
+    expect(choose('eeewwwn', 'e', [], 'n')).toEqual(['e0', 'e1', 'e2', 'w3', 'w4'])
+  })
 })

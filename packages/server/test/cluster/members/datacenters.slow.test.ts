@@ -1,0 +1,101 @@
+import { describeScheme } from '@cassiopeia/protocol'
+import type { SimulatedCluster } from '../../../src'
+import { connectClient, failure, withCluster } from '../../node/support'
+
+const node = { partitionBits: 10 }
+const LOST = { lost: ['east'], home: ['west'], acceptLoss: true }
+
+function mapOf(cluster: SimulatedCluster, index: number) {
+  return cluster.node(index).context.view.map
+}
+
+function votingDatacenters(cluster: SimulatedCluster, index: number): string[] {
+  const { members, voters } = mapOf(cluster, index)
+  return members.flatMap(({ id, datacenter }) => (voters.includes(id) ? [datacenter] : [])).sort()
+}
+
+function logged(cluster: SimulatedCluster, text: string): number {
+  const lines = cluster.contactPoints.flatMap((_, index) => cluster.machine(index).logLines)
+  return lines.filter((line) => JSON.stringify(line).includes(text)).length
+}
+
+describe('members by datacenter', () => {
+  it('130 ms each way: no node is suspected, plans use the latency, and voters follow', async () => {
+    const datacenters = { east: 2, west: 2 }
+    await withCluster({ datacenters, latencyMs: 130, seed: 1, node }, async (cluster) => {
+      await cluster.run(cluster.startNewcomer({ datacenter: 'north' }))
+      await cluster.advance(20_000)
+      expect(votingDatacenters(cluster, 0)).toEqual(['east', 'east', 'north', 'west', 'west'])
+      expect(logged(cluster, 'peer does not answer')).toBe(0)
+      const { plan } = await cluster.run(cluster.members.ask('plan', { home: ['west'] }))
+      expect(plan!.slower).toMatchObject([{ datacenter: 'east', level: 'QUORUM' }])
+      expect(plan!.slower![0]!.thenMs).toBeGreaterThan(250)
+
+      // The node in north breaks the tie, so the voters outlive the home.
+      const answering = await failure(cluster.run(cluster.members.ask('change', LOST)))
+      expect(answering.message).toMatch(/^east still answers/)
+      for (const index of cluster.nodesIn('east')) cluster.kill(index)
+      await cluster.run(cluster.members.begin(LOST))
+      await cluster.advance(5_000)
+      expect(mapOf(cluster, 2).epoch).toBeLessThan(1_000)
+      expect(votingDatacenters(cluster, 2)).toEqual(['north', 'west', 'west'])
+    })
+  })
+
+  it('the home is lost with most voters: a survivor takes over, and its nodes rejoin', async () => {
+    const datacenters = { east: 3, west: 3 }
+    await withCluster({ datacenters, latencyMs: 40, seed: 1, node }, async (cluster) => {
+      const client = await connectClient(cluster, { contactPoints: [cluster.contactPoints[5]!] })
+      await cluster.run(client.set('key', 'value', { consistency: 'ALL' }))
+      await cluster.advance(2_000)
+      const [first, ...others] = cluster.nodesIn('east')
+      for (const index of others) cluster.kill(index)
+      const ask = (change: object) => cluster.run(client.members({ action: 'change', change }))
+      await cluster.advance(10_000)
+      expect((await failure(ask(LOST))).message).toContain('east still answers')
+      cluster.kill(first!)
+      await cluster.advance(20_000)
+      const unaccepted = await failure(ask({ ...LOST, acceptLoss: false }))
+      expect(unaccepted.message).toMatch(/nothing has arrived from east for 2[01] s/)
+
+      await ask(LOST)
+      await cluster.advance(5_000)
+      expect(describeScheme(mapOf(cluster, 5).scheme!)).toBe('west=3 (home)')
+      expect(votingDatacenters(cluster, 5)).toEqual(['west', 'west', 'west'])
+      await cluster.run(client.members({ action: 'change', change: LOST, isRepeat: true }))
+
+      await cluster.run(Promise.all([0, 1, 2].map((index) => cluster.restart(index))))
+      await cluster.advance(3_000)
+      expect([0, 1, 2].filter((index) => cluster.isRunning(index))).toEqual([])
+    })
+  })
+
+  it('most survivors are down too: no node takes over', async () => {
+    await withCluster({ datacenters: { east: 3, west: 3 }, seed: 1, node }, async (cluster) => {
+      for (const index of [0, 1, 2, 3, 4]) cluster.kill(index)
+      await cluster.advance(3_000)
+      const refusal = await failure(cluster.run(cluster.members.ask('change', LOST)))
+      expect(refusal.message).toContain('most other members must answer')
+    })
+  })
+
+  it('names: can be corrected until the first scheme, and are permanent then', async () => {
+    await withCluster({ nodes: 1, seed: 1, node }, async (cluster) => {
+      const place = [{ node: cluster.contactPoints[0]!, datacenter: 'east', rack: 'a' }]
+      await cluster.run(cluster.members.change({ place }))
+      await cluster.run(cluster.members.begin({ factors: { east: 1 } }))
+      await cluster.advance(1_000)
+      await cluster.run(cluster.restart(0))
+      const refusal = await failure(cluster.run(cluster.restart(0, { datacenter: 'west' })))
+      expect(refusal.message).toBe('this node is in east/a, but was started with west/a')
+      await cluster.run(cluster.restart(0, { datacenter: 'east' }))
+    })
+  })
+
+  it('below the feature level: is refused', async () => {
+    await withCluster({ nodes: 1, node: { ...node, featureLevelMax: 4 } }, async (cluster) => {
+      const refusal = await failure(cluster.run(cluster.members.ask('plan', { home: ['dc1'] })))
+      expect(refusal.message).toContain('feature level 5 is needed for datacenters')
+    })
+  })
+})
