@@ -360,10 +360,37 @@ describe('verbs: members', () => {
     ['--replace a:1 --plan', /--replace: expected OLD=NEW, not "a:1"/],
     ['--weight a:1=much --plan', /--weight: expected a whole number from 1 for a:1/],
     ['10.0.0.1:9000', /members takes nothing/],
+    ['--rf east=3,west --plan', /--rf: "east=3,west" is not a list like east=3,west=3/],
+    ['--home , --plan', /--home names no datacenter/],
+    ['--place a:1=west/ --plan', /--place: expected NODE=DATACENTER\/RACK/],
   ])('%s: is refused', async (words, message) => {
     const { outcome } = await run(`members ${words}`)
     expect(outcome).toMatchObject({ code: 'CASSIO_INVALID' })
     expect(outcome.message).toMatch(message)
+  })
+
+  test('datacenters: the options become one change, and the plan says what slows down', async () => {
+    const client = new FakeClient()
+    const asked: MembersParams[] = []
+    const west = { datacenter: 'west', factor: 3, isHome: true, bytes: GIB, remoteBytes: GIB }
+    const slower = ['QUORUM', 'ALL'].map((level) => ({ datacenter: 'east', level, nowMs: 0.3, thenMs: 80 }))
+    client.onMembers = (params) => {
+      asked.push(params)
+      return { ...planned(1), plan: { ...planned(1).plan!, datacenters: [west], slower } }
+    }
+    const options = '--add west --rf west=3,east=0 --home west --lost north --place a:1=west/a'
+    const { text } = await run(`members ${options} --plan`, { client })
+    expect(asked[0]!.wish).toEqual({
+      add: ['west'],
+      factors: { west: 3, east: 0 },
+      home: ['west'],
+      lost: ['north'],
+      place: [{ node: 'a:1', datacenter: 'west', rack: 'a' }],
+    })
+    expect(text.trim().split('\n').slice(-2)).toEqual([
+      'Replicas then: 3 in west (home). Between datacenters: 1 GiB to west.',
+      'Slower in east, from under 1 ms to 80 ms: QUORUM, ALL.',
+    ])
   })
 
   test('a host without a port: means its only member', async () => {

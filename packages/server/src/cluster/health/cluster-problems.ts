@@ -18,6 +18,8 @@ export interface ClusterState {
   readonly epoch: number
   /** The data that was lost with the voters that `--recover` has removed; undefined if none was. */
   readonly loss?: { readonly message: string; readonly advice: string } | undefined
+  /** If no node of some datacentres with replicas answers: their names, and the way to go on. */
+  readonly silence?: { readonly datacenters: readonly string[]; readonly command: string } | undefined
   /** null if no data has to move. */
   readonly move: Pick<MoveProgress, 'waiting'> | null
 }
@@ -42,7 +44,7 @@ export function findClusterProblems(state: ClusterState): readonly Finding[] {
 }
 
 function noQuorum(
-  { partitions, epoch, loss }: ClusterState,
+  { partitions, epoch, loss, silence: far }: ClusterState,
   silent: readonly SeenMember[],
 ): Finding[] {
   const { unavailable, ...others } = partitions
@@ -54,6 +56,13 @@ function noQuorum(
   if (loss !== undefined) {
     const message = `${what} since lost nodes were removed: ${loss.message}`
     return [{ kind: 'no-quorum', node: '', message, advice: loss.advice }]
+  }
+  if (far !== undefined) {
+    const message = `${what}: no node in ${far.datacenters.join(', ')} answers`
+    const advice =
+      'Start these nodes again, or restore the link to them. If they are lost for good, make ' +
+      `sure that they are stopped, and type: ${far.command}`
+    return [{ kind: 'no-quorum', node: '', message, advice }]
   }
   return [
     {

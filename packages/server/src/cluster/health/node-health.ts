@@ -11,7 +11,8 @@ import type { Stamper } from '../../base/clock/stamper'
 import { VERSION } from '../../base/common/version'
 import type { NodeTls } from '../../base/transport/node-tls'
 import type { GossipCore } from '../gossip/gossip-core'
-import { acceptLossCommand, describeLosses, pastLossesOf } from '../members/losses'
+import { acceptLossCommand, describeLosses, lostCommand, pastLossesOf } from '../members/losses'
+import type { ClusterView } from '../topology/cluster-view'
 import type { Membership } from '../topology/membership'
 import { findBackupProblems } from './backup-health'
 import { type ClusterState, findClusterProblems } from './cluster-problems'
@@ -86,7 +87,8 @@ export class NodeHealth {
     const partitions = this.parts.partitions.statesOf(view)
     const { epoch } = view.map
     const loss = partitions.unavailable === 0 ? undefined : this.lossOf(view.map)
-    const state = { members, partitions, epoch, loss, move: this.parts.move() }
+    const silence = partitions.unavailable === 0 ? undefined : silenceOf(view)
+    const state = { members, partitions, epoch, loss, silence, move: this.parts.move() }
     const ofBackups = findBackupProblems(view.map.backups, stamper.reading.wallMs)
     this.cluster.update(
       [...findClusterProblems(state), ...this.joining(nowMs), ...ofBackups],
@@ -205,4 +207,13 @@ export class ProblemWatch {
     const seconds = Math.round((nowMs - noticedMs) / 1_000)
     this.logger.info('problem solved', { problem: kind, ...(node && { node }), seconds })
   }
+}
+
+function silenceOf(view: ClusterView): ClusterState['silence'] {
+  const { map, everyone } = view
+  const live = everyone.filter((seat) => view.isLive(seat)).map((seat) => view.datacenterOf(seat))
+  const names = (map.tables ?? []).map(({ datacenter }) => datacenter)
+  const datacenters = names.filter((name) => !live.includes(name))
+  if (datacenters.length === 0 || datacenters.length === names.length) return undefined
+  return { datacenters, command: lostCommand(map, datacenters) }
 }

@@ -38,6 +38,8 @@ function partitionStates(view: ClusterView): PartitionStates {
   const known = new Map<Row, keyof PartitionStates>()
   for (let partition = 0; partition < view.map.versions.length; partition += 1) {
     const row = view.rowOf(partition)
+    // No keyspace uses this block.
+    if (row.holders.length === 0) continue
     let state = known.get(row)
     if (state === undefined) {
       const isServed = quorumOf(row, ConsistencyLevel.QUORUM).present.isMet(

@@ -102,12 +102,7 @@ export function acceptLossCommand(map: ClusterMap): string {
   const { members, replicationFactor, scheme, tables = [] } = map
   const left = (name: string) => sharingIn(members, name).length
   const lost = datacentersOf(tables).filter((name) => !datacentersOf(members).includes(name))
-  if (lost.length > 0) {
-    const kept = scheme!.filter(({ datacenter }) => !lost.includes(datacenter))
-    const heir = kept[0]?.datacenter ?? members[0]!.datacenter
-    const home = kept.some(({ isHome }) => isHome) ? '' : ` --home ${heir}`
-    return `cassio members --lost ${lost.join(',')}${home} --accept-loss`
-  }
+  if (lost.length > 0) return lostCommand(map, lost)
   const joined = members.filter(({ phase }) => phase === 'joined').map(({ address }) => address)
   // A node that has lost its disk twice is in the list twice.
   const addresses = [...new Set(joined)].join(' ')
@@ -121,4 +116,15 @@ export function acceptLossCommand(map: ClusterMap): string {
   const sharing = sharingIn(members, undefined).length
   const factor = Math.max(1, Math.min(replicationFactor, sharing))
   return `cassio members --rf ${factor} --accept-loss`
+}
+
+/** The command that gives up these datacentres. It names a new home if none would be left. */
+export function lostCommand(map: ClusterMap, lost: readonly string[]): string {
+  const isLeft = ({ datacenter }: { readonly datacenter: string }) => !lost.includes(datacenter)
+  const kept = map.scheme!.filter(isLeft)
+  const heir = (kept[0] ?? map.members.find(isLeft)!).datacenter
+  const add = sharingIn(map.members, heir).length === 0 ? ` --add ${heir}` : ''
+  const factor = kept.length === 0 ? `${add} --rf ${heir}=N` : ''
+  const home = kept.some(({ isHome }) => isHome) ? '' : ` --home ${heir}`
+  return `cassio members --lost ${lost.join(',')}${factor}${home} --accept-loss`
 }

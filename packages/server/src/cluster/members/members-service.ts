@@ -43,7 +43,7 @@ import { joinedMap } from './join'
 import { BAD_REPORT, LEADER, type Leader, type LeaderMethod } from './leader-calls'
 import { isMoving, MoveWatch } from './move-watch'
 import type { RebalancerFacts } from './node-liveness'
-import { type PlanFacts, parseRequest, usesDatacenters } from './plan-input'
+import { checkDatacenter, type PlanFacts, parseRequest, usesDatacenters } from './plan-input'
 import { Rebalancer, ROWS_MOVING_MAX } from './rebalancer'
 import { VoterRecovery } from './recovery'
 import { successorOf, Takeover } from './takeover'
@@ -227,7 +227,7 @@ export class MembersService {
     // The leader first checks whether the change has been made already.
     const given = passed.isUnclear ? { ...(params as object), isRepeat: true } : params
     if (changes.authority.isLeader) return LEADER.answer(this.leaderFor(passed.from), method, given)
-    const successor = method === 'members' ? successorOf(view, lostIn(params)) : undefined
+    const successor = method === 'members' ? successorOf(view, lostIn(view.map, given)) : undefined
     if (successor === view.ownIndex) return this.giveUp(view, given as MembersParams)
     if (passed.hops >= HOPS_MAX) throw this.withoutLeader(view)
     const leader = successor === undefined ? changes.authority.leader : view.map.seats[successor]
@@ -576,11 +576,16 @@ function loadPlanner(): typeof import('./plan') & typeof import('./fulfilled') {
   return { ...require('./plan'), ...require('./fulfilled') }
 }
 
-/** The datacentres that a call of `members` gives up. @throws CassioError CASSIO_INVALID. */
-function lostIn(params: unknown): readonly string[] {
-  const { action, wish } = (params ?? {}) as Partial<MembersParams>
+/**
+ * The datacentres that a call of `members` gives up. They are checked here, because there may be no
+ * leader to do it. @throws CassioError CASSIO_INVALID; CASSIO_REFUSED for an unknown name.
+ */
+function lostIn(map: ClusterMap, params: unknown): readonly string[] {
+  const { action, wish, isRepeat } = (params ?? {}) as Partial<MembersParams>
   if (wish?.lost === undefined || (action !== 'plan' && action !== 'change')) return []
-  return parseRequest(wish).lost!
+  const lost = parseRequest(wish).lost!
+  if (isRepeat !== true) for (const name of lost) checkDatacenter(map, name)
+  return lost
 }
 
 /** Whether the disk is low, and the delete log has a notable share of what is still free. */

@@ -15,7 +15,7 @@ function votingDatacenters(cluster: SimulatedCluster, index: number): string[] {
 }
 
 function logged(cluster: SimulatedCluster, text: string): number {
-  const lines = cluster.contactPoints.flatMap((_, index) => cluster.machine(index).logLines)
+  const lines = cluster.contactPoints.flatMap((_, index) => cluster.machine(index).logLines())
   return lines.filter((line) => JSON.stringify(line).includes(text)).length
 }
 
@@ -55,8 +55,11 @@ describe('members by datacenter', () => {
       expect((await failure(ask(LOST))).message).toContain('east still answers')
       cluster.kill(first!)
       await cluster.advance(20_000)
+      const { problems } = await cluster.run(client.status(cluster.contactPoints[5]))
+      expect(problems![0]!.advice).toContain('cassio members --lost east --home west --accept-loss')
+      expect((await failure(ask({ lost: ['esat'] }))).message).toContain('Datacenters: east, west')
       const unaccepted = await failure(ask({ ...LOST, acceptLoss: false }))
-      expect(unaccepted.message).toMatch(/nothing has arrived from east for 2[01] s/)
+      expect(unaccepted.message).toMatch(/nothing has arrived from east for 2[01]s/)
 
       await ask(LOST)
       await cluster.advance(5_000)
