@@ -373,7 +373,12 @@ describe('verbs: members', () => {
     const client = new FakeClient()
     const asked: MembersParams[] = []
     const west = { datacenter: 'west', factor: 3, isHome: true, bytes: GIB, remoteBytes: GIB }
-    const slower = ['QUORUM', 'ALL'].map((level) => ({ datacenter: 'east', level, nowMs: 0.3, thenMs: 80 }))
+    const slower = ['QUORUM', 'ALL'].map((level) => ({
+      datacenter: 'east',
+      level,
+      nowMs: 0.3,
+      thenMs: 80,
+    }))
     client.onMembers = (params) => {
       asked.push(params)
       return { ...planned(1), plan: { ...planned(1).plan!, datacenters: [west], slower } }

@@ -19,7 +19,9 @@ export interface ClusterState {
   /** The data that was lost with the voters that `--recover` has removed; undefined if none was. */
   readonly loss?: { readonly message: string; readonly advice: string } | undefined
   /** If no node of some datacentres with replicas answers: their names, and the way to go on. */
-  readonly silence?: { readonly datacenters: readonly string[]; readonly command: string } | undefined
+  readonly silence?:
+    | { readonly datacenters: readonly string[]; readonly command: string }
+    | undefined
   /** null if no data has to move. */
   readonly move: Pick<MoveProgress, 'waiting'> | null
 }

@@ -21,6 +21,7 @@ export interface Sighting {
 export interface SurveyAnswer {
   readonly epoch: number
   readonly datacenter: string
+  readonly isLeader: boolean
   readonly sightings: readonly Sighting[]
 }
 
@@ -93,7 +94,8 @@ export class DatacenterSurvey implements SurveyPeer {
         ...(Number.isFinite(silentMs) && { silentMs }),
       }
     })
-    return { epoch: view.map.epoch, datacenter: nameOf(view.ownIndex), sightings }
+    const { isLeader } = membership.changes.authority
+    return { epoch: view.map.epoch, datacenter: nameOf(view.ownIndex), isLeader, sightings }
   }
 }
 

@@ -39,17 +39,9 @@ export function planFigures(
   target: TargetPlacement,
   facts: PlanFacts,
 ): MembersPlan {
-  const goal = new GoalRows(target, map.seats)
   const bytes = noMoves(map)
-  let [replicas, leastReplicas] = [0, 0]
-  const counted = replicationsOf(target).map((keyspace) => {
-    const present = holdingsOf(map, [keyspace])
-    const moves = countMoves(map, present, goal, firstPartitionOf(keyspace, map.partitionBits))
-    const moved = sum(moves.incoming)
-    replicas += moved
-    if (moved > 0) leastReplicas += Math.min(moved, leastMoves(present, target, keyspace))
-    return { keyspace, moves }
-  })
+  const counted = countKeyspaces(map, target)
+  const replicas = sum(counted.map(({ moves }) => sum(moves.incoming)))
   const sizes = partitionSizes(map, counted, facts)
   counted.forEach(({ moves }, at) => {
     for (const figure of ['held', 'incoming', 'outgoing', 'remote'] as const) {
@@ -64,13 +56,41 @@ export function planFigures(
   return {
     members,
     replicas,
-    leastReplicas,
+    leastReplicas: sum(counted.map(({ least }) => least)),
     bytes: sum(members.map((member) => member.in)),
     seconds: Math.ceil(
       Math.max(most / facts.bytesPerSecondMax, mostRemote, replicas / REPLICAS_PER_SECOND),
     ),
     ...(target.scheme && { datacenters: plannedDatacenters(map, target, bytes) }),
   }
+}
+
+interface Counted {
+  readonly keyspace: Replication
+  readonly moves: Moves
+  /** How many replicas would have to move at least. */
+  readonly least: number
+}
+
+/** Keyspaces at rest that have the same replicas before and after are counted only once. */
+function countKeyspaces(map: ClusterMap, target: TargetPlacement): Counted[] {
+  const goal = new GoalRows(target, map.seats)
+  const known = new Map<string, Omit<Counted, 'keyspace'>>()
+  const before = replicationsOf(map)
+  return replicationsOf(target).map((keyspace, at) => {
+    const kinds = [before[at]!, keyspace].map((each) => each.scheme ?? each.replicationFactor)
+    const kind = JSON.stringify(map.rows.size === 0 ? kinds : keyspace.id)
+    if (!known.has(kind)) {
+      const present = holdingsOf(map, [keyspace])
+      const moves = countMoves(map, present, goal, firstPartitionOf(keyspace, map.partitionBits))
+      const moved = sum(moves.incoming)
+      known.set(kind, {
+        moves,
+        least: moved && Math.min(moved, leastMoves(present, target, keyspace)),
+      })
+    }
+    return { keyspace, ...known.get(kind)! }
+  })
 }
 
 function plannedMembers(
@@ -171,11 +191,7 @@ function replicasIn(holdings: Holdings, partition: number): number[] {
 }
 
 /** The size of a partition of each keyspace: the mean over all members whose load is known. */
-function partitionSizes(
-  map: ClusterMap,
-  counted: readonly { readonly keyspace: Replication; readonly moves: Moves }[],
-  facts: PlanFacts,
-): number[] {
+function partitionSizes(map: ClusterMap, counted: readonly Counted[], facts: PlanFacts): number[] {
   let bytes = 0
   let partitions = 0
   for (const { id } of map.members) {

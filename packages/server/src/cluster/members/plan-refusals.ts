@@ -63,11 +63,13 @@ function refuseTooMany(keyspace: Replication, present: Sharing): void {
     throw refuse(`a replication factor is ${range}, not ${replicationFactor}`)
   }
   if (scheme === undefined) return
-  const former = replicationsOf(present).find((each) => each.id === id)?.scheme ?? []
-  const parts = [...scheme, ...former]
+  const former = replicationsOf(present).find((each) => each.id === id)
+  const parts = [...scheme, ...(former?.scheme ?? [])]
+  // Without a scheme, the present replicas may be in any datacentre.
+  const anywhere = former?.scheme === undefined ? (former?.replicationFactor ?? 0) : 0
   const most = (name: string) =>
     Math.max(...parts.filter(({ datacenter }) => datacenter === name).map(({ factor }) => factor))
-  const replicas = datacentersOf(parts).reduce((sum, name) => sum + most(name), 0)
+  const replicas = datacentersOf(parts).reduce((sum, name) => sum + most(name), anywhere)
   if (replicas <= ROW_HOLDERS_MAX) return
   throw refuse(`a key would have up to ${replicas} replicas, and ${ROW_HOLDERS_MAX} is the limit`)
 }

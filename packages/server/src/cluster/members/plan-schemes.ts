@@ -27,6 +27,9 @@ export type SchemeRequest = Pick<MembersRequest, 'factors' | 'home'>
  */
 export function plannedReplicas(map: ClusterMap, requested: MembersRequest): Replicas {
   const { replicationFactor, factors, home, lost = [] } = requested
+  if (factors !== undefined && Object.keys(factors).length === 0) {
+    throw refuse('factors names no datacenter: give one, or leave it out')
+  }
   const isByDatacenter = factors !== undefined || home !== undefined
   if (replicationFactor !== undefined && (isByDatacenter || map.scheme !== undefined)) {
     const names = map.scheme ? datacentersOf(map.scheme) : holdingDatacenters(map.members)

@@ -5,6 +5,9 @@ import {
   type TargetPlacement,
 } from '@cassiopeia/protocol'
 import { hasSameTables } from '../topology/goal-rows'
+import { acceptLossCommand, describeLosses, pastLossesOf } from './losses'
+import { refuse } from './plan-input'
+import { namesFormerMembers } from './plan-members'
 import { refuseTooFew } from './plan-refusals'
 import { nextTables, type TableOptions } from './plan-tables'
 import type { Sharing } from './replications'
@@ -38,9 +41,13 @@ export function nextTarget(
 
 /**
  * The fields of a change of the map that lead to `nextTarget`.
- * @throws CassioError as `nextTarget` does.
+ * @throws CassioError as `nextTarget` does; also while a loss after `--recover` is not accepted,
+ * because new tables would let the cluster continue without the lost replicas.
  */
 export function targetChange(map: ClusterMap, changes: Partial<Sharing>): Omit<MapChange, 'epoch'> {
+  if (namesFormerMembers(map) && describeLosses(pastLossesOf(map)) !== undefined) {
+    throw refuse(`lost nodes were removed, so first type: ${acceptLossCommand(map)}`)
+  }
   return changeTo(map, nextTarget(map, changes))
 }
 

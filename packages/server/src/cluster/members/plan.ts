@@ -33,6 +33,9 @@ import { changeTo, nextTarget, targetOf } from './plan-target'
 import { replicationsOf, type Sharing, sitesOf } from './replications'
 import { endHoldsAfterLoss } from './tombstone-holds'
 
+const PERMANENT =
+  'the datacenters and racks of all nodes become permanent: correct wrong ones first, with --place'
+
 export interface PlannedChange {
   readonly change: MapChange
   readonly plan: MembersPlan
@@ -69,7 +72,8 @@ export function planChange(
   refuseFullDisks(plan, map.before && planFigures(map, map, facts), facts)
   const lost = describeLosses(losses)
   const slower = slowerLevels(map, target, facts)
-  const notes = [...silences, ...keyspaceNotes(map, goal)]
+  const isFirstScheme = map.scheme === undefined && goal.scheme !== undefined
+  const notes = [...silences, ...(isFirstScheme ? [PERMANENT] : []), ...keyspaceNotes(map, goal)]
   return {
     change: {
       epoch: map.epoch,

@@ -49,7 +49,7 @@ export interface TakeoverParts {
  * 1. The voters outside the lost datacentres are no majority, so they have no leader.
  * 2. No member that answers reaches a node of those datacentres: see `refuseAnswering`.
  * 3. Most other members answer, so two groups of survivors cannot both take over.
- * 4. None of them has a newer map.
+ * 4. None of them has a newer map, or leads: the map may not have the latest voters yet.
  *
  * That the lost nodes have stopped cannot be checked; the operator confirms it. The new map bans
  * their ids, so they stop as soon as they reach a survivor.
@@ -70,6 +70,7 @@ export class Takeover {
           'or start a surviving node with --recover',
       )
     }
+    if (answers.some(({ isLeader }) => isLeader)) throw busy('a member still leads the voters')
     if (answers.some(({ epoch }) => epoch > view.map.epoch)) throw busy('a member has a newer map')
   }
 

@@ -1,77 +1,28 @@
-import {
-  type ClusterMap,
-  describeScheme,
-  FeatureLevel,
-  type Keyspace,
-  keyspaceId,
-  keyspaceNumber,
-  type MembersRequest,
-  schemeOf,
-} from '@cassiopeia/protocol'
+import { type ClusterMap, type MembersRequest, schemeOf } from '@cassiopeia/protocol'
 import { judgeDeparture } from '../../../src/cluster/members/departure'
 import { isFulfilled } from '../../../src/cluster/members/fulfilled'
 import { acceptLossCommand } from '../../../src/cluster/members/losses'
-import { cancelChange, planChange } from '../../../src/cluster/members/plan'
+import { cancelChange } from '../../../src/cluster/members/plan'
 import { planProgress } from '../../../src/cluster/members/plan-progress'
 import { replicasOf } from '../../../src/cluster/members/plan-schemes'
 import { targetChange } from '../../../src/cluster/members/plan-target'
 import { GoalRows } from '../../../src/cluster/topology/goal-rows'
 import { applyChange } from '../../../src/cluster/topology/map-change'
-import { BITS, factsOf, foundMap, joined, makeMember } from './support'
+import {
+  begin,
+  holders,
+  nodes,
+  PARTITIONS,
+  plan,
+  schemes,
+  settle,
+  upgraded,
+  withKeyspace,
+} from './plan-support'
+import { foundMap, joined, makeMember } from './support'
 
-const PARTITIONS = 2 ** BITS
 const EAST = ['a:1', 'b:1', 'c:1', 'd:1']
 const ADD_WEST = { add: ['west'], factors: { west: 3 } }
-
-function nodes(names: string, datacenter: string) {
-  return [...names].map((name) => makeMember(name, { datacenter }))
-}
-
-function upgraded(map: ClusterMap): ClusterMap {
-  return applyChange(map, { epoch: map.epoch, featureLevel: FeatureLevel.datacenters })
-}
-
-/** Gives every row its goal, and ends the change. */
-function settle(map: ClusterMap): ClusterMap {
-  const goal = new GoalRows(map, map.seats)
-  const rows = [...map.rows.keys()].map((partition) => [partition, goal.rowOf(partition)] as const)
-  const members = map.members.filter(({ phase }) => phase !== 'draining')
-  return applyChange(map, { epoch: map.epoch, rows, members, before: null })
-}
-
-function plan(map: ClusterMap, requested: MembersRequest, down: string[] = []) {
-  const roundTripMs = (from: string, to: string) => (from === to ? 0.2 : 80)
-  const facts = { ...factsOf(map, { down, cellBytes: 3_000 * PARTITIONS }), roundTripMs }
-  return planChange(map, requested, { ...facts, silentMs: () => 90_000 })
-}
-
-function begin(map: ClusterMap, requested: MembersRequest, down: string[] = []): ClusterMap {
-  return applyChange(map, plan(map, requested, down).change)
-}
-
-function withKeyspace(map: ClusterMap, name: string, replicas: Omit<Keyspace, 'name' | 'id'>) {
-  const number = (map.keyspaces?.length ?? 0) + 1
-  const added = { name, id: keyspaceId({ count: number, number }), ...replicas }
-  const keyspaces = [...(map.keyspaces ?? []), added]
-  return applyChange(map, { epoch: map.epoch, ...targetChange(map, { keyspaces }) })
-}
-
-function schemes(map: ClusterMap): string[] {
-  return [map, ...(map.keyspaces ?? [])].map(({ scheme }) => describeScheme(scheme!))
-}
-
-/** The addresses that the target gives each partition of a keyspace. */
-function holders(map: ClusterMap, name?: string): string[][] {
-  const id = map.keyspaces?.find((each) => each.name === name)?.id ?? 0
-  const goal = new GoalRows(map, map.seats)
-  const addresses = map.seats.map((seat) => map.members.find((each) => each.id === seat)?.address)
-  return Array.from({ length: PARTITIONS }, (_, position) =>
-    goal
-      .rowOf(keyspaceNumber(id) * PARTITIONS + position)
-      .holders.map((seat) => addresses[seat]!)
-      .sort(),
-  )
-}
 
 const one = joined(upgraded(foundMap(nodes('abcd', 'east'), 3)), ...nodes('wxyz', 'west'))
 const two = settle(begin(one, ADD_WEST))
@@ -88,7 +39,12 @@ describe('plan: datacenters', () => {
       { datacenter: 'west', bytes: 12_000 * PARTITIONS, remoteBytes: 4_000 * PARTITIONS },
     ])
     expect(planned.slower).toEqual(
-      ['EACH_QUORUM', 'ALL'].map((level) => ({ datacenter: 'east', level, nowMs: 0.2, thenMs: 80 })),
+      ['EACH_QUORUM', 'ALL'].map((level) => ({
+        datacenter: 'east',
+        level,
+        nowMs: 0.2,
+        thenMs: 80,
+      })),
     )
   })
 
@@ -129,8 +85,12 @@ describe('plan: datacenters', () => {
     [{ lost: ['__proto__'] }, 'Datacenters: east, north, west'],
     [{ drain: ['wset'] }, 'Datacenters: east, north, west'],
     [{ replicationFactor: 2 }, 'as in --rf east=2,west=2'],
-    [{ drain: ['west'] }, 'RF 3 needs 3 nodes in west, 0 would be left: add one, or give --rf west=0'],
+    [
+      { drain: ['west'] },
+      'RF 3 needs 3 nodes in west, 0 would be left: add one, or give --rf west=0',
+    ],
     [{ factors: { west: 5 } }, 'RF 5 needs 5 nodes in west, 4 would be left'],
+    [{ factors: {} }, 'names no datacenter'],
     [{ factors: { west: 1.5 } }, 'a whole number from 0 to 31'],
     [{ factors: { west: 30 } }, 'up to 33 replicas'],
     [{ factors: { east: 0 } }, 'name one of west with --home'],
@@ -162,7 +122,9 @@ describe('plan: datacenters', () => {
     const begun = begin(one, ADD_WEST)
     const { holders: all, scheme } = new GoalRows(two, two.seats).rowOf(0)
     const filled = { holders: all, factor: 3, scheme: schemeOf({ east: 3 }, ['east']) }
-    expect(planProgress(applyChange(begun, { epoch: begun.epoch, rows: [[0, filled]] }))).toMatchObject({
+    expect(
+      planProgress(applyChange(begun, { epoch: begun.epoch, rows: [[0, filled]] })),
+    ).toMatchObject({
       total: 4 * PARTITIONS,
       done: 3,
       steps: [
@@ -183,7 +145,10 @@ describe('plan: keyspaces', () => {
   it('a wider and a narrower one are created and purged: no other moves', () => {
     expect([narrow.rows.size, mixed.rows.size]).toEqual([0, 0])
     expect(holders(mixed)).toEqual(holders(one))
-    const purged = applyChange(mixed, { epoch: mixed.epoch, ...targetChange(mixed, { keyspaces: [] }) })
+    const purged = applyChange(mixed, {
+      epoch: mixed.epoch,
+      ...targetChange(mixed, { keyspaces: [] }),
+    })
     expect([purged.rows.size, holders(purged)]).toEqual([0, holders(one)])
   })
 
@@ -233,9 +198,9 @@ describe('plan: keyspaces', () => {
     expect(() => plan(withKeyspace(two, 'local', onlyWest), requested)).toThrow(
       'first type: cassio keyspace local --rf west=0',
     )
-    expect(() => plan(withKeyspace(two, 'old', { ...onlyWest, isDropped: true }), requested)).toThrow(
-      'cassio keyspace old --purge',
-    )
+    expect(() =>
+      plan(withKeyspace(two, 'old', { ...onlyWest, isDropped: true }), requested),
+    ).toThrow('cassio keyspace old --purge')
   })
 })
 
@@ -251,7 +216,9 @@ describe('plan: a lost datacenter', () => {
     expect(() => plan(two, { ...requested, acceptLoss: false }, EAST)).toThrow(
       /nothing has arrived from east for 1m 30s.*nodes are stopped.*--accept-loss/,
     )
-    expect(() => plan(two, { lost: ['west'] }, ['w:1', 'x:1', 'y:1', 'z:1'])).toThrow('--accept-loss')
+    expect(() => plan(two, { lost: ['west'] }, ['w:1', 'x:1', 'y:1', 'z:1'])).toThrow(
+      '--accept-loss',
+    )
   })
 
   it('it was the home: every keyspace gets another, and there is no way back', () => {
@@ -278,6 +245,7 @@ describe('plan: a lost datacenter', () => {
       expect(acceptLossCommand(recovered)).toContain(
         isWhole ? '--lost east --home west' : '--rf east=1,west=3',
       )
+      expect(() => withKeyspace(recovered, 'new', onlyWest)).toThrow('first type: cassio members')
       const advised = isWhole ? requested : { factors: { east: 1, west: 3 }, acceptLoss: true }
       expect(plan(recovered, advised).plan.lost).toBeDefined()
     }

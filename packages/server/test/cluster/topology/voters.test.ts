@@ -44,7 +44,13 @@ describe('voters: by datacenter', () => {
   })
 
   test('the home moves: one voter changes', () => {
-    expect(choose('eeewww', 'w', ['e0', 'e1', 'e2', 'w4', 'w5'])).toEqual(['e0', 'e1', 'w3', 'w4', 'w5'])
+    expect(choose('eeewww', 'w', ['e0', 'e1', 'e2', 'w4', 'w5'])).toEqual([
+      'e0',
+      'e1',
+      'w3',
+      'w4',
+      'w5',
+    ])
   })
 
   test('a datacenter is silent for long: it loses its votes', () => {
