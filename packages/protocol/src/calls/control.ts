@@ -340,6 +340,8 @@ export interface ReplicaVote {
   readonly node: string
   /** Its address, HOST:PORT. */
   readonly address: string
+  /** Its datacenter, if the cluster has replicas by datacenter. */
+  readonly datacenter?: string
   /** The replica's state of the key, or why it gave no vote. */
   readonly state: 'value' | 'tombstone' | 'expired' | 'none' | 'silent' | 'refused'
   /** How its version compares with the winning one. */

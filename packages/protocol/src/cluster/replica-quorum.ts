@@ -66,6 +66,31 @@ export class ReplicaQuorum {
     return (asked & this.replicas) !== 0 && !this.isMet(~asked)
   }
 
+  /** The replicas whose agreement would help: the others of each group that has too few. */
+  lacking(agreed: number): number {
+    const { groups } = this
+    let lacking = 0
+    for (let i = 0; i < groups.length; i += 1) {
+      const { replicas, required } = groups[i]!
+      if (bitCount(agreed & replicas) < required) lacking |= replicas
+    }
+    return lacking & ~agreed
+  }
+
+  /**
+   * Whether every set that meets this quorum also meets the other one. The groups of this one must
+   * not overlap: each then needs some replicas of the other's group, whatever the others do.
+   */
+  implies(other: ReplicaQuorum): boolean {
+    return other.groups.every((wanted) => {
+      let certain = 0
+      for (const { replicas, required } of this.groups) {
+        certain += Math.max(0, required - bitCount(replicas & ~wanted.replicas))
+      }
+      return certain >= wanted.required
+    })
+  }
+
   /** How many answers there are, counted like `required`. */
   count(agreed: number): number {
     let sum = 0

@@ -63,6 +63,10 @@ export const MessageType = Object.freeze({
   /** From feature level 3 on: see `ReplicaRequest`. Answered by WRITE_ACK and READ_ACK. */
   MUTATE: 40,
   SLICE: 41,
+  /** From feature level 5 on: a WRITE or MUTATE for several replicas of another datacenter. */
+  RELAY: 42,
+  /** u16 seat, then the WRITE_ACK of that replica. */
+  RELAY_ACK: 43,
 })
 
 /**
@@ -183,6 +187,8 @@ export const ReplicaOutcome = Object.freeze({
    * follows, are accepted.
    */
   promised: 137,
+  /** Only in RELAY_ACK: the replica's answer will not come. It may have applied the write. */
+  lost: 140,
 })
 export type ReplicaOutcome = (typeof ReplicaOutcome)[keyof typeof ReplicaOutcome]
 

@@ -31,6 +31,7 @@ import { withoutShortcuts } from '../base/common/shortcuts'
 import { LoopTime } from '../base/transport/loop-time'
 import { NodeTls } from '../base/transport/node-tls'
 import { PeerCalls } from '../base/transport/peer-calls'
+import { PeerTraffic } from '../base/transport/peer-traffic'
 import { RemoteRate } from '../base/transport/remote-rate'
 import { AuditFile } from '../cluster/access/audit-file'
 import { AuditLog } from '../cluster/access/audit-log'
@@ -91,6 +92,7 @@ export interface NodeParts {
   readonly journal: ChangeJournal
   readonly calls: PeerCalls
   readonly remoteRate: RemoteRate
+  readonly peerTraffic: PeerTraffic
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
   readonly damage: DamageWatch
@@ -228,7 +230,7 @@ async function openParts(
   const time = new LoopTime(ports.clock)
   const counters = new Counters()
   const remoteRate = new RemoteRate(settings.remoteBytesPerSecondMax, ports)
-  const carrier = new HintTransport(time, ports.buggify, store)
+  const carrier = new HintTransport(time, ports.buggify, store, remoteRate)
   try {
     const tracing = openTracing(settings, identity, ports, counters)
     // A node that has confirmed a level must never announce less.
@@ -292,6 +294,7 @@ async function openParts(
       journal,
       calls,
       remoteRate,
+      peerTraffic: new PeerTraffic(),
       serial,
       transactions,
       damage,

@@ -25,6 +25,7 @@ import { RepairService } from '../replication/repair/repair-service'
 import { pageBytesOf } from '../replication/replica/page-reader'
 import { ReplicaService } from '../replication/replica/replica-service'
 import { sliceLimitsOf } from '../replication/replica/slice-reader'
+import { WriteRelay } from '../replication/replica/write-relay'
 import { type Mover, openMover } from '../replication/streaming/mover'
 import type { Watches } from '../replication/watch/watches'
 import { BucketLoader } from '../services/bucket/bucket-loader'
@@ -58,6 +59,7 @@ export interface ServicesOwner extends AcceptorOwner, MembershipOwner, HealthSou
 interface Replication {
   readonly coordinator: Coordinator
   readonly replica: ReplicaService
+  readonly relay: WriteRelay
   readonly repair: RepairService
   readonly mover: Mover
 }
@@ -170,7 +172,7 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
     repair.markDirty(partition)
   }
   carrier.onHintsLost = () => repair.markAllDirty()
-  return { coordinator, replica, repair, mover }
+  return { coordinator, replica, relay: new WriteRelay(replica, time), repair, mover }
 }
 
 function connectCluster(
@@ -401,7 +403,7 @@ function connectProtocols(
 function hasStarted({ stamper, time }: NodeParts, { membership, gossipService }: Cluster): boolean {
   const { view } = membership
   if (view === undefined) return membership.isBlocked
-  if (unreadiness(view, stamper, 'QUORUM') !== undefined) return false
+  if (unreadiness(view, stamper) !== undefined) return false
   if (view.everyone.every((seat) => view.isLive(seat))) return true
   return gossipService.mutualUse.reason(view, time.nowMs) === undefined
 }

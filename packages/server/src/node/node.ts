@@ -28,6 +28,7 @@ import type { Membership, MembershipOwner } from '../cluster/topology/membership
 import { ClientSession } from '../protocols/native/client-session'
 import { PeerSession } from '../protocols/native/peer-session'
 import type { Coordinator } from '../replication/coordinator/coordinator'
+import { SEAT_BYTES } from '../replication/replica/relay-format'
 import type { ReplicaService } from '../replication/replica/replica-service'
 import type { Mover } from '../replication/streaming/mover'
 import type { Watches } from '../replication/watch/watches'
@@ -197,7 +198,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     return this.membership.notFormed()
   }
 
-  unreadiness(level: ConsistencyLevel): string | undefined {
+  unreadiness(level?: ConsistencyLevel): string | undefined {
     if (this.isStopping) return 'the node is stopping'
     const { view } = this.membership
     const { mutualUse } = this.services.gossipService
@@ -242,10 +243,11 @@ export class Node implements AcceptorOwner, MembershipOwner {
 
   private openSession(link: Link, hello: Hello, login: Login | undefined): LinkOwner {
     if (hello.role === 'peer') {
-      const { replica, membership, gossipService: gossip, nodeCalls: calls } = this.services
+      const { replica, relay, membership, gossipService: gossip, nodeCalls: calls } = this.services
       const { time } = this.parts
       this.services.peerCertificates?.onCalled(hello.address!, link.connection.channel)
-      return new PeerSession(link, hello, { replica, membership, gossip, time, calls })
+      link.traffic = this.parts.peerTraffic.of(hello.nodeId!)
+      return new PeerSession(link, hello, { replica, relay, membership, gossip, time, calls })
     }
     const caller = login ?? this.access.rootLogin(originOf('native', link.connection))
     const session = new ClientSession(link, this.context, hello, caller, (gone) => {
@@ -293,6 +295,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
 
   onView(view: ClusterView): void {
     this.parts.carrier.view = view
+    this.services.relay.setView(view)
     // The mover must be first: it closes partitions that must not be written to yet.
     const { mover, coordinator, repair, replica, gossipService } = this.services
     for (const part of [mover, this.parts.serial, coordinator, repair, replica, gossipService]) {
@@ -333,11 +336,16 @@ export class Node implements AcceptorOwner, MembershipOwner {
     const { member } = peer
     this.parts.tracing?.onPeerMessage(peer, type, buffer, from, to)
     if (type === MessageType.WRITE_ACK) {
-      if (this.parts.carrier.onWriteAck(buffer, from, to)) return
-      this.coordinator.onWriteAck(member, buffer, from, to)
+      if (this.parts.carrier.onWriteAck(member, buffer, from, to)) return
+      if (this.coordinator.onWriteAck(member, buffer, from, to)) return
+      this.services.relay.onWriteAck(member, buffer, from, to)
     } else if (type === MessageType.READ_ACK) this.coordinator.onReadAck(member, buffer, from, to)
     else if (type === MessageType.RESULT || type === MessageType.FAULT) {
       this.parts.calls.onAnswer(peer, type, buffer.subarray(from, to))
+    } else if (type === MessageType.RELAY_ACK && to - from > SEAT_BYTES) {
+      const seat = buffer.readUInt16BE(from)
+      if (this.parts.carrier.onWriteAck(seat, buffer, from + SEAT_BYTES, to)) return
+      this.coordinator.onRelayedAck(member, seat, buffer, from + SEAT_BYTES, to)
     }
   }
 
@@ -347,10 +355,13 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.services.redis.remoteSubscribers.onPeerLost(peer)
     if (peer.member < 0) return
     this.coordinator.onPeerLost(peer.member)
+    this.services.relay.onPeerLost(peer.member)
+    this.parts.carrier.onPeerLost(peer.member)
     if (peer.nodeId !== undefined) this.parts.hints.onPeerLost(peer.nodeId)
   }
 
   onPeerFound(peer: PeerLink, welcome: Welcome): void {
+    peer.link!.traffic = this.parts.peerTraffic.of(welcome.nodeId)
     const reading = parseClocks(welcome)
     const read = { earliestMs: peer.dialledMs, latestMs: this.parts.time.nowMs }
     if (reading !== undefined) this.parts.stamper.onPeerClocks(peer.name, reading, read)

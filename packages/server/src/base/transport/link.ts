@@ -15,6 +15,7 @@ import type { Flusher } from './flusher'
 import { type InputBudget, type InputHolder, InputShare } from './input-budget'
 import type { LoopTime } from './loop-time'
 import { type OutputBudget, type OutputHolder, OutputShare } from './output-budget'
+import type { Traffic } from './peer-traffic'
 import type { Progress } from './progress-watch'
 
 /**
@@ -78,6 +79,8 @@ export class Link implements InputHolder, OutputHolder, Progress {
   heldBytes = 0
   /** Set on the accepted links of a node that exports traces. */
   traces: LinkTraces | undefined
+  /** Set on the links between nodes. */
+  traffic: Traffic | undefined
   /** The link's part of the node's memory for answers. Only links of clients have one. */
   private share: OutputShare | undefined
   /** Its part of the node's memory for large requests. Only links of clients have one. */
@@ -155,6 +158,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
   /** Takes bytes of frames, which follow the protocol's preamble. */
   receive(chunk: Buffer): void {
     this.time.refresh()
+    if (this.traffic !== undefined) this.traffic.receivedBytes += chunk.length
     this.reader.push(chunk)
     this.input?.count(this.reader.arrivedBytes, 0)
     if (this.input?.isWaiting === true) this.updateReading()
@@ -297,6 +301,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
   }
 
   private takeOutput(): Buffer[] {
+    if (this.traffic !== undefined) this.traffic.sentBytes += this.writer.pendingBytes
     const frames = this.writer.take()
     this.traces?.onOutput(frames)
     return frames

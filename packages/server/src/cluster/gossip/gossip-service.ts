@@ -182,7 +182,11 @@ export class GossipService {
   private setClockPeers(view: ClusterView): void {
     const isHeard = (seat: number) => seat !== view.ownIndex && !view.peers[seat]?.isResting
     const addresses = view.everyone.filter(isHeard).map((seat) => view.addressOf(seat))
-    this.parts.clocks.setPeers(new Set(addresses), this.links.partners?.size)
+    const { partners } = this.links
+    // A datacenter that is cut off must be able to confirm its own clocks. A single node cannot.
+    const regular = view.everyone.filter((seat) => partners?.has(seat) ?? isHeard(seat))
+    const near = regular.filter((seat) => !view.isRemote(seat)).length
+    this.parts.clocks.setPeers(new Set(addresses), Math.min(regular.length, Math.max(1, near)))
   }
 
   /** Whether heartbeats bring every member's load each second. */

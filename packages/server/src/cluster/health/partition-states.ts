@@ -1,11 +1,11 @@
-import { ConsistencyLevel } from '@cassiopeia/protocol'
+import { ConsistencyLevel, quorum } from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 
 /** How many partitions of the cluster can serve requests, as one node sees it. */
 export interface PartitionStates {
   /** All replicas are live. */
   readonly whole: number
-  /** Some replicas are not live, but a quorum is. */
+  /** Some replicas are not live, but a quorum is. With datacenters, that is the home's. */
   readonly degraded: number
   /** No quorum is live. */
   readonly unavailable: number
@@ -18,41 +18,69 @@ export interface PartitionStates {
  */
 export class PartitionWatch {
   private states: PartitionStates | undefined
+  private byDatacenter: ReadonlyMap<string, PartitionStates> | undefined
   private view: ClusterView | undefined
   private live = ''
 
   statesOf(view: ClusterView): PartitionStates {
-    const live = view.everyone.filter((seat) => view.isLive(seat)).join()
-    if (this.states === undefined || this.view !== view || this.live !== live) {
-      this.states = partitionStates(view)
-      this.view = view
-      this.live = live
-    }
+    this.forgetIfChanged(view)
+    this.states ??= partitionStates(view)
     return this.states
+  }
+
+  /**
+   * The states of the partitions for which each datacenter counts, by its own replicas alone. Empty
+   * in a cluster without datacenters.
+   */
+  statesByDatacenter(view: ClusterView): ReadonlyMap<string, PartitionStates> {
+    this.forgetIfChanged(view)
+    this.byDatacenter ??= view.hasDatacenters ? datacenterStates(view) : new Map()
+    return this.byDatacenter
+  }
+
+  private forgetIfChanged(view: ClusterView): void {
+    const live = view.everyone.filter((seat) => view.isLive(seat)).join()
+    if (this.view === view && this.live === live) return
+    this.states = undefined
+    this.byDatacenter = undefined
+    this.view = view
+    this.live = live
   }
 }
 
 function partitionStates(view: ClusterView): PartitionStates {
   const states = { whole: 0, degraded: 0, unavailable: 0 }
-  // Many partitions share a row.
-  const known = new Map<Row, keyof PartitionStates>()
-  for (let partition = 0; partition < view.map.versions.length; partition += 1) {
-    const row = view.rowOf(partition)
-    // No keyspace uses this block.
-    if (row.holders.length === 0) continue
-    let state = known.get(row)
-    if (state === undefined) {
-      const isServed = quorumOf(row, ConsistencyLevel.QUORUM).present.isMet(
-        view.liveAmong(row.readReplicas),
-      )
-      state = row.readReplicas.every((seat) => view.isLive(seat))
-        ? 'whole'
-        : isServed
-          ? 'degraded'
-          : 'unavailable'
-      known.set(row, state)
-    }
-    states[state] += 1
+  for (const [row, partitions] of countRows(view)) {
+    const live = view.liveAmong(row.readReplicas)
+    const isServed = quorumOf(row, ConsistencyLevel.QUORUM).present.isMet(live)
+    const isWhole = row.readReplicas.every((seat) => view.isLive(seat))
+    states[isWhole ? 'whole' : isServed ? 'degraded' : 'unavailable'] += partitions
   }
   return states
+}
+
+function datacenterStates(view: ClusterView): ReadonlyMap<string, PartitionStates> {
+  const all = new Map<string, Record<keyof PartitionStates, number>>()
+  for (const [row, partitions] of countRows(view)) {
+    for (const { datacenter, factor } of row.scheme ?? []) {
+      const seats = row.holders.filter((seat) => view.datacenterOf(seat) === datacenter)
+      const live = seats.filter((seat) => view.isLive(seat)).length
+      const states = all.get(datacenter) ?? { whole: 0, degraded: 0, unavailable: 0 }
+      const isServed = live >= quorum(factor)
+      states[!isServed ? 'unavailable' : live < seats.length ? 'degraded' : 'whole'] += partitions
+      all.set(datacenter, states)
+    }
+  }
+  return all
+}
+
+/** How many partitions share each row. Those that no keyspace uses are left out. */
+function countRows(view: ClusterView): ReadonlyMap<Row, number> {
+  const counts = new Map<Row, number>()
+  for (let partition = 0; partition < view.partitionCount; partition += 1) {
+    const row = view.rowOf(partition)
+    const isUsed = row.holders.length > 0 || partition < view.table.partitionCount
+    if (isUsed) counts.set(row, (counts.get(row) ?? 0) + 1)
+  }
+  return counts
 }

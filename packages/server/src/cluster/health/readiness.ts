@@ -8,11 +8,14 @@ import { GoalRows, placementTableOf } from '../topology/goal-rows'
  * Why a load balancer should send requests of this level to another node; undefined if this node
  * can serve them. Problems that all nodes may have at the same time, such as full disks, are no
  * reason: reads still work, and some node must serve them.
+ *
+ * @param level With datacenters the default is LOCAL_QUORUM: a datacenter that is cut off from the
+ * home must keep its nodes.
  */
 export function unreadiness(
   view: ClusterView | undefined,
   stamper: Pick<Stamper, 'refusal'>,
-  level: ConsistencyLevel,
+  level: ConsistencyLevel = view?.hasDatacenters === true ? 'LOCAL_QUORUM' : 'QUORUM',
 ): string | undefined {
   if (view === undefined) return 'the cluster has not formed yet'
   if (!canRead(view, level)) {
@@ -65,7 +68,7 @@ function clockReason(stamper: Pick<Stamper, 'refusal'>): string | undefined {
  * the same problem.
  */
 function canRead(view: ClusterView, level: ConsistencyLevel): boolean {
-  for (let partition = 0; partition < view.table.partitionCount; partition += 1) {
+  for (let partition = 0; partition < view.partitionCount; partition += 1) {
     const row = view.rowOf(partition)
     const { present } = quorumOf(row, ConsistencyLevel[level])
     if (present.isMet(view.liveAmong(row.readReplicas))) return true

@@ -7,9 +7,9 @@ export interface HealthSource {
   readonly isStopping: boolean
   /**
    * Why requests with this consistency level should go to another node; undefined if this one can
-   * serve them.
+   * serve them. The default is QUORUM, or LOCAL_QUORUM in a cluster with datacenters.
    */
-  unreadiness(level: ConsistencyLevel): string | undefined
+  unreadiness(level?: ConsistencyLevel): string | undefined
 }
 
 export interface HttpQuestion {
@@ -53,9 +53,9 @@ export function answerOf(question: HttpQuestion, source: HealthSource): HttpAnsw
 }
 
 function readiness(query: string | undefined, source: HealthSource): HttpAnswer {
-  const level = new URLSearchParams(query).get('consistency') ?? 'QUORUM'
+  const level = new URLSearchParams(query).get('consistency')
   try {
-    const reason = source.unreadiness(parseConsistencyLevel(level))
+    const reason = source.unreadiness(level === null ? undefined : parseConsistencyLevel(level))
     if (reason === undefined) return { status: 200, body: { ready: true } }
     return { status: 503, body: { ready: false, reason } }
   } catch (error) {

@@ -83,7 +83,7 @@ const KEPT_FRAME_BYTES_MAX = 16 * 1024
  * `requests` packs each request's size and consistency level into one number. The level takes this
  * many low bits.
  */
-const LEVEL_BITS = 3
+const LEVEL_BITS = 4
 
 /** Calls on keys. They wait at the `RequestGate`, like GET and PUT. */
 const GATED_METHODS: ReadonlySet<string> = new Set(['serial', 'transaction', 'touch'])

@@ -4,11 +4,13 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import type { GossipSender, GossipService } from '../../cluster/gossip/gossip-service'
 import type { Membership } from '../../cluster/topology/membership'
 import type { ReplicaService } from '../../replication/replica/replica-service'
+import type { WriteRelay } from '../../replication/replica/write-relay'
 import { answerCall } from './answer-call'
 
 /** The parts of a node that answer its peers. */
 export interface PeerSessionParts {
   readonly replica: ReplicaService
+  readonly relay: WriteRelay
   readonly membership: Membership
   readonly gossip: GossipService
   readonly time: LoopTime
@@ -55,6 +57,8 @@ export class PeerSession implements LinkOwner, GossipSender {
       this.parts.replica.onMutateRequest(this.link, buffer, from, to)
     } else if (type === MessageType.SLICE) {
       this.parts.replica.onSliceRequest(this.link, buffer, from, to)
+    } else if (type === MessageType.RELAY) {
+      this.parts.relay.onRequest(this.link, buffer, from, to)
     } else {
       this.onRareMessage(type, buffer.subarray(from, to))
     }

@@ -31,7 +31,9 @@ import { SlowRequests } from '../../base/telemetry/slow-requests'
 import type { Span, Tracing } from '../../base/telemetry/tracing'
 import type { LoopTime } from '../../base/transport/loop-time'
 import { type ClusterView, downCause, quorumOf } from '../../cluster/topology/cluster-view'
+import { describeLack, remoteReplicasOf, seatsAmong } from '../../cluster/topology/row-levels'
 import type { Hints } from '../hints/hints'
+import { keepHints } from '../hints/missed-writes'
 import type { LocalReplica } from '../replica/local-replica'
 import { DeadlineWheel } from './deadline-wheel'
 import {
@@ -72,6 +74,8 @@ export interface CoordinationPorts {
 /** The wheel's interval. Deadlines and hedges may be noticed this much late. */
 const TICK_MS = 5
 const WHEEL_SLOTS = 1024
+/** The share of the operations in flight, and of their bytes, that may be stalled. */
+const STALLED_SHARE = 1 / 4
 
 /** The state that reads and writes share: the operations in flight and their deadlines. */
 export class Coordination {
@@ -88,6 +92,9 @@ export class Coordination {
   hints: Pick<Hints, 'keep'> | undefined
   /** Finishes plain reads and writes that have met a SERIAL operation. */
   serial: SerialWrites | undefined
+  /** The requests that wait for another datacenter that is late, and their bytes. */
+  stalled = 0
+  private stalledBytes = 0
   private readonly wheel: DeadlineWheel
   private timer: Timer | undefined
   private bytes = 0
@@ -237,6 +244,7 @@ export class Coordination {
     operation.level = level
     operation.quorum = quorumOf(row, level)
     operation.members = votes && row.move?.stage === 'copying' ? row.readReplicas : row.targets
+    operation.remote = view.hasDatacenters ? remoteReplicasOf(view, row).all : 0
   }
 
   /** Whether enough replicas are live. While replicas change, this includes the next ones. */
@@ -266,7 +274,34 @@ export class Coordination {
     if (this.timer === undefined && !this.closed) this.arm()
   }
 
+  /**
+   * Marks a request whose replicas in another datacenter are late. For some seconds after the link
+   * is cut, these still count as live. Stalled requests do not count at the `RequestGate`, and have
+   * a limit of their own, so that they keep no request waiting that this datacenter can serve.
+   *
+   * @returns false if too many are stalled. The caller lets the request time out now.
+   */
+  stall(operation: Operation): boolean {
+    if (operation.isStalled) return true
+    const { operationsMax, operationBytesMax } = this.options
+    if (this.stalled > operationsMax * STALLED_SHARE) return false
+    if (this.stalledBytes > operationBytesMax * STALLED_SHARE) return false
+    operation.isStalled = true
+    this.stalled += 1
+    this.stalledBytes += operation.bytes
+    return true
+  }
+
+  /** Call it when a stalled request is answered. */
+  unstall(operation: Operation): void {
+    operation.isStalled = false
+    this.stalled -= 1
+    this.stalledBytes -= operation.bytes
+    invariant(this.stalled >= 0 && this.stalledBytes >= 0, 'only stalled requests are unstalled')
+  }
+
   end(operation: Operation): void {
+    if (operation.isStalled) this.unstall(operation)
     this.bytes -= operation.bytes
     invariant(this.bytes >= 0, 'operations return the bytes that they took')
     this.wheel.remove(operation.slot)
@@ -293,27 +328,30 @@ export class Coordination {
   keepHints(write: WriteOperation | MutationOperation, cell: Buffer, at: number): void {
     const { core, members, view, row, partition } = write
     const { hints } = this
-    if (hints === undefined || core.received === members.length) return
-    // A replica that still copies the partition needs no hint: its copy is compared before it
-    // counts.
-    const copier = row.move?.stage === 'copying' ? row.move.joiner : -1
-    members.forEach((member, replica) => {
-      if (member === view.ownIndex || member === copier || !core.wantsHint(replica)) return
-      if (view.memberAt(member) === undefined) return
-      hints.keep(view.map.seats[member]!, partition, cell, at)
-    })
+    if (hints === undefined || core.isHeldByAll) return
+    let missed = 0
+    for (let replica = 0; replica < members.length; replica += 1) {
+      if (core.wantsHint(replica)) missed |= 1 << replica
+    }
+    keepHints(hints, { view, row, partition, missed, holding: core.holding }, cell, at)
   }
 
   unavailable(operation: Operation): CassioError {
-    const { view, members, required } = operation
-    const causes = members
+    const { view, row, members, required, quorum } = operation
+    const live = view.liveAmong(members)
+    const hasScheme = row.scheme !== undefined
+    const wanted = hasScheme ? seatsAmong(row, quorum.joint.replicas) : members
+    const down = hasScheme ? seatsAmong(row, quorum.joint.lacking(live)) : members
+    const causes = down
       .filter((member) => !view.isLive(member))
       .map((member) => downCause(view, member))
+    const lack = hasScheme
+      ? describeLack(view, row, quorum.joint, live)
+      : `${members.length - causes.length} of ${members.length} replicas are live, ${required} are required`
     const message =
-      required > members.length
-        ? `${required} replicas are required, but keys have ${members.length}`
-        : `${members.length - causes.length} of ${members.length} replicas are live, ` +
-          `${required} are required; not live: ${causes.map((cause) => cause.node).join(', ')}`
+      required > wanted.length
+        ? `${required} replicas are required, but keys have ${wanted.length}`
+        : `${lack}; not live: ${causes.map((cause) => cause.node).join(', ')}`
     this.counters.unavailables += 1
     return new CassioError('CASSIO_UNAVAILABLE', message, { required, received: 0, causes })
   }

@@ -1,4 +1,4 @@
-import { ReplicaAnswer, readUint32 } from '@cassiopeia/protocol'
+import { ReplicaAnswer, ReplicaOutcome, readUint32 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import type { Counters } from '../../base/common/counters'
@@ -73,7 +73,11 @@ export class Coordinator {
     const { times, operations } = this.shared
     // Slices and mutations belong to requests that `times` counts.
     const inProgress = () =>
-      this.begun - operations.partitionOperations - this.writes.lingering + times.inProgress
+      this.begun -
+      operations.partitionOperations -
+      this.writes.lingering -
+      this.shared.stalled +
+      times.inProgress
     this.gate = new RequestGate(inProgress, counters, options, ports)
     times.onAnswered = (...answers) => this.gate.onAnswered(...answers)
   }
@@ -116,16 +120,38 @@ export class Coordinator {
     this.shared.hints = hints
   }
 
-  /** Handles WRITE_ACK from the peer that is `member` of the cluster map. */
-  onWriteAck(member: number, buffer: Buffer, from: number, to: number): void {
+  /**
+   * Handles WRITE_ACK from the peer that is `member` of the cluster map.
+   * @returns false if no operation waits for it.
+   */
+  onWriteAck(member: number, buffer: Buffer, from: number, to: number): boolean {
     const operation = this.findAnswered(buffer, from, to)
-    if (operation === undefined) return
+    if (operation === undefined) return false
     if (operation instanceof WriteOperation) this.writes.onAck(operation, member, buffer, from, to)
     else if (operation instanceof MutationOperation) {
       this.mutations.onAck(operation, member, buffer, from)
     } else if (operation instanceof SliceOperation) {
       this.slices.onAck(operation, member, buffer, from, to)
     } else this.reads.repairs.onAck(operation as ReadOperation, member, buffer, from)
+    return true
+  }
+
+  /**
+   * Handles the WRITE_ACK in a RELAY_ACK. It counts for `seat`, and never for the receiver that has
+   * passed it on, whose own write may have failed.
+   */
+  onRelayedAck(receiver: number, seat: number, buffer: Buffer, from: number, to: number): void {
+    if (buffer[from + ReplicaAnswer.outcome] !== ReplicaOutcome.lost) {
+      this.onWriteAck(seat, buffer, from, to)
+      return
+    }
+    const write = this.findAnswered(buffer, from, to)
+    const replica = write?.replicaOf(seat) ?? -1
+    if (replica < 0) return
+    if (write instanceof WriteOperation) this.writes.onUnforwarded(write, receiver, replica)
+    else if (write instanceof MutationOperation) {
+      this.mutations.onUnforwarded(write, receiver, replica)
+    }
   }
 
   /** Handles READ_ACK from the peer that is `member` of the cluster map. */

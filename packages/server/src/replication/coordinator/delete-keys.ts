@@ -1,6 +1,5 @@
 import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
-  atLeastQuorum,
   CassioError,
   CellFlag,
   type ConsistencyCode,
@@ -15,6 +14,7 @@ import {
   writeCell,
 } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
+import { isWeak, quorumAbove } from '../../cluster/topology/row-levels'
 import type { Coordinator } from './coordinator'
 import type { Requester } from './operation'
 
@@ -38,7 +38,7 @@ export interface DeleteKeysOptions {
    * Only keys with this prefix are deleted. Without it, or if it is empty: all keys of the cluster.
    */
   readonly prefix?: Buffer
-  /** The level of the scan and of the deletes. A level below a quorum counts as QUORUM. */
+  /** The level of the scan and of the deletes. One below a quorum is raised: `quorumAbove`. */
   readonly level: ConsistencyCode
   /**
    * The time limit for each page of the scan and for each delete. The whole call may take longer.
@@ -69,7 +69,8 @@ export async function deleteKeys(
   const { view } = owner.coordinator.shared
   if (view === undefined) throw owner.notFormed()
   const { prefix, timeoutMs } = options
-  const level = atLeastQuorum(options.level, view.map.replicationFactor)
+  const isTooWeak = view.allRows.some((row) => isWeak(row, options.level))
+  const level = isTooWeak ? quorumAbove(options.level) : options.level
   const fetch = async (cursor: ScanCursor): Promise<PackedScanPage> => {
     const params = {
       ...cursor,

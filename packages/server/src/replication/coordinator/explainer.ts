@@ -27,6 +27,7 @@ import type { CellStore } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import { type ClusterView, quorumOf } from '../../cluster/topology/cluster-view'
 import { leadingMember } from '../../cluster/topology/leadership'
+import { seatsAmong } from '../../cluster/topology/row-levels'
 
 /** This node's progress in comparing replicas. */
 export interface ProofSource {
@@ -107,6 +108,11 @@ export class Explainer {
     const winner = findWinner(ballots)
     const wallMs = this.ports.wallMs()
     const votes = ballots.map((ballot) => describe(view, ballot, winner, wallMs))
+    const { present } = quorumOf(row, ConsistencyLevel.QUORUM)
+    const home = seatsAmong(row, present.replicas)
+    const votesAtHome = ballots.filter(
+      ({ member, result }) => 'vote' in result && home.includes(member),
+    ).length
     return {
       partition,
       epoch: map.epoch,
@@ -115,7 +121,7 @@ export class Explainer {
       votes,
       outcome: winner === undefined ? 'none' : stateOf(winner, wallMs),
       winner: winner === undefined ? null : formatStamp(winner, 0),
-      rule: ruleOf(votes, quorumOf(row, ConsistencyLevel.QUORUM).present.required),
+      rule: ruleOf(votes, votesAtHome, present.required),
       purge:
         winner !== undefined && stateOf(winner, wallMs) !== 'value'
           ? purgeOf(view, partition, ballots, winner)
@@ -234,7 +240,13 @@ function describe(
   wallMs: number,
 ): ReplicaVote {
   const { result, member, latencyMs } = ballot
-  const who = { node: view.map.seats[member]!, address: view.addressOf(member), latencyMs }
+  const where = view.hasDatacenters ? { datacenter: view.datacenterOf(member)! } : {}
+  const who = {
+    node: view.map.seats[member]!,
+    address: view.addressOf(member),
+    ...where,
+    latencyMs,
+  }
   if (!('vote' in result)) {
     const isSilent = result.code === 'CASSIO_TIMEOUT' || result.code === 'CASSIO_CONNECTION'
     const state = isSilent ? 'silent' : 'refused'
@@ -257,7 +269,8 @@ function describe(
   }
 }
 
-function ruleOf(votes: readonly ReplicaVote[], needed: number): string {
+/** @param counted How many of the votes count for QUORUM. */
+function ruleOf(votes: readonly ReplicaVote[], counted: number, needed: number): string {
   const count = (verdict: ReplicaVote['verdict']): number =>
     votes.filter((vote) => vote.verdict === verdict).length
   const silent = count('silent')
@@ -265,7 +278,7 @@ function ruleOf(votes: readonly ReplicaVote[], needed: number): string {
   const stale = count('stale')
   const unheard = silent === 0 ? '' : `; ${silent} did not vote`
   if (received === 0) return 'no replica voted'
-  if (received < needed) return `too few votes for QUORUM, ${received} of ${needed}${unheard}`
+  if (counted < needed) return `too few votes for QUORUM, ${counted} of ${needed}${unheard}`
   if (stale === 0) return `all ${received} votes agree${unheard}`
   return (
     `the newest stamp wins; ${stale} of ${received} votes are older, and a read at QUORUM that ` +

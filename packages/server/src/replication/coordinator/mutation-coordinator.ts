@@ -13,6 +13,8 @@ import { MUTATION_BYTES_MAX } from '../replica/slice'
 import { placeCells, storeMutation } from '../replica/store-mutation'
 import { type Coordination, failureCode, replicaCause, shortfall } from './coordination'
 import type { MutationOperation } from './operation'
+import { isIn } from './read-core'
+import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 
 /** A mutation keeps its stamps, so the limit of a replica that refuses it is of no use. */
 const NO_LIMIT = Buffer.alloc(STAMP_BYTES)
@@ -33,8 +35,11 @@ export class MutationCoordinator {
   /** Acknowledged mutations that still wait for some replica, and their bytes. */
   lingering = 0
   private lingeringBytes = 0
+  private readonly remote: RemoteWrites
 
-  constructor(private readonly shared: Coordination) {}
+  constructor(private readonly shared: Coordination) {
+    this.remote = new RemoteWrites(shared)
+  }
 
   /** See `PartitionAccess.mutate`. */
   mutate(
@@ -93,16 +98,24 @@ export class MutationCoordinator {
 
   onLost(write: MutationOperation, member: number): void {
     const replica = write.replicaOf(member)
-    if (replica < 0 || !write.core.isPending(replica)) return
-    write.core.onLost(replica)
-    this.proceed(write)
+    if (replica >= 0 && this.remote.onPeerLost(write, member)) this.proceed(write)
+  }
+
+  /** See `WriteCoordinator.onUnforwarded`. */
+  onUnforwarded(write: MutationOperation, receiver: number, replica: number): void {
+    if (this.remote.bypass(write, receiver, 1 << replica)) this.proceed(write)
   }
 
   onDue(write: MutationOperation): void {
     const { shared } = this
-    if (shared.ports.time.nowMs < write.deadlineMs) shared.watch(write, write.deadlineMs)
-    else if (write.acknowledged) this.settle(write)
-    else {
+    const isEarly = shared.ports.time.nowMs < write.deadlineMs
+    if (write.acknowledged) {
+      if (isEarly) shared.watch(write, write.deadlineMs)
+      else if (!this.remote.lingers(write)) this.settle(write)
+    } else if (isEarly) {
+      this.remote.hedge(write)
+      this.remote.watch(write, write.deadlineMs)
+    } else {
       shared.counters.timeouts += 1
       this.giveUp(write, 'CASSIO_TIMEOUT')
     }
@@ -119,9 +132,11 @@ export class MutationCoordinator {
   }
 
   private send(write: MutationOperation): void {
-    const { core, view, members, partition, cells } = write
+    const { core, view, members, partition, cells, remote } = write
     core.begin(members.length, write.quorum, true)
+    if (remote !== 0) this.remote.send(write, this.lingersMoreThan(REMOTE_LINGERING_SHARE))
     members.forEach((member, replica) => {
+      if (isIn(remote, replica)) return
       const peer = view.peers[member]
       if (member === view.ownIndex) this.writeSelf(write, replica)
       else if (peer !== undefined && sendMutation(peer, write, WriteMode.write, partition, cells)) {
@@ -154,21 +169,27 @@ export class MutationCoordinator {
   }
 
   private acknowledge(write: MutationOperation): void {
-    const { options, ports } = this.shared
     invariant(write.core.isReached, 'an acknowledged mutation has reached its level')
     write.acknowledged = true
     write.resolve()
     this.lingering += 1
     this.lingeringBytes += write.bytes
     const lingersTooMuch =
-      this.lingering > Math.min(LINGERING_MAX, options.operationsMax * LINGERING_SHARE) ||
-      this.lingeringBytes > options.operationBytesMax * LINGERING_SHARE ||
-      ports.buggify?.('write.settle-early') === true
+      this.lingersMoreThan(1) || this.shared.ports.buggify?.('write.settle-early') === true
     if (write.core.pending === 0 || lingersTooMuch) this.settle(write)
   }
 
+  /** Whether the lingering mutations exceed this share of their limits. */
+  private lingersMoreThan(share: number): boolean {
+    const { operationsMax, operationBytesMax } = this.shared.options
+    return (
+      this.lingering > share * Math.min(LINGERING_MAX, operationsMax * LINGERING_SHARE) ||
+      this.lingeringBytes > share * operationBytesMax * LINGERING_SHARE
+    )
+  }
+
   private keepHints(write: MutationOperation): void {
-    if (write.core.received === write.members.length) return
+    if (write.core.isHeldByAll) return
     for (const cell of write.cells) this.shared.keepHints(write, cell, 0)
   }
 
@@ -178,7 +199,7 @@ export class MutationCoordinator {
     members.forEach((member, replica) => {
       const mayAnswer =
         reason !== 'CASSIO_TIMEOUT' && core.isPending(replica) && view.isLive(member)
-      if (core.isHeldBy(replica) || mayAnswer) return
+      if (core.isHeldBy(replica) || mayAnswer || !core.counts(replica)) return
       causes.push(replicaCause(view, member, core.outcomeOf(replica)))
     })
     const isUnknown = write.isSpread || core.mayBeApplied()

@@ -94,6 +94,10 @@ export abstract class Operation {
    * Seats by replica index. This node is first if it votes. A node that joins the replicas is last.
    */
   members: readonly number[] = NO_MEMBERS
+  /** The replicas in other datacenters, as bits. */
+  remote = 0
+  /** The operation waits for another datacenter that is late: see `Coordination.stall`. */
+  isStalled = false
 
   constructor(readonly slot: number) {}
 
@@ -146,9 +150,23 @@ export function serialOf(ticket: number): number {
   return Math.floor(ticket / SLOTS)
 }
 
+/** How the current round of a write has gone to other datacenters: see `RemoteWrites`. */
+export class RemoteRoute {
+  /** The replicas whose answers come through another one, as bits. */
+  relayed = 0
+  /** By replica: the seat to which its write was sent last. */
+  readonly receivers: number[] = []
+  /** When the write is sent past receivers that are late. Usually never. */
+  hedgeMs = Number.POSITIVE_INFINITY
+  /** The deadline for these replicas. */
+  untilMs = 0
+}
+
 export class WriteOperation extends Operation {
   readonly verb = Verb.write
   readonly core = new WriteCore()
+  /** Made when the instance first has a replica in another datacenter. */
+  route: RemoteRoute | undefined = undefined
   /** The buffer that contains the cell, usually the one in which it arrived. */
   cell!: Buffer
   cellAt = 0
@@ -240,6 +258,8 @@ export class SliceOperation extends PartitionOperation<SliceAnswer> {
 export class MutationOperation extends PartitionOperation<void> {
   readonly verb = Verb.write
   readonly core = new WriteCore()
+  /** See `WriteOperation`. */
+  route: RemoteRoute | undefined = undefined
   cells: readonly Buffer[] = NO_CELLS
   placed: readonly PlacedCell[] = NO_CELLS
   /** See `WriteOperation`. */

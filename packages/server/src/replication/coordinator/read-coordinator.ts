@@ -8,7 +8,6 @@ import {
   cellKey,
   cellSize,
   invariant,
-  isBelowQuorum,
   isExpired,
   isLocked,
   isRefusal,
@@ -23,12 +22,14 @@ import {
 import type { ReadSink } from '@cassiopeia/storage'
 import { usesShortcut } from '../../base/common/shortcuts'
 import { Outcome, Verb } from '../../base/telemetry/request-times'
+import { quorumOf } from '../../cluster/topology/cluster-view'
+import { isWeak, remoteReplicasOf } from '../../cluster/topology/row-levels'
 import { readOrShed } from '../replica/read-or-shed'
 import { sendRead } from '../replica/replica-channel'
 import { type Coordination, replicaCause, shortfall } from './coordination'
 import { BACKGROUND, type ReadOperation, type Requester, ticketOf } from './operation'
 import { readAsSerial } from './plain-operations'
-import { ReadStep } from './read-core'
+import { isIn, ReadStep } from './read-core'
 import { findRead, ReadRepairs, type RepairedReads } from './read-repairs'
 import {
   chooseRemote,
@@ -51,8 +52,9 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   private readerIsWeak = false
   private readonly atHand: ReadSink = {
     onRead: (token, cell, at) => {
-      const { reader, readerDeadlineMs: untilMs, readerLevel: level, readerIsWeak: isWeak } = this
-      this.deliver(reader, token, cell, at, untilMs, this.shared.ports.time.nowMs, level, isWeak)
+      const { reader, readerDeadlineMs: untilMs, readerLevel: level, readerIsWeak } = this
+      const { nowMs } = this.shared.ports.time
+      this.deliver(reader, token, cell, at, untilMs, nowMs, level, readerIsWeak)
     },
     onReadFailed: () => {},
   }
@@ -88,7 +90,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     if (shared.hotKeys.isDue() && requester !== BACKGROUND) shared.hotKeys.add(key, from, to, false)
     const view = shared.view!
     const row = view.rowOf(partition)
-    const isWeakRead = isBelowQuorum(level, row.factor)
+    const isWeakRead = isWeak(row, level)
     if (this.readsAtHand && isLocalRead(view, row, level)) {
       // This node's own vote is enough, so there is nothing to coordinate.
       this.reader = requester
@@ -155,7 +157,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
 
   /**
    * A read below QUORUM compares few versions or none. So some of these keys are read again at
-   * QUORUM, in the background, which repairs differences.
+   * QUORUM, in the background, which repairs differences. With datacenters they are read at
+   * LOCAL_QUORUM, and only if that needs no other datacenter.
    */
   private maybeRepairInBackground(
     deadlineMs: number,
@@ -167,11 +170,16 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   ): void {
     const { options, ports, counters } = this.shared
     if (ports.random.unit() * 100 >= options.readRepairPercent) return
+    const view = this.shared.view!
+    const level = view.hasDatacenters ? ConsistencyLevel.LOCAL_QUORUM : ConsistencyLevel.QUORUM
+    if (view.hasDatacenters) {
+      const row = view.rowOf(partition)
+      if ((quorumOf(row, level).joint.replicas & remoteReplicasOf(view, row).all) !== 0) return
+    }
     counters.backgroundReads += 1
     const copy = Buffer.from(key.subarray(from, to))
     ports.timers.soon(() => {
-      const { QUORUM } = ConsistencyLevel
-      this.get(BACKGROUND, 0, QUORUM, deadlineMs, copy, 0, copy.length, partition, hash)
+      this.get(BACKGROUND, 0, level, deadlineMs, copy, 0, copy.length, partition, hash)
     })
   }
 
@@ -230,7 +238,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
 
   /** Called when the hedge is due, and then again at the deadline. */
   onDue(read: ReadOperation): void {
-    if (this.shared.ports.time.nowMs >= read.deadlineMs) {
+    const isLate = this.shared.ports.time.nowMs >= read.deadlineMs
+    if (isLate || ((read.core.pending & read.remote) !== 0 && !this.shared.stall(read))) {
       this.shared.counters.timeouts += 1
       this.giveUp(read, 'CASSIO_TIMEOUT')
       return
@@ -241,8 +250,12 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
 
   /** @returns whether there was another replica to ask. */
   private hedge(read: ReadOperation): boolean {
-    if (read.core.isVoting) return this.askRemote(read)
-    return read.core.isRepairing && this.repairs.askOneMore(read)
+    const { core, quorum } = read
+    if (core.isRepairing) return this.repairs.askOneMore(read, core.holding)
+    if (!core.isVoting) return false
+    const ownVote = holdsReplica(read) && core.isUnasked(0) ? OWN_REPLICA : 0
+    const lacking = quorum.present.lacking(core.voted | ownVote)
+    return this.askRemote(read, lacking === 0 ? quorum.present.replicas : lacking)
   }
 
   /**
@@ -265,10 +278,10 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     readOrShed(store, read.key, 0, read.keyBytes, read.partition, read.hash, sink, ticket)
   }
 
-  /** Asks one more of the other replicas. @returns false if no live one is left. */
-  private askRemote(read: ReadOperation): boolean {
+  /** Asks one more of the wanted replicas. @returns false if no live one is left. */
+  private askRemote(read: ReadOperation, wanted: number): boolean {
     const { core, view } = read
-    const replica = chooseRemote(read)
+    const replica = chooseRemote(read, wanted)
     if (replica < 0) return false
     const needsValue = !holdsReplica(read) && core.pending === 0 && core.voted === 0
     const mode = needsValue || !this.asksForVotes ? ReadMode.value : ReadMode.stamp
@@ -313,8 +326,9 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   private askUntilPossible(read: ReadOperation): boolean {
     const { core, quorum } = read
     const ownVote = holdsReplica(read) && core.isUnasked(0) ? OWN_REPLICA : 0
-    while (!quorum.present.isMet(core.voted | core.pending | ownVote)) {
-      if (this.askRemote(read)) continue
+    const { present } = quorum
+    while (!present.isMet(core.voted | core.pending | ownVote)) {
+      if (this.askRemote(read, present.lacking(core.voted | core.pending | ownVote))) continue
       this.giveUp(read, 'CASSIO_UNAVAILABLE')
       return false
     }
@@ -345,14 +359,13 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     )
     const cell = core.winningCell
     const at = cell === undefined ? 0 : core.winningCellAt
-    const isWeak = isBelowQuorum(level, row.factor)
     this.shared.judge(read, Outcome.ok)
     this.end(read)
-    this.deliver(requester, token, cell, at, deadlineMs, startedMs, level, isWeak)
+    this.deliver(requester, token, cell, at, deadlineMs, startedMs, level, isWeak(row, level))
   }
 
   /**
-   * @param isWeak The level is below QUORUM. Such a read may return the value that a transaction is
+   * @param isWeakRead The level is below QUORUM. Such a read may return the value that a transaction is
    * about to replace.
    */
   private deliver(
@@ -363,11 +376,11 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     deadlineMs: number,
     startedMs: number,
     level: ConsistencyCode,
-    isWeak: boolean,
+    isWeakRead: boolean,
   ): void {
     const { shared } = this
     const isOfSerial = cell !== undefined && isSerial(cell, at)
-    if (isOfSerial && isLocked(cell, at) && !isWeak) {
+    if (isOfSerial && isLocked(cell, at) && !isWeakRead) {
       invariant(shared.serial !== undefined, 'a locked key is read atomically')
       shared.counters.serialReads += 1
       const key = Buffer.from(cellKey(cell, at))
@@ -408,9 +421,10 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
       this.fail(read, new CassioError('CASSIO_OVERLOADED', message, { applied: 'none' }))
       return
     }
+    const counted = read.quorum.joint.replicas
     const causes = members.flatMap((member, replica) => {
       const mayAnswer = view.isLive(member) && core.mayAnswer(replica, isLate)
-      const hasFailed = !core.hasAnswered(replica) && !mayAnswer
+      const hasFailed = !core.hasAnswered(replica) && !mayAnswer && isIn(counted, replica)
       return hasFailed ? [replicaCause(view, member, undefined)] : []
     })
     const what = core.isRepairing ? 'hold the newest version' : 'answered the read'

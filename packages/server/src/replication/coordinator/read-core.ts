@@ -85,7 +85,7 @@ export class ReadCore {
   /** The replicas that have not answered a request of the current phase yet. */
   pending = 0
   /** The replicas that durably hold the winner, or something newer. */
-  private holding = 0
+  holding = 0
   private quorum!: RowQuorum
   private state = new Uint8Array(8)
   private ballot = Buffer.alloc(8 * VOTE_BYTES)

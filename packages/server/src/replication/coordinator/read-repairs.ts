@@ -13,6 +13,7 @@ import { sendRepair } from '../replica/replica-channel'
 import type { Coordination } from './coordination'
 import { ReadOperation, serialOf, slotOf, ticketOf } from './operation'
 import type { ReadStep } from './read-core'
+import { chooseRepaired } from './read-replicas'
 
 /** The calls by which read repair continues a read. `ReadCoordinator` implements them. */
 export interface RepairedReads {
@@ -88,21 +89,24 @@ export class ReadRepairs implements WriteSink {
   /** Asks further replicas until those asked can make up the level. */
   askUntilPossible(read: ReadOperation): void {
     while (!read.core.repairIsPossible) {
-      if (!this.askOneMore(read)) {
+      if (!this.askOneMore(read, read.core.holding | read.core.pending)) {
         this.reads.giveUp(read, 'CASSIO_UNAVAILABLE')
         return
       }
     }
   }
 
-  /** @returns whether there was another replica to repair. */
-  askOneMore(read: ReadOperation): boolean {
-    const { core, members, view } = read
-    for (let replica = 0; replica < members.length; replica += 1) {
-      if (!core.mayRepair(replica) || !view.isLive(members[replica]!)) continue
+  /**
+   * @param agreed The replicas that are counted on. Only a group that needs more gets a repair.
+   * @returns whether there was another replica to repair.
+   */
+  askOneMore(read: ReadOperation, agreed: number): boolean {
+    for (let tried = 0; ; ) {
+      const replica = chooseRepaired(read, agreed, tried)
+      if (replica < 0) return false
       if (this.send(read, replica)) return true
+      tried |= 1 << replica
     }
-    return false
   }
 
   private send(read: ReadOperation, replica: number): boolean {

@@ -1,6 +1,7 @@
-import type { ConsistencyCode } from '@cassiopeia/protocol'
+import type { ConsistencyCode, ReplicaQuorum } from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
 import type { ReadOperation, SliceOperation } from './operation'
+import { isIn } from './read-core'
 
 /** Chooses the replicas that a read asks. */
 
@@ -9,18 +10,28 @@ type VotingOperation = ReadOperation | SliceOperation
 /** The bit of this node's own replica, which is the first one if it votes. */
 export const OWN_REPLICA = 1
 
-/** Returns the next live replica in turn, or another one that is usually twice as fast. */
-export function chooseRemote(read: VotingOperation): number {
-  const { core, members, view, sequence, quorum } = read
+/** A replica in another datacenter counts as this many times slower, whatever was measured. */
+const REMOTE_FACTOR = 1e6
+
+/**
+ * Returns the next live replica in turn, or another one that is usually twice as fast. Those in
+ * this node's datacenter come first.
+ *
+ * @param wanted The replicas to choose from, as bits.
+ */
+export function chooseRemote(read: VotingOperation, wanted: number): number {
+  const { core, members, view, sequence, quorum, remote } = read
   let chosen = -1
   let chosenMs = 0
   for (let i = 0; i < members.length; i += 1) {
     const replica = (sequence + i) % members.length
     const member = members[replica]!
+    if (!isIn(wanted, replica)) continue
     if (member === view.ownIndex || !core.isUnasked(replica) || !view.isLive(member)) continue
     // A replica that is leaving is the last choice: its vote says nothing about the next replicas.
     const isLeaving = (quorum.leaving & (1 << replica)) !== 0
-    const latencyMs = isLeaving ? Number.MAX_VALUE : view.peers[member]!.latencyMs
+    let latencyMs = isLeaving ? Number.MAX_VALUE : view.peers[member]!.latencyMs
+    if (!isLeaving && isIn(remote, replica)) latencyMs = (latencyMs + 1) * REMOTE_FACTOR
     if (chosen >= 0 && latencyMs * 2 > chosenMs) continue
     chosen = replica
     chosenMs = latencyMs
@@ -28,10 +39,56 @@ export function chooseRemote(read: VotingOperation): number {
   return chosen
 }
 
+/**
+ * Returns a live replica that should get the newest cells; -1 if there is none. Those in this
+ * node's datacenter come first.
+ *
+ * @param agreed The replicas that hold the cells, or are counted on to.
+ */
+export function chooseRepaired(read: VotingOperation, agreed: number, tried = 0): number {
+  const { core, members, view, quorum, remote } = read
+  const wanted = quorum.joint.lacking(agreed) & ~tried
+  let chosen = -1
+  for (let replica = 0; replica < members.length; replica += 1) {
+    if (!isIn(wanted, replica) || !core.mayRepair(replica)) continue
+    if (!view.isLive(members[replica]!)) continue
+    if (!isIn(remote, replica)) return replica
+    if (chosen < 0) chosen = replica
+  }
+  return chosen
+}
+
+/**
+ * Returns the seats of just enough replicas for a quorum: first those of this node's datacenter, in
+ * the order of the row, then the nearest others.
+ *
+ * @param usable The replicas to choose from, as bits. They meet the quorum.
+ */
+export function chooseNearest(
+  view: ClusterView,
+  { readReplicas }: Row,
+  quorum: ReplicaQuorum,
+  usable: number,
+): number[] {
+  const order = [...readReplicas.keys()].filter((replica) => isIn(usable, replica))
+  if (view.hasDatacenters) {
+    const distanceOf = (seat: number) => (view.isRemote(seat) ? view.peers[seat]!.latencyMs + 1 : 0)
+    order.sort((a, b) => distanceOf(readReplicas[a]!) - distanceOf(readReplicas[b]!))
+  }
+  const seats: number[] = []
+  let chosen = 0
+  for (const replica of order) {
+    if (!isIn(quorum.lacking(chosen), replica)) continue
+    chosen |= 1 << replica
+    seats.push(readReplicas[replica]!)
+  }
+  return seats
+}
+
 /** Whether a read uses this node's own vote. */
 export function holdsReplica({ members, view, quorum }: VotingOperation): boolean {
-  if (members[0] !== view.ownIndex) return false
-  if (quorum.leaving !== OWN_REPLICA) return true
+  if (members[0] !== view.ownIndex || (quorum.present.replicas & OWN_REPLICA) === 0) return false
+  if ((quorum.leaving & OWN_REPLICA) === 0) return true
   // This node is leaving, so its vote says nothing about the next replicas. It is used only if the
   // others are too few.
   return !quorum.present.isMet(view.liveAmong(members) & ~OWN_REPLICA)
@@ -42,7 +99,7 @@ export function isLocalRead(view: ClusterView, row: Row, level: ConsistencyCode)
   // If this node is leaving the replicas, another one must have the answer, too.
   if (row.readReplicas[0] !== view.ownIndex) return false
   const { present, leaving } = quorumOf(row, level)
-  return leaving !== OWN_REPLICA && present.isMet(OWN_REPLICA)
+  return (leaving & OWN_REPLICA) === 0 && present.isMet(OWN_REPLICA)
 }
 
 export function slowestAsked(read: VotingOperation): number {

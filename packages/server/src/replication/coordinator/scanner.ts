@@ -9,11 +9,12 @@ import {
   cellWithoutValue,
   type ErrorCode,
   invariant,
-  isBelowQuorum,
   type PackedPage,
   type PackedScanPage,
   type PageParams,
   quorum,
+  type ReplicaQuorum,
+  replicaBits,
   type ScanCursor,
   type ScanPage,
   type ScanParams,
@@ -29,8 +30,10 @@ import {
   quorumOf,
   type Row,
 } from '../../cluster/topology/cluster-view'
+import { avoidsHome, describeLack, isWeak, seatsAmong } from '../../cluster/topology/row-levels'
 import { PAGE_BYTES_MAX, PAGE_CELLS_MAX, readPage, readPageByKey } from '../replica/page-reader'
 import { findProposals, frontierOf, isHiddenCell, mergePages } from './page-merge'
+import { chooseNearest } from './read-replicas'
 import { parsePageAnswer, parseScanParams } from './scan-messages'
 
 /**
@@ -263,11 +266,14 @@ export class Scanner {
       // Pages in the order of keys do not say to which partition a cell belongs.
       const key = cellKey(cell, at)
       const partition = partitionOfKey(key, view.table.partitionBits)
-      const { factor, move } = view.rowOf(partition)
-      if (isBelowQuorum(ConsistencyLevel[scan.level], factor)) return true
+      const row = view.rowOf(partition)
+      const { factor, move } = row
+      const level = ConsistencyLevel[scan.level]
+      if (isWeak(row, level) || avoidsHome(row, level)) return true
       if (!withHidden && isHiddenCell(cell, at)) return true
       // While a partition moves, a round also needs the next replicas, which a scan does not ask.
       const isFinal = move === undefined || stampMs(cell, at + CELL_STAMP_AT) < finishedMs
+      // If one of these replicas is outside the home, the cell is decided anyway.
       return isFinal && replicas >= quorum(factor)
     })
     if (open.length === 0) return { frontier }
@@ -367,10 +373,11 @@ function assign(
     const row = view.rowOf(partition)
     let lists = chosen.get(row)
     if (lists === undefined) {
-      const { required } = quorumOf(row, ConsistencyLevel[scan.level]).present
-      const live = row.readReplicas.filter((member) => view.isLive(member) && !failed.has(member))
-      if (live.length < required) throw refusal(view, partition, live, required, failed)
-      lists = live.slice(0, required).map((member) => {
+      const { present } = quorumOf(row, ConsistencyLevel[scan.level])
+      const isUsable = (member: number) => view.isLive(member) && !failed.has(member)
+      const live = replicaBits(row.readReplicas, isUsable)
+      if (!present.isMet(live)) throw refusal(view, partition, present, live, failed)
+      lists = chooseNearest(view, row, present, live).map((member) => {
         const partitions = assignments.get(member) ?? []
         assignments.set(member, partitions)
         return partitions
@@ -398,14 +405,17 @@ function isTransient(error: unknown): boolean {
 function refusal(
   view: ClusterView,
   partition: number,
-  live: readonly number[],
-  required: number,
+  needed: ReplicaQuorum,
+  live: number,
   failed: ReadonlyMap<number, unknown>,
 ): unknown {
-  const all = view.replicasOf(partition)
+  const row = view.rowOf(partition)
+  const { required } = needed
+  const all = seatsAmong(row, needed.replicas)
   const replicas = all.filter((member) => isTransient(failed.get(member)))
   const broken = all.find((member) => !replicas.includes(member))
-  if (broken !== undefined && replicas.length < required) return failed.get(broken)
+  const usable = replicaBits(row.targets, (member) => replicas.includes(member))
+  if (broken !== undefined && !needed.isMet(usable)) return failed.get(broken)
   // Lost connections are reported as CASSIO_UNAVAILABLE below. The client may then find another
   // coordinator that reaches the replicas.
   const refused = replicas.map((member) => failed.get(member)).find((error) => !isLoss(error))
@@ -413,6 +423,9 @@ function refusal(
   const causes = replicas
     .filter((member) => failed.has(member) || !view.isLive(member))
     .map((member) => downCause(view, member))
-  const message = `${live.length} of ${all.length} replicas of partition ${partition} are live, ${required} are required`
+  const message =
+    row.scheme === undefined
+      ? `${needed.count(live)} of ${all.length} replicas of partition ${partition} are live, ${required} are required`
+      : `partition ${partition}: ${describeLack(view, row, needed, live)}`
   return new CassioError('CASSIO_UNAVAILABLE', message, { required, received: 0, causes })
 }

@@ -18,7 +18,14 @@ import { placeCells, storeMutation } from '../replica/store-mutation'
 import { type Coordination, replicaCause, shortfall } from './coordination'
 import type { SliceOperation } from './operation'
 import { isIn } from './read-core'
-import { chooseRemote, hedgeDelay, holdsReplica, OWN_REPLICA, slowestAsked } from './read-replicas'
+import {
+  chooseRemote,
+  chooseRepaired,
+  hedgeDelay,
+  holdsReplica,
+  OWN_REPLICA,
+  slowestAsked,
+} from './read-replicas'
 import { SliceCore } from './slice-core'
 
 /** Serves slices: sends what `SliceCore` needs, and asks further replicas when some are slow. */
@@ -87,8 +94,8 @@ export class SliceCoordinator {
     const { core } = read
     const hasAsked =
       core.answer === undefined
-        ? this.askOneMore(read, core.voted !== 0 && core.takesHash)
-        : this.repairOneMore(read)
+        ? this.askOneMore(read, core.voted, core.voted !== 0 && core.takesHash)
+        : this.repairOneMore(read, core.holding)
     if (hasAsked) shared.counters.hedges += 1
     this.proceed(read)
   }
@@ -131,7 +138,7 @@ export class SliceCoordinator {
     const ownVote = holdsReplica(read) && core.isUnasked(0) ? OWN_REPLICA : 0
     if (ownVote !== 0) core.asked(0, true)
     while (!quorum.present.isMet(core.voted | core.hashed | core.pending)) {
-      if (this.askOneMore(read, core.takesHash)) continue
+      if (this.askOneMore(read, core.voted | core.hashed | core.pending, core.takesHash)) continue
       this.giveUp(read, 'CASSIO_UNAVAILABLE')
       return
     }
@@ -149,9 +156,14 @@ export class SliceCoordinator {
     this.watchHedge(read)
   }
 
-  /** @returns false if no other live replica is left. */
-  private askOneMore(read: SliceOperation, takesHash: boolean): boolean {
-    for (let replica = chooseRemote(read); replica >= 0; replica = chooseRemote(read)) {
+  /**
+   * @param agreed The replicas that are counted on. Only a group that needs more is asked.
+   * @returns false if no other live replica is left.
+   */
+  private askOneMore(read: SliceOperation, agreed: number, takesHash: boolean): boolean {
+    const wanted = read.quorum.present.lacking(agreed)
+    const choose = () => chooseRemote(read, wanted)
+    for (let replica = choose(); replica >= 0; replica = choose()) {
       if (this.ask(read, replica, takesHash && this.asksForHashes)) return true
     }
     return false
@@ -206,7 +218,7 @@ export class SliceCoordinator {
     const { core, quorum, resolve } = read
     while (!core.isSettled) {
       if (quorum.joint.isMet(core.holding | core.pending)) return
-      if (this.repairOneMore(read)) continue
+      if (this.repairOneMore(read, core.holding | core.pending)) continue
       this.giveUp(read, 'CASSIO_UNAVAILABLE')
       return
     }
@@ -217,9 +229,8 @@ export class SliceCoordinator {
   }
 
   /** @returns whether there was another replica to try. */
-  private repairOneMore(read: SliceOperation): boolean {
-    const { core, members, view } = read
-    const replica = members.findIndex((member, i) => core.mayRepair(i) && view.isLive(member))
+  private repairOneMore(read: SliceOperation, agreed: number): boolean {
+    const replica = chooseRepaired(read, agreed)
     if (replica >= 0) this.repair(read, replica)
     return replica >= 0
   }
@@ -265,7 +276,8 @@ export class SliceCoordinator {
       const causes = members.flatMap((member, replica) => {
         const isSilent = isLate && core.isPending(replica)
         const hasFailed = isSilent || core.isLost(replica) || !view.isLive(member)
-        return hasFailed ? [replicaCause(view, member, undefined)] : []
+        const counts = isIn(quorum.joint.replicas, replica)
+        return hasFailed && counts ? [replicaCause(view, member, undefined)] : []
       })
       const isMerged = core.answer !== undefined
       const what = isMerged ? 'hold the newest version' : 'answered the read'

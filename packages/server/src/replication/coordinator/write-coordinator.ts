@@ -29,12 +29,15 @@ import { type MemoryPage, MemoryPages } from '../../base/common/memory-pages'
 import { usesShortcut } from '../../base/common/shortcuts'
 import { Outcome, Verb } from '../../base/telemetry/request-times'
 import { quorumOf } from '../../cluster/topology/cluster-view'
+import { isMajority } from '../../cluster/topology/row-levels'
 import { writeRefusal, writtenOutcome } from '../replica/local-replica'
 import { isLater } from '../replica/promises'
 import { sendWriteOperation } from '../replica/replica-channel'
 import { type Coordination, failureCode, replicaCause, shortfall } from './coordination'
 import { type Requester, serialOf, slotOf, ticketOf, WriteOperation } from './operation'
 import { settleStampedWrite, writeAsSerial } from './plain-operations'
+import { isIn } from './read-core'
+import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 import { type SingleReplicaWrite, SingleReplicaWrites } from './single-replica-writes'
 import { WriteStep } from './write-core'
 
@@ -83,12 +86,14 @@ export class WriteCoordinator implements WriteSink {
 
   private readonly cutoff = Buffer.alloc(STAMP_BYTES)
   private readonly pages = new MemoryPages()
+  private readonly remote: RemoteWrites
   private readonly usesSingleReplica: boolean
   private readonly lingeringMax: number
   private readonly overdueMs: number
 
   constructor(private readonly shared: Coordination) {
     this.usesSingleReplica = usesShortcut(shared.ports, 'coordinator.single-replica')
+    this.remote = new RemoteWrites(shared)
     const tuning = tuningOf(shared.ports)
     const lingeringMax = Math.floor(shared.options.operationsMax * LINGERING_SHARE)
     this.lingeringMax = tuning.threshold('coordinator.lingering-writes', lingeringMax, 0)
@@ -173,7 +178,8 @@ export class WriteCoordinator implements WriteSink {
   /**
    * Like `put`, for a write whose earlier attempt may have taken effect. An atomic operation may
    * have been done on top of that attempt, so this write is done as one, too: see `Task.isPlain`.
-   * Levels that need no majority promise less, and use `put`.
+   * Other levels than the home's majority promise less, and use `put`. So LOCAL_QUORUM outside the
+   * home needs no other datacenter.
    *
    * @param name The write's name, the same in each attempt.
    */
@@ -190,9 +196,7 @@ export class WriteCoordinator implements WriteSink {
   ): void {
     const { shared } = this
     const row = shared.view!.rowOf(partition)
-    const majority = quorumOf(row, ConsistencyLevel.QUORUM).present
-    const isMajority = quorumOf(row, level).present.required === majority.required
-    if (!isMajority || shared.serial?.hasEarlierMember !== false) {
+    if (!isMajority(row, level) || shared.serial?.hasEarlierMember !== false) {
       this.put(requester, token, level, deadlineMs, cell, at, partition, hash)
     } else if (shared.admits(requester, token, cellSize(cell, at), Verb.write, level)) {
       shared.counters.writes += 1
@@ -311,21 +315,35 @@ export class WriteCoordinator implements WriteSink {
   }
 
   onLost(write: WriteOperation, member: number): void {
+    const { core } = write
     const replica = write.replicaOf(member)
-    if (replica >= 0) this.perform(write, write.core.onLost(replica))
+    if (replica < 0) return
+    if (write.remote === 0) this.perform(write, core.onLost(replica))
+    else if (this.remote.onPeerLost(write, member)) this.perform(write, core.judge())
+  }
+
+  /** A receiver in another datacenter has not reached one of the replicas there. */
+  onUnforwarded(write: WriteOperation, receiver: number, replica: number): void {
+    if (this.remote.bypass(write, receiver, 1 << replica)) this.perform(write, write.core.judge())
   }
 
   onDue(write: WriteOperation): void {
     const { nowMs } = this.shared.ports.time
-    if (nowMs < write.deadlineMs) this.shared.watch(write, write.deadlineMs)
-    else if (write.acknowledged) this.settle(write)
+    if (write.acknowledged) {
+      if (nowMs < write.deadlineMs) this.shared.watch(write, write.deadlineMs)
+      else if (!this.remote.lingers(write)) this.settle(write)
+      return
+    }
+    const isStalled = !write.isWaiting && this.remote.hedge(write)
+    if (isStalled && !this.shared.stall(write)) this.timeOut(write)
+    else if (nowMs < write.deadlineMs) this.remote.watch(write, write.deadlineMs)
     else if (nowMs < write.lastMs && write.core.mayReach) this.keepOverdue(write)
     else this.timeOut(write)
   }
 
   private keepOverdue(write: WriteOperation): void {
     invariant(!write.isWaiting, 'an overdue write has its stamp')
-    this.shared.watch(write, write.lastMs)
+    this.remote.watch(write, write.lastMs)
     if (write.isOverdue) return
     write.isOverdue = true
     write.requester.onOverdue!(write.token, this.errorOf(write, 'CASSIO_TIMEOUT'))
@@ -366,13 +384,14 @@ export class WriteCoordinator implements WriteSink {
 
   private send(write: WriteOperation): void {
     invariant(write.core.pending === 0, 'a round begins with no replica asked')
-    const { core, view, members } = write
+    const { core, view, members, remote } = write
+    if (remote !== 0) this.remote.send(write, this.lingersMoreThan(REMOTE_LINGERING_SHARE))
     for (let replica = 0; replica < members.length; replica += 1) {
       const member = members[replica]!
       if (member === view.ownIndex) {
         core.sent(replica)
         this.writeSelf(write, replica)
-      } else {
+      } else if (!isIn(remote, replica)) {
         const peer = view.peers[member]
         if (peer !== undefined && sendWriteOperation(peer, write)) core.sent(replica)
       }
@@ -417,6 +436,7 @@ export class WriteCoordinator implements WriteSink {
     invariant(core.isReached, 'an acknowledged write has reached its level')
     invariant(!write.acknowledged, 'a write is acknowledged once')
     write.acknowledged = true
+    if (write.isStalled) this.shared.unstall(write)
     this.shared.judge(write, Outcome.ok)
     this.lingering += 1
     this.lingeringBytes += write.bytes
@@ -427,12 +447,13 @@ export class WriteCoordinator implements WriteSink {
   }
 
   private lingersTooMuch(): boolean {
-    const { options, ports } = this.shared
-    return (
-      ports.buggify?.('write.settle-early') === true ||
-      this.lingering > this.lingeringMax ||
-      this.lingeringBytes > options.operationBytesMax * LINGERING_SHARE
-    )
+    return this.shared.ports.buggify?.('write.settle-early') === true || this.lingersMoreThan(1)
+  }
+
+  /** Whether the lingering writes exceed this share of their limits. */
+  private lingersMoreThan(share: number): boolean {
+    const bytesMax = this.shared.options.operationBytesMax * LINGERING_SHARE
+    return this.lingering > this.lingeringMax * share || this.lingeringBytes > bytesMax * share
   }
 
   /** Ends an acknowledged write. Replicas that have not confirmed it by now get a hint. */
@@ -536,7 +557,7 @@ export class WriteCoordinator implements WriteSink {
     const causes: NodeCause[] = []
     const isLate = reason === 'CASSIO_TIMEOUT'
     members.forEach((member, replica) => {
-      if (typeof reason !== 'string' || core.isHeldBy(replica)) return
+      if (typeof reason !== 'string' || core.isHeldBy(replica) || !core.counts(replica)) return
       // Before the deadline, a live replica that has not answered yet has not failed.
       if (!isLate && core.isPending(replica) && view.isLive(member)) return
       causes.push(replicaCause(view, member, core.outcomeOf(replica)))

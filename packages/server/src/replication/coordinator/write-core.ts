@@ -32,7 +32,9 @@ import {
  *   a client's stamp keeps it, so it only remains to find out whether the write is superseded.
  *
  * While the replicas of a partition change, a write must reach its level among the current ones and
- * among the next ones (`ReplicaQuorum`).
+ * among the next ones (`ReplicaQuorum`). Replicas that do not count for the level get the write, and
+ * hints, but their answers decide nothing. Otherwise a write at LOCAL_QUORUM could come to depend on
+ * another datacenter.
  */
 
 /** The next step for a write. */
@@ -124,21 +126,34 @@ export class WriteCore {
     // A peer may send any byte, which must not be taken for one of this core's own states.
     this.outcomes[replica] = outcome < UNSENT ? outcome : LOST
     this.pending &= ~(1 << replica)
+    if (this.isHeldBy(replica)) this.holding |= 1 << replica
+    if (outcome !== ReplicaOutcome.applied && this.counts(replica)) {
+      this.noteObstacle(outcome, newest!, newestAt)
+    }
+    return this.judge()
+  }
+
+  /** Whether the replica counts for the level, now or after the row's move. */
+  counts(replica: number): boolean {
+    return (this.voters & (1 << replica)) !== 0
+  }
+
+  private get voters(): number {
+    return this.quorum.present.replicas | this.quorum.next.replicas
+  }
+
+  private noteObstacle(outcome: ReplicaOutcome, newest: Buffer, newestAt: number): void {
     this.metSerial ||=
       outcome === ReplicaOutcome.serialStands || outcome === ReplicaOutcome.promised
     if (outcome === ReplicaOutcome.dominated || outcome === ReplicaOutcome.serialStands) {
-      this.holding |= 1 << replica
-      this.noteNewer(newest!, newestAt)
+      this.noteNewer(newest, newestAt)
       this.dominated = true
     } else if (outcome === ReplicaOutcome.fenced || outcome === ReplicaOutcome.promised) {
-      this.noteNewer(newest!, newestAt)
+      this.noteNewer(newest, newestAt)
       this.isBelowCutoff = true
-    } else if (outcome === ReplicaOutcome.applied) {
-      this.holding |= 1 << replica
     } else if (outcome === ReplicaOutcome.staleMap) {
       this.isOutdated = true
     }
-    return this.judge()
   }
 
   /** The replica will not answer any more. It is unknown whether it has applied the write. */
@@ -174,7 +189,8 @@ export class WriteCore {
     if (!this.keepStamp) return this.again
     // If all replicas refuse, the write was not applied. A client that has chosen the stamp needs
     // to know that, so wait for every answer.
-    if (this.pending !== 0) return WriteStep.wait
+    const awaited = this.metSerial ? this.pending & this.voters : this.pending
+    if (awaited !== 0) return WriteStep.wait
     return this.metSerial ? WriteStep.serial : WriteStep.failed
   }
 
@@ -190,6 +206,10 @@ export class WriteCore {
       outcome === ReplicaOutcome.dominated ||
       outcome === ReplicaOutcome.serialStands
     )
+  }
+
+  get isHeldByAll(): boolean {
+    return this.holding >>> 0 === -1 >>> (32 - this.replicas)
   }
 
   /** Whether the replica has missed the write, and would take it later. */

@@ -12,6 +12,8 @@ import { type HintSender, HintState, type HintsInFlight, PendingHint } from './h
 export const WINDOW_HINTS_MAX = 256
 /** The most bytes of cells in the window, unless a single cell is larger. */
 export const WINDOW_BYTES_MAX = 1024 * 1024
+/** For another datacenter the window is this many times larger, because answers take longer. */
+const REMOTE_WINDOW_FACTOR = 4
 /** A hint without an answer is sent again after this time. */
 const ANSWER_TIMEOUT_MS = 5_000
 const BACKOFF_MIN_MS = 50
@@ -155,8 +157,9 @@ export class HintReplay implements HintSender {
 
   private send(oldestMs: number): void {
     if (this.waiting > 0 && !this.sendWaiting(oldestMs)) return
-    const { cursor } = this.parts
-    while (this.window.length < this.windowHintsMax) {
+    const { cursor, owner } = this.parts
+    const factor = owner.isRemote?.(this.memberId) === true ? REMOTE_WINDOW_FACTOR : 1
+    while (this.window.length < this.windowHintsMax * factor) {
       if (!cursor.toHint()) {
         if (!cursor.isAtEnd) this.load()
         return
@@ -168,7 +171,7 @@ export class HintReplay implements HintSender {
         continue
       }
       const { bytes } = hint
-      if (this.windowBytes > 0 && this.windowBytes + bytes > this.windowBytesMax) return
+      if (this.windowBytes > 0 && this.windowBytes + bytes > this.windowBytesMax * factor) return
       cursor.pass()
       this.window.push(hint)
       this.windowBytes += bytes
@@ -319,7 +322,8 @@ export class HintReplay implements HintSender {
   }
 }
 
-function isSettling(outcome: number): boolean {
+/** Whether an answer is final, so that the hint is not sent again. */
+export function isSettling(outcome: number): boolean {
   switch (outcome) {
     case ReplicaOutcome.applied:
     case ReplicaOutcome.dominated:

@@ -12,6 +12,11 @@ import { HintsInFlight } from './hints-in-flight'
 
 /** While there are hints, the service checks this often for hints to send, to repeat or to drop. */
 const TICK_MS = 250
+/**
+ * Hints for other datacenters may fill this share of `hintBytesMax`. While the link is cut every
+ * write leaves one, and members nearby must still get theirs.
+ */
+const REMOTE_SHARE = 3 / 4
 
 export interface HintServicePorts {
   readonly disk: Disk
@@ -88,6 +93,11 @@ class HintService implements Hints {
     const member = this.members.get(memberId) ?? this.join(memberId)
     if (member === undefined) {
       this.ledger.onDropped(partition, 'the member id is invalid')
+      return
+    }
+    const isCrowded = this.bytes > this.settings.hintBytesMax * REMOTE_SHARE
+    if (isCrowded && this.owner.isRemote?.(memberId) === true) {
+      this.ledger.onDropped(partition, 'the hints for other datacenters are at their limit')
       return
     }
     member.writer.keep(partition, cell, at)

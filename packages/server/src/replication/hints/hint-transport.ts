@@ -1,10 +1,14 @@
 import type { Ports } from '@cassiopeia/env'
-import { ReplicaAnswer, ReplicaOutcome, WriteMode } from '@cassiopeia/protocol'
+import { cellSize, ReplicaAnswer, ReplicaOutcome, WriteMode } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { LoopTime } from '../../base/transport/loop-time'
+import type { RemoteRate } from '../../base/transport/remote-rate'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { sendCell } from '../replica/replica-channel'
+import { backlogOf } from '../replica/relay-channel'
+import { type ReplicaCall, sendCell } from '../replica/replica-channel'
+import { DatacenterHints } from './datacenter-hints'
 import type { HintOwner, Hints } from './hints'
+import { DATACENTER_ID_PREFIX, hintIdsOf } from './missed-writes'
 
 /**
  * WRITE requests with slots from here on are hints. Lower slots belong to the coordinator's
@@ -13,6 +17,13 @@ import type { HintOwner, Hints } from './hints'
 const FIRST_SLOT = 2 ** 31
 /** The time that a replica has to write a hint. */
 const HINT_MS = 5_000
+/**
+ * No hint goes to another datacenter while this much output waits for its receiver. The writes of
+ * clients have a higher limit, so they get a slow link first.
+ */
+const BACKLOG_BYTES_MAX = 256 * 1024
+/** Hints that must wait for `RemoteRate` take this long a turn. */
+const TURN_MS = 10
 
 /** Sends hints to the members of the cluster map, and receives their answers. */
 export class HintTransport implements HintOwner {
@@ -21,56 +32,128 @@ export class HintTransport implements HintOwner {
   hints: Hints | undefined
   onHintDropped: (partition: number) => void = () => {}
   onHintsLost: () => void = () => {}
+  /** Made when the first hint for a datacenter is sent. */
+  private shared: DatacenterHints | undefined
+  /** Bytes that were taken from the rate, and are not sent yet. */
+  private creditBytes = 0
+  private isAwaitingRate = false
 
   constructor(
     private readonly time: LoopTime,
     private readonly buggify: Ports['buggify'],
     private readonly store: Pick<CellStore, 'diskFull'>,
+    private readonly rate: RemoteRate,
   ) {}
 
   get isDiskFull(): boolean {
     return this.store.diskFull
   }
 
-  /** Returns true for former members too. `sendHint` drops their hints immediately. */
+  /**
+   * Returns true for former members and datacenters too. `sendHint` drops their hints immediately.
+   */
   isLive(memberId: string): boolean {
-    const member = this.memberOf(memberId)
-    return member >= 0
-      ? this.view!.isLive(member)
-      : this.view?.map.seats.includes(memberId) === true
+    const { view } = this
+    if (view === undefined) return false
+    if (!memberId.startsWith(DATACENTER_ID_PREFIX)) {
+      const member = view.seatOf(memberId)
+      return member >= 0 ? view.isLive(member) : view.map.seats.includes(memberId)
+    }
+    const name = this.datacenterOf(memberId)
+    if (name === undefined) return true
+    return view.everyone.some((seat) => view.datacenterOf(seat) === name && view.isLive(seat))
+  }
+
+  isRemote(memberId: string): boolean {
+    if (this.view?.hasDatacenters !== true) return false
+    const member = this.view.seatOf(memberId)
+    return member < 0 || this.view.isRemote(member)
   }
 
   addressOf(memberId: string): string | undefined {
+    const name = this.datacenterOf(memberId)
+    if (name !== undefined) return `datacenter ${name}`
     return this.view?.map.members.find(({ id }) => id === memberId)?.address
   }
 
   sendHint(memberId: string, token: number, cell: Buffer, at: number, partition: number): boolean {
-    const { version, targets } = this.view!.rowOf(partition)
-    const member = this.memberOf(memberId)
-    if (!targets.includes(member)) {
+    const view = this.view!
+    const datacenter = this.datacenterOf(memberId)
+    if (datacenter !== undefined) {
+      this.shared ??= this.openShared()
+      return this.shared.send(view, datacenter, token, cell, at, partition)
+    }
+    const member = view.seatOf(memberId)
+    if (!view.rowOf(partition).targets.includes(member)) {
       // The member no longer holds the partition. The present replicas have been compared with it.
       this.hints!.onAnswer(token, ReplicaOutcome.invalid)
       return true
     }
-    const peer = this.view!.peers[member]
-    if (peer === undefined || this.buggify?.('hints.cannot-send')) return false
-    const deadlineMs = this.time.nowMs + HINT_MS
-    const slot = FIRST_SLOT + token
-    return sendCell(peer, WriteMode.hint, slot, 0, version, deadlineMs, cell, at)
+    if (!this.admits(member, cellSize(cell, at))) return false
+    const { slot, row, deadlineMs } = this.callOf(token, partition)
+    return sendCell(view.peers[member]!, WriteMode.hint, slot, 0, row.version, deadlineMs, cell, at)
   }
 
-  /** Handles a WRITE_ACK if it answers a hint. @returns whether it does. */
-  onWriteAck(buffer: Buffer, from: number, to: number): boolean {
+  /** Handles the WRITE_ACK of the replica with this seat if it answers a hint. @returns whether. */
+  onWriteAck(seat: number, buffer: Buffer, from: number, to: number): boolean {
     if (to - from < ReplicaAnswer.rest) return false
     const slot = buffer.readUInt32BE(from + ReplicaAnswer.slot)
     if (slot < FIRST_SLOT) return false
     if (this.buggify?.('hints.lose-answer')) return true
     const outcome = buffer[from + ReplicaAnswer.outcome] as ReplicaOutcome
-    this.hints?.onAnswer(slot - FIRST_SLOT, outcome)
+    const token = slot - FIRST_SLOT
+    if (this.shared?.onAnswer(this.view!, seat, token, outcome) !== true) {
+      this.hints?.onAnswer(token, outcome)
+    }
     return true
   }
 
-  private memberOf(memberId: string): number {
-    return this.view?.seatOf(memberId) ?? -1
+  onPeerLost(seat: number): void {
+    this.shared?.onPeerLost(seat)
+  }
+
+  private openShared(): DatacenterHints {
+    return new DatacenterHints({
+      hints: this.hints!,
+      time: this.time,
+      admits: (seat, bytes) => this.admits(seat, bytes),
+      callOf: (token, partition) => this.callOf(token, partition),
+    })
+  }
+
+  private callOf(token: number, partition: number): ReplicaCall {
+    const row = this.view!.rowOf(partition)
+    return { slot: FIRST_SLOT + token, sequence: 0, row, deadlineMs: this.time.nowMs + HINT_MS }
+  }
+
+  /** Whether a hint may be sent to this member now. If so, its bytes are booked. */
+  private admits(seat: number, bytes: number): boolean {
+    const peer = this.view!.peers[seat]
+    if (peer === undefined || this.buggify?.('hints.cannot-send')) return false
+    if (!this.view!.isRemote(seat)) return true
+    if (backlogOf(peer) > BACKLOG_BYTES_MAX) return false
+    if (this.creditBytes >= bytes) this.creditBytes -= bytes
+    else if (this.rate.waitMs === 0) this.rate.spend(bytes)
+    else {
+      if (!this.isAwaitingRate) void this.awaitRate(bytes)
+      return false
+    }
+    return true
+  }
+
+  /** Takes a turn among the other senders, which would otherwise never leave the rate unused. */
+  private async awaitRate(bytes: number): Promise<void> {
+    const turnBytes = Math.max(bytes, (this.rate.bytesPerSecondMax * TURN_MS) / 1_000)
+    this.isAwaitingRate = true
+    await this.rate.take(turnBytes)
+    this.isAwaitingRate = false
+    this.creditBytes += turnBytes
+    this.hints!.wake()
+  }
+
+  /** The name of the datacenter that an id stands for, as long as it has members. */
+  private datacenterOf(id: string): string | undefined {
+    if (this.view === undefined || !id.startsWith(DATACENTER_ID_PREFIX)) return undefined
+    return [...hintIdsOf(this.view)].find(([, each]) => each === id)?.[0]
   }
 }

@@ -9,6 +9,8 @@ import type { HintStatus, ReplicaOutcome } from '@cassiopeia/protocol'
  * the `HintLedger`. `hint-log` manages a member's files. `hint-writer` collects hints in a
  * `GatheredBatch`, and appends them to a file. `hint-cursor` goes through the files in order, with
  * a `HintFileReader` for each, and `hint-replay` sends the hints. `hint-format` defines the bytes.
+ *
+ * Another datacenter may stand in for a member: see `missed-writes` and `datacenter-hints`.
  */
 export interface Hints {
   /** Bytes of hints for all members, in memory and in files. */
@@ -52,6 +54,8 @@ export interface Hints {
 export interface HintOwner {
   /** Whether the member is likely to answer. Called often. */
   isLive(memberId: string): boolean
+  /** Whether the member is in another datacenter. Default: false. */
+  isRemote?(memberId: string): boolean
   /** This node's disk has only its reserve left, which hints must not use. */
   readonly isDiskFull: boolean
   /** HOST:PORT, for `status`; undefined if the member is unknown. */

@@ -7,6 +7,7 @@ import {
   writeUint32,
 } from '@cassiopeia/protocol'
 import type { PeerLink } from '../../base/transport/peer-link'
+import type { RelayedType } from './relay-format'
 import type { Slice } from './slice'
 import { sliceBytes, writeSlice } from './slice-format'
 
@@ -107,15 +108,39 @@ export function sendMutation(
   partition: number,
   cells: readonly Buffer[],
 ): boolean {
+  const { type, bytes, write } = mutationBody(mode, partition, cells)
+  return sendBody(peer, type, call, mode, bytes, write)
+}
+
+/** The part of a WRITE or MUTATE after its header. */
+export interface WriteBody {
+  readonly type: RelayedType
+  readonly mode: WriteMode
+  readonly bytes: number
+  /** Called later if the link rests, so its source must not change. */
+  write(target: Buffer, at: number): void
+}
+
+export function cellBody(mode: WriteMode, cell: Buffer): WriteBody {
+  const write = (target: Buffer, at: number) => copyBytes(cell, 0, cell.length, target, at)
+  return { type: MessageType.WRITE, mode, bytes: cell.length, write }
+}
+
+export function mutationBody(
+  mode: WriteMode,
+  partition: number,
+  cells: readonly Buffer[],
+): WriteBody {
   const bytes = cells.reduce((sum, cell) => sum + cell.length, PARTITION_BYTES)
-  return sendBody(peer, MessageType.MUTATE, call, mode, bytes, (target, from) => {
+  const write = (target: Buffer, from: number) => {
     writeUint32(target, from, partition)
     let at = from + PARTITION_BYTES
     for (const cell of cells) {
       target.set(cell, at)
       at += cell.length
     }
-  })
+  }
+  return { type: MessageType.MUTATE, mode, bytes, write }
 }
 
 /** Asks a peer for the cells of a slice, or their hash. @returns as `sendMutation`. */
@@ -124,7 +149,8 @@ export function sendSlice(peer: PeerLink, call: ReplicaCall, mode: number, slice
   return sendBody(peer, MessageType.SLICE, call, mode, sliceBytes(slice), write)
 }
 
-function sendBody(
+/** Sends a request whose rest of `bytes` is filled by `write`. @returns as `sendMutation`. */
+export function sendBody(
   peer: PeerLink,
   type: number,
   { slot, sequence, row, deadlineMs }: ReplicaCall,

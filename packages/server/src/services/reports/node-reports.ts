@@ -21,13 +21,14 @@ import { bucketOf, TIME_BUCKETS } from '../../base/telemetry/time-buckets'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { NodeTls } from '../../base/transport/node-tls'
 import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { PeerTraffic, Traffic } from '../../base/transport/peer-traffic'
 import type { PlainCount } from '../../base/transport/plain-callers'
 import type { QuotaUsage } from '../../cluster/access/user-quotas'
 import type { GossipCore } from '../../cluster/gossip/gossip-core'
 import type { MemberLoads } from '../../cluster/gossip/member-loads'
 import { NodeHealth } from '../../cluster/health/node-health'
 import type { Finding } from '../../cluster/health/own-problems'
-import { PartitionWatch } from '../../cluster/health/partition-states'
+import { type PartitionStates, PartitionWatch } from '../../cluster/health/partition-states'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Membership } from '../../cluster/topology/membership'
 import type { NodeIdentity } from '../../cluster/topology/node-identity'
@@ -47,6 +48,7 @@ export interface ReportParts {
   readonly counters: Counters
   readonly hints: Hints
   readonly calls: PeerCalls
+  readonly peerTraffic: PeerTraffic
   readonly time: LoopTime
   readonly ports: Ports
   readonly membership: Membership
@@ -220,6 +222,21 @@ export class NodeReports {
         return { seat, report: await answer.catch(() => undefined) }
       }),
     )
+  }
+
+  /** By the name of each other datacenter: the bytes exchanged with its nodes since the start. */
+  remoteTraffic(): ReadonlyMap<string, Traffic> {
+    const { view } = this.parts.membership
+    return this.parts.peerTraffic.sumBy((nodeId) => {
+      const seat = view?.map.seats.indexOf(nodeId) ?? -1
+      return seat >= 0 && view!.isRemote(seat) ? view!.datacenterOf(seat) : undefined
+    })
+  }
+
+  /** See `PartitionWatch.statesByDatacenter`. */
+  partitionsByDatacenter(): ReadonlyMap<string, PartitionStates> {
+    const { view } = this.parts.membership
+    return view === undefined ? new Map() : this.partitions.statesByDatacenter(view)
   }
 
   /** The metrics in Prometheus' format. */

@@ -35,6 +35,7 @@ export const TRACED_REQUESTS: ReadonlyMap<number, RequestLayout> = new Map<numbe
   [MessageType.CALL, { ...Call, name: 'call' }],
   [MessageType.READ, { ...TO_REPLICA, name: 'replica read' }],
   [MessageType.WRITE, { ...TO_REPLICA, name: 'replica write' }],
+  [MessageType.RELAY, { ...TO_REPLICA, name: 'replica write' }],
 ])
 
 /**

@@ -1,0 +1,172 @@
+import { cellSize, invariant, WriteMode } from '@cassiopeia/protocol'
+import { remoteReplicasOf, seatsAmong } from '../../cluster/topology/row-levels'
+import { backlogOf, chooseReceiver, REMOTE_WRITE_MS, sendThrough } from '../replica/relay-channel'
+import { cellBody, mutationBody, type WriteBody } from '../replica/replica-channel'
+import type { Coordination } from './coordination'
+import { MutationOperation, RemoteRoute, type WriteOperation } from './operation'
+import { isIn } from './read-core'
+
+/**
+ * A write that does not wait for another datacenter is not sent there while this much output waits
+ * for the receiver. On a link that is too slow or cut, it would expire on the way, and be sent
+ * again as a hint.
+ */
+const BACKLOG_BYTES_MAX = 4 * 1024 * 1024
+/**
+ * The share of the lingering writes above which they are not sent there either. The rest is kept
+ * for replicas nearby, which would otherwise get hints for writes that they are about to confirm.
+ */
+export const REMOTE_LINGERING_SHARE = 3 / 4
+/** A write is sent through another receiver after this many round trips, plus `hedgeMaxMs`. */
+const HEDGE_ROUND_TRIPS = 1.5
+
+type Write = WriteOperation | MutationOperation
+
+/**
+ * Sends writes and mutations to other datacenters, once to each (`WriteRelay`).
+ *
+ * - If the receiver is lost, or cannot reach a replica, the write goes there by another way.
+ * - If the level needs these replicas and they are late, it does so too, once. A receiver that
+ *   hangs is then no worse than any other replica that hangs.
+ * - An acknowledged write waits `REMOTE_WRITE_MS` for them, and then leaves hints.
+ *
+ * The methods record what has happened in the write's core. The caller takes the next step.
+ */
+export class RemoteWrites {
+  constructor(private readonly shared: Coordination) {}
+
+  /**
+   * Begins a round. Replicas that get nothing stay unsent in the core, and so get a hint.
+   * @param isCrowded Too many acknowledged writes linger.
+   */
+  send(write: Write, isCrowded: boolean): void {
+    const { view, row, members, quorum, remote, core, partition } = write
+    const route = routeOf(write)
+    const { nowMs } = this.shared.ports.time
+    const live = view.liveAmong(members)
+    const needed = quorum.joint.isMet(live & ~remote) ? 0 : quorum.joint.replicas
+    route.relayed = 0
+    route.untilMs = Math.max(write.deadlineMs, nowMs + REMOTE_WRITE_MS)
+    let slowestMs = -1
+    for (const all of remoteReplicasOf(view, row).byDatacenter.values()) {
+      const replicas = all & live
+      if (replicas === 0) continue
+      const peer = view.peers[chooseReceiver(seatsAmong(row, replicas), partition)]!
+      const isNeeded = (replicas & needed) !== 0
+      if (!isNeeded && (isCrowded || backlogOf(peer) > BACKLOG_BYTES_MAX)) continue
+      if (!this.dispatch(write, replicas)) continue
+      members.forEach((_, replica) => {
+        if (isIn(replicas, replica)) core.sent(replica)
+      })
+      if (isNeeded) slowestMs = Math.max(slowestMs, peer.latencyMs)
+    }
+    const delayMs = slowestMs * HEDGE_ROUND_TRIPS + this.shared.options.hedgeMaxMs
+    route.hedgeMs = slowestMs < 0 ? Number.POSITIVE_INFINITY : nowMs + delayMs
+    if (route.hedgeMs < write.deadlineMs) this.shared.watch(write, route.hedgeMs)
+  }
+
+  /** Makes an unacknowledged write due at this time, or at that of its hedge if it is earlier. */
+  watch(write: Write, dueMs: number): void {
+    const hasHedge = (write.core.pending & write.remote) !== 0
+    this.shared.watch(write, hasHedge ? Math.min(dueMs, routeOf(write).hedgeMs) : dueMs)
+  }
+
+  /** Sends an unacknowledged write past its receivers, if it is time. @returns whether it is. */
+  hedge(write: Write): boolean {
+    if ((write.core.pending & write.remote) === 0) return false
+    const { view, row, quorum, core } = write
+    const route = routeOf(write)
+    if (this.shared.ports.time.nowMs < route.hedgeMs) return false
+    route.hedgeMs = Number.POSITIVE_INFINITY
+    const late = core.pending & route.relayed & quorum.joint.lacking(core.holding)
+    for (const replicas of remoteReplicasOf(view, row).byDatacenter.values()) {
+      if ((replicas & late) === 0) continue
+      this.shared.counters.hedges += 1
+      this.resend(write, replicas & late)
+    }
+    return true
+  }
+
+  /**
+   * Call it for an acknowledged write after its deadline. Replicas nearby have missed it by now.
+   * @returns whether it goes on waiting for other datacenters.
+   */
+  lingers(write: Write): boolean {
+    const { core, remote } = write
+    if ((core.pending & remote) === 0) return false
+    const { untilMs } = routeOf(write)
+    if (this.shared.ports.time.nowMs >= untilMs) return false
+    lose(write, ~remote)
+    this.shared.watch(write, untilMs)
+    return true
+  }
+
+  /**
+   * The connection to one of the replicas is lost, and with it the answers that come through it.
+   * @returns whether the write has waited for any of them.
+   */
+  onPeerLost(write: Write, member: number): boolean {
+    const { relayed } = routeOf(write)
+    const own = (1 << write.replicaOf(member)) & write.core.pending & ~(relayed & write.remote)
+    lose(write, own)
+    return this.bypass(write, member, relayed) || own !== 0
+  }
+
+  /** A receiver will bring no answers from these replicas. @returns as `onPeerLost`. */
+  bypass(write: Write, receiver: number, replicas: number): boolean {
+    const { core, members } = write
+    const route = routeOf(write)
+    let cutOff = replicas & route.relayed & core.pending & write.remote
+    members.forEach((_, replica) => {
+      if (route.receivers[replica] !== receiver) cutOff &= ~(1 << replica)
+    })
+    if (cutOff !== 0) lose(write, cutOff & ~this.resend(write, cutOff))
+    return cutOff !== 0
+  }
+
+  /** @returns the replicas to which the write was sent again. */
+  private resend(write: Write, replicas: number): number {
+    const live = replicas & write.view.liveAmong(write.members)
+    // A replica may apply one copy and refuse the other, and only its first answer is seen.
+    write.isSpread = true
+    return live !== 0 && this.dispatch(write, live) ? live : 0
+  }
+
+  /** Sends the write once for live replicas of one datacenter. @returns false if it cannot. */
+  private dispatch(write: Write, replicas: number): boolean {
+    const { view, row, members, slot, sequence } = write
+    const route = routeOf(write)
+    invariant((replicas & ~write.remote) === 0, 'only writes to other datacenters are relayed')
+    const seats = seatsAmong(row, replicas)
+    const receiver = chooseReceiver(seats, write.partition)
+    const call = { slot, sequence, row, deadlineMs: route.untilMs }
+    const body = bodyOf(write, view.peers[receiver]!.open)
+    if (!sendThrough(view, receiver, seats, call, body)) return false
+    members.forEach((_, replica) => {
+      if (isIn(replicas, replica)) route.receivers[replica] = receiver
+    })
+    route.relayed = (route.relayed | replicas) & ~(1 << members.indexOf(receiver))
+    return true
+  }
+}
+
+function routeOf(write: Write): RemoteRoute {
+  write.route ??= new RemoteRoute()
+  return write.route
+}
+
+function lose({ core, members }: Write, replicas: number): void {
+  members.forEach((_, replica) => {
+    if (isIn(replicas, replica)) core.onLost(replica)
+  })
+}
+
+/** @param isOpen If not, the link holds the message, while the operation's buffer is used again. */
+function bodyOf(write: Write, isOpen: boolean): WriteBody {
+  if (write instanceof MutationOperation) {
+    return mutationBody(WriteMode.write, write.partition, write.cells)
+  }
+  const { cell, cellAt } = write
+  const view = cell.subarray(cellAt, cellAt + cellSize(cell, cellAt))
+  return cellBody(WriteMode.write, isOpen ? view : Buffer.from(view))
+}

@@ -1,0 +1,126 @@
+import { cellSize, ReplicaOutcome, WriteMode } from '@cassiopeia/protocol'
+import type { LoopTime } from '../../base/transport/loop-time'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { remoteReplicasOf, seatsAmong } from '../../cluster/topology/row-levels'
+import { chooseReceiver, REMOTE_WRITE_MS, sendThrough } from '../replica/relay-channel'
+import { cellBody, type ReplicaCall } from '../replica/replica-channel'
+import { isSettling } from './hint-replay'
+import type { Hints } from './hints'
+
+/** A hint that was sent to a datacenter. */
+interface SentHint {
+  readonly cell: Buffer
+  readonly partition: number
+  readonly receiver: number
+  readonly sentMs: number
+  /** The seats that have not answered. */
+  readonly pending: Set<number>
+  /** The seats that were not live, or may take the hint later. */
+  readonly missed: number[]
+  /** A final outcome, once some replica has given one. */
+  settled: ReplicaOutcome | undefined
+}
+
+export interface DatacenterHintsParts {
+  readonly hints: Pick<Hints, 'keep' | 'onAnswer'>
+  readonly time: LoopTime
+  /** Whether a hint of this size may be sent to this member now. */
+  admits(seat: number, bytes: number): boolean
+  /** The header of the request for a token. */
+  callOf(token: number, partition: number): ReplicaCall
+}
+
+/**
+ * Replays the hints that the replicas of another datacenter share. Each is sent once, to the
+ * replicas that the partition has there by now, and waits for all their answers. If none of them
+ * has taken it, it is repeated. Otherwise the others get hints of their own, so that one replica
+ * that is down does not hold up its datacenter.
+ */
+export class DatacenterHints {
+  /** By token, the oldest first. The windows of `HintReplay` bound them. */
+  private readonly sent = new Map<number, SentHint>()
+  private sweptMs = 0
+
+  constructor(private readonly parts: DatacenterHintsParts) {}
+
+  /** See `HintOwner.sendHint`. */
+  send(
+    view: ClusterView,
+    datacenter: string,
+    token: number,
+    source: Buffer,
+    at: number,
+    partition: number,
+  ): boolean {
+    const { hints, time, admits, callOf } = this.parts
+    const row = view.rowOf(partition)
+    const replicas = remoteReplicasOf(view, row).byDatacenter.get(datacenter) ?? 0
+    const live = view.liveAmong(row.targets)
+    const seats = seatsAmong(row, replicas & live)
+    const missed = seatsAmong(row, replicas & ~live)
+    const bytes = cellSize(source, at)
+    if (seats.length === 0) {
+      keepFor(view, hints, missed, partition, source.subarray(at, at + bytes))
+      hints.onAnswer(token, ReplicaOutcome.invalid)
+      return true
+    }
+    const receiver = chooseReceiver(seats, partition)
+    if (!admits(receiver, bytes)) return false
+    const cell = Buffer.from(source.subarray(at, at + bytes))
+    const body = cellBody(WriteMode.hint, cell)
+    if (!sendThrough(view, receiver, seats, callOf(token, partition), body)) return false
+    this.sweep()
+    const pending = new Set(seats)
+    const sentMs = time.nowMs
+    this.sent.set(token, { cell, partition, receiver, sentMs, pending, missed, settled: undefined })
+    return true
+  }
+
+  /** Handles a replica's answer. @returns false if the token is not that of such a hint. */
+  onAnswer(view: ClusterView, seat: number, token: number, outcome: ReplicaOutcome): boolean {
+    const hint = this.sent.get(token)
+    if (hint === undefined) return false
+    if (!hint.pending.delete(seat)) return true
+    if (isSettling(outcome))
+      hint.settled = Math.min(outcome, hint.settled ?? outcome) as ReplicaOutcome
+    else hint.missed.push(seat)
+    if (hint.pending.size > 0) return true
+    const { hints } = this.parts
+    this.sent.delete(token)
+    if (hint.settled !== undefined) keepFor(view, hints, hint.missed, hint.partition, hint.cell)
+    hints.onAnswer(token, hint.settled ?? outcome)
+    return true
+  }
+
+  /** The hints that went through this member are repeated. */
+  onPeerLost(seat: number): void {
+    for (const [token, { receiver }] of [...this.sent]) {
+      if (receiver !== seat) continue
+      this.sent.delete(token)
+      this.parts.hints.onAnswer(token, ReplicaOutcome.lost)
+    }
+  }
+
+  /** Forgets the hints that `HintReplay` has taken back by now, because answers are missing. */
+  private sweep(): void {
+    const { nowMs } = this.parts.time
+    if (nowMs < this.sweptMs + REMOTE_WRITE_MS) return
+    this.sweptMs = nowMs
+    for (const [token, { sentMs }] of this.sent) {
+      if (sentMs > nowMs - 2 * REMOTE_WRITE_MS) return
+      this.sent.delete(token)
+    }
+  }
+}
+
+function keepFor(
+  view: ClusterView,
+  hints: Pick<Hints, 'keep'>,
+  seats: readonly number[],
+  partition: number,
+  cell: Buffer,
+): void {
+  for (const seat of seats) {
+    if (view.memberAt(seat) !== undefined) hints.keep(view.map.seats[seat]!, partition, cell, 0)
+  }
+}

@@ -1,0 +1,66 @@
+import { sha256Of } from '@cassiopeia/protocol'
+import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
+import { remoteReplicasOf, seatsAmong } from '../../cluster/topology/row-levels'
+import type { Hints } from './hints'
+
+/** A cell, and what its replicas have made of it. Sets are bits in the order of `Row.targets`. */
+export interface MissedWrite {
+  readonly view: ClusterView
+  readonly row: Row
+  readonly partition: number
+  /** The replicas that have missed the cell, and would take it later. */
+  readonly missed: number
+  /** The replicas that have confirmed it. */
+  readonly holding: number
+}
+
+/**
+ * Keeps a hint for each replica that has missed a cell. If no replica of another datacenter has
+ * confirmed it, they share one hint, which crosses the long link once (`DatacenterHints`).
+ */
+export function keepHints(
+  hints: Pick<Hints, 'keep'>,
+  { view, row, partition, missed, holding }: MissedWrite,
+  cell: Buffer,
+  at: number,
+): void {
+  // A replica that still copies the partition needs no hint: its copy is compared before it counts.
+  const copier = row.move?.stage === 'copying' ? row.move.joiner : -1
+  const wants = (seat: number) =>
+    seat !== view.ownIndex && seat !== copier && view.memberAt(seat) !== undefined
+  let left = missed
+  if (view.hasDatacenters) {
+    for (const [name, replicas] of remoteReplicasOf(view, row).byDatacenter) {
+      if ((replicas & holding) !== 0 || !seatsAmong(row, replicas & missed).some(wants)) continue
+      hints.keep(hintIdOf(view, name), partition, cell, at)
+      left &= ~replicas
+    }
+  }
+  for (const seat of seatsAmong(row, left)) {
+    if (wants(seat)) hints.keep(view.map.seats[seat]!, partition, cell, at)
+  }
+}
+
+/** The ids of members are UUIDs, so none begins like this. */
+export const DATACENTER_ID_PREFIX = 'datacenter-'
+
+const HINT_IDS = new WeakMap<ClusterView, ReadonlyMap<string, string>>()
+
+/**
+ * By name: the id under which the hints for each datacenter with members are kept. It is a hash,
+ * because it names a directory, and file systems differ in the names that they tell apart.
+ */
+export function hintIdsOf(view: ClusterView): ReadonlyMap<string, string> {
+  const known = HINT_IDS.get(view)
+  if (known !== undefined) return known
+  const names = new Set(view.everyone.map((seat) => view.datacenterOf(seat)!))
+  const idOf = (name: string) =>
+    DATACENTER_ID_PREFIX + sha256Of(Buffer.from(name)).toString('hex', 0, 16)
+  const ids = new Map([...names].map((name) => [name, idOf(name)]))
+  HINT_IDS.set(view, ids)
+  return ids
+}
+
+function hintIdOf(view: ClusterView, datacenter: string): string {
+  return hintIdsOf(view).get(datacenter)!
+}
