@@ -39,6 +39,7 @@ const SECTIONS: readonly Section[] = [
     calls: 'status hotKeys explain where clusterMap repair members logLevel profile',
   },
   { title: 'A prefix for all keys', calls: 'withPrefix' },
+  { title: 'The keys of a keyspace', calls: 'keyspace' },
   { title: 'Errors', exports: 'CassioError ERROR_CODES ErrorCode NodeCause' },
   { title: 'Ports', exports: 'ClientPorts' },
 ]

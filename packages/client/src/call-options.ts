@@ -42,7 +42,7 @@ export interface ValueOptions extends Omit<ReadOptions, 'consistency'> {
 
 /**
  * Options of `del` and `delMany`. A write with a condition or a `fence` is an atomic operation:
- * `consistency` has no effect on it, and it cannot have a `timestamp`.
+ * a majority of the home decides on it at any `consistency`, and it cannot have a `timestamp`.
  */
 export interface DeleteOptions extends ReadOptions {
   /**
@@ -67,7 +67,10 @@ export interface WriteOptions extends DeleteOptions {
   readonly ifAbsent?: boolean | undefined
   /** Write only if the key has a value. */
   readonly ifPresent?: boolean | undefined
-  /** Milliseconds until the value expires, 1 to 2^47. Default: it never does. */
+  /**
+   * Milliseconds until the value expires, 1 to 2^47, or `Infinity` for never. Default: the time to
+   * live of the keyspace, or never.
+   */
   readonly ttlMs?: number | undefined
   /**
    * When the value expires, instead of `ttlMs`: milliseconds since the Unix epoch, 1 to 2^48 - 1.
@@ -198,6 +201,14 @@ export function signalOf({ signal }: CallOptions): AbortSignal | undefined {
   throw new TypeError('signal must be an AbortSignal')
 }
 
+/** Stands for the level of a request's keyspace until the request is sent. It has no name. */
+export const KEYSPACE_LEVEL = 0
+
+/** @throws TypeError unless `name` is text, and not empty. */
+export function checkKeyspaceName(name: string): void {
+  if (typeof name !== 'string' || name === '') throw new TypeError('a keyspace needs a name')
+}
+
 /** @throws RangeError for an unknown level; it names the levels. */
 export function levelOf(
   options: { readonly consistency?: string | undefined },
@@ -211,9 +222,14 @@ export function levelOf(
   return ConsistencyLevel[parseConsistencyLevel(`${consistency}`)]
 }
 
-/** @throws RangeError outside 1 to `TTL_MS_MAX`. */
-export function ttlOf(options: WriteOptions): number | undefined {
+/**
+ * @param isInKeyspace Only there does Infinity differ from no time to live, so only there is it
+ *   returned. Nodes of earlier releases would refuse it.
+ * @throws RangeError outside 1 to `TTL_MS_MAX`, except for Infinity.
+ */
+export function ttlOf(options: WriteOptions, isInKeyspace: boolean): number | undefined {
   const { ttlMs } = options
+  if (ttlMs === Number.POSITIVE_INFINITY) return isInKeyspace ? ttlMs : undefined
   return ttlMs === undefined ? undefined : wholeNumber('ttlMs', ttlMs, TTL_MS_MAX)
 }
 

@@ -3,8 +3,10 @@ import {
   CassioError,
   type ClusterMap,
   type ConsistencyCode,
+  ConsistencyLevel,
   type ControlMethod,
   consistencyName,
+  DEFAULT_KEYSPACE,
   type Explanation,
   type HotKeysReport,
   keyHash,
@@ -23,6 +25,7 @@ import { conditionOf } from './atomic/conditions'
 import type { IncrementOptions, UnboundedIncrementOptions } from './atomic/counters'
 import {
   type CallOptions,
+  checkKeyspaceName,
   checkNames,
   type DeleteOptions,
   type DeletePrefixOptions,
@@ -44,6 +47,7 @@ import {
 import type { KeyLocation } from './connection/cluster-view'
 import { Session } from './connection/session'
 import { Coordination } from './coordination/coordination'
+import type { LineMembership } from './coordination/membership'
 import { AnswerShape, type Entry, type WriteReceipt } from './dispatch/answers'
 import { Caller } from './dispatch/caller'
 import type { OperationOutcome } from './dispatch/operation-name'
@@ -58,6 +62,7 @@ import { beginScan, readKey, readScanEntry, type ScanCaller, type ScanEntry } fr
 import { STAGED_ID_BYTES, StagedCollection } from './keys/staged-collection'
 import { type TouchOptions, touchParams } from './keys/touch'
 import { tombstoneCell, valueCell } from './keys/values'
+import { KeyspaceClient } from './keyspace-client'
 import { ClientLeases } from './leases/client-leases'
 import type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './leases/lease'
 import type { Mirror } from './mirror/client-mirror'
@@ -67,12 +72,22 @@ import { PrefixedClient } from './prefixed-client'
 import { ClientSql } from './sql/sql'
 import type { CallTracing } from './tracing/call-tracing'
 import type { ClientTracer } from './tracing/tracer'
-import { type Transaction, TransactionCalls } from './transactions/transaction'
+import { type OpenTransaction, TransactionCalls } from './transactions/transaction'
 import { Watch, type WatchOptions } from './watch/watch'
 
 /** One `getMany`, `setMany` or `delMany` has at most this many calls in flight. */
 const BATCH_WINDOW = 128
 const NO_OPTIONS = Object.freeze({})
+/** A client remembers this many results of `keyspace`, so that their updates share queues. */
+const KEYSPACE_CLIENTS_MAX = 256
+
+/** Given instead of options, it makes a client for another keyspace on the same connections. */
+class Sibling {
+  constructor(
+    readonly origin: CassioClient,
+    readonly keyspace: string,
+  ) {}
+}
 
 /**
  * A client of a Cassiopeia cluster. Make one for each process and share it.
@@ -98,6 +113,9 @@ export class CassioClient {
   private readonly atomic: AtomicCalls
   private readonly transactions: TransactionCalls
   private readonly leaseCalls: ClientLeases
+  /** The locks and the like that it holds, in all keyspaces. */
+  private readonly held: Set<LineMembership>
+  private readonly keyspaceClients = new Map<string, KeyspaceClient>()
   /** Locks, semaphores, leaders and other ways to coordinate programs on different machines. */
   readonly coordination: Coordination
   /** Files of any size. They are stored apart from the keys. */
@@ -118,26 +136,33 @@ export class CassioClient {
    * await client.disconnect()
    */
   constructor(options: ClientOptions = {}) {
-    this.settings = parseOptions(options)
-    this.session = new Session(this.settings)
-    const tracing = this.settings.tracer && loadTracing(this.settings.tracer)
-    tracing?.instrument(this)
-    this.caller = new Caller(this.session, this.settings, tracing)
+    const origin = options instanceof Sibling ? options.origin : undefined
+    const root = origin?.caller.root ?? rootCaller(parseOptions(options))
+    const keyspace = (origin ? options : root.settings).keyspace ?? DEFAULT_KEYSPACE
+    this.session = root.session
+    this.caller = keyspace === DEFAULT_KEYSPACE ? root : keyspaceCaller(root, keyspace)
+    this.settings = this.caller.settings
+    const { timeoutMs } = this.settings
+    root.tracing?.instrument(this)
     this.atomic = new AtomicCalls(this.caller, this.settings)
-    this.transactions = new TransactionCalls(this.caller, this.atomic, this.settings.timeoutMs)
-    this.leaseCalls = new ClientLeases(this.caller, this.settings.timeoutMs)
-    this.coordination = new Coordination(this, () => ({
+    const atomic = this.caller === root ? this.atomic : new AtomicCalls(root, root.settings)
+    this.transactions = origin?.transactions ?? new TransactionCalls(root, atomic, timeoutMs)
+    this.leaseCalls =
+      origin?.leaseCalls.through(this.caller) ?? new ClientLeases(this.caller, timeoutMs)
+    this.held = origin?.held ?? new Set()
+    const linePorts = () => ({
       ...this.session.waitPorts,
       atomic: this.atomic,
       loginError: () => this.session.lateLoginError,
-    }))
-    this.files = new ClientFiles(this, () => this.session)
-    this.access = new ClientAccess(this.caller)
-    this.sql = new ClientSql(this.caller, this.settings.timeoutMs, () => ({
-      caller: this.caller,
-      scans: this.scanCaller,
-      atomic: this.atomic,
-    }))
+    })
+    this.coordination = new Coordination(this, linePorts, this.held)
+    this.access = new ClientAccess(root)
+    const viewCallers = () => ({ caller: root, scans: scanCallerOf(root), atomic })
+    this.sql = new ClientSql(root, timeoutMs, viewCallers)
+    this.files =
+      this.caller === root
+        ? new ClientFiles(this, () => this.session)
+        : (origin?.files ?? new CassioClient(new Sibling(this, DEFAULT_KEYSPACE)).files)
   }
 
   /**
@@ -298,7 +323,8 @@ export class CassioClient {
       checkNames(options, OptionNames.write)
       const expiresAtMs = expiresAtOf(options)
       const when = conditionOf(options)
-      const terms = { ttlMs: ttlOf(options), expiresAtMs, stamp: stampOf(options) }
+      const ttlMs = ttlOf(options, this.caller.isInKeyspace)
+      const terms = { ttlMs, expiresAtMs, stamp: stampOf(options) }
       const keyBytes = encodeKey(key)
       if (when !== undefined) return this.atomic.set(keyBytes, value, terms, when, options)
       const receipt = this.caller.write(keyBytes, valueCell(keyBytes, value, terms), options)
@@ -347,7 +373,7 @@ export class CassioClient {
    */
   stage(key: Key): StagedCollection {
     const id = this.session.waitPorts.random.bytes(STAGED_ID_BYTES)
-    return new StagedCollection(this.caller, Buffer.from(encodeKey(key)), id)
+    return new StagedCollection(this.caller.pinned(), Buffer.from(encodeKey(key)), id)
   }
 
   /**
@@ -430,10 +456,10 @@ export class CassioClient {
    * })
    */
   transaction<Result>(
-    body: (transaction: Transaction) => Result | Promise<Result>,
+    body: (transaction: OpenTransaction) => Result | Promise<Result>,
     options: CallOptions = NO_OPTIONS,
   ): Promise<Result> {
-    return this.transactions.run(body, options)
+    return this.transactions.run(body, options, this.caller.keyspaceName)
   }
 
   /**
@@ -512,7 +538,7 @@ export class CassioClient {
   }
 
   /**
-   * Deletes every key of the cluster that this user may read, as `deletePrefix` does. Files stay.
+   * Deletes every key of the keyspace that this user may read, as `deletePrefix` does. Files stay.
    */
   async deleteAll(options: DeletePrefixOptions = NO_OPTIONS): Promise<DeletionReport> {
     return this.deleteFound(Buffer.alloc(0), options)
@@ -536,7 +562,8 @@ export class CassioClient {
   keys(options?: ScanOptions): AsyncGenerator<string, void>
   keys(options: ScanOptions = NO_OPTIONS): AsyncGenerator<string | Buffer, void> {
     const encoding = keyEncodingOf(options)
-    return beginScan(this.scanCaller, options, true, (cells, at) => readKey(cells, at, encoding))
+    const scans = scanCallerOf(this.caller.pinned())
+    return beginScan(scans, options, true, (cells, at) => readKey(cells, at, encoding))
   }
 
   /** With `keyEncoding: 'buffer'`, the keys are Buffers. */
@@ -554,7 +581,7 @@ export class CassioClient {
   ): AsyncGenerator<ScanEntry<unknown, string | Buffer>, void> {
     const encoding = keyEncodingOf(options)
     const isStored = wantsStored(options)
-    return beginScan(this.scanCaller, options, false, (cells, at) =>
+    return beginScan(scanCallerOf(this.caller.pinned()), options, false, (cells, at) =>
       readScanEntry(cells, at, encoding, isStored),
     )
   }
@@ -575,7 +602,7 @@ export class CassioClient {
    */
   watch<T = unknown>(options?: WatchOptions): Watch<T>
   watch(options: WatchOptions = NO_OPTIONS): Watch<unknown, string | Buffer> {
-    return new Watch(this.caller, options)
+    return new Watch(this.caller.pinned(), options)
   }
 
   /**
@@ -624,7 +651,7 @@ export class CassioClient {
   mirror(prefix: Key, options: MirrorOptions = NO_OPTIONS): Mirror<unknown, string | Buffer> {
     // Programs without a mirror do not load its code.
     const mirrors = require('./mirror/client-mirror') as typeof import('./mirror/client-mirror')
-    return new mirrors.Mirror(this.caller, this.scanCaller, encodeBound(prefix), options)
+    return new mirrors.Mirror(this.caller, scanCallerOf(this.caller), encodeBound(prefix), options)
   }
 
   /**
@@ -639,6 +666,29 @@ export class CassioClient {
    */
   withPrefix(prefix: Key): PrefixedClient {
     return new PrefixedClient(this, this.leaseCalls, prefix)
+  }
+
+  /**
+   * Returns a client for the keys of a keyspace. It uses the connections of this client, and sends
+   * no request yet. Calls that name no level have that of this client if you gave it one, and
+   * otherwise that of the keyspace.
+   * @param name 'default' is the keyspace that every cluster has.
+   * @throws TypeError if `name` is empty or not text.
+   * @example
+   * const plain = client.keyspace('default')
+   * await plain.set('pet:6', 'Nala')
+   */
+  keyspace(name: string): KeyspaceClient {
+    checkKeyspaceName(name)
+    const { keyspaceClients: clients } = this
+    const known = clients.get(name)
+    if (known !== undefined) return known
+    const isOwn = name === (this.caller.keyspaceName ?? DEFAULT_KEYSPACE)
+    const inner = isOwn ? this : new CassioClient(new Sibling(this, name))
+    const made = new KeyspaceClient(name, inner, inner.leaseCalls)
+    if (clients.size === KEYSPACE_CLIENTS_MAX) clients.delete(clients.keys().next().value!)
+    clients.set(name, made)
+    return made
   }
 
   /**
@@ -744,12 +794,13 @@ export class CassioClient {
 
   /**
    * Where a key is stored, computed from the cluster map without a request.
-   * @throws CassioError CASSIO_INVALID before `connect` has succeeded.
+   * @throws CassioError CASSIO_INVALID before `connect` has succeeded; CASSIO_NO_KEYSPACE if that
+   *   map lacks the keyspace.
    * @example
    * const { partition, replicas } = client.where('pet:5')
    */
   where(key: Key): KeyLocation {
-    return this.session.view().locate(encodeKey(key))
+    return this.caller.locate(encodeKey(key))
   }
 
   /**
@@ -799,29 +850,26 @@ export class CassioClient {
     }
   }
 
-  private get scanCaller(): ScanCaller {
-    return {
-      readLevel: this.settings.readLevel,
-      partitionOf: (key) => this.session.view().locate(key).partition,
-      call: (method, params, options) => this.caller.call(method, params, -1, options),
-    }
-  }
-
   private async deleteFound(prefix: Buffer, options: DeletePrefixOptions): Promise<DeletionReport> {
     checkNames(options, OptionNames.deletePrefix)
     const onProgress = progressOf(options)
-    const remove = (key: Buffer) => this.del(key, calls)
-    const del = this.caller.tracing?.bind(remove) ?? remove
-    this.session.dispatcher()
-    await this.session.connecting
-    const { replicationFactor } = this.session.view().map
+    const caller = this.caller.pinned()
+    const terms = { ttlMs: undefined, stamp: undefined }
+    const remove = (key: Buffer) => caller.write(key, tombstoneCell(key, terms), calls)
+    const del = caller.tracing?.bind(remove) ?? remove
+    const { replicationFactor, level = 'QUORUM' } = await caller.findKeyspace(options)
     const { timeoutMs, signal } = options
-    const asked = levelOf(options, this.settings.writeLevel) as ConsistencyCode
-    const consistency = consistencyName(atLeastQuorum(asked, replicationFactor))
+    const fallback = this.settings.writeLevel || ConsistencyLevel[level]
+    const asked = levelOf(options, fallback) as ConsistencyCode
+    const isLocal = asked === ConsistencyLevel.LOCAL_ONE
+    const raised = isLocal ? ConsistencyLevel.LOCAL_QUORUM : atLeastQuorum(asked, replicationFactor)
+    const consistency = consistencyName(raised)
     const calls = { timeoutMs, signal, consistency }
-    const keysOf = (prefix: Buffer) => this.keys({ ...calls, prefix, keyEncoding: 'buffer' })
+    const keyOf = (cells: Buffer, at: number) => readKey(cells, at, 'buffer') as Buffer
+    const keysOf = (prefix: Buffer) =>
+      beginScan(scanCallerOf(caller), { ...calls, prefix }, true, keyOf)
     const { secret, user, token, tls } = this.settings
-    if (secret === undefined && (user ?? token ?? tls)) {
+    if (secret === undefined && (user ?? token ?? tls) && !caller.isInKeyspace) {
       await checkDeletable(this.access.whoami({ timeoutMs, signal }), prefix, keysOf)
     }
     return deleteKeys(keysOf(prefix), this.windowSize, del, onProgress)
@@ -840,6 +888,27 @@ export class CassioClient {
     const limits = { window: this.windowSize, isFull: () => this.session.isFull }
     const all = [...items]
     return runAll(all, limits, this.caller.tracing?.bind(call, all.length) ?? call)
+  }
+}
+
+function rootCaller(settings: ClientSettings): Caller {
+  const tracing = settings.tracer && loadTracing(settings.tracer)
+  return new Caller(new Session(settings), settings, tracing)
+}
+
+/** Programs without keyspaces do not load this code. */
+function keyspaceCaller(root: Caller, name: string): Caller {
+  const loaded =
+    require('./keyspaces/keyspace-caller') as typeof import('./keyspaces/keyspace-caller')
+  return new loaded.KeyspaceCaller(root, name)
+}
+
+function scanCallerOf(caller: Caller): ScanCaller {
+  return {
+    readLevel: caller.settings.readLevel,
+    // In a keyspace the partition is filled in when the request is sent.
+    partitionOf: (key) => (caller.isInKeyspace ? 0 : caller.locate(key).partition),
+    call: (method, params, options) => caller.call(method, params, -1, options),
   }
 }
 

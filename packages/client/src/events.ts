@@ -29,6 +29,11 @@ export interface ClientEvents {
    * its result. The present login may still be valid. The function will be called again.
    */
   readonly credentialsFailed: { readonly error: CassioError }
+  /**
+   * Calls at LOCAL levels go to another datacenter from now on: one of `failover`, or the client's
+   * own again. Reads there may miss the latest writes, also those of this client.
+   */
+  readonly datacenterChanged: { readonly from: string; readonly to: string }
 }
 
 /** A function that gets one kind of event. */
@@ -39,6 +44,7 @@ const NAMES: ReadonlySet<string> = new Set<keyof ClientEvents>([
   'nodeLost',
   'loginEnded',
   'credentialsFailed',
+  'datacenterChanged',
 ])
 
 /**

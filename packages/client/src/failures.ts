@@ -39,8 +39,10 @@ export function abortedError(applied: 'none' | 'unknown', signal: AbortSignal): 
 /** The error of a call whose time is up. */
 export function expiredError(
   operation: Operation,
-  { causes, ready, login }: Pick<ConnectionPool, 'causes' | 'ready' | 'login'>,
+  pool: Pick<ConnectionPool, 'causes' | 'ready' | 'near' | 'locality' | 'login'>,
 ): CassioError {
+  const { causes, login } = pool
+  const ready = operation.isLocal ? pool.near : pool.ready
   const { timeout, sentCount, verb, waiting, refusal, newest } = operation
   const time = formatDuration(operation.timeoutMs)
   const { lateError } = login
@@ -66,6 +68,11 @@ export function expiredError(
     const message = `no cluster map within ${time}: the cluster has not formed`
     return operation.failure('CASSIO_UNAVAILABLE', message, { causes })
   }
+  if (sentCount === 0 && operation.isLocal) {
+    const message = `no node of the datacenter ${pool.locality?.current} has answered within ${time}`
+    const advice = 'Start its nodes, or name other datacenters with the option failover.'
+    return operation.failure('CASSIO_CONNECTION', message, { causes, advice })
+  }
   if (sentCount === 0) {
     const why = causes.map(({ message }) => message).join('; ')
     const message = `no node could be reached within ${time}${why && `: ${why}`}`
@@ -85,8 +92,10 @@ export function expiredError(
 /** Why no node can be asked; undefined when it helps to wait for one. */
 export function unroutableError(
   operation: Operation,
-  { login, ready, causes }: Pick<ConnectionPool, 'login' | 'ready' | 'causes'>,
+  pool: Pick<ConnectionPool, 'login' | 'ready' | 'near' | 'causes'>,
 ): CassioError | undefined {
+  const { login, causes } = pool
+  const ready = operation.isLocal ? pool.near : pool.ready
   const { incurable, isRenewing } = login
   const { target, refusal } = operation
   if (incurable !== undefined) return operation.failureFrom(incurable)

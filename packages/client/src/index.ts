@@ -13,6 +13,9 @@
  * - `connection-pool` keeps one `node-connection` to each member. `map-refresher` fetches the
  *   cluster map; `cluster-view` and `route-table` find a key's replicas in it.
  *
+ * `keyspaces/` puts requests into a keyspace, and `datacenters/` keeps them in a datacenter. Both
+ * are loaded only where they are used.
+ *
  * These make several requests for one call:
  *
  * - `batch` runs many calls, `scan` reads page after page, and `watch` follows changes.
@@ -197,6 +200,7 @@ export type { ScanEntry } from './keys/scan'
 export type { StagedCollection, StagedCommitOptions } from './keys/staged-collection'
 export { type StoredKind, StoredValue } from './keys/stored-value'
 export type { TouchOptions } from './keys/touch'
+export type { KeyspaceClient } from './keyspace-client'
 export type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions, LeaseRetaken } from './leases/lease'
 export type { Mirror, MirrorEvent } from './mirror/client-mirror'
 export type { MirrorOptions } from './mirror/mirror-options'
@@ -216,5 +220,9 @@ export type { SqlSubscription, SqlSubscriptionEvent } from './sql/sql-subscripti
 export type { SqlView, SqlViewCallOptions, SqlViewOptions, SqlViewTerms } from './sql/sql-view'
 export type { SqlBatchTotals } from './sql/write-in-batches'
 export type { ClientSpan, ClientTracer } from './tracing/tracer'
-export type { Transaction, TransactionWriteOptions } from './transactions/transaction'
+export type {
+  OpenTransaction,
+  Transaction,
+  TransactionWriteOptions,
+} from './transactions/transaction'
 export type { ReceivedWatchEvent, Watch, WatchEvent, WatchOptions } from './watch/watch'

@@ -52,7 +52,19 @@ export interface ClientOptions {
    * from them. Default `['127.0.0.1:9000']`.
    */
   readonly contactPoints?: readonly string[] | undefined
-  /** Consistency level of calls that name none. Default 'QUORUM'. */
+  /**
+   * The datacenter in which this program runs. The client uses its nodes, and others only where
+   * the level promises the same. LOCAL levels need it if the cluster has several datacenters.
+   */
+  readonly datacenter?: string | undefined
+  /**
+   * The datacenters that get calls at LOCAL levels, in this order, when no node of `datacenter` has
+   * answered for 5 s. The client returns when they have answered for 30 s. Default: none.
+   */
+  readonly failover?: readonly string[] | undefined
+  /** The keyspace of all calls on keys. Files and SQL ignore it. Default 'default'. */
+  readonly keyspace?: string | undefined
+  /** Consistency level of calls that name none. Default: the keyspace's level, or 'QUORUM'. */
   readonly consistency?: ConsistencyLevel | undefined
   /** Consistency level of reads and scans that name none. Default: `consistency`. */
   readonly readConsistency?: ConsistencyLevel | undefined
@@ -154,6 +166,9 @@ export const CLIENT_OPTIONS: OptionTable<CurrentOptions> = Object.freeze({
     default: [`127.0.0.1:${DEFAULT_PORT}`],
     doc: 'Nodes to connect to first, HOST:PORT; the client learns the others from them.',
   },
+  datacenter: { type: 'text', optional: true, doc: 'Datacenter in which the program runs.' },
+  failover: { type: 'texts', optional: true, doc: 'Datacenters to use while its own is silent.' },
+  keyspace: { type: 'text', optional: true, doc: 'Keyspace of all calls on keys.' },
   consistency: { type: 'text', default: 'QUORUM', doc: 'Level of calls that name none.' },
   readConsistency: { type: 'text', optional: true, doc: 'The same for reads only.' },
   writeConsistency: { type: 'text', optional: true, doc: 'The same for writes only.' },
@@ -182,6 +197,9 @@ const BOTH_NAMES = Object.freeze({
 
 type Parsed = {
   readonly [Name in keyof CurrentOptions]-?: Name extends
+    | 'datacenter'
+    | 'failover'
+    | 'keyspace'
     | 'readConsistency'
     | 'writeConsistency'
     | 'secret'
@@ -203,6 +221,9 @@ export interface ClientSettings
   extends Omit<Parsed, 'consistency' | 'readConsistency' | 'writeConsistency'> {
   readonly readLevel: number
   readonly writeLevel: number
+  /** The same two, if the program has chosen them. They then win over a keyspace's level. */
+  readonly readLevelGiven: number | undefined
+  readonly writeLevelGiven: number | undefined
 }
 
 /** @throws CassioError CASSIO_CONFIG, which names every wrong option. */
@@ -222,12 +243,16 @@ export function parseOptions(options: ClientOptions): ClientSettings {
     options,
   )
   const { consistency, readConsistency = consistency, writeConsistency = consistency } = parsed
+  const readLevel = ConsistencyLevel[parseConsistencyLevel(readConsistency)]
+  const writeLevel = ConsistencyLevel[parseConsistencyLevel(writeConsistency)]
   return {
     ...parsed,
     ...others,
     contactPoints: [...new Set(parsed.contactPoints.map(completeAddress))],
-    readLevel: ConsistencyLevel[parseConsistencyLevel(readConsistency)],
-    writeLevel: ConsistencyLevel[parseConsistencyLevel(writeConsistency)],
+    readLevel,
+    writeLevel,
+    readLevelGiven: (options.readConsistency ?? options.consistency) ? readLevel : undefined,
+    writeLevelGiven: (options.writeConsistency ?? options.consistency) ? writeLevel : undefined,
   }
 }
 
@@ -281,6 +306,7 @@ function check(settings: Parsed): string[] {
   if (typeof settings.tracer === 'object' && typeof settings.tracer.startSpan !== 'function') {
     violations.push("tracer has no startSpan: pass trace.getTracer('cassiopeia')")
   }
+  violations.push(...failoverViolations(settings))
   if (settings.backoffMinMs > settings.backoffMaxMs) {
     violations.push('backoffMinMs is above backoffMaxMs')
   }
@@ -289,6 +315,13 @@ function check(settings: Parsed): string[] {
     if (isMissing) violations.push(`ports has no ${name}`)
   }
   return violations
+}
+
+function failoverViolations({ datacenter, failover }: Parsed): string[] {
+  if (!Array.isArray(failover) || failover.length === 0) return []
+  if (datacenter === undefined) return ['failover needs datacenter']
+  const isDistinct = new Set([datacenter, ...failover]).size > failover.length
+  return isDistinct ? [] : ['failover must name other datacenters than datacenter, each once']
 }
 
 function integer(fallback: number, min: number, max: number, doc: string) {

@@ -23,7 +23,7 @@ import type { ClientLeases, LeaseScope } from './leases/client-leases'
 import type { Lease, LeaseInfo, LeaseListOptions, LeaseOptions } from './leases/lease'
 import type { Mirror } from './mirror/client-mirror'
 import type { MirrorOptions } from './mirror/mirror-options'
-import type { Transaction } from './transactions/transaction'
+import type { OpenTransaction } from './transactions/transaction'
 import type { Watch, WatchOptions } from './watch/watch'
 
 /** The members of `CassioClient` that do not concern keys. */
@@ -44,6 +44,7 @@ type Whole =
   | 'files'
   | 'access'
   | 'sql'
+  | 'keyspace'
 type KeyCalls = Omit<CassioClient, Whole | 'control' | typeof Symbol.asyncDispose>
 
 /** The scan options that are keys, or beginnings of keys. */
@@ -129,16 +130,20 @@ export class PrefixedClient {
     return this.client.update(this.whole(key), change, options)
   }
 
-  /** Changes several keys with this prefix atomically, like `client.transaction`. */
+  /**
+   * Changes several keys with this prefix atomically, like `client.transaction`. The keys of
+   * `transaction.keyspace(name)` get no prefix.
+   */
   transaction<Result>(
-    body: (transaction: Transaction) => Result | Promise<Result>,
+    body: (transaction: OpenTransaction) => Result | Promise<Result>,
     options?: CallOptions,
   ): Promise<Result> {
     return this.client.transaction((whole) => {
-      const transaction: Transaction = {
+      const transaction: OpenTransaction = {
         get: (key) => whole.get(this.whole(key)),
         set: (key, value, terms) => whole.set(this.whole(key), value, terms),
         del: (key) => whole.del(this.whole(key)),
+        keyspace: (name) => whole.keyspace(name),
       }
       return body(transaction)
     }, options)

@@ -17,6 +17,7 @@ import {
   errorToWire,
   FrameReader,
   FrameWriter,
+  type FullMapAnswer,
   isTombstone,
   MessageType,
   NONCE_BYTES,
@@ -296,8 +297,17 @@ export class FakeRequest {
       this.fault(notFormed())
     } else {
       const isKnown = (params as { epoch?: number } | null)?.epoch === cluster.map.epoch
-      this.result(isKnown ? null : encodeMapForClients(cluster.map))
+      this.result(isKnown ? null : this.mapAnswer(cluster.map))
     }
+  }
+
+  private mapAnswer(whole: ClusterMap): Buffer | FullMapAnswer {
+    const { scheme, tables, keyspaces, members } = whole
+    const map = encodeMapForClients(whole)
+    if (scheme === undefined && keyspaces === undefined) return map
+    const { datacenter } = members.find(({ id }) => id === this.session.node.options.nodeId)!
+    const parts = { ...(scheme && { scheme, tables }), ...(keyspaces && { keyspaces }) }
+    return { map, datacenter, formerDatacenters: ['gone'], ...parts }
   }
 
   /** All cells as if they lay in partition 7. */

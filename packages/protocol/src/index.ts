@@ -181,6 +181,7 @@ export {
   leaseHeldError,
   leaseNameFault,
 } from './calls/lease-calls'
+export type { FullMapAnswer, MapParams } from './calls/map-call'
 export { type Problem, type ProblemKind, readProblems } from './calls/problem'
 export type {
   KeyPromise,
@@ -269,6 +270,7 @@ export {
   reconcile,
   setCellExpiryMs,
   setCellFlags,
+  setCellKeyLength,
   setCellKind,
   setCellRecordBytes,
   setCellSize,

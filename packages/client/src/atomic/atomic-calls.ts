@@ -1,6 +1,7 @@
 import { backoffMs, sleep } from '@cassiopeia/env'
 import {
   CassioError,
+  ConsistencyLevel,
   cellKind,
   cellValue,
   decodeValue,
@@ -51,6 +52,10 @@ export class AtomicCalls {
 
   get tracing(): CallTracing | undefined {
     return this.caller.tracing
+  }
+
+  get isInKeyspace(): boolean {
+    return this.caller.isInKeyspace
   }
 
   /** A key's current value, and the stamp of its last change. */
@@ -121,7 +126,9 @@ export class AtomicCalls {
   async outcome(operation: string, options: CallOptions): Promise<OperationOutcome> {
     this.ignored.note('outcome', options, OptionNames.call)
     const { key, token } = parseOperationName(operation)
-    return outcomeOf(await this.run(key, { do: 'outcome', token }, options))
+    // The name contains the key with its keyspace.
+    const params = { key, command: { do: 'outcome', token }, token: '' } as const
+    return outcomeOf(await this.send(params, options, this.caller.root))
   }
 
   /** @throws CassioError before `connect`. */
@@ -138,11 +145,16 @@ export class AtomicCalls {
   }
 
   /** @param params Its `token`, the operation's name, is set when it is first sent. */
-  async send(params: SerialParams, { timeoutMs, signal }: CallOptions): Promise<SerialAnswer> {
+  async send(
+    params: SerialParams,
+    { timeoutMs, signal, consistency }: CallOptions & { readonly consistency?: unknown },
+    caller = this.caller,
+  ): Promise<SerialAnswer> {
     const { key, command } = params
+    const level = consistency === undefined ? 0 : codeOf(consistency)
     const hash = keyHash(key, 0, key.length)
     try {
-      return await this.caller.call('serial', params, hash, { timeoutMs, signal })
+      return await caller.call('serial', params, hash, { timeoutMs, signal }, { level })
     } catch (error) {
       const explained = explainUnsupported(error, 'atomic operations')
       if (!(explained instanceof CassioError) || explained.applied === 'none') throw explained
@@ -152,7 +164,7 @@ export class AtomicCalls {
         throw new CassioError(explained.code, explained.message, { ...known, applied: 'none' })
       }
       const token = command.do === 'outcome' ? command.token : params.token
-      const operation = operationName(key, token)
+      const operation = operationName(params.key, token)
       throw new CassioError(explained.code, explained.message, { ...known, operation })
     }
   }
@@ -161,6 +173,11 @@ export class AtomicCalls {
 export function storedForm(key: Buffer, value: unknown): Pick<GivenValue, 'bytes' | 'kind'> {
   const cell = valueCell(key, value, { ttlMs: undefined, stamp: undefined })
   return { bytes: Buffer.from(cellValue(cell, 0)), kind: cellKind(cell, 0) }
+}
+
+/** @returns 0 for SERIAL and for unknown levels, which atomic operations have always ignored. */
+function codeOf(consistency: unknown): number {
+  return ConsistencyLevel[String(consistency).toUpperCase() as ConsistencyLevel] ?? 0
 }
 
 function isPromiseLike(value: unknown): value is PromiseLike<unknown> {

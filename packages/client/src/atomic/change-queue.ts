@@ -20,6 +20,7 @@ export interface ChangeCalls {
   /** Pauses for a while, longer after more attempts. */
   backOff(attempt: number): Promise<unknown>
   readonly tracing?: CallTracing | undefined
+  readonly isInKeyspace?: boolean
 }
 
 type Found = Pick<SerialAnswer, 'found' | 'stamp'>
@@ -275,7 +276,9 @@ class ChangeQueue {
 
   private setParams(value: GivenValue, { found, stamp }: Found): SerialParams {
     const when = found === undefined ? { isThere: false } : { stamp: stamp! }
-    return { key: this.key, command: { do: 'set', value, when }, token: '' }
+    // A value without an expiry would get the time to live of its keyspace.
+    const keeps = found !== undefined && this.calls.isInKeyspace && { keepsExpiry: true }
+    return { key: this.key, command: { do: 'set', value, when, ...keeps }, token: '' }
   }
 }
 

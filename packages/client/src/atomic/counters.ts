@@ -52,6 +52,7 @@ export interface CounterCalls {
   readonly changes: ChangeQueues
   /** Whether all connected nodes know the command 'count'. */
   readonly knowsCount: boolean
+  readonly isInKeyspace: boolean
 }
 
 /**
@@ -66,7 +67,7 @@ export async function increment(
   options: IncrementOptions,
   time: CallDeadline,
 ): Promise<number | undefined> {
-  const command = commandOf(by, options)
+  const command = commandOf(by, options, calls.isInKeyspace)
   if (command.do === 'count' && !calls.knowsCount) {
     return countByCondition(calls, key, command, time)
   }
@@ -105,13 +106,13 @@ function countByCondition(
   return calls.changes.run(key, decide, time)
 }
 
-function commandOf(by: number, options: IncrementOptions): SerialCommand {
+function commandOf(by: number, options: IncrementOptions, isInKeyspace: boolean): SerialCommand {
   const [min, max] = [boundOf('min', options.min), boundOf('max', options.max)]
   if (!Number.isSafeInteger(by)) throw new RangeError('by must be a whole number')
   if (min !== undefined && max !== undefined && Number(min) > Number(max)) {
     throw new RangeError('min is above max')
   }
-  const [ttlMs, expiryMs] = [ttlOf(options), expiresAtOf(options)]
+  const [ttlMs, expiryMs] = [ttlOf(options, isInKeyspace), expiresAtOf(options)]
   const base = { by: String(by), kind: ValueKind.messagePack }
   const given = Object.entries({ min, max, ttlMs, expiryMs }).filter(
     ([, value]) => value !== undefined,

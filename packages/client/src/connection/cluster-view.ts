@@ -1,14 +1,17 @@
-import { keyVector, PlacementTable, partitionOf, partitionOfKeyAt } from '@cassiopeia/placement'
+import { keyVector, PlacementTable, partitionOf, partitionOfKey } from '@cassiopeia/placement'
 import {
+  CassioError,
   type ClusterMap,
   type ClusterMember,
   decodeClusterMap,
+  type FullMapAnswer,
+  type Keyspace,
   keyHash,
 } from '@cassiopeia/protocol'
 
 /** Where a key is stored, according to the cluster map. */
 export interface KeyLocation {
-  /** The key's 52-bit hash. */
+  /** The key's 52-bit hash, or that of its hash tag. */
   readonly hash: number
   /** The point in ten-dimensional space that the hash stands for. */
   readonly vector: readonly number[]
@@ -16,57 +19,128 @@ export interface KeyLocation {
   readonly partition: number
   /** The epoch of the cluster map that was used. */
   readonly epoch: number
-  /** The members that should hold the key. */
+  /** The members that should hold the key, datacenter by datacenter. */
   readonly replicas: readonly ClusterMember[]
+  /** The name of the key's keyspace. Absent for the default one. */
+  readonly keyspace?: string
+  /** The datacenters that decide on the key's atomic operations. Absent without factors for each. */
+  readonly home?: readonly string[]
+}
+
+/** How many replicas a keyspace has, and where. The map says it for keyspace 0. */
+export type Replication = Pick<Keyspace, 'replicationFactor' | 'scheme'>
+
+interface Table {
+  readonly slots: PlacementTable
+  /** In the order in which the table numbers them. */
+  readonly members: readonly (ClusterMember | undefined)[]
 }
 
 /** Looks up partitions and replicas in a cluster map. Immutable and pure. */
 export class ClusterView {
-  /** In the order in which the placement table numbers them. */
-  private readonly members: readonly (ClusterMember | undefined)[]
+  /** The names of the members' datacenters, sorted. */
+  readonly datacenters: readonly string[]
+  /** Whether the cluster has schemes. Without them all members form one datacenter. */
+  readonly hasDatacenters: boolean
+  /** By datacenter. Without schemes there is one, under the empty name. */
+  private readonly tables = new Map<string, Table>()
 
   private constructor(
     readonly map: ClusterMap,
-    private readonly table: PlacementTable,
+    /** The datacenter of the node that has sent the map; empty if it has not said. */
+    readonly nodeDatacenter = '',
+    private readonly formerDatacenters: readonly string[] = [],
   ) {
     const byId = new Map(map.members.map((member) => [member.id, member]))
-    this.members = table.memberIds.map((id) => byId.get(id))
+    this.datacenters = [...new Set(map.members.map(({ datacenter }) => datacenter))].sort()
+    this.hasDatacenters = map.scheme !== undefined
+    const tables = (map.scheme && map.tables) ?? [{ datacenter: '', placement: map.placement }]
+    for (const { datacenter, placement } of tables) {
+      const slots = PlacementTable.fromBytes(placement)
+      if (slots.partitionBits !== map.partitionBits) {
+        throw new RangeError('the cluster map cannot be read: its placement has other partitions')
+      }
+      this.tables.set(datacenter, { slots, members: slots.memberIds.map((id) => byId.get(id)) })
+    }
   }
 
   /**
-   * @param bytes The result of the call `map`.
-   * @throws RangeError when the bytes are not a valid cluster map.
+   * @param answer The result of the call `map`.
+   * @throws RangeError or TypeError when it is not a valid cluster map.
    */
-  static fromBytes(bytes: Buffer): ClusterView {
-    const map = decodeClusterMap(bytes)
-    const table = PlacementTable.fromBytes(map.placement)
-    if (table.partitionBits !== map.partitionBits) {
-      throw new RangeError('the cluster map cannot be read: its placement has other partitions')
+  static fromAnswer(answer: Uint8Array | FullMapAnswer): ClusterView {
+    if (answer instanceof Uint8Array) return new ClusterView(decodeClusterMap(Buffer.from(answer)))
+    const { scheme, tables, keyspaces, datacenter, formerDatacenters } = answer
+    const copyOf = (table: NonNullable<typeof tables>[number]) => {
+      return { ...table, placement: Buffer.from(table.placement) }
     }
-    return new ClusterView(map, table)
+    const map = {
+      ...decodeClusterMap(Buffer.from(answer.map)),
+      ...(scheme && { scheme: [...scheme] }),
+      ...(tables && { tables: tables.map(copyOf) }),
+      ...(keyspaces && { keyspaces: [...keyspaces] }),
+    }
+    return new ClusterView(map, datacenter, [...formerDatacenters])
   }
 
   get epoch(): number {
     return this.map.epoch
   }
 
-  partitionOf(hash: number): number {
+  /** The keyspace with this name, unless it was dropped. */
+  keyspace(name: string): Keyspace | undefined {
+    return this.map.keyspaces?.find((each) => each.name === name && !each.isDropped)
+  }
+
+  /**
+   * A datacenter that was lost or removed is accepted, so that its clients can start and fail over.
+   * @throws CassioError CASSIO_CONFIG for a name that no member has or had.
+   */
+  checkDatacenters(names: readonly string[]): void {
+    const known = [...this.datacenters, ...this.formerDatacenters]
+    const unknown = names.find((name) => !known.includes(name))
+    if (unknown === undefined) return
+    const list = this.datacenters.join(', ')
+    const message = `there is no datacenter ${JSON.stringify(unknown)}; datacenters: ${list}`
+    throw new CassioError('CASSIO_CONFIG', message, { advice: 'Name one of these.' })
+  }
+
+  /** The position of a hash in each keyspace's block of partitions. */
+  positionOf(hash: number): number {
     return partitionOf(hash, this.map.partitionBits)
   }
 
-  replicasOf(partition: number): ClusterMember[] {
+  /** How many replicas a keyspace has in a datacenter; in all, if the cluster has no schemes. */
+  factorIn(datacenter: string, { scheme, replicationFactor }: Replication = this.map): number {
+    if (scheme === undefined) return replicationFactor
+    return scheme.find((each) => each.datacenter === datacenter)?.factor ?? 0
+  }
+
+  /** The members in the first `factor` slots of a position. */
+  replicasOf(position: number, datacenter: string, factor: number): ClusterMember[] {
+    const table = this.tables.get(datacenter)
     const replicas: ClusterMember[] = []
-    for (let slot = 0; slot < this.table.replicationFactor; slot += 1) {
-      const member = this.members[this.table.replica(partition, slot)]
+    for (let slot = 0; slot < Math.min(factor, table?.slots.replicationFactor ?? 0); slot += 1) {
+      const member = table!.members[table!.slots.replica(position, slot)]
       if (member !== undefined) replicas.push(member)
     }
     return replicas
   }
 
-  locate(key: Buffer): KeyLocation {
-    const hash = keyHash(key, 0, key.length)
-    const partition = partitionOfKeyAt(key, 0, key.length, hash, this.map.partitionBits)
-    const vector = Array.from(keyVector(hash))
-    return { hash, vector, partition, epoch: this.epoch, replicas: this.replicasOf(partition) }
+  /** @param key With its keyspace. */
+  locate(key: Buffer, hash = keyHash(key, 0, key.length), keyspace?: Keyspace): KeyLocation {
+    const { partitionBits } = this.map
+    const partition = partitionOfKey(key, partitionBits)
+    const { scheme, replicationFactor } = keyspace ?? this.map
+    const replicas = (scheme ?? [{ datacenter: '', factor: replicationFactor }]).flatMap(
+      ({ datacenter, factor }) =>
+        this.replicasOf(partition % 2 ** partitionBits, datacenter, factor),
+    )
+    const home = scheme?.filter(({ isHome }) => isHome).map(({ datacenter }) => datacenter)
+    return {
+      ...{ hash, vector: Array.from(keyVector(hash)), partition, epoch: this.epoch, replicas },
+      ...(keyspace && { keyspace: keyspace.name }),
+      ...(home && { home }),
+    }
   }
 }

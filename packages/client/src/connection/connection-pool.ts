@@ -45,13 +45,24 @@ export interface PoolOwner
   onCredentials(): void
 }
 
+/** Says where the client is in a cluster with datacenters, and which other nodes it needs. */
+export interface Locality {
+  /** The datacenter that gets the client's requests. */
+  readonly current: string
+  wants(node: PoolNode): boolean
+  /** Makes the members of all datacenters wanted for a while. */
+  reachOut(): void
+  /** Called every second. */
+  tick(nowMs: number): void
+}
+
 /**
  * Keeps one connection to each member of the cluster, and reconnects to members that were lost.
  *
  * It dials the contact points, then the members that the cluster map names. If two addresses lead
  * to the same node, the first connection stays. A contact point that is not a member's address is
  * dialled again only while some member cannot be reached, since it may then be the only way into
- * the cluster.
+ * the cluster. In a cluster with datacenters it keeps only the members that `locality` wants.
  *
  * A login lasts as long as its connection. So for new credentials the pool dials each node a second
  * time. When that connection is ready it gets the new requests, and the old one closes after its
@@ -60,6 +71,9 @@ export interface PoolOwner
 export class ConnectionPool implements ConnectionOwner {
   /** The connected nodes. */
   ready: readonly PoolNode[] = []
+  /** Those of them that are in the current datacenter; all, if there is no `locality`. */
+  near: readonly PoolNode[] = []
+  locality: Locality | undefined
   /** Gets the events for `client.on`. */
   onEvent: Listeners['emit'] | undefined
   readonly login: LoginState
@@ -72,6 +86,7 @@ export class ConnectionPool implements ConnectionOwner {
   private pingTimer: Timer | undefined
   private isOpen = false
   private readonly duplicate = closedError('another address leads to the same node')
+  private readonly unneeded = closedError('the node is in another datacenter')
   /** Exactly one of these two is set. */
   private readonly fixed: Security | undefined
   private readonly source: CredentialSource | undefined
@@ -91,7 +106,7 @@ export class ConnectionPool implements ConnectionOwner {
         onFailure: (error) => this.onEvent?.('credentialsFailed', { error }),
       })
     }
-    const pool = { nodes: () => this.nodes.values(), isConnected: () => this.ready.length > 0 }
+    const pool = { nodes: () => this.nodesInUse, isConnected: () => this.ready.length > 0 }
     this.login = new LoginState(pool, this.source, settings.secret !== undefined)
   }
 
@@ -103,6 +118,14 @@ export class ConnectionPool implements ConnectionOwner {
     const isKnown = ({ connection }: PoolNode) => connection?.clusterId === this.clusterId
     const isMember = ({ id }: ClusterMember) => this.isReached(id)
     return this.ready.length > 0 && !this.ready.some(isKnown) && !this.members.some(isMember)
+  }
+
+  /** Whether a node of the current datacenter is being dialled for the first time. */
+  get isDiallingNear(): boolean {
+    return this.nodesInUse.some(
+      ({ datacenter, connection, failures }) =>
+        datacenter === this.locality?.current && connection?.state === 'opening' && failures === 0,
+    )
   }
 
   /** Dials the contact points. */
@@ -120,7 +143,8 @@ export class ConnectionPool implements ConnectionOwner {
    * Applies a new cluster map: closes connections to nodes that left or belong to another cluster,
    * and dials new members.
    */
-  setMap({ clusterId, members, epoch }: ClusterMap): void {
+  setMap({ clusterId, members, epoch }: ClusterMap, locality?: Locality): void {
+    this.locality = locality
     this.clusterId = clusterId
     this.members = members
     this.epoch = epoch
@@ -130,9 +154,10 @@ export class ConnectionPool implements ConnectionOwner {
       else if (this.hasLeft(connection)) connection.leave(leftError())
     }
     for (const node of this.nodes.values()) node.memberId = undefined
-    for (const { id, address } of members) {
+    for (const { id, address, datacenter } of members) {
       const node = this.nodes.get(address) ?? new PoolNode(address, false)
       node.memberId = id
+      node.datacenter = datacenter
       this.nodes.set(address, node)
     }
     for (const node of this.nodes.values()) {
@@ -141,7 +166,19 @@ export class ConnectionPool implements ConnectionOwner {
       node.redial?.cancel()
       node.connection?.leave(leftError())
     }
-    if (this.isOpen) this.dialWanted()
+    this.regroup()
+    this.dialWanted()
+  }
+
+  /** Finds the near nodes anew. Call it when the current datacenter has changed. */
+  regroup(): void {
+    const { locality, ready, members } = this
+    this.near = ready
+    if (locality === undefined) return
+    for (const node of ready) {
+      node.datacenter = members.find(({ id }) => id === node.connection?.nodeId)?.datacenter
+    }
+    this.near = ready.filter(({ datacenter }) => datacenter === locality.current)
   }
 
   /**
@@ -170,9 +207,10 @@ export class ConnectionPool implements ConnectionOwner {
     return this.ready.find((each) => each.connection?.nodeId === node.memberId) ?? node
   }
 
-  /** The connections to all other nodes that are ready and take writes. */
-  connectionsBeside(node: PoolNode): NodeConnection[] {
-    const others = this.ready.filter((each) => each !== node && each.isReady && !each.isReadOnly)
+  /** The connections to all other nodes, or near nodes, that are ready and take writes. */
+  connectionsBeside(node: PoolNode, isLocal: boolean): NodeConnection[] {
+    const nodes = isLocal ? this.near : this.ready
+    const others = nodes.filter((each) => each !== node && each.isReady && !each.isReadOnly)
     return others.map(({ connection }) => connection!)
   }
 
@@ -193,7 +231,7 @@ export class ConnectionPool implements ConnectionOwner {
   /** The last error of each node that is not connected. */
   get causes(): NodeCause[] {
     const causes: NodeCause[] = []
-    for (const { address, isReady, connection, lastError } of this.nodes.values()) {
+    for (const { address, isReady, connection, lastError } of this.nodesInUse) {
       if (isReady) continue
       if (lastError !== undefined) {
         causes.push({ node: address, code: lastError.code, message: lastError.message })
@@ -266,6 +304,7 @@ export class ConnectionPool implements ConnectionOwner {
     node.isRefusing = false
     node.hybrid = connection.hybrid
     this.ready = [...this.ready, node]
+    this.regroup()
     this.owner.onNodeReady(welcome)
     this.onEvent?.('nodeConnected', this.eventOf(node, connection))
   }
@@ -331,6 +370,13 @@ export class ConnectionPool implements ConnectionOwner {
   ): void {
     node.connection = undefined
     node.successor?.close(this.duplicate)
+    if (error === this.unneeded) {
+      // Its clock's reading would grow less and less exact.
+      node.hybrid = undefined
+      this.removeReady(node)
+      this.owner.onNodeLost(error, lost, false)
+      return
+    }
     // This counts as a failure whatever the reason, so that nothing dials in a tight loop.
     node.failures += 1
     node.lastError = error === this.duplicate ? undefined : error
@@ -340,13 +386,18 @@ export class ConnectionPool implements ConnectionOwner {
     const wasReady = this.ready.includes(node)
     // Calls fail with this cause instead of waiting, while the node is dialled again.
     if (error.userLimit === 'connections') node.isRefusing = true
-    if (wasReady) this.ready = this.ready.filter((each) => each !== node)
+    if (wasReady) this.removeReady(node)
     if (isLoggedOut && this.source?.isOutdated(connection.security)) this.forgetRefusal(node)
     this.tellSource(connection, error, wasReady)
     this.owner.onNodeLost(error, lost, wasReady)
     if (wasReady && this.isOpen) {
       this.onEvent?.('nodeLost', { ...this.eventOf(node, connection), error })
     }
+  }
+
+  private removeReady(node: PoolNode): void {
+    this.ready = this.ready.filter((each) => each !== node)
+    this.regroup()
   }
 
   /** Lets a connection with newer credentials take the place of the node's present one. */
@@ -411,7 +462,8 @@ export class ConnectionPool implements ConnectionOwner {
   }
 
   /** Dials addresses that have not failed yet at once, and the others after a pause. */
-  private dialWanted(): void {
+  dialWanted(): void {
+    if (!this.isOpen) return
     for (const node of this.nodes.values()) {
       if (node.connection !== undefined || node.redial !== undefined || !this.isWanted(node)) {
         continue
@@ -431,8 +483,31 @@ export class ConnectionPool implements ConnectionOwner {
   }
 
   private isWanted(node: PoolNode): boolean {
-    if (node.memberId !== undefined) return !this.isReached(node.memberId)
-    return this.members.length === 0 || !this.members.every(({ id }) => this.isReached(id))
+    if (node.memberId !== undefined) return !this.isReached(node.memberId) && this.isInUse(node)
+    const isMissing = ({ id, address }: ClusterMember) =>
+      !this.isReached(id) && this.isInUse(this.nodes.get(address))
+    return this.members.length === 0 || this.members.some(isMissing)
+  }
+
+  private isInUse(node: PoolNode | undefined): boolean {
+    return node === undefined || (this.locality?.wants(node) ?? true)
+  }
+
+  /** All known addresses, except those in datacenters that the client does not need. */
+  private get nodesInUse(): PoolNode[] {
+    return [...this.nodes.values()].filter((node) => this.isInUse(node))
+  }
+
+  /** Connects to the datacenters that are needed now, and leaves the others. */
+  private tickLocality(locality: Locality, nowMs: number): void {
+    locality.tick(nowMs)
+    for (const node of this.nodes.values()) {
+      if (locality.wants(node) || (node.memberId === undefined && this.isWanted(node))) continue
+      // An old failure says nothing about the node when it is needed again.
+      this.forgetRefusal(node)
+      if (node.isReady && this.near.length > 0) node.connection!.leave(this.unneeded)
+    }
+    this.dialWanted()
   }
 
   /** Whether the connection leads to another cluster than the map's. */
@@ -466,6 +541,7 @@ export class ConnectionPool implements ConnectionOwner {
     this.pingTimer = this.ports.timers.after(PING_EVERY_MS, this.onPingTimer)
     const nowMs = this.ports.clock.monotonicMs()
     for (const node of this.ready) node.connection?.tick(nowMs)
+    if (this.locality !== undefined) this.tickLocality(this.locality, nowMs)
     if (this.source === undefined) return
     for (const [each, node] of this.nodeOf) if (each !== node.connection) each.tick(nowMs)
     if (this.ready.length === 0) return

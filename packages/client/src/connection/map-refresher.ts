@@ -1,5 +1,11 @@
 import { type Ports, sleep, type Timer } from '@cassiopeia/env'
-import { CassioError, formatDuration, MessageType } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type FullMapAnswer,
+  formatDuration,
+  type MapParams,
+  MessageType,
+} from '@cassiopeia/protocol'
 import { AnswerShape, protocolError } from '../dispatch/answers'
 import type { Dispatcher } from '../dispatch/dispatcher'
 import { pauseLength } from '../dispatch/retry-policy'
@@ -27,6 +33,13 @@ const TRANSIENT_CODES: ReadonlySet<string> = new Set([
  * more.
  */
 export class MapRefresher {
+  /**
+   * The rounds of `askLatest` that have begun, and the last one that has succeeded. A round finds
+   * every change of the map that was complete when it began, if the voters can be reached.
+   */
+  latestBegun = 0
+  latestDone = 0
+  private isAskingLatest = false
   private isRefreshing = false
   private isClosed = false
   private retry: Timer | undefined
@@ -35,6 +48,8 @@ export class MapRefresher {
   constructor(
     private readonly dispatcher: Dispatcher,
     private readonly ports: Pick<Ports, 'clock' | 'timers' | 'random'>,
+    /** The client's datacenter and those of `failover`, if it has any. */
+    private readonly datacenters: readonly string[] = [],
   ) {}
 
   /**
@@ -80,6 +95,25 @@ export class MapRefresher {
     this.fetch(REFRESH_TIMEOUT_MS, undefined).then(done, done)
   }
 
+  /** Begins a round, unless one is under way. Calls that wait for the map go on if it succeeds. */
+  askLatest(): void {
+    if (this.isAskingLatest || this.isClosed) return
+    this.isAskingLatest = true
+    this.latestBegun += 1
+    const end = (hasSucceeded: boolean) => (): void => {
+      this.isAskingLatest = false
+      if (!hasSucceeded) return
+      this.latestDone = this.latestBegun
+      this.dispatcher.onMapConfirmed()
+    }
+    this.fetchLatest(REFRESH_TIMEOUT_MS, undefined).then(end(true), end(false))
+  }
+
+  /** Fetches the map from a node that has first caught up with the voters. */
+  fetchLatest(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    return this.fetch(timeoutMs, signal, true)
+  }
+
   close(): void {
     this.isClosed = true
     this.retry?.cancel()
@@ -105,10 +139,20 @@ export class MapRefresher {
     this.retry = this.ports.timers.after(pauseMs, () => this.refresh())
   }
 
-  private async fetch(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+  private async fetch(
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    wantsLatest = false,
+  ): Promise<void> {
+    const { datacenters } = this
     const known = this.knownView?.epoch
-    const params = known === undefined ? null : { epoch: known }
-    const bytes = await this.dispatcher.submit<unknown>({
+    const params: MapParams = {
+      knowsDatacenters: true,
+      ...(known !== undefined && { epoch: known }),
+      ...(datacenters.length > 0 && { datacenters }),
+      ...(wantsLatest && { wantsLatest }),
+    }
+    const answer = await this.dispatcher.submit<unknown>({
       body: { type: MessageType.CALL, method: 'map', params },
       hash: -1,
       level: 0,
@@ -117,19 +161,23 @@ export class MapRefresher {
       signal,
       target: undefined,
     })
-    if (bytes === null && known !== undefined) return
-    const view = parseView(bytes)
+    if (answer === null && known !== undefined) return
+    const view = parseView(answer)
     const current = this.dispatcher.view
+    if (current === undefined) view.checkDatacenters(datacenters)
     const isOurs = current === undefined || view.map.clusterId === current.map.clusterId
     const isWanted = isOurs ? view.epoch > (current?.epoch ?? 0) : this.knownView === undefined
     if (isWanted) this.dispatcher.install(view)
   }
 }
 
-function parseView(bytes: unknown): ClusterView {
-  if (!(bytes instanceof Uint8Array)) throw protocolError('the answer is not a cluster map')
+function parseView(answer: unknown): ClusterView {
+  const bytes = (answer as Partial<FullMapAnswer> | null)?.map
+  if (!(answer instanceof Uint8Array || bytes instanceof Uint8Array)) {
+    throw protocolError('the answer is not a cluster map')
+  }
   try {
-    return ClusterView.fromBytes(Buffer.from(bytes))
+    return ClusterView.fromAnswer(answer as Uint8Array | FullMapAnswer)
   } catch (cause) {
     throw protocolError('the cluster map cannot be read', cause)
   }

@@ -102,6 +102,8 @@ export class NodeConnection implements NodeHealth {
   /** Whether the node refuses writes. */
   isReadOnly = false
   knowsCount = false
+  /** Whether the node knows LOCAL_ONE, LOCAL_QUORUM and EACH_QUORUM. */
+  knowsDatacenters = false
   /** Whether the node knows TRACE. An earlier one would close the connection. */
   takesTraces = false
   /** How many requests are enqueued or sent, and not answered. */
@@ -148,6 +150,9 @@ export class NodeConnection implements NodeHealth {
   private pingPending = false
   private pingSentMs = 0
   private pongDoubted = false
+  /** The round trip of the last PING, and the shorter one of the last two. */
+  private lastPingMs = Number.POSITIVE_INFINITY
+  private roundTripMs = 0
   private assembling = { frames: 0, sinceMs: Number.POSITIVE_INFINITY }
   private failure: CassioError | undefined
 
@@ -436,6 +441,7 @@ export class NodeConnection implements NodeHealth {
     this.dataTypeBytesMax = Math.max(maxValueBytes, welcome.dataTypeBytesMax ?? 0)
     this.isReadOnly = welcome.readOnly === true
     this.knowsCount = welcome.knowsCount === true
+    this.knowsDatacenters = announcedLevel(welcome) >= FeatureLevel.datacenters
     this.takesTraces = announcedLevel(welcome) >= FeatureLevel.traces
     // Cluster maps and scan pages may be larger than the node's largest value, so the format's own
     // limit applies.
@@ -495,6 +501,9 @@ export class NodeConnection implements NodeHealth {
     if (!this.pingPending || buffer.readDoubleBE(from) !== this.pingToken) return
     this.pingPending = false
     this.pongedMs = this.pingSentMs
+    const tookMs = this.receivedMs - this.pingSentMs
+    this.roundTripMs = Math.min(this.lastPingMs, tookMs)
+    this.lastPingMs = tookMs
     this.observeHybrid(hybridMs, this.pingSentMs)
     this.owner.onAlive(this)
     this.observeRemote(remoteMs)
@@ -514,8 +523,8 @@ export class NodeConnection implements NodeHealth {
 
   /** @param askedMs When the message was sent that the node has answered. */
   private observeHybrid(hybridMs: number, askedMs: number): void {
-    const { receivedMs } = this
-    this.hybrid = nextReading(this.hybrid, hybridMs, receivedMs - askedMs, receivedMs)
+    const { hybrid, receivedMs, roundTripMs } = this
+    this.hybrid = nextReading(hybrid, hybridMs, receivedMs - askedMs, receivedMs, roundTripMs)
   }
 
   private answerPing(buffer: Buffer, from: number, to: number): void {

@@ -9,6 +9,8 @@ export class PoolNode implements Routable {
   readonly target: HostPort
   /** The id of the member that has this address in the cluster map. */
   memberId: string | undefined
+  /** The datacenter of the member that it leads to, if that is known. */
+  datacenter: string | undefined
   connection: NodeConnection | undefined
   /** A connection with newer credentials. It replaces `connection` when it is ready. */
   successor: NodeConnection | undefined

@@ -1,11 +1,21 @@
 import {
+  type ConsistencyCode,
+  ConsistencyLevel,
+  consistencyName,
   encodeCall,
   type FrameWriter,
   MessageType,
   Request,
   writeUint32,
 } from '@cassiopeia/protocol'
-import type { Attempt } from '../dispatch/operation'
+import { type Attempt, hasLevelParam } from '../dispatch/operation'
+
+/** What the levels of datacenters mean to a node of an earlier release, which has only one. */
+const EARLIER_LEVELS: Readonly<Record<string, ConsistencyLevel | undefined>> = Object.freeze({
+  LOCAL_ONE: 'ONE',
+  LOCAL_QUORUM: 'QUORUM',
+  EACH_QUORUM: 'QUORUM',
+})
 
 /**
  * Encodes a GET, PUT or CALL.
@@ -13,17 +23,29 @@ import type { Attempt } from '../dispatch/operation'
  * @param deadline In the receiver's monotonic milliseconds.
  */
 export function encodeRequest(writer: FrameWriter, attempt: Attempt, deadline: number): void {
-  const { id, epoch, operation } = attempt
+  const { id, epoch, operation, connection } = attempt
   const { body, level } = operation
   if (body.type === MessageType.CALL) {
-    writer.write(body.type, encodeCall(id, deadline, body.method, body.params))
+    const isKnown = connection.knowsDatacenters || !hasLevelParam(body)
+    const params = isKnown ? body.params : earlierParams(body.params)
+    writer.write(body.type, encodeCall(id, deadline, body.method, params))
     return
   }
   const at = writer.begin(body.type, Request.rest + body.bytes.length)
   const { buffer } = writer
   writeUint32(buffer, at + Request.id, id)
-  buffer[at + Request.level] = level
+  buffer[at + Request.level] =
+    level <= ConsistencyLevel.ALL || connection.knowsDatacenters ? level : earlierCode(level)
   writeUint32(buffer, at + Request.epoch, epoch)
   buffer.writeDoubleBE(deadline, at + Request.deadline)
   buffer.set(body.bytes, at + Request.rest)
+}
+
+function earlierCode(level: number): number {
+  return ConsistencyLevel[EARLIER_LEVELS[consistencyName(level as ConsistencyCode)]!]
+}
+
+function earlierParams(params: unknown): unknown {
+  const level = EARLIER_LEVELS[(params as { readonly level?: string } | null)?.level ?? '']
+  return level === undefined ? params : { ...(params as object), level }
 }

@@ -122,6 +122,12 @@ export class Session {
     throw new CassioError('CASSIO_INVALID', 'connect() has not been called')
   }
 
+  /** @throws as `dispatcher` does. */
+  maps(): MapRefresher {
+    this.dispatcher()
+    return this.link!.maps
+  }
+
   /** @throws CassioError CASSIO_INVALID before `connect` has succeeded. */
   view(): ClusterView {
     const view = this.link?.dispatcher.view
@@ -178,7 +184,9 @@ export class Session {
   private build(): Link {
     const { ports, settings, listeners } = this
     const dispatcher = new Dispatcher(settings, ports, () => maps.refresh())
-    const maps = new MapRefresher(dispatcher, ports)
+    const { datacenter, failover = [] } = settings
+    const datacenters = datacenter === undefined ? [] : [datacenter, ...failover]
+    const maps = new MapRefresher(dispatcher, ports, datacenters)
     dispatcher.pool.onEvent = (name, event) => listeners.emit(name, event)
     const stopWatching = ports.onStandstill?.((error) => dispatcher.failWatched(error))
     return { dispatcher, maps, stopWatching }

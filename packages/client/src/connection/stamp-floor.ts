@@ -17,15 +17,19 @@ export interface HybridReading {
   readonly ceilingMs: number
   /** When the report arrived, by this process's monotonic clock. */
   readonly atMs: number
+  /** The time that was added, if it is more than `TRAVEL_MS.near`. */
+  readonly travelMs?: number
 }
 
 export const NO_READING: HybridReading = Object.freeze({ ceilingMs: 0, atMs: 0 })
 
 /**
- * The most that is added for travel. An answer that took longer was held up, and it is not known
- * how much of that came after the node read its clock.
+ * The most that is added for travel: `near`, or a little more than the usual round trip of a node
+ * that is farther away. An answer that took longer was held up, and it is not known how much of
+ * that came after the node read its clock. No link on earth needs more than `far`.
  */
-const ROUND_TRIP_MAX_MS = 100
+const TRAVEL_MS = Object.freeze({ near: 100, far: 1_000 })
+const USUAL_MARGIN = 1.25
 /**
  * A node whose reading is this much above the lowest has a clock so wrong that it gives no stamps.
  */
@@ -33,21 +37,27 @@ const SPREAD_MAX_MS = 5_000
 /** How much faster than ours a node's clock may run. */
 const CLOCK_RATE_MAX = 1.01
 
-/** The bound after a node has reported `hybridMs`, in answer to a message sent `tookMs` ago. */
+/**
+ * The bound after a node has reported `hybridMs`, in answer to a message sent `tookMs` ago.
+ * @param usualMs The node's usual round trip; 0 if it is not known.
+ */
 export function nextReading(
   previous: HybridReading,
   hybridMs: number,
   tookMs: number,
   nowMs: number,
+  usualMs = 0,
 ): HybridReading {
-  const ceilingMs = hybridMs + Math.min(tookMs, ROUND_TRIP_MAX_MS)
-  const isOld = tookMs > ROUND_TRIP_MAX_MS && ceilingMs < ceilingAt(previous, nowMs)
-  return isOld ? previous : { ceilingMs, atMs: nowMs }
+  const travelMsMax = Math.min(Math.max(TRAVEL_MS.near, usualMs * USUAL_MARGIN), TRAVEL_MS.far)
+  const travelMs = Math.min(tookMs, travelMsMax)
+  const ceilingMs = hybridMs + travelMs
+  if (tookMs > travelMsMax && ceilingMs < ceilingAt(previous, nowMs)) return previous
+  return { ceilingMs, atMs: nowMs, ...(travelMs > TRAVEL_MS.near && { travelMs }) }
 }
 
 /** A lower bound of the node's hybrid time at the report. */
-export function hybridSince({ ceilingMs }: HybridReading): number {
-  return Math.floor(ceilingMs) - ROUND_TRIP_MAX_MS
+export function hybridSince({ ceilingMs, travelMs = TRAVEL_MS.near }: HybridReading): number {
+  return Math.floor(ceilingMs - travelMs)
 }
 
 function ceilingAt({ ceilingMs, atMs }: HybridReading, nowMs: number): number {

@@ -37,12 +37,12 @@ interface Done<Result> {
  * protects.
  */
 export class Coordination {
-  private readonly held = new Set<LineMembership>()
-
   /** @internal */
   constructor(
     private readonly client: CassioClient,
     private readonly ports: () => LinePorts,
+    // Shared by all keyspaces of a client.
+    private readonly held = new Set<LineMembership>(),
   ) {}
 
   /**
@@ -115,7 +115,7 @@ export class Coordination {
     options: OnceOptions = {},
   ): Promise<Result> {
     const { leaseMs, ...others } = options
-    const ttlMs = ttlOf(options)
+    const ttlMs = ttlOf(options, true)
     const holdMs =
       leaseMs ?? Math.max(TTL_MS.min, Math.min(ttlMs ?? TTL_MS.standard, TTL_MS.standard))
     const find = async () => {

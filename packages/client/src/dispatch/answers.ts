@@ -25,6 +25,7 @@ import {
   stampMs,
   WRITTEN_SUPERSEDED,
   Written,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { StoredValue, storedKind } from '../keys/stored-value'
 
@@ -161,7 +162,7 @@ export function readValue(cell: Buffer, at: number): unknown {
     return decodeValue(cellKind(cell, at), cellValue(cell, at))
   } catch (cause) {
     if (cause instanceof CassioError) throw cause
-    const key = cellKey(cell, at).toString('utf8')
+    const key = withoutKeyspace(cellKey(cell, at)).toString('utf8')
     const message = `the value of ${JSON.stringify(key)} cannot be decoded`
     const advice = "Write the key again. Its bytes can be read with { valueEncoding: 'stored' }."
     throw new CassioError('CASSIO_CORRUPT', message, { advice }, { cause })

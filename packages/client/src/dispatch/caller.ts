@@ -1,4 +1,4 @@
-import { type ControlMethod, keyHash, MessageType } from '@cassiopeia/protocol'
+import { type ControlMethod, type Keyspace, keyHash, MessageType } from '@cassiopeia/protocol'
 import {
   type CallOptions,
   checkNames,
@@ -9,6 +9,7 @@ import {
   signalOf,
   timeoutOf,
 } from '../call-options'
+import type { KeyLocation } from '../connection/cluster-view'
 import type { PoolNode } from '../connection/pool-node'
 import type { Session } from '../connection/session'
 import { encodeKey, type Key } from '../keys/keys'
@@ -23,6 +24,8 @@ export interface RoutingOptions {
   readonly target?: PoolNode | undefined
   /** Never send this call twice. */
   readonly isOnce?: boolean
+  /** The level that the program has given to an atomic operation. */
+  readonly level?: number
 }
 
 /**
@@ -32,10 +35,46 @@ export interface RoutingOptions {
 export class Caller {
   constructor(
     readonly session: Session,
-    private readonly settings: ClientSettings,
+    readonly settings: ClientSettings,
     /** Undefined without the option `tracer`. */
     readonly tracing?: CallTracing,
   ) {}
+
+  /** The caller that sends keys as they are. A `KeyspaceCaller` overrides what follows. */
+  get root(): Caller {
+    return this
+  }
+
+  /** Undefined for keyspace 0. */
+  get keyspaceName(): string | undefined {
+    return undefined
+  }
+
+  get isInKeyspace(): boolean {
+    return this.keyspaceName !== undefined
+  }
+
+  /**
+   * Returns a caller for requests that belong together, such as the pages of a scan. They fail if
+   * their keyspace is replaced by another one with the same name.
+   */
+  pinned(): Caller {
+    return this
+  }
+
+  /** @throws CassioError CASSIO_INVALID before `connect` has succeeded; CASSIO_NO_KEYSPACE. */
+  locate(key: Buffer): KeyLocation {
+    return this.session.view().locate(key)
+  }
+
+  /** Waits for the cluster map, and returns the keyspace's settings. */
+  async findKeyspace(
+    _options: CallOptions,
+  ): Promise<Pick<Keyspace, 'replicationFactor' | 'level'>> {
+    this.session.dispatcher()
+    await this.session.connecting
+    return this.session.view().map
+  }
 
   read<T>(
     key: Key,
@@ -81,13 +120,13 @@ export class Caller {
     params: unknown,
     hash: number,
     options: CallOptions = {},
-    { target, isOnce = false }: RoutingOptions = {},
+    { target, isOnce = false, level = 0 }: RoutingOptions = {},
   ): Promise<T> {
     checkNames(options, OptionNames.call)
     return this.submit<T>({
       body: { type: MessageType.CALL, method, params, isOnce },
       hash,
-      level: 0,
+      level,
       shape: AnswerShape.result,
       timeoutMs: timeoutOf(options, this.settings.timeoutMs),
       signal: signalOf(options),
@@ -95,7 +134,7 @@ export class Caller {
     })
   }
 
-  private submit<T>(submission: Submission): Promise<T> {
+  protected submit<T>(submission: Submission): Promise<T> {
     const dispatcher = this.session.dispatcher()
     if (this.tracing === undefined) return dispatcher.submit(submission)
     return this.tracing.submit(dispatcher, submission)

@@ -11,8 +11,9 @@ import type { ClusterView } from '../connection/cluster-view'
 import { ConnectionPool, type PoolOwner, type PoolSettings } from '../connection/connection-pool'
 import type { NodeConnection } from '../connection/node-connection'
 import type { PoolNode } from '../connection/pool-node'
-import { hybridSince, markRepeat } from '../connection/stamp-floor'
+import { hybridSince, markRepeat, raiseStamp } from '../connection/stamp-floor'
 import { TurnFlusher } from '../connection/turn-flusher'
+import type { DatacenterRouting, DatacenterSettings } from '../datacenters/datacenter-routing'
 import {
   abortedError,
   expiredError,
@@ -26,7 +27,14 @@ import { AbortListeners } from './abort-listeners'
 import { Admission } from './admission'
 import { Alarm } from './alarm'
 import { type AnswerShape, readAnswer, readFault } from './answers'
-import { Attempt, asksForMap, type Body, Operation, type WaitingFor } from './operation'
+import {
+  Attempt,
+  asksForMap,
+  type Binding,
+  type Body,
+  Operation,
+  type WaitingFor,
+} from './operation'
 import { nameOperation } from './operation-name'
 import { givesUp } from './overdue-policy'
 import {
@@ -55,7 +63,7 @@ import { answerWaitMs, nextWakeMs } from './wake-policy'
  * put them ahead.
  */
 const NAMED_BEFORE_MS = 200
-export interface DispatcherSettings extends PoolSettings {
+export interface DispatcherSettings extends PoolSettings, DatacenterSettings {
   readonly attemptTimeoutMs: number
   readonly inFlightMax: number
   readonly inFlightBytesMax: number
@@ -75,6 +83,7 @@ export interface Submission {
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
   readonly target: PoolNode | undefined
+  readonly binding?: Binding
 }
 
 /**
@@ -109,6 +118,8 @@ export class Dispatcher implements PoolOwner {
   /** Operations without a request in flight that wait for a connection, the map or the window. */
   private readonly waiting = new Set<Operation>()
   private readonly bursts: BurstDetector
+  /** Undefined while the cluster has no schemes. */
+  private datacenters: DatacenterRouting | undefined
   /** When a call last succeeded. */
   private answeredAtMs = Number.NEGATIVE_INFINITY
   private turn = 0
@@ -155,8 +166,16 @@ export class Dispatcher implements PoolOwner {
 
   /** Replaces the cluster map, and sends the calls that waited for it. */
   install(view: ClusterView): void {
-    this.pool.setMap(view.map)
+    if (view.hasDatacenters) this.datacenters ??= this.loadDatacenters(view)
+    else this.datacenters = undefined
+    this.datacenters?.install(view)
+    this.pool.setMap(view.map, this.datacenters)
     this.routes.install(view)
+    this.resume('map')
+  }
+
+  /** The map in use has turned out to be the latest one. */
+  onMapConfirmed(): void {
     this.resume('map')
   }
 
@@ -176,6 +195,7 @@ export class Dispatcher implements PoolOwner {
     const promised = { resolve, reject, signal }
     const operation = new Operation(body, hash, level, shape, nowMs, timeoutMs, target, promised)
     operation.traces = traces
+    operation.binding = submission.binding
     operation.isOfBurst = this.bursts.includes(this.admission.inFlight)
     if (signal !== undefined) this.aborts.add(signal, operation)
     const sharers = operation.isSerial ? this.sharers : 1
@@ -265,6 +285,10 @@ export class Dispatcher implements PoolOwner {
     else if (operation.isWrite) {
       markRepeat(operation, this.pool.stampFloor(nowMs), this.ports.random)
     }
+    if (this.datacenters !== undefined && operation.isWrite && sentCount === 0) {
+      const floorMs = this.datacenters.stampFloor(nowMs)
+      if (floorMs > 0) raiseStamp((operation.body as { bytes: Buffer }).bytes, floorMs)
+    }
     if (operation.isSerial) {
       const momentMs = Math.max(0, this.pool.stampFloor(nowMs) - NAMED_BEFORE_MS)
       nameOperation(operation.body, momentMs, operation.mayBeApplied, this.ports.random)
@@ -318,7 +342,41 @@ export class Dispatcher implements PoolOwner {
 
   /** How many nodes share the load of an atomic operation. */
   private get sharers(): number {
-    return Math.min(this.pool.ready.length, this.view?.map.replicationFactor ?? 1)
+    return Math.min(
+      this.pool.near.length || this.pool.ready.length,
+      this.view?.map.replicationFactor ?? 1,
+    )
+  }
+
+  private loadDatacenters(view: ClusterView): DatacenterRouting {
+    const loaded =
+      require('../datacenters/datacenter-routing') as typeof import('../datacenters/datacenter-routing')
+    return new loaded.DatacenterRouting(this.settings, this.pool, view, (from, to) => {
+      this.pool.regroup()
+      this.routes.refresh()
+      this.pool.onEvent?.('datacenterChanged', { from, to })
+      this.resume('connection')
+    })
+  }
+
+  /**
+   * Finds the keyspace and the datacenters of an operation.
+   * @returns false if it has ended, or waits for a newer map.
+   */
+  private prepare(operation: Operation, nowMs: number): boolean {
+    let error: CassioError | undefined
+    try {
+      if (operation.binding?.bind(operation, this.view!) === false) {
+        this.pause(operation, 'map', nowMs)
+        return false
+      }
+      error = this.datacenters?.admit(operation)
+    } catch (thrown) {
+      if (!(thrown instanceof CassioError)) throw thrown
+      error = thrown
+    }
+    if (error !== undefined) this.fail(operation, operation.failureFrom(error))
+    return error === undefined
   }
 
   /** Sends an operation that has no request in flight, lets it wait, or ends it. */
@@ -334,6 +392,8 @@ export class Dispatcher implements PoolOwner {
       this.wait(operation, 'map', operation.deadlineMs, nowMs)
       return
     }
+    const isPlain = operation.binding === undefined && this.datacenters === undefined
+    if (!isPlain && !this.prepare(operation, nowMs)) return
     const node = this.chooseNode(operation, nowMs)
     const hasWriter = node !== undefined && !node.isReadOnly
     const awaitsWriter = !hasWriter && operation.mayChange && this.pool.awaitsWriter
@@ -361,7 +421,7 @@ export class Dispatcher implements PoolOwner {
 
   /** Sends a call to another node than the best one, which is overloaded, or holds it back. */
   private divert(operation: Operation, nowMs: number): void {
-    const others = this.pool.ready.filter((node) => node.hasSpareCapacity(nowMs))
+    const others = this.pool.near.filter((node) => node.hasSpareCapacity(nowMs))
     const node = chooseNode(others, [], operation, this.turn, nowMs)
     if (node !== undefined) this.send(operation, node)
     // Never refused in the same turn: a caller that tries again at once would block the answers.
@@ -377,8 +437,11 @@ export class Dispatcher implements PoolOwner {
       return chooseNode([this.pool.reachedAs(target)], [], operation, 0, nowMs)
     }
     this.turn = (this.turn + 1) & 0xffff
-    const replicas = this.routesToReplicas ? this.routes.nodesFor(operation.hash) : []
-    return chooseNode(replicas, this.pool.ready, operation, this.turn, nowMs)
+    const { hash, keyspace } = operation
+    const replicas = this.routesToReplicas ? this.routes.nodesFor(hash, keyspace) : []
+    const near = chooseNode(replicas, this.pool.near, operation, this.turn, nowMs)
+    if (this.datacenters === undefined) return near
+    return this.datacenters.choose(operation, near, this.turn, nowMs)
   }
 
   private send(operation: Operation, node: PoolNode): void {
@@ -430,7 +493,10 @@ export class Dispatcher implements PoolOwner {
     // The login of this connection has ended, but the next one may have new credentials.
     const isRenewable = error.code === 'CASSIO_UNAUTHORIZED' && this.pool.login.isRenewable
     const usual = lacksReplicas(error) ? 'askAnother' : actionAfter(error.code, operation.isOnce)
-    const action = isRenewable ? 'pause' : usual
+    // The node's map or the client's is old. A transaction has looked its ids up itself.
+    const lacksKeyspace = error.code === 'CASSIO_NO_KEYSPACE' && operation.mayNameKeyspace
+    const retry = lacksKeyspace && operation.binding === undefined ? 'askAnother' : usual
+    const action = isRenewable || (lacksKeyspace && operation.binding) ? 'pause' : retry
     const isUnknown = operation.hasOneAttempt && error.applied === 'unknown'
     operation.end(attempt)
     operation.note(node.address, error)
@@ -440,6 +506,10 @@ export class Dispatcher implements PoolOwner {
       return
     }
     if (action === 'askAnother') operation.refuse(node, error)
+    else if (lacksKeyspace) {
+      operation.refusal = error
+      operation.binding?.doubt()
+    }
     if (action === 'pauseIfBudget' && operation.takesTurn && error.causes.length === 0) {
       attempt.connection.capacity.onRefused(attempt.connection.inFlight, nowMs)
     }
@@ -532,7 +602,7 @@ export class Dispatcher implements PoolOwner {
       connection.ping()
       if (connection.isResponsive(nowMs)) return
       // The answers of the other nodes show whether only this one is silent.
-      for (const other of this.pool.connectionsBeside(node)) other.ping()
+      for (const other of this.pool.connectionsBeside(node, operation.isLocal)) other.ping()
       return
     }
     invariant(nowMs > deadlineMs, 'a write is repeated only after the deadline of its attempt')
@@ -548,7 +618,8 @@ export class Dispatcher implements PoolOwner {
 
   private givesUp(attempt: Attempt, nowMs: number): boolean {
     const { operation, node, connection } = attempt
-    const others = operation.target === undefined ? this.pool.connectionsBeside(node) : []
+    const { target, isLocal } = operation
+    const others = target === undefined ? this.pool.connectionsBeside(node, isLocal) : []
     return givesUp(attempt, connection, others, this.settings.attemptTimeoutMs, nowMs)
   }
 
@@ -564,7 +635,9 @@ export class Dispatcher implements PoolOwner {
     // Control calls may take long. They are sent to another node only if this one shows no sign of
     // life.
     if (operation.body.type === MessageType.CALL && (!isSilent || operation.isOnce)) return
-    if (operation.target !== undefined || operation.outCount >= READ_ATTEMPTS_MAX) return
+    // A whole datacenter may be silent, so one more attempt is left for another.
+    const attemptsMax = READ_ATTEMPTS_MAX + (this.datacenters === undefined ? 0 : 1)
+    if (operation.target !== undefined || operation.outCount >= attemptsMax) return
     const node = this.chooseNode(operation, nowMs)
     if (node === undefined || !node.isResponsive(nowMs)) return
     if (!isSilent && node.isAtCapacity(nowMs)) return

@@ -1,12 +1,15 @@
 import {
   CassioError,
   type ControlMethod,
+  cellKey,
   type ErrorDetails,
   invariant,
+  type Keyspace,
   MessageType,
   type NodeCause,
   type SerialParams,
 } from '@cassiopeia/protocol'
+import type { ClusterView } from '../connection/cluster-view'
 import type { NodeConnection } from '../connection/node-connection'
 import type { PoolNode } from '../connection/pool-node'
 import type { CallTrace } from '../tracing/call-trace'
@@ -57,6 +60,18 @@ export type Body =
       readonly isOnce?: boolean
     }
 
+/** Puts a request into a keyspace, whose id only the cluster map knows. */
+export interface Binding {
+  /**
+   * Prepares the operation for its next attempt.
+   * @returns false if it has to wait for a newer map, which was asked for.
+   * @throws CassioError CASSIO_NO_KEYSPACE, CASSIO_KEY_TOO_LARGE.
+   */
+  bind(operation: Operation, view: ClusterView): boolean
+  /** A node has refused the keyspace's id. */
+  doubt(): void
+}
+
 /** The caller's promise, and its signal. */
 export interface CallPromise {
   readonly resolve: (answer: unknown) => void
@@ -83,8 +98,14 @@ const CHANGING: ReadonlySet<ControlMethod> = new Set([
 const NAMED: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'lease-write'])
 /** Calls that a node holds until it has something to report. */
 const LONG_POLLS: ReadonlySet<ControlMethod> = new Set(['watch', 'sql-changes'])
+/** Calls whose parameter `level` is their own consistency level. */
+const WITH_LEVEL: ReadonlySet<ControlMethod> = new Set(['touch', 'items', 'scan', 'scan-by-key'])
 /** The size that a control call is counted with. They are few and small. */
 const CALL_BYTES = 1024
+
+export function hasLevelParam(body: Body): boolean {
+  return body.type === MessageType.CALL && WITH_LEVEL.has(body.method)
+}
 
 export function asksForMap(body: Body): boolean {
   return body.type === MessageType.CALL && body.method === 'map'
@@ -128,6 +149,13 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   isHeldBack = false
   /** The traced calls that it serves. */
   traces: readonly CallTrace[] | undefined
+  /** Both are set for a request in a keyspace; `keyspace` once the binding has found it. */
+  binding: Binding | undefined
+  keyspace: Keyspace | undefined
+  /** Whether it must stay in the client's current datacenter. */
+  isLocal = false
+  /** The level that is sent. A binding replaces `KEYSPACE_LEVEL` by that of the keyspace. */
+  level: number
   private refusedBy: PoolNode[] | undefined
   private hasForgiven = false
   private lastNode: PoolNode | undefined
@@ -137,10 +165,10 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   readonly deadlineMs: number
 
   constructor(
-    readonly body: Body,
+    public body: Body,
     /** The key's hash; -1 if any node may be asked. */
-    readonly hash: number,
-    readonly level: number,
+    public hash: number,
+    readonly askedLevel: number,
     readonly shape: AnswerShape,
     startedMs: number,
     readonly timeoutMs: number,
@@ -149,6 +177,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     private readonly caller: CallPromise,
   ) {
     this.deadlineMs = startedMs + timeoutMs
+    this.level = askedLevel
   }
 
   get signal(): AbortSignal | undefined {
@@ -166,6 +195,13 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   /** The key of a read. */
   get key(): Buffer | undefined {
     return this.body.type === MessageType.GET ? this.body.bytes : undefined
+  }
+
+  /** The key by which its node is chosen, if there is one. */
+  get routedKey(): Buffer | undefined {
+    const { body } = this
+    if (body.type === MessageType.CALL) return (body.params as { key?: Buffer } | null)?.key
+    return this.isWrite ? cellKey(body.bytes, 0) : body.bytes
   }
 
   get isWrite(): boolean {
@@ -225,6 +261,13 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
    */
   get isOnce(): boolean {
     return this.body.type === MessageType.CALL && this.body.isOnce === true
+  }
+
+  /** Whether it has keys that may be those of a keyspace. */
+  get mayNameKeyspace(): boolean {
+    const { body } = this
+    if (this.binding !== undefined) return true
+    return body.type === MessageType.CALL && ['serial', 'transaction'].includes(body.method)
   }
 
   get isMapCall(): boolean {

@@ -1,13 +1,19 @@
-import type { ClusterView } from '../connection/cluster-view'
+import type { ClusterView, Replication } from '../connection/cluster-view'
 import type { ConnectionPool } from '../connection/connection-pool'
 import type { PoolNode } from '../connection/pool-node'
 
+type Routes = (readonly PoolNode[] | undefined)[]
+
 /**
- * Finds the replicas of a key by its hash. Routes are computed when first needed, and discarded
- * when a node connects or is lost, or the map changes.
+ * Finds the replicas of a key in the client's current datacenter, by the key's hash. Routes are
+ * computed when first needed, and discarded when a node connects or is lost, or the map or the
+ * datacenter changes.
  */
 export class RouteTable {
-  private routes: (readonly PoolNode[] | undefined)[] = []
+  /** Those of keyspace 0, by position. */
+  private routes: Routes = []
+  /** Those of other keyspaces, by their factor. */
+  private byFactor: (Routes | undefined)[] = []
   private currentView: ClusterView | undefined
 
   constructor(private readonly pool: ConnectionPool) {}
@@ -18,29 +24,38 @@ export class RouteTable {
 
   install(view: ClusterView | undefined): void {
     this.currentView = view
-    this.routes = []
+    this.refresh()
   }
 
-  /** Call this when a node has connected or was lost. */
+  /** Call this when a node has connected or was lost, and when the datacenter has changed. */
   refresh(): void {
     this.routes = []
+    this.byFactor = []
   }
 
   /** @param hash -1 for all connected nodes. These are also returned before there is a map. */
-  nodesFor(hash: number): readonly PoolNode[] {
+  nodesFor(hash: number, keyspace: Replication | undefined): readonly PoolNode[] {
     const view = this.currentView
-    if (view === undefined || hash < 0) return this.pool.ready
-    const partition = view.partitionOf(hash)
-    return this.routes[partition] ?? this.findRoute(view, partition)
+    if (view === undefined || hash < 0) return this.pool.near
+    const position = view.positionOf(hash)
+    const routes = keyspace === undefined ? this.routes : this.routesOf(view, keyspace)
+    routes[position] ??= this.findRoute(view, position, keyspace)
+    return routes[position]
   }
 
-  private findRoute(view: ClusterView, partition: number): readonly PoolNode[] {
-    const nodes: PoolNode[] = []
-    for (const member of view.replicasOf(partition)) {
-      const node = this.pool.nodeOfMember(member)
-      if (node !== undefined) nodes.push(node)
-    }
-    this.routes[partition] = nodes
-    return nodes
+  private get datacenter(): string {
+    return this.pool.locality?.current ?? ''
+  }
+
+  private routesOf(view: ClusterView, keyspace: Replication): Routes {
+    const factor = view.factorIn(this.datacenter, keyspace)
+    this.byFactor[factor] ??= []
+    return this.byFactor[factor]
+  }
+
+  private findRoute(view: ClusterView, position: number, keyspace?: Replication): PoolNode[] {
+    const { datacenter, pool } = this
+    const replicas = view.replicasOf(position, datacenter, view.factorIn(datacenter, keyspace))
+    return replicas.flatMap((member) => pool.nodeOfMember(member) ?? [])
   }
 }

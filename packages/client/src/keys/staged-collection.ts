@@ -17,7 +17,7 @@ import { StoredValue } from './stored-value'
 
 /** Options of `StagedCollection.commit`. */
 export interface StagedCommitOptions extends CallOptions {
-  /** Milliseconds from now until the key expires, 1 to 2^47. Default: never. */
+  /** Milliseconds from now until the key expires, as for `client.set`. */
   readonly ttlMs?: number | undefined
   /** When the key expires, instead of `ttlMs`: milliseconds since the Unix epoch. */
   readonly expiresAtMs?: number | undefined
@@ -83,7 +83,7 @@ export class StagedCollection {
     const { pages, generation } = this
     if (generation === undefined) throw new TypeError('add a page before the commit')
     const expiresAtMs = expiresAtOf(options)
-    const ttlMs = ttlOf(options)
+    const ttlMs = ttlOf(options, this.caller.isInKeyspace)
     const stamp = options.unlessNewerThan
     const ifAbsent = options.ifAbsent === true
     if (ifAbsent && featureLevelOf(this.caller.session.view().map) < FeatureLevel.cuts) {

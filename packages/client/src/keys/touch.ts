@@ -29,5 +29,5 @@ export function touchParams(key: Buffer, options: TouchOptions, defaultLevel: nu
     throw new TypeError('give ttlMs or expiresAtMs; with ttlMs: Infinity the value never expires')
   }
   if (options.ttlMs === Number.POSITIVE_INFINITY) return { key, level }
-  return { key, level, ttlMs: ttlOf(options)! }
+  return { key, level, ttlMs: ttlOf(options, false)! }
 }

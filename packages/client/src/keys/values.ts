@@ -69,9 +69,11 @@ function buildCell(
   { ttlMs, expiresAtMs, stamp }: CellOptions,
 ): Buffer {
   const cell = Buffer.allocUnsafe(cellBytes(key.length, value.length))
-  const expiry = ttlMs ?? expiresAtMs
+  // The flag of an absolute expiry without an expiry means never.
+  const isNever = ttlMs === Number.POSITIVE_INFINITY
+  const expiry = isNever ? undefined : (ttlMs ?? expiresAtMs)
   const expiresFlag = expiry === undefined ? 0 : CellFlag.expires
-  const absoluteFlag = expiresAtMs === undefined ? 0 : ABSOLUTE_EXPIRY_FLAG
+  const absoluteFlag = expiresAtMs === undefined && !isNever ? 0 : ABSOLUTE_EXPIRY_FLAG
   const stampFlag = stamp === undefined ? 0 : CellFlag.clientStamp
   writeCell(cell, 0, key, value, flags | expiresFlag | absoluteFlag | stampFlag, kind)
   if (expiry !== undefined) setCellExpiryMs(cell, 0, expiry)

@@ -20,12 +20,17 @@ const LIST_NAMES = new Set(['prefix', 'timeoutMs', 'signal'])
 
 /** Takes and lists leases, and knows those that one client holds. */
 export class ClientLeases {
-  private readonly held = new Set<HeldLease | RetakingLease>()
-
   constructor(
     private readonly caller: Caller,
     private readonly timeoutMs: number,
+    /** Shared by all keyspaces of a client. */
+    private readonly held = new Set<HeldLease | RetakingLease>(),
   ) {}
+
+  /** Returns the leases of another keyspace. `releaseAll` of either releases those of both. */
+  through(caller: Caller): ClientLeases {
+    return new ClientLeases(caller, this.timeoutMs, this.held)
+  }
 
   async take(publicName: string, options: LeaseOptions, scope = WHOLE): Promise<Lease> {
     const { caller, held, timeoutMs } = this
@@ -41,7 +46,7 @@ export class ClientLeases {
     checkCallbacks(options)
     // Programs without leases do not load this code.
     const loaded = require('./lease-sessions') as typeof import('./lease-sessions')
-    const sessions = new loaded.LeaseSessions(caller, {
+    const sessions = new loaded.LeaseSessions(caller.pinned(), {
       name,
       publicName,
       ttlMs,

@@ -20,7 +20,11 @@ const GRID_MS = 500
 /** A heartbeat may be sent this much later to reach the next multiple, since timers are inexact. */
 const GRID_SLACK_MS = 50
 /** After these answers no later heartbeat can succeed. */
-const FINAL: ReadonlySet<string> = new Set(['CASSIO_FENCED', 'CASSIO_FORBIDDEN'])
+const FINAL: ReadonlySet<string> = new Set([
+  'CASSIO_FENCED',
+  'CASSIO_FORBIDDEN',
+  'CASSIO_NO_KEYSPACE',
+])
 
 /**
  * Keeps a lease alive, and finds out by the monotonic clock when it may be lost. No keeper ends the

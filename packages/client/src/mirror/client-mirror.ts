@@ -76,6 +76,10 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
     const { addresses, tls, token, bytesMax, rescanMs, hasTextKeys, signal } = settings
     const { session } = caller
     if (session.isClosed) session.dispatcher()
+    const { keyspaceName } = caller
+    if (keyspaceName !== undefined && addresses.length > 0) {
+      throw new TypeError('relays serve only the default keyspace')
+    }
     const { ports, aborts } = session
     this.hasTextKeys = hasTextKeys
     this.isStored = settings.isStored
@@ -84,7 +88,8 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
       addresses.length > 0
         ? relaySource(ports, { token, tls }, { addresses, prefix, staleMs })
         : clusterSource(caller, scans, prefix)
-    const subject = `${JSON.stringify(keyNotation(prefix))}${hasTextKeys ? '' : ', any keys'}`
+    const where = keyspaceName === undefined ? '' : ` in the keyspace ${keyspaceName}`
+    const subject = `${JSON.stringify(keyNotation(prefix))}${where}${hasTextKeys ? '' : ', any keys'}`
     const abort = () => void this.cells.close(abortedError('none', signal!))
     this.cells = new CellMirror(source, ports, {
       bytesMax,

@@ -140,6 +140,7 @@ export class SqlRequests {
     const { session } = this.caller
     const { pool } = session.dispatcher()
     if (pool.ready.length === 0) await session.connect()
+    if (pool.near.length === 0 && !pool.isDiallingNear) pool.locality?.reachOut()
     const { clock, random } = session.ports
     const nowMs = clock.monotonicMs()
     if (pool.ready.every((node) => this.failed.has(node))) this.failed.clear()
@@ -147,6 +148,7 @@ export class SqlRequests {
       (node: PoolNode) => !(isWrite && node.isReadOnly),
       (node: PoolNode) => !this.failed.has(node),
       (node: PoolNode) => node.isResponsive(nowMs),
+      (node: PoolNode) => pool.near.includes(node),
       (node: PoolNode) => node === this.node,
       (node: PoolNode) => node.isContactPoint,
     ]

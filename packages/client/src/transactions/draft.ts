@@ -3,6 +3,7 @@ import {
   cellValue,
   decodeValue,
   type GivenValue,
+  isKeyspaceKey,
   type StampText,
 } from '@cassiopeia/protocol'
 import { checkNames, expiresAtOf, OptionNames, ttlOf } from '../call-options'
@@ -11,7 +12,7 @@ import { valueCell } from '../keys/values'
 
 /** Options for a value that a transaction sets. */
 export interface TransactionWriteOptions {
-  /** Milliseconds until the value expires, 1 to 2^47. Default: it never does. */
+  /** Milliseconds until the value expires, as for `client.set`. */
   readonly ttlMs?: number | undefined
   /** When the value expires, instead of `ttlMs`: milliseconds since the Unix epoch. */
   readonly expiresAtMs?: number | undefined
@@ -98,8 +99,8 @@ class Draft implements Transaction {
 
   set(key: Key, value: unknown, options: TransactionWriteOptions = {}): void {
     checkNames(options, OptionNames.transactionWrite)
-    const [ttlMs, expiresAtMs] = [ttlOf(options), expiresAtOf(options)]
     const bytes = encodeKey(key)
+    const [ttlMs, expiresAtMs] = [ttlOf(options, isKeyspaceKey(bytes)), expiresAtOf(options)]
     const cell = valueCell(bytes, value, { ttlMs, expiresAtMs, stamp: undefined })
     const stored = { bytes: Buffer.from(cellValue(cell, 0)), kind: cellKind(cell, 0) }
     const next = { ...stored, expiryMs: expiresAtMs ?? 0, ...(ttlMs !== undefined && { ttlMs }) }

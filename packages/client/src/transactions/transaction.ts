@@ -1,12 +1,14 @@
-import type { TransactionAnswer, TransactionParams } from '@cassiopeia/protocol'
+import { CassioError, type TransactionAnswer, type TransactionParams } from '@cassiopeia/protocol'
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { type CallOptions, checkNames, OptionNames, signalOf, timeoutOf } from '../call-options'
 import type { Caller } from '../dispatch/caller'
 import { explainUnsupported } from '../failures'
-import type { TransactionBody } from './draft'
+import type { Transaction } from './draft'
 import { TransactionGroups } from './transaction-groups'
+import { type OpenTransaction, TransactionScope } from './transaction-scope'
 
 export type { Transaction, TransactionWriteOptions } from './draft'
+export type { OpenTransaction } from './transaction-scope'
 
 /** Runs transactions over any keys: each takes effect as a whole or not at all. */
 export class TransactionCalls {
@@ -18,11 +20,36 @@ export class TransactionCalls {
     private readonly timeoutMs: number,
   ) {}
 
-  async run<Result>(body: TransactionBody<Result>, options: CallOptions): Promise<Result> {
+  /**
+   * If a keyspace is missing and nothing was applied, the client's map may be old. The transaction
+   * runs again if the latest map has another id for one of its keyspaces.
+   * @param keyspace That of the keys for which `body` names none.
+   */
+  async run<Result>(
+    body: (transaction: OpenTransaction) => Result | Promise<Result>,
+    options: CallOptions,
+    keyspace?: string,
+  ): Promise<Result> {
     checkNames(options, OptionNames.call)
     const [timeoutMs, signal] = [timeoutOf(options, this.timeoutMs), signalOf(options)]
     this.groups ??= this.open()
-    return this.groups.run(body, timeoutMs, signal)
+    const { session } = this.caller
+    const { clock } = session.ports
+    const endMs = clock.monotonicMs() + timeoutMs
+    const leftMs = () => Math.max(1, Math.ceil(endMs - clock.monotonicMs()))
+    for (let limitMs = timeoutMs; ; limitMs = leftMs()) {
+      const scope = new TransactionScope(() => session.dispatcher().view)
+      const scoped = (whole: Transaction) => body(scope.open(whole, keyspace))
+      try {
+        return await this.groups.run(scoped, limitMs, signal)
+      } catch (error) {
+        if (!scope.usesKeyspaces || !lacksKeyspace(error)) throw error
+        if (!scope.isOutdated) await session.maps().fetchLatest(leftMs(), signal)
+        if (scope.isOutdated) continue
+        scope.checkNames()
+        throw error
+      }
+    }
   }
 
   private open(): TransactionGroups {
@@ -55,4 +82,9 @@ export class TransactionCalls {
       throw explainUnsupported(error, 'transactions')
     }
   }
+}
+
+function lacksKeyspace(error: unknown): boolean {
+  if (!(error instanceof CassioError)) return false
+  return error.code === 'CASSIO_NO_KEYSPACE' && error.applied === 'none'
 }

@@ -45,7 +45,10 @@ export interface TimedAnswer {
 const GRACE_MS = 3_000
 const PAUSE_MS = 100
 /** Errors that another node would return as well. */
-const FINAL: ReadonlySet<string> = new Set(['CASSIO_INVALID', 'CASSIO_ABORTED', 'CASSIO_FORBIDDEN'])
+const FINAL: ReadonlySet<string> = new Set([
+  ...['CASSIO_INVALID', 'CASSIO_ABORTED', 'CASSIO_FORBIDDEN'],
+  ...['CASSIO_NO_KEYSPACE', 'CASSIO_CONFIG'],
+])
 
 /** The requests of one watch. They go to one node, and to another one when that fails. */
 export class WatchRequests {
@@ -161,14 +164,18 @@ export class WatchRequests {
     if (ready.some((each) => !this.unsupported.has(each))) this.node = undefined
   }
 
-  /** Picks a random connected node and begins a new watch there. */
+  /** Picks a random connected node, a near one if any answers, and begins a new watch there. */
   private chooseNode(): PoolNode | undefined {
     const { session } = this.caller
     const { pool } = session.dispatcher()
-    const supported = pool.ready.filter((node) => !this.unsupported.has(node))
+    const { clock, random } = session.ports
+    const isNear = pool.near.some((node) => node.isResponsive(clock.monotonicMs()))
+    const isWaitingForNear = pool.near.length === 0 && pool.isDiallingNear
+    if (!isNear && !isWaitingForNear) pool.locality?.reachOut()
+    const nodes = isNear ? pool.near : pool.ready
+    const supported = nodes.filter((node) => !this.unsupported.has(node))
     // If all nodes are older ones, try them again: they may have been upgraded.
-    const ready = supported.length > 0 ? supported : pool.ready
-    const { random } = session.ports
+    const ready = supported.length > 0 ? supported : nodes
     this.id = random.bytes(16).toString('hex')
     this.answered = 0
     return ready[Math.floor(random.unit() * ready.length)]

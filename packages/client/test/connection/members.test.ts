@@ -48,7 +48,8 @@ describe('client: a cluster whose members change', () => {
     await world.run(client.get('k'))
     await world.simulation.advance(100_000)
     const asked = mapCalls(world).sort((a, b) => a.arrivedMs - b.arrivedMs)
-    expect(asked.map(({ call }) => call.params)).toEqual([null, { epoch: 1 }])
+    const first = { knowsDatacenters: true }
+    expect(asked.map(({ call }) => call.params)).toEqual([first, { ...first, epoch: 1 }])
   })
 
   it('all contact points leave while the client is idle: it uses the other members', async () => {

@@ -168,6 +168,10 @@ export function cellKeyLength(cell: Buffer, at: number): number {
   return readUint16(cell, at + KEY_LENGTH_AT)
 }
 
+export function setCellKeyLength(cell: Buffer, at: number, length: number): void {
+  writeUint16(cell, at + KEY_LENGTH_AT, length)
+}
+
 export function cellFlags(cell: Buffer, at: number): number {
   return cell[at + FLAGS_AT]!
 }

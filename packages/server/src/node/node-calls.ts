@@ -3,7 +3,6 @@ import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CassioError,
   ConsistencyLevel,
-  encodeMapForClients,
   type HotKeysReport,
   isSqlMethod,
   type ScanParams,
@@ -53,6 +52,7 @@ import { withoutHeaders } from '../services/keys/scanned-collections'
 import { answerSerial, type SerialCallOptions } from '../services/keys/serial-call'
 import { isLeaseMethod, type LeaseLoader } from '../services/leases/lease-loader'
 import type { SqlService } from '../services/sql/sql-service'
+import { MapCall } from './map-call'
 
 export interface NodeCallsParts {
   readonly ports: Ports
@@ -84,6 +84,7 @@ const DESCRIPTION_LENGTH_MAX = 4_096
 export class NodeCalls {
   private readonly explainer: Explainer
   private readonly scanner: Scanner
+  private readonly maps: MapCall
   private readonly lines = new LineEdits()
   private diagnostics: Diagnostics | undefined
   /** Undefined until a backup or an export needs it. */
@@ -91,6 +92,7 @@ export class NodeCalls {
 
   constructor(private readonly parts: NodeCallsParts) {
     const { store, calls, repair, node, serial } = parts
+    this.maps = new MapCall(parts)
     this.explainer = new Explainer(store, calls, repair, node)
     const decided = (key: Buffer, deadlineMs: number) => readDecided(serial, key, deadlineMs)
     this.scanner = new Scanner(store, calls, node, decided, node.transport)
@@ -115,10 +117,7 @@ export class NodeCalls {
     }
     const { view } = membership
     if (view === undefined) throw membership.notFormed()
-    if (method === 'map') {
-      const known = (params as { readonly epoch?: unknown } | null)?.epoch
-      return known === view.map.epoch ? null : encodeMapForClients(view.map)
-    }
+    if (method === 'map') return this.maps.answer(params)
     const ofAccess = accessCalls.answerClient(method, params, deadlineMs, login)
     if (ofAccess !== undefined) return ofAccess
     if (method === 'repair' || isLeaderMethod(method)) {

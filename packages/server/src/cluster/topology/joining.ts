@@ -5,7 +5,9 @@ import {
   type ClusterMap,
   type ControlMethod,
   decodeClusterMap,
+  type FullMapAnswer,
   type JoinParams,
+  type MapParams,
   type MembersAnswer,
   MessageType,
   PROTOCOL_VERSION,
@@ -87,7 +89,11 @@ export class Joining implements PeerLinkOwner {
 
   /** The cluster map, and this node's address as the others see it. */
   async find(): Promise<{ readonly map: ClusterMap; readonly host: string }> {
-    const { answer, link } = await this.ask('map', null, asMapBytes)
+    // Other callers get only the members of one datacenter.
+    const params: MapParams = { knowsDatacenters: true }
+    const read = (given: unknown, link: PeerLink) =>
+      asMapBytes(given instanceof Uint8Array ? given : (given as FullMapAnswer | null)?.map, link)
+    const { answer, link } = await this.ask('map', params, read)
     return { map: decodeClusterMap(answer), host: link.localHost }
   }
 

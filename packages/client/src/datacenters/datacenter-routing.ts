@@ -1,0 +1,150 @@
+import { type CassioError, ConsistencyLevel, isLocalLevel } from '@cassiopeia/protocol'
+import type { ClusterView } from '../connection/cluster-view'
+import type { ConnectionPool, Locality } from '../connection/connection-pool'
+import type { PoolNode } from '../connection/pool-node'
+import type { Operation } from '../dispatch/operation'
+import { chooseNode } from '../dispatch/routing-policy'
+import type { ClientSettings } from '../options'
+import { FailoverPolicy } from './failover-policy'
+import { type GivenLevels, noDatacenterError, settleLevel } from './request-level'
+
+/** Connections to other datacenters stay for this many ticks after a request has needed them. */
+const FAR_TICKS = 60
+/** Writes get a stamp floor for this many ticks after a change: twice what clocks may differ by. */
+const FLOOR_TICKS = 10
+
+export type DatacenterSettings = GivenLevels & Pick<ClientSettings, 'datacenter' | 'failover'>
+
+/**
+ * Keeps a client in its datacenter. Only clients of a cluster with schemes load this.
+ *
+ * - A request at a LOCAL level goes to the current datacenter and to no other, also when it is
+ *   hedged or repeated. `FailoverPolicy` says which one that is.
+ * - Any other request has the same promise everywhere. It leaves the current datacenter only if no
+ *   node there can serve it.
+ * - Other datacenters are dialled when a request or the policy needs them, and left a minute later.
+ */
+export class DatacenterRouting implements Locality {
+  private policy: FailoverPolicy
+  private ticks = 0
+  private tickedMs = Number.NEGATIVE_INFINITY
+  /** All datacenters are wanted until this tick. */
+  private farUntil = 0
+  /** Single nodes that calls have asked for, and until which tick. */
+  private readonly targets = new Map<PoolNode, number>()
+  /** The last tick in which a call was waiting that any datacenter could serve. */
+  private movableAt = Number.NEGATIVE_INFINITY
+  private floorUntil = 0
+  private floorMs = 0
+  private floorAtMs = 0
+
+  /** @param onChange Called when `current` has changed. */
+  constructor(
+    private readonly settings: DatacenterSettings,
+    private readonly pool: ConnectionPool,
+    private view: ClusterView,
+    private readonly onChange: (from: string, to: string) => void,
+  ) {
+    const { datacenter = view.nodeDatacenter, failover = [] } = settings
+    this.policy = new FailoverPolicy([datacenter, ...failover])
+  }
+
+  get current(): string {
+    return this.policy.current
+  }
+
+  /** A client without `datacenter` stays where it got its first map, while there are members. */
+  install(view: ClusterView): void {
+    this.view = view
+    if (this.settings.datacenter !== undefined || view.datacenters.includes(this.current)) return
+    this.policy = new FailoverPolicy([view.nodeDatacenter])
+  }
+
+  wants(node: PoolNode): boolean {
+    if (node.datacenter === undefined || this.policy.needs(node.datacenter)) return true
+    return this.ticks < this.farUntil || this.targets.has(node)
+  }
+
+  reachOut(): void {
+    const wasFar = this.ticks < this.farUntil
+    this.farUntil = this.ticks + FAR_TICKS
+    if (!wasFar) this.pool.dialWanted()
+  }
+
+  tick(nowMs: number): void {
+    const { pool, policy, tickedMs } = this
+    const before = policy.current
+    this.ticks += 1
+    this.tickedMs = nowMs
+    for (const [node, until] of this.targets) if (until <= this.ticks) this.targets.delete(node)
+    const hasAnswered = ({ connection }: PoolNode) => connection!.receivedMs >= tickedMs
+    policy.tick((name) => pool.ready.some((node) => node.datacenter === name && hasAnswered(node)))
+    if (policy.isSilent && this.ticks - this.movableAt <= 2) this.reachOut()
+    if (policy.current === before) return
+    this.floorUntil = this.ticks + FLOOR_TICKS
+    this.readFloor(nowMs)
+    this.onChange(before, policy.current)
+  }
+
+  /**
+   * Finds out whether a request must stay in the current datacenter.
+   * @returns an error if it must, but the client has none.
+   */
+  admit(operation: Operation): CassioError | undefined {
+    const { view, settings } = this
+    const level = settleLevel(operation, view, settings)
+    operation.isLocal = isLocalLevel(level)
+    if (operation.target !== undefined) this.want(operation.target, operation)
+    else if (!operation.isLocal && !operation.isMapCall) this.movableAt = this.ticks
+    const lacksDatacenter = settings.datacenter === undefined && view.datacenters.length > 1
+    return operation.isLocal && lacksDatacenter ? noDatacenterError(level, view) : undefined
+  }
+
+  /**
+   * Chooses between a node of the current datacenter and those of the others.
+   * @param near The best one of the current datacenter.
+   */
+  choose(
+    operation: Operation,
+    near: PoolNode | undefined,
+    turn: number,
+    nowMs: number,
+  ): PoolNode | undefined {
+    if (operation.isLocal || near?.isResponsive(nowMs)) return near
+    const { pool } = this
+    const { level } = operation
+    const needsAll = level === ConsistencyLevel.ALL || level === ConsistencyLevel.EACH_QUORUM
+    const isCutOff = near === undefined && operation.isShortOfReplicas && !needsAll
+    const isDown = pool.near.length === 0 && !pool.isDiallingNear
+    if (isCutOff || isDown || this.policy.isSilent) this.reachOut()
+    const best = chooseNode([], pool.ready, operation, turn, nowMs)
+    return best?.isResponsive(nowMs) ? best : (near ?? best)
+  }
+
+  /**
+   * After a change of the datacenter, the new one may have clocks that are behind, and may not have
+   * the client's last writes yet.
+   * @returns a time above the stamps of those writes; 0 if none is needed.
+   */
+  stampFloor(nowMs: number): number {
+    if (this.ticks >= this.floorUntil) return 0
+    // A new floor for every write would drive the nodes' clocks ahead.
+    const hasWritten = ({ datacenter, connection }: PoolNode) =>
+      datacenter !== this.current && connection!.wroteMs > this.floorAtMs
+    if (this.pool.ready.some(hasWritten)) this.readFloor(nowMs)
+    return this.floorMs
+  }
+
+  private readFloor(nowMs: number): void {
+    this.floorMs = this.pool.stampFloor(nowMs)
+    this.floorAtMs = nowMs
+  }
+
+  /** A long poll does not keep a connection, so that a watch returns to the current datacenter. */
+  private want(target: PoolNode, { isLongPoll }: Operation): void {
+    if (isLongPoll || target.datacenter === this.current) return
+    const isWanted = this.wants(target)
+    this.targets.set(target, this.ticks + FAR_TICKS)
+    if (!isWanted) this.pool.dialWanted()
+  }
+}

@@ -1,0 +1,57 @@
+import {
+  CassioError,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  consistencyName,
+  keyspaceIdOfKey,
+  MessageType,
+  type SerialParams,
+  type TransactionParams,
+} from '@cassiopeia/protocol'
+import type { ClusterView } from '../connection/cluster-view'
+import { hasLevelParam, type Operation } from '../dispatch/operation'
+import type { ClientSettings } from '../options'
+
+/** Finds out which level a request has in a cluster with datacenters. Pure. */
+
+export type GivenLevels = Pick<ClientSettings, 'readLevelGiven' | 'writeLevelGiven'>
+
+const { LOCAL_ONE, LOCAL_QUORUM, QUORUM } = ConsistencyLevel
+
+/**
+ * Returns a request's level; 0 for a control call that has none. An atomic operation gets the level
+ * of the plain requests on its keys as a parameter, because its node must keep their promises.
+ */
+export function settleLevel(operation: Operation, view: ClusterView, given: GivenLevels): number {
+  const { body, level } = operation
+  if (body.type !== MessageType.CALL) return level
+  const params = body.params as { level: ConsistencyLevel }
+  if (hasLevelParam(body)) return ConsistencyLevel[params.level] ?? 0
+  if (body.method !== 'serial' && body.method !== 'transaction') return 0
+  const code = level || atomicLevel(keysOf(body.params as SerialParams), view, given)
+  params.level = consistencyName(code as ConsistencyCode)
+  return code
+}
+
+/** The error of a request at a LOCAL level from a client that has not said where it is. */
+export function noDatacenterError(level: number, view: ClusterView): CassioError {
+  const name = consistencyName(level as ConsistencyCode)
+  const message = `${name} needs the client's datacenter: ${view.datacenters.join(', ')}`
+  const advice = 'Name one of them with the option datacenter, or with --datacenter.'
+  return new CassioError('CASSIO_CONFIG', message, { advice })
+}
+
+function keysOf(params: SerialParams | TransactionParams): Buffer[] {
+  return 'key' in params ? [params.key] : [...params.reads, ...params.writes].map(({ key }) => key)
+}
+
+/** LOCAL_QUORUM counts if any read or write of these keys would have it; then LOCAL_ONE. */
+function atomicLevel(keys: readonly Buffer[], view: ClusterView, given: GivenLevels): number {
+  const levels = keys.flatMap((key) => {
+    const id = keyspaceIdOfKey(key, 0, key.length)
+    const keyspace = id === 0 ? undefined : view.map.keyspaces?.find((each) => each.id === id)
+    const fallback = ConsistencyLevel[keyspace?.level ?? 'QUORUM']
+    return [given.writeLevelGiven ?? fallback, given.readLevelGiven ?? fallback]
+  })
+  return [LOCAL_QUORUM, LOCAL_ONE].find((each) => levels.includes(each)) ?? levels[0] ?? QUORUM
+}

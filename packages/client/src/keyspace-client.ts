@@ -1,0 +1,34 @@
+import type { CallOptions } from './call-options'
+import type { CassioClient } from './client'
+import type { Coordination } from './coordination/coordination'
+import type { OperationOutcome } from './dispatch/operation-name'
+import type { ClientLeases } from './leases/client-leases'
+import { PrefixedClient } from './prefixed-client'
+
+/**
+ * A client for the keys of one keyspace, made by `client.keyspace`. It has all calls of a
+ * `PrefixedClient`. It shares the connections of the client that made it, and ends with it.
+ *
+ * Calls fail with CASSIO_NO_KEYSPACE while no keyspace has its name. If the keyspace is dropped and
+ * created again, later calls use the new one; a scan, watch or lease that has begun fails.
+ */
+export class KeyspaceClient extends PrefixedClient {
+  /** Locks, semaphores, leaders and the like, with their keys in this keyspace. */
+  readonly coordination: Coordination
+
+  /** @internal */
+  constructor(
+    /** The keyspace's name. */
+    readonly name: string,
+    private readonly inner: CassioClient,
+    leaseCalls: ClientLeases,
+  ) {
+    super(inner, leaseCalls, '')
+    this.coordination = inner.coordination
+  }
+
+  /** Finds out what became of an atomic operation, like `client.outcome`. */
+  outcome(operation: string, options?: CallOptions): Promise<OperationOutcome> {
+    return this.inner.outcome(operation, options)
+  }
+}

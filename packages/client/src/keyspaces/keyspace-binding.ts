@@ -1,0 +1,96 @@
+import {
+  CassioError,
+  ConsistencyLevel,
+  hasHashTags,
+  hashTagOf,
+  type Keyspace,
+  keyHash,
+  keyspaceByName,
+  MessageType,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
+import { KEYSPACE_LEVEL } from '../call-options'
+import type { ClusterView } from '../connection/cluster-view'
+import type { MapRefresher } from '../connection/map-refresher'
+import { type Binding, type Body, hasLevelParam, type Operation } from '../dispatch/operation'
+import { cellInKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests'
+
+/**
+ * Finds the id for a keyspace's name each time that a request is dispatched.
+ *
+ * The client's map may be old. So if it lacks the name, or a node refuses the id, the request waits
+ * for the latest map. Only that one can make it fail.
+ *
+ * A name may have a new id by then. The request follows it, unless an earlier attempt may have been
+ * applied: it would then take effect in two keyspaces, and its name would not prevent that.
+ */
+export class KeyspaceBinding implements Binding {
+  /** The id under which the request was last prepared. */
+  id: number | undefined
+  /** The round of `MapRefresher` that the request waits for; 0 while it has had no doubt. */
+  private round = 0
+  /** The request without the keyspace. */
+  private readonly plain: Body
+
+  /** @param requiredId The only id that it may use, because earlier requests have used it. */
+  constructor(
+    private readonly name: string,
+    private readonly requiredId: number | undefined,
+    private readonly maps: MapRefresher,
+    body: Body,
+  ) {
+    const isCall = body.type === MessageType.CALL
+    this.plain = isCall ? { ...body, params: { ...(body.params as object) } } : body
+  }
+
+  bind(operation: Operation, view: ClusterView): boolean {
+    const requiredId = this.requiredId ?? (operation.mayBeApplied ? this.id : undefined)
+    const found = view.keyspace(this.name)
+    const isUsable = found !== undefined && found.id === (requiredId ?? found.id)
+    if (!isUsable && this.round === 0) this.doubt()
+    if (this.maps.latestDone < this.round) {
+      this.maps.askLatest()
+      return false
+    }
+    const keyspace = found ?? keyspaceByName(view.map, this.name)!
+    if (!isUsable) throw replacedError(this.name)
+    if (keyspace.id !== this.id) this.enter(operation, keyspace, view.map.partitionBits)
+    operation.keyspace = keyspace
+    return true
+  }
+
+  doubt(): void {
+    this.round = this.maps.latestBegun + 1
+  }
+
+  private enter(operation: Operation, keyspace: Keyspace, partitionBits: number): void {
+    const { plain } = this
+    const { id, level = 'QUORUM' } = keyspace
+    if (plain.type === MessageType.CALL) {
+      const params = plain.params as { readonly key?: Buffer; readonly level?: string }
+      const changed = KEYED_CALLS[plain.method]!.enter(params as never, keyspace, partitionBits)
+      // The parameters are changed in place: callers read the name of an operation from them.
+      const { params: sent } = operation.body as typeof plain
+      const levels = hasLevelParam(plain) && { level: params.level ?? level }
+      Object.assign(sent as object, changed, levels)
+    } else {
+      const enter = plain.type === MessageType.PUT ? cellInKeyspace : wholeKey
+      operation.body = { type: plain.type, bytes: enter(id, plain.bytes) }
+      if (operation.askedLevel === KEYSPACE_LEVEL) operation.level = ConsistencyLevel[level]
+    }
+    const key = operation.routedKey
+    if (key !== undefined) operation.hash = routingHash(id, withoutKeyspace(key))
+    this.id = id
+  }
+}
+
+/** The hash that decides a key's position. @param key Without its keyspace. */
+export function routingHash(id: number, key: Buffer): number {
+  const tag = hasHashTags(id) ? hashTagOf(key) : undefined
+  return keyHash(key, tag?.from ?? 0, tag?.to ?? key.length)
+}
+
+function replacedError(name: string): CassioError {
+  const message = `the keyspace ${name} was dropped and created again during the call`
+  return new CassioError('CASSIO_NO_KEYSPACE', message, { advice: 'Make the call again.' })
+}

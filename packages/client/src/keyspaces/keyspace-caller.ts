@@ -1,0 +1,67 @@
+import { type Keyspace, keyspaceByName, MessageType } from '@cassiopeia/protocol'
+import { type CallOptions, KEYSPACE_LEVEL, signalOf, timeoutOf } from '../call-options'
+import type { KeyLocation } from '../connection/cluster-view'
+import { AnswerShape } from '../dispatch/answers'
+import { Caller } from '../dispatch/caller'
+import type { Submission } from '../dispatch/dispatcher'
+import { KeyspaceBinding, routingHash } from './keyspace-binding'
+import { cellsWithoutKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests'
+
+/** Sends requests about the keys of one keyspace. Its users see the keys without the keyspace. */
+export class KeyspaceCaller extends Caller {
+  /** The id of the first request that has succeeded, if it is pinned. */
+  private pinnedId: number | undefined
+
+  constructor(
+    private readonly base: Caller,
+    private readonly name: string,
+    private readonly isPinned = false,
+  ) {
+    const { readLevelGiven, writeLevelGiven } = base.settings
+    const readLevel = readLevelGiven ?? KEYSPACE_LEVEL
+    const writeLevel = writeLevelGiven ?? KEYSPACE_LEVEL
+    super(base.session, { ...base.settings, readLevel, writeLevel }, base.tracing)
+  }
+
+  override get root(): Caller {
+    return this.base
+  }
+
+  override get keyspaceName(): string {
+    return this.name
+  }
+
+  override pinned(): Caller {
+    return this.isPinned ? this : new KeyspaceCaller(this.base, this.name, true)
+  }
+
+  override locate(key: Buffer): KeyLocation {
+    const view = this.session.view()
+    // The next call finds a keyspace that is newer than the map.
+    if (view.keyspace(this.name) === undefined) this.session.maps().askLatest()
+    const keyspace = keyspaceByName(view.map, this.name)!
+    return view.locate(wholeKey(keyspace.id, key), routingHash(keyspace.id, key), keyspace)
+  }
+
+  override async findKeyspace(options: CallOptions): Promise<Keyspace> {
+    const { session, name } = this
+    const known = session.dispatcher().view?.keyspace(name)
+    if (known !== undefined) return known
+    await session.maps().fetchLatest(timeoutOf(options, this.settings.timeoutMs), signalOf(options))
+    return keyspaceByName(session.view().map, name)!
+  }
+
+  protected override submit<T>(submission: Submission): Promise<T> {
+    const { body, shape } = submission
+    const call = body.type === MessageType.CALL ? KEYED_CALLS[body.method] : undefined
+    if (body.type === MessageType.CALL && call === undefined) return super.submit(submission)
+    const binding = new KeyspaceBinding(this.name, this.pinnedId, this.session.maps(), body)
+    const answered = super.submit<T>({ ...submission, binding })
+    const leave = shape === AnswerShape.cell ? cellsWithoutKeyspace : call?.leave
+    if (leave === undefined && !this.isPinned) return answered
+    return answered.then((answer) => {
+      if (this.isPinned) this.pinnedId ??= binding.id
+      return leave === undefined || answer === undefined ? answer : (leave(answer as never) as T)
+    })
+  }
+}

@@ -1,0 +1,70 @@
+import { CassioError, DEFAULT_KEYSPACE, keyspaceByName } from '@cassiopeia/protocol'
+import { checkKeyspaceName } from '../call-options'
+import type { ClusterView } from '../connection/cluster-view'
+import { encodeKey, type Key } from '../keys/keys'
+import type { Transaction } from './draft'
+
+/** The argument of a transaction's function: the keys of the client's keyspace, and of others. */
+export interface OpenTransaction extends Transaction {
+  /**
+   * Returns the same transaction for the keys of another keyspace.
+   * @throws CassioError CASSIO_NO_KEYSPACE. Let it pass: the function is called again if the
+   *   keyspace is only newer than the client's map.
+   */
+  keyspace(name: string): Transaction
+}
+
+/** Puts the keys of one call of `transaction` into their keyspaces, and remembers the ids. */
+export class TransactionScope {
+  /** The id that each name had when it was last used; undefined if the map lacked it. */
+  private used: Map<string, number | undefined> | undefined
+
+  constructor(private readonly view: () => ClusterView | undefined) {}
+
+  get usesKeyspaces(): boolean {
+    return this.used !== undefined
+  }
+
+  /** Whether a name that was used has another id by now. */
+  get isOutdated(): boolean {
+    return [...(this.used ?? [])].some(([name, id]) => {
+      const found = this.view()?.keyspace(name)
+      return found !== undefined && found.id !== id
+    })
+  }
+
+  /** @throws CassioError CASSIO_NO_KEYSPACE for the first used name that the map lacks. */
+  checkNames(): void {
+    for (const name of this.used?.keys() ?? []) this.idOf(name)
+  }
+
+  open(whole: Transaction, name = DEFAULT_KEYSPACE): OpenTransaction {
+    return { ...this.enter(whole, name), keyspace: (other) => this.enter(whole, other) }
+  }
+
+  private enter(whole: Transaction, name: string): Transaction {
+    const keyOf = name === DEFAULT_KEYSPACE ? (key: Key) => key : this.keysIn(name)
+    return {
+      get: async (key) => whole.get(keyOf(key)),
+      set: (key, value, options) => whole.set(keyOf(key), value, options),
+      del: (key) => whole.del(keyOf(key)),
+    }
+  }
+
+  private keysIn(name: string): (key: Key) => Buffer {
+    checkKeyspaceName(name)
+    this.used ??= new Map()
+    this.used.set(name, undefined)
+    const id = this.idOf(name)
+    this.used.set(name, id)
+    const { wholeKey } =
+      require('../keyspaces/keyspace-requests') as typeof import('../keyspaces/keyspace-requests')
+    return (key) => wholeKey(id, encodeKey(key))
+  }
+
+  private idOf(name: string): number {
+    const view = this.view()
+    if (view !== undefined) return keyspaceByName(view.map, name)!.id
+    throw new CassioError('CASSIO_NO_KEYSPACE', 'there is no cluster map yet')
+  }
+}

@@ -1,0 +1,153 @@
+import {
+  CassioError,
+  ConsistencyLevel,
+  cellFlags,
+  inKeyspace,
+  type Keyspace,
+  keyspaceId,
+  keyspaceIdOfKey,
+  MessageType,
+} from '@cassiopeia/protocol'
+import type { FakeRequest } from '../fake-node'
+import { World } from '../world'
+
+const shop = (count: number, more: Partial<Keyspace> = {}): Keyspace => {
+  return { name: 'shop', id: keyspaceId({ count, number: 1 }), replicationFactor: 1, ...more }
+}
+
+function setKeyspaces(world: World, keyspaces: Keyspace[]): void {
+  const { map } = world.cluster
+  world.cluster.map = { ...map!, epoch: map!.epoch + 1, keyspaces }
+}
+
+const keyOf = ({ type, cell }: FakeRequest) => (type === MessageType.PUT ? cell.subarray(32) : cell)
+const ofType = (world: World, type: number) => world.all.flatMap((node) => node.ofType(type))
+
+/** Its nodes refuse the ids that the map lacks, as real ones do. */
+async function worldWith(...keyspaces: Keyspace[]): Promise<World> {
+  const world = await World.make()
+  setKeyspaces(world, keyspaces)
+  for (const node of world.all) {
+    node.script = (request) => {
+      const id = request.type === MessageType.CALL ? 0 : keyspaceIdOfKey(keyOf(request))
+      const isLive = world.cluster.map!.keyspaces!.some((each) => each.id === id && !each.isDropped)
+      if (id !== 0 && !isLive) request.fault(new CassioError('CASSIO_NO_KEYSPACE', 'no such id'))
+      return id !== 0 && !isLive
+    }
+  }
+  return world
+}
+
+test('keyspace: created, dropped and created again by another client: each call finds out', async () => {
+  const world = await worldWith()
+  const client = await world.connected()
+  const keys = client.keyspace('shop')
+  expect(await world.failure(keys.get('a'))).toMatchObject({
+    code: 'CASSIO_NO_KEYSPACE',
+    message: 'there is no keyspace "shop"; keyspaces: default',
+  })
+  setKeyspaces(world, [shop(1)])
+  const value = Buffer.from('one')
+  const written = keys.set('a', value)
+  value.fill(0)
+  await world.run(written)
+  expect(await world.run(keys.get('a'))).toEqual(Buffer.from('one'))
+  expect(await world.run(client.get('a'))).toBeUndefined()
+  setKeyspaces(world, [shop(1, { isDropped: true })])
+  expect((await world.failure(keys.set('a', 2))).code).toBe('CASSIO_NO_KEYSPACE')
+  setKeyspaces(world, [shop(2)])
+  await world.run(keys.set('a', 2))
+  setKeyspaces(world, [shop(3)])
+  await world.run(keys.withPrefix('p/').set('a', 3))
+  const stored = (count: number, key: string) =>
+    inKeyspace(shop(count).id, Buffer.from(key)).toString('hex')
+  expect([...world.cluster.cells.keys()]).toEqual([
+    stored(1, 'a'),
+    stored(2, 'a'),
+    stored(3, 'p/a'),
+  ])
+})
+
+test('keyspace: replaced after a write may have been applied: the write is not repeated', async () => {
+  const world = await worldWith(shop(1))
+  const client = await world.connected({ keyspace: 'shop' })
+  for (const node of world.all) {
+    const refuse = node.script
+    node.script = (request) => {
+      if (request.type !== MessageType.PUT || ofType(world, MessageType.PUT).length > 1) {
+        return refuse(request)
+      }
+      setKeyspaces(world, [shop(2)])
+      request.fault(new CassioError('CASSIO_TIMEOUT', 'one replica', { applied: 'unknown' }))
+      return true
+    }
+  }
+  const error = await world.failure(client.set('a', 1))
+  expect(error).toMatchObject({ code: 'CASSIO_NO_KEYSPACE', applied: 'unknown' })
+  const ids = ofType(world, MessageType.PUT).map((request) => keyspaceIdOfKey(keyOf(request)))
+  expect(new Set(ids)).toEqual(new Set([shop(1).id]))
+})
+
+test('keyspace: a node whose map is older than that of the client: the call is repeated', async () => {
+  const world = await worldWith(shop(1))
+  const client = await world.connected({ keyspace: 'shop' })
+  let refusals = 3
+  for (const node of world.all) {
+    node.script = (request) => {
+      if (request.type !== MessageType.PUT || refusals === 0) return false
+      refusals -= 1
+      request.fault(new CassioError('CASSIO_NO_KEYSPACE', 'no such id'))
+      return true
+    }
+  }
+  await world.run(client.set('a', 1))
+  expect(ofType(world, MessageType.PUT)).toHaveLength(4)
+})
+
+test("keyspace: levels: that of the call, then the client's, then the keyspace's", async () => {
+  const world = await worldWith(shop(1, { level: 'ALL' }))
+  const levelOf = async (read: Promise<unknown>) => {
+    await world.run(read)
+    const [{ level }] = ofType(world, MessageType.GET) as [FakeRequest]
+    for (const node of world.all) node.requests.length = 0
+    return level
+  }
+  const plain = await world.connected()
+  const strict = await world.connected({ readConsistency: 'QUORUM' })
+  const { ONE, QUORUM, ALL } = ConsistencyLevel
+  expect(await levelOf(plain.keyspace('shop').get('a'))).toBe(ALL)
+  expect(await levelOf(plain.keyspace('shop').get('a', { consistency: 'ONE' }))).toBe(ONE)
+  expect(await levelOf(plain.get('a'))).toBe(QUORUM)
+  expect(await levelOf(strict.keyspace('shop').get('a'))).toBe(QUORUM)
+})
+
+test('keyspace: ttlMs Infinity: flag 8 alone, and no flag in keyspace 0', async () => {
+  const world = await worldWith(shop(1))
+  const client = await world.connected({ keyspace: 'shop' })
+  await world.run(client.set('a', 1, { ttlMs: Infinity }))
+  await world.run(client.keyspace('default').set('a', 1, { ttlMs: Infinity }))
+  expect([...world.cluster.cells.values()].map((cell) => cellFlags(cell, 0))).toEqual([8, 0])
+})
+
+test('keyspace: one replica and hash tags: all keys of a tag go to that replica', async () => {
+  const world = await worldWith(
+    shop(1, { id: keyspaceId({ count: 1, number: 1, hasHashTags: true }) }),
+  )
+  const keys = (await world.connected()).keyspace('shop')
+  const names = Array.from({ length: 20 }, (_, i) => `{cart/42}/${i}`)
+  await world.run(keys.getMany(names))
+  const { replicas, partition, keyspace } = keys.where(names[0]!)
+  expect([replicas.length, partition >> 10, keyspace]).toEqual([1, 1, 'shop'])
+  const asked = world.all.filter((node) => node.ofType(MessageType.GET).length > 0)
+  expect(asked.map(({ address }) => address)).toEqual([replicas[0]!.address])
+})
+
+test('keyspace: a key that leaves no space for the keyspace: refused with its own length', async () => {
+  const world = await worldWith(shop(1))
+  const keys = (await world.connected()).keyspace('shop')
+  await world.run(keys.set('k'.repeat(65_517), 1))
+  expect(await world.failure(keys.set('k'.repeat(65_518), 1))).toMatchObject({
+    code: 'CASSIO_KEY_TOO_LARGE',
+    message: 'the key has 65518 bytes; keys in a keyspace have at most 65517',
+  })
+})

@@ -1,0 +1,123 @@
+import { type Ports, within } from '@cassiopeia/env'
+import { PlacementTable } from '@cassiopeia/placement'
+import {
+  type ClusterMap,
+  encodeMapForClients,
+  type FullMapAnswer,
+  type MapParams,
+  type MembersAnswer,
+} from '@cassiopeia/protocol'
+import type { MembersService } from '../cluster/members/members-service'
+import type { Membership } from '../cluster/topology/membership'
+
+/** How long a node waits for the leader, and then for its map. A cut must not hold clients up. */
+const LATEST_WAIT_MS = 1_000
+/** Further tables are left out beyond this size, so that the answer fits in a frame. */
+const TABLES_BYTES_MAX = 4 * 1024 * 1024
+
+export interface MapCallParts {
+  readonly ports: Pick<Ports, 'clock' | 'timers'>
+  readonly membership: Pick<Membership, 'view' | 'reach'>
+  readonly members: Pick<MembersService, 'answer'>
+}
+
+/** Answers the call 'map' of a node whose cluster has formed. */
+export class MapCall {
+  /** The leader is asked once at a time. Calls that arrive meanwhile share the next question. */
+  private asking: Promise<void> | undefined
+  private next: Promise<void> | undefined
+
+  constructor(private readonly parts: MapCallParts) {}
+
+  async answer(given: unknown): Promise<Buffer | FullMapAnswer | null> {
+    const params = (given ?? {}) as MapParams
+    if (params.wantsLatest === true) await this.catchUp()
+    const { map, ownDatacenter } = this.parts.membership.view!
+    return params.epoch === map.epoch ? null : mapForClient(map, ownDatacenter, params)
+  }
+
+  private catchUp(): Promise<void> {
+    if (this.asking === undefined) {
+      this.asking = this.askLeader().finally(() => {
+        this.asking = undefined
+      })
+      return this.asking
+    }
+    this.next ??= this.asking.then(() => {
+      this.next = undefined
+      return this.catchUp()
+    })
+    return this.next
+  }
+
+  /** Never fails: without a leader the node's own map is the best answer. */
+  private async askLeader(): Promise<void> {
+    const { ports, members, membership } = this.parts
+    const deadlineMs = ports.clock.monotonicMs() + LATEST_WAIT_MS
+    const asked = members.answer('members', { action: 'progress' }, '', deadlineMs).catch(() => {})
+    const answer = (await within(ports.timers, LATEST_WAIT_MS, asked)) as MembersAnswer | undefined
+    if (answer !== undefined) await membership.reach(answer.epoch, LATEST_WAIT_MS)
+  }
+}
+
+/** Returns what a client gets of a map. Pure. */
+export function mapForClient(
+  map: ClusterMap,
+  ownDatacenter: string,
+  { knowsDatacenters, datacenters }: MapParams,
+): Buffer | FullMapAnswer {
+  const { scheme, keyspaces, tables } = map
+  if (scheme === undefined && keyspaces === undefined) return encodeMapForClients(map)
+  if (knowsDatacenters !== true) return encodeMapForClients(localMap(map, ownDatacenter))
+  const named = Array.isArray(datacenters) ? datacenters : [ownDatacenter]
+  return {
+    map: encodeMapForClients(map),
+    datacenter: ownDatacenter,
+    formerDatacenters: [...new Set(map.removed.flatMap(({ datacenter }) => datacenter ?? []))],
+    ...(scheme && { scheme }),
+    ...(tables && { tables: tablesFor(tables, named) }),
+    ...(keyspaces && { keyspaces }),
+  }
+}
+
+type Tables = NonNullable<ClusterMap['tables']>
+
+/** The table of the first named datacenter, and as many others as fit; named ones come first. */
+function tablesFor(tables: Tables, named: readonly string[]): Tables {
+  const rankOf = (name: string) => (named.includes(name) ? named.indexOf(name) : named.length)
+  const ranked = [...tables].sort((a, b) => rankOf(a.datacenter) - rankOf(b.datacenter))
+  let bytes = 0
+  const kept = ranked.filter(({ placement }, index) => {
+    bytes += placement.length
+    return index === 0 || bytes <= TABLES_BYTES_MAX
+  })
+  return tables.filter((table) => kept.includes(table))
+}
+
+/**
+ * The cluster as a client of an earlier release must see it: keyspace 0 in one datacenter. Such a
+ * client sends requests to every member that it knows, so the other members are left out. A
+ * datacenter without replicas of keyspace 0 passes its clients on to the home.
+ */
+function localMap(map: ClusterMap, ownDatacenter: string): ClusterMap {
+  const { scheme, tables } = map
+  if (scheme === undefined) {
+    return { ...map, placement: narrowed(map.placement, map.replicationFactor) }
+  }
+  const { datacenter, factor } =
+    scheme.find((each) => each.datacenter === ownDatacenter) ?? scheme.find((each) => each.isHome)!
+  const table = tables?.find((each) => each.datacenter === datacenter)?.placement ?? map.placement
+  return {
+    ...map,
+    members: map.members.filter((member) => member.datacenter === datacenter),
+    replicationFactor: factor,
+    placement: narrowed(table, factor),
+  }
+}
+
+/** The encoded table with only the first `factor` slots of each partition. */
+function narrowed(placement: Buffer, factor: number): Buffer {
+  const table = PlacementTable.fromBytes(placement)
+  if (table.replicationFactor <= factor) return placement
+  return Buffer.from(table.firstSlots(factor).toBytes())
+}
