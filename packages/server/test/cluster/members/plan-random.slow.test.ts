@@ -95,7 +95,10 @@ class Follower {
     const fresh = new ClusterView(map, own, new Map())
     for (let i = 0; i < 10; i += 1) {
       const partition = this.random.below(map.versions.length)
-      expect(this.view.rowOf(partition)).toEqual(fresh.rowOf(partition))
+      const wanted = fresh.rowOf(partition)
+      // Each view has a function of its own.
+      const sites = { ...wanted.sites, of: expect.any(Function) }
+      expect(this.view.rowOf(partition)).toEqual({ ...wanted, sites })
     }
   }
 }
