@@ -135,9 +135,8 @@ function renderDatacenters({ datacenters }: MembersPlan): string[] {
 /** One line for the levels of each datacentre that slow down alike. */
 function renderSlower({ slower = [] }: MembersPlan): string[] {
   const lines = new Map<string, string[]>()
-  const time = (ms: number) => (ms < 1 ? 'under 1 ms' : `${Math.round(ms)} ms`)
   for (const { datacenter, level, nowMs, thenMs } of slower) {
-    const line = `Slower in ${datacenter}, from ${time(nowMs)} to ${time(thenMs)}`
+    const line = `Slower in ${datacenter}, from ${formatDuration(nowMs)} to ${formatDuration(thenMs)}`
     lines.set(line, [...(lines.get(line) ?? []), level])
   }
   return [...lines].map(([line, levels]) => `${line}: ${levels.join(', ')}.`)

@@ -394,7 +394,7 @@ describe('verbs: members', () => {
     })
     expect(text.trim().split('\n').slice(-2)).toEqual([
       'Replicas then: 3 in west (home). Between datacenters: 1 GiB to west.',
-      'Slower in east, from under 1 ms to 80 ms: QUORUM, ALL.',
+      'Slower in east, from 0.3ms to 80ms: QUORUM, ALL.',
     ])
   })
 
