@@ -21,6 +21,8 @@ export interface Founding {
   readonly lostPorts: readonly number[]
   /** The founding settings of the nodes whose directory belongs to this cluster. */
   readonly known: ReadonlyMap<number, FoundedWith>
+  /** By port: the datacenter of each member. Absent while the cluster uses only one. */
+  readonly sites?: ReadonlyMap<number, string>
 }
 
 /** The founding settings that a node needs again at every start. */
@@ -108,7 +110,10 @@ function formedCluster(
   }
   const { replicationFactor } = map
   const known = knownOf(nodes.filter(({ address }) => members.has(portOf(address))))
-  return { ports, replicationFactor, hasFormed: true, lostPorts: ports.filter(isLost), known }
+  const sites = new Map(map.members.map(({ address, datacenter }) => [portOf(address), datacenter]))
+  const named = map.scheme !== undefined || new Set(sites.values()).size > 1 ? { sites } : {}
+  const lostPorts = ports.filter(isLost)
+  return { ports, replicationFactor, hasFormed: true, lostPorts, known, ...named }
 }
 
 function unformedCluster(nodes: readonly FoundedNode[]): Founding {

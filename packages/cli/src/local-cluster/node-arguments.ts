@@ -16,6 +16,12 @@ export interface ClusterPlan {
    * ports join them.
    */
   readonly known?: ReadonlyMap<number, FoundedWith>
+  /** By port: the datacenter of each node, if the cluster uses several. */
+  readonly sites?: ReadonlyMap<number, string>
+  /** The replicas by datacenter with which the nodes found the cluster. */
+  readonly replicas?: string
+  /** The delay of each message between datacenters. */
+  readonly latencyMs?: number
   /** Flags that every node gets, such as `--sync periodic`. */
   readonly nodeFlags: readonly string[]
 }
@@ -36,7 +42,17 @@ export function nodeArguments(plan: ClusterPlan, port: number): string[] {
     nodeLogPath(plan.directory, port),
     ...(plan.secretFile === undefined ? [] : ['--secret-file', plan.secretFile]),
     ...(plan.tls ? ['--tls', 'required'] : []),
+    ...siteFlags(plan, port),
     ...plan.nodeFlags,
+  ]
+}
+
+function siteFlags({ sites, replicas, latencyMs }: ClusterPlan, port: number): string[] {
+  const datacenter = sites?.get(port)
+  return [
+    ...(datacenter === undefined ? [] : ['--datacenter', datacenter]),
+    ...(replicas === undefined ? [] : ['--replicas', replicas]),
+    ...(latencyMs ? ['--added-latency-ms', String(latencyMs)] : []),
   ]
 }
 

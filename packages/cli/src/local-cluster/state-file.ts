@@ -36,6 +36,8 @@ export interface ClusterState {
   readonly hasOwnSecret?: boolean
   /** Whether the nodes accept only TLS. */
   readonly tls?: boolean
+  /** The delay of each message between datacenters. */
+  readonly latencyMs?: number
   readonly nodes: readonly NodeState[]
 }
 
@@ -161,6 +163,7 @@ export function parseState(text: string): ClusterState | undefined {
     isCount(state.replicationFactor) &&
     (state.directoryId === undefined || typeof state.directoryId === 'string') &&
     (state.secretFile === null || typeof state.secretFile === 'string') &&
+    (state.latencyMs === undefined || isCount(state.latencyMs)) &&
     Array.isArray(state.nodes) &&
     state.nodes.length > 0 &&
     state.nodes.every(isNodeState)

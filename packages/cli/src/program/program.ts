@@ -84,6 +84,11 @@ function addCluster(program: Command, io: Io, finish: Finish): void {
         '--base-port it starts the nodes that were started in DIR before.',
     )
     .option('--nodes <N>', 'number of nodes (default 3)')
+    .option(
+      '--datacenters <LIST>',
+      'nodes by datacenter, as in east=3,west=3; the first is the home',
+    )
+    .option('--latency <DURATION>', 'delay of each message between datacenters, such as 40ms')
     .option('--base-port <PORT>', 'port of the first node; the others follow (default 9000)')
     .addOption(dataOption())
     .addOption(
@@ -114,6 +119,7 @@ function addCluster(program: Command, io: Io, finish: Finish): void {
       `
 Examples:
   cassio cluster start --nodes 5 --base-port 9100
+  cassio cluster start --datacenters east=3,west=3 --latency 40ms
   cassio cluster start --detach --json
   cassio cluster start --detach --tls
   printf 'set ryan jiang\\nget ryan\\n' | cassio cluster start --shell
@@ -133,7 +139,8 @@ Examples:
         'while the cluster serves requests. After Ctrl-C the move continues.',
     )
     .addOption(dataOption())
-    .option('--rf <N>', 'replicas of each key from now on')
+    .option('--rf <N>', 'replicas of each key from now on, or by datacenter: west=3')
+    .option('--datacenter <NAME>', 'datacenter of the new nodes (default: that of the first node)')
     .addOption(configOption('settings file for the new nodes, as for cassio node'))
     .option('--sync <MODE>', 'when writes reach the disk: group, periodic or none')
     .option('--total-memory-bytes <SIZE>', 'memory for each node (default: a part of the machine)')
@@ -154,7 +161,7 @@ Examples:
         'their directories. Nodes that are not running are removed from the cluster, and keep their directories.',
     )
     .addOption(dataOption())
-    .option('--rf <N>', 'replicas of each key from now on')
+    .option('--rf <N>', 'replicas of each key from now on, or by datacenter: west=3')
     .option('--json', 'print one line of JSON when the nodes have left')
     .action(async (ports: string[], flags) => {
       const { remove } =

@@ -36,6 +36,7 @@ import { RemoteRate } from '../base/transport/remote-rate'
 import { AuditFile } from '../cluster/access/audit-file'
 import { AuditLog } from '../cluster/access/audit-log'
 import { DamageWatch } from '../cluster/members/damaged-replicas'
+import type { ClusterView } from '../cluster/topology/cluster-view'
 import { Joining } from '../cluster/topology/joining'
 import {
   type GivenPlace,
@@ -113,8 +114,14 @@ export interface NodeParts {
 export async function openNodeParts(
   given: NodeSettings,
   onFatal: (error: CassioError) => void,
+  view: () => ClusterView | undefined = () => undefined,
 ): Promise<NodeParts> {
-  const ports = withoutShortcuts(given.ports ?? nodePortsWithHttp(), given.shortcutsOff)
+  let ports = withoutShortcuts(given.ports ?? nodePortsWithHttp(), given.shortcutsOff)
+  if (given.addedLatencyMs > 0) {
+    const { withAddedLatency } = require('./added-latency') as typeof import('./added-latency')
+    const network = withAddedLatency(ports.network, ports.timers, given.addedLatencyMs, view)
+    ports = { ...ports, network }
+  }
   const space = whitespaceIn(given.secret ?? '')
   if (space !== undefined) {
     ports.logger.warn(`the secret ${space}, which is a part of it`, {

@@ -91,10 +91,11 @@ export class Node implements AcceptorOwner, MembershipOwner {
   static async start(settings: NodeSettings): Promise<Node> {
     let node: Node | undefined
     let early: CassioError | undefined
-    const parts = await openNodeParts(settings, (error) => {
+    const onFatal = (error: CassioError) => {
       if (node === undefined) early ??= error
       else node.onFatal(error)
-    })
+    }
+    const parts = await openNodeParts(settings, onFatal, () => node?.membership.view)
     try {
       node = new Node(parts)
       // A store that has failed in the meantime cannot serve any more.

@@ -53,3 +53,18 @@ it('test cluster: founded in two datacenters: has a scheme, latency and cuts', a
     rows: map.rows,
   })
 })
+
+it('addedLatencyMs: delays the messages between datacenters, and no others', async () => {
+  const node = { partitionBits: 10, addedLatencyMs: 200 }
+  const cluster = await startCluster({ simulated: true, datacenters: { a: 2, b: 1 }, node })
+  const client = await connectClient(cluster, { contactPoints: [cluster.contactPoints[0]!] })
+  const durationAt = async (consistency: 'QUORUM' | 'ALL') => {
+    const startMs = cluster.node(0).nowMs()
+    await cluster.run(client.set('key', 1, { consistency }))
+    return cluster.node(0).nowMs() - startMs
+  }
+  expect(await durationAt('ALL')).toBeGreaterThan(400)
+  expect(await durationAt('QUORUM')).toBeLessThan(200)
+  await cluster.run(client.disconnect())
+  await cluster.close()
+})

@@ -24,8 +24,10 @@ import { stateOf } from './bring-up'
 import { changeMembers } from './change-members'
 import { whileLocked } from './directory'
 import { NODES_MAX, type PlanFlags, planCluster } from './plan'
+import { replicasRequest } from './sites'
 
 export interface AddFlags extends PlanFlags {
+  readonly datacenter?: string
   readonly json?: boolean
   readonly startTimeoutMs: string
 }
@@ -36,7 +38,7 @@ export interface AddFlags extends PlanFlags {
  */
 export async function add(countText: string | undefined, given: AddFlags, io: Io): Promise<number> {
   const count = parseWholeNumber('N', countText ?? '1', 1, NODES_MAX)
-  const rf = given.rf === undefined ? undefined : parseWholeNumber('--rf', given.rf, 1, 255)
+  const replicas = replicasRequest(given.rf)
   const startTimeoutMs = parseWholeNumber('--start-timeout-ms', given.startTimeoutMs, 1, 86_400_000)
   // In the nodes' settings --rf applies to a cluster that is being founded. Here it changes a
   // running one.
@@ -48,14 +50,15 @@ export async function add(countText: string | undefined, given: AddFlags, io: Io
       return startNodes(flags, count, io, { startTimeoutMs, signal })
     })
     const addresses = started.map(addressOf)
-    const requested = { add: addresses, ...(rf === undefined ? {} : { replicationFactor: rf }) }
+    const requested = { add: addresses, ...replicas }
     const epoch = await changeMembers(plan, () => requested, io, signal)
     say(
       io,
       `${addresses.join(', ')} ${started.length === 1 ? 'has its' : 'have their'} share of the data`,
     )
-    const advice = adviseOnReplicas(rf ?? plan.replicationFactor, plan.ports.length)
-    if (advice !== undefined) say(io, advice)
+    const factor = replicas.replicationFactor ?? plan.replicationFactor
+    const advice = adviseOnReplicas(factor, plan.ports.length)
+    if (advice !== undefined && plan.sites === undefined) say(io, advice)
     if (flags.json) {
       const answer = {
         directory: flags.data,
@@ -89,14 +92,16 @@ export async function runningPlan(
 }
 
 async function startNodes(
-  flags: PlanFlags,
+  flags: PlanFlags & Pick<AddFlags, 'datacenter'>,
   count: number,
   io: Io,
   limits: { startTimeoutMs: number; signal: AbortSignal },
 ): Promise<{ plan: ClusterPlan; started: readonly number[] }> {
   const { plan, state } = await runningPlan(flags)
   const added = await freePortsAfter(plan, count)
-  const grown = { ...plan, ports: [...plan.ports, ...added] }
+  const datacenter = flags.datacenter ?? plan.sites?.get(plan.ports[0]!)
+  const sites = datacenter && new Map(added.map((port) => [port, datacenter]))
+  const grown = { ...plan, ...(sites && { sites }), ports: [...plan.ports, ...added] }
   try {
     const { processes, failures } = await launch(grown, added, {
       ...limits,
@@ -108,7 +113,7 @@ async function startNodes(
     for (const failure of failures) say(io, failure)
     await Promise.all(processes.map((each) => each.release()))
     const started = processes.map(({ port }) => port)
-    const present = { ...plan, ports: [...plan.ports, ...started] }
+    const present = { ...grown, ports: [...plan.ports, ...started] }
     writeState(flags.data, stateOf(present, state, processes))
     return { plan: present, started }
   } catch (error) {

@@ -146,10 +146,12 @@ function requireSameCluster(plan: ClusterPlan, earlier: ClusterState, running: n
     plan.known !== undefined ||
     (ports.join() === plan.ports.join() && earlier.replicationFactor === plan.replicationFactor)
   const lacksTls = plan.tls === true && earlier.tls !== true
-  if (isSame && !lacksTls) return
+  const latencyMs = earlier.latencyMs ?? 0
+  if (isSame && !lacksTls && latencyMs === (plan.latencyMs ?? 0)) return
+  const latency = latencyMs + (plan.latencyMs ?? 0) > 0 ? `, --latency ${latencyMs}ms` : ''
   throw configError(
     `${running} of ${ports.length} nodes run in ${plan.directory} with other settings (ports ` +
-      `${ports.join(', ')}, RF ${earlier.replicationFactor}${lacksTls ? ', no --tls' : ''})`,
+      `${ports.join(', ')}, RF ${earlier.replicationFactor}${lacksTls ? ', no --tls' : ''}${latency})`,
     `stop them with: cassio cluster stop --data ${shellWord(plan.directory)}`,
   )
 }
@@ -167,6 +169,7 @@ export function stateOf(
     ...(plan.tls
       ? { tls: true, hasOwnSecret: plan.secretFile === secretPath(plan.directory) }
       : {}),
+    ...(plan.latencyMs ? { latencyMs: plan.latencyMs } : {}),
     nodes: plan.ports.map((port) => {
       const identity = started.find((each) => each.port === port)?.identity
       const before = earlier?.nodes.find((node) => node.port === port)?.process

@@ -7,6 +7,7 @@ import type { ClusterState } from '../../local-cluster/state-file'
 import { shellWord } from '../../output/shell-word'
 import { parseWholeNumber } from '../flags'
 import { configError } from '../secret'
+import { foundingReplicas, parseLatency, parseSites } from './sites'
 
 const NODES_DEFAULT = 3
 const BASE_PORT_DEFAULT = 9000
@@ -17,6 +18,8 @@ export interface PlanFlags {
   readonly nodes?: string
   readonly basePort?: string
   readonly rf?: string
+  readonly datacenters?: string
+  readonly latency?: string
   readonly secretFile?: string
   readonly tls?: boolean
   /** These two come from the settings file. */
@@ -56,6 +59,35 @@ export function planCluster(
   earlier: ClusterState | undefined,
   foundings: readonly Founding[] = [],
 ): ClusterPlan {
+  const { datacenters, latency, rf, ...common } = flags
+  const names = datacenters === undefined ? undefined : parseSites(datacenters)
+  if (names !== undefined && (flags.nodes ?? `${names.length}`) !== `${names.length}`) {
+    throw configError(`--datacenters has ${names.length} nodes, but --nodes is ${flags.nodes}`)
+  }
+  const sized = names === undefined ? flags : { ...common, nodes: `${names.length}` }
+  const plan = planNodes(sized, earlier, foundings)
+  const latencyMs = latency === undefined ? earlier?.latencyMs : parseLatency(latency)
+  const delayed = latencyMs ? { ...plan, latencyMs } : plan
+  if (names === undefined) return delayed
+  const sites = new Map(plan.ports.map((port, at) => [port, names[at]!]))
+  if (plan.known === undefined) return { ...delayed, sites, replicas: foundingReplicas(names, rf) }
+  if (plan.ports.every((port) => plan.sites?.get(port) === sites.get(port))) return delayed
+  throw new CassioError(
+    'CASSIO_FOUNDING_MISMATCH',
+    `the cluster in ${flags.data} has other datacenters, and starting it cannot change that`,
+    {
+      advice:
+        'leave --datacenters out; while the cluster runs, add one with: cassio cluster add 3 ' +
+        '--datacenter NAME --rf NAME=3; or choose another --data for a new cluster',
+    },
+  )
+}
+
+function planNodes(
+  flags: PlanFlags,
+  earlier: ClusterState | undefined,
+  foundings: readonly Founding[],
+): ClusterPlan {
   const formed = foundings.filter(({ hasFormed }) => hasFormed)
   const listed = earlier?.nodes.map((node) => node.port)
   const ports = planPorts(flags, foundingOf(foundings, listed)?.ports ?? listed)
@@ -92,6 +124,7 @@ export function planCluster(
     secretFile: secretFile === undefined ? undefined : resolve(secretFile),
     ...(flags.tls || earlier?.tls ? { tls: true } : {}),
     ...(founding === undefined ? {} : { known: founding.known }),
+    ...(founding?.sites === undefined ? {} : { sites: founding.sites }),
     nodeFlags: NODE_FLAGS.flatMap(([name, flag]) => {
       const value = flags[name]
       return value === undefined ? [] : [flag, value]

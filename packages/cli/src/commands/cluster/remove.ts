@@ -9,12 +9,12 @@ import { isNodeRunning } from '../../local-cluster/stop-processes'
 import { ExitCode } from '../../process/exit-codes'
 import { type Io, say } from '../../process/io'
 import { StopRequest } from '../../process/signals'
-import { parseWholeNumber } from '../flags'
 import { configError } from '../secret'
 import { runningPlan } from './add'
 import { changeMembers } from './change-members'
 import { whileLocked } from './directory'
 import type { PlanFlags } from './plan'
+import { replicasRequest } from './sites'
 
 export interface RemoveFlags extends PlanFlags {
   readonly json?: boolean
@@ -29,8 +29,7 @@ export async function remove(
   { rf: rfText, ...flags }: RemoveFlags,
   io: Io,
 ): Promise<number> {
-  const replicationFactor =
-    rfText === undefined ? undefined : parseWholeNumber('--rf', rfText, 1, 255)
+  const replicas = replicasRequest(rfText)
   const { plan, state } = await runningPlan(flags)
   const ports = [...new Set(names.map((name) => portNamed(name, plan)))]
   const isRunning = (port: number) =>
@@ -46,7 +45,7 @@ export async function remove(
       return {
         ...(live.length === 0 ? {} : { drain: live.map(addressOf) }),
         ...(ended.length === 0 ? {} : { remove: ended.map(({ id }) => id) }),
-        ...(replicationFactor === undefined ? {} : { replicationFactor }),
+        ...replicas,
       }
     }
     const staying = { ...plan, ports: plan.ports.filter((port) => !ports.includes(port)) }

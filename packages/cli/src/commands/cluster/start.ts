@@ -61,6 +61,11 @@ function announce(cluster: RunningCluster, flags: StartFlags, io: Io): void {
   const how = launched === undefined ? 'is already running' : 'is ready'
   const part = absentPorts.length === 0 ? '' : `, with ${serving.length} of them running`
   say(io, `the cluster of ${count} in ${flags.data} ${how}${part}: ${serving.join(', ')}`)
+  for (const name of new Set(plan.sites?.values())) {
+    const own = plan.ports.filter((port) => plan.sites!.get(port) === name)
+    say(io, `datacenter ${name}: ${own.map(addressOf).join(', ')}`)
+  }
+  if (plan.latencyMs) say(io, `messages between datacenters take ${plan.latencyMs}ms each way`)
   const [first] = serving
   if (first !== undefined) {
     say(io, `its console, for a browser: ${plan.tls ? 'https' : 'http'}://${first}/`)
@@ -71,7 +76,8 @@ function announce(cluster: RunningCluster, flags: StartFlags, io: Io): void {
   if (!flags.json) return
   const started = launched?.processes.length ?? 0
   const absent = absentPorts.map(addressOf)
-  const answer = { directory: flags.data, addresses, started, absent }
+  const datacenters = plan.sites && plan.ports.map((port) => plan.sites!.get(port))
+  const answer = { directory: flags.data, addresses, datacenters, started, absent }
   const files = plan.tls ? { secretFile: plan.secretFile, caFile: caPath(flags.data) } : {}
   io.output.write(`${JSON.stringify({ ...answer, ...files, ...launched?.formed })}\n`)
 }

@@ -79,6 +79,8 @@ export interface NodeOptions {
    * once the cluster exists.
    */
   readonly replicas?: string | undefined
+  /** For trials on one machine: delays messages to and from other datacenters. Default 0. */
+  readonly addedLatencyMs?: number | undefined
   /** The datacenters that form the home, as in 'east,west'. Default: the first in `replicas`. */
   readonly home?: string | undefined
   /** The key space is divided into 2 to this power of partitions. 10 to 20; default 12. */
@@ -748,6 +750,12 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     1,
     600_000,
     'Longest pause before a peer is dialled again, in milliseconds.',
+  ),
+  addedLatencyMs: integer(
+    0,
+    0,
+    1_000,
+    'For trials: delays messages to and from other datacenters.',
   ),
   shortcutsOff: {
     type: 'texts',

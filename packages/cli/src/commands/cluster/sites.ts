@@ -1,0 +1,54 @@
+import {
+  type MembersRequest,
+  parseDuration,
+  parseFactorList,
+  parseFactors,
+} from '@cassiopeia/protocol'
+import { parseWholeNumber } from '../flags'
+import { configError } from '../secret'
+
+/** Reads the flags with which a local cluster has several datacenters. Pure. */
+
+const FACTOR_DEFAULT = 3
+const LATENCY_MS_MAX = 1_000
+
+/** The datacenter of each node, in the order of their ports, from `east=3,west=3`. */
+export function parseSites(text: string): string[] {
+  const sizes = explained('--datacenters', () => parseFactorList(text))
+  if (sizes.some(([, count]) => count === 0)) {
+    throw configError('--datacenters: each datacenter needs a node')
+  }
+  return sizes.flatMap(([name, count]) => Array<string>(count).fill(name))
+}
+
+/** The nodes' option `replicas`. `rf` is a number for all datacenters, or a list. */
+export function foundingReplicas(sites: readonly string[], rf: string | undefined): string {
+  if (rf?.includes('=')) return rf
+  const factor = rf === undefined ? undefined : parseWholeNumber('--rf', rf, 1, 255)
+  const factorIn = (name: string) =>
+    factor ?? Math.min(FACTOR_DEFAULT, sites.filter((each) => each === name).length)
+  return [...new Set(sites)].map((name) => `${name}=${factorIn(name)}`).join()
+}
+
+/** Reads `--rf 3` or `--rf west=3` of a running cluster. */
+export function replicasRequest(
+  rf: string | undefined,
+): Pick<MembersRequest, 'replicationFactor' | 'factors'> {
+  if (rf === undefined) return {}
+  if (rf.includes('=')) return { factors: explained('--rf', () => parseFactors(rf)) }
+  return { replicationFactor: parseWholeNumber('--rf', rf, 1, 255) }
+}
+
+export function parseLatency(text: string): number {
+  const ms = text === '0' ? 0 : explained('--latency', () => parseDuration(text, 0))
+  if (ms > LATENCY_MS_MAX) throw configError('--latency is at most 1s')
+  return ms
+}
+
+function explained<Result>(flag: string, parse: () => Result): Result {
+  try {
+    return parse()
+  } catch (error) {
+    throw configError(`${flag}: ${(error as Error).message}`)
+  }
+}
