@@ -191,6 +191,7 @@ export type {
   RepairBegun,
   RepairCells,
   RepairCommit,
+  RepairCopy,
   RepairDigested,
   RepairDigests,
   RepairFetch,
@@ -206,7 +207,10 @@ export type {
   RepairPromise,
   RepairPromised,
   RepairPromises,
+  RepairRelay,
   RepairRestore,
+  RepairSend,
+  RepairSent,
   RepairSummed,
   RepairSums,
 } from './calls/repair-calls'

@@ -18,10 +18,13 @@
  * | repair-sums     | `RepairSums`         | `RepairSummed`       |
  * | repair-page     | `RepairPage`         | `RepairPaged`        |
  * | repair-restore  | `RepairRestore`      | `RepairApplied`      |
+ * | repair-send     | `RepairSend`         | `RepairSent`         |
+ * | repair-relay    | `RepairRelay`        | null                 |
+ * | repair-copy     | `RepairCopy`         | `PackedPage`         |
  *
  * Only nodes whose WELCOME has `movesPromises` know the two calls about promises, and only those
- * with `sumsUp` know `repair-sums`. A node knows the last two if it supports
- * `FeatureLevel.partialRepair`.
+ * with `sumsUp` know `repair-sums`. A node knows `repair-page` and `repair-restore` if it supports
+ * `FeatureLevel.partialRepair`, and the last three if it supports `FeatureLevel.datacenters`.
  */
 export type RepairMethod =
   | 'repair-begin'
@@ -38,6 +41,9 @@ export type RepairMethod =
   | 'repair-sums'
   | 'repair-page'
   | 'repair-restore'
+  | 'repair-send'
+  | 'repair-relay'
+  | 'repair-copy'
 
 interface RepairCall {
   /**
@@ -174,6 +180,37 @@ export interface RepairApply extends RepairCall {
 export interface RepairRestore extends RepairApply {
   /** The proof that the comparison knows. A node with a later one refuses. */
   readonly provenMs: number
+}
+
+/** Asks a replica to give its cells of some keys to other replicas. */
+export interface RepairSend extends RepairFetch {
+  /** Seats, in any datacenters. */
+  readonly to: readonly number[]
+}
+
+export interface RepairSent {
+  /** How many of the keys were dealt with. */
+  readonly looked: number
+  /** How many cells were given, and their size. A cell counts once for each replica. */
+  readonly cells: number
+  readonly bytes: number
+}
+
+/** Gives cells to replicas in the receiver's datacenter. It answers when all of them have them. */
+export interface RepairRelay extends RepairApply {
+  /** Seats. */
+  readonly to: readonly number[]
+  /** Whether the cells come from another datacenter. */
+  readonly isRemote: boolean
+}
+
+/** Like the call `page`, from a joining node in another datacenter. It gets only decided cells. */
+export interface RepairCopy extends RepairCall {
+  readonly partitions: readonly number[]
+  readonly afterKey?: Buffer | undefined
+  /** The most cells in the page, and their size unless a single one is larger. */
+  readonly limit: number
+  readonly bytesMax: number
 }
 
 export interface RepairApplied {

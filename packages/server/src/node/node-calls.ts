@@ -306,7 +306,7 @@ export class NodeCalls {
     const view = await this.viewFor(params)
     const answer =
       answerPage(store, method, params, this.parts.pageBytes) ??
-      repair.serve(view, method, params) ??
+      repair.serve(view, method, params, from) ??
       serial.serve(view, method, params)
     if (answer !== undefined) return answer
     if (method === 'move-fences') return answerCutoffs(repair.state.cutoffs, view, params)

@@ -160,6 +160,13 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
     counters,
     calls,
     ports,
+    remoteRate: parts.remoteRate,
+    decidedCell: (key, deadlineMs) => {
+      const lookUp = async () => (await parts.serial.lookUpCell(key, deadlineMs))?.cell
+      const finish = () =>
+        parts.serial.run(key, () => ({ result: null }), deadlineMs, { mayRepeat: true })
+      return lookUp().then((cell) => cell ?? finish().then(lookUp))
+    },
     operations: () => coordinator.size,
   })
   const mover = openMover(repair, settings.moveBytesPerSecondMax)

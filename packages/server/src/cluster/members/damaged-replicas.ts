@@ -1,6 +1,15 @@
-import type { ClusterMap, MapChange, MoveReport, ReplicaRow } from '@cassiopeia/protocol'
+import {
+  type ClusterMap,
+  homeFactor,
+  type MapChange,
+  type MoveReport,
+  type ReplicaRow,
+  type RowMove,
+} from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
+import { sitesOf } from '../topology/cluster-view'
 import { GoalRows } from '../topology/goal-rows'
+import { type SiteOf, withFactor } from './row-moves'
 
 /** At most this many partitions at a time lack a replica because of damage. */
 const ROWS_MAX = 64
@@ -14,7 +23,8 @@ const ROWS_MAX = 64
  * 2. The placement still lists the node, so the `Rebalancer` soon moves the partition back.
  *    The node empties its replica, and fills it from the others, as every newcomer does.
  *
- * A rebuild begins only if the partition has all its other replicas, and all of them answer.
+ * A rebuild begins only if the partition has all its other replicas, and all of them answer. With a
+ * scheme this concerns the replica's own group: the home, or its datacenter.
  */
 export class DamagedReplicas {
   /**
@@ -32,6 +42,7 @@ export class DamagedReplicas {
   next(map: ClusterMap, isLive: (seat: number) => boolean): MapChange | undefined {
     if (this.reports.size === 0 || map.rows.size >= ROWS_MAX) return undefined
     const placed = new GoalRows(map, map.seats)
+    const siteOf = sitesOf(map).of
     const rows: [number, ReplicaRow][] = []
     for (const [partition, { seat, version }] of this.reports) {
       if (rows.length >= ROWS_MAX) break
@@ -40,16 +51,33 @@ export class DamagedReplicas {
       // A row that lacks a replica must not lose another one, which may have the only copy of some
       // write.
       if (map.versions[partition] !== version || map.rows.has(partition)) continue
-      const { holders, factor } = placed.rowOf(partition)
-      const others = holders.filter((each) => each !== seat)
-      const isValid = others.length > 0 && others.length < holders.length && others.every(isLive)
-      if (isValid) {
-        const move = { stage: 'joining', joiner: -1, leaver: seat, factor: others.length } as const
-        rows.push([partition, { holders, factor, move }])
-      }
+      const row = placed.rowOf(partition)
+      const move = withoutReplica(row, seat, siteOf, isLive)
+      if (move !== undefined) rows.push([partition, { ...row, move }])
     }
     return rows.length === 0 ? undefined : { epoch: map.epoch, rows }
   }
+}
+
+/** The move that takes a damaged replica out; undefined if its group cannot do without it now. */
+function withoutReplica(
+  { holders, scheme }: ReplicaRow,
+  leaver: number,
+  siteOf: SiteOf,
+  isLive: (seat: number) => boolean,
+): RowMove | undefined {
+  const shareOf = (seat: number) => scheme?.find(({ datacenter }) => datacenter === siteOf(seat))
+  const own = shareOf(leaver)
+  const others = holders.filter((seat) => seat !== leaver)
+  const group = others.filter((seat) =>
+    own?.isHome ? shareOf(seat)!.isHome : shareOf(seat) === own,
+  )
+  if (group.length === 0 || others.length === holders.length || !group.every(isLive)) return
+  const move = { stage: 'joining', joiner: -1, leaver, factor: others.length } as const
+  if (scheme === undefined) return move
+  const staying = others.filter((seat) => shareOf(seat) === own).length
+  const next = withFactor(scheme, own!.datacenter, staying)
+  return { ...move, factor: homeFactor(next), scheme: next }
 }
 
 /** Partitions that are still damaged after this time are reported again. */

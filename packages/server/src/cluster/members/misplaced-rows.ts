@@ -1,18 +1,31 @@
-import { type ClusterMap, invariant } from '@cassiopeia/protocol'
+import { type ClusterMap, invariant, type ReplicaRow } from '@cassiopeia/protocol'
+import { sitesOf } from '../topology/cluster-view'
 import { GoalRows, isSameGoal } from '../topology/goal-rows'
 import { differenceOf, isLost, type RowDifference } from './row-moves'
+import type { SchemeSteps, SeatFacts } from './scheme-steps'
+
+/** A row that does not match the placement. */
+export interface MisplacedRow extends RowDifference {
+  readonly goal: ReplicaRow
+  /** Set if the row has a scheme. */
+  readonly steps?: SchemeSteps
+  /** Set if too many holders were removed for a move. */
+  readonly isLost?: boolean
+  /** Set if the row can change without a move. */
+  readonly corrected?: ReplicaRow | undefined
+}
 
 /** The rows of a cluster map that do not match its placement, updated from one map to the next. */
 export class MisplacedRows {
   /** By partition: rows with a move under way. */
-  readonly moving = new Map<number, RowDifference>()
+  readonly moving = new Map<number, MisplacedRow>()
   /** Rows that need a move and have none yet. */
-  readonly waiting = new Map<number, RowDifference>()
+  readonly waiting = new Map<number, MisplacedRow>()
   /**
    * Rows that can be corrected without a move: they match the placement already, or have lost too
    * many holders for a move. Some are moving.
    */
-  readonly mending = new Map<number, RowDifference>()
+  readonly mending = new Map<number, MisplacedRow>()
   /** Rises whenever all differences are computed anew. */
   goalsSeen = 0
   /** By seat: the number of these rows that the node holds or joins. */
@@ -20,7 +33,7 @@ export class MisplacedRows {
   private map: ClusterMap | undefined
   private goal: GoalRows | undefined
   private changed: number[] = []
-  private isMember: readonly boolean[] = []
+  private seats: SeatFacts = { siteOf: () => '', isMember: () => false }
 
   follow(map: ClusterMap): void {
     const { map: last } = this
@@ -58,7 +71,9 @@ export class MisplacedRows {
     this.mending.clear()
     this.uses = map.seats.map(() => 0)
     const members = new Set(map.members.map(({ id }) => id))
-    this.isMember = map.seats.map((id) => members.has(id))
+    const isMember = map.seats.map((id) => members.has(id))
+    const sites = sitesOf(map)
+    this.seats = { siteOf: (seat) => sites.of(seat)!, isMember: (seat) => isMember[seat]! }
     for (const partition of map.rows.keys()) this.renew(map, this.goal, partition)
   }
 
@@ -69,16 +84,32 @@ export class MisplacedRows {
     for (const rows of [moving, waiting, mending]) rows.delete(partition)
     const row = map.rows.get(partition)
     if (row === undefined) return
-    const difference = differenceOf(row, goal.rowOf(partition).holders)
+    const difference = this.compare(row, goal.rowOf(partition))
     this.count(difference, 1)
     const isResting = row.move === undefined
-    const hasArrived =
-      isResting && difference.missing.length === 0 && difference.surplus.length === 0
-    const isMending = hasArrived || isLost(row, (seat) => !this.isMember[seat])
+    const isMending = difference.isLost === true || difference.corrected !== undefined
     if (isMending) mending.set(partition, difference)
     if (!isResting) moving.set(partition, difference)
     else if (!isMending) waiting.set(partition, difference)
     this.changed.push(partition)
+  }
+
+  private compare(row: ReplicaRow, goal: ReplicaRow): MisplacedRow {
+    const { seats } = this
+    const difference = { ...differenceOf(row, goal.holders), goal }
+    if (row.scheme !== undefined) {
+      const steps = new (loadSchemeSteps().SchemeSteps)({ ...row, scheme: row.scheme }, goal, seats)
+      return { ...difference, steps, isLost: steps.hasNoHeir, corrected: steps.corrected() }
+    }
+    if (isLost(row, (seat) => !seats.isMember(seat))) return { ...difference, isLost: true }
+    if (goal.scheme !== undefined) {
+      return { ...difference, corrected: loadSchemeSteps().withScheme(row, seats.siteOf) }
+    }
+    const { missing, surplus } = difference
+    if (row.move !== undefined || missing.length + surplus.length > 0) return difference
+    // The holders are right, and only the factor changes: there are fewer nodes than either factor
+    // asks for.
+    return { ...difference, corrected: { holders: row.holders, factor: goal.factor } }
   }
 
   private count({ row: { holders, move } }: RowDifference, by: number): void {
@@ -99,4 +130,9 @@ function isFollowable(last: ClusterMap, map: ClusterMap): boolean {
     last.removed.length === map.removed.length &&
     isSameGoal(last, map)
   )
+}
+
+/** Loads the code for datacenters, which most clusters never need. */
+export function loadSchemeSteps(): typeof import('./scheme-steps') {
+  return require('./scheme-steps')
 }

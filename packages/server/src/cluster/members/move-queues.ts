@@ -1,5 +1,5 @@
 import { invariant, type RowMove } from '@cassiopeia/protocol'
-import type { MisplacedRows } from './misplaced-rows'
+import type { MisplacedRow, MisplacedRows } from './misplaced-rows'
 import type { NodeLiveness } from './node-liveness'
 import { RackSpread } from './rack-spread'
 import { moveOf, type RowDifference } from './row-moves'
@@ -20,8 +20,6 @@ export interface PickLimits {
   readonly rows: number
   /** The limit for rows that have all the live replicas they need. */
   readonly wholeRows: number
-  /** The replication factor of the placement. */
-  readonly factor: number
 }
 
 /**
@@ -61,10 +59,12 @@ export class MoveQueues {
           continue
         }
         const difference = waiting.get(partition)!
-        const exchange = nextMove(difference, [joiner], nodes, loads.incoming)
-        invariant(exchange !== undefined, 'a queued row can move to the node that it is queued for')
-        const move = moveOf(difference, { ...exchange, factor: limits.factor })
-        if (nodes.stalledMs({ ...difference.row, move }) > 0) {
+        const move = nextMove(difference, [joiner], nodes, loads.incoming)
+        invariant(
+          move !== undefined || difference.steps !== undefined,
+          'a queued row can move to the node that it is queued for',
+        )
+        if (move === undefined || nodes.stalledMs({ ...difference.row, move }) > 0) {
           stalled += 1
           continue
         }
@@ -96,13 +96,13 @@ export class MoveQueues {
     this.joiners.delete(partition)
     const difference = waiting.get(partition)
     if (difference === undefined) return
-    const { row, missing, wanted } = difference
+    const { row, missing, wanted, steps } = difference
     const joiner = nextMove(difference, [-1, ...missing], nodes, this.planned)?.joiner
     if (joiner === undefined) return
     this.joiners.set(partition, joiner)
     if (joiner >= 0) this.planned[joiner]! += 1
-    let lost = wanted
-    for (const seat of row.holders) if (lost > 0 && nodes.isLive(seat)) lost -= 1
+    const isLive = (seat: number) => nodes.isLive(seat)
+    const lost = steps?.lacking(isLive) ?? Math.max(0, wanted - row.holders.filter(isLive).length)
     while (this.groups.length <= lost) this.groups.push(new Map())
     const group = this.groups[lost]!
     if (!group.has(joiner)) group.set(joiner, new Queue())
@@ -185,8 +185,34 @@ function leastOf(seats: Iterable<number>, loads: readonly number[]): number {
   return best
 }
 
+/**
+ * Chooses the next move of a row; undefined if it has to wait. A datacenter whose nodes are silent
+ * does not hold up the others. The parameters are those of `nextExchange`.
+ */
+function nextMove(
+  misplaced: MisplacedRow,
+  joiners: readonly number[],
+  nodes: NodeLiveness,
+  loads: readonly number[],
+): RowMove | undefined {
+  const { row, goal, steps } = misplaced
+  if (steps === undefined) {
+    const seats = nextExchange(misplaced, joiners, nodes, loads)
+    return seats && moveOf(misplaced, { ...seats, factor: goal.factor })
+  }
+  const canRun = (move: RowMove | undefined) => move && nodes.stalledMs({ ...row, move }) === 0
+  const schemeMove = joiners.includes(-1) ? steps.schemeMove() : undefined
+  if (canRun(schemeMove)) return schemeMove
+  for (const datacenter of steps.datacenters) {
+    const seats = nextExchange(steps.partIn(datacenter), joiners, nodes, loads)
+    const move = seats && steps.moveIn(datacenter, seats)
+    if (canRun(move)) return move
+  }
+  return undefined
+}
+
 /** The nodes of one move, by seat; -1 if no node joins, or none leaves. */
-export interface MoveSeats {
+interface MoveSeats {
   readonly joiner: number
   readonly leaver: number
 }
@@ -205,7 +231,7 @@ export interface MoveSeats {
  * @param loads By seat.
  * @returns undefined if the row has to wait.
  */
-export function nextMove(
+function nextExchange(
   difference: RowDifference,
   joiners: readonly number[],
   nodes: NodeLiveness,

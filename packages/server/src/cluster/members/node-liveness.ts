@@ -1,6 +1,8 @@
 import { type ClusterMap, type ReplicaRow, replicaBits } from '@cassiopeia/protocol'
+import { sitesOf } from '../topology/cluster-view'
+import { Handover } from './handover'
 import type { Racks } from './rack-spread'
-import { majoritiesOf, replicasOf } from './row-moves'
+import type { SiteOf } from './row-moves'
 
 export interface RebalancerFacts {
   /** Whether the node with this seat answers. */
@@ -27,8 +29,11 @@ export class NodeLiveness {
   /** By seat: whether the node is being drained. */
   readonly isDraining: readonly boolean[]
   readonly racks: Racks
+  readonly siteOf: SiteOf
 
-  constructor({ members, seats }: ClusterMap, facts: RebalancerFacts) {
+  constructor(map: ClusterMap, facts: RebalancerFacts) {
+    const { members, seats } = map
+    this.siteOf = sitesOf(map).of
     const phases = new Map(members.map(({ id, phase }) => [id, phase]))
     this.silences = seats.map((id, seat) => {
       if (!phases.has(id)) return Number.POSITIVE_INFINITY
@@ -52,17 +57,12 @@ export class NodeLiveness {
    */
   stalledMs(row: ReplicaRow): number {
     const { joiner } = row.move!
-    const replicas = replicasOf(row)
-    const { present, next } = majoritiesOf(row)
-    // In the second stage requests must also meet their level among the next holders, so enough of
-    // these must answer. If all of them that are still members answer, waiting would not help.
-    const members = next.replicas & replicaBits(replicas, (seat) => this.isMember(seat))
-    const isServed = (live: number) => next.isMet(live) || (members & ~live) === 0
-    return Math.max(
-      joiner < 0 ? 0 : this.silences[joiner]!,
-      this.silenceOf(replicas, (live) => present.isWitnessed(live)),
-      this.silenceOf(replicas, (live) => next.isWitnessed(live) && isServed(live)),
-    )
+    const handover = new Handover(row, this.siteOf, (seat) => this.isMember(seat))
+    const { replicas } = handover
+    const sources = replicaBits(replicas, (seat) => seat !== joiner)
+    const canContinue = (live: number) =>
+      (live & sources) !== 0 && handover.isEnough(live) && handover.isServed(live)
+    return Math.max(joiner < 0 ? 0 : this.silences[joiner]!, this.silenceOf(replicas, canContinue))
   }
 
   /** The milliseconds since enough replicas were last live; 0 if they are now. */

@@ -1,16 +1,19 @@
 import {
   type ClusterMap,
   type ClusterMember,
+  homeFactor,
   invariant,
+  isSameScheme,
   type MapChange,
   type MoveReport,
   type ReplicaRow,
 } from '@cassiopeia/protocol'
-import { MisplacedRows } from './misplaced-rows'
+import { changedGroups } from './handover'
+import { loadSchemeSteps, type MisplacedRow, MisplacedRows } from './misplaced-rows'
 import { MoveQueues } from './move-queues'
 import { NodeLiveness, type RebalancerFacts } from './node-liveness'
 import { RackSpread } from './rack-spread'
-import { isForDamage, leadsToGoal, nextHolders, type RowDifference, replicasOf } from './row-moves'
+import { afterMove, atRest, isForDamage, leadsToGoal, replicasOf, type SiteOf } from './row-moves'
 
 export interface RebalancerOptions {
   /** At most this many rows move at a time. */
@@ -53,6 +56,10 @@ const OPENED_MAX = 256
  *
  *   no move ──> copying ──> joining ──> no move, with the next holders
  *      └─ no node joins ───────^
+ *
+ * `SchemeSteps` finds the moves of rows with a scheme. There a move may change only the scheme;
+ * its first stage is then a proof. A node that joins a datacenter which does not count needs no
+ * joining stage.
  *
  * Invariants:
  *
@@ -107,10 +114,10 @@ export class Rebalancer {
     this.forgetReports(map)
     const nodes = new NodeLiveness(map, facts)
     const rows = this.advance(map, nodes)
-    rows.push(...this.mend(map, nodes))
-    rows.push(...this.open(map, nodes, rows))
+    rows.push(...this.mend(nodes))
+    rows.push(...this.open(nodes, rows))
     if (rows.length === 0) return this.finish(map, facts)
-    checkRows(rows)
+    checkRows(rows, nodes.siteOf)
     if (isReport && rows.length < this.misplaced.moving.size * REPORTED_MIN) return undefined
     return { epoch: map.epoch, rows }
   }
@@ -132,49 +139,40 @@ export class Rebalancer {
 
   /** The next stage of a row that moves; undefined if it stays in its present one. */
   private stepOf(
-    difference: RowDifference,
+    difference: MisplacedRow,
     nodes: NodeLiveness,
     isReported: boolean,
   ): ReplicaRow | undefined {
-    const { holders, factor, move } = difference.row
-    const { stage, joiner, leaver } = move!
-    const back = { holders, factor }
-    if (!leadsToGoal(difference)) return back
-    // The move may have begun under another placement.
-    const isApart = new RackSpread(difference, nodes.racks).allows(joiner, leaver)
-    if (!isApart && !isForDamage(difference)) return back
-    const stalledMs = nodes.stalledMs(difference.row)
+    const { row } = difference
+    const { stage, joiner } = row.move!
+    const back = atRest(row)
+    if (!isWanted(difference, nodes)) return back
+    const stalledMs = nodes.stalledMs(row)
     if (stalledMs === 0) {
       if (!isReported) return undefined
-      if (stage === 'joining') return { holders: nextHolders(difference.row), factor: move!.factor }
-      return { holders, factor, move: { ...move!, stage: 'joining' } }
+      const isDone = stage === 'joining' || changedGroups(row, nodes.siteOf).length === 0
+      return isDone ? afterMove(row) : { ...row, move: { ...row.move!, stage: 'joining' } }
     }
     // The move is kept for a while, because the copied data is still useful if the node comes back
     // soon. Then it is given up, so that another row can move.
     if (stalledMs >= 2 * this.silenceMaxMs) return back
     if (stage === 'copying' || stalledMs < this.silenceMaxMs) return undefined
-    return joiner < 0 ? back : { holders, factor, move: { ...move!, stage: 'copying' } }
+    return joiner < 0 ? back : { ...row, move: { ...row.move!, stage: 'copying' } }
   }
 
   /** Corrects rows that need no move, or have lost too many holders for one. */
-  private mend(map: ClusterMap, nodes: NodeLiveness): ChangedRow[] {
+  private mend(nodes: NodeLiveness): ChangedRow[] {
     const rows: ChangedRow[] = []
     for (const [partition, difference] of this.misplaced.mending) {
       if (rows.length >= this.rowsMovingMax) break
-      const { row, missing, surplus } = difference
-      const hasArrived = row.move === undefined && missing.length === 0 && surplus.length === 0
-      // The holders are right, and only the factor changes: there are fewer nodes than either
-      // factor asks for.
-      const next = hasArrived
-        ? { holders: row.holders, factor: map.replicationFactor }
-        : remainsOf(difference, nodes)
+      const next = difference.isLost ? remainsOf(difference, nodes) : difference.corrected
       if (next !== undefined) rows.push([partition, next])
     }
     return rows
   }
 
   /** Begins to move rows, many in one change, because every node receives each change. */
-  private open(map: ClusterMap, nodes: NodeLiveness, changed: readonly ChangedRow[]): ChangedRow[] {
+  private open(nodes: NodeLiveness, changed: readonly ChangedRow[]): ChangedRow[] {
     const { moving, waiting } = this.misplaced
     const settled = changed.filter(([partition, { move }]) => !move && moving.has(partition)).length
     const free = this.rowsMovingMax - moving.size + settled
@@ -184,12 +182,11 @@ export class Rebalancer {
     const moves = this.queues.pick(this.misplaced, nodes, {
       rows: Math.min(free, OPENED_MAX),
       wholeRows: free < 2 * quarter ? 0 : Math.min(free - quarter, OPENED_MAX),
-      factor: map.replicationFactor,
     })
-    return [...moves].map(([partition, move]) => {
-      const { holders, factor } = waiting.get(partition)!.row
-      return [partition, { holders, factor, move }]
-    })
+    return [...moves].map(([partition, move]) => [
+      partition,
+      { ...waiting.get(partition)!.row, move },
+    ])
   }
 
   /** The last steps, once no row can change: drained members leave, and `before` is deleted. */
@@ -209,7 +206,7 @@ export class Rebalancer {
 
   private isReported(map: ClusterMap, partition: number, row: ReplicaRow): boolean {
     const { joiner } = row.move!
-    const workers = joiner < 0 ? nextHolders(row) : [joiner]
+    const workers = joiner < 0 ? afterMove(row).holders : [joiner]
     const version = map.versions[partition]
     return workers.some((seat) => this.reports.get(seat)?.get(partition) === version)
   }
@@ -228,20 +225,42 @@ export class Rebalancer {
   }
 }
 
+/** Whether a row's move may continue. It may have begun under another placement. */
+function isWanted(misplaced: MisplacedRow, nodes: NodeLiveness): boolean {
+  const { row, steps } = misplaced
+  const { joiner, leaver } = row.move!
+  if (joiner < 0 && leaver < 0) return steps?.isSchemeMoveDue === true
+  const part = steps === undefined ? misplaced : steps.movingPart
+  if (part === undefined || !leadsToGoal(part)) return false
+  return isForDamage(part) || new RackSpread(part, nodes.racks).allows(joiner, leaver)
+}
+
 /** Asserts the invariants for the rows of a change. */
-function checkRows(rows: readonly ChangedRow[]): void {
+function checkRows(rows: readonly ChangedRow[], siteOf: SiteOf): void {
   invariant(new Map(rows).size === rows.length, 'a change has one row for a partition')
-  for (const [, { holders, factor, move }] of rows) {
-    invariant(holders.length > 0, 'a row has a holder')
-    invariant(new Set(holders).size === holders.length, 'no holder is counted twice')
-    invariant(factor >= holders.length, 'any two quorums of a row share a replica')
+  for (const [, row] of rows) {
+    checkHolders(row, siteOf)
+    const { holders, scheme, move } = row
     if (move === undefined) continue
     invariant(!holders.includes(move.joiner), 'a joiner is no holder yet')
     invariant(move.leaver < 0 || holders.includes(move.leaver), 'a leaver is a holder')
-    invariant(move.joiner >= 0 || move.leaver >= 0, 'a move changes the holders')
-    const next = nextHolders({ holders, factor, move })
-    invariant(next.length > 0 && move.factor >= next.length, 'the next holders have quorums too')
+    invariant(
+      move.joiner >= 0 || move.leaver >= 0 || !isSameScheme(scheme, move.scheme),
+      'a move changes the holders or the scheme',
+    )
+    checkHolders(afterMove(row), siteOf)
   }
+}
+
+function checkHolders({ holders, factor, scheme }: ReplicaRow, siteOf: SiteOf): void {
+  invariant(holders.length > 0, 'a row has a holder')
+  invariant(new Set(holders).size === holders.length, 'no holder is counted twice')
+  const overlap =
+    scheme?.every(
+      (each) => each.factor >= holders.filter((seat) => siteOf(seat) === each.datacenter).length,
+    ) ?? factor >= holders.length
+  invariant(overlap, 'any two quorums of a group share a replica')
+  invariant(factor > 0 && (!scheme || factor === homeFactor(scheme)), 'a scheme has a home')
 }
 
 /**
@@ -251,12 +270,14 @@ function checkRows(rows: readonly ChangedRow[]): void {
  *
  * @returns undefined while no node can take the partition over.
  */
-function remainsOf({ row, missing }: RowDifference, nodes: NodeLiveness): ReplicaRow | undefined {
+function remainsOf({ row, missing }: MisplacedRow, nodes: NodeLiveness): ReplicaRow | undefined {
   const { holders, move } = row
   const known = move?.stage === 'joining' ? replicasOf(row) : holders
-  const left = known.filter((seat) => nodes.isMember(seat))
-  if (left.length > 0) return { holders: left, factor: left.length }
+  const members = known.filter((seat) => nodes.isMember(seat))
   const heirs = move === undefined ? missing : [move.joiner, ...missing]
-  const heir = heirs.find((seat) => nodes.isLive(seat))
-  return heir === undefined ? undefined : { holders: [heir], factor: 1 }
+  const left = members.length > 0 ? members : heirs.filter((seat) => nodes.isLive(seat)).slice(0, 1)
+  if (left.length === 0) return undefined
+  const remains = { holders: left, factor: left.length }
+  if (row.scheme === undefined) return remains
+  return loadSchemeSteps().withScheme(remains, (seat) => nodes.siteOf(seat)!)
 }

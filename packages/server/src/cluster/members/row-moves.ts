@@ -5,6 +5,8 @@ import {
   type RowQuorum,
   replicaBits,
   rowQuorum,
+  type Scheme,
+  type Sites,
 } from '@cassiopeia/protocol'
 
 /** The holders of a partition after its move. */
@@ -14,18 +16,26 @@ export function nextHolders({ holders, move }: ReplicaRow): readonly number[] {
   return move.joiner < 0 ? staying : [...staying, move.joiner]
 }
 
-/**
- * The node that works on a row's move and reports when it is done: the joining node. If none joins,
- * it is the first of the next holders that answers. If two nodes disagree on which one that is,
- * both do the work, which is harmless.
- *
- * @returns -1 when nothing moves, or no such node answers.
- */
-export function workerOf(row: ReplicaRow, isLive: (seat: number) => boolean): number {
-  if (row.move === undefined) return -1
-  if (row.move.joiner >= 0) return row.move.joiner
-  return nextHolders(row).find(isLive) ?? -1
+/** The row without its move. */
+export function atRest({ holders, factor, scheme }: ReplicaRow): ReplicaRow {
+  return { holders, factor, ...(scheme && { scheme }) }
 }
+
+/** The row after its move. */
+export function afterMove(row: ReplicaRow): ReplicaRow {
+  const { factor, scheme } = row.move!
+  return atRest({ holders: nextHolders(row), factor, scheme })
+}
+
+/** Sets the factor of a datacenter, if it counts. With the factor 0 it no longer does. */
+export function withFactor(scheme: Scheme, datacenter: string, factor: number): Scheme {
+  return scheme
+    .map((each) => (each.datacenter === datacenter ? { ...each, factor } : each))
+    .filter((each) => each.factor > 0)
+}
+
+/** The datacenter of a seat. Only rows with a scheme need it. */
+export type SiteOf = Sites['of']
 
 /** A row as the cluster map has it, or a node's view of it. */
 export type MovingRow = Omit<ReplicaRow, 'move'> & { readonly move?: RowMove | undefined }
@@ -35,18 +45,26 @@ export function replicasOf({ holders, move }: MovingRow): readonly number[] {
   return move === undefined || move.joiner < 0 ? holders : [...holders, move.joiner]
 }
 
-/** The majorities of the holders and of the next holders, as bits in the order of `replicasOf`. */
-export function majoritiesOf(row: MovingRow): RowQuorum {
-  return rowQuorum(row, replicasOf(row), ConsistencyLevel.QUORUM)
+/**
+ * The majorities of the holders and of the next holders, as bits in the order of `replicasOf`. With
+ * a scheme they are those of the home.
+ */
+export function majoritiesOf(row: MovingRow, siteOf?: SiteOf): RowQuorum {
+  const sites = siteOf && { own: undefined, of: siteOf }
+  return rowQuorum(row, replicasOf(row), ConsistencyLevel.QUORUM, sites)
 }
 
 /**
  * Whether acknowledged writes may be lost, because too many holders are gone for good. A move
  * cannot wait for them.
  */
-export function isLost(row: ReplicaRow, isGone: (seat: number) => boolean): boolean {
+export function isLost(
+  row: ReplicaRow,
+  isGone: (seat: number) => boolean,
+  siteOf?: SiteOf,
+): boolean {
   const left = replicaBits(replicasOf(row), (seat) => !isGone(seat))
-  return !majoritiesOf(row).present.isWitnessed(left)
+  return !majoritiesOf(row, siteOf).present.isWitnessed(left)
 }
 
 /** A partition's row, compared with the holders that the placement gives it. */

@@ -335,7 +335,8 @@ export class ClusterView {
 /** The datacenters of all seats, as the node with the seat `own` sees them. */
 export function sitesOf(map: ClusterMap, own = -1): Sites {
   const byId = new Map([...map.removed, ...map.members].map((each) => [each.id, each.datacenter]))
-  const names = map.seats.map((id) => byId.get(id))
+  // Nodes that were removed before their datacenter was recorded form one without a name.
+  const names = map.seats.map((id) => byId.get(id) ?? '')
   return { own: names[own], of: (seat) => names[seat] }
 }
 

@@ -28,7 +28,7 @@ import type { Participant } from './repair-calls'
 import type { RepairLimits } from './repair-limits'
 import { RepairSession } from './repair-session'
 import type { RepairState } from './repair-state'
-import type { Blocker, PartitionOutcome, SessionWatch } from './session-plan'
+import type { Blocker, PartitionOutcome, Relays, SessionWatch } from './session-plan'
 
 /**
  * Sessions get smaller when they take longer than `SESSION_MS_MAX`, and grow again when they take
@@ -98,6 +98,8 @@ export interface AntiEntropyParts {
   /** This node's own replicas. */
   readonly own: Participant
   readonly participant: (view: ClusterView, member: number) => Participant
+  /** Returns undefined in a cluster without datacenters. */
+  readonly relays: (view: ClusterView) => Relays | undefined
   /** The node's hybrid time. New stamps are never below it. */
   readonly hybridMs: () => number
   /** The number of client requests in flight. */
@@ -440,9 +442,11 @@ export class AntiEntropy {
       (complete && this.isFullTurn(partition, provenMs, limits.cutoffMs)) ||
       parts.buggify?.('repair.full') === true
     // The level may rise during the session, which ends as it began. Replicas serve both kinds.
+    const relays = parts.relays(view)
     const isPaged =
-      featureLevelOf(view.map) >= FeatureLevel.partialRepair &&
-      parts.buggify?.('repair.whole-digests') !== true
+      relays !== undefined ||
+      (featureLevelOf(view.map) >= FeatureLevel.partialRepair &&
+        parts.buggify?.('repair.whole-digests') !== true)
     const plan = {
       epoch: view.map.epoch,
       partitions: batch.map(({ partition }) => partition),
@@ -450,6 +454,7 @@ export class AntiEntropy {
       complete,
       ...limits,
       paged: isPaged ? { isFullDue } : undefined,
+      relays,
     }
     this.active = true
     parts.counters.repairSessions += 1
@@ -494,7 +499,7 @@ export class AntiEntropy {
   }
 
   /** See `DigestRequest`. */
-  private limits(): { cutoffMs: number; judgedMs: number | undefined } {
+  limits(): { cutoffMs: number; judgedMs: number | undefined } {
     const { clock, hybridMs, options } = this.parts
     const cutoffMs = Math.max(0, Math.floor(hybridMs() - options.repairLagMs))
     const expiredMs = Math.floor(clock.wallMs()) + EXPIRY_SLACK_MS

@@ -34,6 +34,16 @@ export class CellCopier {
     keys: readonly Buffer[],
   ): Promise<void> {
     invariant(!to.includes(from), 'no replica copies to itself')
+    const { plan, watch } = this.roster
+    if (plan.relays !== undefined) {
+      for (let at = 0; at < keys.length; ) {
+        const call = { epoch: plan.epoch, partition: work.partition, keys: keys.slice(at) }
+        const { looked, cells, bytes } = await blaming(from, plan.relays.send(from, to, call))
+        watch.onCopied(cells, bytes)
+        at += looked
+      }
+      return
+    }
     for (let at = 0; at < keys.length; ) {
       const { cells, looked } = await this.fetch(work, from, keys, at)
       at += looked

@@ -1,9 +1,9 @@
 import { forEachLimited } from '@cassiopeia/env'
 import type { RepairPage } from '@cassiopeia/protocol'
-import { entryKey } from '@cassiopeia/storage'
+import { compareVersions, entryKey } from '@cassiopeia/storage'
 import { CellCopier, CopyFailure } from './cell-copier'
 import { DigestReader, type Listing } from './digest-reader'
-import { judgeKey } from './proof-rule'
+import { judgeKey, type KeyVerdict } from './proof-rule'
 import type { Participant } from './repair-calls'
 import type { Comparison, Roster, Work } from './roster'
 
@@ -84,12 +84,20 @@ export class PagedComparison implements Comparison {
       }
       copy.keys.push(key)
     }
+    const { isMove, cutoffMs, relays } = roster.plan
+    const sites = relays && replicas.map((each) => relays.siteOf(each))
     for (const { key, versions } of byKey(entries)) {
-      const verdict = judgeKey(versions, work.provenMs, roster.plan.cutoffMs)
+      // A move needs the newest cell everywhere, also if all replicas have one above the cutoff.
+      const verdict = judgeKey(
+        versions,
+        work.provenMs,
+        isMove ? Number.POSITIVE_INFINITY : cutoffMs,
+      )
       if (verdict?.kind === 'overtaken') roster.watch.onOvertaken?.(1)
       else if (verdict?.kind === 'differs') this.onDiffered(work)
       else if (verdict?.kind === 'lost') add('lost', key, () => undefined)
-      for (const { from, to } of verdict?.copies ?? []) {
+      const routes = verdict?.copies ?? []
+      for (const { from, to } of sites ? fromNeighbours(routes, versions, sites) : routes) {
         add(`${from} ${to}`, key, () => ({
           from: replicas[from]!,
           to: to.map((i) => replicas[i]!),
@@ -114,12 +122,36 @@ export class PagedComparison implements Comparison {
       }
     }
     work.isCopied = true
+    if (roster.plan.isMove) roster.block(work, roster.own, 'a replica refuses a cell for now')
   }
 
   private onDiffered(work: Work): void {
     work.isCopied = true
     this.roster.noteDiffered(work)
   }
+}
+
+/** Changes the copies of a key so that a replica gets it from its own datacenter if possible. */
+function fromNeighbours(
+  copies: KeyVerdict['copies'],
+  versions: readonly (Buffer | undefined)[],
+  sites: readonly (string | undefined)[],
+): KeyVerdict['copies'] {
+  return copies.flatMap(({ from, to }) => {
+    const targets = new Map<number, number[]>()
+    for (const target of to) {
+      const near = versions.findIndex(
+        (version, i) =>
+          sites[i] === sites[target] &&
+          !to.includes(i) &&
+          version !== undefined &&
+          compareVersions(version, versions[from]!) === 0,
+      )
+      const source = near < 0 ? from : near
+      targets.set(source, [...(targets.get(source) ?? []), target])
+    }
+    return [...targets].map(([source, own]) => ({ from: source, to: own }))
+  })
 }
 
 /** Merges lists of entries, each in the order of its keys. */

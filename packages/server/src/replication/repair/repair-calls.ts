@@ -222,7 +222,7 @@ function isPromise(value: unknown): value is KeyPromise {
   )
 }
 
-function isFilled(value: unknown): value is Buffer {
+export function isFilled(value: unknown): value is Buffer {
   return isBytes(value) && value.length > 0
 }
 
@@ -237,7 +237,7 @@ function isNumbers(value: unknown, length?: number): boolean {
   )
 }
 
-function isListOf<Item>(
+export function isListOf<Item>(
   value: unknown,
   isItem: (each: unknown) => each is Item,
 ): value is readonly Item[] {
@@ -272,6 +272,8 @@ export interface RepairPeer {
 export interface Participant {
   readonly name: string
   readonly peer: RepairPeer
+  /** Absent for this node. */
+  readonly seat?: number
   /**
    * The node runs an earlier release. It does not know `judgedMs`, and judges expiry by the cutoff.
    */

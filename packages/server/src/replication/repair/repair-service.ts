@@ -1,21 +1,24 @@
 import { type Ports, sleep } from '@cassiopeia/env'
-import type { RepairProgress, RepairStatus, VerifiedState } from '@cassiopeia/protocol'
+import type { RepairPaged, RepairProgress, RepairStatus, VerifiedState } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import type { Counters } from '../../base/common/counters'
 import type { NodeSettings } from '../../base/common/options'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { RemoteRate } from '../../base/transport/remote-rate'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { NodeIdentity } from '../../cluster/topology/node-identity'
 import type { LocalReplica } from '../replica/local-replica'
 import { AntiEntropy } from './anti-entropy'
+import type { CellRelay } from './cell-relay'
 import { LocalRepairPeer } from './local-repair-peer'
 import { PartitionDigests } from './partition-digests'
 import { ProofNotifier } from './proof-notifier'
 import type { Participant } from './repair-calls'
 import { REPAIR } from './repair-calls'
 import { type RepairLimits, repairLimits } from './repair-limits'
+import { RepairSession } from './repair-session'
 import type { RepairState } from './repair-state'
 
 /**
@@ -27,6 +30,9 @@ const NOTIFY_MS_MAX = 60_000
 /** Simulations delay a digest by this, so that clients overwrite keys that others hashed. */
 const LATE_DIGEST_MS = 300
 
+/** The time for ending the open rounds of cells that are about to leave the home. */
+const DECIDE_MS = 3_000
+
 export interface RepairServiceParts {
   readonly settings: NodeSettings
   readonly identity: NodeIdentity
@@ -36,6 +42,9 @@ export interface RepairServiceParts {
   readonly stamper: Stamper
   readonly counters: Counters
   readonly calls: PeerCalls
+  readonly remoteRate: RemoteRate
+  /** See `SerialService.decidedCell`. */
+  readonly decidedCell: (key: Buffer, deadlineMs: number) => Promise<Buffer | undefined>
   readonly ports: Ports
   /** The number of client requests in flight. */
   readonly operations: () => number
@@ -43,6 +52,11 @@ export interface RepairServiceParts {
 
 /** Keeps replicas equal: leads comparisons, and takes part in those of other nodes. */
 export class RepairService {
+  /**
+   * Called with the cells that a comparison has copied here from another datacenter. Journals do
+   * not record them, so watches of this datacenter have a gap.
+   */
+  onRemoteCopy: (cells: readonly Buffer[]) => void = () => {}
   readonly state: RepairState
   readonly limits: RepairLimits
   /** This node's own replicas in the comparisons that it leads. */
@@ -51,6 +65,7 @@ export class RepairService {
   private view: ClusterView | undefined
   private readonly antiEntropy: AntiEntropy
   private readonly notifier: ProofNotifier
+  private loadedRelay: CellRelay | undefined
 
   constructor(readonly parts: RepairServiceParts) {
     const { settings, identity, store, local, state, stamper, counters, ports } = parts
@@ -93,6 +108,7 @@ export class RepairService {
       counters,
       own: this.ownSide,
       participant: (view, member) => this.participant(view, member),
+      relays: (view) => (view.hasDatacenters ? this.relay.relaysIn(view) : undefined),
       hybridMs: () => stamper.hybridMs,
       operations: parts.operations,
       served: () => {
@@ -116,11 +132,71 @@ export class RepairService {
     const peer = view.peers[member]
     return {
       name: view.addressOf(member),
+      seat: member,
       peer: REPAIR.remote(this.parts.calls, peer),
       // Releases that can move promises also know `judgedMs`.
       judgesByCutoff: peer?.movesPromises !== true,
       sumsUp: peer?.sumsUp === true,
     }
+  }
+
+  /** Copies cells between datacenters. Its code loads when it is first used. */
+  get relay(): CellRelay {
+    if (this.loadedRelay !== undefined) return this.loadedRelay
+    const { store, local, calls, remoteRate, decidedCell, ports } = this.parts
+    const { clock } = ports
+    const loaded = require('./cell-relay') as typeof import('./cell-relay')
+    this.loadedRelay = new loaded.CellRelay({
+      ...{ store, local, calls, clock },
+      own: this.ownSide.peer,
+      rate: remoteRate,
+      view: () => this.view!,
+      decider: () => {
+        const deadlineMs = clock.monotonicMs() + DECIDE_MS
+        return async (key) =>
+          clock.monotonicMs() < deadlineMs ? decidedCell(key, deadlineMs) : undefined
+      },
+      onRemoteCopy: (cells) => this.onRemoteCopy(cells),
+    })
+    return this.loadedRelay
+  }
+
+  /** The limits of a comparison that begins now: see `DigestRequest`. */
+  cutoffs(): ReturnType<AntiEntropy['limits']> {
+    return this.antiEntropy.limits()
+  }
+
+  /**
+   * Tries to prove partitions by a full comparison of all their holders, unless repair is off.
+   * @returns how many keys were compared.
+   */
+  async prove(view: ClusterView, partitions: readonly number[]): Promise<number> {
+    if (!this.parts.settings.antiEntropy) return 0
+    const participants = view.map.seats.map((_, seat) => this.participant(view, seat))
+    const others = partitions.map((partition) =>
+      view
+        .rowOf(partition)
+        .holders.filter((seat) => seat !== view.ownIndex)
+        .map((seat) => participants[seat]!),
+    )
+    const plan = {
+      ...{ epoch: view.map.epoch, partitions, others, complete: true },
+      ...this.cutoffs(),
+      paged: { isFullDue: () => true },
+      relays: this.relay.relaysIn(view),
+    }
+    let keys = 0
+    const watch = {
+      onDiffered: () => {},
+      onCopied: (_cells: number, bytes: number) => {
+        this.parts.counters.bytesMoved += bytes
+      },
+      onCompared: (more: number) => {
+        keys += more
+      },
+    }
+    await new RepairSession(this.ownSide, plan, watch, this.limits).run()
+    return keys
   }
 
   /** See `LocalRepairPeer`. */
@@ -129,7 +205,12 @@ export class RepairService {
   }
 
   /** Serves another replica's call; returns undefined if the method does not belong to repair. */
-  serve(view: ClusterView, method: string, params: unknown): Promise<unknown> | undefined {
+  serve(
+    view: ClusterView,
+    method: string,
+    params: unknown,
+    from: string,
+  ): Promise<unknown> | undefined {
     const { table, ownIndex } = view
     const holds = (partition: number) =>
       partition >= 0 &&
@@ -140,7 +221,12 @@ export class RepairService {
     const { buggify, timers } = this.parts.ports
     const isLate =
       method === 'repair-page' && buggify?.('repair.overwrite-between-digests') === true
-    return isLate ? sleep(timers, LATE_DIGEST_MS).then(serve) : serve()
+    const answer = isLate ? sleep(timers, LATE_DIGEST_MS).then(serve) : serve()
+    if (!view.hasDatacenters || !method.startsWith('repair-')) return answer
+    if (method === 'repair-page' && view.isRemote(view.seatOf(from))) {
+      return answer!.then((page) => this.relay.paced(page as RepairPaged))
+    }
+    return answer ?? this.relay.serve(view, method, params)
   }
 
   /** Serves a client's `repair`. */

@@ -36,7 +36,8 @@ const PASSES_MAX = 4
  *
  * While a partition moves (`isMove`), the session finds differences in another way
  * (`moved-differences.ts`), copies them once, and then hands over the promises to atomic operations
- * (`moved-promises.ts`).
+ * (`moved-promises.ts`). Between datacenters it finds them by step 2: sums would differ whenever a
+ * write is on its way, and all keys would have to be listed over the link.
  */
 export class RepairSession {
   private readonly roster: Roster
@@ -107,18 +108,42 @@ export class RepairSession {
    */
   private async move(all: readonly Work[]): Promise<void> {
     const { roster } = this
-    const { own, watch, sizes } = roster
-    const { epoch } = roster.plan
-    const promises = new MovedPromises(epoch, sizes)
+    const { epoch, paged, relays } = roster.plan
+    const promises = new MovedPromises(epoch, roster.sizes)
     let works = await this.onAll(all, (peer, mine) => promises.gather(peer, mine))
+    if (paged === undefined) await this.copyBySums(works)
+    else await this.copyByPages(await this.begin(works))
+    works = roster.unblocked(works)
+    await roster.askAll(works, (participant, mine) => {
+      const partitions = mine
+        .map(({ partition }) => partition)
+        .filter((partition) => relays?.isInHome(partition, participant) ?? true)
+      return promises.handOver(participant.peer, partitions)
+    })
+    for (const work of roster.unblocked(works)) roster.finish(work, 'compared')
+  }
+
+  private async copyBySums(works: readonly Work[]): Promise<void> {
+    const { roster } = this
+    const { own, watch, sizes, plan } = roster
     const onCompared = (keys: number) => watch.onCompared?.(keys)
-    const sums = new MovedDifferences<Work>(own, epoch, onCompared, sizes.summedPartitions)
+    const sums = new MovedDifferences<Work>(own, plan.epoch, onCompared, sizes.summedPartitions)
     const differing = await sums.among(works)
     watch.onDiffered(differing.size)
     await new PairedCopy(roster).copyAll(differing)
-    works = this.roster.unblocked(works)
-    works = await this.onAll(works, (peer, mine) => promises.handOver(peer, mine))
-    for (const work of works) roster.finish(work, 'compared')
+  }
+
+  /**
+   * One pass is enough. Each replica is looked at after the start, so it shows at least the cell
+   * that it had then. Either all hash the same cell of a key, or the key is listed, and the newest
+   * of the listed cells is copied.
+   */
+  private async copyByPages(works: readonly Work[]): Promise<void> {
+    for (const isFull of [false, true]) {
+      const comparison = new PagedComparison(this.roster, isFull ? 'full' : 'partial')
+      await comparison.compare(works.filter((work) => work.isFull === isFull))
+      await comparison.mend()
+    }
   }
 
   /** Sends a call to all replicas. @returns the partitions that are not blocked. */
@@ -137,8 +162,8 @@ export class RepairSession {
 
   /** @returns the partitions that are not blocked. */
   private async begin(works: readonly Work[]): Promise<Work[]> {
-    invariant(this.roster.plan.isMove !== true, 'no repair cutoff rises while a partition moves')
-    const { epoch, complete, cutoffMs, paged } = this.roster.plan
+    const { epoch, complete, cutoffMs, paged, isMove = false } = this.roster.plan
+    invariant(!(isMove && complete), 'no repair cutoff rises while a partition moves')
     await this.roster.askAll(works, async (participant, mine) => {
       const partitions = mine.map(({ partition }) => partition)
       const call = { epoch, partitions, cutoffMs: complete ? cutoffMs : 0 }
@@ -148,7 +173,7 @@ export class RepairSession {
       mine.forEach((work, i) => {
         work.provenMs = Math.max(work.provenMs, provenMs[i]!)
         // Without all replicas a full comparison proves nothing, and would be due again and again.
-        work.isFull ||= complete && fullDue?.includes(work.partition) === true
+        work.isFull ||= (complete || isMove) && fullDue?.includes(work.partition) === true
       })
     })
     for (const work of works) work.isFull ||= paged!.isFullDue(work.partition, work.provenMs)

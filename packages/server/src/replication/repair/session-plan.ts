@@ -1,3 +1,4 @@
+import type { RepairFetch, RepairSent } from '@cassiopeia/protocol'
 import type { Participant } from './repair-calls'
 
 export interface Blocker {
@@ -21,7 +22,8 @@ export interface SessionPlan {
    * A node is becoming a replica of these partitions. Everything that one participant has is copied
    * to all of them once, even if it is proven. Nothing becomes proven, and no repair cutoff rises.
    * `MovedDifferences` finds the partitions that differ, because digests leave out the newest
-   * cells, and would make every replica write its memory to tables.
+   * cells, and would make every replica write its memory to tables. With `paged`, pages of digests
+   * find them, which cost less between datacenters.
    */
   readonly isMove?: boolean
   /**
@@ -29,6 +31,16 @@ export interface SessionPlan {
    * replica needs a full comparison, or `isFullDue` says so.
    */
   readonly paged?: { isFullDue(partition: number, provenMs: number): boolean } | undefined
+  /** Present in a cluster with datacenters. It needs `paged`. */
+  readonly relays?: Relays | undefined
+}
+
+/** How cells travel between replicas in different datacenters: see `cell-relay.ts`. */
+export interface Relays {
+  siteOf(participant: Participant): string | undefined
+  /** Whether the replica takes part in rounds. */
+  isInHome(partition: number, participant: Participant): boolean
+  send(from: Participant, to: readonly Participant[], call: RepairFetch): Promise<RepairSent>
 }
 
 /** The result for one partition. */

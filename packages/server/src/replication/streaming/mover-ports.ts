@@ -3,8 +3,10 @@ import type { CellStore } from '@cassiopeia/storage'
 import type { Counters } from '../../base/common/counters'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
+import type { CellRelay } from '../repair/cell-relay'
 import type { Participant } from '../repair/repair-calls'
 import type { RepairLimits } from '../repair/repair-limits'
+import type { RepairService } from '../repair/repair-service'
 import type { RepairState } from '../repair/repair-state'
 import type { LocalReplica } from '../replica/local-replica'
 
@@ -24,6 +26,9 @@ export interface MoverPorts {
    */
   readonly applyAll: (partition: number, cells: Buffer) => Promise<void>
   readonly participant: (view: ClusterView, seat: number) => Participant
+  readonly relay: () => CellRelay
+  readonly prove: RepairService['prove']
+  readonly cutoffs: RepairService['cutoffs']
   readonly clock: Clock
   readonly timers: Timers
   readonly random: Random

@@ -9,6 +9,7 @@ import { Pace } from './pace'
 import { RowComparer } from './row-comparer'
 import { RowCopier } from './row-copier'
 import { RowOpener } from './row-opener'
+import { RowProver } from './row-prover'
 import { type StepResult, WorkLoop } from './work-loop'
 
 /** Copies that run at the same time. Each fetches some partitions from one holder. */
@@ -32,6 +33,9 @@ const LATER_MS = 1_000
  * 4. **Compare** (`RowComparer`): afterwards a majority of the next holders has every acknowledged
  *    write.
  * 5. **Report**: the leader of the voters learns that the row is ready for its next stage.
+ *
+ * A datacenter that does not count is filled by steps 1 to 3 and 5. Before it counts, one of its
+ * nodes proves the row (`RowProver`), and then does steps 4 and 5.
  *
  * Invariants:
  *
@@ -67,6 +71,7 @@ export class Mover {
     const opener = new RowOpener(this.rows, ports, wake)
     const copier = new RowCopier(this.rows, ports, this.pace, wake)
     const comparer = new RowComparer(this.rows, ports, this.pace, wake)
+    const prover = new RowProver(this.rows, ports, this.pace, wake)
     this.loops = [
       this.loop('partitions cannot be emptied or opened', opener.step),
       ...Array.from({ length: COPIES_MAX }, () =>
@@ -75,6 +80,7 @@ export class Mover {
       ...Array.from({ length: COMPARISONS_MAX }, () =>
         this.loop('partitions that move cannot be compared', comparer.step),
       ),
+      this.loop('filled partitions cannot be proven', prover.step),
       this.loop('moved partitions cannot be reported', this.report),
     ]
   }
@@ -150,6 +156,9 @@ export function openMover(repair: RepairService, bytesPerSecondMax: number): Mov
       const isKeyByKey = !usesSums || buggify?.('moving.key-by-key') === true
       return isKeyByKey ? { ...participant, sumsUp: false } : participant
     },
+    relay: () => repair.relay,
+    prove: (view, partitions) => repair.prove(view, partitions),
+    cutoffs: () => repair.cutoffs(),
     bytesPerSecondMax,
     limits: repair.limits,
     tuning,

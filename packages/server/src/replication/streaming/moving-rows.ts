@@ -1,5 +1,4 @@
-import type { ReplicaRow } from '@cassiopeia/protocol'
-import { workerOf } from '../../cluster/members/row-moves'
+import { workerOf } from '../../cluster/members/handover'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 
 /**
@@ -10,10 +9,11 @@ import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
  *   other replicas, and then accepts writes.
  * - `enter`: it holds the partition immediately, because no other replica is left.
  * - `copy`: it fetches what the other replicas hold.
+ * - `prove`: it proves the partition, before another datacenter begins to count.
  * - `compare`: it compares its cells with theirs.
  * - `report`: it reports that the row is ready for its next stage.
  */
-export type RowWork = 'empty' | 'open' | 'enter' | 'copy' | 'compare' | 'report'
+export type RowWork = 'empty' | 'open' | 'enter' | 'copy' | 'prove' | 'compare' | 'report'
 
 /** The work for one version of a row. Another version gets another task. */
 export interface RowTask {
@@ -115,16 +115,14 @@ export class MovingRows {
     // Emptying the partition may be under way.
     if (this.local.closed.has(partition)) return 'enter'
     if (move === undefined || move.joiner >= 0 || move.leaver === own) return undefined
-    return move.stage === 'copying' ? 'report' : 'compare'
+    if (move.stage === 'joining') return 'compare'
+    return move.leaver < 0 ? 'prove' : 'report'
   }
 }
 
-/**
- * Whether this node works on a row's move: it joins, or no node joins and it is the first live one
- * of the next holders.
- */
+/** Whether this node works on a row's move: see `workerOf`. */
 export function leadsMove(view: ClusterView, row: Row): boolean {
-  return workerOf(row as ReplicaRow, (seat) => view.isLive(seat)) === view.ownIndex
+  return workerOf(row, (seat) => view.isLive(seat), row.sites?.of) === view.ownIndex
 }
 
 /**

@@ -26,6 +26,12 @@ const OVERLOADED_MS = 40
 const SLOW_SHARE = 4
 /** A shorter pause would not show how late timers are. */
 const PAUSE_MS_MIN = 1
+/**
+ * A batch from another datacenter spends its time on the link, so its cost is estimated from its
+ * size: per byte that is copied, and per key that is compared.
+ */
+const REMOTE_BYTE_MS = 10 / 2 ** 20
+const REMOTE_KEY_MS = 0.001
 
 /**
  * Limits how fast data moves: by a rate in bytes per second, and by a pause after each batch. The
@@ -69,19 +75,23 @@ export class Pace {
    * Resolves when the next batch may begin.
    * @param tookMs How long it took to move these bytes.
    * @param isUrgent The batch does not wait until the node is less busy.
+   * @param isRemote The batch has crossed the link between datacenters.
    */
-  async spend(bytes: number, tookMs: number, isUrgent: boolean): Promise<void> {
+  async spend(bytes: number, tookMs: number, isUrgent: boolean, isRemote = false): Promise<void> {
     const nowMs = this.clock.monotonicMs()
     this.count(bytes)
     const costMs = (bytes * 1_000) / this.bytesPerSecondMax
     this.paidUntilMs = Math.max(this.paidUntilMs, nowMs - tookMs) + costMs
-    const pauseMs = this.pauseMs(this.copying.of(bytes, tookMs), tookMs, isUrgent)
+    const pauseMs = isRemote
+      ? this.pauseMs(bytes * REMOTE_BYTE_MS, 0, isUrgent)
+      : this.pauseMs(this.copying.of(bytes, tookMs), tookMs, isUrgent)
     await this.rest(Math.max(pauseMs, this.paidUntilMs - nowMs))
   }
 
   /** Like `spend`, after a comparison. @param keys How many were compared. */
-  async giveWay(keys: number, tookMs: number, isUrgent: boolean): Promise<void> {
-    await this.rest(this.pauseMs(this.comparing.of(keys, tookMs), tookMs, isUrgent))
+  async giveWay(keys: number, tookMs: number, isUrgent: boolean, isRemote = false): Promise<void> {
+    const costMs = isRemote ? keys * REMOTE_KEY_MS : this.comparing.of(keys, tookMs)
+    await this.rest(this.pauseMs(costMs, isRemote ? 0 : tookMs, isUrgent))
   }
 
   private pauseMs(costMs: number, tookMs: number, isUrgent: boolean): number {

@@ -64,11 +64,16 @@ export class RowComparer {
     }
     if (waiting.length === 0) return 'idle'
     const batch = new Map<RowTask, readonly number[]>()
+    // Comparisons between datacenters work in another way, so a batch has only one kind.
+    let isRemote: boolean | undefined
     for (const task of waiting) {
       if (batch.size >= this.batchSize) break
       if (this.taken.has(task)) continue
       const others = leadsMove(view, task.row) ? this.othersOf(view, task) : undefined
-      if (others !== undefined) batch.set(task, others)
+      if (others === undefined) continue
+      const isAcross = others.some((seat) => view.isRemote(seat))
+      isRemote ??= isAcross
+      if (isAcross === isRemote) batch.set(task, others)
     }
     if (batch.size === 0) return 'later'
     const { clock } = this.ports
@@ -76,7 +81,7 @@ export class RowComparer {
     for (const task of batch.keys()) this.taken.add(task)
     let keys = 0
     try {
-      keys = await this.compare(view, batch)
+      keys = await this.compare(view, batch, isRemote!)
     } catch (error) {
       this.batchSize = Math.max(1, batch.size >>> 1)
       throw error
@@ -85,7 +90,7 @@ export class RowComparer {
     }
     this.batchSize = Math.min(this.batchMax, this.batchSize * 2)
     const tookMs = clock.monotonicMs() - startedMs
-    await this.pace.giveWay(keys, tookMs, isUrgent(view, [...batch.keys()]))
+    await this.pace.giveWay(keys, tookMs, isUrgent(view, [...batch.keys()]), isRemote)
     return 'more'
   }
 
@@ -117,8 +122,9 @@ export class RowComparer {
   private async compare(
     view: ClusterView,
     batch: ReadonlyMap<RowTask, readonly number[]>,
+    isRemote: boolean,
   ): Promise<number> {
-    const { own, store } = this.ports
+    const { own, store, cutoffs, relay } = this.ports
     const tasks = [...batch.keys()]
     for (const { partition, row } of tasks) {
       invariant(
@@ -139,6 +145,11 @@ export class RowComparer {
       complete: false,
       cutoffMs: NO_CUTOFF_MS,
       isMove: true,
+      ...(isRemote && {
+        ...cutoffs(),
+        paged: { isFullDue: () => false },
+        relays: relay().relaysIn(view),
+      }),
     }
     let keys = 0
     const watch: SessionWatch = {

@@ -12,11 +12,16 @@ import type { StepResult } from './work-loop'
 /** The most partitions in one request. */
 const BATCH_MAX = 64
 const PAGE_MS_MAX = 10_000
+/** Each neighbour is asked this many times before a holder in another datacenter is. */
+const NEAR_ATTEMPTS = 3
 
 /**
  * Fetches the cells of partitions that this node joins. The copy may be incomplete, because the
  * comparison that follows finds all missing cells. This node asks for each page, so no cells of an
  * abandoned copy arrive late.
+ *
+ * In a row with a scheme no comparison may follow, so the copy is never skipped. It is durable
+ * before it is reported, because every holder must have the proven cells.
  */
 export class RowCopier {
   /** The tasks of running batches. */
@@ -40,8 +45,9 @@ export class RowCopier {
     const view = this.rows.view!
     const waiting = this.rows.waiting('copy').filter((task) => !this.taken.has(task))
     if (waiting.length === 0) return 'idle'
-    if (!this.isUsed) {
-      this.finish(waiting)
+    const skipped = this.isUsed ? [] : waiting.filter(({ row }) => row.scheme === undefined)
+    if (skipped.length > 0) {
+      this.finish(skipped)
       return 'more'
     }
     const source = waiting.map((task) => sourceOf(view, task)).find((seat) => seat >= 0)
@@ -62,7 +68,7 @@ export class RowCopier {
 
   private async copy(source: number, batch: readonly RowTask[]): Promise<void> {
     invariant(source !== this.rows.view!.ownIndex, 'a joiner copies from another node')
-    const { calls, clock } = this.ports
+    const { calls, clock, store, relay } = this.ports
     let left = batch
     let afterKey: Buffer | undefined
     const refused = new Map<RowTask, Error>()
@@ -84,13 +90,17 @@ export class RowCopier {
         withHidden: true,
       }
       const startedMs = clock.monotonicMs()
-      const answer = await calls.call(peer, 'page', request, PAGE_MS_MAX)
+      const isRemote = view.isRemote(source)
+      const answer = isRemote
+        ? await relay().fetchPage(view, source, request)
+        : await calls.call(peer, 'page', request, PAGE_MS_MAX)
       const page = parsePageAnswer(answer, request)
       await this.write(left, page.cells, page.ends, refused)
       const { until } = page
       const done = left.filter(
         ({ partition }) => until === undefined || partition < until.partition,
       )
+      if (done.some(({ row }) => row.scheme !== undefined)) await store.sync()
       this.finish(done.filter((task) => !refused.has(task)))
       left = left.slice(done.length)
       afterKey = until?.afterKey
@@ -98,6 +108,7 @@ export class RowCopier {
         page.cells.length,
         clock.monotonicMs() - startedMs,
         isUrgent(view, batch),
+        isRemote,
       )
     }
     for (const error of refused.values()) throw error
@@ -155,9 +166,12 @@ export class RowCopier {
 
 /**
  * The holder to ask. Tasks are spread over the holders, and ask another one after each failure.
+ * Those in other datacenters are asked only if there is no live neighbour, or all have failed.
  * @returns -1 if none is live.
  */
 function sourceOf(view: ClusterView, { partition, row, failures }: RowTask): number {
   const live = row.holders.filter((seat) => view.isLive(seat))
-  return live[(partition + failures) % live.length] ?? -1
+  const near = live.filter((seat) => !view.isRemote(seat))
+  const sources = failures < NEAR_ATTEMPTS * near.length ? near : live
+  return sources[(partition + failures) % sources.length] ?? -1
 }

@@ -1,5 +1,6 @@
 import type { ClusterMap, ReplicaRow } from '@cassiopeia/protocol'
 import { isLost, nextHolders } from '../../../src/cluster/members/row-moves'
+import { sitesOf } from '../../../src/cluster/topology/cluster-view'
 import { GoalRows } from '../../../src/cluster/topology/goal-rows'
 
 /**
@@ -17,7 +18,7 @@ export function crowdedRack(before: ClusterMap, after: ClusterMap): string | und
     seats.filter((seat) => racks[seat] === rack).length
   for (const [partition, old] of before.rows) {
     // A row that has lost most of its holders keeps all that are left, wherever they are.
-    const isMended = isLost(old, (seat) => racks[seat] === undefined)
+    const isMended = isLost(old, (seat) => racks[seat] === undefined, sitesOf(before).of)
     if (after.versions[partition] !== after.epoch || isMended) continue
     const wanted = goal.rowOf(partition).holders
     const row: ReplicaRow = after.rows.get(partition) ?? goal.rowOf(partition)

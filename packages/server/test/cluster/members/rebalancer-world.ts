@@ -7,9 +7,10 @@ import {
   quorum,
   type ReplicaRow,
 } from '@cassiopeia/protocol'
+import { workerOf } from '../../../src/cluster/members/handover'
 import type { RebalancerFacts } from '../../../src/cluster/members/node-liveness'
 import { Rebalancer, type RebalancerOptions } from '../../../src/cluster/members/rebalancer'
-import { differenceOf, nextHolders, workerOf } from '../../../src/cluster/members/row-moves'
+import { differenceOf, nextHolders } from '../../../src/cluster/members/row-moves'
 import { GoalRows } from '../../../src/cluster/topology/goal-rows'
 import { allRows, applyChange } from '../../../src/cluster/topology/map-change'
 import { crowdedRack } from './rack-check'

@@ -1,7 +1,8 @@
 import type { ClusterMap, MembersRequest } from '@cassiopeia/protocol'
+import { workerOf } from '../../../src/cluster/members/handover'
 import { cancelChange, planChange } from '../../../src/cluster/members/plan'
 import type { RebalancerOptions } from '../../../src/cluster/members/rebalancer'
-import { isLost, nextHolders, workerOf } from '../../../src/cluster/members/row-moves'
+import { isLost, nextHolders } from '../../../src/cluster/members/row-moves'
 import { RebalancerWorld } from './rebalancer-world'
 import { factsOf, joined, makeMap, makeMember } from './support'
 

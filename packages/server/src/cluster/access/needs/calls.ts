@@ -104,4 +104,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'repair-sums': 'peer',
   'repair-page': 'peer',
   'repair-restore': 'peer',
+  'repair-send': 'peer',
+  'repair-relay': 'peer',
+  'repair-copy': 'peer',
 }

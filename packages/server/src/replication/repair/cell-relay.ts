@@ -1,0 +1,283 @@
+import type { Clock } from '@cassiopeia/env'
+import {
+  CassioError,
+  cellKey,
+  cellSize,
+  type PackedPage,
+  type RepairCopy,
+  type RepairPaged,
+  type RepairRelay,
+  type RepairSend,
+  type RepairSent,
+  reconcile,
+} from '@cassiopeia/protocol'
+import type { CellStore } from '@cassiopeia/storage'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { RemoteRate } from '../../base/transport/remote-rate'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import type { LocalReplica } from '../replica/local-replica'
+import { encodeEnds, parsePageParams, readPage } from '../replica/page-reader'
+import { type Decide, decidedCells, isInHome, mustCheck } from './decided-cells'
+import { LinkBatches } from './link-batches'
+import { RELAYS, type RelayPeer } from './relay-calls'
+import type { RepairPeer } from './repair-calls'
+import type { Relays } from './session-plan'
+
+/** Cells are not queued for the link any longer than this. The caller asks again later. */
+const TURN_MS_MAX = 10_000
+
+export interface CellRelayParts {
+  readonly store: CellStore
+  readonly local: LocalReplica
+  /** This node's replicas. They refuse calls that a newer cluster map forbids. */
+  readonly own: Pick<RepairPeer, 'fetch' | 'apply'>
+  readonly calls: PeerCalls
+  readonly rate: RemoteRate
+  readonly clock: Clock
+  readonly view: () => ClusterView
+  /** Returns a function that gives up soon after this call. */
+  readonly decider: () => Decide
+  readonly onRemoteCopy: (cells: readonly Buffer[]) => void
+}
+
+/**
+ * Copies cells in a cluster with datacenters, so that each crosses the link once:
+ *
+ * 1. The leader of a comparison sends only keys, to a replica that has their newest cells (`send`).
+ * 2. That replica gives the cells to the targets in the home, and then their decided versions
+ *    (`decided-cells.ts`) to the others.
+ * 3. Of the targets in another datacenter only one gets a message. It passes the cells on to its
+ *    neighbours, and answers when all have them (`relay`).
+ *
+ * A joining node without a neighbour fetches pages over the link (`copy`). All of this keeps the
+ * sender's `RemoteRate`.
+ *
+ * Rejected: fetching and applying by the leader, as within one datacenter. A cell would cross once
+ * to reach the leader, and once more for each target.
+ */
+export class CellRelay implements RelayPeer {
+  private readonly own: RelayPeer
+  private readonly sent: LinkBatches
+  private readonly fetched: LinkBatches
+
+  constructor(private readonly parts: CellRelayParts) {
+    this.own = RELAYS.current(this, parts.view)
+    this.sent = new LinkBatches(parts.rate.bytesPerSecondMax)
+    this.fetched = new LinkBatches(parts.rate.bytesPerSecondMax)
+  }
+
+  /** The way of cells in the comparisons that this node leads. */
+  relaysIn(view: ClusterView): Relays {
+    return {
+      siteOf: ({ seat = view.ownIndex }) => view.datacenterOf(seat),
+      isInHome: (partition, { seat = view.ownIndex }) => isInHome(view.rowOf(partition), seat),
+      send: ({ seat = view.ownIndex }, targets, call) => {
+        const to = targets.map((target) => target.seat ?? view.ownIndex)
+        return this.peerAt(view, seat).send({ ...call, to })
+      },
+    }
+  }
+
+  /**
+   * Fetches a page of partitions that this node joins from another datacenter. The caller checks
+   * its cells.
+   */
+  async fetchPage(
+    view: ClusterView,
+    source: number,
+    request: Omit<RepairCopy, 'bytesMax'>,
+  ): Promise<PackedPage> {
+    const { clock } = this.parts
+    const startedMs = clock.monotonicMs()
+    let bytes = 0
+    try {
+      const call = { ...request, bytesMax: this.fetched.bytes }
+      const page = await this.peerAt(view, source).copy(call)
+      bytes = page.cells.length
+      return page
+    } finally {
+      this.fetched.note(bytes, clock.monotonicMs() - startedMs)
+    }
+  }
+
+  /** Resolves to a page of digests once it may cross the link. */
+  async paced(page: RepairPaged): Promise<RepairPaged> {
+    await this.takeTurn(totalLength(page.parts.flatMap(({ leaves, entries }) => [leaves, entries])))
+    return page
+  }
+
+  /** Serves another replica's call; returns undefined if the method is not one of these. */
+  serve(view: ClusterView, method: string, params: unknown): Promise<unknown> | undefined {
+    const holds = (partition: number) =>
+      partition >= 0 &&
+      partition < view.partitionCount &&
+      view.rowOf(partition).targets.includes(view.ownIndex)
+    return RELAYS.serve(this, holds, method, params)
+  }
+
+  async send({ epoch, partition, keys, to }: RepairSend): Promise<RepairSent> {
+    const { local, decider } = this.parts
+    const view = this.parts.view()
+    const row = view.rowOf(partition)
+    checkTargets(view, partition, to)
+    const { cells, looked } = await this.read({ epoch, partition, keys })
+    const deliver = (seats: readonly number[], given: readonly Buffer[]) =>
+      this.deliver(view, { epoch, partition, cells: given, to: seats, isRemote: false })
+    const outside = to.filter((seat) => !isInHome(row, seat))
+    const inside = to.filter((seat) => isInHome(row, seat))
+    await deliver(inside, cells)
+    const provenMs = local.cutoffs.provenOf(partition)
+    const checked = mustCheck(view, row, to)
+      ? await decidedCells(cells, () => provenMs, decider())
+      : cells
+    const decided = checked.filter((cell): cell is Buffer => cell !== undefined)
+    await deliver(outside, decided)
+    if (!isInHome(row, view.ownIndex)) {
+      // This datacenter has left the home with cells of open rounds. It must not keep them.
+      const near = row.holders.filter((seat) => !view.isRemote(seat) && view.isLive(seat))
+      const replaced = decided.filter((cell) => !cells.includes(cell))
+      await deliver(near, replaced)
+    }
+    if (decided.length < cells.length) {
+      throw new CassioError('CASSIO_OVERLOADED', 'an atomic operation has not ended yet')
+    }
+    const bytes = to.length * totalLength(cells)
+    return { looked, cells: to.length * cells.length, bytes }
+  }
+
+  async relay(call: RepairRelay): Promise<void> {
+    const view = this.parts.view()
+    checkTargets(view, call.partition, call.to)
+    if (call.to.some((seat) => view.isRemote(seat))) {
+      throw new CassioError('CASSIO_INVALID', 'cells are passed on only within a datacenter')
+    }
+    await this.deliver(view, call)
+  }
+
+  async copy(call: RepairCopy): Promise<PackedPage> {
+    const { store, local, decider } = this.parts
+    const request = parsePageParams(call)
+    const view = this.parts.view()
+    const { cells: packed, ends, until } = await readPage(store, request, call.bytesMax)
+    const cells: Buffer[] = []
+    const floorsMs: number[] = []
+    const parts: { readonly partition: number; readonly count: number }[] = []
+    for (let i = 0, at = 0; i < ends.length; i += 8) {
+      const partition = ends.readUInt32BE(i)
+      const row = view.rowOf(partition)
+      const isChecked = mustCheck(view, row, row.targets.slice(row.holders.length))
+      const floorMs = isChecked ? local.cutoffs.provenOf(partition) : Number.POSITIVE_INFINITY
+      const first = cells.length
+      for (const end = ends.readUInt32BE(i + 4); at < end; at += cellSize(packed, at)) {
+        cells.push(packed.subarray(at, at + cellSize(packed, at)))
+        floorsMs.push(floorMs)
+      }
+      parts.push({ partition, count: cells.length - first })
+    }
+    const checked = await decidedCells(cells, (i) => floorsMs[i]!, decider())
+    await this.takeTurn(packed.length)
+    const isSame = checked.every((cell, i) => cell === cells[i])
+    // Cells that are left out are not proven, so the next comparison finds them.
+    const page = isSame ? { cells: packed, ends } : repack(checked, parts)
+    return { ...page, ...(until && { until }) }
+  }
+
+  /** This node's cells of the first keys, as many as fit into a message over the link. */
+  private async read(call: Omit<RepairSend, 'to'>) {
+    const { cells, looked } = await this.parts.own.fetch(call)
+    let bytes = 0
+    const end = cells.findIndex((cell, i) => {
+      bytes += cell.length
+      return i > 0 && bytes > this.sent.bytes
+    })
+    if (end < 0) return { cells, looked }
+    const next = cellKey(cells[end]!, 0)
+    return { cells: cells.slice(0, end), looked: call.keys.findIndex((key) => next.equals(key)) }
+  }
+
+  /** Gives cells to replicas, with one message for each other datacenter. */
+  private async deliver(view: ClusterView, call: RepairRelay): Promise<void> {
+    if (call.cells.length === 0) return
+    const far = new Map<string | undefined, number[]>()
+    const deliveries: Promise<void>[] = []
+    for (const seat of call.to) {
+      const site = view.datacenterOf(seat)
+      if (view.isRemote(seat)) far.set(site, [...(far.get(site) ?? []), seat])
+      else if (seat === view.ownIndex) deliveries.push(this.store(call))
+      else deliveries.push(this.peerAt(view, seat).relay({ ...call, to: [seat] }))
+    }
+    for (const to of far.values()) deliveries.push(this.cross(view, { ...call, to }))
+    await Promise.all(deliveries)
+  }
+
+  private async cross(view: ClusterView, call: RepairRelay): Promise<void> {
+    const { clock } = this.parts
+    const bytes = totalLength(call.cells)
+    await this.takeTurn(bytes)
+    const gateway = call.to[call.partition % call.to.length]!
+    const startedMs = clock.monotonicMs()
+    try {
+      await this.peerAt(view, gateway).relay({ ...call, isRemote: true })
+    } finally {
+      this.sent.note(bytes, clock.monotonicMs() - startedMs)
+    }
+  }
+
+  private async store({ epoch, partition, cells, isRemote }: RepairRelay): Promise<void> {
+    const { own, onRemoteCopy } = this.parts
+    const taken: Buffer[] = []
+    const storeOne = async (cell: Buffer): Promise<void> => {
+      try {
+        const { applied } = await own.apply({ epoch, partition, cells: [cell] })
+        if (applied > 0) taken.push(cell)
+      } catch (error) {
+        if ((error as CassioError).code !== 'CASSIO_OVERLOADED') throw error
+        // A busy key always has a promise, which refuses even the cell that the replica holds.
+        const [held] = (await own.fetch({ epoch, partition, keys: [cellKey(cell, 0)] })).cells
+        if (held === undefined || reconcile(held, 0, cell, 0) < 0) throw error
+      }
+    }
+    const ended = await Promise.allSettled(cells.map(storeOne))
+    if (isRemote && taken.length > 0) onRemoteCopy(taken)
+    for (const each of ended) if (each.status === 'rejected') throw each.reason
+  }
+
+  private takeTurn(bytes: number): Promise<void> {
+    const { rate } = this.parts
+    if (rate.waitMs <= TURN_MS_MAX) return rate.take(bytes)
+    throw new CassioError('CASSIO_OVERLOADED', 'the link to the other datacenter is busy')
+  }
+
+  private peerAt(view: ClusterView, seat: number): RelayPeer {
+    return seat === view.ownIndex ? this.own : RELAYS.remote(this.parts.calls, view.peers[seat])
+  }
+}
+
+/** @throws CassioError CASSIO_INVALID. */
+function checkTargets(view: ClusterView, partition: number, to: readonly number[]): void {
+  const { targets } = view.rowOf(partition)
+  if (to.every((seat) => targets.includes(seat))) return
+  throw new CassioError('CASSIO_INVALID', 'cells are passed on only to replicas')
+}
+
+/** @param parts How many of the cells belong to each partition. */
+function repack(
+  cells: readonly (Buffer | undefined)[],
+  parts: readonly { readonly partition: number; readonly count: number }[],
+): PackedPage {
+  const kept: Buffer[] = []
+  const ends: number[] = []
+  let [first, bytes] = [0, 0]
+  for (const { partition, count } of parts) {
+    const own = cells.slice(first, first + count).filter((cell): cell is Buffer => !!cell)
+    first += count
+    bytes += totalLength(own)
+    kept.push(...own)
+    if (own.length > 0) ends.push(partition, bytes)
+  }
+  return { cells: Buffer.concat(kept), ends: encodeEnds(ends) }
+}
+
+function totalLength(cells: readonly Buffer[]): number {
+  return cells.reduce((sum, cell) => sum + cell.length, 0)
+}

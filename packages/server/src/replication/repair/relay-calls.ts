@@ -1,0 +1,53 @@
+import type {
+  PackedPage,
+  RepairCopy,
+  RepairRelay,
+  RepairSend,
+  RepairSent,
+} from '@cassiopeia/protocol'
+import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
+import { PAGE_BYTES_MAX } from '../replica/page-reader'
+import { isFilled, isListOf } from './repair-calls'
+
+/** A node that passes cells on to other replicas. Failed calls throw CassioError. */
+export interface RelayPeer {
+  send(call: RepairSend): Promise<RepairSent>
+  relay(call: RepairRelay): Promise<void>
+  copy(call: RepairCopy): Promise<PackedPage>
+}
+
+/** The calls by which cells cross the link between datacenters once. */
+export const RELAYS = new PeerInterface<RelayPeer>(
+  {
+    send: {
+      method: 'repair-send',
+      // It waits for its turn on the link, for rounds to end, and for two relays.
+      timeoutMs: 60_000,
+      isCall: (call) => isListOf(call.keys, isFilled) && hasTargets(call),
+      isAnswer: (answer) => {
+        const { looked, cells, bytes } = fieldsOf<RepairSent>(answer)
+        return [looked, cells, bytes].every(isCount) && looked! > 0
+      },
+    },
+    relay: {
+      method: 'repair-relay',
+      timeoutMs: 15_000,
+      isCall: (call) => isListOf(call.cells, isFilled) && hasTargets(call),
+    },
+    copy: {
+      method: 'repair-copy',
+      timeoutMs: 30_000,
+      isCall: ({ bytesMax }) => isCount(bytesMax) && bytesMax > 0 && bytesMax <= PAGE_BYTES_MAX,
+      isAnswer: (answer) => Buffer.isBuffer(fieldsOf<PackedPage>(answer).cells),
+    },
+  },
+  'the request to pass on cells is malformed',
+)
+
+function hasTargets({ to }: Fields): boolean {
+  return isListOf(to, isCount) && to.length > 0
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}

@@ -1,0 +1,48 @@
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import type { MoverPorts } from './mover-ports'
+import { leadsMove, type MovingRows, type RowTask } from './moving-rows'
+import type { Pace } from './pace'
+import type { StepResult } from './work-loop'
+
+/** The most partitions in one proof. */
+const BATCH_MAX = 64
+
+/**
+ * Proves rows before a datacenter that was filled begins to count: a full comparison of all
+ * replicas, as in repair. The joint stage then compares only the cells above the proof. This only
+ * saves time, so each row gets one attempt, and none while a replica is down. Without a proof the
+ * joint stage compares everything.
+ */
+export class RowProver {
+  constructor(
+    private readonly rows: MovingRows,
+    private readonly ports: MoverPorts,
+    private readonly pace: Pace,
+    private readonly onProven: () => void,
+  ) {}
+
+  readonly step = async (): Promise<StepResult> => {
+    const view = this.rows.view!
+    const waiting = this.rows.waiting('prove')
+    if (waiting.length === 0) return 'idle'
+    const led = waiting.filter(({ row }) => leadsMove(view, row))
+    if (led.length === 0) return 'later'
+    const due = led.filter((task) => this.isDue(view, task))
+    const batch = due.slice(0, BATCH_MAX)
+    const left = new Set(due.slice(BATCH_MAX))
+    let keys = 0
+    try {
+      const partitions = batch.map(({ partition }) => partition)
+      if (batch.length > 0) keys = await this.ports.prove(view, partitions)
+    } finally {
+      for (const task of led) if (!left.has(task)) task.work = 'report'
+      this.onProven()
+    }
+    await this.pace.giveWay(keys, 0, false, true)
+    return 'more'
+  }
+
+  private isDue(view: ClusterView, { partition, row }: RowTask): boolean {
+    return this.ports.state.isFullDue(partition) && row.holders.every((seat) => view.isLive(seat))
+  }
+}
