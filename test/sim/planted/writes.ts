@@ -7,6 +7,7 @@ import {
   type RowQuorum,
 } from '../../../packages/protocol/src'
 import { Coordination } from '../../../packages/server/src/replication/coordinator/coordination'
+import { Coordinator } from '../../../packages/server/src/replication/coordinator/coordinator'
 import type { WriteOperation } from '../../../packages/server/src/replication/coordinator/operation'
 import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
 import {
@@ -129,6 +130,22 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
     name: 'a repeated write may be stamped below its first attempt',
     suites: ['test/sim/scenarios/ghost-attempt'],
     plant: () => replace(ConnectionPool, 'stampFloor', () => () => 1),
+  },
+  {
+    // It shows only if the receiver's own write fails, while one that it has forwarded succeeds.
+    rig: 'tests',
+    name: 'a forwarded answer counts for the node that forwarded it',
+    suites: ['packages/server/test/replication/coordinator/remote-writes'],
+    tests: 'each answer counts for its own replica',
+    plant: () =>
+      replace(
+        Coordinator,
+        'onRelayedAck',
+        (onRelayedAck) =>
+          function (this: Coordinator, receiver: number, _seat: number, ...rest: unknown[]) {
+            onRelayedAck.call(this, receiver, receiver, ...rest)
+          },
+      ),
   },
   {
     name: 'a frame counts whatever its checksum says',

@@ -5,6 +5,7 @@ import {
   type RowQuorum,
   requiredReplicas,
   rowQuorum,
+  schemeOf,
 } from '../../src'
 import { SeededRandom } from '../support'
 
@@ -18,6 +19,24 @@ const REPLACE: RowMove = { stage: 'joining', joiner: 13, leaver: 11, factor: 3 }
 type Sets = readonly number[]
 
 describe('replica quorum', () => {
+  it('all levels in three datacenters: `implies` and `lacking` agree with trying every set', () => {
+    const names = ['east', 'east', 'east', 'west', 'west', 'north', 'filling']
+    const scheme = schemeOf({ east: 3, west: 2, north: 1 }, ['east', 'north'])
+    const sites = { own: 'west', of: (seat: number) => names[seat] }
+    const quorums = Object.values(ConsistencyLevel).map(
+      (level) => rowQuorum({ factor: 4, scheme }, [...names.keys()], level, sites).present,
+    )
+    const sets = [...Array(2 ** names.length).keys()]
+    for (const quorum of quorums) {
+      const meeting = sets.filter((set) => quorum.isMet(set))
+      expect(quorums.map((other) => quorum.implies(other))).toEqual(
+        quorums.map((other) => meeting.every((set) => other.isMet(set))),
+      )
+      expect(sets.filter((set) => quorum.lacking(set) === 0)).toEqual(meeting)
+      expect(sets.filter((set) => !quorum.isMet(set | quorum.lacking(set)))).toEqual([])
+    }
+  })
+
   it.each<[string, RowMove | undefined, ConsistencyCode, Sets, Sets]>([
     ['at rest, QUORUM', undefined, QUORUM, [A | B, A | C, B | C], [A, B, C]],
     ['at rest, ONE', undefined, ONE, [A, B, C], [0]],

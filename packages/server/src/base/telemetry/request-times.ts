@@ -38,6 +38,8 @@ export const LEVELS: readonly string[] = Object.freeze(['SERIAL', ...CONSISTENCY
 const SERIES = VERBS.length * LEVELS.length * OUTCOMES.length
 /** The most different kinds of requests that wait to be counted. */
 const ENDED_MAX = 512
+/** A distance is an estimate. At most this share of a request's time is put down to it. */
+const DISTANCE_SHARE_MAX = 0.99
 
 const OUTCOME_OF: Readonly<Partial<Record<ErrorCode, Outcome>>> = Object.freeze({
   CASSIO_TIMEOUT: Outcome.timeout,
@@ -86,6 +88,7 @@ export class RequestTimes {
   private readonly sumsMs = new Float64Array(SERIES)
   private readonly endedSeries = new Uint16Array(ENDED_MAX)
   private readonly endedStartsMs = new Float64Array(ENDED_MAX)
+  private readonly endedDistancesMs = new Float64Array(ENDED_MAX)
   private readonly endedCounts = new Uint32Array(ENDED_MAX)
   private ended = 0
 
@@ -95,8 +98,12 @@ export class RequestTimes {
     private readonly hotKeys: HotKeys,
   ) {}
 
-  /** @param startedMs By the node's monotonic clock. */
-  end(verb: Verb, level: LevelCode, outcome: Outcome, startedMs: number): void {
+  /**
+   * @param startedMs By the node's monotonic clock.
+   * @param distanceMs The round trip to another datacenter that the request has waited for. It is
+   * left out for `onAnswered`: beside quick local requests it would look like overload.
+   */
+  end(verb: Verb, level: LevelCode, outcome: Outcome, startedMs: number, distanceMs = 0): void {
     const { ended: at, endedSeries, endedStartsMs, endedCounts } = this
     const series = (verb * LEVELS.length + level) * OUTCOMES.length + outcome
     // The requests of a pipeline begin together, and often end together.
@@ -106,6 +113,7 @@ export class RequestTimes {
     }
     endedSeries[at] = series
     endedStartsMs[at] = startedMs
+    this.endedDistancesMs[at] = distanceMs
     endedCounts[at] = 1
     this.ended = at + 1
     if (at === 0) void Promise.resolve().then(this.settle)
@@ -205,7 +213,8 @@ export class RequestTimes {
       counts[at] = counts[at]! + endedCounts[i]!
       sumsMs[series] = sumsMs[series]! + endedCounts[i]! * ms
       if (series % OUTCOMES.length <= Outcome.timeout) {
-        this.onAnswered(endedCounts[i]!, endedStartsMs[i]!, nowMs, all)
+        const distanceMs = Math.min(this.endedDistancesMs[i]!, ms * DISTANCE_SHARE_MAX)
+        this.onAnswered(endedCounts[i]!, endedStartsMs[i]! + distanceMs, nowMs, all)
       }
     }
     this.ended = 0

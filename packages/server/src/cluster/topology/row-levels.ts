@@ -43,6 +43,12 @@ export function avoidsHome(row: Row, level: ConsistencyCode): boolean {
   return (quorumOf(row, level).present.replicas & home) === 0
 }
 
+/** Whether a level counts some replica outside the home. */
+export function leavesHome(row: Row, level: ConsistencyCode): boolean {
+  const home = quorumOf(row, ConsistencyLevel.QUORUM).joint.replicas
+  return (quorumOf(row, level).present.replicas & ~home) !== 0
+}
+
 /** The replicas of a row that are in other datacenters, as bits in the order of `Row.targets`. */
 export interface RemoteReplicas {
   readonly all: number

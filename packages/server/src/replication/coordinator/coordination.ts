@@ -203,8 +203,9 @@ export class Coordination {
     level: ConsistencyCode,
     outcome: Outcome,
     startedMs: number,
+    distanceMs = 0,
   ): void {
-    if (requester !== BACKGROUND) this.times.end(verb, level, outcome, startedMs)
+    if (requester !== BACKGROUND) this.times.end(verb, level, outcome, startedMs, distanceMs)
   }
 
   /** Reports an operation that has been answered, if it took too long. */
@@ -245,6 +246,7 @@ export class Coordination {
     operation.quorum = quorumOf(row, level)
     operation.members = votes && row.move?.stage === 'copying' ? row.readReplicas : row.targets
     operation.remote = view.hasDatacenters ? remoteReplicasOf(view, row).all : 0
+    operation.distanceMs = 0
   }
 
   /** Whether enough replicas are live. While replicas change, this includes the next ones. */

@@ -96,6 +96,8 @@ export abstract class Operation {
   members: readonly number[] = NO_MEMBERS
   /** The replicas in other datacenters, as bits. */
   remote = 0
+  /** The usual round trip to the other datacenter that the operation waits for; 0 if none. */
+  distanceMs = 0
   /** The operation waits for another datacenter that is late: see `Coordination.stall`. */
   isStalled = false
 

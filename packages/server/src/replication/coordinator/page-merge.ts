@@ -14,6 +14,7 @@ import {
   type PackedPage,
   packedSize,
   type ScanCursor,
+  versionOf,
   withoutRecord,
 } from '@cassiopeia/protocol'
 import { type SkippingCursor, SkippingMerge } from '@cassiopeia/storage'
@@ -106,6 +107,32 @@ export function findProposals(
       if (compareKeyOf(each.buffer, each.at, key) === 0) replicas += 1
     }
     if (!isDecided(buffer, at, replicas)) found.push({ partition, afterKey: Buffer.from(key) })
+  }
+  return found
+}
+
+/**
+ * Finds plain writes that the cell of an atomic operation would hide: they are newer than the key's
+ * last change, and the round that has written the key again has not seen them. Outside the home
+ * that may be a write which was acknowledged at LOCAL_QUORUM. Pure.
+ *
+ * @returns the newest such write of each key, by the key's name.
+ */
+export function findHiddenWrites(shown: readonly PackedPage[]): Map<string, Buffer> {
+  const found = new Map<string, Buffer>()
+  if (!shown.some(hasSerialCell)) return found
+  const cursors = shown.map((each) => new PageCursor(each))
+  const merged = new SkippingMerge(cursors)
+  for (merged.skipTo(0, NO_KEY); !merged.ended; merged.advance()) {
+    if (!isSerial(merged.buffer, merged.at)) continue
+    const key = cellKey(merged.buffer, merged.at)
+    let newest = versionOf(merged.buffer, merged.at)
+    for (const { ended, buffer, at } of cursors) {
+      if (ended || isSerial(buffer, at) || compareKeyOf(buffer, at, key) !== 0) continue
+      if (versionOf(buffer, at) <= newest) continue
+      newest = versionOf(buffer, at)
+      found.set(key.toString('latin1'), buffer.subarray(at, at + cellSize(buffer, at)))
+    }
   }
   return found
 }

@@ -34,6 +34,7 @@ import { findRead, ReadRepairs, type RepairedReads } from './read-repairs'
 import {
   chooseRemote,
   hedgeDelay,
+  hedgeRemote,
   holdsReplica,
   isLocalRead,
   OWN_REPLICA,
@@ -254,6 +255,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     if (core.isRepairing) return this.repairs.askOneMore(read, core.holding)
     if (!core.isVoting) return false
     const ownVote = holdsReplica(read) && core.isUnasked(0) ? OWN_REPLICA : 0
+    if (hedgeRemote(read, core.voted | ownVote, (wanted) => this.askRemote(read, wanted)))
+      return true
     const lacking = quorum.present.lacking(core.voted | ownVote)
     return this.askRemote(read, lacking === 0 ? quorum.present.replicas : lacking)
   }
@@ -295,7 +298,9 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   private watchHedge(read: ReadOperation): void {
     const { options, ports, watch } = this.shared
     const isImmediate = ports.buggify?.('read.hedge-at-once') === true
-    const delayMs = isImmediate ? 0 : hedgeDelay(slowestAsked(read), options)
+    const usualMs = slowestAsked(read)
+    if ((read.core.pending & read.remote) !== 0) read.distanceMs = usualMs
+    const delayMs = isImmediate ? 0 : hedgeDelay(usualMs, options)
     watch.call(this.shared, read, Math.min(ports.time.nowMs + delayMs, read.deadlineMs))
   }
 
@@ -352,7 +357,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   }
 
   private answer(read: ReadOperation): void {
-    const { core, requester, token, deadlineMs, level, row, startedMs } = read
+    const { core, requester, token, deadlineMs, level, row, startedMs, distanceMs } = read
     invariant(
       read.quorum.present.isMet(core.voted) || core.isRepairing,
       'an answer has the votes of its level',
@@ -361,7 +366,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     const at = cell === undefined ? 0 : core.winningCellAt
     this.shared.judge(read, Outcome.ok)
     this.end(read)
-    this.deliver(requester, token, cell, at, deadlineMs, startedMs, level, isWeak(row, level))
+    const isWeakRead = isWeak(row, level)
+    this.deliver(requester, token, cell, at, deadlineMs, startedMs, level, isWeakRead, distanceMs)
   }
 
   /**
@@ -377,6 +383,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     startedMs: number,
     level: ConsistencyCode,
     isWeakRead: boolean,
+    distanceMs = 0,
   ): void {
     const { shared } = this
     const isOfSerial = cell !== undefined && isSerial(cell, at)
@@ -388,7 +395,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
       readAsSerial(shared.serial!, key, asker, token, deadlineMs)
       return
     }
-    shared.note(requester, Verb.read, level, Outcome.ok, startedMs)
+    shared.note(requester, Verb.read, level, Outcome.ok, startedMs, distanceMs)
     if (cell === undefined || isTombstone(cell, at) || this.isExpired(cell, at)) {
       requester.onNotFound(token)
     } else if (isOfSerial && (requester.readsRecords !== true || isLocked(cell, at))) {

@@ -1,5 +1,6 @@
 import type { ConsistencyCode, ReplicaQuorum } from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
+import { remoteReplicasOf } from '../../cluster/topology/row-levels'
 import type { ReadOperation, SliceOperation } from './operation'
 import { isIn } from './read-core'
 
@@ -83,6 +84,31 @@ export function chooseNearest(
     seats.push(readReplicas[replica]!)
   }
   return seats
+}
+
+/**
+ * Hedges against late replicas of other datacenters. A whole datacenter may be cut off, so it asks
+ * enough replicas to do without all late ones, and first those of other datacenters.
+ *
+ * @param voted The replicas that have voted, or will do so without delay.
+ * @param ask Asks one of these replicas, and returns false if there is none.
+ * @returns whether it has asked any.
+ */
+export function hedgeRemote(
+  { core, view, row, quorum, remote }: VotingOperation,
+  voted: number,
+  ask: (wanted: number) => boolean,
+): boolean {
+  const late = core.pending & remote
+  if (late === 0) return false
+  let doubted = 0
+  for (const replicas of remoteReplicasOf(view, row).byDatacenter.values()) {
+    if ((replicas & late) !== 0) doubted |= replicas
+  }
+  for (let hasAsked = false; ; hasAsked = true) {
+    const wanted = quorum.present.lacking(voted | (core.pending & ~late))
+    if (!ask(wanted & ~doubted) && !ask(wanted)) return hasAsked
+  }
 }
 
 /** Whether a read uses this node's own vote. */

@@ -60,6 +60,7 @@ export class RemoteWrites {
       })
       if (isNeeded) slowestMs = Math.max(slowestMs, peer.latencyMs)
     }
+    write.distanceMs = Math.max(0, slowestMs)
     const delayMs = slowestMs * HEDGE_ROUND_TRIPS + this.shared.options.hedgeMaxMs
     route.hedgeMs = slowestMs < 0 ? Number.POSITIVE_INFINITY : nowMs + delayMs
     if (route.hedgeMs < write.deadlineMs) this.shared.watch(write, route.hedgeMs)

@@ -30,9 +30,15 @@ import {
   quorumOf,
   type Row,
 } from '../../cluster/topology/cluster-view'
-import { avoidsHome, describeLack, isWeak, seatsAmong } from '../../cluster/topology/row-levels'
+import {
+  avoidsHome,
+  describeLack,
+  isWeak,
+  leavesHome,
+  seatsAmong,
+} from '../../cluster/topology/row-levels'
 import { PAGE_BYTES_MAX, PAGE_CELLS_MAX, readPage, readPageByKey } from '../replica/page-reader'
-import { findProposals, frontierOf, isHiddenCell, mergePages } from './page-merge'
+import { findHiddenWrites, findProposals, frontierOf, isHiddenCell, mergePages } from './page-merge'
 import { chooseNearest } from './read-replicas'
 import { parsePageAnswer, parseScanParams } from './scan-messages'
 
@@ -276,9 +282,15 @@ export class Scanner {
       // If one of these replicas is outside the home, the cell is decided anyway.
       return isFinal && replicas >= quorum(factor)
     })
-    if (open.length === 0) return { frontier }
-    const decided = new Map<string, Buffer>()
+    const decided = view.hasDatacenters ? findHiddenWrites(pages) : new Map<string, Buffer>()
+    for (const name of decided.keys()) {
+      const partition = partitionOfKey(Buffer.from(name, 'latin1'), view.table.partitionBits)
+      // Within the home, a round has seen every write that a majority had.
+      if (!leavesHome(view.rowOf(partition), ConsistencyLevel[scan.level])) decided.delete(name)
+    }
+    if (open.length === 0 && decided.size === 0) return { frontier }
     const reads = open.map(async ({ afterKey: key }) => {
+      if (decided.has(key.toString('latin1'))) return
       const cell = await this.readDecided(key, deadlineMs)
       decided.set(key.toString('latin1'), scan.keysOnly ? cellWithoutValue(cell, 0) : cell)
     })

@@ -22,6 +22,7 @@ import {
   chooseRemote,
   chooseRepaired,
   hedgeDelay,
+  hedgeRemote,
   holdsReplica,
   OWN_REPLICA,
   slowestAsked,
@@ -91,10 +92,13 @@ export class SliceCoordinator {
       return
     }
     shared.watch(read, read.deadlineMs)
-    const { core } = read
+    const { core, quorum } = read
+    const ask = (wanted: number) =>
+      this.askOneMore(read, wanted, core.voted !== 0 && core.takesHash)
     const hasAsked =
       core.answer === undefined
-        ? this.askOneMore(read, core.voted, core.voted !== 0 && core.takesHash)
+        ? hedgeRemote(read, core.voted | core.hashed, ask) ||
+          ask(quorum.present.lacking(core.voted))
         : this.repairOneMore(read, core.holding)
     if (hasAsked) shared.counters.hedges += 1
     this.proceed(read)
@@ -138,7 +142,8 @@ export class SliceCoordinator {
     const ownVote = holdsReplica(read) && core.isUnasked(0) ? OWN_REPLICA : 0
     if (ownVote !== 0) core.asked(0, true)
     while (!quorum.present.isMet(core.voted | core.hashed | core.pending)) {
-      if (this.askOneMore(read, core.voted | core.hashed | core.pending, core.takesHash)) continue
+      const wanted = quorum.present.lacking(core.voted | core.hashed | core.pending)
+      if (this.askOneMore(read, wanted, core.takesHash)) continue
       this.giveUp(read, 'CASSIO_UNAVAILABLE')
       return
     }
@@ -156,12 +161,8 @@ export class SliceCoordinator {
     this.watchHedge(read)
   }
 
-  /**
-   * @param agreed The replicas that are counted on. Only a group that needs more is asked.
-   * @returns false if no other live replica is left.
-   */
-  private askOneMore(read: SliceOperation, agreed: number, takesHash: boolean): boolean {
-    const wanted = read.quorum.present.lacking(agreed)
+  /** Asks one of the wanted replicas. @returns false if no live one is left. */
+  private askOneMore(read: SliceOperation, wanted: number, takesHash: boolean): boolean {
     const choose = () => chooseRemote(read, wanted)
     for (let replica = choose(); replica >= 0; replica = choose()) {
       if (this.ask(read, replica, takesHash && this.asksForHashes)) return true

@@ -431,7 +431,7 @@ export class WriteCoordinator implements WriteSink {
   }
 
   private acknowledge(write: WriteOperation): void {
-    const { core, requester, token, required, level, startedMs, cell, stampAt } = write
+    const { core, requester, token, required, level, startedMs, distanceMs, cell, stampAt } = write
     const { received, dominated } = core
     invariant(core.isReached, 'an acknowledged write has reached its level')
     invariant(!write.acknowledged, 'a write is acknowledged once')
@@ -442,7 +442,7 @@ export class WriteCoordinator implements WriteSink {
     this.lingeringBytes += write.bytes
     if (core.pending === 0 || this.lingersTooMuch()) this.settle(write)
     const isSuperseded = dominated && keepsStamp(cell, write.cellAt)
-    this.shared.note(requester, Verb.write, level, Outcome.ok, startedMs)
+    this.shared.note(requester, Verb.write, level, Outcome.ok, startedMs, distanceMs)
     requester.onWritten(token, received, required, isSuperseded, cell, stampAt)
   }
 

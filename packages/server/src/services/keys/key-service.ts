@@ -1,7 +1,6 @@
 import { tuningOf } from '@cassiopeia/env'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
-  atLeastQuorum,
   CassioError,
   CELL_STAMP_AT,
   CellFlag,
@@ -34,6 +33,7 @@ import { SERIAL, Verb } from '../../base/telemetry/request-times'
 import type { Span } from '../../base/telemetry/tracing'
 import type { TransportPorts } from '../../base/transport/transport-ports'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { isWeak, quorumAbove } from '../../cluster/topology/row-levels'
 import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Requester } from '../../replication/coordinator/operation'
 import type { ElementSession } from '../../replication/headers/element-session'
@@ -491,7 +491,7 @@ export class KeyService {
   }
 
   /**
-   * @param level Levels below a quorum count as QUORUM, because an outdated replica could bring
+   * @param level Levels below a quorum are raised to one, because an outdated replica could bring
    * back an old value.
    */
   private async race<Reply>(
@@ -501,8 +501,10 @@ export class KeyService {
     deadlineMs: number,
   ): Promise<Reply> {
     const { coordinator, settings } = this.owner
-    const { view, stamper } = coordinator.shared
-    const safeLevel = atLeastQuorum(level, view?.map.replicationFactor ?? 1)
+    const { stamper } = coordinator.shared
+    const { partition } = this.locate(key)
+    const isTooWeak = isWeak(coordinator.shared.view!.rowOf(partition), level)
+    const safeLevel = isTooWeak ? quorumAbove(level) : level
     let why = `the key was written ${CHANGES_MAX} times while it was to be changed`
     // 'unknown' after a write of this loop was overwritten, because other clients may have seen it.
     let applied: CassioError['applied'] = 'none'

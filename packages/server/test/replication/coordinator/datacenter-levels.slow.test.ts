@@ -1,12 +1,20 @@
+import { partitionOfKey } from '@cassiopeia/placement'
 import {
+  CELL_STAMP_AT,
   CONSISTENCY_LEVELS,
-  type ConsistencyLevel,
+  ConsistencyLevel,
+  cellValue,
+  keyHash,
+  makeSerialCell,
+  NEVER,
+  type ScanPage,
   STAMP_BYTES,
   stampText,
 } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient } from '../../node/support'
-import { copiesOf, Door, EAST, startSites, WEST } from './two-sites'
+import { PartitionCells } from './partition-cells'
+import { cellOf, copiesOf, Door, EAST, startSites, WEST } from './two-sites'
 
 const ROUND_TRIP_MS = 80
 /** The levels that need the other datacenter. */
@@ -55,10 +63,70 @@ test.each([EAST, WEST])('levels: node %i: only some wait for the long link', asy
   expect(cluster.node(index).counters).toMatchObject({ hintsKept: 0, hedges: 0 })
 })
 
-test('levels: a client reads a large value again: its level is kept', async () => {
+test.each([EAST, WEST])('levels: node %i: slices and mutations do the same', async (index) => {
+  const node = cluster.node(index)
+  for (const level of CONSISTENCY_LEVELS) {
+    const cells = PartitionCells.of(node, index * 10 + ConsistencyLevel[level])
+    const timed = async <T>(run: () => Promise<T>) => {
+      const { time } = node.coordinator.shared.ports
+      const startedMs = time.refresh()
+      const result = await cluster.run(run)
+      return [result, Math.floor((time.refresh() - startedMs) / ROUND_TRIP_MS)]
+    }
+    const trips = Number(CROSSING[index]!.includes(level))
+    const written = await timed(() =>
+      cells.write(node, { a: '1', b: '2' }, ConsistencyLevel[level]),
+    )
+    await cluster.advance(200)
+    const read = await timed(() => cells.read(node, ConsistencyLevel[level]))
+    expect([level, written, read]).toEqual([level, [undefined, trips], [['a=1', 'b=2'], trips]])
+    for (const each of cluster.contactPoints.keys()) {
+      expect(await cluster.run(() => cells.stored(cluster.node(each)))).toHaveLength(2)
+    }
+  }
+})
+
+test('scan: a round has written a key again without seeing a local write: the write is shown', async () => {
+  const key = Buffer.from('hidden')
+  const [changed, written, again] = [nameAt(WEST), nameAt(WEST), nameAt(WEST)]
+  const plain = cellOf('hidden', 'new')
+  plain.write(written, CELL_STAMP_AT, 'hex')
+  const record = { changed, since: NEVER, fence: NEVER, done: [] }
+  const stamp = Buffer.from(again, 'hex')
+  const old = makeSerialCell({
+    key,
+    value: Buffer.from('old'),
+    kind: 0,
+    expiryMs: 0,
+    stamp,
+    record,
+  })
+  const sink = { onWritten() {}, onWriteFailed() {} }
+  for (const index of cluster.contactPoints.keys()) {
+    const { store } = cluster.node(index).coordinator.shared
+    const hash = keyHash(key, 0, key.length)
+    store.write(index > WEST ? plain : old, 0, partitionOfKey(key, 10), hash, sink, 0)
+  }
+  await cluster.advance(10)
+  const valueAt = async (level: ConsistencyLevel) =>
+    `${cellValue(((await scan(WEST, level, 'hidden')) as ScanPage).cells[0]!, 0)}`
+  expect(await valueAt('LOCAL_QUORUM')).toBe('new')
+  expect(await valueAt('EACH_QUORUM')).toBe('new')
+  expect(await valueAt('QUORUM')).toBe('old')
+})
+
+test('levels: the highest level through the SDK: is served, and explained by datacenter', async () => {
   const client = await connectClient(cluster, { contactPoints: [cluster.contactPoints[EAST]!] })
   await cluster.run(client.set('each', 1, { consistency: 'EACH_QUORUM' }))
   expect(await cluster.run(client.get('each', { consistency: 'EACH_QUORUM' }))).toBe(1)
+  const { votes, rule } = await cluster.run(client.explain('each'))
+  expect(
+    votes
+      .map(({ datacenter }) => datacenter)
+      .sort()
+      .join(),
+  ).toBe('east,east,east,west,west,west')
+  expect(rule).toBe('all 6 votes agree')
   await cluster.run(client.disconnect())
 })
 

@@ -1,6 +1,6 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import { CELL_STAMP_AT, ConsistencyLevel, ReplicaOutcome } from '@cassiopeia/protocol'
-import type { SimulatedCluster } from '../../../src'
+import { type SimulatedCluster, startCluster } from '../../../src'
 import { chooseReceiver } from '../../../src/replication/replica/relay-channel'
 import { ATTEMPT_MS, cellOf, copiesOf, Door, EAST, keysOf, startSites, WEST } from './two-sites'
 
@@ -37,8 +37,8 @@ test('remote writes: one at a time: each value crosses the link once, by any rec
     await cluster.advance(100)
     ratios.push((cluster.bytesBetween() - before) / (keys.length * (valueBytes + keys[0]!.length)))
   }
-  if (process.env.CASSIO_FIGURES) console.log('bytes over the link for each byte', ratios)
-  expect(ratios[0]).toBeLessThan(1.3)
+  // The figures in docs/internals/datacenters.md, with pings and heartbeats.
+  expect(ratios).toEqual([expect.closeTo(1.2, 1), expect.closeTo(2.7, 0)])
   expect(await copiesOf(cluster, keys[0]!)).toEqual(Array(6).fill('v'.repeat(100)))
   for (const index of cluster.nodesIn('east')) {
     expect(keys.filter((key) => receiverOf(WEST, key) === index).length).toBeGreaterThan(70)
@@ -75,7 +75,7 @@ function stampedCell(key: string, value: string): Buffer {
   return cell
 }
 
-test('remote writes: only the receiver holds the write: the answers of others do not count', async () => {
+test('remote writes: the receiver refuses the write: each answer counts for its own replica', async () => {
   cluster = await startSites()
   const refuse = (index: number) =>
     jest
@@ -163,4 +163,55 @@ test('remote writes: an unnoticed cut under load: local requests keep their slot
   await cluster.advance(2_000)
   expect((await copiesOf(cluster, 'near')).slice(WEST)).toEqual(Array(3).fill('value'))
   expect([coordinator.size, coordinator.shared.stalled]).toEqual([0, 0])
+})
+
+test('remote writes: the link is too slow: little is sent twice, and hints bring the rest', async () => {
+  cluster = await startSites()
+  const [from, to] = [WEST, EAST].map((index) => cluster.machine(index).name)
+  cluster.simulation.setLink({ bytesPerMs: 1_000 }, from, to)
+  const { counters, reports } = cluster.node(WEST)
+  const keys = keysOf(200).filter((key) => receiverOf(WEST, key) === EAST)
+  const value = 'v'.repeat(100_000)
+  const before = cluster.bytesBetween()
+  for (let at = 0; at < keys.length; at += 10) {
+    await setAll(new Door(cluster, WEST), keys.slice(at, at + 10), value)
+    await cluster.advance(50)
+  }
+  expect(counters.hintsKept).toBeGreaterThan(0)
+  await cluster.advance(5_000)
+  await cluster.simulation.runUntil(() => reports.status().hints.bytes === 0, 60_000)
+  expect((cluster.bytesBetween() - before) / (keys.length * value.length)).toBeLessThan(1.3)
+  expect(await copiesOf(cluster, keys.at(-1)!)).toEqual(Array(6).fill(value))
+})
+
+test('admission: many requests wait for the long link: local ones do not queue behind them', async () => {
+  cluster = await startSites()
+  const { gate } = cluster.node(WEST).coordinator
+  const door = new Door(cluster, WEST)
+  await setAll(door, keysOf(20), '')
+  for (let round = 0; round < 10; round += 1) {
+    const far = keysOf(100).map((key) => door.get(key, 'QUORUM'))
+    await cluster.advance(20)
+    expect([round, gate.isOpen]).toEqual([round, true])
+    await cluster.run(Promise.all(far))
+  }
+})
+
+test('reads: the home has three datacenters, and the nearest is cut off: QUORUM goes on at once', async () => {
+  cluster = await startCluster({
+    simulated: true,
+    datacenters: { east: 3, west: 3, north: 3 },
+    latencyMs: 40,
+    node: { partitionBits: 10, home: 'east,west,north' },
+  })
+  await cluster.advance(1_500)
+  const door = new Door(cluster, EAST)
+  for (const name of ['west', 'north']) {
+    cluster.cutDatacenter(name)
+    expect((await cluster.run(door.set('key', name, 'QUORUM'))).error).toBeUndefined()
+    const reads = await cluster.run(Promise.all(keysOf(6).map(() => door.get('key', 'QUORUM'))))
+    expect(reads.filter(({ value, tookMs }) => value !== name || tookMs > 500)).toEqual([])
+    cluster.heal()
+    await cluster.advance(3_000)
+  }
 })
