@@ -17,6 +17,7 @@ const BENCHMARKS = {
   compare: { about: 'nodes beside Redis, etcd and Cassandra', printsHelp: true },
   convergence: { about: 'how fast a node catches up, by hints and by repair' },
   cuts: { about: 'how long a backup holds writes, and the cost of reading its cut' },
+  datacenters: { about: 'levels, traffic and the time to fill a datacenter, over a delayed link' },
   'disk-space': { about: 'JSON and a time series on disk, and what compression costs' },
   'fan-out': { about: 'messages for watches and PUBLISH in simulated clusters of 3 to 48 nodes' },
   files: { about: 'files over HTTP, beside nginx' },
