@@ -209,6 +209,16 @@ export class FakeClient implements VerbClient {
     return { clusterId: 'c', partitionBits: 10, members: nodeStatus().members } as never
   }
 
+  /** The keys of other keyspaces, by their names. */
+  readonly others = new Map<string, FakeClient>()
+
+  keyspace(name: string): { check(): Promise<void> } {
+    const check = async () => {
+      if (!this.others.has(name)) throw new CassioError('CASSIO_NO_KEYSPACE', `there is no ${name}`)
+    }
+    return Object.assign(this.others.get(name) ?? new FakeClient(), { check })
+  }
+
   where(): KeyLocation {
     return location()
   }

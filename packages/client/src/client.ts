@@ -685,7 +685,7 @@ export class CassioClient {
     if (known !== undefined) return known
     const isOwn = name === (this.caller.keyspaceName ?? DEFAULT_KEYSPACE)
     const inner = isOwn ? this : new CassioClient(new Sibling(this, name))
-    const made = new KeyspaceClient(name, inner, inner.leaseCalls)
+    const made = new KeyspaceClient(name, inner, inner.caller, inner.leaseCalls)
     if (clients.size === KEYSPACE_CLIENTS_MAX) clients.delete(clients.keys().next().value!)
     clients.set(name, made)
     return made
@@ -857,7 +857,7 @@ export class CassioClient {
     const terms = { ttlMs: undefined, stamp: undefined }
     const remove = (key: Buffer) => caller.write(key, tombstoneCell(key, terms), calls)
     const del = caller.tracing?.bind(remove) ?? remove
-    const { replicationFactor, level = 'QUORUM' } = await caller.findKeyspace(options)
+    const { id, replicationFactor, level = 'QUORUM' } = await caller.findKeyspace(options)
     const { timeoutMs, signal } = options
     const fallback = this.settings.writeLevel || ConsistencyLevel[level]
     const asked = levelOf(options, fallback) as ConsistencyCode
@@ -869,8 +869,8 @@ export class CassioClient {
     const keysOf = (prefix: Buffer) =>
       beginScan(scanCallerOf(caller), { ...calls, prefix }, true, keyOf)
     const { secret, user, token, tls } = this.settings
-    if (secret === undefined && (user ?? token ?? tls) && !caller.isInKeyspace) {
-      await checkDeletable(this.access.whoami({ timeoutMs, signal }), prefix, keysOf)
+    if (secret === undefined && (user ?? token ?? tls)) {
+      await checkDeletable(this.access.whoami({ timeoutMs, signal }), prefix, keysOf, id)
     }
     return deleteKeys(keysOf(prefix), this.windowSize, del, onProgress)
   }

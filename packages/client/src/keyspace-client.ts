@@ -1,6 +1,7 @@
-import type { CallOptions } from './call-options'
+import { type CallOptions, checkNames, OptionNames } from './call-options'
 import type { CassioClient } from './client'
 import type { Coordination } from './coordination/coordination'
+import type { Caller } from './dispatch/caller'
 import type { OperationOutcome } from './dispatch/operation-name'
 import type { ClientLeases } from './leases/client-leases'
 import { PrefixedClient } from './prefixed-client'
@@ -21,10 +22,21 @@ export class KeyspaceClient extends PrefixedClient {
     /** The keyspace's name. */
     readonly name: string,
     private readonly inner: CassioClient,
+    private readonly caller: Caller,
     leaseCalls: ClientLeases,
   ) {
     super(inner, leaseCalls, '')
     this.coordination = inner.coordination
+  }
+
+  /**
+   * Fetches the latest cluster map, and checks that it has the keyspace. Other calls need no such
+   * check, but with it a program finds a wrong name when it starts.
+   * @throws CassioError CASSIO_NO_KEYSPACE, which lists the right names.
+   */
+  async check(options: CallOptions = {}): Promise<void> {
+    checkNames(options, OptionNames.call)
+    await this.caller.findKeyspace(options, true)
   }
 
   /** Finds out what became of an atomic operation, like `client.outcome`. */

@@ -1,4 +1,4 @@
-import { CassioError, Permissions, type Whoami } from '@cassiopeia/protocol'
+import { CassioError, keyspaceByName, Permissions, type Whoami } from '@cassiopeia/protocol'
 import { renderGrant } from '../output/access'
 import { renderValue } from '../output/value'
 import type { TextOrBytes } from '../shell/parse'
@@ -21,7 +21,9 @@ export async function requireKeys(
 ): Promise<Permissions> {
   const whoami = await askWhoami(call)
   if (whoami === undefined || whoami.isRoot) return Permissions.ROOT
-  const permissions = Permissions.of(whoami)
+  const { keyspace } = call
+  const id = keyspace && keyspaceByName(call.client.clusterMap(), keyspace)!.id
+  const permissions = id ? Permissions.of(whoami).inKeyspace(id) : Permissions.of(whoami)
   const prefix = Buffer.from(given)
   if (permissions.mayRead(prefix) && (kind === 'read' || permissions.mayWrite(prefix))) {
     return permissions
@@ -31,7 +33,7 @@ export async function requireKeys(
   const message = `${what} covers all ${keys}, but ${who} may not ${kind} them all`
   const advice =
     'Choose a prefix that `cassio whoami` lists, or let an administrator type: ' +
-    `cassio grant ${whoami.user} ${renderGrant({ kind, prefix })}`
+    `cassio grant ${whoami.user} ${renderGrant({ kind, prefix, ...(keyspace && { keyspace }) })}`
   throw new CassioError('CASSIO_FORBIDDEN', message, { advice })
 }
 

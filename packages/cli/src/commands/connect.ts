@@ -24,12 +24,16 @@ const NO_CLUSTER_ADVICE =
 
 /** Enough for a cluster that is starting, and short enough to wait for an error. */
 const CONNECT_TIMEOUT_MS = 2_000
+/** With --failover a request must outlast the 5 s after which the client leaves its datacenter. */
+const FAILOVER_TIMEOUT_MS = 12_000
 
 /** Flags and environment variables that say how to reach the cluster. */
 export interface ConnectFlags extends LoginFlags {
   /** The settings file of a node. */
   readonly config?: string
   readonly contact?: string
+  readonly datacenter?: string | undefined
+  readonly failover?: string
   readonly consistency?: string
   readonly timeoutMs?: string
 }
@@ -38,6 +42,8 @@ export interface ConnectSettings extends Credentials {
   readonly contactPoints: string[]
   /** Advice for when none of them can be reached, if there is any. */
   readonly advice?: string
+  readonly datacenter?: string
+  readonly failover?: readonly string[]
   readonly consistency: ConsistencyLevel | undefined
   readonly timeoutMs: number | undefined
 }
@@ -54,11 +60,15 @@ export function readConnectFlags(
   findNearby = () => findNearbyCluster('.'),
 ): ConnectSettings {
   const nearby = flags.contact === undefined ? findNearby() : undefined
+  const { datacenter, failover } = flags
+  if (failover && !datacenter) throw configError('--failover needs --datacenter')
   const isGuess = flags.contact === undefined && nearby === undefined
   return {
     ...(isGuess ? { advice: NO_CLUSTER_ADVICE } : {}),
     contactPoints:
       nearby?.addresses ?? parseAddresses('--contact', flags.contact ?? CONTACT_DEFAULT),
+    ...(datacenter && { datacenter }),
+    ...(failover && { failover: splitList(failover) }),
     secret: readSecret(flags.secretFile ?? nearby?.secretFile, environment),
     consistency: flags.consistency === undefined ? undefined : parseLevel(flags.consistency),
     timeoutMs:
@@ -123,6 +133,7 @@ export function openClient(settings: ConnectSettings): OpenClient {
   const client = new CassioClient({
     ...options,
     ...fromFiles,
+    ...(options.failover && { timeoutMs: FAILOVER_TIMEOUT_MS }),
     connectTimeoutMs: timeoutMs ?? CONNECT_TIMEOUT_MS,
   })
   const connect = () => {

@@ -42,6 +42,8 @@ export const LOGIN_OPTIONS: readonly VerbOption[] = Object.freeze([
 export const CONNECT_OPTIONS: readonly VerbOption[] = Object.freeze([
   { name: 'contact', value: 'HOST:PORT', summary: '' },
   { name: 'config', value: 'FILE', summary: '' },
+  { name: 'datacenter', value: 'NAME', summary: '' },
+  { name: 'failover', value: 'NAMES', summary: '' },
   { name: 'secret-file', value: 'PATH', summary: '' },
   ...LOGIN_OPTIONS,
 ])

@@ -15,17 +15,26 @@ import { type ConnectFlags, type ConnectSettings, findConnection, openClient } f
 
 const SIGPIPE = 13
 
+interface ShellKeyspace {
+  /** The keyspace with which the shell begins. */
+  readonly keyspace?: string | undefined
+}
+
 /**
  * `cassio shell`: opens a shell on a running cluster.
  *
  * @param file A script to run instead of standard input.
  */
-export async function runShell(flags: ConnectFlags, own: Io, file?: string): Promise<number> {
+export async function runShell(
+  { keyspace, ...flags }: ConnectFlags & ShellKeyspace,
+  own: Io,
+  file?: string,
+): Promise<number> {
   const io = file === undefined ? own : { ...own, input: await openScript(file) }
   const settings = await findConnection(flags, io.environment, askHiddenOnTerminal(own))
   const stop = new StopRequest(['SIGINT', 'SIGTERM', 'SIGHUP'])
   try {
-    return stop.exitCode(await openShell(settings, io, stop.signal))
+    return stop.exitCode(await openShell({ ...settings, keyspace }, io, stop.signal))
   } catch (error) {
     if (!stop.signal.aborted) throw error
     return stop.exitCode(ExitCode.error)
@@ -48,7 +57,7 @@ async function openScript(path: string): Promise<Io['input']> {
  * @returns the exit code.
  */
 export async function openShell(
-  settings: ConnectSettings,
+  { keyspace, ...settings }: ConnectSettings & ShellKeyspace,
   io: Io,
   signal: AbortSignal,
   notices = new Notices((text) => say(io, text)),
@@ -65,6 +74,7 @@ export async function openShell(
     },
     io,
     interactive,
+    keyspace,
     ...(consistency === undefined ? {} : { consistency }),
     ...(timeoutMs === undefined ? {} : { timeoutMs }),
     monotonicMs: () => performance.now(),
@@ -77,6 +87,7 @@ export async function openShell(
   try {
     try {
       await abortable(connected, signal)
+      if (keyspace !== undefined) await session.checkKeyspace(keyspace, signal)
     } catch (error) {
       const isForming = error instanceof CassioError && error.code === 'CASSIO_UNAVAILABLE'
       if (!isForming || !interactive) throw error

@@ -5,16 +5,18 @@ import { renderTable } from './table'
 
 /** Shows how a key leads to its replicas: hash, vector, partition, nodes. Pure. */
 export function renderLocation(key: string, location: KeyLocation, style: Style): string {
-  const { hash, vector, partition, epoch, replicas } = location
+  const { hash, vector, partition, epoch, replicas, keyspace, home } = location
   const coordinates = vector.map((each) => (each < 0 ? '-' : '+') + Math.abs(each).toFixed(4))
   const half = Math.ceil(coordinates.length / 2)
   return [
     style.bold(key),
+    ...(keyspace === undefined ? [] : [`keyspace   ${keyspace}`]),
     // The hash has 52 bits.
     `hash       ${hash.toString(16).padStart(13, '0')}`,
     `vector     ${coordinates.slice(0, half).join(' ')}`,
     `           ${coordinates.slice(half).join(' ')}`,
     `partition  ${partition}  epoch ${epoch}`,
+    ...(home === undefined ? [] : [`home       ${home.join(', ')}`]),
     '',
     renderTable(
       [{ title: 'REPLICA' }, { title: 'ID' }, { title: 'DATACENTER' }, { title: 'RACK' }],

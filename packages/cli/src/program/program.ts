@@ -11,7 +11,7 @@ import { describeVerb } from '../output/help'
 import { ExitCode } from '../process/exit-codes'
 import type { Io } from '../process/io'
 import { VERBS } from '../verbs'
-import { optionsOf, type Verb } from '../verbs/verb'
+import { KEYSPACE_OPTION, optionsOf, type Verb } from '../verbs/verb'
 import { beginProgram, type Finish } from './begin-program'
 import { addCert } from './cert-command'
 import { addNode } from './node-command'
@@ -212,6 +212,7 @@ Examples:
     )
     .argument('[FILE]', 'a script to run instead of standard input')
     .addOption(withEnvironment('--consistency <LEVEL>', 'consistency', 'initial consistency level'))
+    .addOption(withEnvironment('--keyspace <NAME>', 'keyspace', 'initial keyspace'))
     .addOption(withEnvironment('--timeout-ms <MS>', 'timeout-ms', 'time limit for each request'))
     .action(async (file: string | undefined, flags) => {
       const { runShell } = require('../commands/shell') as typeof import('../commands/shell')
@@ -271,9 +272,11 @@ function addVerb(
   }
   // Defining the flags of all verbs would slow down every start.
   if (!args.some((arg) => arg === verb.name || arg === verb.alias || arg === '--man-page')) return
-  for (const { name, value, summary, many } of optionsOf(verb)) {
+  for (const option of optionsOf(verb)) {
+    const { name, value, summary, many } = option
     const flags = value === undefined ? `--${name}` : `--${name} <${value}${many ? '...' : ''}>`
-    const inEnvironment = name === 'consistency' || name === 'timeout-ms'
+    const inEnvironment =
+      name === 'consistency' || name === 'timeout-ms' || option === KEYSPACE_OPTION
     if (inEnvironment) command.addOption(withEnvironment(flags, name, summary))
     else command.option(flags, summary)
   }
@@ -309,6 +312,14 @@ function addConnectOptions(command: Command): void {
       ),
     )
     .addOption(secretFileOption())
+  // The agent's flag of this name has another meaning, and so has CASSIO_DATACENTER.
+  if (!command.options.some(({ long }) => long === '--datacenter')) {
+    const own = 'the datacenter whose nodes to use; LOCAL levels need it if there are several'
+    const others = 'the datacenters for LOCAL levels after its own has been silent for 5 s'
+    command
+      .addOption(withEnvironment('--datacenter <NAME>', 'client-datacenter', own))
+      .addOption(withEnvironment('--failover <NAME,...>', 'failover', others))
+  }
   for (const { name, value, summary } of LOGIN_OPTIONS) {
     // See `sortSharedFlags`.
     if (command.options.some(({ long }) => long === `--${name}`)) continue

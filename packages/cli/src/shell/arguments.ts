@@ -82,7 +82,7 @@ export function sortWords(
   return { operands, options, positions }
 }
 
-function isOption({ value, quoted }: Word): boolean {
+export function isOption({ value, quoted }: Word): boolean {
   return !quoted && typeof value === 'string' && value.startsWith('--')
 }
 

@@ -1,6 +1,8 @@
 import {
   CONSISTENCY_LEVELS,
   type ConsistencyLevel,
+  DEFAULT_KEYSPACE,
+  type Keyspace,
   nearest,
   parseConsistencyLevel,
 } from '@cassiopeia/protocol'
@@ -14,19 +16,25 @@ import { foreignWord } from './foreign-words'
 /** The part of a session that built-in words read and change. */
 export interface ShellState {
   consistency: ConsistencyLevel | undefined
+  /** Undefined for the default one. */
+  keyspace: string | undefined
+  /** Those that the client knows of. */
+  readonly keyspaces: readonly Keyspace[]
+  /** @throws CassioError CASSIO_NO_KEYSPACE, which lists the right names. */
+  checkKeyspace(name: string, signal: AbortSignal): Promise<void>
   timing: boolean
   readonly interactive: boolean
   readonly style: Style
   write(text: string): void
 }
 
-/** A word that changes the shell itself, and sends nothing to the cluster. */
+/** A word that changes the shell itself, and nothing in the cluster. */
 export interface Builtin extends HelpEntry {
   readonly name: string
   /** The words that may follow, for completion. */
-  readonly choices: () => readonly string[]
+  readonly choices: (keyspaces: readonly string[]) => readonly string[]
   /** @returns true to end the shell. */
-  run(session: ShellState, words: readonly string[]): boolean
+  run(session: ShellState, words: readonly string[], stop: AbortSignal): boolean | Promise<boolean>
 }
 
 const quit = (name: string): Builtin => ({
@@ -45,7 +53,23 @@ export const BUILTINS: readonly Builtin[] = Object.freeze([
     choices: () => CONSISTENCY_LEVELS,
     run(session, [level]) {
       if (level !== undefined) session.consistency = parseLevel(level)
-      session.write(`${session.consistency ?? 'QUORUM'}\n`)
+      const keyspace = session.keyspaces.find(({ name }) => name === session.keyspace)
+      session.write(`${session.consistency ?? keyspace?.level ?? 'QUORUM'}\n`)
+      return false
+    },
+  },
+  {
+    // With options, the line is one of the verb `keyspace`.
+    name: 'keyspace',
+    usage: 'keyspace [NAME]',
+    summary: 'show or set the keyspace of later verbs on keys',
+    choices: (keyspaces) => keyspaces,
+    async run(session, [name], stop) {
+      if (name !== undefined) {
+        await session.checkKeyspace(name, stop)
+        session.keyspace = name === DEFAULT_KEYSPACE ? undefined : name
+      }
+      session.write(`${session.keyspace ?? DEFAULT_KEYSPACE}\n`)
       return false
     },
   },
@@ -93,14 +117,17 @@ export const BUILTINS: readonly Builtin[] = Object.freeze([
 
 /** Every word with which a line may begin. */
 export function wordsOfShell(): string[] {
-  return [...VERBS, ...BUILTINS].map((each) => each.name)
+  return [...new Set([...VERBS, ...BUILTINS].map((each) => each.name))]
 }
 
 function helpOn(name: string, style: Style): string {
   const verb = findVerb(name.toLowerCase())
-  if (verb !== undefined) return renderVerbHelp(verb, style)
   const builtin = BUILTINS.find((each) => each.name === name.toLowerCase())
-  if (builtin !== undefined) return `usage: ${builtin.usage}\n${builtin.summary}`
+  const texts = [
+    ...(builtin === undefined ? [] : [`usage: ${builtin.usage}\n${builtin.summary}`]),
+    ...(verb === undefined ? [] : [renderVerbHelp(verb, style)]),
+  ]
+  if (texts.length > 0) return texts.join('\n\n')
   throw unknownVerb(name)
 }
 

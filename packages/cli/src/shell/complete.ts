@@ -8,19 +8,24 @@ export type Completion = [candidates: string[], replaced: string]
 /**
  * Completes the word at the end of `line`: verbs, their options, and values of options that have a
  * fixed set. Keys are not completed. Pure.
+ * @param keyspaces The names of the cluster's keyspaces.
  */
-export function complete(line: string): Completion {
+export function complete(line: string, keyspaces: readonly string[] = []): Completion {
   const words = line.trimStart().split(/[ \t]+/)
   const typed = words.at(-1)!
-  const candidates = candidatesFor(words.slice(0, -1), typed)
+  const candidates = candidatesFor(words.slice(0, -1), typed, keyspaces)
   return [candidates.filter((each) => startsWith(each, typed)).map((each) => `${each} `), typed]
 }
 
-function candidatesFor(before: readonly string[], typed: string): readonly string[] {
+function candidatesFor(
+  before: readonly string[],
+  typed: string,
+  keyspaces: readonly string[],
+): readonly string[] {
   if (before.length === 0) return wordsOfShell()
   const name = before[0]!.toLowerCase()
   const builtin = BUILTINS.find((each) => each.name === name)
-  if (builtin !== undefined) return before.length === 1 ? builtin.choices() : []
+  if (builtin !== undefined && before.length === 1) return builtin.choices(keyspaces)
   const verb = findVerb(name)
   if (verb === undefined) return []
   const options = optionsOf(verb)
@@ -28,6 +33,7 @@ function candidatesFor(before: readonly string[], typed: string): readonly strin
   const awaited = options.find(
     (option) => option.value !== undefined && last === `--${option.name}`,
   )
+  if (awaited?.name === 'keyspace') return keyspaces
   if (awaited !== undefined) return awaited.choices ?? []
   if (!typed.startsWith('-')) return verb.operands[before.length - 1]?.choices ?? []
   // Options that are already on the line are left out.

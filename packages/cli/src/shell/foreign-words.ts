@@ -13,6 +13,7 @@ const FOREIGN_WORDS: Readonly<Record<string, readonly string[]>> = Object.freeze
   'del KEY': ['unlink', 'rm', 'remove'],
   'scan PREFIX --keys': ['keys', 'ls', 'list', 'dbsize'],
   'delete-all': ['flushall', 'flushdb', 'truncate', 'drop'],
+  'keyspace NAME': ['use'],
   status: ['ping', 'info', 'describe', 'desc', 'endpoint'],
   members: ['member', 'nodes', 'peers'],
   'members --drain HOST:PORT': ['decommission'],

@@ -1,4 +1,5 @@
 import { clearLine, createInterface, cursorTo, type Interface } from 'node:readline'
+import { DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
 import { type Io, say } from '../process/io'
 import { complete } from './complete'
 import { HISTORY_LINES_MAX, type History } from './history'
@@ -34,7 +35,8 @@ export class Repl {
       history: history.load(),
       historySize: HISTORY_LINES_MAX,
       removeHistoryDuplicates: true,
-      completer: complete,
+      completer: (line: string) =>
+        complete(line, [DEFAULT_KEYSPACE, ...session.keyspaces.map(({ name }) => name)]),
     })
     session.ask = (question, signal) =>
       new Promise((resolve) => this.readline.question(question, { signal }, resolve))
@@ -111,8 +113,9 @@ export class Repl {
       this.readline.prompt()
       return
     }
-    const level = this.session.consistency
-    this.readline.setPrompt(level === undefined ? 'cassio> ' : `cassio ${level}> `)
+    const { keyspace, consistency } = this.session
+    const name = keyspace === undefined ? 'cassio' : `cassio:${keyspace}`
+    this.readline.setPrompt(consistency === undefined ? `${name}> ` : `${name} ${consistency}> `)
     this.readline.prompt()
   }
 

@@ -1,4 +1,4 @@
-import type { ConsistencyLevel } from '@cassiopeia/protocol'
+import { type ConsistencyLevel, DEFAULT_KEYSPACE, type Keyspace } from '@cassiopeia/protocol'
 import { errorToJson, renderError } from '../output/error'
 import type { Style } from '../output/style'
 import { formatDuration } from '../output/units'
@@ -6,9 +6,10 @@ import { type Io, say, write } from '../process/io'
 import { ProgressLine } from '../process/progress-line'
 import { findVerb } from '../verbs'
 import type { VerbClient } from '../verbs/client'
+import { knownKeyspaces } from '../verbs/in-keyspace'
 import { type Ask, runVerb, type VerbHost } from '../verbs/run'
 import { invalid, type VerbInput } from '../verbs/verb'
-import { parseArguments } from './arguments'
+import { isOption, parseArguments } from './arguments'
 import { BUILTINS, type Builtin, unknownVerb } from './builtins'
 import { ShellSyntaxError, splitWords, type Word } from './parse'
 
@@ -27,6 +28,7 @@ export interface SessionOptions {
   readonly connected: Promise<void>
   readonly io: Io
   readonly consistency?: ConsistencyLevel
+  readonly keyspace?: string | undefined
   readonly timeoutMs?: number
   /** Whether a user types the lines. If so, the time of each verb is printed. */
   readonly interactive: boolean
@@ -40,6 +42,7 @@ export interface SessionOptions {
  */
 export class Session {
   consistency: ConsistencyLevel | undefined
+  keyspace: string | undefined
   timing: boolean
   /** Asks the user a question; set while there is a prompt. */
   ask: Ask | undefined
@@ -50,6 +53,7 @@ export class Session {
   constructor(private readonly options: SessionOptions) {
     this.progress = new ProgressLine(options.io.errors, options.monotonicMs)
     this.consistency = options.consistency
+    this.keyspace = options.keyspace === DEFAULT_KEYSPACE ? undefined : options.keyspace
     this.interactive = options.interactive
     this.timing = options.interactive
   }
@@ -67,9 +71,9 @@ export class Session {
       const words = splitWords(line)
       if (words.length === 0) return 'done'
       if (script === undefined) checkTyped(line, words.at(-1)!)
-      const builtin = findBuiltin(words[0]!)
+      const builtin = findBuiltin(words)
       if (builtin !== undefined) {
-        return builtin.run(this, textWords(builtin, words)) ? 'quit' : 'done'
+        return (await builtin.run(this, textWords(builtin, words), stop)) ? 'quit' : 'done'
       }
       input = parseVerb(words)
       await runVerb(input, this.host(), stop, script?.end)
@@ -79,6 +83,20 @@ export class Session {
     }
     if (this.timing) this.printTime(this.options.monotonicMs() - startMs)
     return outcome
+  }
+
+  get keyspaces(): readonly Keyspace[] {
+    return knownKeyspaces(this.options.client)
+  }
+
+  async checkKeyspace(name: string, signal: AbortSignal): Promise<void> {
+    const { client, timeoutMs, interactive } = this.options
+    // A script goes on after an error. Its next lines must fail, and not use the former keyspace.
+    if (!interactive) this.keyspace = name
+    if (name === '') throw invalid('the name of the keyspace is empty')
+    if (name === DEFAULT_KEYSPACE) return
+    await this.options.connected
+    await client.keyspace(name).check({ signal, timeoutMs })
   }
 
   get style(): Style {
@@ -105,6 +123,7 @@ export class Session {
       note: (text) => say(io, text),
       isWatched: io.errors.isTTY === true,
       ask: this.ask,
+      keyspace: this.keyspace,
       write: (bytes) => write(io, bytes),
       ...(this.consistency === undefined ? {} : { consistency: this.consistency }),
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
@@ -146,8 +165,10 @@ function parseVerb([first, ...rest]: readonly Word[]): VerbInput {
   return parseArguments(verb, rest)
 }
 
-function findBuiltin(word: Word): Builtin | undefined {
-  const name = String(word.value).toLowerCase()
+/** A name that is also a verb's means the verb if the line has options. */
+function findBuiltin([first, ...rest]: readonly Word[]): Builtin | undefined {
+  const name = String(first!.value).toLowerCase()
+  if (rest.some(isOption) && findVerb(name) !== undefined) return undefined
   return BUILTINS.find((builtin) => builtin.name === name)
 }
 

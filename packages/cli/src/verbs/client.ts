@@ -8,6 +8,7 @@ import type {
   ItemsOptions,
   ItemsPage,
   KeyLocation,
+  KeyspaceClient,
   LeaseInfo,
   LeaseListOptions,
   LogLevelOptions,
@@ -115,6 +116,7 @@ export interface VerbClient {
   repair(options: RepairRequest): Promise<RepairSummary>
   members(params: MembersParams, options: CallRequest): Promise<MembersAnswer>
   where(key: TextOrBytes): KeyLocation
+  keyspace(name: string): Pick<KeyspaceClient, 'check'>
   clusterMap(): ClusterMap
 }
 

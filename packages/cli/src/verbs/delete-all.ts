@@ -28,6 +28,7 @@ export const deletePrefix: Verb = {
   examples: ['delete-prefix user:', 'delete-prefix session: --yes'],
   notes: NOTES,
   takesConsistency: true,
+  takesKeyspace: true,
   isWrite: true,
   run(call) {
     const prefix = call.input.operands[0]!
@@ -38,12 +39,13 @@ export const deletePrefix: Verb = {
 
 export const deleteAll: Verb = {
   name: 'delete-all',
-  summary: 'delete every key in the cluster, after confirmation',
+  summary: 'delete every key of a keyspace, after confirmation',
   operands: [],
   options: [YES],
   examples: ['delete-all', 'delete-all --yes'],
   notes: NOTES,
   takesConsistency: true,
+  takesKeyspace: true,
   isWrite: true,
   run: (call) => deleteFound(call, '', (client, options) => client.deleteAll(options)),
 }
@@ -90,10 +92,12 @@ async function askToConfirm(
   }
   const count = found > COUNT_MAX ? `more than ${COUNT_MAX} keys` : countOf(found)
   const { address } = client.clusterMap().members[0]!
+  const { keyspace } = call
+  const place = keyspace === undefined ? '' : ` in the keyspace ${keyspace}`
   const which =
     prefix.length === 0
-      ? `every key in the cluster of ${address}`
-      : `all that begin with ${renderValue(prefix)}`
+      ? `every key${place} ${keyspace === undefined ? 'in the cluster of' : 'at'} ${address}`
+      : `all${place} that begin with ${renderValue(prefix)}`
   const answer = await call.ask!(`Delete ${count}, ${which}? Type yes to continue: `)
   return answer.trim().toLowerCase() === 'yes'
 }

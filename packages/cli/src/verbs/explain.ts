@@ -14,6 +14,7 @@ export const explain: Verb = {
     'knows that all replicas agree: tombstones from before that time may be purged. For a deleted ' +
     'key it also says whether its tombstone may be purged, and if not, which nodes prevent that.',
   takesConsistency: false,
+  takesKeyspace: true,
   async run({ connect, input, request, style, print }) {
     const key = input.operands[0]!
     const client = await connect()

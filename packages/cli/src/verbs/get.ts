@@ -20,6 +20,7 @@ export const get: Verb = {
     'Text is printed as a JSON string, bytes as b"…", and other values as in JavaScript. For a key ' +
     'without a value it prints (not found). A collection above 4 MiB is refused: use items.',
   takesConsistency: true,
+  takesKeyspace: true,
   async run(call) {
     const client = await call.connect()
     const key = call.input.operands[0]!
@@ -71,6 +72,7 @@ export const mget: Verb = {
   notes:
     'The values are in the order of the keys. As a command it exits with 1 if a key has no value.',
   takesConsistency: true,
+  takesKeyspace: true,
   async run({ connect, input, request, print }) {
     const client = await connect()
     const values = await client.getMany(input.operands, request)
@@ -91,6 +93,7 @@ export const exists: Verb = {
   examples: ['exists ryan'],
   notes: 'Prints true or false. As a command it exits with 1 for false.',
   takesConsistency: true,
+  takesKeyspace: true,
   async run({ connect, input, request, print }) {
     const client = await connect()
     const found = await client.has(input.operands[0]!, request)
@@ -107,6 +110,7 @@ export const ttl: Verb = {
   examples: ['ttl session:9'],
   notes: 'For a value that never expires it prints (no expiry).',
   takesConsistency: true,
+  takesKeyspace: true,
   async run({ connect, input, request, print }) {
     const client = await connect()
     const leftMs = await client.ttl(input.operands[0]!, request)

@@ -36,6 +36,7 @@ export const lock: Verb = {
   examples: ["lock deploy './deploy.sh --all'", 'lock nightly ./backup.sh --wait 0s'],
   notes: NOTES,
   takesConsistency: false,
+  takesKeyspace: true,
   isWrite: true,
   endsInOrder: true,
   run: (call) =>
@@ -54,6 +55,7 @@ export const semaphore: Verb = {
   examples: ['semaphore builds 4 "make test"'],
   notes: NOTES,
   takesConsistency: false,
+  takesKeyspace: true,
   isWrite: true,
   endsInOrder: true,
   run: (call) => {
@@ -72,6 +74,7 @@ export const lead: Verb = {
   examples: ['lead scheduler "$(hostname)" ./scheduler'],
   notes: `${NOTES} To see which NAME leads, use: leader KEY`,
   takesConsistency: false,
+  takesKeyspace: true,
   isWrite: true,
   endsInOrder: true,
   run: (call) =>
@@ -87,6 +90,7 @@ export const leader: Verb = {
   options: [],
   examples: ['leader scheduler'],
   takesConsistency: false,
+  takesKeyspace: true,
   async run({ connect, input, print }) {
     const client = await connect()
     const name = await client.coordination.leader(input.operands[0]!)
@@ -111,6 +115,7 @@ export const once: Verb = {
   notes:
     'If COMMAND is running on another machine, the verb waits. If it fails there, this one runs it. To run it again after a success, delete KEY.',
   takesConsistency: false,
+  takesKeyspace: true,
   isWrite: true,
   endsInOrder: true,
   async run(call) {

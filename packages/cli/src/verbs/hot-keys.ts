@@ -19,13 +19,18 @@ export const hotKeys: Verb = {
     const shown = keys.map(({ key, ...rates }) => ({ ...rates, key: textOrBytes(key) }))
     const text = renderHotKeys(
       requests,
-      shown.map((each) => ({ ...each, key: renderValue(each.key) })),
+      shown.map((each) => ({ ...each, key: renderValue(each.key) + placeOf(each) })),
       style,
     )
-    const json = shown.map(({ key, keyBytes, reads, writes }) => {
-      return { key: toJson(key), keyBytes, reads: Math.round(reads), writes: Math.round(writes) }
+    const json = shown.map(({ key, keyspace, keyBytes, reads, writes }) => {
+      const rates = { reads: Math.round(reads), writes: Math.round(writes) }
+      return { key: toJson(key), ...(keyspace && { keyspace }), keyBytes, ...rates }
     })
     await print(text, { requests: Math.round(requests), keys: json })
     return 'found'
   },
+}
+
+function placeOf({ keyspace }: { readonly keyspace?: string }): string {
+  return keyspace === undefined ? '' : ` in ${keyspace}`
 }

@@ -18,7 +18,8 @@ export const incr: Verb = {
   notes:
     'A key without a value counts as 0. Each call is applied once, even if it had to be sent several times. ' +
     'If --min or --max forbids the sum, nothing changes and the exit code is 1.',
-  takesConsistency: false,
+  takesConsistency: true,
+  takesKeyspace: true,
   isWrite: true,
   async run({ connect, input, request, print }) {
     const [key, text = '1'] = input.operands
@@ -27,13 +28,12 @@ export const incr: Verb = {
       throw invalid(
         `BY must be a whole number of up to ${Number.MAX_SAFE_INTEGER}, not ${JSON.stringify(text)}`,
       )
-    const { timeoutMs, signal } = request
     const terms = {
       min: boundOf(input, 'min'),
       max: boundOf(input, 'max'),
-      ttlMs: input.durationMs('ttl'),
+      ttlMs: input.ttlMs(),
     }
-    const sum = await (await connect()).increment(key!, by, { timeoutMs, signal, ...terms })
+    const sum = await (await connect()).increment(key!, by, { ...request, ...terms })
     await print(sum === undefined ? '(not changed)' : String(sum), {
       key: toJson(key),
       value: sum ?? null,

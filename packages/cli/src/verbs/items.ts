@@ -13,6 +13,7 @@ export const items: Verb = {
     'Prints one item per line: an element, or a name and its value, a member and its score, or an ' +
     'id and its fields, with a tab between them. It says so if the key changes meanwhile.',
   takesConsistency: true,
+  takesKeyspace: true,
   async run({ connect, input, request, print, note }) {
     const key = input.operands[0]!
     const limit = input.wholeNumber('limit', 1, Number.MAX_SAFE_INTEGER) ?? Infinity

@@ -13,6 +13,7 @@ export const leases: Verb = {
   examples: ['leases', 'leases hosts/'],
   notes: 'It lists the leases whose keys the user may write. An ended one stays for some 10 s.',
   takesConsistency: false,
+  takesKeyspace: true,
   async run({ connect, input, request, style, print, note }) {
     const { signal, timeoutMs } = request
     const prefix = String(input.operands[0] ?? '')

@@ -21,6 +21,7 @@ export const gate: Verb = {
   examples: ['gate maintenance close', 'gate maintenance pass --wait 10m'],
   notes: 'pass waits until the gate is open. A new gate is closed.',
   takesConsistency: false,
+  takesKeyspace: true,
   isWrite: true,
   async run(call) {
     const [key, action] = call.input.operands
@@ -52,6 +53,7 @@ export const event: Verb = {
   notes:
     'Both print how often the event has happened, and its latest details. Without --after, wait waits for the next time.',
   takesConsistency: false,
+  takesKeyspace: true,
   isWrite: true,
   async run(call) {
     const [key, action, details] = call.input.operands
@@ -78,6 +80,7 @@ export const barrier: Verb = {
   options: [WAIT, TTL],
   examples: ['barrier load-test 3 --wait 1m'],
   takesConsistency: false,
+  takesKeyspace: true,
   isWrite: true,
   endsInOrder: true,
   async run(call) {
@@ -104,6 +107,7 @@ export const workers: Verb = {
   examples: ['workers mail ./worker --name "$(hostname)"', 'workers mail', 'workers mail --drain'],
   notes: '--drain ends each worker with SIGTERM; --wait is then the time limit for each.',
   takesConsistency: false,
+  takesKeyspace: true,
   isWrite: true,
   endsInOrder: true,
   async run(call) {

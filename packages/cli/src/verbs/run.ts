@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream'
-import type { ConsistencyLevel } from '@cassiopeia/protocol'
+import { type ConsistencyLevel, DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
 import { toCassioError } from '../output/error'
 import type { Style } from '../output/style'
 import { renderJson } from '../output/value'
@@ -7,6 +7,7 @@ import type { ProgressLine } from '../process/progress-line'
 import { runProgram } from '../process/run-program'
 import { abortable } from '../process/signals'
 import type { RequestOptions, VerbClient } from './client'
+import { clientInKeyspace, knownKeyspaces } from './in-keyspace'
 import { invalid, type VerbCall, type VerbInput, type VerbOutcome } from './verb'
 
 /**
@@ -24,7 +25,8 @@ export interface VerbHost {
   readonly progress: Pick<ProgressLine, 'show' | 'clear'>
   /** Resolves to the user's answer; absent if there is no user to ask. */
   readonly ask?: Ask | undefined
-  /** Defaults for calls that do not set a level or a time limit. */
+  /** Defaults for calls that do not set a keyspace, a level or a time limit. */
+  readonly keyspace?: string | undefined
   readonly consistency?: ConsistencyLevel
   readonly timeoutMs?: number
   readonly isWatched?: boolean
@@ -56,14 +58,21 @@ export async function runVerb(
   const signal = input.verb.isWrite ? stop : end
   const asJson = input.flag('json')
   try {
+    const request = requestOptions(input, host, signal)
+    const { timeoutMs } = request
+    const keyspace = keyspaceOf(input, host)
+    const client = clientInKeyspace(host.client, keyspace ?? DEFAULT_KEYSPACE)
     const call: VerbCall = {
-      client: host.client,
+      client,
       connect: async () => {
         await host.connected
-        return host.client
+        const isNew = keyspace && !knownKeyspaces(client).some(({ name }) => name === keyspace)
+        if (isNew) await host.client.keyspace(keyspace).check({ signal, timeoutMs })
+        return client
       },
+      keyspace,
       input,
-      request: requestOptions(input, host, signal),
+      request,
       style: host.style,
       environment: host.environment ?? {},
       print: async (text, json) => {
@@ -102,6 +111,14 @@ export async function runVerb(
   } finally {
     host.progress.clear()
   }
+}
+
+function keyspaceOf(input: VerbInput, host: VerbHost): string | undefined {
+  if (!input.verb.takesKeyspace) return undefined
+  const name = input.text('keyspace') ?? host.keyspace
+  // An empty variable in a script must not turn a verb against the default keyspace.
+  if (name === '') throw invalid(`--keyspace needs a name; ${DEFAULT_KEYSPACE} is the usual one`)
+  return name === DEFAULT_KEYSPACE ? undefined : name
 }
 
 function requestOptions(input: VerbInput, host: VerbHost, signal: AbortSignal): RequestOptions {

@@ -36,6 +36,7 @@ export const scan: Verb = {
     'Prints one entry per line: key, tab, value. By default they are ordered by partition, then by key. ' +
     'A scan may or may not include writes that are made while it runs.',
   takesConsistency: true,
+  takesKeyspace: true,
   async run(call) {
     const { input, print } = call
     const limit = input.wholeNumber('limit', 1, Number.MAX_SAFE_INTEGER) ?? Infinity

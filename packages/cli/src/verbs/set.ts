@@ -38,7 +38,7 @@ const SET_OPTIONS: readonly VerbOption[] = [
   { name: 'if-absent', summary: 'only if the key has no value' },
   { name: 'if-present', summary: 'only if the key has a value' },
   ...CONDITIONS,
-  { name: 'ttl', value: 'DURATION', summary: 'time to live: 500ms, 60s, 1h30m, 7d' },
+  { name: 'ttl', value: 'DURATION', summary: 'time to live: 500ms, 60s, 1h30m, 7d, or never' },
   {
     name: 'as',
     value: 'TYPE',
@@ -67,6 +67,7 @@ export const set: Verb = {
     'JSON, and the answer is JSON as well. The verb prints OK once the replicas that ' +
     '--consistency requires have the value in their commit logs.',
   takesConsistency: true,
+  takesKeyspace: true,
   isWrite: true,
   async run(call) {
     const key = call.input.operands[0]!
@@ -106,6 +107,7 @@ export const mset: Verb = {
   examples: ['mset a 1 b 2 c 3', 'mset user:1 Ada user:2 Grace --ttl 7d'],
   notes: 'Each key is written separately: if one write fails, others may have succeeded.',
   takesConsistency: true,
+  takesKeyspace: true,
   isWrite: true,
   async run(call) {
     const { input } = call
@@ -136,6 +138,7 @@ export const del: Verb = {
   examples: ['del ryan', 'del a b c --consistency ALL'],
   notes: 'Prints OK for each key, whether or not it had a value.',
   takesConsistency: true,
+  takesKeyspace: true,
   isWrite: true,
   async run(call) {
     const options = writeOptions(call)
@@ -150,7 +153,7 @@ export const del: Verb = {
 }
 
 function writeOptions({ input, request }: VerbCall): WriteRequest {
-  const ttlMs = input.durationMs('ttl')
+  const ttlMs = input.ttlMs()
   const timestamp = input.text('timestamp')
   const [ifStamp, fence] = [input.text('if-stamp'), input.text('fence')]
   return {

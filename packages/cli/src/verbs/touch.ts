@@ -14,6 +14,7 @@ export const touch: Verb = {
     'The value does not change. It expires after DURATION from now, such as 500ms, 60s, 1h30m or 7d; ' +
     'with never it does not expire. expire is another name for this verb.',
   takesConsistency: true,
+  takesKeyspace: true,
   isWrite: true,
   async run({ connect, input, request, print }) {
     const [key, duration] = input.operands

@@ -1,5 +1,10 @@
 import type { Readable } from 'node:stream'
-import { CassioError, type ConsistencyLevel, parseConsistencyLevel } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  CONSISTENCY_LEVELS,
+  type ConsistencyLevel,
+  parseConsistencyLevel,
+} from '@cassiopeia/protocol'
 import type { Style } from '../output/style'
 import { parseDuration } from '../output/units'
 import type { ProgramOptions } from '../process/run-program'
@@ -28,6 +33,8 @@ export interface Verb {
   readonly surplus?: string
   /** Whether the verb has the option `--consistency`. */
   readonly takesConsistency: boolean
+  /** Whether it works on the keys of a keyspace: that of `--keyspace`, or that of the shell. */
+  readonly takesKeyspace?: boolean
   /** Whether the verb changes data. If so, it is completed even after its output was closed. */
   readonly isWrite?: boolean
   /**
@@ -79,6 +86,8 @@ export interface VerbCall {
   connect(): Promise<VerbClient>
   /** The client, which may not be connected yet. */
   readonly client: VerbClient
+  /** The keyspace of the client's calls on keys. Undefined for the default one. */
+  readonly keyspace?: string | undefined
   readonly input: VerbInput
   readonly request: RequestOptions
   readonly style: Style
@@ -119,8 +128,14 @@ const COMMON_OPTIONS: readonly VerbOption[] = Object.freeze([
 const CONSISTENCY_OPTION: VerbOption = Object.freeze({
   name: 'consistency',
   value: 'LEVEL',
-  summary: 'how many replicas must answer: ONE, TWO, THREE, QUORUM or ALL',
-  choices: ['ONE', 'TWO', 'THREE', 'QUORUM', 'ALL'],
+  summary: `how many replicas must answer: ${CONSISTENCY_LEVELS.join(', ')}`,
+  choices: CONSISTENCY_LEVELS,
+})
+
+export const KEYSPACE_OPTION: VerbOption = Object.freeze({
+  name: 'keyspace',
+  value: 'NAME',
+  summary: 'the keyspace of the keys',
 })
 
 /** All options of a verb, its own first. */
@@ -128,6 +143,7 @@ export function optionsOf(verb: Verb): VerbOption[] {
   return [
     ...verb.options,
     ...(verb.takesConsistency ? [CONSISTENCY_OPTION] : []),
+    ...(verb.takesKeyspace ? [KEYSPACE_OPTION] : []),
     ...COMMON_OPTIONS,
   ]
 }
@@ -233,6 +249,11 @@ export class VerbInput {
 
   durationMs(name: string, minMs?: number): number | undefined {
     return this.parsed(name, (text) => parseDuration(text, minMs))
+  }
+
+  /** The option `--ttl`: a duration, or Infinity for `never`. */
+  ttlMs(): number | undefined {
+    return this.text('ttl') === 'never' ? Number.POSITIVE_INFINITY : this.durationMs('ttl')
   }
 
   consistency(): ConsistencyLevel | undefined {

@@ -18,6 +18,7 @@ export const watch: Verb = {
     'Prints one change per line: key, tab, and the new value or (deleted). The watch continues when nodes fail; if ' +
     'changes may be missing, it says so. Press Ctrl-C to end it.',
   takesConsistency: false,
+  takesKeyspace: true,
   endsInOrder: true,
   endsByInterrupt: true,
   async run({ connect, input, request, print, note }) {

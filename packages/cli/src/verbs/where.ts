@@ -10,6 +10,7 @@ export const where: Verb = {
   examples: ['where ryan'],
   notes: 'The answer is computed from the cluster map, so the key need not exist.',
   takesConsistency: false,
+  takesKeyspace: true,
   async run({ connect, input, style, print }) {
     const key = input.operands[0]!
     const client = await connect()

@@ -1,3 +1,4 @@
+import { CONSISTENCY_LEVELS } from '@cassiopeia/protocol'
 import { complete } from '../../src/shell/complete'
 
 describe('complete: candidates', () => {
@@ -9,7 +10,10 @@ describe('complete: candidates', () => {
     ['get k', [], 'k'],
     ['get k --con', ['--consistency '], '--con'],
     ['get k --consistency q', ['QUORUM '], 'q'],
-    ['get k --consistency ', ['ONE ', 'TWO ', 'THREE ', 'QUORUM ', 'ALL '], ''],
+    ['get k --consistency ', CONSISTENCY_LEVELS.map((level) => `${level} `), ''],
+    ['get k --consistency l', ['LOCAL_ONE ', 'LOCAL_QUORUM '], 'l'],
+    ['keyspace s', ['shop '], 's'],
+    ['get k --keyspace ', ['default ', 'shop '], ''],
     ['set k v --as j', ['json '], 'j'],
     ['set k v --ttl ', [], ''],
     ['get k --json --js', [], '--js'],
@@ -23,7 +27,7 @@ describe('complete: candidates', () => {
     ['quit ', [], ''],
     ['frobnicate --', [], '--'],
   ])('%j: offers %j', (line, candidates, replaced) => {
-    expect(complete(line)).toEqual([candidates, replaced])
+    expect(complete(line, ['default', 'shop'])).toEqual([candidates, replaced])
   })
 
   test('nothing typed: offers every word of the shell', () => {

@@ -35,6 +35,25 @@ describe('session: a script', () => {
     expect(failed).toBe(0)
   })
 
+  test('keyspace: later verbs use it, unless they name another', async () => {
+    const client = new FakeClient()
+    client.others.set('shop', new FakeClient())
+    const lines = ['keyspace', 'set a 0', 'keyspace shop', 'set a 1', 'get a']
+    const script = [
+      ...lines,
+      'get a --keyspace default',
+      'keyspace default',
+      'get a --keyspace shop',
+    ]
+    const { out } = await run(script.join('\n'), { client })
+    expect(out).toBe('default\nOK\nshop\nOK\n"1"\n"0"\ndefault\n"1"\n')
+  })
+
+  test.each(['shpo', "''"])('keyspace %s: later lines leave the former one alone', async (name) => {
+    const { out, failed } = await run(`set a 0\nkeyspace ${name}\ndel a\nget a --keyspace default`)
+    expect([out, failed]).toEqual(['OK\n"0"\n', 2])
+  })
+
   test('last line without an end: is run', async () => {
     expect((await run('set a 1\nget a')).out).toBe('OK\n"1"\n')
   })

@@ -1,6 +1,7 @@
 import {
   addToCounter,
   CassioError,
+  type ConsistencyLevel,
   type CounterTerms,
   type GivenValue,
   MALFORMED_COMMAND,
@@ -16,6 +17,11 @@ import type { Step } from './pending-change'
 
 /** Options of `increment`. */
 export interface IncrementOptions extends CallOptions {
+  /**
+   * The level of this key's plain reads and writes, if it is not the client's. The addition is
+   * atomic at any level; at LOCAL_QUORUM it also counts in the order of those.
+   */
+  readonly consistency?: ConsistencyLevel | undefined
   /** Add only if the sum is at least this whole number; otherwise nothing is changed. */
   readonly min?: number | undefined
   /** Add only if the sum is at most this whole number; otherwise nothing is changed. */
@@ -41,6 +47,7 @@ export interface UnboundedIncrementOptions extends IncrementOptions {
 
 export const INCREMENT_NAMES: ReadonlySet<string> = new Set<keyof IncrementOptions>([
   ...(['timeoutMs', 'signal', 'min', 'max', 'ttlMs', 'expiresAtMs'] as const),
+  'consistency',
 ])
 
 type Count = Extract<SerialCommand, { readonly do: 'count' }>
@@ -72,7 +79,8 @@ export async function increment(
     return countByCondition(calls, key, command, time)
   }
   try {
-    return numberOf(await calls.run(key, command, time.request()))
+    const request = { ...time.request(), consistency: options.consistency }
+    return numberOf(await calls.run(key, command, request))
   } catch (error) {
     // The command reached a node of an earlier release that was not connected when `knowsCount` was
     // checked.

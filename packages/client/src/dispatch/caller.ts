@@ -18,6 +18,9 @@ import type { CallTracing } from '../tracing/call-tracing'
 import { AnswerShape, type WriteReceipt } from './answers'
 import type { Submission } from './dispatcher'
 
+/** The settings of a keyspace. Keyspace 0 has no id. */
+export type KeyspaceTerms = Pick<Keyspace, 'replicationFactor'> & Partial<Keyspace>
+
 /** Options that few calls need. */
 export interface RoutingOptions {
   /** The only node that may be asked. */
@@ -68,9 +71,7 @@ export class Caller {
   }
 
   /** Waits for the cluster map, and returns the keyspace's settings. */
-  async findKeyspace(
-    _options: CallOptions,
-  ): Promise<Pick<Keyspace, 'replicationFactor' | 'level'>> {
+  async findKeyspace(_options: CallOptions, _wantsLatest = false): Promise<KeyspaceTerms> {
     this.session.dispatcher()
     await this.session.connecting
     return this.session.view().map

@@ -10,13 +10,15 @@ export async function checkDeletable(
   asked: Promise<Whoami>,
   prefix: Buffer,
   keysOf: (prefix: Buffer) => AsyncIterable<Buffer>,
+  keyspaceId?: number,
 ): Promise<void> {
   const whoami = await asked.catch((error: CassioError) => {
     // The node is too old to have users.
     if (error.code !== 'CASSIO_INVALID') throw error
   })
   if (whoami === undefined || whoami.isRoot) return
-  const permissions = Permissions.of(whoami)
+  const all = Permissions.of(whoami)
+  const permissions = keyspaceId === undefined ? all : all.inKeyspace(keyspaceId)
   for (const readable of permissions.readableWithin(prefix).prefixes) {
     if (permissions.mayWrite(readable)) continue
     for await (const key of keysOf(readable)) {

@@ -43,10 +43,10 @@ export class KeyspaceCaller extends Caller {
     return view.locate(wholeKey(keyspace.id, key), routingHash(keyspace.id, key), keyspace)
   }
 
-  override async findKeyspace(options: CallOptions): Promise<Keyspace> {
+  override async findKeyspace(options: CallOptions, wantsLatest = false): Promise<Keyspace> {
     const { session, name } = this
     const known = session.dispatcher().view?.keyspace(name)
-    if (known !== undefined) return known
+    if (known !== undefined && !wantsLatest) return known
     await session.maps().fetchLatest(timeoutOf(options, this.settings.timeoutMs), signalOf(options))
     return keyspaceByName(session.view().map, name)!
   }

@@ -55,6 +55,8 @@ export interface HotKey {
   readonly hash: number
   /** The first 256 bytes of the key. */
   readonly key: Buffer
+  /** The name of its keyspace. Absent for the default one. */
+  readonly keyspace?: string
   /** The length of the whole key. */
   readonly keyBytes: number
   /** Reads per second. */

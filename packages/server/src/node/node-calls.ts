@@ -2,14 +2,21 @@ import type { Ports } from '@cassiopeia/env'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CassioError,
+  type ClusterMap,
   ConsistencyLevel,
+  type HotKey,
   type HotKeysReport,
+  isKeyspaceKey,
   isSqlMethod,
+  KEYSPACE_PREFIX_BYTES,
+  keyspaceById,
+  keyspaceIdOfKey,
   type ScanParams,
   type SerialAnswer,
   type SerialParams,
   type TransactionAnswer,
   type VoteParams,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../base/clock/stamper'
@@ -110,7 +117,9 @@ export class NodeCalls {
     const { reports, settings, keyService } = node
     if (method === 'status') return reports.statusOfAll()
     if (method === 'traffic') return reports.trafficOfAll()
-    if (method === 'hot-keys') return readableKeys(await reports.hotKeysOfAll(), login)
+    if (method === 'hot-keys') {
+      return readableKeys(await reports.hotKeysOfAll(), login, membership.view?.map ?? {})
+    }
     if (method === 'log-level' || method === 'profile') {
       this.diagnostics ??= new (loadDiagnostics().Diagnostics)(this.parts.ports)
       return this.diagnostics.answer(method, params, login)
@@ -341,8 +350,21 @@ function partitionsOf(view: ClusterView, params: unknown): readonly number[] {
 }
 
 /** Leaves out the keys that the caller may not read. A truncated key is judged by its beginning. */
-function readableKeys(report: HotKeysReport, { permissions }: Login): HotKeysReport {
-  return { ...report, keys: report.keys.filter(({ key }) => permissions.mayRead(key)) }
+function readableKeys(
+  report: HotKeysReport,
+  { permissions }: Login,
+  map: Pick<ClusterMap, 'keyspaces'>,
+): HotKeysReport {
+  const keys = report.keys.filter(({ key }) => permissions.mayRead(key))
+  return { ...report, keys: keys.map((hot) => withKeyspaceName(hot, map)) }
+}
+
+/** Shows a key as its users know it. */
+function withKeyspaceName(hot: HotKey, map: Pick<ClusterMap, 'keyspaces'>): HotKey {
+  if (!isKeyspaceKey(hot.key)) return hot
+  const keyspace = keyspaceById(map, keyspaceIdOfKey(hot.key))?.name ?? '(purged)'
+  const keyBytes = hot.keyBytes - KEYSPACE_PREFIX_BYTES
+  return { ...hot, key: withoutKeyspace(hot.key), keyspace, keyBytes }
 }
 
 /** Describes a call for the audit log. @returns undefined if it changes nothing. */

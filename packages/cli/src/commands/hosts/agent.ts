@@ -56,7 +56,9 @@ export async function runAgent({ config: path, ...given }: AgentFlags, io: Io): 
   const files = await readFiles(file, path)
   const mistakes = file.mistakes.sort((a, b) => a.line - b.line)
   if (mistakes.length > 0) throw mistakesError(path!, mistakes)
-  const settings = await findConnection(flags, io.environment, askHiddenOnTerminal(io))
+  // The agent's --datacenter is a name for Consul's clients.
+  const connection = { ...flags, datacenter: undefined }
+  const settings = await findConnection(connection, io.environment, askHiddenOnTerminal(io))
   const options = { ...(await readOptions(flags, settings)), services, files }
   const ports = hostPorts(flags, io)
   const stop = new StopRequest(['SIGINT', 'SIGTERM'])

@@ -111,6 +111,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'agent status': 'anyone',
   shell: 'login',
   consistency: 'anyone',
+  keyspace: 'login',
   timing: 'anyone',
   help: 'anyone',
   clear: 'anyone',
