@@ -1,0 +1,28 @@
+import { startCluster } from '@cassiopeia/server'
+import { Cleanup } from '../integration/world'
+import { RELEASES, unpackReleased } from './released'
+
+const cleanup = new Cleanup()
+afterEach(() => cleanup.run())
+
+test('released SDKs: a cluster with two datacenters: each stays in the one that it asks', async () => {
+  const datacenters = { east: 1, west: 2 }
+  const cluster = await startCluster({ datacenters, node: { partitionBits: 10 } })
+  cleanup.add(() => cluster.close())
+  const [east, ...west] = cluster.contactPoints as string[]
+  for (const release of RELEASES) {
+    const { sdk } = await unpackReleased(await cleanup.directory(), release)
+    for (const own of [[east!], west]) {
+      const client = new sdk.CassioClient({ contactPoints: own.slice(0, 1) })
+      cleanup.add(() => client.disconnect())
+      await client.connect()
+      await client.set(release, own.length)
+      expect(await client.get(release)).toBe(own.length)
+      const { members, replicationFactor } = client.clusterMap()
+      for (const listed of [members, client.where(release).replicas]) {
+        expect(listed.map(({ address }) => address).sort()).toEqual([...own].sort())
+      }
+      expect(replicationFactor).toBe(own.length)
+    }
+  }
+})
