@@ -92,6 +92,8 @@ export type ControlMethod =
   | 'serial-accept-change'
   | 'serial-look'
   | 'serial-many'
+  | 'serial-spread'
+  | 'at-home'
   | 'sweep-keys'
   | 'watch'
   | 'watch-hurry'

@@ -90,3 +90,8 @@ export function isScheme(value: unknown): value is Scheme {
     (at === 0 || value[at - 1].datacenter < part.datacenter)
   return value.every(isValid) && homeFactor(value) > 0
 }
+
+/** Without a scheme, all datacenters are the home. */
+export function isHomeIn(scheme: Scheme | undefined, datacenter: string | undefined): boolean {
+  return scheme?.some((each) => each.datacenter === datacenter && each.isHome) ?? true
+}

@@ -187,6 +187,11 @@ export const ReplicaOutcome = Object.freeze({
    * follows, are accepted.
    */
   promised: 137,
+  /**
+   * The replica lies outside the home, and has a plain cell that is newer than the last change in
+   * this atomic one. It takes its cell to the home.
+   */
+  hides: 138,
   /** Only in RELAY_ACK: the replica's answer will not come. It may have applied the write. */
   lost: 140,
 })

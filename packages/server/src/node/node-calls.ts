@@ -56,7 +56,7 @@ import { LineEdits } from '../services/keys/line-edits'
 import type { NodeContext } from '../services/keys/node-context'
 import { readOnlyError } from '../services/keys/read-only'
 import { withoutHeaders } from '../services/keys/scanned-collections'
-import { answerSerial, type SerialCallOptions } from '../services/keys/serial-call'
+import { answerSerial, levelIn, type SerialCallOptions } from '../services/keys/serial-call'
 import { isLeaseMethod, type LeaseLoader } from '../services/leases/lease-loader'
 import type { SqlService } from '../services/sql/sql-service'
 import { MapCall } from './map-call'
@@ -240,13 +240,31 @@ export class NodeCalls {
   }
 
   private transaction(params: unknown, deadlineMs: number, isFirst: boolean): Promise<unknown> {
-    const { transactions, redis } = this.parts
+    const { transactions, redis, node } = this.parts
     const options = this.serialOptionsOf(deadlineMs, isFirst)
-    const elsewhere = (untilMs: number, bytes: number) =>
-      redis.others.askMeetingNode('transaction', params, untilMs, bytes) as
+    if (!isFirst) return answerTransaction(transactions, params, options)
+    const level = levelIn(params)
+    const elsewhere = (untilMs: number, keys: readonly Buffer[], bytes: number) =>
+      redis.others.askMeetingNode('transaction', params, { keys, level, deadlineMs: untilMs }, bytes) as
         | Promise<TransactionAnswer>
         | undefined
-    return answerTransaction(transactions, params, options, isFirst ? elsewhere : undefined)
+    const run: TransactionCoordinator['run'] = (program, keys, untilMs, given) =>
+      node.keyService.runTransaction(program, keys, { ...given, level, deadlineMs: untilMs })
+    return answerTransaction({ run }, params, options, elsewhere)
+  }
+
+  /** Serves an operation that a node outside the home has forwarded. */
+  private atHome(from: string, params: unknown, deadlineMs: number): Promise<unknown> {
+    const { serial } = this.parts
+    if (serial.home === undefined) {
+      throw new CassioError('CASSIO_UNAVAILABLE', "this node's map has no datacenters yet")
+    }
+    return serial.home.answer(
+      params,
+      deadlineMs,
+      (method, given) => this.answerPeer(from, method, given, deadlineMs),
+      (keys) => keys.some((key) => serial.isContended(key)) ? serial.meetingNodeFor(keys) : undefined,
+    )
   }
 
   private serialOptionsOf(deadlineMs: number, isFirst: boolean): SerialCallOptions {
@@ -289,6 +307,7 @@ export class NodeCalls {
     const { store, repair, members, serial, node, redis } = this.parts
     if (method === 'serial') return this.serial(params, deadlineMs, false)
     if (method === 'transaction') return this.transaction(params, deadlineMs, false)
+    if (method === 'at-home') return this.atHome(from, params, deadlineMs)
     if (method === 'pass-time') return loadPassTime().passOwnTime(this.parts, params)
     if (method === 'states') return this.parts.gossip.states()
     if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches.journals, method, params)

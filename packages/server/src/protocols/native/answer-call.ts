@@ -19,7 +19,7 @@ const RESULT_BYTES_MAX = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES / 2
  */
 const CHANGING: ReadonlySet<string> = new Set<ControlMethod>([
   ...(['resp', 'sql-write', 'sql-apply-schema', 'lease-take', 'lease-write'] as const),
-  ...(['lease-release', 'access', 'token', 'members'] as const),
+  ...(['lease-release', 'access', 'token', 'members', 'at-home'] as const),
 ])
 
 /** Sends the result of a control call. Never rejects. */

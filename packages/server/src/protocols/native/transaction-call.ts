@@ -23,10 +23,10 @@ const SNAPSHOT_BYTES_MAX = 4 * 1024 * 1024
  *   `TransactionCoordinator.run`.
  */
 export async function answerTransaction(
-  transactions: TransactionCoordinator,
+  transactions: Pick<TransactionCoordinator, 'run'>,
   given: unknown,
   { wallMs, valueBytesMax, isReadOnly, deadlineMs, isFirst }: SerialCallOptions,
-  forwarder?: (deadlineMs: number, bytes: number) => Promise<TransactionAnswer> | undefined,
+  forwarder?: (deadlineMs: number, keys: readonly Buffer[], bytes: number) => Promise<TransactionAnswer> | undefined,
 ): Promise<TransactionAnswer> {
   const { reads, writes, wantsSnapshot } = parseParams(given)
   if (isReadOnly && isFirst && writes.length > 0) throw readOnlyError()
@@ -46,7 +46,7 @@ export async function answerTransaction(
   const keys = [...reads, ...writes].map(({ key }) => key)
   const pass = (untilMs: number) => {
     const keyBytes = keys.reduce((sum, { length }) => sum + length, 0)
-    return forwarder?.(untilMs, keyBytes + valueBytesOf(writes))
+    return forwarder?.(untilMs, keys, keyBytes + valueBytesOf(writes))
   }
   return transactions.run(program, keys, deadlineMs, { elsewhere: pass })
 }

@@ -112,18 +112,18 @@ export class ChangeChains {
     const { session } = this
     const { key, links } = chain
     const { keyService, waiters } = session.gateway
-    if (links.length === 1 && !keyService.isContended(key)) {
+    if (links.length === 1 && !keyService.isPassedOn(key)) {
       this.runSingle(key, links[0]!)
       return
     }
     const runLocally = () => {
       const operations = links.map(({ operation }) => operation)
       const mayBeIdle = links.every(({ spec }) => spec.update!.mayBeIdle === true)
-      return keyService.updateInOrder(key, operations, bytesIn, mayBeIdle)
+      return keyService.updateInOrder(key, operations, bytesIn, mayBeIdle, session.level)
     }
     const forwarder = (deadlineMs: number) => {
       const commands = links.map(({ spec, args }) => wordsOf(session, spec, args))
-      return forward(session, commands, [], deadlineMs) as Promise<readonly Reply[]> | undefined
+      return forward(session, commands, [], deadlineMs, [key]) as Promise<readonly Reply[]> | undefined
     }
     changeKey<readonly (Reply | Error)[]>(session, key, forwarder, runLocally).then(
       (replies) => {

@@ -1,3 +1,4 @@
+import type { ConsistencyCode } from '@cassiopeia/protocol'
 import { keyHash } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { UpdateOptions } from '../../services/keys/key-service'
@@ -15,6 +16,8 @@ export const NO_KEY = Number.NaN
 
 /** The client for which a command runs. It may be connected to another node. */
 export interface Caller extends Pick<RespSession, 'gateway' | 'version' | 'isReadOnly' | 'login'> {
+  /** The client's level, unless the client is another node's. */
+  readonly level?: ConsistencyCode
   /** Counts the subscribers of a channel at the client's node, if that is another one. */
   readonly subscribersOf?: (channel: Buffer) => number
 }

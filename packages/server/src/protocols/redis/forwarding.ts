@@ -1,13 +1,14 @@
 import { CassioError, type ErrorCode, isErrorCode } from '@cassiopeia/protocol'
 import type { ForwardedLogin } from '../../cluster/access/login'
 import { NotForwarded } from '../../replication/transactions/forwarding'
+import type { Elsewhere } from '../../replication/transactions/transaction-job'
 import type { Caller, CommandSpec } from './command'
 import { Encoded, type Reply, ReplyError } from './protocol/reply'
 
 /**
  * If clients of several nodes keep changing the same keys, the nodes' atomic operations interrupt
  * each other. The commands are then passed to one node, which executes them all
- * (`commands/forwarded-commands.ts`).
+ * (`commands/forwarded-commands.ts`). A node outside the home of the keys passes all changes on.
  *
  * A client must not notice this. So the other node only changes the keys, and returns all other
  * effects: the replies, the messages that scripts have published, and which keys have changed. If
@@ -70,8 +71,9 @@ export function forward(
   commands: readonly (Words | undefined)[],
   watched: ForwardedCommands['watched'],
   deadlineMs: number,
+  keys: readonly Buffer[],
 ): Promise<readonly Reply[] | undefined> | undefined {
-  const { gateway, version, login } = caller
+  const { gateway, version, login, level } = caller
   if (!commands.every((words) => words !== undefined)) return undefined
   const channels = commands.some(mayPublish) ? gateway.channels.counts(CHANNELS_MAX) : undefined
   const named = [...watched, ...(channels ?? [])].map(([name]) => name)
@@ -81,7 +83,7 @@ export function forward(
   const origin: Origin = { maxValueBytes: valueBytesMax, ...(channels && { channels }) }
   const withoutLogin: ForwardedCommands = { commands, watched, version, origin }
   const params = login.isUnchecked ? withoutLogin : { ...withoutLogin, login: login.forwarded() }
-  return gateway.others.askMeetingNode('resp', params, deadlineMs, bytes)?.then((given) => {
+  return gateway.others.askMeetingNode('resp', params, { keys, level, deadlineMs }, bytes)?.then((given) => {
     const { replies, messages, changed } = parseAnswer(given, commands.length)
     for (const key of changed) gateway.waiters.wake(key)
     for (const [channel, message] of messages) void gateway.publish(channel, message)
@@ -136,11 +138,11 @@ export function wordsOf(caller: Caller, spec: CommandSpec, args: Words): Words |
 }
 
 /** Passes a single command on. The promise rejects if the command fails. */
-export type Forwarder = (deadlineMs: number) => Promise<Reply> | undefined
+export type Forwarder = Elsewhere<Reply>
 
 export function forwarderFor(caller: Caller, spec: CommandSpec, args: Words): Forwarder {
-  return (deadlineMs) =>
-    forward(caller, [wordsOf(caller, spec, args)], [], deadlineMs)?.then((replies) => {
+  return (deadlineMs, keys) =>
+    forward(caller, [wordsOf(caller, spec, args)], [], deadlineMs, keys)?.then((replies) => {
       const reply = replies![0]
       if (reply instanceof ReplyError) throw reply
       return reply
@@ -148,12 +150,12 @@ export function forwarderFor(caller: Caller, spec: CommandSpec, args: Words): Fo
 }
 
 /**
- * Changes one key. It forwards the change if the key is contended, and else runs it on this node.
+ * Changes one key. It forwards the change if `KeyService.passing` says so.
  */
 export function changeKey<Result = Reply>(
   { gateway }: Caller,
   key: Buffer,
-  forwarder: (deadlineMs: number) => Promise<Result> | undefined,
+  forwarder: Elsewhere<Result>,
   runLocally: () => Promise<Result>,
 ): Promise<Result> {
   const forwarded = gateway.keyService.passing(key, forwarder)

@@ -38,6 +38,7 @@ export function multiKeyCommand(
       const operation = spec.multiKey(session, args)
       return session.gateway.keyService.transact(operation, keysOf(spec, args), {
         elsewhere: forwarder,
+        level: session.level,
       })
     },
   }

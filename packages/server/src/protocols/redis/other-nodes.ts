@@ -2,6 +2,7 @@ import { type Ports, sleep } from '@cassiopeia/env'
 import { CassioError, errorToWire } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { Visit } from '../../replication/paxos/home/home'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import { NotForwarded } from '../../replication/transactions/forwarding'
 
@@ -27,7 +28,8 @@ export class OtherNodes {
   }
 
   /**
-   * Forwards a change to the node that executes changes of contended keys.
+   * Forwards a change to the node that executes changes of contended keys, or from outside the
+   * home of its keys to the leader of the first one.
    * @param bytes Roughly the size of `params`.
    * @returns undefined if that is this node, or if the other one cannot be asked. The promise
    *   rejects with `NotForwarded` if nothing was changed, and otherwise with an unknown outcome.
@@ -35,17 +37,24 @@ export class OtherNodes {
   askMeetingNode(
     method: 'resp' | 'transaction',
     params: unknown,
-    deadlineMs: number,
+    visit: Visit<unknown>,
     bytes: number,
   ): Promise<unknown> | undefined {
-    const node = this.passesOn ? this.serial.meetingNode : undefined
+    const { serial } = this
+    const { home } = serial
+    const { keys, deadlineMs } = visit
+    const leader = keys.length > 0 && home?.areAllAway(keys) ? serial.leaderOf(keys[0]!) : undefined
+    const node = this.passesOn ? (leader ?? serial.meetingNodeFor(keys)) : undefined
     // Nodes of an earlier release lack some commands, functions for scripts, and clients'
     // transactions.
     if (node?.knowsGroups !== true) return undefined
     if (!node.hasBudgetFor(bytes)) return undefined
     const leftMs = deadlineMs - this.nowMs()
     if (leftMs < 1) return undefined
-    return this.calls.call(node, method, params, leftMs).catch(async (error: CassioError) => {
+    const answer = home?.isAnyAway(keys)
+      ? home.visit(visit, (luggage) => home.send(node, { ...luggage, method, params }, bytes, deadlineMs))
+      : this.calls.call(node, method, params, leftMs)
+    return answer.catch(async (error: CassioError) => {
       const { code, message, applied } = error
       if (applied === 'none' && !IN_DOUBT.has(code) && message !== ANSWER_REFUSED) {
         throw new NotForwarded()

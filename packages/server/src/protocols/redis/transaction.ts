@@ -169,8 +169,8 @@ export class Transaction {
     const names = [...watched.keys()].map((name) => Buffer.from(name, 'latin1'))
     const parsed = this.queue.filter((_, i) => typeof operations[i] === 'function')
     const known = [...names, ...parsed.flatMap(({ command, args }) => keysOf(command.spec, args))]
-    const forwarder = (deadlineMs: number) =>
-      forwardAll(session, parsed, watched, deadlineMs)?.then((replies) => {
+    const forwarder = (deadlineMs: number, keys: readonly Buffer[]) =>
+      forwardAll(session, parsed, watched, deadlineMs, keys)?.then((replies) => {
         const left = replies?.map((each) => (each instanceof ReplyError ? partError(each) : each))
         return (
           left &&
@@ -196,6 +196,7 @@ export class Transaction {
     }
     const replies = await session.gateway.keyService.transact(operation, known, {
       elsewhere: forwarder,
+      level: session.level,
     })
     if (replies === undefined) return NO_ARRAY
     invariant(replies.length === this.queue.length, 'each queued command has a reply')
@@ -233,12 +234,13 @@ function forwardAll(
   queued: readonly Queued[],
   watched: Watched,
   deadlineMs: number,
+  keys: readonly Buffer[],
 ): Promise<readonly Reply[] | undefined> | undefined {
   const commands = queued.map(({ command, args }) => wordsOf(session, command.spec, args))
   const versions = [...watched].map(
     ([name, before]) => [Buffer.from(name, 'latin1'), before] as const,
   )
-  return forward(session, commands, versions, deadlineMs)
+  return forward(session, commands, versions, deadlineMs, keys)
 }
 
 function isAboutKeys({ spec }: Command): boolean {
@@ -280,7 +282,7 @@ async function hasChanged(session: RespSession, watched: Watched): Promise<boole
   const names = [...watched.keys()]
   if (names.length === 0) return false
   const stamps = await forEach(session, names, (name) =>
-    session.gateway.keyService.versionOf(Buffer.from(name, 'latin1')),
+    session.gateway.keyService.versionOf(Buffer.from(name, 'latin1'), session.level),
   )
   return names.some((name, i) => watched.get(name) !== stamps[i])
 }

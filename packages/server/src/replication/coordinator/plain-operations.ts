@@ -29,6 +29,11 @@ import type { Requester } from './operation'
 export type SerialWrites = Pick<
   SerialService,
   | 'run'
+  | 'runFor'
+  | 'home'
+  | 'leaderOf'
+  | 'forwardHome'
+  | 'newToken'
   | 'runImmediately'
   | 'runUnlessIdle'
   | 'read'
@@ -45,10 +50,13 @@ export function readAsSerial(
   requester: Requester,
   token: number,
   deadlineMs: number,
+  level: ConsistencyCode,
 ): void {
   requester.spanOf?.(token)?.carry(key)
+  const read = () =>
+    serial.run(key, (keyState) => ({ result: keyState }), deadlineMs, { mayRepeat: true })
   serial
-    .run(key, (keyState) => ({ result: keyState }), deadlineMs, { mayRepeat: true })
+    .runFor({ keys: [key], level, deadlineMs, isPlain: true }, read)
     .then(
       (keyState) => {
         const cell = plainCellOf(key, keyState as KeyState)
@@ -91,7 +99,8 @@ export function writeAsSerial(
   const key = Buffer.from(cellKey(cell, 0))
   requester.spanOf?.(token)?.carry(key)
   const write = async () => {
-    const result = await serial.run(key, operation, deadlineMs, options)
+    const visit = { keys: [key], level, deadlineMs, isRepeat: true, isPlain: true }
+    const result = await serial.runFor(visit, () => serial.run(key, operation, deadlineMs, options))
     if (await serial.reach(key, level, deadlineMs)) return result
     const message = `a majority has the write, but fewer than ${required} replicas have confirmed it`
     throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })

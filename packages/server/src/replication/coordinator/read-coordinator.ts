@@ -206,13 +206,13 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
 
   /** Finishes the read as a SERIAL operation, which settles the one in progress. */
   finishAsSerial(read: ReadOperation): void {
-    const { token, deadlineMs } = read
+    const { token, deadlineMs, level } = read
     const { serial, counters } = this.shared
     const key = read.copyKey()
     const requester = this.shared.timed(read, key)
     counters.serialReads += 1
     this.end(read)
-    readAsSerial(serial!, key, requester, token, deadlineMs)
+    readAsSerial(serial!, key, requester, token, deadlineMs, level)
   }
 
   /** Handles this node's own vote. */
@@ -392,7 +392,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
       shared.counters.serialReads += 1
       const key = Buffer.from(cellKey(cell, at))
       const asker = shared.timed({ requester, verb: Verb.read, level, startedMs }, key)
-      readAsSerial(shared.serial!, key, asker, token, deadlineMs)
+      readAsSerial(shared.serial!, key, asker, token, deadlineMs, level)
       return
     }
     shared.note(requester, Verb.read, level, Outcome.ok, startedMs, distanceMs)

@@ -1,4 +1,5 @@
 import {
+  type CassioError,
   CELL_STAMP_AT,
   invariant,
   isRefusal,
@@ -8,7 +9,8 @@ import {
   WriteMode,
 } from '@cassiopeia/protocol'
 import type { WriteSink } from '@cassiopeia/storage'
-import { writtenOutcome } from '../replica/local-replica'
+import { electorsOf } from '../paxos/home/home-replicas'
+import { writeRefusal, writtenOutcome } from '../replica/local-replica'
 import { sendRepair } from '../replica/replica-channel'
 import type { Coordination } from './coordination'
 import { ReadOperation, serialOf, slotOf, ticketOf } from './operation'
@@ -53,10 +55,13 @@ export class ReadRepairs implements WriteSink {
 
   /**
    * Whether a SERIAL operation is in progress. A cell that such an operation has written counts
-   * only if replicas hold exactly this one: a newer cell may never have been decided on.
+   * only if replicas hold exactly this one: a newer cell may never have been decided on. Outside the
+   * home all cells are decided.
    */
-  private isContended({ core }: ReadOperation, outcome: ReplicaOutcome): boolean {
-    if (outcome === ReplicaOutcome.promised) return true
+  private isContended(read: ReadOperation, outcome: ReplicaOutcome): boolean {
+    const { core } = read
+    if (outcome === ReplicaOutcome.promised || outcome === ReplicaOutcome.hides) return true
+    if (sideOf(read) === 'outside') return false
     const isNewer = outcome === ReplicaOutcome.dominated || outcome === ReplicaOutcome.serialStands
     return (
       isNewer && core.winningCell !== undefined && isSerial(core.winningCell, core.winningCellAt)
@@ -69,15 +74,21 @@ export class ReadRepairs implements WriteSink {
     if (read !== undefined) this.onRepaired(read, read.ownReplica, writtenOutcome(newest, newestAt))
   }
 
-  onWriteFailed(ticket: number): void {
+  onWriteFailed(ticket: number, error?: CassioError): void {
     const read = findRead(this.shared, ticket)
-    if (read !== undefined) this.reads.perform(read, read.core.onLost(read.ownReplica))
+    const outcome = error === undefined ? ReplicaOutcome.stampAhead : writeRefusal(error)
+    if (read !== undefined) this.onRepaired(read, read.ownReplica, outcome)
   }
 
   /** Sends the winning cell to replicas that lack it, until enough hold it. */
   begin(read: ReadOperation): void {
     const { core, members } = read
     invariant(core.isRepairing && core.pending === 0, 'a repair begins with no replica asked')
+    // The cell may be undecided, and must then not leave the home.
+    if (sideOf(read) === 'both' && isSerial(core.winningCell!, core.winningCellAt)) {
+      this.reads.finishAsSerial(read)
+      return
+    }
     this.shared.counters.readRepairs += 1
     this.reads.nextRound(read)
     for (let replica = 0; replica < members.length; replica += 1) {
@@ -143,6 +154,14 @@ export class ReadRepairs implements WriteSink {
       if (asked !== undefined) this.onRepaired(asked, asked.ownReplica, outcome)
     })
   }
+}
+
+/** Returns where the replicas of a read's level lie. */
+function sideOf({ view, row, quorum }: ReadOperation): 'home' | 'outside' | 'both' {
+  const { replicas } = quorum.joint
+  const outside = view.hasDatacenters ? replicas & ~electorsOf(view, row) : 0
+  if (outside === 0) return 'home'
+  return outside === replicas ? 'outside' : 'both'
 }
 
 /** Returns the read that made a request to this node's own store; undefined if it has ended. */

@@ -103,6 +103,11 @@ export class ElementSession {
     return state === undefined || !(state.scans.isWanted || state.readers.some(hasGuessed))
   }
 
+  /** Whether `confirm` would read from a home that this node is not part of. */
+  get needsHome(): boolean {
+    return !this.isConfirmed && this.state!.readers.some(({ source }) => source.isAway === true)
+  }
+
   /**
    * Whether the current run needs a long scan. No further operation should begin then: it would not
    * find the changes that follow from the scan, and its own scans would be in vain.

@@ -9,6 +9,7 @@ import {
   cellValue,
   HEADER_KIND,
   HeaderField,
+  isHomeIn,
   keyHash,
   NO_STAMP,
   partitionOfToken,
@@ -215,7 +216,9 @@ export class Headers implements SessionHost {
     const own = this.guesses && this.holds(partition) ? this.own : undefined
     const { partitions, memory } = this
     const onLoaded = () => memory.recount(generation)
-    return { generation, partition, partitions, level, own, isOwnEnough, onLoaded }
+    const view = this.parts.view()
+    const isAway = !isHomeIn(view.rowOf(partition).scheme, view.ownDatacenter)
+    return { generation, partition, partitions, level, own, isAway, isOwnEnough, onLoaded }
   }
 
   remembered(key: Buffer, header: Header): Remembered {

@@ -136,6 +136,11 @@ export interface Task {
    */
   readonly ifForgotten?: unknown
   /**
+   * A plain cell from outside the home. If it is newer than the key's last change, it takes effect
+   * in place of `run`, as if it had arrived in time. The task's name must be later than its stamp.
+   */
+  readonly plain?: Buffer | undefined
+  /**
    * @param stamp The stamp that a change will get.
    * @param elements Opens large collections. If it has guessed wrong, the operation runs again.
    * @throws Error if the operation cannot run on this state. Nothing changes then.
@@ -213,7 +218,8 @@ export function advance(input: AdvanceInput): Advance {
   )
   const before = recordBefore(newest, forgotten)
   const known = history !== undefined && belongsTo(history, newest) ? history : before
-  const done = [...known.done]
+  let done = [...known.done]
+  let { since } = known
   let isAfterPlain = isAllPlain(before)
   let hasEffect = false
   let isDoneBefore = false
@@ -224,8 +230,22 @@ export function advance(input: AdvanceInput): Advance {
     isFenceInherited: before.isFenceInherited,
     lock: held,
   }
+  const applyPlain = (plain: Buffer): TaskOutcome => {
+    invariant(isLater(ballot, 0, plain, CELL_STAMP_AT), 'a plain cell is older than its round')
+    const record = recordBefore(plain, NEVER)
+    if (record.changed > keyState.changed) {
+      keyState = keyStateOf(plain, wallMs)
+      // Operations since its stamp have changed nothing, but their results must stay known.
+      done = [...record.done, ...done.filter((each) => each.at > record.since)]
+      if (record.since > since) since = record.since
+      isAfterPlain = isAllPlain({ ...record, since, done })
+      hasEffect = true
+    }
+    return { state: 'done', result: null }
+  }
   const carryOut = (task: Task, stamp: StampText): TaskOutcome => {
     if (mustWait(task, keyState)) return { state: 'locked' }
+    if (task.plain !== undefined) return applyPlain(task.plain)
     const isNew = !task.isNamed && !task.isRepeat && task.isPlain !== true
     const earlier = isNew ? undefined : done.find(({ token }) => task.tokens.includes(token))
     if (earlier !== undefined) {
@@ -236,7 +256,7 @@ export function advance(input: AdvanceInput): Advance {
     }
     const [first] = task.tokens
     invariant(task.mayRepeat || momentOf(first!) <= at, 'no operation precedes its name')
-    const isForgotten = momentOf(first!) <= known.since && !(task.isPlain && isAfterPlain)
+    const isForgotten = momentOf(first!) <= since && !(task.isPlain && isAfterPlain)
     if (task.isRepeat && !task.mayRepeat && isForgotten) {
       const { ifForgotten } = task
       return ifForgotten === undefined
@@ -290,7 +310,7 @@ export function advance(input: AdvanceInput): Advance {
   if (isWaiting || (lock !== undefined && lock === held && held.isOverwritten)) {
     return { cell: undefined, outcomes, hasEffect: false }
   }
-  const record = { changed, since: known.since, fence, isFenceInherited, lock, done }
+  const record = { changed, since, fence, isFenceInherited, lock, done }
   const cell = makeSerialCell({
     key,
     value: value?.bytes,

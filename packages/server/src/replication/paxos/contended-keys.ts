@@ -50,6 +50,8 @@ export class ContendedKeys {
 }
 
 const WINDOW_MS = 1_000
+/** The window lasts at least this many round trips, so that enough rounds fit into it. */
+const WINDOW_TRIPS = 16
 
 /**
  * Finds keys that this node changes again and again. Replicas promise the next ballot for them
@@ -63,9 +65,9 @@ export class BusyKeys {
   constructor(private readonly changesMin: number) {}
 
   /** Counts a change. @returns whether more changes of the key are likely. */
-  note(hash: number, nowMs: number): boolean {
+  note(hash: number, nowMs: number, tripMs = 0): boolean {
     const slot = hash % SLOTS
-    if (nowMs - this.sinceMs[slot]! > WINDOW_MS) {
+    if (nowMs - this.sinceMs[slot]! > Math.max(WINDOW_MS, WINDOW_TRIPS * tripMs)) {
       this.sinceMs[slot] = nowMs
       this.changes[slot] = 0
     }

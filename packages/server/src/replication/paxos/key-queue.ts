@@ -42,6 +42,8 @@ export class KeyQueue {
   onUrgent = () => {}
   /** The elements of the last round, if it was refused. See `ElementSession`. */
   refusedElements: ElementSession | undefined
+  /** See `Electorate.tripMs`, for the last round. */
+  tripMs = 0
   private jobs: Job[] = []
 
   /** @param name The key's bytes as latin1. */

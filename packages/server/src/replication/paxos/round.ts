@@ -10,7 +10,9 @@ import {
   NEVER,
   NO_STAMP,
   type NodeCause,
+  type ReplicaGroup,
   type ReplicaQuorum,
+  type StampText,
   reconcile,
   STAMP_BYTES,
   STAMP_COUNTER_MAX,
@@ -75,6 +77,13 @@ export interface Electorate {
   readonly quorum: ReplicaQuorum
   /** Set if the calls to some replicas are held back: see `spare-replicas.ts`. */
   readonly spares?: Spares | undefined
+  /** The usual time to the quorum's answers if some come from another datacenter; else absent. */
+  readonly tripMs?: number
+  /**
+   * Set if the partition has a scheme. It gets each decided cell, for the replicas outside the
+   * home. A replica may leave the home, so `onMissed` then gets only decided cells, too.
+   */
+  readonly onDecided?: (cell: Buffer, parent: StampText) => void
 }
 
 /** The replicas that a round needs only if one of the others fails, refuses or is slow. */
@@ -119,7 +128,7 @@ export interface RoundPorts {
   /** Returns a new ballot. */
   ballot(): Promise<Buffer>
   /** Resolves when slow replicas have had enough time after the others. */
-  patience(): Promise<void>
+  patience(tripMs?: number): Promise<void>
 }
 
 const NO_TAG = Buffer.alloc(STAMP_BYTES / 2)
@@ -171,7 +180,8 @@ export async function runRound(
     return answer.above
   })
   if (!prepared.isReached) return { state: 'refused', ...prepared }
-  invariant(2 * (found.length + 1) > electorate.replicas.length, 'a majority has promised')
+  const isEnough = ({ required }: ReplicaGroup) => found.length >= required
+  invariant(electorate.quorum.groups.every(isEnough), 'a majority has promised')
   const newest = newestOf(found)
   const current = { cell: newest, forgotten: forgottenBy(found), lock: lockAmong(found, newest) }
   return decide(key, electorate, ballot, current, work, ports)
@@ -244,15 +254,18 @@ async function decide(
     next === undefined
       ? { epoch, partition, cell, parent }
       : { epoch, partition, cell, parent, next }
-  const accepted = await ask(electorate, ports, async (peer, replica) => {
+  const asked: Promise<Verdict> = ask(electorate, ports, async (peer, replica) => {
     try {
       const answer = await peer.accept(call)
       return answer.above
     } catch (error) {
-      replicas[replica]!.onMissed?.(cell)
+      const onMissed = () => replicas[replica]!.onMissed?.(cell)
+      if (electorate.onDecided === undefined) onMissed()
+      else void asked.then(({ isReached }) => isReached && onMissed())
       throw error
     }
   })
+  const accepted = await asked
   if (!accepted.isReached) {
     invariant(accepted.above.length <= replicas.length, 'each replica refuses once')
     // A replica that names a newer stamp has not taken the cell, and will not. One that has failed
@@ -260,6 +273,7 @@ async function decide(
     const isUndone = () => accepted.above.length === replicas.length
     return { state: 'refused', ...accepted, isUndone }
   }
+  electorate.onDecided?.(cell, parent)
   const last = next && { cell, next, version }
   return { state: 'decided', last, outcomes, lock, history: done.history, decided: done }
 }
@@ -313,7 +327,7 @@ export async function lookUp(
           resolve({ cell: alike.cell })
         } else if (answered.isReached) {
           spares?.hurry()
-          void patience().then(() => resolve(undefined))
+          void patience(electorate.tripMs).then(() => resolve(undefined))
         }
         end()
       }, onFailed)
@@ -343,7 +357,7 @@ interface Verdict {
  * refuses.
  */
 export function ask(
-  { replicas, quorum, spares }: Electorate,
+  { replicas, quorum, spares, tripMs }: Pick<Electorate, 'replicas' | 'quorum' | 'spares' | 'tripMs'>,
   { patience }: Pick<RoundPorts, 'patience'>,
   question: (peer: PaxosAcceptor, replica: number) => Promise<Buffer | undefined>,
 ): Promise<Verdict> {
@@ -369,7 +383,7 @@ export function ask(
             spares?.hurry()
             tally.lose(replica)
             above.push(refusal)
-            void patience().then(end)
+            void patience(tripMs).then(end)
           }
           judge()
         },

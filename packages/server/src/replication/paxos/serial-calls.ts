@@ -9,7 +9,7 @@ import { PeerInterface } from '../../cluster/topology/peer-interface'
 import type { SerialPeer } from './serial-peer'
 
 /** Replicas that take longer are not waited for. The round succeeds if the others suffice. */
-const ANSWER_MS = 2_000
+export const ANSWER_MS = 2_000
 
 interface Answer {
   readonly above?: unknown
@@ -64,7 +64,7 @@ function fieldsOf(answer: unknown): Answer {
   return typeof answer === 'object' && answer !== null ? answer : {}
 }
 
-function isKey(key: unknown): boolean {
+export function isKey(key: unknown): boolean {
   return Buffer.isBuffer(key) && key.length > 0 && key.length <= KEY_BYTES_MAX
 }
 
@@ -76,11 +76,11 @@ function isStampOrNone(value: unknown): boolean {
   return value === undefined || isStamp(value)
 }
 
-function isParent(value: unknown): boolean {
+export function isParent(value: unknown): boolean {
   return value === undefined || (typeof value === 'string' && value.length === 2 * STAMP_BYTES)
 }
 
-function isCell(cell: unknown): boolean {
+export function isCell(cell: unknown): boolean {
   return (
     Buffer.isBuffer(cell) &&
     cell.length > CELL_HEADER_BYTES &&

@@ -59,6 +59,8 @@ export interface SerialCoordinatorParts {
   readonly onRefused?: (key: Buffer) => void
   /** Called each time that an operation has to wait for a transaction. */
   readonly onLocked?: (key: Buffer, lock: KeyLock) => void
+  /** Called with the cell of each round that is decided, and of each look that has agreed. */
+  readonly onDecided?: (key: Buffer, cell: Buffer | undefined) => void
   readonly tracing?: Tracing | undefined
 }
 
@@ -67,10 +69,12 @@ type RoundEnd = 'done' | 'refused' | HeldLock
 
 /**
  * A round that was refused, or found a lock, is repeated after a random time. Its upper limit
- * begins with the first value, and doubles each time up to the second.
+ * begins with the first value, and doubles each time up to the second, or up to `REST_TRIPS`
+ * round trips if these cross datacenters: a round has two.
  */
 const REST_MS_MIN = 1
 const REST_MS_MAX = 64
+const REST_TRIPS = 4
 /** The stamp of a backdated operation is at most this much older than the operation. */
 const BACKDATED_MS_MAX = 1_000
 
@@ -83,7 +87,7 @@ export class SerialCoordinator {
   private readonly roundPorts: RoundPorts = {
     wallMs: () => this.parts.wallMs(),
     ballot: () => this.ballot(),
-    patience: () => sleep(this.parts.timers, this.tuning.patienceMs),
+    patience: (tripMs = 0) => sleep(this.parts.timers, this.tuning.patienceMs + tripMs),
   }
   private readonly solePorts: SoleRoundPorts
   private readonly tuning: PaxosTuning
@@ -205,10 +209,11 @@ export class SerialCoordinator {
         } else {
           // The backoff is long enough for a round of another node.
           const tookMs = this.parts.time.refresh() - beganMs
-          if (end === 'refused') restMs = Math.max(restMs, Math.min(REST_MS_MAX, tookMs * 2))
+          const restMsMax = Math.max(REST_MS_MAX, REST_TRIPS * queue.tripMs)
+          if (end === 'refused') restMs = Math.max(restMs, Math.min(restMsMax, tookMs * 2))
           else this.parts.onLocked?.(queue.key, end)
           await this.rest(queue, this.parts.random.unit() * restMs, end !== 'refused')
-          restMs = Math.min(REST_MS_MAX, restMs * 2)
+          restMs = Math.min(restMsMax, restMs * 2)
         }
       } catch (error) {
         queue.rejectAll((job) => withApplied(error as CassioError, mayBeDone(job)))
@@ -245,8 +250,13 @@ export class SerialCoordinator {
     const wrongClock = this.refusalFor({ isRepeat: false })
     if (wrongClock !== undefined) throw wrongClock
     const span = this.parts.tracing?.spanOf(key)?.child('lookup')
-    const found = lookUp(key, this.parts.electorate(partition, span), this.roundPorts)
+    const electorate = this.parts.electorate(partition, span)
+    const found = lookUp(key, electorate, this.roundPorts)
     void span?.endWith(found)
+    const { onDecided } = this.parts
+    if (electorate.onDecided !== undefined) {
+      void found.then((agreed) => agreed && onDecided?.(key, agreed.cell))
+    }
     if (deadlineMs === Number.POSITIVE_INFINITY) return found
     const { timers, time } = this.parts
     return new Promise((resolve) => {
@@ -271,7 +281,8 @@ export class SerialCoordinator {
     const ballot = last?.next ?? (await this.ballot())
     const history = this.histories.get(name)
     const hash = keyHash(key, 0, key.length)
-    const isBusy = this.busy.note(hash, time.nowMs)
+    queue.tripMs = replicas.tripMs ?? 0
+    const isBusy = this.busy.note(hash, time.nowMs, queue.tripMs)
     const earlier = last && this.earlierMoment(key, hash, last)
     const moment = momentOf(stampText(ballot, 0))
     const elements = this.parts.headers?.begin('change', queue.refusedElements)
@@ -295,6 +306,7 @@ export class SerialCoordinator {
       this.histories.set(name, result.history)
       const { cell, isChanged = false } = result.decided ?? {}
       if (cell !== undefined) this.parts.headers?.onDecided(key, cell, isChanged)
+      if (cell !== undefined) this.parts.onDecided?.(key, cell)
       // All names are ahead of this node's stamps. A sole replica waits for nothing, and would
       // repeat such rounds without a turn of the event loop, in which its stamps can catch up.
       if (alone !== undefined && work.isEmpty) await this.rest(queue, REST_MS_MIN, false)

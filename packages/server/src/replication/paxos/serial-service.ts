@@ -6,7 +6,9 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   checkSizes,
+  compareStamps,
   invariant,
+  isHomeIn,
   type KeyLock,
   keyHash,
   momentOf,
@@ -32,6 +34,8 @@ import { type KeyState, keyStateOf, type Task } from './advance'
 import { awaitReplicas } from './await-replicas'
 import { ContendedKeys } from './contended-keys'
 import { electorateOf } from './electorate'
+import type { Home, Visit } from './home/home'
+import type { HomeAnswer, Luggage } from './home/home-call'
 import { ImmediateChanges } from './immediate-changes'
 import { KnownCells } from './known-cells'
 import { type PaxosTuning, paxosTuning } from './paxos-tuning'
@@ -74,6 +78,7 @@ export interface OperationOptions {
   readonly seesLocks?: boolean
   readonly transaction?: StampText
   readonly comesBack?: boolean
+  readonly plain?: Buffer
 }
 
 /** The time for finishing an abandoned round. */
@@ -108,6 +113,8 @@ export class SerialService {
   onLocked: (key: Buffer, lock: KeyLock) => void = () => {}
   readonly tuning: PaxosTuning
   readonly headers: Headers
+  /** Undefined as long as the cluster has no datacenters. */
+  home: Home | undefined
   private view: ClusterView | undefined
   private readonly own: SerialPeer
   private readonly coordinator: SerialCoordinator
@@ -174,6 +181,7 @@ export class SerialService {
         local.promises.of(hash, key)?.ballot.equals(ballot) === true,
       onRefused: (key) => this.noteContended(key),
       onLocked: (key, lock) => this.onLocked(key, lock),
+      onDecided: (key, cell) => this.home?.decided.onDecided(key, cell),
     })
     this.immediate = new ImmediateChanges({
       sole: this.sole,
@@ -192,6 +200,7 @@ export class SerialService {
   setView(view: ClusterView): void {
     const before = this.view
     this.view = view
+    if (view.hasDatacenters) this.home ??= this.openHome()
     if (before === undefined) return
     // While this node was copying a partition, its promises did not count. Coordinators ask it
     // again, so those promises no longer bind.
@@ -199,9 +208,51 @@ export class SerialService {
     const isVoid = ({ partition }: OpenPromise) => {
       const { move, version } = before.rowOf(partition)
       const hasCopied = move?.stage === 'copying' && move.joiner === before.ownIndex
-      return hasCopied && version !== view.rowOf(partition).version
+      if (version === view.rowOf(partition).version) return false
+      // The comparison has handed promises over to the next home.
+      return hasCopied || (before.hasDatacenters && this.hasLeftHome(before, partition))
     }
     for (const promise of promises.all()) if (isVoid(promise)) promises.lift(promise)
+  }
+
+  private openHome(): Home {
+    const { store, local, calls, hints, time, ports } = this.parts
+    const { own, batches, known, tuning } = this
+    const { Home } = require('./home/home') as typeof import('./home/home')
+    const parts = { store, own, calls, batches, hints, known, timers: ports.timers, time, tuning }
+    const home = new Home({ ...parts, serial: this, view: () => this.view! })
+    local.guard = home.guard
+    return home
+  }
+
+  private hasLeftHome(before: ClusterView, partition: number): boolean {
+    return this.home!.isElector(before, partition) && !this.home!.isElector(this.view!, partition)
+  }
+
+  /** Runs work that consists of atomic operations, for a client of this node: see `Home.run`. */
+  runFor<Result>(visit: Visit<Result>, work: () => Promise<Result>): Promise<Result> {
+    return this.home === undefined ? work() : this.home.run(visit, work)
+  }
+
+  /**
+   * Returns a decided cell of a key, as it is stored. It finishes an open round if necessary.
+   * @param stamp That of a cell which some replica has. The result's is no lower.
+   * @throws CassioError as `run`.
+   */
+  async decidedCell(key: Buffer, stamp: Buffer, deadlineMs: number): Promise<Buffer> {
+    const agreed = (await this.lookUpCell(key, deadlineMs))?.cell
+    if (agreed !== undefined && compareStamps(agreed, CELL_STAMP_AT, stamp, 0) >= 0) return agreed
+    this.observe(stampText(stamp, 0), false)
+    this.home ??= this.openHome()
+    const cell = await this.home.decideAgain(key, deadlineMs)
+    if (compareStamps(cell, CELL_STAMP_AT, stamp, 0) >= 0) return cell
+    // The first round had a ballot that was promised ahead of time.
+    return this.home.decideAgain(key, deadlineMs)
+  }
+
+  /** The longest usual round trip to another datacenter; 0 without datacenters. */
+  get longestTripMs(): number {
+    return this.home?.trips.longestMs(this.view!) ?? 0
   }
 
   /**
@@ -246,11 +297,13 @@ export class SerialService {
   ): Promise<unknown> {
     const partition = this.partitionOf(key)
     const { isRepeat = false, mayRepeat = false } = options
-    const isNamed = options.tokens !== undefined && !mayRepeat
-    if (isNamed) this.observe(options.tokens[0]!, isRepeat)
+    const tokens = options.plain === undefined ? options.tokens : [nameAfter(options.plain)]
+    const isNamed = tokens !== undefined && !mayRepeat
+    if (isNamed) this.observe(tokens[0]!, isRepeat)
     const task: Task = {
-      tokens: options.tokens ?? [this.newToken()],
-      isNamedHere: options.tokens === undefined,
+      tokens: tokens ?? [this.newToken()],
+      isNamedHere: tokens === undefined,
+      plain: options.plain,
       isRepeat,
       isNamed,
       mayRepeat,
@@ -369,12 +422,12 @@ export class SerialService {
     deadlineMs: number,
   ): Promise<boolean> {
     const partition = this.partitionOf(key)
-    const wanted = this.exceedsMajority(partition, level) ? level : ConsistencyLevel.QUORUM
-    const quorum = () => quorumOf(this.view!.rowOf(partition), wanted).joint
+    const isMore = this.exceedsMajority(partition, level) || this.home?.reachesOutside(key, level)
+    const wanted = isMore === true ? level : ConsistencyLevel.QUORUM
     this.awaiting += 1
     try {
       return await awaitReplicas(key, isNewEnough, deadlineMs, {
-        electorate: () => ({ ...this.electorate(partition), quorum: quorum() }),
+        electorate: () => this.electorate(partition, undefined, wanted),
         timers: this.parts.ports.timers,
         time: this.parts.time,
         isClosed: () => this.closed,
@@ -386,6 +439,8 @@ export class SerialService {
 
   private exceedsMajority(partition: number, level: ConsistencyCode): boolean {
     const row = this.view!.rowOf(partition)
+    // `Home` stores results at the LOCAL levels.
+    if (level === ConsistencyLevel.LOCAL_QUORUM) return false
     const majority = quorumOf(row, ConsistencyLevel.QUORUM).present
     return quorumOf(row, level).present.required > majority.required
   }
@@ -403,7 +458,7 @@ export class SerialService {
    * cells that spare replicas have yet to get, or that headers list.
    */
   get inFlight(): number {
-    const background = this.spares.size + this.headers.inFlight
+    const background = this.spares.size + this.headers.inFlight + (this.home?.inFlight ?? 0)
     return this.coordinator.size + this.immediate.size + this.passedOn + this.awaiting + background
   }
 
@@ -476,8 +531,11 @@ export class SerialService {
   leaderOf(key: Buffer): PeerLink | undefined {
     const view = this.view
     if (view === undefined || !this.tuning.hasLeaders) return undefined
-    const { holders } = view.rowOf(this.partitionOf(key))
-    const serves = (seat: number) => view.isLive(seat) && this.hasRightClock(view.peers[seat])
+    const { holders, scheme } = view.rowOf(this.partitionOf(key))
+    const serves = (seat: number) =>
+      isHomeIn(scheme, view.datacenterOf(seat)) &&
+      view.isLive(seat) &&
+      this.hasRightClock(view.peers[seat])
     const leader = view.peers[holders.find(serves) ?? view.ownIndex]
     return leader?.isUsable === true && leader.isSerial === true ? leader : undefined
   }
@@ -491,19 +549,47 @@ export class SerialService {
    * begin any more.
    * @throws CassioError of that node.
    */
-  async forward(
+  forward(
     leader: PeerLink,
     params: SerialParams,
     deadlineMs: number,
   ): Promise<SerialAnswer | undefined> {
+    const { calls } = this.parts
+    return this.askUntilSilent(leader, params, deadlineMs, (each, givenMs) =>
+      calls.call(leader, 'serial', each, givenMs),
+    ) as Promise<SerialAnswer | undefined>
+  }
+
+  /** Like `forward`, from outside the key's home. */
+  forwardHome(
+    leader: PeerLink,
+    params: SerialParams,
+    luggage: Luggage,
+    deadlineMs: number,
+  ): Promise<HomeAnswer<SerialAnswer> | undefined> {
+    const { command } = params
+    const bytes = command.do === 'set' ? command.value.bytes.length : 0
+    return this.askUntilSilent(leader, params, deadlineMs, (each, givenMs) => {
+      const call = { ...luggage, method: 'serial', params: each } as const
+      return this.home!.send(leader, call, bytes, this.parts.time.nowMs + givenMs)
+    }) as Promise<HomeAnswer<SerialAnswer> | undefined>
+  }
+
+  private async askUntilSilent(
+    leader: PeerLink,
+    params: SerialParams,
+    deadlineMs: number,
+    send: (params: SerialParams, givenMs: number) => Promise<unknown>,
+  ): Promise<unknown> {
     const { time } = this.parts
     this.passedOn += 1
     try {
       for (let { isRepeat = false } = params; ; isRepeat = true) {
         const beganMs = time.refresh()
         const leftMs = deadlineMs - beganMs
-        const answer = await this.ask(leader, { ...params, isRepeat }, Math.max(1, leftMs / 2))
-        if (!(answer instanceof Error)) return answer
+        const givenMs = Math.max(1, leftMs / 2)
+        const answer = await this.ask(leader, () => send({ ...params, isRepeat }, givenMs), givenMs)
+        if (!(answer instanceof CassioError)) return answer
         const isResponsive = leader.open && leader.link!.lastReceivedMs > beganMs
         if (!isResponsive || !LOST.has(answer.code)) return undefined
         if (leftMs < ASKED_MS_MIN) {
@@ -521,13 +607,13 @@ export class SerialService {
    */
   private async ask(
     leader: PeerLink,
-    params: SerialParams,
+    send: () => Promise<unknown>,
     givenMs: number,
-  ): Promise<SerialAnswer | CassioError> {
-    const { calls, time, ports } = this.parts
+  ): Promise<unknown> {
+    const { time, ports } = this.parts
     const endMs = time.nowMs + givenMs + GRACE_MS
     try {
-      return (await calls.call(leader, 'serial', params, givenMs)) as SerialAnswer
+      return await send()
     } catch (error) {
       const { code, isFinal } = error as CassioError
       // If the link has rested, only its handshake has shown the leader's clock.
@@ -551,18 +637,25 @@ export class SerialService {
   }
 
   /**
-   * The node that carries out changes of contended keys for all nodes. Undefined if it is this one.
+   * Returns the node that carries out changes of contended keys for all nodes. Undefined if it is
+   * this one. It lies in the home of the lowest key.
    */
-  get meetingNode(): PeerLink | undefined {
+  meetingNodeFor(keys: readonly Buffer[]): PeerLink | undefined {
     const { view } = this
-    const first = view?.peers.findIndex(
+    if (view === undefined) return undefined
+    const scheme = this.home && keys.length > 0 ? this.schemeOf(keys) : view.map.scheme
+    const first = view.peers.findIndex(
       (peer, seat) =>
-        seat === view.ownIndex ||
-        (view.isLive(seat) && peer?.isSerial === true && this.hasRightClock(peer)),
+        isHomeIn(scheme, view.datacenterOf(seat)) &&
+        (seat === view.ownIndex ||
+          (view.isLive(seat) && peer?.isSerial === true && this.hasRightClock(peer))),
     )
-    return first === undefined || first < 0 || first === view!.ownIndex
-      ? undefined
-      : view!.peers[first]
+    return first < 0 || first === view.ownIndex ? undefined : view.peers[first]
+  }
+
+  private schemeOf(keys: readonly Buffer[]) {
+    const lowest = keys.reduce((low, key) => (key.compare(low) < 0 ? key : low))
+    return this.view!.rowOf(this.partitionOf(lowest)).scheme
   }
 
   /** A node whose clock is wrong carries out no operations, not even for other nodes. */
@@ -588,7 +681,9 @@ export class SerialService {
       partition >= 0 &&
       partition < view.map.versions.length &&
       view.rowOf(partition).targets.includes(view.ownIndex)
-    return SERIAL_PEERS.serve(this.own, holds, method, params)
+    return (
+      SERIAL_PEERS.serve(this.own, holds, method, params) ?? this.home?.serve(holds, method, params)
+    )
   }
 
   /** Ends all operations. Resolves once everything that this node has promised is durable. */
@@ -598,6 +693,7 @@ export class SerialService {
     this.coordinator.close()
     this.immediate.close()
     this.spares.close()
+    this.home?.close()
     this.headers.close()
     this.closing ??= this.parts.log.close()
     return this.closing
@@ -611,14 +707,14 @@ export class SerialService {
   }
 
   /** @throws CassioError CASSIO_UNAVAILABLE. */
-  private electorate(partition: number, span?: Span): Electorate {
+  private electorate(partition: number, span?: Span, level?: ConsistencyCode): Electorate {
     const { hints } = this.parts
     const view = this.view!
     const unsupported = this.findUnsupported(view)
     if (unsupported !== undefined) throw unsupportedError(unsupported)
-    const { own, batches: calls, known, spares } = this
-    const parts = { own, calls, hints, known, spares }
-    if (span === undefined) return electorateOf(view, partition, parts)
+    const { own, known, spares, home } = this
+    const parts = { own, calls: home?.trips ?? this.batches, hints, known, spares, home }
+    if (span === undefined) return electorateOf(view, partition, parts, level)
     return electorateOf(view, partition, {
       ...parts,
       ...tracedRounds().tracedReplicas(span, parts),
@@ -663,7 +759,7 @@ export class SerialService {
   }
 
   /** Returns the name of an operation that begins now. */
-  private newToken(): StampText {
+  newToken(): StampText {
     const token = Buffer.alloc(STAMP_BYTES)
     token.writeUIntBE(Math.floor(this.parts.stamper.hybridMs), 0, 6)
     for (let at = STAMP_BYTES / 2; at < STAMP_BYTES; at += 4) {
@@ -709,9 +805,18 @@ export class SerialService {
 
   /** Each replica of a key waits for a different time, so that their rounds do not conflict. */
   private patienceMs(view: ClusterView, { partition }: OpenPromise): number {
-    const turn = view.rowOf(partition).holders.indexOf(view.ownIndex)
+    const { holders, scheme } = view.rowOf(partition)
+    const inHome = holders.filter((seat) => isHomeIn(scheme, view.datacenterOf(seat)))
+    const turn = inHome.indexOf(view.ownIndex)
     return this.tuning.promiseAgeMs * (1 + Math.max(0, turn))
   }
+}
+
+/** Returns the first name whose moment is later than a cell's stamp. */
+function nameAfter(cell: Buffer): StampText {
+  const name = Buffer.alloc(STAMP_BYTES)
+  name.writeBigUInt64BE(cell.readBigUInt64BE(CELL_STAMP_AT) + 1n)
+  return stampText(name, 0)
 }
 
 function unsupportedError({ name, isSerial }: UnsupportedMember): CassioError {

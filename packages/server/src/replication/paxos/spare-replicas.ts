@@ -45,6 +45,7 @@ export class SpareReplicas {
    * Begins a round or a look.
    * @param peers In the order of `seats`.
    * @param count How many of the replicas the quorum can do without.
+   * @param tripMsOf Returns the round trip to a seat. The farthest replicas are spare.
    * @returns undefined if the round can call `peers` directly.
    */
   begin(
@@ -52,6 +53,7 @@ export class SpareReplicas {
     peers: readonly KnowingPeer[],
     ownSeat: number,
     count: number,
+    tripMsOf?: (seat: number) => number,
   ): SpareRound | undefined {
     const { slowMs, held, parts } = this
     const isPaused = parts.time.nowMs - (slowMs[ownSeat] ?? Number.NEGATIVE_INFINITY) < PAUSE_MS
@@ -59,7 +61,7 @@ export class SpareReplicas {
     const isOff = isPaused || !parts.tuning.hasSpareReplicas
     let spares = 0
     for (let left = isOff ? 0 : count; left > 0; left -= 1) {
-      spares |= 1 << this.slowest(seats, ownSeat, spares)
+      spares |= 1 << this.slowest(seats, ownSeat, spares, tripMsOf)
     }
     if (spares === 0 && held.size === 0) return undefined
     return new SpareRound(seats, peers, spares, held, parts, (seat) => {
@@ -77,13 +79,14 @@ export class SpareReplicas {
    * that comes last after this node's seat, so that each node prefers other replicas.
    * @param chosen Indexes to leave out, as bits.
    */
-  private slowest(seats: readonly number[], ownSeat: number, chosen: number): number {
+  private slowest(seats: readonly number[], ownSeat: number, chosen: number, tripMsOf?: (seat: number) => number): number {
     let found = -1
     let foundMs = Number.NEGATIVE_INFINITY
     let foundDistance = -1
     seats.forEach((seat, replica) => {
       if (seat === ownSeat || (chosen & (1 << replica)) !== 0) return
-      const ms = this.slowMs[seat] ?? Number.NEGATIVE_INFINITY
+      // Among far replicas, a slow one shows in its round trips.
+      const ms = tripMsOf?.(seat) ?? this.slowMs[seat] ?? Number.NEGATIVE_INFINITY
       const distance = (seat - ownSeat) >>> 0
       if (ms < foundMs || (ms === foundMs && distance < foundDistance)) return
       found = replica

@@ -1,8 +1,9 @@
 import type { Ports } from '@cassiopeia/env'
 import {
-  type CassioError,
+  CassioError,
   CELL_STAMP_AT,
   cellKey,
+  cellSize,
   invariant,
   isLocked,
   isSerial,
@@ -30,6 +31,26 @@ const UNWATCHED: WriteObserver = Object.freeze({
   noting: (_mode: WriteMode, _cell: Buffer, _at: number, sink: WriteSink) => sink,
 })
 
+/** Keeps out atomic cells that would hide a plain one: see `paxos/home/plain-guard.ts`. */
+export interface CellGuard {
+  /** Gets every cell before the store does. 'unknown' if the key cannot be read in this turn. */
+  judge(cell: Buffer, at: number, partition: number, hash: number): 'free' | 'hides' | 'unknown'
+  /** Reads the key first. The verdict holds only during the call of `onVerdict`. */
+  judgeLater(
+    cell: Buffer,
+    partition: number,
+    hash: number,
+    onVerdict: (verdict: 'free' | 'hides' | 'unknown') => void,
+  ): void
+}
+
+/** A refusal that has come too late to be the result of `LocalReplica.write`. */
+class LateRefusal extends CassioError {
+  constructor(readonly outcome: ReplicaOutcome) {
+    super('CASSIO_OVERLOADED', 'the replica cannot take the cell now')
+  }
+}
+
 /** A cell, and the partition and hash of its key. */
 export interface PlacedCell {
   readonly cell: Buffer
@@ -52,6 +73,8 @@ export class LocalReplica {
   purges: PurgeRecord | undefined
   /** Called with each cell that is passed to the store. The cell is valid during the call only. */
   onCell: (cell: Buffer, at: number, partition: number, hash: number) => void = () => {}
+  /** Set once the cluster has datacenters. */
+  guard: CellGuard | undefined
   /** The promise for which a cell was last refused. */
   private keptOut: OpenPromise | undefined
 
@@ -73,6 +96,44 @@ export class LocalReplica {
    * Otherwise the refusal: `fenced`, `promised`, `proven` (for repairs), or another one.
    */
   write(
+    mode: WriteMode,
+    cell: Buffer,
+    at: number,
+    partition: number,
+    hash: number,
+    sink: WriteSink,
+    token: number,
+    parent?: StampText,
+  ): ReplicaOutcome | undefined {
+    const verdict = this.guard?.judge(cell, at, partition, hash) ?? 'free'
+    if (verdict === 'free') return this.admit(mode, cell, at, partition, hash, sink, token, parent)
+    if (verdict === 'hides') return ReplicaOutcome.hides
+    this.writeLater(mode, cell, at, partition, hash, sink, token, parent)
+    return undefined
+  }
+
+  private writeLater(
+    mode: WriteMode,
+    borrowed: Buffer,
+    at: number,
+    partition: number,
+    hash: number,
+    sink: WriteSink,
+    token: number,
+    parent?: StampText,
+  ): void {
+    const cell = Buffer.from(borrowed.subarray(at, at + cellSize(borrowed, at)))
+    this.guard!.judgeLater(cell, partition, hash, (verdict) => {
+      const isTaken =
+        verdict === 'free' &&
+        this.admit(mode, cell, 0, partition, hash, sink, token, parent) === undefined
+      if (isTaken) return
+      const { hides, overloaded } = ReplicaOutcome
+      sink.onWriteFailed(token, new LateRefusal(verdict === 'hides' ? hides : overloaded))
+    })
+  }
+
+  private admit(
     mode: WriteMode,
     cell: Buffer,
     at: number,
@@ -268,6 +329,7 @@ export function writtenOutcome(newest: Buffer | undefined, at: number): ReplicaO
 
 /** Returns a replica's answer when its store has refused a write. */
 export function writeRefusal(error: CassioError): ReplicaOutcome {
+  if (error instanceof LateRefusal) return error.outcome
   if (error.applied === 'unknown') return ReplicaOutcome.storage
   switch (error.code) {
     case 'CASSIO_OVERLOADED':

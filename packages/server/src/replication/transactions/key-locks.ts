@@ -10,6 +10,8 @@ import { nameOf, type SeenKey } from './transaction-view'
  * node ends it then, unless it has renewed its locks meanwhile.
  */
 export const PATIENCE_MS = 1_000
+/** Across datacenters they wait for eight rounds, of two round trips each. A commit takes four. */
+export const PATIENCE_TRIPS = 16
 /** At most this many keys are remembered, with the time since when operations wait for them. */
 const NOTICED_MAX = 16_384
 const ATTEMPT_MS = 5_000
@@ -22,7 +24,7 @@ export interface KeyLocksParts {
   readonly timers: Timers
   readonly time: { readonly nowMs: number; refresh(): number }
   /** See `PATIENCE_MS`. */
-  readonly patienceMs: number
+  readonly patienceMs: () => number
   /** Whether this node coordinates a transaction. */
   readonly isOwn: (transaction: StampText) => boolean
 }
@@ -159,7 +161,7 @@ export class KeyLocks {
       invariant(this.noticed.size <= NOTICED_MAX, 'the noticed locks stay within their bound')
       return
     }
-    if (known.isEnding || nowMs - known.sinceMs < this.parts.patienceMs) return
+    if (known.isEnding || nowMs - known.sinceMs < this.parts.patienceMs()) return
     known.isEnding = true
     const end = () => {
       known.isEnding = false

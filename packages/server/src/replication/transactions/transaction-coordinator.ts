@@ -53,6 +53,8 @@ interface Run {
 
 const REST_MS_MIN = 1
 const REST_MS_MAX = 64
+/** A commit takes four rounds, and each of them two round trips. */
+const ATTEMPT_TRIPS = 8
 /**
  * After this time no further transaction begins, because the node serves nothing else meanwhile.
  */
@@ -206,6 +208,7 @@ export class TransactionCoordinator {
       batch.jobs = batch.jobs.filter(({ isOver }) => !isOver)
       if (this.closed) for (const job of batch.jobs) job.reject(closed(job))
       if (batch.jobs.length === 0 || this.closed) break
+      const beganMs = this.ports.time.nowMs
       try {
         if (await this.attempt(batch, attempts)) {
           // If other nodes have competed for the keys, they get a turn, too.
@@ -218,10 +221,13 @@ export class TransactionCoordinator {
       // The first attempt may have failed only because this node's replica was behind. That does
       // not mean that other nodes are changing the keys.
       if (attempts === 0) continue
+      const tookMs = this.ports.time.nowMs - beganMs
       for (const key of keysOf(batch).values()) this.serial.noteContended(key)
       this.forward(batch)
       await sleep(this.ports.timers, this.ports.random.unit() * restMs)
-      restMs = Math.min(REST_MS_MAX, restMs * 2)
+      // The backoff is long enough for an attempt of another node.
+      const attemptMs = Math.min(tookMs, ATTEMPT_TRIPS * this.serial.longestTripMs)
+      restMs = Math.min(Math.max(REST_MS_MAX, attemptMs), Math.max(restMs * 2, attemptMs))
     }
     this.batches.end(batch)
     this.begin()
@@ -312,7 +318,7 @@ export class TransactionCoordinator {
     }
     const applied = committed.applied.then(() => settle(jobs, outcomes))
     // If one key is out of reach, transactions that need the others should not wait for long.
-    await within(this.ports.timers, APPLYING_MS_MAX, applied)
+    await within(this.ports.timers, APPLYING_MS_MAX + 2 * this.serial.longestTripMs, applied)
     return true
   }
 

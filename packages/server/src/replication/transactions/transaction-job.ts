@@ -3,12 +3,18 @@ import { CassioError, invariant, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
 import type { Batch } from './transaction-batches'
 import { nameOf, READ_BYTES_MAX, type TransactionView, tooManyWrites } from './transaction-view'
 
+/** @param keys The transaction's keys, as far as they are known. */
+export type Elsewhere<Result> = (
+  deadlineMs: number,
+  keys: readonly Buffer[],
+) => Promise<Result> | undefined
+
 export interface TransactionOptions<Result> {
   /**
    * Passes the transaction to the node that carries out contended changes for all nodes. Returns
    * undefined if that is this node. Rejects with `NotForwarded` if this node must do it after all.
    */
-  readonly elsewhere?: ((deadlineMs: number) => Promise<Result> | undefined) | undefined
+  readonly elsewhere?: Elsewhere<Result> | undefined
   /**
    * Transactions of one line take effect in the order in which they were begun. The time limit of
    * each starts when the one before has ended.
@@ -34,7 +40,7 @@ export interface Job {
   /** Its commit has begun, so it may have taken place. */
   mayBeDone: boolean
   timer: Timer | undefined
-  elsewhere: ((deadlineMs: number) => Promise<unknown> | undefined) | undefined
+  elsewhere: Elsewhere<unknown> | undefined
   readonly line: object | undefined
   readonly supplyFor: TransactionOptions<unknown>['supplyFor']
   readonly locksFirst?: boolean | undefined

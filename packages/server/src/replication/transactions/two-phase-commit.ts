@@ -12,7 +12,7 @@ import { usesShortcut } from '../../base/common/shortcuts'
 import type { Step, Tracing } from '../../base/telemetry/tracing'
 import type { KeyState } from '../paxos/advance'
 import type { SerialService } from '../paxos/serial-service'
-import { KeyLocks, PATIENCE_MS } from './key-locks'
+import { KeyLocks, PATIENCE_MS, PATIENCE_TRIPS } from './key-locks'
 import { type Locker, LockRenewal, lockInOrder, WINDOW_MAX } from './lock-in-order'
 import { EMPTIED_BYTES_MIN, type RecordSlot, RecordSlots } from './record-slots'
 import type { KeyWrite } from './transaction-record'
@@ -95,7 +95,7 @@ export class TwoPhaseCommit {
   private readonly running = new Set<StampText>()
   private readonly locks: KeyLocks
   private readonly slots: RecordSlots
-  private readonly patienceMs: number
+  private readonly patienceMs: () => number
   private readonly windowMax: number
   private readonly usesSingleKey: boolean
   private closed = false
@@ -110,7 +110,8 @@ export class TwoPhaseCommit {
     const { timers, time } = ports
     const isOwn = (transaction: StampText) => this.running.has(transaction)
     const tuning = tuningOf(ports)
-    const patienceMs = tuning.threshold('transactions.patience-ms', PATIENCE_MS, 50)
+    const patienceMsMin = tuning.threshold('transactions.patience-ms', PATIENCE_MS, 50)
+    const patienceMs = () => Math.max(patienceMsMin, PATIENCE_TRIPS * serial.longestTripMs)
     const emptiedBytesMin = tuning.threshold('transactions.emptied-bytes', EMPTIED_BYTES_MIN, 1)
     this.patienceMs = patienceMs
     this.windowMax = tuning.threshold('transactions.lock-window', WINDOW_MAX, 1)
@@ -239,7 +240,7 @@ export class TwoPhaseCommit {
     invariant(!this.running.has(transaction), 'no two transactions have the same name')
     this.running.add(transaction)
     const renew = () => this.slots.renew(slot, transaction, deadlineMs)
-    const renewal = new LockRenewal(renew, this.ports.time, this.patienceMs)
+    const renewal = new LockRenewal(renew, this.ports.time, this.patienceMs())
     return { slot, transaction, keys: new Map(), renewal }
   }
 
@@ -265,7 +266,7 @@ export class TwoPhaseCommit {
       [...keys.values()].map((key) => this.locks.unlock(key, transaction, undefined)),
     )
     void unlocked.then(() => this.running.delete(transaction))
-    await within(this.ports.timers, UNLOCKING_MS_MAX, unlocked)
+    await within(this.ports.timers, UNLOCKING_MS_MAX + 2 * this.serial.longestTripMs, unlocked)
   }
 
   /** Writes a single key, for which one operation is enough. */

@@ -191,7 +191,8 @@ export class CollectionReader {
     try {
       const value = await this.readAgain(read, deadlineMs)
       // One replica may have old elements, and a later version may be one inside a round.
-      if (level !== ConsistencyLevel.ONE && value?.stamp.equals(header.stamp)) kept?.set(key, value)
+      const isOne = level === ConsistencyLevel.ONE || level === ConsistencyLevel.LOCAL_ONE
+      if (!isOne && value?.stamp.equals(header.stamp)) kept?.set(key, value)
       return value
     } finally {
       budget.give(memoryBytes)

@@ -20,13 +20,18 @@ export interface ElementRead<Result> {
 /**
  * Runs a function that reads large collections. ONE reads one replica, so elements may be old or
  * missing. Higher levels read at QUORUM, since no more replicas are sure to have the cells.
+ *
+ * So only the home has all elements that fit a header. A header that was read at LOCAL_QUORUM
+ * outside it counts as outdated as soon as an element is needed that it does not list. It may be of
+ * any age, and the home may have begun to remove its generation.
  * @throws the errors of `run`; CassioError like all reads.
  */
 export async function readElements<Result>(
   headers: Headers,
   { level, deadlineMs, freshUntilMs, run }: ElementRead<Result>,
 ): Promise<Result | typeof OUTDATED> {
-  const elements = headers.begin(level === ConsistencyLevel.ONE ? level : ConsistencyLevel.QUORUM)
+  const isOne = level === ConsistencyLevel.ONE || level === ConsistencyLevel.LOCAL_ONE
+  const elements = headers.begin(isOne ? level : ConsistencyLevel.QUORUM)
   for (;;) {
     let outcome: { result: Result } | { error: unknown }
     try {
@@ -34,6 +39,7 @@ export async function readElements<Result>(
     } catch (error) {
       outcome = { error }
     }
+    if (level === ConsistencyLevel.LOCAL_QUORUM && elements.needsHome) return OUTDATED
     const isRight = elements.isConfirmed || (await elements.confirm(deadlineMs))
     const nowMs = headers.time.refresh()
     if (elements.isOutdated || (elements.isUsed && nowMs > freshUntilMs)) return OUTDATED
@@ -41,7 +47,7 @@ export async function readElements<Result>(
     if (isRight && 'error' in outcome) {
       // One replica may lack elements that its header counts.
       const isBehind = (outcome.error as CassioError).code === 'CASSIO_CORRUPT'
-      if (isBehind && level === ConsistencyLevel.ONE) return OUTDATED
+      if (isBehind && isOne) return OUTDATED
       throw outcome.error
     }
     if (nowMs >= deadlineMs) {

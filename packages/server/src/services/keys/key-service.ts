@@ -19,6 +19,8 @@ import {
   HEADER_KIND,
   isSerial,
   keyHash,
+  NO_STAMP,
+  type SerialParams,
   type SerialAnswer,
   STAMP_BYTES,
   type StampText,
@@ -39,25 +41,30 @@ import type { Requester } from '../../replication/coordinator/operation'
 import type { ElementSession } from '../../replication/headers/element-session'
 import { valueBytesOf } from '../../replication/headers/header'
 import type { Headers } from '../../replication/headers/headers'
+import type { Visit } from '../../replication/paxos/home/home'
 import type { KeyState, Task } from '../../replication/paxos/advance'
 import { type KeyCommand, perform } from '../../replication/paxos/commands'
 import type {
   TransactionCoordinator,
   TransactionOptions,
 } from '../../replication/transactions/transaction-coordinator'
+import type { Program } from '../../replication/transactions/transaction-job'
 import type { TransactionView } from '../../replication/transactions/transaction-view'
+import { AwayTransactions } from './away-transactions'
 import { inSequence, RESULT_BYTES_MAX } from './change-sequence'
 import type { CollectionForms } from './collection-form'
 import { OUTDATED, readElements } from './collection-reads'
 import { type FoundValue, foundIn, foundWith, type KeyOperation, versionIn } from './key-operation'
 import { NextValues } from './next-values'
 import { RequestBudget } from './request-budget'
+import { runFromOutside } from './serial-call'
 import { runInRoundsOrLocked, runLocked } from './slow-operations'
 import { TransactionKeys } from './transaction-keys'
 import { ValueBudget } from './value-budget'
 
 export interface UpdateOptions {
-  readonly level?: ConsistencyCode
+  /** The client's level for plain requests: see `Visit`. */
+  readonly level?: ConsistencyCode | undefined
   readonly mayRace?: boolean
   /** The command often changes nothing. */
   readonly mayBeIdle?: boolean
@@ -65,6 +72,8 @@ export interface UpdateOptions {
 }
 
 export interface TransactOptions<Reply> extends TransactionOptions<Reply> {
+  /** See `UpdateOptions`. */
+  readonly level?: ConsistencyCode | undefined
   readonly deadlineMs?: number
 }
 
@@ -107,7 +116,7 @@ const CHANGE_BYTES_MAX = 4 * 1024 * 1024
  */
 const SMALLEST_BYTES = 64
 
-const { QUORUM } = ConsistencyLevel
+const { QUORUM, ONE, LOCAL_ONE, LOCAL_QUORUM } = ConsistencyLevel
 
 /** What a tombstone has in place of a value. */
 const NOTHING = Object.freeze({ bytes: Buffer.alloc(0), kind: ValueKind.bytes, expiryMs: 0 })
@@ -134,12 +143,14 @@ export class KeyService {
   private readonly valueBytesMax: number
   private readonly nextValues: NextValues
   private readonly resultBytesMax: number
+  private readonly away: AwayTransactions
 
   constructor(private readonly owner: KeyServiceParts) {
     const { settings, transport } = owner
     const { outputBudget, time, timers } = transport
     this.valueBytesMax = settings.valueBytesMax
     this.forms = owner.forms
+    this.away = new AwayTransactions(time)
     this.nextValues = new NextValues({
       valueBytesMax: settings.valueBytesMax,
       smallCollectionBytesMax: tuningOf(transport).threshold(
@@ -220,6 +231,9 @@ export class KeyService {
   ): Promise<Result> {
     const own = Buffer.from(key)
     let found = copyOf(borrowed)
+    // The first attempt outside the home ends as soon as it needs an element.
+    const isAway = level === LOCAL_QUORUM && this.isAway(own)
+    const attemptsMax = READ_ATTEMPTS_MAX + Number(isAway)
     for (let attempts = 1; found?.kind === HEADER_KIND; attempts += 1) {
       const state = { value: found, changed: found.stamp.toString('hex') }
       let isLong = false
@@ -232,13 +246,14 @@ export class KeyService {
       }
       const result = await this.readElements(attempts > 1 ? QUORUM : level, deadlineMs, run)
       if (result !== OUTDATED) return result
-      if (attempts === READ_ATTEMPTS_MAX) return this.readAtomically(own, use, isLong, deadlineMs)
-      found = await this.find(
-        own,
-        level === ConsistencyLevel.ONE ? QUORUM : level,
-        copyOf,
-        deadlineMs,
-      )
+      if (attempts === attemptsMax) {
+        const read = () => this.readAtomically(own, use, isLong, deadlineMs)
+        return this.runFor({ keys: [own], level, deadlineMs }, read)
+      }
+      const isOne = level === ONE || level === LOCAL_ONE
+      found = isAway
+        ? foundIn(await this.stateOf(own, level, deadlineMs))
+        : await this.find(own, isOne ? QUORUM : level, copyOf, deadlineMs)
     }
     return use(found)
   }
@@ -357,18 +372,13 @@ export class KeyService {
   update<Reply>(
     key: Buffer,
     operation: KeyOperation<Reply>,
-    {
-      level = ConsistencyLevel.QUORUM,
-      mayRace = false,
-      mayBeIdle = false,
-      deadlineMs,
-    }: UpdateOptions = {},
+    { level, mayRace = false, mayBeIdle = false, deadlineMs }: UpdateOptions = {},
   ): Promise<Reply> {
     const { serial } = this.owner.coordinator.shared
     const untilMs = deadlineMs ?? this.deadlineMs()
     if (serial?.hasEarlierMember === true && mayRace)
-      return this.race(key, operation, level, untilMs)
-    return this.apply(key, this.changeOf(key, operation), untilMs, mayBeIdle) as Promise<Reply>
+      return this.race(key, operation, level ?? QUORUM, untilMs)
+    return this.apply(key, this.changeOf(key, operation), untilMs, mayBeIdle, level) as Promise<Reply>
   }
 
   /**
@@ -382,42 +392,62 @@ export class KeyService {
     operations: readonly KeyOperation<Reply>[],
     bytesOf: (reply: Reply) => number,
     mayBeIdle: boolean,
+    level?: ConsistencyCode,
   ): Promise<readonly (Reply | Error)[]> {
     const changes = operations.map((operation) => this.changeOf(key, operation))
     const { resultBytesMax } = this
     const { transport, wallMs } = this.owner
     const change = inSequence(changes, { bytesOf, resultBytesMax, time: transport.time, wallMs })
-    return this.apply(key, change, this.deadlineMs(), mayBeIdle) as Promise<(Reply | Error)[]>
+    return this.apply(key, change, this.deadlineMs(), mayBeIdle, level) as Promise<(Reply | Error)[]>
   }
 
-  /** Carries out an atomic operation of the SDK. @throws CassioError. */
-  perform(key: Buffer, command: KeyCommand, deadlineMs: number): Promise<SerialAnswer> {
+  /**
+   * Carries out an atomic operation of the SDK.
+   * @param level See `UpdateOptions`. @throws CassioError.
+   */
+  perform(key: Buffer, command: KeyCommand, deadlineMs: number, level?: ConsistencyCode): Promise<SerialAnswer> {
     this.locate(key)
     const { shared } = this.owner.coordinator
     const { bytes, kind } = command.do === 'set' ? command.value : NOTHING
     checkSizes(key, bytes, kind, this.valueBytesMax)
     const operation = (keyState: KeyState, stamp: StampText) => perform(command, keyState, stamp)
+    const serial = shared.serial!
+    const runHere = ({ token, isRepeat }: SerialParams) =>
+      (isRepeat === true
+        ? serial.run(key, operation, deadlineMs, { tokens: [token], isRepeat })
+        : serial.runUnlessIdle(key, operation, deadlineMs)) as Promise<SerialAnswer>
     const run = () =>
-      shared.serial!.runUnlessIdle(key, operation, deadlineMs) as Promise<SerialAnswer>
+      this.isAway(key)
+        ? runFromOutside(serial, { key, command, token: serial.newToken() }, { level, deadlineMs }, runHere)
+        : runHere({ key, command, token: NO_STAMP })
     return this.withinBudget(cellBytes(key.length, bytes.length), deadlineMs, () =>
       this.values.hold(() => shared.times.watch(Verb.atomic, SERIAL, key, run), deadlineMs),
     )
   }
 
   /**
-   * Forwards a change of a contended key, so that one node makes all of its changes.
+   * Forwards a change to the key's home, or that of a contended key to the node that makes all its
+   * changes.
    * @returns undefined if this node should make the change itself.
    */
   passing<Reply>(
     key: Buffer,
     elsewhere: NonNullable<TransactOptions<Reply>['elsewhere']>,
   ): Promise<Reply> | undefined {
-    return this.isContended(key) ? elsewhere(this.deadlineMs()) : undefined
+    return this.isPassedOn(key) ? elsewhere(this.deadlineMs(), [key]) : undefined
   }
 
-  /** Whether several nodes have recently changed a key at the same time. */
-  isContended(key: Buffer): boolean {
-    return this.owner.coordinator.shared.serial?.isContended(key) === true
+  /** Whether `passing` tries to forward the changes of a key. */
+  isPassedOn(key: Buffer): boolean {
+    return this.owner.coordinator.shared.serial?.isContended(key) === true || this.isAway(key)
+  }
+
+  private isAway(key: Buffer): boolean {
+    return this.owner.coordinator.shared.serial?.home?.isAway(key) === true
+  }
+
+  private runFor<Result>(visit: Visit<Result>, work: () => Promise<Result>): Promise<Result> {
+    return this.owner.coordinator.shared.serial!.runFor(visit, work)
   }
 
   /** Whether this node records a key's changes for a watch or for keyspace notifications. */
@@ -450,23 +480,22 @@ export class KeyService {
     { deadlineMs = this.deadlineMs(), elsewhere, ...options }: TransactOptions<Reply> = {},
   ): Promise<Reply> {
     for (const key of known) this.check(key)
-    const { coordinator, transactions } = this.owner
-    const { times } = coordinator.shared
+    const { times } = this.owner.coordinator.shared
     let last: TransactionKeys | undefined
     const program = (view: TransactionView): Reply => {
       const keys = new TransactionKeys(view, this.nextValues)
       last = keys
       return operation(keys)
     }
-    const forward = (untilMs: number) => {
+    const forward = (untilMs: number, keys: readonly Buffer[]) => {
       // The runs on this node so far were undone.
       last = undefined
-      return elsewhere?.(untilMs)
+      return elsewhere?.(untilMs, keys)
     }
+    const changedBy = () => last?.changed.values() ?? []
+    const run = () => this.runTransaction(program, known, { ...options, deadlineMs, elsewhere: forward, changedBy })
     const reply = await this.values.hold(() =>
-      times.watch(Verb.transaction, SERIAL, known.length === 1 ? known[0] : undefined, () =>
-        transactions.run(program, known, deadlineMs, { ...options, elsewhere: forward }),
-      ),
+      times.watch(Verb.transaction, SERIAL, known.length === 1 ? known[0] : undefined, run),
     )
     // Without `last`, another node has carried out the transaction, and any key may have changed.
     for (const key of last?.changed.values() ?? known) this.onChanged(key)
@@ -474,18 +503,43 @@ export class KeyService {
     return reply
   }
 
+  /** Like `TransactionCoordinator.run`, for a client of this node, which may be outside the home. */
+  runTransaction<Reply>(
+    program: Program<Reply>,
+    keys: readonly Buffer[],
+    options: TransactionOptions<Reply> & Omit<Visit<Reply>, 'keys'>,
+  ): Promise<Reply> {
+    const { coordinator, transactions } = this.owner
+    const { line, elsewhere, deadlineMs } = options
+    const home = coordinator.shared.serial?.home
+    if (home === undefined || !(home.isAnyAway(keys) || this.away.has(line))) {
+      return transactions.run(program, keys, deadlineMs, options)
+    }
+    const forward = (untilMs: number) => (home.areAllAway(keys) ? elsewhere?.(untilMs, keys) : undefined)
+    const runHere = (untilMs: number) =>
+      home.run({ ...options, keys, deadlineMs: untilMs }, () =>
+        transactions.run(program, keys, untilMs, options),
+      )
+    return this.away.run({ line, deadlineMs, forward, runHere })
+  }
+
   /** A text that changes whenever the key's value does. @throws CassioError. */
-  async versionOf(key: Buffer): Promise<string> {
+  async versionOf(key: Buffer, level?: ConsistencyCode): Promise<string> {
     this.locate(key)
-    return versionIn(await this.owner.coordinator.shared.serial!.read(key, this.deadlineMs()))
+    return versionIn(await this.stateOf(key, level, this.deadlineMs()))
+  }
+
+  private stateOf(key: Buffer, level: ConsistencyCode | undefined, deadlineMs: number) {
+    const serial = this.owner.coordinator.shared.serial!
+    return serial.runFor({ keys: [key], level, deadlineMs }, () => serial.read(key, deadlineMs))
   }
 
   /** Reads a key with everything that atomic operations have changed. @throws CassioError. */
   async readLatest(key: Buffer, deadlineMs = this.deadlineMs()): Promise<FoundValue | undefined> {
     this.locate(key)
-    const { serial, times } = this.owner.coordinator.shared
+    const { times } = this.owner.coordinator.shared
     return this.values.hold(async () => {
-      const read = () => serial!.read(key, deadlineMs)
+      const read = () => this.stateOf(key, undefined, deadlineMs)
       return foundIn(await times.watch(Verb.read, SERIAL, key, read))
     })
   }
@@ -546,6 +600,7 @@ export class KeyService {
     change: Task['run'],
     deadlineMs: number,
     mayBeIdle: boolean,
+    level: ConsistencyCode | undefined,
   ): Promise<unknown> {
     const { serial, times } = this.owner.coordinator.shared
     try {
@@ -559,7 +614,9 @@ export class KeyService {
       runInRoundsOrLocked(this.owner.transactions, { key, operation: change, deadlineMs }, (each) =>
         serial![mayBeIdle ? 'runUnlessIdle' : 'run'](key, each, deadlineMs),
       )
-    return this.values.hold(() => times.watch(Verb.atomic, SERIAL, key, work))
+    const run =
+      serial!.home === undefined ? work : () => this.runFor({ keys: [key], level, deadlineMs }, work)
+    return this.values.hold(() => times.watch(Verb.atomic, SERIAL, key, run))
   }
 
   private put(

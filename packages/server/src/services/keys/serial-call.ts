@@ -1,6 +1,8 @@
 import {
   CassioError,
   checkSizes,
+  type ConsistencyCode,
+  ConsistencyLevel,
   EXPIRY_MS_MAX,
   type GivenValue,
   MALFORMED_COMMAND,
@@ -14,6 +16,7 @@ import {
 import type { KeyState } from '../../replication/paxos/advance'
 import { found, type KeyCommand, perform } from '../../replication/paxos/commands'
 import type { SerialService } from '../../replication/paxos/serial-service'
+import type { SerialWrites } from '../../replication/coordinator/plain-operations'
 import type { LineEdits, RunOnKey } from './line-edits'
 import { readOnlyError } from './read-only'
 
@@ -44,12 +47,15 @@ export async function answerSerial(
 ): Promise<SerialAnswer> {
   const params = parseParams(notDone)
   const { key, command } = params
-  if (command.do === 'get') return findSerial(serial, key, options.deadlineMs)
-  if (options.isReadOnly && options.isFirst) throw readOnlyError()
+  if (options.isReadOnly && options.isFirst && command.do !== 'get') throw readOnlyError()
   if (command.do === 'set') {
     checkSizes(key, command.value.bytes, command.value.kind, options.valueBytesMax)
   }
-  const leader = options.isFirst ? serial.leaderOf(key) : undefined
+  if (options.isFirst && serial.home?.isAway(key) === true) {
+    const client = { level: levelIn(params), deadlineMs: options.deadlineMs }
+    return runFromOutside(serial, params, client, (each) => carryOut(serial, each, options))
+  }
+  const leader = options.isFirst && command.do !== 'get' ? serial.leaderOf(key) : undefined
   if (leader === undefined) return carryOut(serial, params, options)
   let answer: SerialAnswer | undefined
   try {
@@ -62,12 +68,40 @@ export async function answerSerial(
   return answer ?? carryOut(serial, { ...params, isRepeat: true }, options)
 }
 
+/**
+ * Forwards an operation to the home of its key, under the rules of `Home`.
+ * @param runHere Carries it out on this node, if the key's leader does not answer.
+ */
+export function runFromOutside(
+  serial: SerialWrites,
+  params: SerialParams,
+  client: { readonly level: ConsistencyCode | undefined; readonly deadlineMs: number },
+  runHere: (params: SerialParams) => Promise<SerialAnswer>,
+): Promise<SerialAnswer> {
+  const home = serial.home!
+  const { key, isRepeat } = params
+  return home.visit({ ...client, keys: [key], isRepeat }, async (luggage) => {
+    const leader = serial.leaderOf(key)
+    const answer = leader && (await serial.forwardHome(leader, params, luggage, client.deadlineMs))
+    const own = leader === undefined ? params : { ...params, isRepeat: true }
+    const visit = { ...client, isRepeat: own.isRepeat }
+    return answer ?? home.carryOut(luggage, visit, () => runHere(own))
+  })
+}
+
+/** Returns the level that a client's call names. Clients that know no datacenters name none. */
+export function levelIn(params: unknown): ConsistencyCode {
+  const { level } = (params ?? {}) as { readonly level?: ConsistencyLevel }
+  return ConsistencyLevel[Object.hasOwn(ConsistencyLevel, String(level)) ? level! : 'QUORUM']
+}
+
 async function carryOut(
   serial: SerialService,
   { key, command, token, isRepeat = false }: SerialParams,
   options: SerialCallOptions,
 ): Promise<SerialAnswer> {
   const { wallMs, deadlineMs } = options
+  if (command.do === 'get') return findSerial(serial, key, deadlineMs)
   if (command.do === 'outcome') return findOutcome(serial, key, command.token, deadlineMs)
   const name = { tokens: [token], isRepeat }
   let answer: SerialAnswer

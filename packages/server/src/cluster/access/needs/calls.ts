@@ -84,6 +84,8 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'serial-accept-change': 'peer',
   'serial-look': 'peer',
   'serial-many': 'peer',
+  'serial-spread': 'peer',
+  'at-home': 'peer',
   'sweep-keys': 'peer',
   'cut-prepare': 'peer',
   'cut-hold': 'peer',

@@ -1,4 +1,4 @@
-import { CassioError, invariant, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
+import { CassioError, ConsistencyLevel, invariant, VALUE_BYTES_MAX } from '@cassiopeia/protocol'
 import type { TransactionKeys } from '../../../services/keys/transaction-keys'
 import type { Caller } from '../command'
 import {
@@ -93,7 +93,9 @@ async function execute(
     return answer
   }
   try {
-    return await gateway.keyService.transact(program, known, { deadlineMs })
+    // The client's node applies the rules for its level.
+    const level = ConsistencyLevel.QUORUM
+    return await gateway.keyService.transact(program, known, { deadlineMs, level })
   } finally {
     reserve(0)
     hasEnded = true

@@ -146,7 +146,8 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
       const pass = forwarderFor(session, command, args)
       return session.gateway.keyService.transact(operation, parseWords(args).keys, {
         line: session,
-        elsewhere: (deadlineMs) => pass(deadlineMs)?.catch(checkAnswered),
+        level: session.level,
+        elsewhere: (deadlineMs, keys) => pass(deadlineMs, keys)?.catch(checkAnswered),
         supplyFor: (error) => answerFor(session, answers, error),
       })
     },

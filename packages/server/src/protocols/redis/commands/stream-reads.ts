@@ -235,10 +235,10 @@ function forwarderAfterWait(
   const limit = ['COUNT', String(count ?? COUNT_AFTER_WAITING)].map((word) => Buffer.from(word))
   const words = args.toSpliced(-2 * keys.length - 1, 0, ...limit)
   const pass = forwarderFor(session, XREADGROUP, words)
-  return (deadlineMs) => {
+  return (deadlineMs, known) => {
     if (session.isInputEnded) return undefined
     // If the stream or group vanished during the wait, run locally to give UNBLOCKED or NOGROUP.
-    return pass(deadlineMs)?.catch((error) => {
+    return pass(deadlineMs, known)?.catch((error) => {
       throw error instanceof ReplyError ? new NotForwarded() : error
     })
   }

@@ -1,0 +1,164 @@
+import type { Timer, Timers } from '@cassiopeia/env'
+import {
+  cellKey,
+  isLocked,
+  MALFORMED_COMMAND,
+  type StampText,
+  versionOf,
+} from '@cassiopeia/protocol'
+import type { PeerCalls } from '../../../base/transport/peer-calls'
+import type { ClusterView } from '../../../cluster/topology/cluster-view'
+import { PeerInterface } from '../../../cluster/topology/peer-interface'
+import type { Hints } from '../../hints/hints'
+import type { PaxosTuning } from '../paxos-tuning'
+import { ANSWER_MS, isCell, isParent } from '../serial-calls'
+import type { PaxosAcceptor, SerialAccept } from '../serial-peer'
+import { electorsOf, seatsOf } from './home-replicas'
+
+/**
+ * Sends decided cells to the replicas outside the home. They take no part in rounds, so each atomic
+ * cell that they hold is decided, and a local read may return it. A cell that reached them earlier
+ * could be the lock of a `SETNX` that has failed.
+ *
+ * 1. A cell waits for `holdMs`, and the next one of its key replaces it.
+ * 2. It is sent to one replica of each datacenter, which passes it on to the others there.
+ * 3. Replicas that miss it get a hint.
+ *
+ * Cells with a transaction's lock stay in the home. They would keep out plain writes, also while
+ * the home is unreachable, and the cell that ends the lock follows anyway.
+ */
+
+/** Cells are sent early once they have this many bytes together. */
+const BYTES_MAX = 4 * 1024 * 1024
+
+interface SpreadPeer {
+  /** Has a replica take a decided cell, and pass it on within its datacenter. */
+  spread(call: SerialAccept): Promise<unknown>
+}
+
+export const SPREAD_PEERS = new PeerInterface<SpreadPeer>(
+  {
+    spread: {
+      method: 'serial-spread',
+      timeoutMs: ANSWER_MS,
+      isCall: ({ cell, parent }) => isCell(cell) && isParent(parent),
+    },
+  },
+  MALFORMED_COMMAND,
+)
+
+export interface CellSpreaderParts {
+  readonly view: () => ClusterView
+  readonly acceptorAt: (view: ClusterView, seat: number) => PaxosAcceptor
+  readonly calls: Pick<PeerCalls, 'call'>
+  readonly hints: Pick<Hints, 'keep'>
+  readonly timers: Timers
+  readonly time: { refresh(): number }
+  readonly tuning: PaxosTuning
+}
+
+type Waiting = Pick<SerialAccept, 'partition' | 'cell' | 'parent'>
+
+/** See the top of this file. */
+export class CellSpreader implements SpreadPeer {
+  /** By the key's bytes as latin1. */
+  private readonly waiting = new Map<string, Waiting>()
+  private bytes = 0
+  private sending = 0
+  private timer: Timer | undefined
+  private closed = false
+
+  constructor(private readonly parts: CellSpreaderParts) {}
+
+  /** The number of cells that wait, or have not been confirmed. */
+  get size(): number {
+    return this.waiting.size + this.sending
+  }
+
+  /** @param cell Must be decided. @param parent See `SerialAccept`. */
+  add(partition: number, cell: Buffer, parent: StampText | undefined): void {
+    if (isLocked(cell, 0)) return
+    const name = cellKey(cell, 0).toString('latin1')
+    const earlier = this.waiting.get(name)
+    this.bytes += cell.length - (earlier?.cell.length ?? 0)
+    // If only the replaced cell has changed the key, watches must still learn of that change.
+    const isSame = earlier !== undefined && parent === versionOf(cell, 0)
+    this.waiting.set(name, { partition, cell, parent: isSame ? earlier.parent : parent })
+    const { heldCalls, holdMs } = this.parts.tuning
+    if (this.closed || this.waiting.size > heldCalls || this.bytes > BYTES_MAX) this.sendAll()
+    else this.timer ??= this.parts.timers.after(holdMs, () => this.sendAll())
+  }
+
+  /** Resolves once one replica of this node's datacenter has the cell. */
+  spread(call: SerialAccept): Promise<unknown> {
+    const view = this.parts.view()
+    const seats = this.outsideOf(view, call.partition).get(view.ownDatacenter) ?? []
+    const { partition, cell, parent } = call
+    const accept = { epoch: view.map.epoch, partition, cell, parent }
+    const taken = seats.map((seat) =>
+      this.parts
+        .acceptorAt(view, seat)
+        .accept(accept)
+        .catch((error) => {
+          if (seat !== view.ownIndex) this.keepHints(view, [seat], call)
+          throw error
+        }),
+    )
+    return Promise.any(taken).then(
+      () => null,
+      ({ errors: [first] }: AggregateError) => (first ? Promise.reject(first) : null),
+    )
+  }
+
+  /** Sends all cells that wait, and holds no more. */
+  close(): void {
+    this.closed = true
+    this.sendAll()
+  }
+
+  private sendAll(): void {
+    this.timer?.cancel()
+    this.timer = undefined
+    // The calls compute their deadlines from this time.
+    this.parts.time.refresh()
+    const view = this.parts.view()
+    for (const each of this.waiting.values()) {
+      const call = { ...each, epoch: view.map.epoch }
+      for (const seats of this.outsideOf(view, each.partition).values()) {
+        void this.send(view, seats, call)
+      }
+    }
+    this.waiting.clear()
+    this.bytes = 0
+  }
+
+  private async send(view: ClusterView, seats: readonly number[], call: SerialAccept) {
+    const hasSpace = (seat: number) => view.peers[seat]?.hasBudgetFor(call.cell.length) === true
+    const first = seats.find((seat) => view.isLive(seat) && hasSpace(seat))
+    this.sending += 1
+    try {
+      if (view.datacenterOf(seats[0]!) === view.ownDatacenter) await this.spread(call)
+      else if (first === undefined || this.closed) this.keepHints(view, seats, call)
+      else await SPREAD_PEERS.remote(this.parts.calls, view.peers[first]).spread(call)
+    } catch {
+      if (!seats.includes(view.ownIndex)) this.keepHints(view, seats, call)
+    } finally {
+      this.sending -= 1
+    }
+  }
+
+  private keepHints(view: ClusterView, seats: readonly number[], { partition, cell }: Waiting) {
+    for (const seat of seats) this.parts.hints.keep(view.map.seats[seat]!, partition, cell, 0)
+  }
+
+  /** Returns the replicas that take no part in rounds, by datacenter. */
+  private outsideOf(view: ClusterView, partition: number): Map<string, number[]> {
+    const row = view.rowOf(partition)
+    const byDatacenter = new Map<string, number[]>()
+    for (const seat of seatsOf(row, ~electorsOf(view, row))) {
+      const datacenter = view.datacenterOf(seat)!
+      byDatacenter.set(datacenter, [...(byDatacenter.get(datacenter) ?? []), seat])
+    }
+    return byDatacenter
+  }
+}

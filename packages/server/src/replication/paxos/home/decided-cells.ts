@@ -1,0 +1,65 @@
+import {
+  CELL_STAMP_AT,
+  compareStamps,
+  invariant,
+  isLocked,
+  versionOf,
+} from '@cassiopeia/protocol'
+
+/** The newest cell of a key that this node has seen decided since the record was opened. */
+export interface DecidedCell {
+  readonly key: Buffer
+  /** False as long as no round or look has ended. */
+  isSeen: boolean
+  /** Undefined if the key has none. */
+  newest: Buffer | undefined
+  /** Like `newest`, but without a later cell that only adds a lock. */
+  cell: Buffer | undefined
+}
+
+/**
+ * Collects what rounds and looks find out about some keys. An operation that has ended on this node
+ * has seen nothing newer, so its cells need not be read again. Pure.
+ */
+export class DecidedCells {
+  /** By the key's bytes as latin1. */
+  private readonly open = new Map<string, Set<DecidedCell>>()
+
+  /** Runs `work`, and returns its result with one record for each key. */
+  async during<Result>(
+    keys: readonly Buffer[],
+    work: () => Promise<Result>,
+  ): Promise<[Result, readonly DecidedCell[]]> {
+    const records = keys.map((key): DecidedCell => ({ key, isSeen: false, newest: undefined, cell: undefined }))
+    const names = keys.map((key) => key.toString('latin1'))
+    names.forEach((name, i) => {
+      this.open.set(name, (this.open.get(name) ?? new Set()).add(records[i]!))
+    })
+    try {
+      return [await work(), records]
+    } finally {
+      names.forEach((name, i) => {
+        const others = this.open.get(name)
+        invariant(others?.delete(records[i]!) === true, 'a record is closed once')
+        if (others.size === 0) this.open.delete(name)
+      })
+    }
+  }
+
+  /** @param cell Must not be changed afterwards. */
+  onDecided(key: Buffer, cell: Buffer | undefined): void {
+    if (this.open.size === 0) return
+    for (const record of this.open.get(key.toString('latin1')) ?? []) {
+      record.isSeen = true
+      if (cell === undefined || !isNewer(cell, record.newest)) continue
+      record.newest = cell
+      // A lock keeps plain writes out wherever its cell goes.
+      const isSame = record.cell !== undefined && versionOf(record.cell, 0) === versionOf(cell, 0)
+      if (!isSame || !isLocked(cell, 0)) record.cell = cell
+    }
+  }
+}
+
+function isNewer(cell: Buffer, earlier: Buffer | undefined): boolean {
+  return earlier === undefined || compareStamps(cell, CELL_STAMP_AT, earlier, CELL_STAMP_AT) > 0
+}

@@ -1,0 +1,53 @@
+import { NotForwarded } from '../../replication/transactions/forwarding'
+
+export interface AwayTransaction<Reply> {
+  /** See `TransactionOptions`. */
+  readonly line: object | undefined
+  readonly deadlineMs: number
+  /** Returns undefined, or rejects with `NotForwarded`, if this node must run it. */
+  readonly forward: (deadlineMs: number) => Promise<Reply> | undefined
+  readonly runHere: (deadlineMs: number) => Promise<Reply>
+}
+
+/**
+ * Transactions of a node outside the home of their keys. Each is forwarded whole if it can be.
+ *
+ * Their keys are read before they begin, so they could reach the home in any order. Those of one
+ * line therefore wait for each other here.
+ */
+export class AwayTransactions {
+  /** Resolves when the last transaction of a line has ended. */
+  private readonly ends = new WeakMap<object, Promise<unknown>>()
+
+  constructor(private readonly time: { readonly nowMs: number }) {}
+
+  /** Whether a transaction of this line is in progress, which later ones must not overtake. */
+  has(line: object | undefined): boolean {
+    return line !== undefined && this.ends.has(line)
+  }
+
+  run<Reply>(transaction: AwayTransaction<Reply>): Promise<Reply> {
+    const { line, deadlineMs } = transaction
+    if (line === undefined) return begin(transaction, deadlineMs)
+    const givenMs = deadlineMs - this.time.nowMs
+    const reply =
+      this.ends.get(line)?.then(() => begin(transaction, this.time.nowMs + givenMs)) ??
+      begin(transaction, deadlineMs)
+    const forget = () => {
+      if (this.ends.get(line) === end) this.ends.delete(line)
+    }
+    const end: Promise<unknown> = reply.then(forget, forget)
+    this.ends.set(line, end)
+    return reply
+  }
+}
+
+async function begin<Reply>({ forward, runHere }: AwayTransaction<Reply>, deadlineMs: number) {
+  try {
+    const forwarded = forward(deadlineMs)
+    if (forwarded !== undefined) return await forwarded
+  } catch (error) {
+    if (!(error instanceof NotForwarded)) throw error
+  }
+  return runHere(deadlineMs)
+}
