@@ -245,9 +245,12 @@ export class NodeCalls {
     if (!isFirst) return answerTransaction(transactions, params, options)
     const level = levelIn(params)
     const elsewhere = (untilMs: number, keys: readonly Buffer[], bytes: number) =>
-      redis.others.askMeetingNode('transaction', params, { keys, level, deadlineMs: untilMs }, bytes) as
-        | Promise<TransactionAnswer>
-        | undefined
+      redis.others.askMeetingNode(
+        'transaction',
+        params,
+        { keys, level, deadlineMs: untilMs },
+        bytes,
+      ) as Promise<TransactionAnswer> | undefined
     const run: TransactionCoordinator['run'] = (program, keys, untilMs, given) =>
       node.keyService.runTransaction(program, keys, { ...given, level, deadlineMs: untilMs })
     return answerTransaction({ run }, params, options, elsewhere)
@@ -263,7 +266,8 @@ export class NodeCalls {
       params,
       deadlineMs,
       (method, given) => this.answerPeer(from, method, given, deadlineMs),
-      (keys) => keys.some((key) => serial.isContended(key)) ? serial.meetingNodeFor(keys) : undefined,
+      (keys) =>
+        keys.some((key) => serial.isContended(key)) ? serial.meetingNodeFor(keys) : undefined,
     )
   }
 

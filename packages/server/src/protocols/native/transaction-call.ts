@@ -26,7 +26,11 @@ export async function answerTransaction(
   transactions: Pick<TransactionCoordinator, 'run'>,
   given: unknown,
   { wallMs, valueBytesMax, isReadOnly, deadlineMs, isFirst }: SerialCallOptions,
-  forwarder?: (deadlineMs: number, keys: readonly Buffer[], bytes: number) => Promise<TransactionAnswer> | undefined,
+  forwarder?: (
+    deadlineMs: number,
+    keys: readonly Buffer[],
+    bytes: number,
+  ) => Promise<TransactionAnswer> | undefined,
 ): Promise<TransactionAnswer> {
   const { reads, writes, wantsSnapshot } = parseParams(given)
   if (isReadOnly && isFirst && writes.length > 0) throw readOnlyError()

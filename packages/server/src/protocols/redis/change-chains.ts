@@ -123,7 +123,9 @@ export class ChangeChains {
     }
     const forwarder = (deadlineMs: number) => {
       const commands = links.map(({ spec, args }) => wordsOf(session, spec, args))
-      return forward(session, commands, [], deadlineMs, [key]) as Promise<readonly Reply[]> | undefined
+      return forward(session, commands, [], deadlineMs, [key]) as
+        | Promise<readonly Reply[]>
+        | undefined
     }
     changeKey<readonly (Reply | Error)[]>(session, key, forwarder, runLocally).then(
       (replies) => {

@@ -83,14 +83,16 @@ export function forward(
   const origin: Origin = { maxValueBytes: valueBytesMax, ...(channels && { channels }) }
   const withoutLogin: ForwardedCommands = { commands, watched, version, origin }
   const params = login.isUnchecked ? withoutLogin : { ...withoutLogin, login: login.forwarded() }
-  return gateway.others.askMeetingNode('resp', params, { keys, level, deadlineMs }, bytes)?.then((given) => {
-    const { replies, messages, changed } = parseAnswer(given, commands.length)
-    for (const key of changed) gateway.waiters.wake(key)
-    for (const [channel, message] of messages) void gateway.publish(channel, message)
-    return replies?.map((reply) =>
-      Buffer.isBuffer(reply) ? new Encoded(reply) : new ReplyError(...reply),
-    )
-  })
+  return gateway.others
+    .askMeetingNode('resp', params, { keys, level, deadlineMs }, bytes)
+    ?.then((given) => {
+      const { replies, messages, changed } = parseAnswer(given, commands.length)
+      for (const key of changed) gateway.waiters.wake(key)
+      for (const [channel, message] of messages) void gateway.publish(channel, message)
+      return replies?.map((reply) =>
+        Buffer.isBuffer(reply) ? new Encoded(reply) : new ReplyError(...reply),
+      )
+    })
 }
 
 export function forwardedBytes(parts: readonly Buffer[]): number {

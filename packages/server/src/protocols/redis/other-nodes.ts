@@ -52,7 +52,9 @@ export class OtherNodes {
     const leftMs = deadlineMs - this.nowMs()
     if (leftMs < 1) return undefined
     const answer = home?.isAnyAway(keys)
-      ? home.visit(visit, (luggage) => home.send(node, { ...luggage, method, params }, bytes, deadlineMs))
+      ? home.visit(visit, (luggage) =>
+          home.send(node, { ...luggage, method, params }, bytes, deadlineMs),
+        )
       : this.calls.call(node, method, params, leftMs)
     return answer.catch(async (error: CassioError) => {
       const { code, message, applied } = error

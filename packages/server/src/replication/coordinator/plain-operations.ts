@@ -55,16 +55,14 @@ export function readAsSerial(
   requester.spanOf?.(token)?.carry(key)
   const read = () =>
     serial.run(key, (keyState) => ({ result: keyState }), deadlineMs, { mayRepeat: true })
-  serial
-    .runFor({ keys: [key], level, deadlineMs, isPlain: true }, read)
-    .then(
-      (keyState) => {
-        const cell = plainCellOf(key, keyState as KeyState)
-        if (cell === undefined) requester.onNotFound(token)
-        else requester.onFound(token, cell, 0)
-      },
-      (error: CassioError) => requester.onFailed(token, error),
-    )
+  serial.runFor({ keys: [key], level, deadlineMs, isPlain: true }, read).then(
+    (keyState) => {
+      const cell = plainCellOf(key, keyState as KeyState)
+      if (cell === undefined) requester.onNotFound(token)
+      else requester.onFound(token, cell, 0)
+    },
+    (error: CassioError) => requester.onFailed(token, error),
+  )
 }
 
 /** A plain write that continues as an atomic operation. */

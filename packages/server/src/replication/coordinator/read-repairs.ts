@@ -1,6 +1,7 @@
 import {
   type CassioError,
   CELL_STAMP_AT,
+  ConsistencyLevel,
   invariant,
   isRefusal,
   isSerial,
@@ -9,7 +10,8 @@ import {
   WriteMode,
 } from '@cassiopeia/protocol'
 import type { WriteSink } from '@cassiopeia/storage'
-import { electorsOf } from '../paxos/home/home-replicas'
+import { quorumOf } from '../../cluster/topology/cluster-view'
+import { avoidsHome } from '../../cluster/topology/row-levels'
 import { writeRefusal, writtenOutcome } from '../replica/local-replica'
 import { sendRepair } from '../replica/replica-channel'
 import type { Coordination } from './coordination'
@@ -61,7 +63,7 @@ export class ReadRepairs implements WriteSink {
   private isContended(read: ReadOperation, outcome: ReplicaOutcome): boolean {
     const { core } = read
     if (outcome === ReplicaOutcome.promised || outcome === ReplicaOutcome.hides) return true
-    if (sideOf(read) === 'outside') return false
+    if (read.view.hasDatacenters && avoidsHome(read.row, read.level)) return false
     const isNewer = outcome === ReplicaOutcome.dominated || outcome === ReplicaOutcome.serialStands
     return (
       isNewer && core.winningCell !== undefined && isSerial(core.winningCell, core.winningCellAt)
@@ -85,7 +87,7 @@ export class ReadRepairs implements WriteSink {
     const { core, members } = read
     invariant(core.isRepairing && core.pending === 0, 'a repair begins with no replica asked')
     // The cell may be undecided, and must then not leave the home.
-    if (sideOf(read) === 'both' && isSerial(core.winningCell!, core.winningCellAt)) {
+    if (spansHome(read) && isSerial(core.winningCell!, core.winningCellAt)) {
       this.reads.finishAsSerial(read)
       return
     }
@@ -156,12 +158,10 @@ export class ReadRepairs implements WriteSink {
   }
 }
 
-/** Returns where the replicas of a read's level lie. */
-function sideOf({ view, row, quorum }: ReadOperation): 'home' | 'outside' | 'both' {
-  const { replicas } = quorum.joint
-  const outside = view.hasDatacenters ? replicas & ~electorsOf(view, row) : 0
-  if (outside === 0) return 'home'
-  return outside === replicas ? 'outside' : 'both'
+/** Whether replicas of the home vote in a read, and its repairs may go to others. */
+function spansHome({ view, row, level, quorum }: ReadOperation): boolean {
+  if (!view.hasDatacenters || avoidsHome(row, level)) return false
+  return (quorum.joint.replicas & ~quorumOf(row, ConsistencyLevel.QUORUM).joint.replicas) !== 0
 }
 
 /** Returns the read that made a request to this node's own store; undefined if it has ended. */

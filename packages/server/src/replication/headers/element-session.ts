@@ -122,10 +122,10 @@ export class ElementSession {
   }
 
   /** Like `headerOf`, but decodes each value once. */
-  headerOf(value: StoredValue): Header {
+  headerOf(value: StoredValue, key: Buffer): Header {
     if (value instanceof HeaderValue) return value.header
     const { decoded } = this.use()
-    const header = decoded.get(value.bytes) ?? Header.decode(value.bytes)
+    const header = decoded.get(value.bytes) ?? Header.decode(value.bytes, key)
     decoded.set(value.bytes, header)
     return header
   }

@@ -28,15 +28,19 @@ const FIRST_CELL = '\0'
 export class Generation {
   private start: Buffer | undefined
 
-  /** @param id 16 bytes as latin1: when the collection became large, and random bytes. */
+  /**
+   * @param id 16 bytes as latin1: when the collection became large, and random bytes.
+   * @param keyspaceId That of the header's key. A header does not store it, and never leaves it.
+   */
   constructor(
     readonly token: number,
     readonly id: string,
+    readonly keyspaceId: number = 0,
   ) {}
 
   /** The bytes with which all its keys begin. */
   get prefix(): Buffer {
-    this.start ??= colocatedKey(this.token, Buffer.from(this.id, 'latin1'))
+    this.start ??= colocatedKey(this.token, Buffer.from(this.id, 'latin1'), this.keyspaceId)
     return this.start
   }
 

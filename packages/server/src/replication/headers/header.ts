@@ -4,6 +4,7 @@ import {
   HEADER_VERSION,
   HeaderField,
   headerFault,
+  keyspaceIdOfKey,
   NO_STAMP,
   STAMP_BYTES,
   type StampText,
@@ -53,8 +54,12 @@ export class Header {
     return new Header(fields, changes.bytes, changes, changes.log.length, undefined)
   }
 
-  /** @param stored Must not be changed afterwards. @throws RangeError if it is no header. */
-  static decode(stored: Buffer): Header {
+  /**
+   * @param stored Must not be changed afterwards.
+   * @param key The header's key. Without it, the keys of its elements are those of keyspace 0.
+   * @throws RangeError if it is no header.
+   */
+  static decode(stored: Buffer, key?: Buffer): Header {
     const { type, count, bytes } = collectionSizeOf(stored)
     const idAt = HeaderField.generation
     const id = stored.toString('latin1', idAt, idAt + STAMP_BYTES)
@@ -62,7 +67,11 @@ export class Header {
     if (listedBytes < 0) throw headerFault('the summary is cut off')
     const fields = {
       type,
-      generation: new Generation(stored.readUInt32BE(HeaderField.token), id),
+      generation: new Generation(
+        stored.readUInt32BE(HeaderField.token),
+        id,
+        key && keyspaceIdOfKey(key),
+      ),
       latest: stampText(stored, HeaderField.latest),
       written: stampText(stored, HeaderField.written),
       count,
@@ -112,9 +121,9 @@ export class HeaderValue implements StoredValue {
   }
 }
 
-/** Returns the header of a value of `HEADER_KIND`. @throws RangeError if it is damaged. */
-export function headerOf(value: StoredValue): Header {
-  return (value as Partial<HeaderValue>).header ?? Header.decode(value.bytes)
+/** Returns the header of a value of `HEADER_KIND`, as `Header.decode` does. */
+export function headerOf(value: StoredValue, key?: Buffer): Header {
+  return (value as Partial<HeaderValue>).header ?? Header.decode(value.bytes, key)
 }
 
 /** Returns the size of any value, without encoding a header. */

@@ -11,6 +11,8 @@ import {
   HeaderField,
   isHomeIn,
   keyHash,
+  keyspaceIdOfKey,
+  keyspaceNumber,
   NO_STAMP,
   partitionOfToken,
   type StampText,
@@ -163,7 +165,7 @@ export class Headers implements SessionHost {
     if (stored.length < HeaderField.summary) return
     // A short list may stay for ever, and its stamps may be too old for cells by now.
     if (listedBytesOf(stored) <= (isChanged ? 0 : this.limits.restingBytes)) return
-    this.writer.write(key, key.toString('latin1'), Header.decode(stored))
+    this.writer.write(key, key.toString('latin1'), Header.decode(stored, key))
   }
 
   /**
@@ -186,7 +188,7 @@ export class Headers implements SessionHost {
     bytesMax: number = this.limits.mutationBytes,
   ): HeaderWithCells | undefined {
     if (value.kind !== HEADER_KIND || !this.writesTogether) return undefined
-    const header = headerOf(value)
+    const header = headerOf(value, key)
     const { generation, latest, written } = header.fields
     const partition = this.partitionOf(generation)
     if (written === latest || header.listedBytes > bytesMax || !this.isAlone(partition)) {
@@ -243,7 +245,11 @@ export class Headers implements SessionHost {
     for (let at = moment.length / 2; at < id.length; at += 4) {
       id.writeUInt32BE(this.parts.ports.random.u32(), at)
     }
-    return new Generation(tokenOfPartition(partition, partitionBits), id.toString('latin1'))
+    return new Generation(
+      tokenOfPartition(partition, partitionBits),
+      id.toString('latin1'),
+      keyspaceIdOfKey(key),
+    )
   }
 
   stampTimeMs(): number {
@@ -267,7 +273,7 @@ export class Headers implements SessionHost {
    */
   private shortened(key: Buffer, found: StoredValue | undefined, elements: ElementSession) {
     if (found?.kind !== HEADER_KIND) return {}
-    const header = headerOf(found)
+    const header = headerOf(found, key)
     const { generation, latest } = header.fields
     if (header.listedBytes === 0) return {}
     if (this.memory.writtenOf(header) >= latest) {
@@ -278,8 +284,9 @@ export class Headers implements SessionHost {
     return { next: elements.open(key, header).toValue(found.expiryMs) }
   }
 
-  private partitionOf({ token }: Generation): number {
-    return partitionOfToken(token, this.parts.view().table.partitionBits)
+  private partitionOf({ token, keyspaceId }: Generation): number {
+    const { partitionBits } = this.parts.view().table
+    return (keyspaceNumber(keyspaceId) << partitionBits) + partitionOfToken(token, partitionBits)
   }
 
   private isAlone(partition: number): boolean {

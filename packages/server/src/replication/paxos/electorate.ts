@@ -1,4 +1,9 @@
-import { CassioError, type ConsistencyCode, ConsistencyLevel, invariant } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  invariant,
+} from '@cassiopeia/protocol'
 import { type ClusterView, downCause, quorumOf } from '../../cluster/topology/cluster-view'
 import type { Hints } from '../hints/hints'
 import type { Home } from './home/home'
@@ -55,7 +60,9 @@ export function electorateOf(
       ? new KnowingPeer(own, known, false)
       : new KnowingPeer(SERIAL_PEERS.remote(calls, view.peers[seat]), known, true),
   )
-  const isCalm = row.move === undefined && (inHome ? view.liveAmong(seats) : liveReplicas) === 2 ** peers.length - 1
+  const isCalm =
+    row.move === undefined &&
+    (inHome ? view.liveAmong(seats) : liveReplicas) === 2 ** peers.length - 1
   // A replica of an earlier release that gets a lock without a prepare may, at a restart, forget
   // the ballot that it promised with it. Those releases are recognised by not accepting
   // differences.
@@ -63,7 +70,13 @@ export function electorateOf(
   const hasSpares = isCalm && level === ConsistencyLevel.QUORUM
   const spareCount = hasSpares && seats.every(isCurrent) ? peers.length - joint.required : 0
   const far = inHome?.far
-  const round = (far?.spares ?? spares).begin(seats, peers, view.ownIndex, spareCount, far?.tripMsOf)
+  const round = (far?.spares ?? spares).begin(
+    seats,
+    peers,
+    view.ownIndex,
+    spareCount,
+    far?.tripMsOf,
+  )
   const electorate: Electorate = {
     epoch: view.map.epoch,
     version: row.version,

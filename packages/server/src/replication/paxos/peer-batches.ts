@@ -118,7 +118,8 @@ export async function serveTogether(
     Array.isArray(calls) &&
     calls.length <= CALLS_MAX &&
     calls.every(
-      (call) => Array.isArray(call) && /^serial-(prepare|accept|accept-change|look|spread)$/.test(call[0]),
+      (call) =>
+        Array.isArray(call) && /^serial-(prepare|accept|accept-change|look|spread)$/.test(call[0]),
     )
   if (!isValid) throw new CassioError('CASSIO_INVALID', 'the batch of calls is malformed')
   const ended = await Promise.allSettled(

@@ -12,10 +12,10 @@ import {
   type NodeCause,
   type ReplicaGroup,
   type ReplicaQuorum,
-  type StampText,
   reconcile,
   STAMP_BYTES,
   STAMP_COUNTER_MAX,
+  type StampText,
   serialStateOf,
   stampText,
   VOTE_BYTES,
@@ -357,7 +357,12 @@ interface Verdict {
  * refuses.
  */
 export function ask(
-  { replicas, quorum, spares, tripMs }: Pick<Electorate, 'replicas' | 'quorum' | 'spares' | 'tripMs'>,
+  {
+    replicas,
+    quorum,
+    spares,
+    tripMs,
+  }: Pick<Electorate, 'replicas' | 'quorum' | 'spares' | 'tripMs'>,
   { patience }: Pick<RoundPorts, 'patience'>,
   question: (peer: PaxosAcceptor, replica: number) => Promise<Buffer | undefined>,
 ): Promise<Verdict> {

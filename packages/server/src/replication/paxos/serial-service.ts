@@ -11,6 +11,7 @@ import {
   isHomeIn,
   type KeyLock,
   keyHash,
+  keyspaceIdOfKey,
   momentOf,
   type SerialAnswer,
   type SerialParams,
@@ -440,9 +441,10 @@ export class SerialService {
   private exceedsMajority(partition: number, level: ConsistencyCode): boolean {
     const row = this.view!.rowOf(partition)
     // `Home` stores results at the LOCAL levels.
-    if (level === ConsistencyLevel.LOCAL_QUORUM) return false
+    if (level === ConsistencyLevel.LOCAL_QUORUM || level === ConsistencyLevel.LOCAL_ONE)
+      return false
     const majority = quorumOf(row, ConsistencyLevel.QUORUM).present
-    return quorumOf(row, level).present.required > majority.required
+    return !majority.implies(quorumOf(row, level).present)
   }
 
   /** Reads a key. If the replicas agree, this takes one request to each. @throws as `run`. */
@@ -661,6 +663,17 @@ export class SerialService {
   /** A node whose clock is wrong carries out no operations, not even for other nodes. */
   private hasRightClock(peer: PeerLink | undefined): boolean {
     return peer === undefined || !this.parts.stamper.hasWrongClock(peer.name)
+  }
+
+  /** Whether a key's keyspace is gone for good. A keyspace of a later map is not. */
+  isPurged(key: Buffer): boolean {
+    const id = keyspaceIdOfKey(key)
+    return !this.hasKeyspace(id) && id >>> 8 <= (this.view?.map.keyspacesCreated ?? 0)
+  }
+
+  /** Whether this node's map lists a keyspace, even as dropped. */
+  hasKeyspace(id: number): boolean {
+    return id === 0 || this.view?.map.keyspaces?.some((each) => each.id === id) === true
   }
 
   /** Whether enough replicas of a key are live. */

@@ -79,7 +79,12 @@ export class SpareReplicas {
    * that comes last after this node's seat, so that each node prefers other replicas.
    * @param chosen Indexes to leave out, as bits.
    */
-  private slowest(seats: readonly number[], ownSeat: number, chosen: number, tripMsOf?: (seat: number) => number): number {
+  private slowest(
+    seats: readonly number[],
+    ownSeat: number,
+    chosen: number,
+    tripMsOf?: (seat: number) => number,
+  ): number {
     let found = -1
     let foundMs = Number.NEGATIVE_INFINITY
     let foundDistance = -1

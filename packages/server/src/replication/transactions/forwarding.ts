@@ -26,7 +26,10 @@ export function forward(
     invariant(!job.mayBeDone, 'a transaction that may have taken place is not passed on')
     const { line } = job
     const isBehindPassed = line && isLinePassed.get(line)
-    const passed = isBehindPassed === undefined ? job.elsewhere?.(job.deadlineMs, [...job.keys.values()]) : undefined
+    const passed =
+      isBehindPassed === undefined
+        ? job.elsewhere?.(job.deadlineMs, [...job.keys.values()])
+        : undefined
     if (line !== undefined && isBehindPassed === undefined) {
       isLinePassed.set(line, passed !== undefined)
     }

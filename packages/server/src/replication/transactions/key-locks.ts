@@ -20,7 +20,7 @@ const OPTIONS = { mayRepeat: true, seesLocks: true } as const
 const LOCK_OPTIONS = { ...OPTIONS, comesBack: true } as const
 
 export interface KeyLocksParts {
-  readonly serial: Pick<SerialService, 'run' | 'read' | 'lookUp'>
+  readonly serial: Pick<SerialService, 'run' | 'read' | 'lookUp' | 'isPurged'>
   readonly timers: Timers
   readonly time: { readonly nowMs: number; refresh(): number }
   /** See `PATIENCE_MS`. */
@@ -139,7 +139,7 @@ export class KeyLocks {
         await this.parts.serial.run(key, operation, untilMs, OPTIONS)
         return
       } catch {
-        if (value === undefined) return
+        if (value === undefined || this.parts.serial.isPurged(key)) return
         await sleep(this.parts.timers, REST_MS)
       }
     }
@@ -192,6 +192,8 @@ export class KeyLocks {
   private async end(key: Buffer, noticed: Noticed, recordKey: Buffer): Promise<void> {
     const { serial, time } = this.parts
     const { transaction } = noticed
+    // The record has gone with its keyspace, and nothing shows that it was committed.
+    if (serial.isPurged(recordKey)) return this.unlock(key, transaction, undefined)
     const untilMs = time.refresh() + ATTEMPT_MS
     const renewals = renewalsOf(decodeRecord(await serial.read(recordKey, untilMs)), transaction)
     if (renewals > noticed.renewals) {

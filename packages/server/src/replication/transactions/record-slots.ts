@@ -13,7 +13,7 @@ import {
   writesBytes,
 } from './transaction-record'
 
-/** This many transactions with several keys can be committed through a node at a time. */
+/** This many transactions with several keys can be committed in a keyspace through a node at a time. */
 const SLOTS_MAX = 1_024
 /**
  * While a transaction waits for a record, another one is opened at this interval. The one before
@@ -33,6 +33,7 @@ export interface RecordSlot {
 export interface RecordSlotsParts {
   readonly serial: Pick<SerialService, 'run' | 'read' | 'isReachable'>
   readonly nodeId: string
+  readonly keyspaceId: number
   readonly timers: Timers
   readonly time: { refresh(): number }
   /** See `EMPTIED_BYTES_MIN`. */
@@ -46,7 +47,7 @@ interface Waiter {
   readonly resolve: (slot: RecordSlot) => void
 }
 
-/** This node's transaction records, which it lends to one transaction after the other. */
+/** This node's transaction records in a keyspace. It lends each to one transaction at a time. */
 export class RecordSlots {
   private readonly free: RecordSlot[] = []
   private readonly waiting: Waiter[] = []
@@ -136,10 +137,11 @@ export class RecordSlots {
   /** Makes one more record ready for use. */
   private open(): void {
     const isReachable = ({ key }: RecordSlot) => this.parts.serial.isReachable(key)
+    const { nodeId, keyspaceId } = this.parts
     const at = this.closed.findIndex(isReachable)
     let slot = at < 0 ? undefined : this.closed.splice(at, 1)[0]
     while (slot === undefined && this.count < SLOTS_MAX) {
-      const next = { key: recordKeyOf(this.parts.nodeId, this.count), isLent: false }
+      const next = { key: recordKeyOf(nodeId, this.count, keyspaceId), isLent: false }
       this.count += 1
       if (isReachable(next)) slot = next
       else this.closed.push(next)

@@ -1,5 +1,6 @@
 import {
   invariant,
+  keyspacePrefix,
   type Moment,
   momentOf,
   NEVER,
@@ -19,7 +20,8 @@ import type { Effect, KeyState } from '../paxos/advance'
  * the transaction is barred. The first of these writes counts.
  *
  * A record serves one transaction after the other. It is used again once all keys have the values
- * of the transaction before.
+ * of the transaction before. It lies in the keyspace that the transaction writes first, so that a
+ * transaction within one keyspace needs only that one's home.
  *
  * The value is MessagePack: [barred, transaction, [[key, value] …], renewal]. A value is null for a
  * delete, and otherwise [bytes, kind, expiry]. The renewal is optional: [transaction, count]. Nodes
@@ -50,8 +52,9 @@ type PackedWrite = readonly [Buffer, null | readonly [Buffer, ValueKind, number]
 const EMPTY: TransactionRecord = { barred: NEVER, transaction: NO_STAMP, writes: [] }
 
 /** @param nodeId In hex digits. */
-export function recordKeyOf(nodeId: string, slot: number): Buffer {
+export function recordKeyOf(nodeId: string, slot: number, keyspaceId = 0): Buffer {
   return Buffer.concat([
+    keyspacePrefix(keyspaceId),
     RECORD_KEY_PREFIX,
     Buffer.from(nodeId, 'hex'),
     Buffer.of(slot >> 8, slot & 0xff),

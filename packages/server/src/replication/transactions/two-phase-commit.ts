@@ -1,8 +1,9 @@
 import { type Random, sleep, type Timers, type Tuning, tuningOf, within } from '@cassiopeia/env'
 import {
-  type CassioError,
+  CassioError,
   invariant,
   type KeyLock,
+  keyspaceIdOfKey,
   NO_STAMP,
   STAMP_BYTES,
   type StampText,
@@ -14,7 +15,12 @@ import type { KeyState } from '../paxos/advance'
 import type { SerialService } from '../paxos/serial-service'
 import { KeyLocks, PATIENCE_MS, PATIENCE_TRIPS } from './key-locks'
 import { type Locker, LockRenewal, lockInOrder, WINDOW_MAX } from './lock-in-order'
-import { EMPTIED_BYTES_MIN, type RecordSlot, RecordSlots } from './record-slots'
+import {
+  EMPTIED_BYTES_MIN,
+  type RecordSlot,
+  RecordSlots,
+  type RecordSlotsParts,
+} from './record-slots'
 import type { KeyWrite } from './transaction-record'
 import {
   nameOf,
@@ -61,6 +67,7 @@ export interface CommitPorts {
 
 /** A transaction's record, and the keys that it has locked. */
 export interface HeldKeys {
+  readonly slots: RecordSlots
   readonly slot: RecordSlot
   readonly transaction: StampText
   /** Includes keys whose lock has an unknown outcome. */
@@ -94,7 +101,9 @@ const REST_MS = 64
 export class TwoPhaseCommit {
   private readonly running = new Set<StampText>()
   private readonly locks: KeyLocks
-  private readonly slots: RecordSlots
+  /** By the keyspace's id. */
+  private readonly slots = new Map<number, RecordSlots>()
+  private readonly slotParts: Omit<RecordSlotsParts, 'keyspaceId'>
   private readonly patienceMs: () => number
   private readonly windowMax: number
   private readonly usesSingleKey: boolean
@@ -119,7 +128,7 @@ export class TwoPhaseCommit {
     this.locks = new KeyLocks({ serial, timers, time, patienceMs, isOwn })
     const apply = (transaction: StampText, writes: readonly KeyWrite[]) =>
       this.apply(transaction, writes)
-    this.slots = new RecordSlots({ serial, nodeId, timers, time, emptiedBytesMin, apply })
+    this.slotParts = { serial, nodeId, timers, time, emptiedBytesMin, apply }
   }
 
   onLocked(key: Buffer, lock: KeyLock): void {
@@ -141,7 +150,7 @@ export class TwoPhaseCommit {
     view: TransactionView,
     deadlineMs: number,
   ): Promise<HeldKeys> {
-    const held = await this.begin(deadlineMs)
+    const held = await this.begin(keys.values().next().value, deadlineMs)
     const lock = { transaction: held.transaction, recordKey: held.slot.key }
     const { onStep } = held.renewal
     const take = <Found>(key: Buffer, locked: Promise<Found>): Promise<Found> => {
@@ -203,8 +212,8 @@ export class TwoPhaseCommit {
           : undefined
       }
     }
-    const held = before ?? (await this.begin(deadlineMs))
-    const { slot, transaction, keys, renewal } = held
+    const held = before ?? (await this.begin(written[0]!.key, deadlineMs))
+    const { slots, slot, transaction, keys, renewal } = held
     invariant(this.running.has(transaction), 'a transaction is committed before it has ended')
     const isFree = ({ key }: SeenKey) => !keys.has(nameOf(key))
     const toCheck = read.filter(isFree)
@@ -223,29 +232,45 @@ export class TwoPhaseCommit {
         (await hasMajority) &&
         (await this.areSame(toCheck, deadlineMs, renewal))
       if (isWhole && writes.length === 0) {
-        return (await this.slots.hasKeptLocks(slot, transaction, deadlineMs))
+        return (await slots.hasKeptLocks(slot, transaction, deadlineMs))
           ? ALREADY_APPLIED
           : undefined
       }
-      isDone = isWhole && decide() && (await this.decide(slot, transaction, writes, deadlineMs))
+      isDone = isWhole && decide() && (await this.decide(held, writes, deadlineMs))
     } finally {
       if (!isDone) await this.giveUp(held)
     }
     return isDone ? { applied: this.finish(held, writes) } : undefined
   }
 
-  private async begin(deadlineMs: number): Promise<HeldKeys> {
-    const slot = await this.slots.take(deadlineMs)
+  /** @param first The record lies in the keyspace of this key. */
+  private async begin(first: Buffer | undefined, deadlineMs: number): Promise<HeldKeys> {
+    const slots = this.slotsOf(first)
+    const slot = await slots.take(deadlineMs)
     const transaction = this.newName()
     invariant(!this.running.has(transaction), 'no two transactions have the same name')
     this.running.add(transaction)
-    const renew = () => this.slots.renew(slot, transaction, deadlineMs)
+    const renew = () => slots.renew(slot, transaction, deadlineMs)
     const renewal = new LockRenewal(renew, this.ports.time, this.patienceMs())
-    return { slot, transaction, keys: new Map(), renewal }
+    return { slots, slot, transaction, keys: new Map(), renewal }
+  }
+
+  /** @throws CassioError CASSIO_NO_KEYSPACE. */
+  private slotsOf(key: Buffer | undefined): RecordSlots {
+    const keyspaceId = key === undefined ? 0 : keyspaceIdOfKey(key)
+    const known = this.slots.get(keyspaceId)
+    if (known !== undefined) return known
+    if (!this.serial.hasKeyspace(keyspaceId)) {
+      throw new CassioError('CASSIO_NO_KEYSPACE', "this node's map does not have the keyspace")
+    }
+    for (const id of this.slots.keys()) if (!this.serial.hasKeyspace(id)) this.slots.delete(id)
+    const slots = new RecordSlots({ ...this.slotParts, keyspaceId })
+    this.slots.set(keyspaceId, slots)
+    return slots
   }
 
   /** Carries out step 4. The record is used again once all keys have the new values. */
-  private async finish({ slot, transaction, keys }: HeldKeys, writes: readonly KeyWrite[]) {
+  private async finish({ slots, slot, transaction, keys }: HeldKeys, writes: readonly KeyWrite[]) {
     const written = new Set(writes.map(({ key }) => nameOf(key)))
     const others = [...keys].filter(([name]) => !written.has(name))
     invariant(others.length + writes.length === keys.size, 'each written key is locked')
@@ -255,13 +280,13 @@ export class TwoPhaseCommit {
     step?.end()
     this.running.delete(transaction)
     if (this.closed) return
-    const emptied = this.slots.empty(slot, transaction, writes).catch(() => {})
-    void emptied.then(() => this.slots.giveBack(slot))
+    const emptied = slots.empty(slot, transaction, writes).catch(() => {})
+    void emptied.then(() => slots.giveBack(slot))
   }
 
   /** Removes the locks. The transaction will not take place: only this node could commit it. */
-  async giveUp({ slot, transaction, keys }: HeldKeys): Promise<void> {
-    this.slots.giveBack(slot)
+  async giveUp({ slots, slot, transaction, keys }: HeldKeys): Promise<void> {
+    slots.giveBack(slot)
     const unlocked = Promise.all(
       [...keys.values()].map((key) => this.locks.unlock(key, transaction, undefined)),
     )
@@ -337,8 +362,7 @@ export class TwoPhaseCommit {
    * stops. In that case the keys stay locked.
    */
   private async decide(
-    slot: RecordSlot,
-    transaction: StampText,
+    { slots, slot, transaction }: HeldKeys,
     writes: readonly KeyWrite[],
     deadlineMs: number,
   ): Promise<boolean> {
@@ -347,9 +371,9 @@ export class TwoPhaseCommit {
     const record = step === undefined ? slot : { ...slot, key: slot.key.subarray() }
     step?.span.carry(record.key)
     try {
-      return await this.slots.decide(record, transaction, writes, deadlineMs)
+      return await slots.decide(record, transaction, writes, deadlineMs)
     } catch (error) {
-      while (!this.closed) {
+      while (!this.closed && !this.serial.isPurged(slot.key)) {
         try {
           const untilMs = this.ports.time.refresh() + ATTEMPT_MS
           return (await this.locks.outcomeOf(transaction, slot.key, untilMs)) !== undefined

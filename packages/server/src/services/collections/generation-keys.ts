@@ -1,10 +1,10 @@
+import { partitionOfKey } from '@cassiopeia/placement'
 import {
   COLOCATED_KEY_PREFIX,
   COLOCATED_REST_AT,
   COLOCATED_TOKEN_AT,
   colocatedKey,
   HeaderField,
-  partitionOfToken,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
 
@@ -16,16 +16,21 @@ const FIRST_NAME = Buffer.of(0)
 const MARK_NAME = Buffer.of(0, 0)
 const LOWEST_ELEMENT = Buffer.of(1)
 
-const TABLE = colocatedKey(0, Buffer.alloc(0)).subarray(0, COLOCATED_TOKEN_AT)
-/** The keys of all generations. */
-export const GENERATION_KEYS: { readonly lower: Buffer; readonly upper: Buffer } = Object.freeze({
-  lower: TABLE,
-  upper: keyAbove(TABLE),
+/** The colocated keys of all keyspaces. */
+export const COLOCATED_KEYS: { readonly lower: Buffer; readonly upper: Buffer } = Object.freeze({
+  lower: COLOCATED_KEY_PREFIX,
+  upper: keyAbove(COLOCATED_KEY_PREFIX),
 })
 
-export function prefixOf(header: Buffer): GenerationPrefix {
+/** Returns the range with the keys of all generations of a keyspace. */
+export function generationKeysIn(keyspaceId: number): { lower: Buffer; upper: Buffer } {
+  const table = colocatedKey(0, Buffer.alloc(0), keyspaceId).subarray(0, COLOCATED_TOKEN_AT)
+  return { lower: table, upper: keyAbove(table) }
+}
+
+export function prefixOf(header: Buffer, keyspaceId = 0): GenerationPrefix {
   const generation = header.subarray(HeaderField.generation, HeaderField.generation + STAMP_BYTES)
-  return colocatedKey(header.readUInt32BE(HeaderField.token), generation)
+  return colocatedKey(header.readUInt32BE(HeaderField.token), generation, keyspaceId)
 }
 
 /** Whether the header at `bytes[at]` refers to a generation. */
@@ -39,7 +44,7 @@ export function refersTo(bytes: Buffer, at: number, prefix: GenerationPrefix): b
 }
 
 export function partitionOfPrefix(prefix: GenerationPrefix, partitionBits: number): number {
-  return partitionOfToken(prefix.readUInt32BE(COLOCATED_TOKEN_AT), partitionBits)
+  return partitionOfKey(prefix, partitionBits)
 }
 
 export function firstKeyOf(prefix: GenerationPrefix): Buffer {

@@ -9,7 +9,7 @@ import type { NodeSettings } from '../../base/common/options'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { Leadership, leadingMember } from '../../cluster/topology/leadership'
 import type { LocalReplica } from '../../replication/replica/local-replica'
-import { GENERATION_KEYS, type GenerationPrefix, mayBeFirstKey } from './generation-keys'
+import { COLOCATED_KEYS, type GenerationPrefix, mayBeFirstKey } from './generation-keys'
 import type { GenerationSweeper, SweeperParts } from './generation-sweeper'
 import { KnownHeaders } from './known-headers'
 
@@ -128,7 +128,7 @@ export class GenerationService {
   /** Finds the partitions with generations from before the start, by one seek in each. */
   private async listPartitions(view: ClusterView): Promise<void> {
     const partitions = Array.from(view.map.versions, (_, partition) => partition)
-    const range = { partitions, ...GENERATION_KEYS, withoutValues: true }
+    const range = { partitions, ...COLOCATED_KEYS, withoutValues: true }
     await this.parts.store.scanRange(range, (_cell, _at, partition) => {
       this.populated.add(partition)
       return Visit.nextPartition

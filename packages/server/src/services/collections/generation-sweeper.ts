@@ -7,6 +7,7 @@ import {
   cellKind,
   cellValue,
   keyHash,
+  keyspaceAt,
   stampMs,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
@@ -106,11 +107,15 @@ export class GenerationSweeper {
 
   /** Visits all generations of a partition. @throws CassioError as the store's reads do. */
   async search(partition: number): Promise<Finding> {
-    const { monotonicMs } = this.parts
+    const { monotonicMs, settings, view } = this.parts
+    const number = partition >>> settings.partitionBits
+    const keyspace = keyspaceAt(view().map, number)
+    if (number > 0 && keyspace === undefined) return 'empty'
+    if (keyspace?.isDropped === true) return 'unsettled'
     const { searched } = this
     let [isEmpty, areSettled] = [true, true]
     let fromMs = monotonicMs()
-    for await (const generation of this.local.of(partition)) {
+    for await (const generation of this.local.of(partition, keyspace?.id ?? 0)) {
       if (generation.key !== undefined || generation.mark !== undefined) {
         isEmpty = false
         if (!(await this.visit(generation, partition))) areSettled = false

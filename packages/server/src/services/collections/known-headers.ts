@@ -8,6 +8,7 @@ import {
   compareKeyOf,
   HEADER_KIND,
   HeaderField,
+  keyspaceIdOfKey,
   readUint48,
 } from '@cassiopeia/protocol'
 import { type GenerationPrefix, prefixOf, refersTo } from './generation-keys'
@@ -78,7 +79,12 @@ export class KnownHeaders {
     if (header.length < HeaderField.summary) return
     if (size >= HEADERS_MAX && readUint48(header, HeaderField.bytes) < VERY_LARGE_BYTES) return
     const key = unpooled(cellKey(cell, at))
-    const known = { key, partition, prefix: unpooled(prefixOf(header)), expiryMs: 0 }
+    const known = {
+      key,
+      partition,
+      prefix: unpooled(prefixOf(header, keyspaceIdOfKey(key))),
+      expiryMs: 0,
+    }
     this.setExpiry(known, cellExpiryMs(cell, at))
     this.byHash.set(slot, known)
   }

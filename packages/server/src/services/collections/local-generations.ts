@@ -2,8 +2,8 @@ import { cellKey, cellSize, cellValue, isTombstone, keyHash } from '@cassiopeia/
 import type { CellStore, RangePage } from '@cassiopeia/storage'
 import {
   firstKeyOf,
-  GENERATION_KEYS,
   type GenerationPrefix,
+  generationKeysIn,
   keyAbove,
   markKeyOf,
   PREFIX_BYTES,
@@ -26,9 +26,10 @@ export class LocalGenerations {
   constructor(private readonly store: Pick<CellStore, 'read' | 'readRange'>) {}
 
   /** @throws CassioError as the store's reads do. */
-  async *of(partition: number): AsyncGenerator<LocalGeneration, void> {
-    for (let { lower } = GENERATION_KEYS; ; ) {
-      const [first, second] = await this.twoCells(partition, lower)
+  async *of(partition: number, keyspaceId: number): AsyncGenerator<LocalGeneration, void> {
+    const keys = generationKeysIn(keyspaceId)
+    for (let { lower } = keys; ; ) {
+      const [first, second] = await this.twoCells(partition, lower, keys.upper)
       if (first === undefined) return
       const prefix = cellKey(first, 0).subarray(0, PREFIX_BYTES)
       const firstKey = firstKeyOf(prefix)
@@ -53,8 +54,7 @@ export class LocalGenerations {
   }
 
   /** Tombstones count as cells here, so that a deleted generation is skipped and not walked. */
-  private twoCells(partition: number, lower: Buffer): Promise<Buffer[]> {
-    const { upper } = GENERATION_KEYS
+  private twoCells(partition: number, lower: Buffer, upper: Buffer): Promise<Buffer[]> {
     const limits = { cellsMax: 2, bytesMax: PAGE_BYTES, withTombstones: true, keysOnly: true }
     return new Promise((resolve, reject) => {
       const sink = {

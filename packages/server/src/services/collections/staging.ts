@@ -5,6 +5,7 @@ import {
   DataType,
   HEADER_KIND,
   ITEMS_TYPE_AT,
+  keyspaceIdOfKey,
   STAMP_BYTES,
   sha256Hex,
   tokenOfPartition,
@@ -54,7 +55,7 @@ export class Staging {
     // The user's key is part of the name, so the permission to write it covers the hidden key.
     const name = Buffer.from(sha256Hex(`${sha256Hex(key)} ${id.toString('hex')}`), 'hex')
     const token = tokenOfPartition(partition, partitionBits)
-    this.hiddenKey = colocatedKey(token, Buffer.concat([NO_GENERATION, name]))
+    this.hiddenKey = colocatedKey(token, Buffer.concat([NO_GENERATION, name]), keyspaceIdOfKey(key))
   }
 
   /**

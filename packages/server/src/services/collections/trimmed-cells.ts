@@ -26,7 +26,7 @@ export class TrimmedCells {
     if (form?.tidy === undefined) return false
     try {
       // The session is dropped, so its guesses need not be right.
-      const collection = headers.begin(ConsistencyLevel.ONE).open(key, Header.decode(header))
+      const collection = headers.begin(ConsistencyLevel.ONE).open(key, Header.decode(header, key))
       return form.tidy(collection) || collection.isChanged
     } catch {
       // This node may lack the cells that `tidy` asks for, or the collection is damaged. Neither

@@ -54,7 +54,7 @@ export function foundWith(
 ): FoundValue | undefined {
   const { value, changed } = state
   if (value?.kind !== HEADER_KIND) return foundIn(state)
-  const header = elements.headerOf(value)
+  const header = elements.headerOf(value, key)
   return new FoundHeader(header, value.expiryMs, changed, () => elements.open(key, header))
 }
 

@@ -20,8 +20,8 @@ import {
   isSerial,
   keyHash,
   NO_STAMP,
-  type SerialParams,
   type SerialAnswer,
+  type SerialParams,
   STAMP_BYTES,
   type StampText,
   type StoredValue,
@@ -41,9 +41,9 @@ import type { Requester } from '../../replication/coordinator/operation'
 import type { ElementSession } from '../../replication/headers/element-session'
 import { valueBytesOf } from '../../replication/headers/header'
 import type { Headers } from '../../replication/headers/headers'
-import type { Visit } from '../../replication/paxos/home/home'
 import type { KeyState, Task } from '../../replication/paxos/advance'
 import { type KeyCommand, perform } from '../../replication/paxos/commands'
+import type { Visit } from '../../replication/paxos/home/home'
 import type {
   TransactionCoordinator,
   TransactionOptions,
@@ -378,7 +378,13 @@ export class KeyService {
     const untilMs = deadlineMs ?? this.deadlineMs()
     if (serial?.hasEarlierMember === true && mayRace)
       return this.race(key, operation, level ?? QUORUM, untilMs)
-    return this.apply(key, this.changeOf(key, operation), untilMs, mayBeIdle, level) as Promise<Reply>
+    return this.apply(
+      key,
+      this.changeOf(key, operation),
+      untilMs,
+      mayBeIdle,
+      level,
+    ) as Promise<Reply>
   }
 
   /**
@@ -398,14 +404,21 @@ export class KeyService {
     const { resultBytesMax } = this
     const { transport, wallMs } = this.owner
     const change = inSequence(changes, { bytesOf, resultBytesMax, time: transport.time, wallMs })
-    return this.apply(key, change, this.deadlineMs(), mayBeIdle, level) as Promise<(Reply | Error)[]>
+    return this.apply(key, change, this.deadlineMs(), mayBeIdle, level) as Promise<
+      (Reply | Error)[]
+    >
   }
 
   /**
    * Carries out an atomic operation of the SDK.
    * @param level See `UpdateOptions`. @throws CassioError.
    */
-  perform(key: Buffer, command: KeyCommand, deadlineMs: number, level?: ConsistencyCode): Promise<SerialAnswer> {
+  perform(
+    key: Buffer,
+    command: KeyCommand,
+    deadlineMs: number,
+    level?: ConsistencyCode,
+  ): Promise<SerialAnswer> {
     this.locate(key)
     const { shared } = this.owner.coordinator
     const { bytes, kind } = command.do === 'set' ? command.value : NOTHING
@@ -418,7 +431,12 @@ export class KeyService {
         : serial.runUnlessIdle(key, operation, deadlineMs)) as Promise<SerialAnswer>
     const run = () =>
       this.isAway(key)
-        ? runFromOutside(serial, { key, command, token: serial.newToken() }, { level, deadlineMs }, runHere)
+        ? runFromOutside(
+            serial,
+            { key, command, token: serial.newToken() },
+            { level, deadlineMs },
+            runHere,
+          )
         : runHere({ key, command, token: NO_STAMP })
     return this.withinBudget(cellBytes(key.length, bytes.length), deadlineMs, () =>
       this.values.hold(() => shared.times.watch(Verb.atomic, SERIAL, key, run), deadlineMs),
@@ -493,7 +511,8 @@ export class KeyService {
       return elsewhere?.(untilMs, keys)
     }
     const changedBy = () => last?.changed.values() ?? []
-    const run = () => this.runTransaction(program, known, { ...options, deadlineMs, elsewhere: forward, changedBy })
+    const run = () =>
+      this.runTransaction(program, known, { ...options, deadlineMs, elsewhere: forward, changedBy })
     const reply = await this.values.hold(() =>
       times.watch(Verb.transaction, SERIAL, known.length === 1 ? known[0] : undefined, run),
     )
@@ -515,7 +534,8 @@ export class KeyService {
     if (home === undefined || !(home.isAnyAway(keys) || this.away.has(line))) {
       return transactions.run(program, keys, deadlineMs, options)
     }
-    const forward = (untilMs: number) => (home.areAllAway(keys) ? elsewhere?.(untilMs, keys) : undefined)
+    const forward = (untilMs: number) =>
+      home.areAllAway(keys) ? elsewhere?.(untilMs, keys) : undefined
     const runHere = (untilMs: number) =>
       home.run({ ...options, keys, deadlineMs: untilMs }, () =>
         transactions.run(program, keys, untilMs, options),
@@ -615,7 +635,9 @@ export class KeyService {
         serial![mayBeIdle ? 'runUnlessIdle' : 'run'](key, each, deadlineMs),
       )
     const run =
-      serial!.home === undefined ? work : () => this.runFor({ keys: [key], level, deadlineMs }, work)
+      serial!.home === undefined
+        ? work
+        : () => this.runFor({ keys: [key], level, deadlineMs }, work)
     return this.values.hold(() => times.watch(Verb.atomic, SERIAL, key, run))
   }
 

@@ -42,7 +42,7 @@ export class NextValues {
     elements: ElementSession,
   ): StoredValue {
     if (next.kind === HEADER_KIND) {
-      const header = headerOf(next)
+      const header = headerOf(next, key)
       const { generation } = header.fields
       const isOwn =
         found?.kind === HEADER_KIND && headerOf(found).fields.generation.id === generation.id

@@ -1,8 +1,8 @@
 import {
   CassioError,
-  checkSizes,
   type ConsistencyCode,
   ConsistencyLevel,
+  checkSizes,
   EXPIRY_MS_MAX,
   type GivenValue,
   MALFORMED_COMMAND,
@@ -13,10 +13,10 @@ import {
   storedKindFault,
   ValueKind,
 } from '@cassiopeia/protocol'
+import type { SerialWrites } from '../../replication/coordinator/plain-operations'
 import type { KeyState } from '../../replication/paxos/advance'
 import { found, type KeyCommand, perform } from '../../replication/paxos/commands'
 import type { SerialService } from '../../replication/paxos/serial-service'
-import type { SerialWrites } from '../../replication/coordinator/plain-operations'
 import type { LineEdits, RunOnKey } from './line-edits'
 import { readOnlyError } from './read-only'
 

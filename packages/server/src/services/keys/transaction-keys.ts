@@ -2,7 +2,9 @@ import {
   CassioError,
   checkSizes,
   HEADER_KIND,
+  invariant,
   isColocatedKey,
+  keyspaceIdOfKey,
   type StoredValue,
 } from '@cassiopeia/protocol'
 import { firstCellValue } from '../../replication/headers/generation'
@@ -37,8 +39,9 @@ export interface AtomicKeys {
    */
   update<Result>(key: Buffer, operation: KeyOperation<Result>): Result
   /**
-   * Moves a value to another key. A header must not get there in any other way: the generation's
-   * first cell must name that key from the same moment on, or its elements would be removed.
+   * Moves a value to another key of the same keyspace. A header must not get there in any other
+   * way: the generation's first cell must name that key from the same moment on, or its elements
+   * would be removed.
    * @param value The value that `from` has, or its next one. @throws as `update`.
    */
   move(from: Buffer, to: Buffer, value: StoredValue): void
@@ -116,7 +119,8 @@ export class TransactionKeys implements AtomicKeys {
     // A script may catch an error and go on, so either all keys change or none.
     this.attempt(() => {
       if (value.kind === HEADER_KIND) {
-        const header = headerOf(value)
+        invariant(keyspaceIdOfKey(from) === keyspaceIdOfKey(to), 'a header stays in its keyspace')
+        const header = headerOf(value, from)
         this.change(to, new HeaderValue(header, value.expiryMs))
         this.setOwner(header.fields.generation.firstCellKey, to)
       } else this.update(to, () => ({ next: value, reply: undefined }))

@@ -119,7 +119,16 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
         confirm(exchange, await keyService.write(key, value, level, deadlineMs))
         return
       }
-      judge(exchange, await keyService.perform(key, { do: 'set', value, when }, deadlineMs, levelOf(exchange, consistency)), when)
+      judge(
+        exchange,
+        await keyService.perform(
+          key,
+          { do: 'set', value, when },
+          deadlineMs,
+          levelOf(exchange, consistency),
+        ),
+        when,
+      )
     },
   })
 
@@ -145,7 +154,12 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
         confirm(exchange, await keyService.write(key, null, level, deadlineMs))
         return
       }
-      const answer = await keyService.perform(key, { do: 'del', when }, deadlineMs, levelOf(exchange, consistency))
+      const answer = await keyService.perform(
+        key,
+        { do: 'del', when },
+        deadlineMs,
+        levelOf(exchange, consistency),
+      )
       // The key had no value and still has none, which is what the client wants.
       if (when.isThere === false && answer.found === undefined) exchange.send(204)
       else judge(exchange, answer, when)

@@ -76,7 +76,9 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
       const { versions } = session.watched
       const fresh = keys.filter((key) => !versions.has(key.toString('latin1')))
       session.watched.reserve(fresh)
-      const stamps = await forEach(session, fresh, (key) => keyService.versionOf(key, session.level))
+      const stamps = await forEach(session, fresh, (key) =>
+        keyService.versionOf(key, session.level),
+      )
       fresh.forEach((key, i) => {
         versions.set(key.toString('latin1'), stamps[i]!)
       })

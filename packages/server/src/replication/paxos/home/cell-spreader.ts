@@ -3,17 +3,21 @@ import {
   cellKey,
   isLocked,
   MALFORMED_COMMAND,
+  replicaBits,
   type StampText,
   versionOf,
 } from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../../base/transport/peer-calls'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
 import { PeerInterface } from '../../../cluster/topology/peer-interface'
+import { seatsAmong } from '../../../cluster/topology/row-levels'
 import type { Hints } from '../../hints/hints'
+import { keepHints } from '../../hints/missed-writes'
+import { chooseReceiver } from '../../replica/relay-channel'
 import type { PaxosTuning } from '../paxos-tuning'
 import { ANSWER_MS, isCell, isParent } from '../serial-calls'
 import type { PaxosAcceptor, SerialAccept } from '../serial-peer'
-import { electorsOf, seatsOf } from './home-replicas'
+import { electorsOf } from './home-replicas'
 
 /**
  * Sends decided cells to the replicas outside the home. They take no part in rounds, so each atomic
@@ -100,7 +104,7 @@ export class CellSpreader implements SpreadPeer {
         .acceptorAt(view, seat)
         .accept(accept)
         .catch((error) => {
-          if (seat !== view.ownIndex) this.keepHints(view, [seat], call)
+          this.keepHints(view, [seat], call)
           throw error
         }),
     )
@@ -134,7 +138,8 @@ export class CellSpreader implements SpreadPeer {
 
   private async send(view: ClusterView, seats: readonly number[], call: SerialAccept) {
     const hasSpace = (seat: number) => view.peers[seat]?.hasBudgetFor(call.cell.length) === true
-    const first = seats.find((seat) => view.isLive(seat) && hasSpace(seat))
+    const live = seats.filter((seat) => view.isLive(seat) && hasSpace(seat))
+    const first = live.length === 0 ? undefined : chooseReceiver(live, call.partition)
     this.sending += 1
     try {
       if (view.datacenterOf(seats[0]!) === view.ownDatacenter) await this.spread(call)
@@ -148,14 +153,16 @@ export class CellSpreader implements SpreadPeer {
   }
 
   private keepHints(view: ClusterView, seats: readonly number[], { partition, cell }: Waiting) {
-    for (const seat of seats) this.parts.hints.keep(view.map.seats[seat]!, partition, cell, 0)
+    const row = view.rowOf(partition)
+    const missed = replicaBits(row.targets, (seat) => seats.includes(seat))
+    keepHints(this.parts.hints, { view, row, partition, missed, holding: 0 }, cell, 0)
   }
 
   /** Returns the replicas that take no part in rounds, by datacenter. */
   private outsideOf(view: ClusterView, partition: number): Map<string, number[]> {
     const row = view.rowOf(partition)
     const byDatacenter = new Map<string, number[]>()
-    for (const seat of seatsOf(row, ~electorsOf(view, row))) {
+    for (const seat of seatsAmong(row, ~electorsOf(view, row))) {
       const datacenter = view.datacenterOf(seat)!
       byDatacenter.set(datacenter, [...(byDatacenter.get(datacenter) ?? []), seat])
     }

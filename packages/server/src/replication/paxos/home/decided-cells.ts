@@ -1,10 +1,4 @@
-import {
-  CELL_STAMP_AT,
-  compareStamps,
-  invariant,
-  isLocked,
-  versionOf,
-} from '@cassiopeia/protocol'
+import { CELL_STAMP_AT, compareStamps, invariant, isLocked, versionOf } from '@cassiopeia/protocol'
 
 /** The newest cell of a key that this node has seen decided since the record was opened. */
 export interface DecidedCell {
@@ -30,7 +24,9 @@ export class DecidedCells {
     keys: readonly Buffer[],
     work: () => Promise<Result>,
   ): Promise<[Result, readonly DecidedCell[]]> {
-    const records = keys.map((key): DecidedCell => ({ key, isSeen: false, newest: undefined, cell: undefined }))
+    const records = keys.map(
+      (key): DecidedCell => ({ key, isSeen: false, newest: undefined, cell: undefined }),
+    )
     const names = keys.map((key) => key.toString('latin1'))
     names.forEach((name, i) => {
       this.open.set(name, (this.open.get(name) ?? new Set()).add(records[i]!))

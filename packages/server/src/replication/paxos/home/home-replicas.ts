@@ -7,6 +7,7 @@ import {
   type Scheme,
 } from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf, type Row } from '../../../cluster/topology/cluster-view'
+import { seatsAmong } from '../../../cluster/topology/row-levels'
 
 /** Which replicas of a row belong to its home. Replicas are bits in the order of `targets`. */
 
@@ -51,11 +52,6 @@ export function outsideQuorumOf(
   return outside.length === 0 ? undefined : new ReplicaQuorum(outside)
 }
 
-/** Returns the seats of some replicas. */
-export function seatsOf({ targets }: Row, replicas: number): number[] {
-  return targets.filter((_, replica) => (replicas & (1 << replica)) !== 0)
-}
-
 /** Returns the same quorum with the bits that its replicas have among `seats`. */
 export function quorumAmong(
   row: Row,
@@ -64,7 +60,7 @@ export function quorumAmong(
 ): ReplicaQuorum {
   return new ReplicaQuorum(
     groups.map(({ replicas, required }) => {
-      const members = seatsOf(row, replicas)
+      const members = seatsAmong(row, replicas)
       return { replicas: replicaBits(seats, (seat) => members.includes(seat)), required }
     }),
   )

@@ -17,12 +17,13 @@ import type { CellStore } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../../base/transport/peer-calls'
 import type { PeerLink } from '../../../base/transport/peer-link'
 import { type ClusterView, quorumOf, type Row } from '../../../cluster/topology/cluster-view'
+import { seatsAmong } from '../../../cluster/topology/row-levels'
 import type { Hints } from '../../hints/hints'
+import type { KnownCells } from '../known-cells'
 import type { PaxosTuning } from '../paxos-tuning'
 import { SERIAL_PEERS } from '../serial-calls'
 import type { SerialPeer } from '../serial-peer'
 import type { SerialService } from '../serial-service'
-import type { KnownCells } from '../known-cells'
 import { SpareReplicas } from '../spare-replicas'
 import { CellSpreader, SPREAD_PEERS } from './cell-spreader'
 import { DecidedCells } from './decided-cells'
@@ -37,9 +38,8 @@ import {
 import {
   countsOutside,
   electorsOf,
-  quorumAmong,
-  seatsOf,
   outsideQuorumOf,
+  quorumAmong,
   reachesOutside,
 } from './home-replicas'
 import { OutsideReplicas } from './outside-replicas'
@@ -183,14 +183,14 @@ export class Home {
   /** Whether this node takes part in the rounds of a partition. */
   isElector(view: ClusterView, partition: number): boolean {
     const row = view.rowOf(partition)
-    return seatsOf(row, electorsOf(view, row)).includes(view.ownIndex)
+    return seatsAmong(row, electorsOf(view, row)).includes(view.ownIndex)
   }
 
   /** @param level Its replicas are added to those of rounds, and its quorum is returned. */
   electorsOf(view: ClusterView, partition: number, level: ConsistencyCode): HomeElectors {
     const row = view.rowOf(partition)
     const { joint } = quorumOf(row, level)
-    const seats = seatsOf(row, electorsOf(view, row) | joint.replicas)
+    const seats = seatsAmong(row, electorsOf(view, row) | joint.replicas)
     const quorum = quorumAmong(row, joint, seats)
     const onDecided = (cell: Buffer, parent: StampText) => {
       if (seats.length < row.targets.length) this.spreader.add(partition, cell, parent)

@@ -11,9 +11,10 @@ import {
   versionOf,
 } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
+import { seatsAmong } from '../../../cluster/topology/row-levels'
 import { ask, newestOf } from '../round'
 import type { PaxosAcceptor, SerialLook } from '../serial-peer'
-import { outsideQuorumOf, quorumAmong, seatsOf } from './home-replicas'
+import { outsideQuorumOf, quorumAmong } from './home-replicas'
 
 /** The pause between two attempts begins at the first value, and doubles up to the second. */
 const REST_MS_MIN = 2
@@ -104,7 +105,7 @@ export class OutsideReplicas {
       const row = view.rowOf(partition)
       const outside = outsideQuorumOf(view, row, level)
       if (outside === undefined) return undefined
-      const seats = seatsOf(row, outside.replicas)
+      const seats = seatsAmong(row, outside.replicas)
       const replicas = seats.map((seat) => ({
         name: view.addressOf(seat),
         peer: acceptorAt(view, seat),

@@ -1,0 +1,166 @@
+import { SerialReplica } from '../../../../src/replication/paxos/serial-replica'
+import { errorText } from '../../../protocols/redis/resp-client'
+import { partsOf } from '../../transactions/internals'
+import { cellsIn, loseDecided, losePlain, withScene } from './scene'
+
+afterEach(() => jest.restoreAllMocks())
+
+test('home: a client outside: each atomic operation crosses the link once', async () => {
+  await withScene(async (scene, cluster) => {
+    const prepare = jest.spyOn(SerialReplica.prototype, 'prepare')
+    const west = await scene.dial('west')
+    const sdk = await scene.sdk('west')
+    const multi = () => {
+      for (const words of [['MULTI'], ['INCR', 'a'], ['INCR', 'b']]) void west.ask(...words)
+      return west.ask('EXEC')
+    }
+    const script = () => west.ask('EVAL', "return redis.call('INCR', KEYS[1])", 1, 'a')
+    expect(await scene.trips(() => west.ask('INCR', 'a'))).toEqual([1, 1])
+    expect(await scene.trips(multi)).toEqual([[2, 1], 1])
+    expect(await scene.trips(script)).toEqual([3, 1])
+    expect(await scene.trips(() => sdk.increment('c'))).toEqual([1, 1])
+    const blind = () => sdk.transaction((keys) => ['d', 'e'].map((key) => keys.set(key, 1)))
+    expect((await scene.trips(blind))[1]).toBe(1)
+    expect(await scene.trips(() => west.ask('MGET', 'a', 'b'))).toEqual([['3', '1'], 0])
+    const east = await scene.dial('east')
+    expect(await scene.trips(() => east.ask('INCR', 'a'))).toEqual([4, 0])
+
+    const outside = cluster.nodesIn('west').map((node) => partsOf(cluster, node).local)
+    const asked = prepare.mock.contexts.map(
+      (replica) => Reflect.get(replica as object, 'parts').local,
+    )
+    expect(asked.filter((local) => outside.includes(local))).toEqual([])
+    await cluster.advance(200)
+    expect(new Set((await cellsIn(cluster, 'a')).map((cell) => cell?.toString('hex'))).size).toBe(1)
+    await cluster.run(sdk.disconnect())
+  })
+})
+
+test('home: rule 1: an atomic operation finds a plain write that the home has not seen', async () => {
+  await withScene(async (scene, cluster) => {
+    const west = await scene.redis('west')
+    const sdk = await scene.sdk('west')
+    losePlain(cluster, 'east')
+    const after = async (key: string, ...words: (string | number)[]) => {
+      await west('SET', key, 5)
+      return west(...words)
+    }
+    expect(await after('a', 'EXPIRE', 'a', 100)).toBe(1)
+    expect(await after('b', 'INCR', 'b')).toBe(6)
+    expect(await after('c', 'APPEND', 'c', 'x')).toBe(2)
+    expect(await after('d', 'EVAL', "return redis.call('GET', KEYS[1])", 1, 'd')).toBe('5')
+    expect(await after('e', 'RENAME', 'e', 'f')).toBe('OK')
+    expect(await after('g', 'WATCH', 'g')).toBe('OK')
+    for (const words of [['MULTI'], ['INCR', 'g']]) await west(...words)
+    expect(await west('EXEC')).toEqual([6])
+    expect(await west('MGET', 'a', 'b', 'c', 'e', 'f')).toEqual(['5', '6', '5x', null, '5'])
+
+    await cluster.run(sdk.set('h', 5))
+    expect(await cluster.run(sdk.increment('h'))).toBe(6)
+    // A function of the node, which cannot be forwarded.
+    await cluster.run(sdk.set('i', 5))
+    expect(await cluster.run(sdk.touch('i', { ttlMs: 60_000 }))).toBe(true)
+    // The write keeps its stamp, so a condition on it holds.
+    const { stamp } = await cluster.run(sdk.set('j', 5))
+    expect(await cluster.run(sdk.set('j', 6, { ifStamp: stamp }))).toMatchObject({ applied: true })
+    await cluster.run(sdk.disconnect())
+  })
+})
+
+test('home: rule 2: a client reads its atomic changes, also once the link is cut', async () => {
+  await withScene(async (scene, cluster) => {
+    const [west, other] = [await scene.redis('west'), await scene.redis('west', 1)]
+    loseDecided(cluster)
+    await west('INCR', 'a')
+    await west('EVAL', "redis.call('SET', KEYS[1], 2) redis.call('SET', 'undeclared', 3)", 1, 'b')
+    await west('RPUSH', 'list', 'x', 'y')
+    await west('BLPOP', 'list', 1)
+    // Two such cells do not fit into the answer.
+    await west(
+      'EVAL',
+      "for i = 1, 2 do redis.call('SETRANGE', KEYS[i], 700000, 'x') end",
+      2,
+      'c',
+      'd',
+    )
+    cluster.cutDatacenter('west')
+    expect(await other('MGET', 'a', 'b', 'undeclared')).toEqual(['1', '2', '3'])
+    expect(await other('LRANGE', 'list', 0, -1)).toEqual(['y'])
+    for (const key of ['c', 'd']) expect(await other('STRLEN', key)).toBe(700_001)
+    expect(await other('SET', 'a', 7)).toBe('OK')
+    expect(errorText(await other('INCR', 'a'))).toMatch(/CASSIO_(UNAVAILABLE|TIMEOUT)/)
+  })
+})
+
+test('home: rule 3: a refused condition in the home does not undo a local write', async () => {
+  await withScene(async (scene, cluster) => {
+    const [east, west] = [await scene.redis('east'), await scene.redis('west')]
+    await east('INCR', 'key')
+    await cluster.advance(200)
+    losePlain(cluster, 'east')
+    await west('SET', 'key', 'west')
+    const { serial } = partsOf(cluster, 0)
+    const untilMs = cluster.node(0).nowMs() + 1_000
+    await cluster.run(serial.run(Buffer.from('key'), () => ({ result: null }), untilMs))
+    for (let reads = 0; reads < 20; reads += 1) {
+      expect(await west('GET', 'key')).toBe('west')
+      await cluster.advance(20)
+    }
+    expect(await east('GET', 'key')).toBe('west')
+  })
+})
+
+test('home: a cell that only a minority has taken: no read carries it outside', async () => {
+  await withScene(async (scene, cluster) => {
+    const east = await scene.redis('east')
+    const { accept } = SerialReplica.prototype
+    const own = partsOf(cluster, 0).local
+    const failing = jest.spyOn(SerialReplica.prototype, 'accept').mockImplementation(function (
+      this: SerialReplica,
+      call,
+    ) {
+      const { local } = Reflect.get(this, 'parts')
+      const isOtherInHome = local !== own && [1, 2].some((i) => partsOf(cluster, i).local === local)
+      return isOtherInHome ? Promise.reject(new Error('no disk')) : accept.call(this, call)
+    })
+    expect(errorText(await east('SETNX', 'lock', 'mine'))).toMatch(/CASSIO_/)
+    await east('CASSIO.CONSISTENCY', 'EACH_QUORUM')
+    await east('GET', 'lock')
+    await cluster.advance(500)
+    const cells = await cellsIn(cluster, 'lock')
+    expect(cells.map((cell) => cell !== undefined)).toEqual([true, ...Array(5).fill(false)])
+
+    failing.mockRestore()
+    const found = await east('GET', 'lock')
+    expect(await (await scene.redis('west'))('GET', 'lock')).toBe(found)
+  })
+})
+
+test('home: a large collection outside: reads fit their header', async () => {
+  await withScene(async (scene, cluster) => {
+    const [east, west] = [await scene.redis('east'), await scene.redis('west')]
+    const items = Array.from({ length: 300 }, (_, i) => String(i).padStart(50, '0'))
+    losePlain(cluster, 'west')
+    await east('RPUSH', 'list', ...items)
+    await cluster.advance(500)
+    expect(await west('RPUSH', 'list', 'last')).toBe(301)
+    expect(await scene.trips(() => west('LLEN', 'list'))).toEqual([301, 0])
+    expect(await west('LRANGE', 'list', 0, -1)).toEqual([...items, 'last'])
+  })
+})
+
+test('home: the other datacenter is down: only its own clients are refused', async () => {
+  await withScene(async (scene, cluster) => {
+    const [east, west] = [await scene.redis('east'), await scene.redis('west')]
+    for (const node of cluster.nodesIn('west').slice(1)) cluster.kill(node)
+    await cluster.advance(5_000)
+    expect(await east('INCR', 'a')).toBe(1)
+    expect(errorText(await west('INCR', 'a'))).toMatch(/CASSIO_UNAVAILABLE/)
+    await west('CASSIO.CONSISTENCY', 'QUORUM')
+    expect(await west('INCR', 'a')).toBe(2)
+    await cluster.run(cluster.restart(4))
+    await cluster.advance(5_000)
+    const cells = await cellsIn(cluster, 'a', [0, 4])
+    expect(cells[1]).toEqual(cells[0])
+  })
+})
