@@ -62,6 +62,7 @@ const SERVER_LAYERS = {
     'diagnostics',
     'traces',
     'keys',
+    'keyspaces',
     'collections',
     'files',
     'bucket',

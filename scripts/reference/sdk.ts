@@ -33,6 +33,7 @@ const SECTIONS: readonly Section[] = [
   { title: 'Leases', calls: 'lease leases' },
   { title: 'Files', calls: 'files' },
   { title: 'SQL', calls: 'sql' },
+  { title: 'Managing keyspaces', calls: 'keyspaces' },
   { title: 'Users and tokens', calls: 'access', exports: 'narrowToken inspectToken' },
   {
     title: 'The cluster',

@@ -17,6 +17,7 @@ import {
 } from '@cassiopeia/protocol'
 import { ClientAccess } from './admin/access'
 import type { LogLevelOptions, ProfileOptions } from './admin/diagnostics'
+import { ClientKeyspaces } from './admin/keyspaces'
 import { type MembersOptions, membersParams } from './admin/members'
 import { repairCluster } from './admin/repair-run'
 import type { RepairSummary } from './admin/repair-summary'
@@ -122,6 +123,8 @@ export class CassioClient {
   readonly files: ClientFiles
   /** Users, their permissions and their tokens. */
   readonly access: ClientAccess
+  /** Creates, changes, drops and lists keyspaces. */
+  readonly keyspaces: ClientKeyspaces
   /** Tables, queries and subscriptions to them. */
   readonly sql: ClientSql
 
@@ -157,6 +160,7 @@ export class CassioClient {
     })
     this.coordination = new Coordination(this, linePorts, this.held)
     this.access = new ClientAccess(root)
+    this.keyspaces = new ClientKeyspaces(root)
     const viewCallers = () => ({ caller: root, scans: scanCallerOf(root), atomic })
     this.sql = new ClientSql(root, timeoutMs, viewCallers)
     this.files =

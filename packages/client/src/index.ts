@@ -55,6 +55,7 @@ export type {
   TlsMaterial,
   Tuning,
 } from '@cassiopeia/env'
+export type { KeyspaceAnswer, KeyspaceInfo, KeyspaceSettings } from '@cassiopeia/protocol'
 export {
   type Ability,
   type AccessAnswer,
@@ -161,6 +162,14 @@ export {
   type TokenOptions,
 } from './admin/access'
 export type { LogLevelOptions, ProfileOptions } from './admin/diagnostics'
+export {
+  type ChangeKeyspaceOptions,
+  ClientKeyspaces,
+  type CreateKeyspaceOptions,
+  type DropKeyspaceOptions,
+  type ListKeyspacesOptions,
+  type UndropKeyspaceOptions,
+} from './admin/keyspaces'
 export type { MembersOptions, MembersWish } from './admin/members'
 export type { RepairFailure, RepairReport, RepairSummary } from './admin/repair-summary'
 export type { IncrementOptions, UnboundedIncrementOptions } from './atomic/counters'

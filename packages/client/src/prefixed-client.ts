@@ -43,6 +43,7 @@ type Whole =
   | 'coordination'
   | 'files'
   | 'access'
+  | 'keyspaces'
   | 'sql'
   | 'keyspace'
 type KeyCalls = Omit<CassioClient, Whole | 'control' | typeof Symbol.asyncDispose>

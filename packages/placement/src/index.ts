@@ -22,6 +22,7 @@ export {
   partitionOfKey,
   partitionOfKeyAt,
   partitionOfVector,
+  partitionsOfPrefix,
   partitionVector,
   positionHash,
 } from './partition'

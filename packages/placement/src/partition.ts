@@ -2,6 +2,7 @@ import {
   hasHashTags,
   hashTagOf,
   isColocatedKey,
+  isKeyspaceKey,
   KEYSPACE_PREFIX_BYTES,
   keyHash,
   keyspaceIdOfKey,
@@ -100,6 +101,22 @@ export function positionHash(bytes: Uint8Array, from = 0, to: number = bytes.len
   const start = id === 0 ? from : from + KEYSPACE_PREFIX_BYTES
   const tag = hasHashTags(id) ? hashTagOf(bytes, start, to) : undefined
   return keyHash(bytes, tag?.from ?? start, tag?.to ?? to)
+}
+
+/**
+ * The partitions in which keys with this prefix can lie, from `first` to below `end`: the block of
+ * their keyspace, or a single one if the prefix contains a whole hash tag.
+ */
+export function partitionsOfPrefix(
+  prefix: Uint8Array,
+  partitionBits: number,
+): { readonly first: number; readonly end: number } {
+  const id = isKeyspaceKey(prefix) ? keyspaceIdOfKey(prefix) : 0
+  const isTagged = hasHashTags(id) && hashTagOf(prefix, KEYSPACE_PREFIX_BYTES) !== undefined
+  const first = isTagged
+    ? partitionOfKey(prefix, partitionBits)
+    : keyspaceNumber(id) << partitionBits
+  return { first, end: first + (isTagged ? 1 : 2 ** partitionBits) }
 }
 
 /**

@@ -161,6 +161,7 @@ export {
 } from './calls/cut-calls'
 export type * from './calls/diagnostic-calls'
 export * from './calls/items-call'
+export * from './calls/keyspace-calls'
 export {
   BACKUP_LEASE_PREFIX,
   LEASE_CALL_MS_MAX,
@@ -298,6 +299,9 @@ export {
   COPY_KEY_PREFIX,
   FILE_KEY_PREFIX,
   HIDDEN_KEYS,
+  hiddenKeysOf,
+  isHiddenCell,
+  isOwnKey,
   isTransactionRecord,
   LEASE_KEY_PREFIX,
   OWN_KEY_PREFIX,
@@ -522,6 +526,7 @@ export {
 } from './values/stored-items'
 export type { GivenValue, StoredValue } from './values/value'
 export {
+  DEFAULT_EXPIRY,
   decodeItems,
   decodeValue,
   type EncodedValue,

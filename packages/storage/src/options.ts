@@ -112,6 +112,11 @@ export interface StoreOptions {
   /** Number of partitions. 1 to 2^24; default 1. */
   readonly partitions?: number | undefined
   /**
+   * Lets a store of feature level 5 use further partitions, up to this number. Unlike `partitions`
+   * it is not stored, and unused ones cost nothing. Up to 2^24; default 0: no further ones.
+   */
+  readonly partitionsMax?: number | undefined
+  /**
    * Maps a key to its partition, 0 to `partitions` − 1. It gets the key's hash, and the key as
    * `bytes[from..to)`, which is valid during the call only. Default: partition 0 for all keys.
    */
@@ -251,6 +256,7 @@ export const STORE_OPTIONS: OptionTable<StoreOptions> = Object.freeze({
     'The store rises to this feature level for good; without the option it keeps its level.',
   ),
   partitions: integer(1, 1, PARTITIONS_MAX, 'Number of partitions.'),
+  partitionsMax: integer(0, 0, PARTITIONS_MAX, 'Permits further partitions, up to this number.'),
   partitionOf: {
     type: 'function',
     optional: true,
@@ -296,6 +302,7 @@ export function parseStoreOptions(options: StoreOptions): StoreSettings {
       settings.pendingBytesMax,
       Math.max(PENDING_BYTES_MIN, Math.floor(settings.memoryBytesMax * PENDING_SHARE)),
     ),
+    partitionsMax: Math.max(settings.partitions, settings.partitionsMax),
     partitionOf: settings.partitionOf ?? (() => 0),
     beginnings: settings.beginnings ?? (settings.partitions > 1 ? TEXT_KEYS : []),
     proof: settings.proof ?? PROVEN_ALONE,

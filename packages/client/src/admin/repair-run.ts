@@ -1,5 +1,11 @@
 import type { Ports } from '@cassiopeia/env'
-import { CassioError, type RepairParams, type RepairProgress } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  keyspaceNumber,
+  partitionCountOf,
+  type RepairParams,
+  type RepairProgress,
+} from '@cassiopeia/protocol'
 import {
   checkNames,
   OptionNames,
@@ -53,6 +59,8 @@ export interface RepairRunOptions {
   readonly addresses: readonly string[]
   /** Undefined for all partitions. */
   readonly partitions: readonly number[] | undefined
+  /** The numbers of all keyspaces; undefined if the cluster has only keyspace 0. */
+  readonly keyspaces?: readonly number[] | undefined
   /** How many partitions that is. */
   readonly wanted: number
   readonly full: boolean
@@ -153,10 +161,11 @@ export class RepairRun {
    * whichever client began it.
    */
   private async start(node: NodeRun): Promise<RepairProgress> {
-    const { partitions, wanted, full } = this.options
+    const { partitions, keyspaces, wanted, full } = this.options
     const params: RepairParams = {
       action: 'start',
       ...(partitions && { partitions }),
+      ...(keyspaces && { keyspaces }),
       ...(full && { full }),
     }
     for (;;) {
@@ -265,11 +274,22 @@ export async function repairCluster(
   if (typeof full !== 'boolean') throw new TypeError('full must be true or false')
   session.dispatcher()
   await session.connecting
-  const { members, partitionBits } = session.view().map
-  const partitions = partitionsOf(options, 2 ** partitionBits)
-  const wanted = partitions?.length ?? 2 ** partitionBits
+  const { map } = session.view()
+  const { members, partitionBits } = map
+  const partitions = partitionsOf(options, partitionCountOf(map))
+  const keyspaces = map.keyspaces && [0, ...map.keyspaces.map(({ id }) => keyspaceNumber(id))]
+  const wanted = partitions?.length ?? (keyspaces?.length ?? 1) * 2 ** partitionBits
   const addresses = members.map(({ address }) => address)
-  const runOptions = { addresses, partitions, wanted, full, timeoutMs, signal, onProgress }
+  const runOptions = {
+    addresses,
+    partitions,
+    keyspaces,
+    wanted,
+    full,
+    timeoutMs,
+    signal,
+    onProgress,
+  }
   const run = new RepairRun(runOptions, {
     timers: session.ports.timers,
     aborts: session.aborts,

@@ -9,6 +9,7 @@ import { type CassioError, errorFromWire, errorToWire, type WireError } from '..
 import { pack, unpack } from '../values/message-pack'
 import type { BackupStateMethod, BackupStatus, RestoreStatus } from './backup-state-calls'
 import type { CutMethod } from './cut-calls'
+import type { KeyspaceBytes, KeyspaceMethod } from './keyspace-calls'
 import type { LeaseMethod } from './lease-calls'
 import type { Problem } from './problem'
 import type { RepairMethod } from './repair-calls'
@@ -47,6 +48,7 @@ import type { TlsStatus } from './tls-status'
  * | repair-*    | see `repair-calls.ts`; node to node | |
  * | access, …   | see `access/access-calls.ts` | |
  * | backup-report, restore-report | see `backup-state-calls.ts` | |
+ * | keyspaces, … | see `keyspace-calls.ts` | |
  * | cut, cut-*  | see `cut-calls.ts` | |
  * | lease-*, leases | see `lease-calls.ts` | |
  * | sql-*       | see `sql-wire.ts` | |
@@ -100,6 +102,7 @@ export type ControlMethod =
   | 'changes'
   | 'poll'
   | RepairMethod
+  | KeyspaceMethod
   | AccessMethod
   | BackupStateMethod
   | CutMethod
@@ -144,6 +147,8 @@ export interface NodeLoad {
   readonly problems?: readonly Problem[]
   /** Undefined from nodes without the option `files`. */
   readonly files?: FilesLoad
+  /** The node's shares of the keyspaces that have a quota; undefined if there are none. */
+  readonly keyspaces?: KeyspaceBytes
   /** Undefined from nodes without TLS: those of earlier versions, and those that have it off. */
   readonly tls?: TlsStatus
 }
@@ -302,6 +307,8 @@ export interface RepairParams {
   readonly action: 'start' | 'progress' | 'stop'
   /** With 'start': repair only these partitions. Default: all whose repair the node leads. */
   readonly partitions?: readonly number[]
+  /** With 'start' and no `partitions`: the numbers of the keyspaces to repair. Default: only 0. */
+  readonly keyspaces?: readonly number[]
   /** With 'start': compare the proven cells too. Nodes of earlier versions always do. */
   readonly full?: boolean
 }

@@ -61,7 +61,8 @@ export const CellFlag = Object.freeze({
 })
 /**
  * Only in a PUT, together with `expires`: the expiry is a point in time and not a time to live. The
- * coordinator removes the flag. Nodes that do not know it refuse the request.
+ * coordinator removes the flag. Without `expires` it says that the value does not expire, even if
+ * its keyspace has a time to live. Nodes that do not know it refuse the request.
  */
 export const ABSOLUTE_EXPIRY_FLAG = 8
 const ALL_FLAGS =

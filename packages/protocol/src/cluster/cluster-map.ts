@@ -197,13 +197,18 @@ export function encodeMapForClients(map: ClusterMap): Buffer {
 export function encodeClusterMap(map: ClusterMap): Buffer {
   if (map.epoch === 1 && map.featureLevel === undefined) return encodeMapForClients(map)
   const { versions, rows, access, ...rest } = map
-  const bytes = Buffer.allocUnsafe(versions.length * 4)
+  const blockSize = Math.min(versions.length, 2 ** map.partitionBits)
+  const bytes = Buffer.allocUnsafe(blockSize * 4)
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-  for (let partition = 0; partition < versions.length; partition += 1) {
+  for (let partition = 0; partition < blockSize; partition += 1) {
     view.setUint32(partition * 4, versions[partition]!)
   }
   const format = map.featureLevel !== undefined ? 4 : access !== undefined ? 3 : 2
-  const later = { format, ...(access && { access: storedAccess(access) }) }
+  const later = {
+    format,
+    ...(access && { access: storedAccess(access) }),
+    ...(versions.length > blockSize && { versionRuns: runsOf(versions.subarray(blockSize)) }),
+  }
   // `packRows` is faster than `pack`. So pack an empty array as the last field, which takes one
   // byte, and replace that byte by the rows.
   const list = new SchemeList()
@@ -248,7 +253,7 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
     voters: map.voters,
     removed: map.removed,
     rows: new Map(parseRows(map, partitionCountOf(founding), map.seats.length)),
-    versions: parseVersions(map.versions, partitionCountOf(founding)),
+    versions: parseVersions(map, 2 ** partitionBits, partitionCountOf(founding)),
     ...parseCreated(map),
     ...(map.before === undefined
       ? {}
@@ -305,6 +310,7 @@ export function decodeMapChange(bytes: Buffer, map: ClusterMap): MapChange {
 type Fields<T> = { readonly [Name in keyof T]?: unknown } & {
   readonly format?: unknown
   readonly schemes?: unknown
+  readonly versionRuns?: unknown
 }
 
 const EPOCH_MAX = 2 ** 32 - 1
@@ -402,11 +408,40 @@ function parseLevel(level: unknown): number {
   return level
 }
 
-function parseVersions(bytes: unknown, partitions: number): Uint32Array {
-  if (!(bytes instanceof Uint8Array) || bytes.length !== partitions * 4)
+/**
+ * The versions of keyspaces other than 0, as pairs of a count and a version. Most keyspaces have
+ * one version for all their rows.
+ */
+function runsOf(versions: Uint32Array): number[] {
+  const runs: number[] = []
+  for (let from = 0, to = 0; from < versions.length; from = to) {
+    const version = versions[from]!
+    while (to < versions.length && versions[to] === version) to += 1
+    runs.push(to - from, version)
+  }
+  return runs
+}
+
+function parseVersions(
+  { versions: bytes, versionRuns: runs = [] }: Fields<ClusterMap>,
+  blockSize: number,
+  partitions: number,
+): Uint32Array {
+  if (!(bytes instanceof Uint8Array) || bytes.length !== blockSize * 4 || !Array.isArray(runs))
     throw invalidField('versions')
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  return Uint32Array.from({ length: partitions }, (_, partition) => view.getUint32(partition * 4))
+  const versions = new Uint32Array(partitions)
+  let end = 0
+  for (; end < blockSize; end += 1) versions[end] = view.getUint32(end * 4)
+  for (let at = 0; at < runs.length; at += 2) {
+    const [count, version] = [runs[at], runs[at + 1]]
+    const isValid = isIntegerIn(count, 1, partitions - end) && isIntegerIn(version, 1, EPOCH_MAX)
+    if (!isValid) throw invalidField('versionRuns')
+    versions.fill(version, end, end + count)
+    end += count
+  }
+  if (end !== partitions) throw invalidField('versionRuns')
+  return versions
 }
 
 function parseTarget(target: Fields<TargetPlacement> | null): TargetPlacement {

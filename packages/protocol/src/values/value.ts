@@ -134,6 +134,15 @@ export interface StoredValue {
 
 /** A value that a client stores. */
 export interface GivenValue extends StoredValue {
-  /** Time to live in milliseconds, in place of `expiryMs`. */
+  /**
+   * Time to live in milliseconds, in place of `expiryMs`. Infinity: the value does not expire, even
+   * if its keyspace has a time to live.
+   */
   readonly ttlMs?: number
 }
+
+/**
+ * Stands for `expiryMs` in a value that a node writes without a given expiry. The value gets the
+ * time to live of its keyspace, if there is one. It is never sent or stored.
+ */
+export const DEFAULT_EXPIRY = -1

@@ -22,6 +22,7 @@ import type { TransactionCoordinator } from '../replication/transactions/transac
 import type { BucketLoader } from '../services/bucket/bucket-loader'
 import type { GenerationService } from '../services/collections/generation-service'
 import type { FileSweeper } from '../services/files/file-sweeper'
+import type { KeyspaceLoader } from '../services/keyspaces/keyspace-loader'
 import type { LeaseLoader } from '../services/leases/lease-loader'
 import type { NodeReports } from '../services/reports/node-reports'
 import { loadRejoin, type NodeParts } from './node-parts'
@@ -165,7 +166,8 @@ export class Lifecycle {
     parts.remoteRate.close()
     parts.joining?.close()
     services.membership.close()
-    await Promise.all([services.mover.close(), services.repair.close(), sqlClosed])
+    const blocksKept = services.keyspaces.service?.close()
+    await Promise.all([services.mover.close(), services.repair.close(), sqlClosed, blocksKept])
     await services.acceptor.close()
     services.nodeCalls.close()
     services.transport.repeatedLines.close()
@@ -252,6 +254,7 @@ interface RegularWorkParts {
   readonly files: FileSweeper
   readonly bucket: BucketLoader
   readonly generations: GenerationService
+  readonly keyspaces: KeyspaceLoader
   readonly leases: LeaseLoader
   readonly access: AccessControl
   readonly tls: NodeTls | undefined
@@ -272,6 +275,7 @@ function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
     every(1_000, 500, (lateMs) => reports.tick(time.nowMs, lateMs)),
     every(1_000, 500, () => identity.diskMark.tick(time.nowMs, counters.cellsTaken)),
     every(1_000, 500, () => access.tick()),
+    every(1_000, 500, () => parts.keyspaces.service?.sizes.tick(time.nowMs)),
     every(1_000, 500, () => parts.leases.tick()),
     every(1_000, 500, () => parts.generations.tick(time.nowMs)),
     every(1_000, 500, () => parts.bucket.tick(time.nowMs)),

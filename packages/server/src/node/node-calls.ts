@@ -40,6 +40,7 @@ import { runForwarded } from '../protocols/redis/commands/forwarded-commands'
 import type { Subscribers } from '../protocols/redis/pubsub/channels'
 import type { RespGateway } from '../protocols/redis/resp-gateway'
 import { Explainer, parseKey } from '../replication/coordinator/explainer'
+import type { KeyspaceRules } from '../replication/coordinator/keyspace-rules'
 import { Scanner } from '../replication/coordinator/scanner'
 import { serveTogether } from '../replication/paxos/peer-batches'
 import { readDecided } from '../replication/paxos/read-decided'
@@ -57,6 +58,7 @@ import type { NodeContext } from '../services/keys/node-context'
 import { readOnlyError } from '../services/keys/read-only'
 import { withoutHeaders } from '../services/keys/scanned-collections'
 import { answerSerial, levelIn, type SerialCallOptions } from '../services/keys/serial-call'
+import type { KeyspaceLoader } from '../services/keyspaces/keyspace-loader'
 import { isLeaseMethod, type LeaseLoader } from '../services/leases/lease-loader'
 import type { SqlService } from '../services/sql/sql-service'
 import { MapCall } from './map-call'
@@ -73,6 +75,7 @@ export interface NodeCallsParts {
   readonly transactions: TransactionCoordinator
   readonly members: MembersService
   readonly accessCalls: AccessCalls
+  readonly keyspaces: KeyspaceLoader
   readonly leases: LeaseLoader
   readonly sql: () => SqlService
   readonly cuts: CutServiceParts
@@ -127,6 +130,10 @@ export class NodeCalls {
     const { view } = membership
     if (view === undefined) throw membership.notFormed()
     if (method === 'map') return this.maps.answer(params)
+    if (method === 'keyspaces') {
+      return this.parts.keyspaces.load().answerClient(params, deadlineMs, login)
+    }
+    checkKeyspaces(node.coordinator.shared.keyspaces, params)
     const ofAccess = accessCalls.answerClient(method, params, deadlineMs, login)
     if (ofAccess !== undefined) return ofAccess
     if (method === 'repair' || isLeaderMethod(method)) {
@@ -281,6 +288,7 @@ export class NodeCalls {
       deadlineMs,
       isFirst,
       lines: this.lines,
+      keyspaces: node.coordinator.shared.keyspaces,
     }
   }
 
@@ -320,6 +328,9 @@ export class NodeCalls {
     if (method === 'publish') return this.publish(from, params)
     if (method === 'subscribed') return redis.remoteSubscribers.onSubscribed(params)
     if (method === 'subscribers') return this.subscribers(params)
+    if (method === 'has-keyspaces' || method === 'keyspace-sizes') {
+      return this.parts.keyspaces.load().answerPeer(method, params)
+    }
     if (method === 'knows-ca') return node.transport.tls?.knowsCa(params) ?? true
     if (method === 'sweep-keys') return this.parts.leases.sweep(params)
     if (method === 'resp') return runForwarded(redis, params, deadlineMs)
@@ -361,6 +372,20 @@ export class NodeCalls {
     checkReplicas(view, epoch!, partitionsOf(view, params))
     return view
   }
+}
+
+/** Checks the keyspaces that a call names. @throws CassioError CASSIO_NO_KEYSPACE. */
+function checkKeyspaces(rules: KeyspaceRules, params: unknown): void {
+  const { key, prefix, reads, writes } = (params ?? {}) as Readonly<Record<string, unknown>>
+  if (key instanceof Uint8Array) rules.check(key)
+  for (const list of [reads, writes]) {
+    for (const each of Array.isArray(list) ? list : []) {
+      if (each?.key instanceof Uint8Array) rules.check(each.key)
+    }
+  }
+  if (!(prefix instanceof Uint8Array) || !isKeyspaceKey(prefix)) return
+  const refusal = rules.refusalById(keyspaceIdOfKey(prefix))
+  if (refusal !== undefined) throw refusal
 }
 
 /** Returns the partitions that a call names. Whether the call is valid is checked later. */

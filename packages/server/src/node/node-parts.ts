@@ -38,6 +38,7 @@ import { AuditLog } from '../cluster/access/audit-log'
 import { DamageWatch } from '../cluster/members/damaged-replicas'
 import type { ClusterView } from '../cluster/topology/cluster-view'
 import { Joining } from '../cluster/topology/joining'
+import { keyspacesMaxOf } from '../cluster/topology/keyspace-blocks'
 import {
   type GivenPlace,
   type NodeIdentity,
@@ -57,6 +58,7 @@ import { PurgeRecord } from '../replication/replica/purge-record'
 import { RepairCutoffs } from '../replication/replica/repair-cutoffs'
 import { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import { ChangeJournal } from '../replication/watch/change-journal'
+import { readBlockRecord } from '../services/keyspaces/block-record'
 import type { NodeTracing } from '../services/traces/node-tracing'
 import { SpareSpace } from './spare-space'
 
@@ -85,6 +87,8 @@ export interface NodeParts {
   readonly time: LoopTime
   readonly counters: Counters
   readonly repairState: RepairState
+  /** The record `keyspaces`, as the node has found it at its start. */
+  readonly blocks: ReadonlyMap<number, number>
   readonly heldTombstones: HeldTombstones
   readonly carrier: HintTransport
   readonly spare: SpareSpace
@@ -213,7 +217,8 @@ async function openParts(
     givenPlace(settings),
   )
   const audit = await openAuditLog(settings, ports)
-  const cutoffs = new RepairCutoffs(2 ** partitionBits)
+  const cutoffs = new RepairCutoffs(2 ** partitionBits, partitionsMaxOf(settings))
+  const blocks = await readBlockRecord(disk, dataDirectory)
   const repairState = await RepairState.open(disk, `${dataDirectory}/repair`, cutoffs)
   const purges = await PurgeRecord.open(
     disk,
@@ -293,6 +298,7 @@ async function openParts(
       time,
       counters,
       repairState,
+      blocks,
       heldTombstones,
       carrier,
       spare,
@@ -346,6 +352,10 @@ export async function closeNodeParts(parts: NodeParts): Promise<void> {
   await store.close()
 }
 
+function partitionsMaxOf({ partitionBits }: NodeSettings): number {
+  return keyspacesMaxOf(partitionBits) * 2 ** partitionBits
+}
+
 /** Opens a node's store with the settings that concern it. */
 export function openNodeStore(
   settings: NodeSettings,
@@ -372,6 +382,7 @@ export function openNodeStore(
       compressBottomRun: settings.compressBottomRun,
       diskReserveBytes,
       partitions: 2 ** settings.partitionBits,
+      partitionsMax: partitionsMaxOf(settings),
       partitionOf: (hash, bytes, from, to) =>
         partitionOfKeyAt(bytes, from, to, hash, settings.partitionBits),
       beginnings: BEGINNINGS,

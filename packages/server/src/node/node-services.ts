@@ -40,6 +40,7 @@ import { ASSEMBLY_SHARE, CollectionReader } from '../services/keys/collection-re
 import { KeyService } from '../services/keys/key-service'
 import { NodeContext } from '../services/keys/node-context'
 import { RequestBudget } from '../services/keys/request-budget'
+import { KeyspaceLoader } from '../services/keyspaces/keyspace-loader'
 import { LeaseLoader } from '../services/leases/lease-loader'
 import { NodeReports } from '../services/reports/node-reports'
 import type { SqlService } from '../services/sql/sql-service'
@@ -83,6 +84,7 @@ interface KeyServices {
   readonly files: FileSweeper
   readonly bucket: BucketLoader
   readonly generations: GenerationService
+  readonly keyspaces: KeyspaceLoader
   readonly leases: LeaseLoader
   readonly sql: SqlLoader
 }
@@ -212,6 +214,7 @@ function connectCluster(
     move: () => all().members.watch.progress,
     leases: () => all().leases.counts,
     bucket: () => all().bucket,
+    keyspaceBytes: () => all().keyspaces.service?.sizes.gossiped ?? [],
     quotas: () => all().access.quotas.usage(),
     plain: () => all().acceptor.plain,
     clients: () => {
@@ -254,7 +257,7 @@ function connectCluster(
 
 function connectKeyServices(
   { parts, transport, owner }: Wiring,
-  { coordinator, membership, loads, reports }: Replication & Cluster,
+  { coordinator, membership, members, loads, reports }: Replication & Cluster,
 ): KeyServices {
   const { settings, store, stamper, counters, serial, transactions, calls, audit, ports } = parts
   const { clock, usage } = ports
@@ -322,6 +325,14 @@ function connectKeyServices(
   const { nodeId } = parts.identity
   const leases = new LeaseLoader({ node: context, store, serial, calls, nodeId })
   const generations = connectGenerations(parts, context)
+  const keyspaces = new KeyspaceLoader({
+    ...{ store, calls, ports, membership, members, loads },
+    directory: settings.dataDirectory,
+    local: parts.local,
+    state: parts.repairState,
+    recorded: parts.blocks,
+    rules: coordinator.shared.keyspaces,
+  })
   return {
     watches,
     access,
@@ -329,6 +340,7 @@ function connectKeyServices(
     files,
     bucket,
     generations,
+    keyspaces,
     leases,
     sql: new SqlLoader(context, ports),
   }
@@ -382,6 +394,7 @@ function connectProtocols(
   const nodeCalls = new NodeCalls({
     ports,
     pageBytes: pageBytesOf(ports),
+    keyspaces: below.keyspaces,
     leases,
     sql,
     cuts: { store, membership, members, calls, time, ports, cutoffs: parts.local.cutoffs },

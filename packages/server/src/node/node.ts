@@ -295,6 +295,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
   }
 
   onView(view: ClusterView): void {
+    this.services.keyspaces.setMap(view.map)
     this.parts.carrier.view = view
     this.services.relay.setView(view)
     // The mover must be first: it closes partitions that must not be written to yet.

@@ -46,6 +46,7 @@ const ASK_EVERY_MS = 1_000
 const RECORDS: readonly string[] = [
   'MANIFEST',
   'clock',
+  'keyspaces',
   'mark',
   'promises',
   'purged',

@@ -81,7 +81,7 @@ export class Digester {
 
   private async digestWhole(request: DigestRequest): Promise<PartitionDigest[]> {
     const { partitions, cutoffMs, judgedMs, provenMs } = request
-    checkRequest(request, this.parts.settings.partitions)
+    checkRequest(request, this.parts.settings.partitionsMax)
     await this.parts.flushPartitions(partitions)
     const limits = { partitions, cutoffMs, judgedMs, provenMs }
     const { digests } = await this.run<DigestResult>(-1, (inputs) => ({
@@ -98,7 +98,7 @@ export class Digester {
    */
   private async digestPage(asked: DigestPageRequest): Promise<DigestPage> {
     const { settings, tables, settled, scanMemory } = this.parts
-    checkRequest(asked, settings.partitions)
+    checkRequest(asked, settings.partitionsMax)
     if (asked.partitions.length === 0) throw new RangeError('a page needs a partition')
     await settled()
     const { request, memory, lastKey } = await gatherMemory(asked, scanMemory)

@@ -6,6 +6,8 @@ import type { TableSet } from './versions/table-set'
 export interface PartitionDropperParts {
   /** The store's number of partitions. */
   readonly partitions: number
+  /** The partitions of one keyspace. */
+  readonly blockSize: number
   readonly tables: TableSet
   readonly cells: CellCache
   /** Flushes the cells of these partitions in memory. Resolves to false when there are none. */
@@ -36,7 +38,7 @@ export class PartitionDropper {
     // next one. Do not repeat it until memory has none of these cells, because clients may be
     // writing all the time.
     if (await flushPartitions(rising)) await flushPartitions(rising)
-    const held = await this.held(rising)
+    const held = withWholeBlocks(await this.held(rising), rising, this.parts.blockSize)
     if (held.length === 0) return
     await tables.drop(held, () => cells.drop(held))
     onDropped()
@@ -57,4 +59,24 @@ export class PartitionDropper {
     }
     return held
   }
+}
+
+/**
+ * Adds the empty partitions of keyspaces that are dropped as a whole. Few partitions may have all
+ * their cells, and the picker judges tables by the number of dropped ones.
+ */
+function withWholeBlocks(
+  held: readonly number[],
+  dropped: readonly number[],
+  blockSize: number,
+): readonly number[] {
+  const blockOf = (partition: number) => Math.floor(partition / blockSize)
+  const counts = new Map(held.map((partition) => [blockOf(partition), 0]))
+  counts.delete(0)
+  if (counts.size === 0) return held
+  for (const block of dropped.map(blockOf)) {
+    if (counts.has(block)) counts.set(block, counts.get(block)! + 1)
+  }
+  const isHeld = new Set(held)
+  return dropped.filter((each) => isHeld.has(each) || counts.get(blockOf(each)) === blockSize)
 }

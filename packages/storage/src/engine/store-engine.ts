@@ -188,7 +188,8 @@ export class StoreEngine implements CellStore {
       scanMemory: (...args) => this.scanner.scanMemory(...args),
     })
     this.dropper = new PartitionDropper({
-      partitions: settings.partitions,
+      partitions: settings.partitionsMax,
+      blockSize: settings.partitions,
       tables,
       cells: this.cells,
       flushPartitions: this.flushPartitions,

@@ -1,4 +1,11 @@
-import { CassioError, FEATURE_LEVEL_MAX, STAMP_BYTES } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  FEATURE_LEVEL_MAX,
+  FeatureLevel,
+  featureLevelOf,
+  STAMP_BYTES,
+} from '@cassiopeia/protocol'
+import { PARTITIONS_MAX } from '../options'
 import type { Position } from '../table/position'
 import { type TableInfo, TableKind, type ValueUse } from '../table/table-info'
 import type { ValueFileId } from '../values/value-file-id'
@@ -119,7 +126,9 @@ export function decodeManifest(bytes: Buffer): ManifestState {
   const count = reader.uint(4)
   const plain: ManifestTable[] = []
   for (let i = 0; i < count; i += 1) plain.push(readTable(reader))
-  const drops = version === VERSION ? Drops.none : readDrops(reader, partitions)
+  // Keyspaces have their partitions after those that the manifest counts.
+  const end = featureLevelOf(level) >= FeatureLevel.keyspaces ? PARTITIONS_MAX : partitions
+  const drops = version === VERSION ? Drops.none : readDrops(reader, end)
   const { tables, valueFiles } =
     version >= VERSION_WITH_VALUES ? withValues(reader, plain) : { tables: plain, valueFiles: [] }
   reader.end()

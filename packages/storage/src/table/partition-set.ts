@@ -39,3 +39,31 @@ export function droppedShare(table: {
   const first = Math.max(info.first.partition, after?.partition ?? 0)
   return hidden.length / (info.last.partition - first + 1)
 }
+
+/** Below 1, which would mean that the table has no visible cell. */
+const SHARE_MAX = 0.99
+
+/**
+ * Estimates the dropped share of a table's bytes. Partitions are of similar size only within a
+ * keyspace. If the table spans several, any of them may have nearly all bytes, so the one with the
+ * highest share counts.
+ */
+export function droppedBytesShare(
+  table: Parameters<typeof droppedShare>[0],
+  blockSize: number,
+): number {
+  const share = droppedShare(table)
+  const { info, after, hidden } = table
+  if (hidden === undefined || share === 1 || info.last.partition < blockSize) return share
+  const counts = new Map<number, number>()
+  for (const partition of hidden) {
+    const start = partition - (partition % blockSize)
+    counts.set(start, (counts.get(start) ?? 0) + 1)
+  }
+  const first = Math.max(info.first.partition, after?.partition ?? 0)
+  const shares = [...counts].map(([start, count]) => {
+    const end = Math.min(start + blockSize, info.last.partition + 1)
+    return count / (end - Math.max(start, first))
+  })
+  return Math.min(SHARE_MAX, Math.max(...shares))
+}

@@ -39,6 +39,8 @@ export function checkCall(login: Login, method: string, params: unknown): void {
     login.check('login', method)
   } else if (need === 'read' || need === 'write' || need === 'update') {
     checkKey(need, key)
+  } else if (method === 'keyspaces' && action === 'list') {
+    login.check('login', method)
   } else if (method === 'access') {
     // `AccessCalls` checks the permission when it has read the edit.
     login.check('login', method)

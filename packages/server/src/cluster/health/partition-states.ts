@@ -77,10 +77,13 @@ function datacenterStates(view: ClusterView): ReadonlyMap<string, PartitionState
 /** How many partitions share each row. Those that no keyspace uses are left out. */
 function countRows(view: ClusterView): ReadonlyMap<Row, number> {
   const counts = new Map<Row, number>()
-  for (let partition = 0; partition < view.partitionCount; partition += 1) {
-    const row = view.rowOf(partition)
-    const isUsed = row.holders.length > 0 || partition < view.table.partitionCount
-    if (isUsed) counts.set(row, (counts.get(row) ?? 0) + 1)
+  const size = view.table.partitionCount
+  for (const numbers of view.blockGroups) {
+    const first = numbers[0]! * size
+    for (let partition = first; partition < first + size; partition += 1) {
+      const row = view.rowOf(partition)
+      counts.set(row, (counts.get(row) ?? 0) + numbers.length)
+    }
   }
   return counts
 }

@@ -3,6 +3,8 @@ import type {
   BackupReport,
   EditId,
   JoinParams,
+  KeyspaceAnswer,
+  KeyspaceEdit,
   MembersAnswer,
   MembersParams,
   MoveReport,
@@ -24,6 +26,7 @@ export interface Leader {
   join(call: JoinParams): Promise<Buffer>
   /** Changes users, revoked tokens or the TLS mode. */
   access(call: AccessEdit<HashedPassword> & EditId): Promise<EditDecision>
+  'keyspace-edit'(call: KeyspaceEditCall): Promise<Omit<KeyspaceAnswer, 'pending'>>
   'backup-report'(call: BackupReport): Promise<{ readonly epoch: number }>
   'restore-report'(call: RestoreReport): Promise<RestoreAnswer>
   'tombstone-hold'(call: HoldEdit): Promise<{ readonly epoch: number }>
@@ -31,6 +34,11 @@ export interface Leader {
   'move-report'(call: MoveReport): Promise<null>
   /** The sender has lost data of these partitions. */
   'move-damage'(call: MoveReport): Promise<null>
+}
+
+export interface KeyspaceEditCall {
+  readonly edit: KeyspaceEdit
+  readonly isRepeat?: boolean
 }
 
 export type LeaderMethod = keyof Leader
@@ -49,6 +57,7 @@ export const LEADER = new PeerInterface<Leader>(
       isAnswer: (answer) => answer instanceof Uint8Array,
     },
     access: { method: 'access', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
+    'keyspace-edit': { method: 'keyspace-edit', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
     'backup-report': { method: 'backup-report', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
     'restore-report': { method: 'restore-report', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },
     'tombstone-hold': { method: 'tombstone-hold', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },

@@ -40,7 +40,13 @@ import {
 import { NO_BACKUPS, withBackupReport, withRestoreReport } from './edit-backups'
 import { LevelRaiser } from './feature-level-raiser'
 import { joinedMap } from './join'
-import { BAD_REPORT, LEADER, type Leader, type LeaderMethod } from './leader-calls'
+import {
+  BAD_REPORT,
+  type KeyspaceEditCall,
+  LEADER,
+  type Leader,
+  type LeaderMethod,
+} from './leader-calls'
 import { isMoving, MoveWatch } from './move-watch'
 import type { RebalancerFacts } from './node-liveness'
 import { checkDatacenter, type PlanFacts, parseRequest, usesDatacenters } from './plan-input'
@@ -271,6 +277,7 @@ export class MembersService {
       members: (call) => this.members(call),
       join: (call) => this.join(call),
       access: (call) => this.access(call),
+      'keyspace-edit': (call) => this.editKeyspaces(call),
       'backup-report': async (call) => {
         return { epoch: (await this.editBackups(withBackupReport, call)).epoch }
       },
@@ -316,6 +323,24 @@ export class MembersService {
       return { epoch: map.epoch, access: edited.access }
     })
     return { epoch, changed }
+  }
+
+  private async editKeyspaces(call: KeyspaceEditCall): ReturnType<Leader['keyspace-edit']> {
+    const { membership, logger } = this.parts
+    membership.features.require(FeatureLevel.keyspaces, 'keyspaces')
+    const forms = require('./keyspace-forms') as typeof import('./keyspace-forms')
+    const { editKeyspaces } = require('./edit-keyspaces') as typeof import('./edit-keyspaces')
+    const edit = forms.parseKeyspaceEdit(call?.edit)
+    let id: number | undefined
+    const map = await this.change((current) => {
+      const edited = editKeyspaces(current, edit, call.isRepeat)
+      id = edited.id
+      return edited.change
+    })
+    logger.info('keyspace change', { epoch: map.epoch, action: edit.action, name: edit.name })
+    void this.rebalance()
+    const keyspace = forms.describeKeyspaces(map).find((each) => each.id === id) ?? null
+    return { epoch: map.epoch, keyspace }
   }
 
   private async editBackups<Report>(

@@ -15,7 +15,8 @@ import {
   type Sites,
 } from '@cassiopeia/protocol'
 import type { PeerLink } from '../../base/transport/peer-link'
-import { GoalRows, isSameGoal, placementTableOf } from './goal-rows'
+import { GoalRows, hasSameTables, isSameBlockGoal, placementTableOf } from './goal-rows'
+import { groupBlocks } from './keyspace-blocks'
 
 /** The replicas of one partition, as this node uses them. Nodes are given by their seats. */
 export interface Row {
@@ -85,7 +86,11 @@ export class ClusterView {
   private readonly members: readonly (ClusterMember | undefined)[]
   private readonly sites: Sites
   private readonly seatsByAddress: ReadonlyMap<string | undefined, number>
+  /** The rows of keyspace 0, as far as they have been needed. */
   private readonly rows: (Row | undefined)[]
+  /** The same for the other keyspaces, by their numbers. */
+  private readonly blocks: (Row | undefined)[][] = []
+  private groups: readonly (readonly number[])[] | undefined
   private readonly sharedRows = new Map<string, Row>()
   private readonly sharedQuorums = new Map<string, Row['quorums']>()
   private distinctRows: readonly Row[] | undefined
@@ -142,15 +147,16 @@ export class ClusterView {
     this.isAlone = map.seats.length === 1
     this.suspected = previous?.suspected ?? []
     while (this.suspected.length < map.seats.length) this.suspected.push(false)
-    this.rows = previous?.rowsFor(map) ?? new Array(map.versions.length).fill(undefined)
+    this.rows = previous?.rowsFor(map) ?? new Array(this.table.partitionCount).fill(undefined)
   }
 
   /** The rows that are the same in a later map; undefined if none can be reused. */
   private rowsFor(map: ClusterMap): (Row | undefined)[] | undefined {
     const { map: own, rows } = this
     // With another placement, the same holders may be in another order.
-    const hasSameGoal = own.clusterId === map.clusterId && isSameGoal(own, map)
-    if (!hasSameGoal || own.versions.length !== map.versions.length) return undefined
+    const hasSameGoal =
+      own.clusterId === map.clusterId && isSameBlockGoal(own, map) && hasSameTables(own, map)
+    if (!hasSameGoal || own.partitionBits !== map.partitionBits) return undefined
     return rows.map((row, partition) =>
       own.versions[partition] === map.versions[partition] ? row : undefined,
     )
@@ -198,14 +204,34 @@ export class ClusterView {
 
   /** A partition that no keyspace uses has a row without holders. */
   rowOf(partition: number): Row {
-    return this.rows[partition] ?? this.findRow(partition)
+    const { rows } = this
+    if (partition >= rows.length) return this.keyspaceRowOf(partition)
+    rows[partition] ??= this.findRow(partition)
+    return rows[partition]
   }
 
-  /** The rows of all partitions, without repetitions. */
+  private keyspaceRowOf(partition: number): Row {
+    const { partitionCount: size } = this.table
+    const number = Math.floor(partition / size)
+    if (this.goal.blockAt(number) === undefined) return this.findRow(partition)
+    this.blocks[number] ??= new Array(size).fill(undefined)
+    const rows = this.blocks[number]
+    rows[partition % size] ??= this.findRow(partition)
+    return rows[partition % size]!
+  }
+
+  /** The numbers of the keyspaces, in groups whose partitions have the same replicas. */
+  get blockGroups(): readonly (readonly number[])[] {
+    this.groups ??= groupBlocks(this.map, this.goal)
+    return this.groups
+  }
+
+  /** The rows of all partitions, without repetitions. Those of keyspaces may differ in version. */
   get allRows(): readonly Row[] {
-    this.distinctRows ??= [
-      ...new Set(this.rows.map((_, partition) => this.rowOf(partition))),
-    ].filter(({ holders }) => holders.length > 0)
+    const size = this.table.partitionCount
+    const rowsOf = ([number]: readonly number[]) =>
+      Array.from({ length: size }, (_, position) => this.rowOf(number! * size + position))
+    this.distinctRows ??= [...new Set(this.blockGroups.flatMap(rowsOf))]
     return this.distinctRows
   }
 
@@ -235,7 +261,8 @@ export class ClusterView {
   private findRow(partition: number): Row {
     const { map, ownIndex } = this
     const { holders, factor, scheme, move } = map.rows.get(partition) ?? this.goal.rowOf(partition)
-    const version = map.versions[partition]!
+    // The last blocks vanish when their keyspaces are purged.
+    const version = map.versions[partition] ?? map.epoch
     const counting = scheme === undefined ? factor : JSON.stringify(scheme)
     // Many partitions have the same replicas. One shared object for all of them stays in the
     // processor's cache.
@@ -253,7 +280,6 @@ export class ClusterView {
       row = { version, holders, readReplicas, targets, factor, scheme, sites, move, quorums }
       this.sharedRows.set(name, row)
     }
-    this.rows[partition] = row
     return row
   }
 

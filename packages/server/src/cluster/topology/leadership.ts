@@ -13,7 +13,7 @@ export interface LedPartition {
  * The partitions that this node leads: those of which it is the first live replica in the order of
  * `Row.holders`. Two nodes that consider each other dead may both lead a partition for a while.
  * That costs work, but does no harm. Partitions that move have no leader, because their tombstones
- * cannot be proven.
+ * cannot be proven. `led` and `held` cover keyspace 0; for others, ask `among`.
  */
 export class Leadership {
   private known: readonly LedPartition[] = []
@@ -23,7 +23,23 @@ export class Leadership {
 
   /** All partitions of which this node is a replica, as if it led them. */
   get held(): readonly LedPartition[] {
-    return ledBy(this.view, liveSeats(this.view), true)
+    return this.among(this.blockAt(0), true)
+  }
+
+  /**
+   * Those of these partitions that this node leads now.
+   * @param leadsAll Whether it leads all of which it is a replica.
+   */
+  among(partitions: readonly number[], leadsAll = false): LedPartition[] {
+    return ledBy(this.view, partitions, liveSeats(this.view), leadsAll)
+  }
+
+  /** The partitions of the keyspace with this number. */
+  blockAt(number: number): number[] {
+    const { partitionCount } = this.view.table
+    const partitions: number[] = []
+    for (let at = 0; at < partitionCount; at += 1) partitions.push(number * partitionCount + at)
+    return partitions
   }
 
   /**
@@ -35,7 +51,7 @@ export class Leadership {
     const isSame = live.every((isLive, seat) => isLive === this.liveThen[seat])
     if (!isSame || this.liveThen.length === 0) {
       this.liveThen = live
-      this.known = ledBy(this.view, live, false)
+      this.known = ledBy(this.view, this.blockAt(0), live, false)
     }
     return this.known
   }
@@ -45,12 +61,17 @@ function liveSeats(view: ClusterView): boolean[] {
   return view.map.seats.map((_, seat) => view.isLive(seat))
 }
 
-function ledBy(view: ClusterView, live: readonly boolean[], all: boolean): LedPartition[] {
-  const { ownIndex, map } = view
+function ledBy(
+  view: ClusterView,
+  partitions: readonly number[],
+  live: readonly boolean[],
+  all: boolean,
+): LedPartition[] {
+  const { ownIndex } = view
   const led: LedPartition[] = []
   // Many partitions share a row.
   const known = new Map<Row, Omit<LedPartition, 'partition'> | undefined>()
-  for (let partition = 0; partition < map.versions.length; partition += 1) {
+  for (const partition of partitions) {
     const row = view.rowOf(partition)
     if (!known.has(row)) {
       const { holders, move } = row

@@ -174,9 +174,12 @@ export function checkReplicas(
   epoch: number,
   partitions: readonly number[],
 ): void {
-  const moved = partitions.find((each) => map.versions[each]! > epoch)
+  // The last blocks vanish when their keyspaces are purged.
+  const lastEpoch = map.keyspacesCreated === undefined ? 0 : map.epoch
+  const versionOf = (partition: number) => map.versions[partition] ?? lastEpoch
+  const moved = partitions.find((each) => versionOf(each) > epoch)
   if (moved === undefined) return
-  const message = `partition ${moved} has other replicas since epoch ${map.versions[moved]}`
+  const message = `partition ${moved} has other replicas since epoch ${versionOf(moved)}`
   throw new CassioError('CASSIO_STALE_MAP', message)
 }
 

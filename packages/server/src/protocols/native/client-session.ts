@@ -1,5 +1,5 @@
 import { sleep } from '@cassiopeia/env'
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   ABSOLUTE_EXPIRY_FLAG,
   Call,
@@ -28,6 +28,7 @@ import {
   hasGivenStamp,
   invariant,
   isConsistencyCode,
+  isTombstone,
   keyHash,
   MessageType,
   NotFound,
@@ -88,7 +89,7 @@ const LEVEL_BITS = 4
 /** Calls on keys. They wait at the `RequestGate`, like GET and PUT. */
 const GATED_METHODS: ReadonlySet<string> = new Set(['serial', 'transaction', 'touch'])
 
-/** All hidden keys begin with this byte, and text never does. */
+/** All hidden keys and those of keyspaces begin with this byte, and text never does. */
 const HIDDEN_FIRST_BYTE = 0xff
 
 const NOTHING = Buffer.alloc(0)
@@ -292,7 +293,7 @@ export class ClientSession implements LinkOwner, Requester {
     else if (this.permits(id, 'read', buffer, keyAt, to)) {
       const { coordinator } = this.node
       const hash = keyHash(buffer, keyAt, to)
-      const partition = this.partitionOf(hash)
+      const partition = this.partitionOf(buffer, keyAt, to, hash)
       const deadlineMs = this.deadlineOf(buffer, from + Request.deadline)
       if (deadlineMs > this.lastDeadlineMs) this.lastDeadlineMs = deadlineMs
       this.open(id, to - from, level)
@@ -348,7 +349,7 @@ export class ClientSession implements LinkOwner, Requester {
     const { reads } = this.node.coordinator
     const level = this.levelOf(id)
     const hash = keyHash(key, 0, key.length)
-    const partition = this.partitionOf(hash)
+    const partition = this.partitionOf(key, 0, key.length, hash)
     const requester = chunkRequester(this, this.node, key, this.lastDeadlineMs)
     reads.get(requester, id, level, this.lastDeadlineMs, key, 0, key.length, partition, hash)
   }
@@ -379,11 +380,12 @@ export class ClientSession implements LinkOwner, Requester {
     const keyAt = sourceAt + CELL_HEADER_BYTES
     if (!this.permits(id, 'write', buffer, keyAt, keyAt + keyLength)) return
     const hash = keyHash(buffer, keyAt, keyAt + keyLength)
-    const partition = this.partitionOf(hash)
+    const partition = this.partitionOf(buffer, keyAt, keyAt + keyLength, hash)
     const { writes } = this.node.coordinator
     const at = writes.reserve(bytes)
     const cell = writes.reservedBuffer
     copyBytes(buffer, sourceAt, to, cell, at)
+    if (buffer[keyAt] === HIDDEN_FIRST_BYTE) this.addDefaultTtl(cell, at, keyLength)
     const isAbsolute = takeAbsoluteFlag(cell, at)
     const fault = cellFault(cell, at, at + bytes) ?? clientFault(cell, at)
     if (fault !== undefined) {
@@ -473,9 +475,27 @@ export class ClientSession implements LinkOwner, Requester {
     return true
   }
 
-  /** Clients cannot name colocated keys, so the hash is enough. */
-  private partitionOf(hash: number): number {
-    return partitionOf(hash, this.node.coordinator.shared.view!.table.partitionBits)
+  private partitionOf(bytes: Buffer, from: number, to: number, hash: number): number {
+    const { partitionBits } = this.node.coordinator.shared.view!.table
+    return partitionOfKeyAt(bytes, from, to, hash, partitionBits)
+  }
+
+  /**
+   * Gives a PUT without an expiry the time to live of its keyspace, as if the client had sent it.
+   * The flag for an absolute expiry, without an expiry, says "never".
+   */
+  private addDefaultTtl(cell: Buffer, at: number, keyLength: number): void {
+    const flags = cellFlags(cell, at)
+    if ((flags & CellFlag.expires) !== 0 || isTombstone(cell, at)) return
+    if ((flags & ABSOLUTE_EXPIRY_FLAG) !== 0) {
+      setCellFlags(cell, at, flags & ~ABSOLUTE_EXPIRY_FLAG)
+      return
+    }
+    const from = at + CELL_HEADER_BYTES
+    const ttlMs = this.node.coordinator.shared.keyspaces.ttlOf(cell, from, from + keyLength)
+    if (ttlMs === 0) return
+    setCellFlags(cell, at, flags | CellFlag.expires)
+    setCellExpiryMs(cell, at, ttlMs)
   }
 
   private onCall(body: Buffer): void {

@@ -25,7 +25,7 @@ const SNAPSHOT_BYTES_MAX = 4 * 1024 * 1024
 export async function answerTransaction(
   transactions: Pick<TransactionCoordinator, 'run'>,
   given: unknown,
-  { wallMs, valueBytesMax, isReadOnly, deadlineMs, isFirst }: SerialCallOptions,
+  { wallMs, valueBytesMax, isReadOnly, deadlineMs, isFirst, keyspaces }: SerialCallOptions,
   forwarder?: (
     deadlineMs: number,
     keys: readonly Buffer[],
@@ -44,7 +44,11 @@ export async function answerTransaction(
       return changed === stamp && isThere === (value !== undefined)
     })
     if (!isSame) return { applied: false, ...(wantsSnapshot && snapshotOf(found)) }
-    for (const { key, value } of writes) view.change(key, value && expiring(value, wallMs))
+    for (const { key, value } of writes) {
+      const isFull = value !== null && keyspaces.quotaRefusalOf(key) !== undefined
+      if (isFull) keyspaces.checkGrowth(key, value, view.find(key).value)
+      view.change(key, value && expiring(key, value, { keyspaces, wallMs }))
+    }
     return { applied: true }
   }
   const keys = [...reads, ...writes].map(({ key }) => key)

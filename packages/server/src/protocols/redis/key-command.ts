@@ -2,6 +2,7 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   DataType,
+  DEFAULT_EXPIRY,
   HEADER_KIND,
   ITEMS_TYPE_AT,
   type StoredValue,
@@ -179,11 +180,11 @@ export function textOf(found: FoundValue | undefined): Buffer | undefined {
   return found && valueText(found.kind, found.bytes)
 }
 
-export function textValue(bytes: Buffer, expiryMs = 0): StoredValue {
+export function textValue(bytes: Buffer, expiryMs = DEFAULT_EXPIRY): StoredValue {
   return { kind: ValueKind.untyped, bytes, expiryMs }
 }
 
-export function dataValue(bytes: Buffer, expiryMs = 0): StoredValue {
+export function dataValue(bytes: Buffer, expiryMs = DEFAULT_EXPIRY): StoredValue {
   return { kind: ValueKind.dataType, bytes, expiryMs }
 }
 

@@ -206,7 +206,8 @@ export class KeyRequests {
     const at = writes.reserve(size)
     const cell = writes.reservedBuffer
     writeCellParts(cell, at, source, from, to, valueFrom, ends[valueIndex]!, ValueKind.untyped)
-    if (ttlMs > 0) expireCell(cell, at, Math.floor(node.wallMs()) + ttlMs)
+    const lifeMs = ttlMs > 0 ? ttlMs : shared.keyspaces.ttlOf(source, from, to)
+    if (lifeMs > 0) expireCell(cell, at, Math.floor(node.wallMs()) + lifeMs)
     writes.put(requester, number, level, deadlineMs, cell, at, partition, hash)
   }
 

@@ -36,6 +36,7 @@ import type { Hints } from '../hints/hints'
 import { keepHints } from '../hints/missed-writes'
 import type { LocalReplica } from '../replica/local-replica'
 import { DeadlineWheel } from './deadline-wheel'
+import { KeyspaceRules } from './keyspace-rules'
 import {
   BACKGROUND,
   MutationOperation,
@@ -81,6 +82,7 @@ const STALLED_SHARE = 1 / 4
 export class Coordination {
   readonly operations = new OperationTable()
   readonly tombstones = new TombstonePiles()
+  readonly keyspaces = new KeyspaceRules(() => this.ports.clock.wallMs())
   readonly times: RequestTimes
   readonly slow: SlowRequests
   readonly hotKeys: HotKeys

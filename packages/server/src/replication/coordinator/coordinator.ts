@@ -100,6 +100,7 @@ export class Coordinator {
   setView(view: ClusterView): void {
     const { shared } = this
     shared.view = view
+    shared.keyspaces.setMap(view.map)
     shared.operations.forEach((operation) => {
       operation.view = view
       if (view.rowOf(operation.partition).version === operation.row.version) return

@@ -1,13 +1,12 @@
 import {
-  CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   type CellPacker,
   cellKey,
   cellSize,
   compareKeyOf,
   compareStamps,
-  HIDDEN_KEYS,
   isExpired,
+  isHiddenCell,
   isSerial,
   isTombstone,
   isTransactionRecord,
@@ -141,13 +140,6 @@ function hasSerialCell({ cells }: PackedPage): boolean {
   for (let at = 0; at < cells.length; at += cellSize(cells, at))
     if (isSerial(cells, at)) return true
   return false
-}
-
-/** Whether a cell belongs to a file or a lease, and is not a value of a user. */
-export function isHiddenCell(cell: Buffer, at: number): boolean {
-  const { lower, upper } = HIDDEN_KEYS
-  if (cell[at + CELL_HEADER_BYTES] !== lower[0]) return false
-  return compareKeyOf(cell, at, lower) >= 0 && compareKeyOf(cell, at, upper) < 0
 }
 
 /**

@@ -87,6 +87,11 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   ): void {
     const { shared } = this
     const bytes = to - from
+    const refusal = shared.keyspaces.refusalOf(key, from, to)
+    if (refusal !== undefined) {
+      shared.refuse(requester, token, Verb.read, level, refusal)
+      return
+    }
     if (!shared.admits(requester, token, bytes, Verb.read, level)) return
     if (shared.hotKeys.isDue() && requester !== BACKGROUND) shared.hotKeys.add(key, from, to, false)
     const view = shared.view!
@@ -130,6 +135,11 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   /** Begins a read anew with the current replicas, because they have changed. */
   replan(read: ReadOperation): void {
     const { shared } = this
+    const refusal = shared.keyspaces.refusalOf(read.key, 0, read.keyBytes)
+    if (refusal !== undefined) {
+      this.fail(read, refusal)
+      return
+    }
     shared.counters.replans += 1
     read.core.release()
     this.nextRound(read)

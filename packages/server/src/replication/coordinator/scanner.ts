@@ -1,5 +1,5 @@
 import { type Ports, tuningOf } from '@cassiopeia/env'
-import { partitionOfKey } from '@cassiopeia/placement'
+import { partitionOfKey, partitionsOfPrefix } from '@cassiopeia/placement'
 import {
   CassioError,
   CELL_STAMP_AT,
@@ -9,6 +9,7 @@ import {
   cellWithoutValue,
   type ErrorCode,
   invariant,
+  isHiddenCell,
   type PackedPage,
   type PackedScanPage,
   type PageParams,
@@ -38,7 +39,7 @@ import {
   seatsAmong,
 } from '../../cluster/topology/row-levels'
 import { PAGE_BYTES_MAX, PAGE_CELLS_MAX, readPage, readPageByKey } from '../replica/page-reader'
-import { findHiddenWrites, findProposals, frontierOf, isHiddenCell, mergePages } from './page-merge'
+import { findHiddenWrites, findProposals, frontierOf, mergePages } from './page-merge'
 import { chooseNearest } from './read-replicas'
 import { parsePageAnswer, parseScanParams } from './scan-messages'
 
@@ -81,6 +82,9 @@ interface Asked {
 /** A client's request. Only keys with one of `prefixes` are read, if it is set. */
 interface Scan extends ScanParams {
   readonly prefixes: readonly Buffer[] | undefined
+  /** The keys lie in the partitions from `first` to below `end`. */
+  readonly first: number
+  readonly end: number
 }
 
 /** Returns the prefixes that the caller may read, among the keys with this one. */
@@ -133,8 +137,10 @@ export class Scanner {
     readable?: ReadablePrefixes,
   ): Promise<PackedScanPage | ScanPage> | undefined {
     if (method !== 'scan' && method !== 'scan-by-key') return undefined
-    const given = parseScanParams(params, 2 ** view.table.partitionBits)
-    const scan = limited(given, readable?.(Buffer.from(given.prefix ?? [])))
+    const given = parseScanParams(params, view.partitionCount)
+    const prefix = Buffer.from(given.prefix ?? [])
+    const range = partitionsOfPrefix(prefix, view.table.partitionBits)
+    const scan = { ...limited(given, readable?.(prefix)), ...range }
     if (method === 'scan-by-key') return this.pageByKey(view, scan, deadlineMs)
     const page = this.page(view, scan, deadlineMs)
     if (scan.packed === true) return page
@@ -142,9 +148,10 @@ export class Scanner {
   }
 
   private async page(view: ClusterView, scan: Scan, deadlineMs: number): Promise<PackedScanPage> {
-    const end = 2 ** view.table.partitionBits
+    const { first, end } = scan
     const page = new CellPacker(scan.limit, PAGE_BYTES_MAX)
-    let cursor: ScanCursor = cursorOf(scan.partition, scan.afterKey)
+    let cursor: ScanCursor =
+      scan.partition < first ? { partition: first } : cursorOf(scan.partition, scan.afterKey)
     // If a page takes more than half of its time, the cells found so far are returned with a
     // cursor.
     const halfwayMs = (this.ports.nowMs() + deadlineMs) / 2
@@ -179,7 +186,7 @@ export class Scanner {
     scan: Scan,
     deadlineMs: number,
   ): Promise<PackedScanPage> {
-    const end = 2 ** view.table.partitionBits
+    const { first, end } = scan
     const page = new CellPacker(scan.limit, PAGE_BYTES_MAX)
     let cursor: ScanCursor | undefined = cursorOf(0, scan.afterKey)
     const halfwayMs = (this.ports.nowMs() + deadlineMs) / 2
@@ -188,7 +195,7 @@ export class Scanner {
     do {
       const wanted = Math.min(PAGE_CELLS_MAX, (scan.limit - page.count) * reach)
       reach *= DEAD_GROWTH
-      const limitOf = shareOf(wanted, end)
+      const limitOf = shareOf(wanted, end - first)
       const question: Question = { method: 'page-by-key', from: cursor, to: end, limitOf }
       const asked = await this.ask(view, scan, question, page, deadlineMs)
       cursor = asked.next
@@ -326,7 +333,7 @@ function shareOf(wanted: number, all: number): Question['limitOf'] {
     Math.min(wanted, Math.ceil((wanted * SHARE_SLACK * partitions) / all) + SHARE_SLACK_CELLS)
 }
 
-function limited(scan: ScanParams, prefixes: readonly Buffer[] | undefined): Scan {
+function limited(scan: ScanParams, prefixes: Scan['prefixes']): Omit<Scan, 'first' | 'end'> {
   if (prefixes?.length !== 1) return { ...scan, prefixes }
   const [prefix] = prefixes as [Buffer]
   return { ...scan, ...(prefix.length > 0 && { prefix }), prefixes: undefined }
@@ -374,14 +381,15 @@ function requestOf(
  */
 function assign(
   view: ClusterView,
-  scan: ScanParams,
+  scan: Scan,
   { from, to }: Question,
   failed: ReadonlyMap<number, unknown>,
 ): Map<number, number[]> {
   const assignments = new Map<number, number[]>()
   // Partitions with the same row are shown by the same members, so they share these lists.
   const chosen = new Map<Row, readonly number[][]>()
-  for (let { partition } = from; partition < to; partition += 1) {
+  // In the order of keys, a cursor has no partition.
+  for (let partition = Math.max(from.partition, scan.first); partition < to; partition += 1) {
     const row = view.rowOf(partition)
     let lists = chosen.get(row)
     if (lists === undefined) {

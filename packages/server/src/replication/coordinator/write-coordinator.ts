@@ -14,6 +14,7 @@ import {
   type ErrorDetails,
   formatStamp,
   invariant,
+  isTombstone,
   keyHash,
   type NodeCause,
   ReplicaAnswer,
@@ -40,6 +41,8 @@ import { isIn } from './read-core'
 import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 import { type SingleReplicaWrite, SingleReplicaWrites } from './single-replica-writes'
 import { WriteStep } from './write-core'
+
+const KEYSPACE_FIRST_BYTE = 0xff
 
 /** A round is expected for this long after its ballot was made: see `settleStampedWrite`. */
 const PROMISED_ROUND_MS = 500
@@ -138,9 +141,10 @@ export class WriteCoordinator implements WriteSink {
     const { shared } = this
     const bytes = cellSize(cell, at)
     if (!shared.admits(requester, token, bytes, Verb.write, level)) return
-    const clockRefusal = keepsStamp(cell, at) ? undefined : shared.stampRefusal()
-    if (clockRefusal !== undefined) {
-      shared.refuse(requester, token, Verb.write, level, clockRefusal)
+    const refusal =
+      this.keyspaceRefusal(cell, at) ?? (keepsStamp(cell, at) ? undefined : shared.stampRefusal())
+    if (refusal !== undefined) {
+      shared.refuse(requester, token, Verb.write, level, refusal)
       return
     }
     if (shared.hotKeys.isDue()) {
@@ -196,13 +200,28 @@ export class WriteCoordinator implements WriteSink {
   ): void {
     const { shared } = this
     const row = shared.view!.rowOf(partition)
-    if (!isMajority(row, level) || shared.serial?.hasEarlierMember !== false) {
+    if (
+      !isMajority(row, level) ||
+      shared.serial?.hasEarlierMember !== false ||
+      this.keyspaceRefusal(cell, at)
+    ) {
       this.put(requester, token, level, deadlineMs, cell, at, partition, hash)
     } else if (shared.admits(requester, token, cellSize(cell, at), Verb.write, level)) {
       shared.counters.writes += 1
       const write = this.open(requester, token, level, deadlineMs, cell, at, partition, hash)
       this.finishAsSerial(write, name)
     }
+  }
+
+  private keyspaceRefusal(cell: Buffer, at: number): CassioError | undefined {
+    const from = at + CELL_HEADER_BYTES
+    if (cell[from] !== KEYSPACE_FIRST_BYTE) return undefined
+    const to = from + cellKeyLength(cell, at)
+    const { keyspaces } = this.shared
+    return (
+      keyspaces.refusalOf(cell, from, to) ??
+      (isTombstone(cell, at) ? undefined : keyspaces.quotaRefusalOf(cell, from, to))
+    )
   }
 
   /**
@@ -271,7 +290,13 @@ export class WriteCoordinator implements WriteSink {
    * Sends the same cell to the current replicas, under the same stamp, because they have changed.
    */
   replan(write: WriteOperation): void {
-    const { operations, counters } = this.shared
+    const { operations, counters, keyspaces } = this.shared
+    const refusal = keyspaces.refusalOf(cellKey(write.cell, write.cellAt))
+    if (refusal !== undefined) {
+      write.isSpread ||= write.core.mayBeApplied()
+      this.giveUp(write, refusal)
+      return
+    }
     counters.replans += 1
     invariant(!write.acknowledged, 'an acknowledged write is not planned anew')
     write.isSpread ||= write.core.mayBeApplied()

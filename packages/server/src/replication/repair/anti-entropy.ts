@@ -11,6 +11,7 @@ import {
   FeatureLevel,
   featureLevelOf,
   invariant,
+  KEYSPACES_MAX,
   type RepairParams,
   type RepairProgress,
   type RepairStatus,
@@ -23,6 +24,7 @@ import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { Leadership, type LedPartition } from '../../cluster/topology/leadership'
 import { DirtyPartitions } from './dirty-partitions'
 import { ClockSetBack, isFullTurn } from './full-comparisons'
+import { KeyspaceLeads } from './keyspace-leads'
 import { ManualRepair } from './manual-repair'
 import type { Participant } from './repair-calls'
 import type { RepairLimits } from './repair-limits'
@@ -136,7 +138,10 @@ export class AntiEntropy {
   private leadership: Leadership | undefined
   private readonly tried = new Map<number, Tried>()
   private readonly dirty = new DirtyPartitions()
+  private readonly keyspaces: KeyspaceLeads
   private manual = new ManualRepair([])
+  /** The partitions of keyspaces other than 0 that `manual` has begun with. */
+  private manualBeyond: readonly number[] = []
   /** None of these partitions is due before `untilMs`, unless more are marked. */
   private rest: { led: readonly LedPartition[]; timesDirtied: number; untilMs: number } | undefined
   private active = false
@@ -148,6 +153,17 @@ export class AntiEntropy {
 
   constructor(private readonly parts: AntiEntropyParts) {
     this.pause = new Sleeper(parts.timers)
+    this.keyspaces = new KeyspaceLeads({
+      state: parts.state,
+      clock: parts.clock,
+      intervalMs: parts.options.repairIntervalMs,
+      fullIntervalMs: parts.options.repairFullIntervalMs,
+      fullDue: () => {
+        const { cutoffMs } = this.limits()
+        return (partition) => this.isFullDue(partition, cutoffMs)
+      },
+      onProven: (partition) => this.tried.delete(partition),
+    })
     this.batchSize = parts.limits.sessionPartitions
     this.setBack = new ClockSetBack(parts.state.verifiedMs.reduce((a, b) => Math.max(a, b), 0))
   }
@@ -176,8 +192,8 @@ export class AntiEntropy {
 
   /** Serves the call `repair`. @throws CassioError CASSIO_INVALID. */
   command(params: unknown): RepairProgress {
-    const { action, partitions, full } = (params ?? {}) as Partial<RepairParams>
-    if (action === 'start') this.begin(partitions, full)
+    const { action, partitions, full, keyspaces } = (params ?? {}) as Partial<RepairParams>
+    if (action === 'start') this.begin(partitions, full, keyspaces)
     else if (action === 'stop') this.manual.stop()
     else if (action !== 'progress') {
       throw new CassioError(
@@ -213,11 +229,14 @@ export class AntiEntropy {
    */
   oldestMs(): number {
     const led = this.led()
-    const { verifiedMs } = this.parts.state
+    const { verifiedMs, cutoffs } = this.parts.state
     const nowMs = this.parts.clock.wallMs()
     let oldestMs = Number.POSITIVE_INFINITY
     for (let i = 0; i < led.length; i += 1) {
-      const atMs = verifiedMs[led[i]!.partition]!
+      const { partition } = led[i]!
+      const atMs =
+        partition < cutoffs.blockSize ? verifiedMs[partition]! : this.verifiedMsOf(partition)
+      if (atMs === 0 && partition >= cutoffs.blockSize) continue
       // See `verifiedMsOf`.
       if (atMs === 0 || atMs > nowMs) return -1
       if (atMs < oldestMs) oldestMs = atMs
@@ -230,8 +249,12 @@ export class AntiEntropy {
    * it.
    */
   verifiedState(partition: number): VerifiedState | undefined {
-    if (!this.led().some((each) => each.partition === partition)) return undefined
-    return { verifiedMs: this.unverifiedMs(partition), blockers: this.blockersOf(partition) }
+    if (!this.leadership?.among([partition]).length) return undefined
+    const isNever = this.parts.state.verifiedMs[partition] === 0
+    return {
+      verifiedMs: isNever ? -1 : this.unverifiedMs(partition),
+      blockers: this.blockersOf(partition),
+    }
   }
 
   /** Makes the next comparisons full if the wall clock has been set back. */
@@ -243,23 +266,27 @@ export class AntiEntropy {
     state.doubtProofs()
   }
 
-  private begin(partitions: unknown, full: unknown = false): void {
+  private begin(partitions: unknown, full: unknown = false, keyspaces: unknown = [0]): void {
     if (typeof full !== 'boolean') throw new CassioError('CASSIO_INVALID', 'full is true or false')
     if (this.manual.running) return
-    const led = this.led().map(({ partition }) => partition)
-    if (partitions === undefined) this.manual = new ManualRepair(led, full)
-    else if (Array.isArray(partitions) && partitions.every((each) => Number.isInteger(each))) {
-      const wanted = new Set<unknown>(partitions)
-      this.manual = new ManualRepair(
-        led.filter((partition) => wanted.has(partition)),
-        full,
-      )
-    } else throw new CassioError('CASSIO_INVALID', 'partitions are a list of whole numbers')
+    const { leadership } = this
+    const given = partitions === undefined ? keyspaces : partitions
+    if (!Array.isArray(given) || !given.every((each) => Number.isInteger(each))) {
+      const what = partitions === undefined ? 'keyspaces' : 'partitions'
+      throw new CassioError('CASSIO_INVALID', `${what} are a list of whole numbers`)
+    }
+    const end = partitions === undefined ? KEYSPACES_MAX : (leadership?.view.partitionCount ?? 0)
+    const named = [...new Set<number>(given)].filter((each) => each >= 0 && each < end)
+    named.sort((a, b) => a - b)
+    const wanted = partitions ? named : named.flatMap((each) => leadership?.blockAt(each) ?? [])
+    const led = leadership?.among(wanted).map(({ partition }) => partition) ?? []
+    this.manual = new ManualRepair(led, full)
+    this.manualBeyond = led.filter((partition) => partition >= this.parts.state.cutoffs.blockSize)
     this.pause.wake()
   }
 
   private led(): readonly LedPartition[] {
-    return this.leadership?.led ?? []
+    return this.leadership === undefined ? [] : this.keyspaces.ledBy(this.leadership)
   }
 
   /** Returns the time since the partition was verified; -1 if it never was. */
@@ -271,11 +298,16 @@ export class AntiEntropy {
   /**
    * When all replicas were last found equal, by this node's clock. 0 means never. A time in the
    * future also gives 0: it comes from a clock that was ahead and has been corrected, and would
-   * keep the partition from being due until that date.
+   * keep the partition from being due until that date. In a keyspace other than 0, the replicas
+   * count as equal until the partition is written.
    */
   private verifiedMsOf(partition: number): number {
-    const verifiedMs = this.parts.state.verifiedMs[partition]!
-    return verifiedMs > this.parts.clock.wallMs() ? 0 : verifiedMs
+    const { state, clock } = this.parts
+    const verifiedMs = state.verifiedMs[partition]!
+    const wallMs = clock.wallMs()
+    const knownMs = verifiedMs > wallMs ? 0 : verifiedMs
+    if (partition < state.cutoffs.blockSize) return knownMs
+    return Math.max(knownMs, Math.min(wallMs, state.unproven.entries.get(partition)?.sinceMs ?? 0))
   }
 
   private blockersOf(partition: number): readonly Blocker[] {
@@ -289,6 +321,7 @@ export class AntiEntropy {
     while (!this.closed) {
       this.checkClock()
       await this.reportDirty()
+      this.keyspaces.refresh()
       const due = this.next()
       if (due.length === 0) {
         await this.sleep(Math.min(IDLE_MS_MAX, options.repairIntervalMs / 4))
@@ -336,8 +369,12 @@ export class AntiEntropy {
     const led = isUsurper ? this.leadership!.held : this.led()
     let due: readonly LedPartition[] = []
     if (this.manual.running) {
-      this.manual.keepOnly(new Set(led.map(({ partition }) => partition)), own.name)
-      due = led.filter(({ partition }) => this.manual.wants(partition))
+      const { blockSize } = this.parts.state.cutoffs
+      this.manualBeyond = this.manualBeyond.filter((partition) => this.manual.wants(partition))
+      const first = led.filter(({ partition }) => partition < blockSize)
+      const all = [...first, ...this.leadership!.among(this.manualBeyond, isUsurper)]
+      this.manual.keepOnly(new Set(all.map(({ partition }) => partition)), own.name)
+      due = all.filter(({ partition }) => this.manual.wants(partition))
     } else if (options.antiEntropy) due = this.dueOf(led)
     due = [...due].sort((a, b) => this.verifiedMsOf(a.partition) - this.verifiedMsOf(b.partition))
     const complete = due[0]?.absent.length === 0
@@ -368,7 +405,7 @@ export class AntiEntropy {
 
   private isFullTurn(partition: number, provenMs: number, cutoffMs: number): boolean {
     const { state, options } = this.parts
-    const share = partition / state.cutoffs.partitions
+    const share = (partition % state.cutoffs.blockSize) / state.cutoffs.blockSize
     return isFullTurn(share, provenMs, cutoffMs, options.repairFullIntervalMs)
   }
 
@@ -521,6 +558,8 @@ export class AntiEntropy {
       'a verified partition has no blocker',
     )
     this.rest = undefined
+    // A user may have asked for a partition that `KeyspaceLeads` does not know, and must clean up.
+    if (partition >= state.cutoffs.blockSize) state.unproven.add(partition)
     this.tried.set(partition, {
       atMs: nowMs,
       dueMs: nowMs + (outcome.state === 'blocked' ? this.retryMs : intervalMs),

@@ -33,6 +33,11 @@ export class DirtyPartitions {
     const shares = new Map<number, number[]>()
     for (const partition of [...this.waiting].sort((a, b) => a - b)) {
       const leader = leadingMember(view, partition)
+      if (leader === undefined) {
+        // The partition's keyspace was purged.
+        this.waiting.delete(partition)
+        continue
+      }
       const share = shares.get(leader)
       if (share === undefined) shares.set(leader, [partition])
       else share.push(partition)

@@ -246,8 +246,10 @@ export class LocalRepairPeer implements RepairPeer {
     if (call.generation !== generation || !partitions.every(holds)) return { prepared: false }
     await store.sync()
     await state.save()
-    invariant(partitions.every(holds), 'a repair cutoff never falls')
-    return { prepared: true }
+    const fallen = partitions.filter((partition) => !holds(partition))
+    const isPurged = (partition: number) => partition >= local.cutoffs.blockSize
+    invariant(fallen.every(isPurged), 'a repair cutoff falls only when its keyspace is purged')
+    return { prepared: fallen.length === 0 }
   }
 
   async commit({ partitions, cutoffMs, partial }: RepairCommit): Promise<void> {

@@ -211,10 +211,10 @@ export class RepairService {
     params: unknown,
     from: string,
   ): Promise<unknown> | undefined {
-    const { table, ownIndex } = view
+    const { partitionCount, ownIndex } = view
     const holds = (partition: number) =>
       partition >= 0 &&
-      partition < table.partitionCount &&
+      partition < partitionCount &&
       view.rowOf(partition).holders.includes(ownIndex)
     if (method === 'repair-begin') this.antiEntropy.checkClock()
     const serve = () => REPAIR.serve(this.own, holds, method, params)

@@ -1,7 +1,8 @@
 import type { Disk } from '@cassiopeia/env'
 import { CassioError, invariant } from '@cassiopeia/protocol'
 import { readRecord, writeRecord } from '@cassiopeia/storage'
-import type { RepairCutoffs } from '../replica/repair-cutoffs'
+import { copiedInto, type RepairCutoffs } from '../replica/repair-cutoffs'
+import { UnprovenPartitions } from './unproven-partitions'
 
 const DIRTY = 1
 const JOINED = 2
@@ -21,15 +22,17 @@ const FULL_DUE = 4
  */
 export class RepairState {
   /** By partition; 0: never. */
-  readonly verifiedMs: Float64Array
+  verifiedMs: Float64Array
+  readonly unproven = new UnprovenPartitions()
   /** Rises whenever a partition is marked as dirty. */
   timesDirtied = 0
   /** `CellStore.settled`, once there is a store. */
   settled: () => Promise<void> = async () => {}
-  private readonly flags: Uint8Array
+  private flags: Uint8Array
   /** The partitions that were doubted after their last comparison began. */
   private readonly doubted = new Set<number>()
-  private readonly rows: RepairRows
+  /** By block; undefined while a block has nothing to record. */
+  private readonly rows: (RepairRows | undefined)[] = []
   /** The result of `proofs`, as of the last record that was written. */
   private kept: Uint8Array
   private saving: Promise<void> | undefined
@@ -42,7 +45,6 @@ export class RepairState {
   ) {
     this.verifiedMs = new Float64Array(cutoffs.partitions)
     this.flags = new Uint8Array(cutoffs.partitions)
-    this.rows = new RepairRows(cutoffs.partitions)
     this.kept = cutoffs.proofs()
   }
 
@@ -68,6 +70,31 @@ export class RepairState {
     return Buffer.from(this.kept)
   }
 
+  /** Like `RepairCutoffs.cover`, for all that is recorded. */
+  cover(count: number): void {
+    this.cutoffs.cover(count)
+    const { partitions } = this.cutoffs
+    if (partitions === this.flags.length) return
+    this.verifiedMs = copiedInto(new Float64Array(partitions), this.verifiedMs)
+    this.flags = copiedInto(new Uint8Array(partitions), this.flags)
+  }
+
+  /** Forgets everything about the block with this number, whose keyspace was purged. */
+  reset(block: number): void {
+    const { cutoffs } = this
+    const from = block * cutoffs.blockSize
+    const to = from + cutoffs.blockSize
+    this.cover(to)
+    for (let partition = from; partition < to; partition += 1) {
+      cutoffs.reset(partition)
+      this.doubted.delete(partition)
+      this.unproven.delete(partition)
+    }
+    this.verifiedMs.fill(0, from, to)
+    this.flags.fill(0, from, to)
+    this.rows[block] = undefined
+  }
+
   isDirty(partition: number): boolean {
     return (this.flags[partition]! & DIRTY) !== 0
   }
@@ -76,6 +103,7 @@ export class RepairState {
   markDirty(partition: number): void {
     this.timesDirtied += 1
     this.flags[partition]! |= DIRTY
+    if (partition >= this.cutoffs.blockSize) this.unproven.add(partition)
   }
 
   /** Records that the replicas have been compared. */
@@ -99,6 +127,7 @@ export class RepairState {
       if (this.cutoffs.provenOf(partition) === 0) continue
       this.markFullDue(partition)
       this.doubted.add(partition)
+      if (partition >= this.cutoffs.blockSize) this.unproven.add(partition)
     }
   }
 
@@ -179,27 +208,47 @@ export class RepairState {
   }
 
   private encode(): Buffer {
-    const { cutoffs, verifiedMs, flags, rows } = this
-    for (let partition = 0; partition < cutoffs.partitions; partition += 1) {
+    const { partitions, blockSize } = this.cutoffs
+    const count = Buffer.alloc(COUNT_BYTES)
+    const parts: Buffer[] = [count]
+    for (let block = 0; block * blockSize < partitions; block += 1) {
+      this.rowsOf(block)?.addTo(parts)
+    }
+    const bytes = parts.reduce((sum, { length }) => sum + length, 0)
+    count.writeUInt32BE((bytes - COUNT_BYTES) / ROW_BYTES)
+    return Buffer.concat(parts, bytes)
+  }
+
+  /** The current rows of a block; undefined if it has never had anything to record. */
+  private rowsOf(block: number): RepairRows | undefined {
+    const { cutoffs, verifiedMs, flags } = this
+    const first = block * cutoffs.blockSize
+    let rows = this.rows[block]
+    for (let partition = first; partition < first + cutoffs.blockSize; partition += 1) {
       const repairCutoffMs = cutoffs.cutoffOf(partition)
+      const isBlank = repairCutoffMs === 0 && flags[partition] === 0 && verifiedMs[partition] === 0
+      if (isBlank && rows?.has(partition) !== true) continue
+      rows ??= new RepairRows(cutoffs.blockSize, first)
       const provenMs = cutoffs.provenOf(partition)
       invariant(provenMs <= repairCutoffMs, 'a proof is stored with its repair cutoff')
       rows.set(partition, repairCutoffMs, provenMs, verifiedMs[partition]!, flags[partition]!)
     }
-    return rows.encode()
+    this.rows[block] = rows
+    return rows
   }
 
   private decode(bytes: Buffer): void {
-    const { cutoffs, verifiedMs, flags } = this
+    const { cutoffs } = this
     const rows = bytes.length < COUNT_BYTES ? -1 : bytes.readUInt32BE(0)
     if (bytes.length !== COUNT_BYTES + rows * ROW_BYTES) throw this.malformed()
     for (let at = COUNT_BYTES; at < bytes.length; at += ROW_BYTES) {
       const partition = bytes.readUInt32BE(at)
-      if (partition >= cutoffs.partitions) throw this.malformed()
+      if (partition >= cutoffs.partitionsMax) throw this.malformed()
+      this.cover(partition + 1)
       cutoffs.raise(partition, bytes.readUIntBE(at + 4, 6))
       cutoffs.prove(partition, bytes.readUIntBE(at + 10, 6))
-      verifiedMs[partition] = bytes.readUIntBE(at + 16, 6)
-      flags[partition] = bytes[at + 22]!
+      this.verifiedMs[partition] = bytes.readUIntBE(at + 16, 6)
+      this.flags[partition] = bytes[at + 22]!
     }
   }
 
@@ -227,12 +276,16 @@ export class RepairRows {
   private readonly fields: Float64Array
   private readonly flags: Uint8Array
 
-  constructor(private readonly partitions: number) {
+  /** @param first The first of these partitions. */
+  constructor(
+    private readonly partitions: number,
+    private readonly first = 0,
+  ) {
     this.bytes = Buffer.alloc(partitions * ROW_BYTES)
     this.fields = new Float64Array(partitions * FIELDS)
     this.flags = new Uint8Array(partitions)
-    for (let partition = 0; partition < partitions; partition += 1) {
-      this.bytes.writeUInt32BE(partition, partition * ROW_BYTES)
+    for (let row = 0; row < partitions; row += 1) {
+      this.bytes.writeUInt32BE(first + row, row * ROW_BYTES)
     }
   }
 
@@ -244,38 +297,36 @@ export class RepairRows {
     flags: number,
   ) {
     const { bytes, fields } = this
-    const first = partition * FIELDS
+    const row = partition - this.first
+    const first = row * FIELDS
     const areSame = fields[first] === repairCutoffMs && fields[first + 1] === provenMs
-    if (areSame && fields[first + 2] === verifiedMs && this.flags[partition] === flags) return
+    if (areSame && fields[first + 2] === verifiedMs && this.flags[row] === flags) return
     fields[first] = repairCutoffMs
     fields[first + 1] = provenMs
     fields[first + 2] = verifiedMs
-    this.flags[partition] = flags
-    let at = partition * ROW_BYTES + 4
+    this.flags[row] = flags
+    let at = row * ROW_BYTES + 4
     at = bytes.writeUIntBE(repairCutoffMs, at, 6)
     at = bytes.writeUIntBE(provenMs, at, 6)
     at = bytes.writeUIntBE(verifiedMs, at, 6)
     bytes.writeUInt8(flags, at)
   }
 
-  /** The record: all rows that contain anything. */
-  encode(): Buffer {
-    const parts: Buffer[] = [Buffer.alloc(COUNT_BYTES)]
-    let count = 0
-    for (let partition = 0; partition < this.partitions; partition += 1) {
-      if (!this.isKnown(partition)) continue
-      const first = partition
-      while (partition < this.partitions && this.isKnown(partition)) partition += 1
-      count += partition - first
-      parts.push(this.bytes.subarray(first * ROW_BYTES, partition * ROW_BYTES))
+  /** Adds the bytes of all rows that contain anything. */
+  addTo(parts: Buffer[]): void {
+    const end = this.first + this.partitions
+    for (let partition = this.first; partition < end; partition += 1) {
+      if (!this.has(partition)) continue
+      const from = (partition - this.first) * ROW_BYTES
+      while (partition < end && this.has(partition)) partition += 1
+      parts.push(this.bytes.subarray(from, (partition - this.first) * ROW_BYTES))
     }
-    parts[0]!.writeUInt32BE(count)
-    return Buffer.concat(parts)
   }
 
-  private isKnown(partition: number): boolean {
-    const first = partition * FIELDS
+  /** Whether a partition's row contains anything. */
+  has(partition: number): boolean {
+    const row = partition - this.first
     const { fields, flags } = this
-    return fields[first]! > 0 || fields[first + 2]! > 0 || flags[partition]! !== 0
+    return fields[row * FIELDS]! > 0 || fields[row * FIELDS + 2]! > 0 || flags[row]! !== 0
   }
 }

@@ -51,6 +51,19 @@ class LateRefusal extends CassioError {
   }
 }
 
+/** Guards the partitions of keyspaces other than 0. */
+export interface KeyspaceCells {
+  /** @returns why a cell is refused: its block belongs to another keyspace, or is not ready. */
+  refusalOf(cell: Buffer, at: number, partition: number): ReplicaOutcome | undefined
+  /** Called with each cell that is passed to the store. */
+  onCell(cell: Buffer, at: number, partition: number): void
+}
+
+const NO_KEYSPACES: KeyspaceCells = Object.freeze({
+  refusalOf: () => ReplicaOutcome.invalid,
+  onCell: () => {},
+})
+
 /** A cell, and the partition and hash of its key. */
 export interface PlacedCell {
   readonly cell: Buffer
@@ -60,11 +73,13 @@ export interface PlacedCell {
 
 /**
  * All cells enter this node's store through this class, wherever they come from. It refuses a cell
- * if its partition is closed, if the repair cutoff is above it, or if a promise keeps it out.
+ * if its partition is closed or belongs to another keyspace, if the repair cutoff is above it, or
+ * if a promise keeps it out.
  */
 export class LocalReplica {
   /** Partitions that this node joins, and that are not ready for writes yet. */
   readonly closed = new Set<number>()
+  keyspaces: KeyspaceCells = NO_KEYSPACES
   /** Makes a promise durable. */
   keep: (promise: OpenPromise) => Promise<void> = async () => {}
   /**
@@ -144,6 +159,8 @@ export class LocalReplica {
     parent?: StampText,
   ): ReplicaOutcome | undefined {
     const { cutoffs, closed } = this
+    const foreign = this.keyspaceRefusal(cell, at, partition)
+    if (foreign !== undefined) return foreign
     if (closed.size > 0 && closed.has(partition)) return ReplicaOutcome.overloaded
     const verdict = cutoffs.verdictOn(partition, mode, cell, at + CELL_STAMP_AT)
     if (verdict === CutoffVerdict.refused) {
@@ -168,7 +185,13 @@ export class LocalReplica {
     sink: WriteSink,
   ): ReplicaOutcome | undefined {
     if (this.closed.has(partition)) return ReplicaOutcome.overloaded
-    return this.take(WriteMode.repair, cell, 0, partition, hash, sink, 0)
+    const foreign = this.keyspaceRefusal(cell, 0, partition)
+    return foreign ?? this.take(WriteMode.repair, cell, 0, partition, hash, sink, 0)
+  }
+
+  private keyspaceRefusal(cell: Buffer, at: number, partition: number): ReplicaOutcome | undefined {
+    if (partition < this.cutoffs.blockSize) return undefined
+    return this.keyspaces.refusalOf(cell, at, partition)
   }
 
   private take(
@@ -209,6 +232,7 @@ export class LocalReplica {
   ): void {
     invariant(promise === undefined || !keepsOut(promise, cell, at), 'promises are kept')
     this.cutoffs.arrivals[partition]! += 1
+    if (partition >= this.cutoffs.blockSize) this.keyspaces.onCell(cell, at, partition)
     this.counters.cellsTaken += 1
     this.onCell(cell, at, partition, hash)
     let receiver = sink
@@ -230,6 +254,8 @@ export class LocalReplica {
     sink: WriteSink,
   ): ReplicaOutcome | CassioError | undefined {
     for (const { cell, partition, hash } of cells) {
+      const foreign = this.keyspaceRefusal(cell, 0, partition)
+      if (foreign !== undefined) return foreign
       if (this.closed.has(partition)) return ReplicaOutcome.overloaded
       const verdict = this.cutoffs.verdictOn(partition, WriteMode.write, cell, CELL_STAMP_AT)
       if (verdict !== CutoffVerdict.free) return ReplicaOutcome.fenced

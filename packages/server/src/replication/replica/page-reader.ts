@@ -3,8 +3,10 @@ import {
   CassioError,
   CellPacker,
   cellKey,
-  HIDDEN_KEYS,
+  hiddenKeysOf,
   invariant,
+  type KeyBounds,
+  keyspaceIdOfKey,
   type PackedPage,
   type PageParams,
   type PageResult,
@@ -40,7 +42,7 @@ export async function readPage(
   const ends: number[] = []
   let until: PackedPage['until']
   let last = -1
-  const except = params.withHidden === true || wantsHiddenKeys(params) ? undefined : HIDDEN_KEYS
+  const except = params.withHidden === true ? undefined : hiddenFrom(params)
   const wanted = { ...spanOf(params), partitions, afterKey, withoutValues: keysOnly, except }
   await store.scanRange(wanted, (cell, at, partition) => {
     const isTooLarge = cells.bytes + packedSize(cell, at, keysOnly) > bytesMax
@@ -75,7 +77,7 @@ export async function readPageByKey(
   const above = afterKey && Buffer.concat([afterKey, Buffer.alloc(1)])
   const isAbove = above !== undefined && (lower === undefined || Buffer.compare(above, lower) > 0)
   const lowest = new LowestCells(limit, bytesMax, partitions.length, keysOnly)
-  const except = wantsHiddenKeys(params) ? undefined : HIDDEN_KEYS
+  const except = hiddenFrom(params)
   const from = isAbove ? above : lower
   const range = { partitions, lower: from, upper, withoutValues: keysOnly, except }
   let index = 0
@@ -139,6 +141,12 @@ export function parsePageParams(params: unknown): PageParams {
     )
   if (!isValid) throw new CassioError('CASSIO_INVALID', 'the page request is malformed')
   return page as PageParams
+}
+
+/** The keys that a scan skips. Its prefix names its keyspace. */
+function hiddenFrom(bounds: KeyBounds): ReturnType<typeof hiddenKeysOf> | undefined {
+  if (wantsHiddenKeys(bounds)) return undefined
+  return hiddenKeysOf(bounds.prefix === undefined ? 0 : keyspaceIdOfKey(bounds.prefix))
 }
 
 function lastKeyOf(cells: CellPacker): Buffer {

@@ -9,7 +9,7 @@ import {
   syncDirectory,
   writeRecord,
 } from '@cassiopeia/storage'
-import type { RepairCutoffs } from './repair-cutoffs'
+import { copiedInto, type RepairCutoffs } from './repair-cutoffs'
 
 /**
  * Records up to which time a replica may have purged a key of which it has no cell.
@@ -39,22 +39,17 @@ const GENERATION_BYTES = 6
 const ROW_BYTES = 4 + 6
 
 export class PurgeRecord {
-  private readonly times: Float64Array
-  private readonly byKey: PurgeTimes
-  /** Up to these times it is unknown which keys were purged. */
-  private readonly byPartition: Float64Array
+  private readonly byKey = new PurgeTimes()
+  /** Up to these times it is unknown which keys were purged. It grows when a time is set. */
+  private byPartition = new Float64Array(0)
   private saved: Promise<void> = Promise.resolve()
 
   private constructor(
     private readonly disk: Disk,
     private readonly path: string,
     private readonly generation: number,
-    partitions: number,
-  ) {
-    this.times = new Float64Array(PURGE_SLOTS + partitions)
-    this.byKey = new PurgeTimes(this.times.subarray(0, PURGE_SLOTS))
-    this.byPartition = this.times.subarray(PURGE_SLOTS)
-  }
+    private readonly layout: Pick<RepairCutoffs, 'blockSize' | 'partitionsMax'>,
+  ) {}
 
   /**
    * Reads the file. One that cannot be read counts as missing. Call `save` once the generation is
@@ -67,7 +62,7 @@ export class PurgeRecord {
     generation: number,
     cutoffs: RepairCutoffs,
   ): Promise<PurgeRecord> {
-    const record = new PurgeRecord(disk, path, generation, cutoffs.partitions)
+    const record = new PurgeRecord(disk, path, generation, cutoffs)
     const bytes = await readRecord(disk, path).catch(() => undefined)
     if (bytes !== undefined && record.decode(bytes)) return record
     for (let partition = 0; partition < cutoffs.partitions; partition += 1) {
@@ -78,8 +73,10 @@ export class PurgeRecord {
 
   /** Tombstones of this key may have been purged up to this time. 0: none was. */
   forgottenMs(partition: number, hash: number): number {
-    invariant(partition < this.byPartition.length, 'the partition exists')
-    return Math.max(this.byPartition[partition]!, this.byKey.of(hash))
+    invariant(partition < this.layout.partitionsMax, 'the partition exists')
+    const { byPartition } = this
+    const joinedMs = partition < byPartition.length ? byPartition[partition]! : 0
+    return Math.max(joinedMs, this.byKey.of(hash))
   }
 
   /** See `TombstoneProof.beforePurge`. */
@@ -93,8 +90,19 @@ export class PurgeRecord {
    * counts.
    */
   onJoined(partition: number, repairCutoffMs: number): void {
-    invariant(partition < this.byPartition.length, 'the partition exists')
+    const { blockSize, partitionsMax } = this.layout
+    invariant(partition < partitionsMax, 'the partition exists')
+    if (repairCutoffMs === 0) return
+    if (partition >= this.byPartition.length) {
+      const length = (Math.floor(partition / blockSize) + 1) * blockSize
+      this.byPartition = copiedInto(new Float64Array(length), this.byPartition)
+    }
     this.byPartition[partition] = Math.max(this.byPartition[partition]!, repairCutoffMs)
+  }
+
+  /** Forgets the partitions from `from` to below `to`, whose keyspace was purged. */
+  reset(from: number, to: number): void {
+    this.byPartition.fill(0, from, to)
   }
 
   /**
@@ -114,11 +122,13 @@ export class PurgeRecord {
   }
 
   private encode(): Buffer {
-    const { times } = this
-    const bytes = Buffer.allocUnsafe(GENERATION_BYTES + times.length * ROW_BYTES)
+    const { byPartition } = this
+    const { slots } = this.byKey
+    const count = PURGE_SLOTS + byPartition.length
+    const bytes = Buffer.allocUnsafe(GENERATION_BYTES + count * ROW_BYTES)
     let at = bytes.writeUIntBE(this.generation, 0, GENERATION_BYTES)
-    for (let index = 0; index < times.length; index += 1) {
-      const ms = times[index]!
+    for (let index = 0; index < count; index += 1) {
+      const ms = index < PURGE_SLOTS ? slots[index]! : byPartition[index - PURGE_SLOTS]!
       if (ms > 0) at = bytes.writeUIntBE(ms, bytes.writeUInt32BE(index, at), 6)
     }
     return bytes.subarray(0, at)
@@ -130,8 +140,10 @@ export class PurgeRecord {
     if (bytes.readUIntBE(0, GENERATION_BYTES) !== this.generation - 1) return false
     for (let at = GENERATION_BYTES; at < bytes.length; at += ROW_BYTES) {
       const index = bytes.readUInt32BE(at)
-      if (index >= this.times.length) return false
-      this.times[index] = bytes.readUIntBE(at + 4, 6)
+      if (index >= PURGE_SLOTS + this.layout.partitionsMax) return false
+      const ms = bytes.readUIntBE(at + 4, 6)
+      if (index < PURGE_SLOTS) this.byKey.slots[index] = ms
+      else this.onJoined(index - PURGE_SLOTS, ms)
     }
     return true
   }

@@ -41,19 +41,38 @@ export class RepairCutoffs {
    * Counts the cells that were written to each partition. A digest is outdated when this count has
    * changed.
    */
-  readonly arrivals: Uint32Array
+  arrivals: Uint32Array
   /** The highest repair cutoff that any partition has had. */
   highestMs = 0
-  private readonly repairCutoffMs: Float64Array
-  private readonly provenMs: Float64Array
+  /** The partitions of one keyspace. */
+  readonly blockSize: number
+  private repairCutoffMs: Float64Array
+  private provenMs: Float64Array
   /** The result of `proofs`. */
-  private readonly proofStamps: Buffer
+  private proofStamps: Buffer
 
-  constructor(readonly partitions: number) {
+  /** @param partitionsMax The limit for `cover`. */
+  constructor(
+    public partitions: number,
+    readonly partitionsMax: number = partitions,
+  ) {
+    this.blockSize = partitions
     this.proofStamps = Buffer.alloc(partitions * STAMP_BYTES)
     this.arrivals = new Uint32Array(partitions)
     this.repairCutoffMs = new Float64Array(partitions)
     this.provenMs = new Float64Array(partitions)
+  }
+
+  /** Adds blocks until there are at least this many partitions. They never become fewer. */
+  cover(count: number): void {
+    if (count <= this.partitions) return
+    invariant(count <= this.partitionsMax, 'the number of keyspaces is bounded')
+    const partitions = Math.ceil(count / this.blockSize) * this.blockSize
+    this.partitions = partitions
+    this.proofStamps = Buffer.concat([this.proofStamps], partitions * STAMP_BYTES)
+    this.arrivals = copiedInto(new Uint32Array(partitions), this.arrivals)
+    this.repairCutoffMs = copiedInto(new Float64Array(partitions), this.repairCutoffMs)
+    this.provenMs = copiedInto(new Float64Array(partitions), this.provenMs)
   }
 
   /** @param stamps The cell's stamp begins at `stamps[at]`. */
@@ -113,8 +132,24 @@ export class RepairCutoffs {
     this.proofStamps.fill(0, partition * STAMP_BYTES, (partition + 1) * STAMP_BYTES)
   }
 
+  /** Resets both limits, because the partition's keyspace was purged. */
+  reset(partition: number): void {
+    if (this.repairCutoffMs[partition]! > 0) this.forget(partition)
+    this.repairCutoffMs[partition] = 0
+    this.arrivals[partition]! += 1
+  }
+
   /** Returns the stamps up to which tombstones are proven, 16 bytes for each partition. */
   proofs(): Uint8Array {
     return Buffer.from(this.proofStamps)
   }
+}
+
+/** Copies an array by partition to the beginning of a longer one, and returns that. */
+export function copiedInto<Values extends Uint8Array | Uint32Array | Float64Array>(
+  longer: Values,
+  values: Values,
+): Values {
+  longer.set(values)
+  return longer
 }

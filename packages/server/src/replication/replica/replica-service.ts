@@ -313,9 +313,9 @@ export class ReplicaService implements WriteSink, ReadSink {
       : partitionOfKeyAt(bytes, from, to, hash, view.table.partitionBits)
   }
 
-  /** Whether a partition that a request names exists. True while there is no cluster map. */
+  /** Whether a partition that a request names can exist, perhaps only in a later cluster map. */
   private exists(partition: number): boolean {
-    return this.view === undefined || partition < this.view.table.partitionCount
+    return this.view === undefined || partition < this.local.cutoffs.partitionsMax
   }
 
   private refusalOf(

@@ -1,3 +1,4 @@
+import { keyspaceAt } from '@cassiopeia/protocol'
 import { workerOf } from '../../cluster/members/handover'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 
@@ -51,11 +52,8 @@ export class MovingRows {
     this.view = view
     // The partitions of a newly founded cluster have never been on other nodes.
     if (before === undefined && view.map.epoch === 1) return false
-    const { versions } = view.map
-    const known = before?.map.versions
     let isNew = false
-    for (let partition = 0; partition < versions.length; partition += 1) {
-      if (known?.[partition] === versions[partition]) continue
+    for (const partition of this.changedPartitions(before, view)) {
       if (before !== undefined && !this.concerns(partition, before, view)) continue
       const row = view.rowOf(partition)
       const work = this.workFor(view.ownIndex, partition, row)
@@ -69,6 +67,35 @@ export class MovingRows {
       isNew ||= work !== undefined
     }
     return isNew
+  }
+
+  /**
+   * The partitions whose rows have changed. A keyspace that was created or purged needs no move,
+   * and `BlockKeeper` empties its block. So there only work that has begun is continued.
+   */
+  private changedPartitions(before: ClusterView | undefined, now: ClusterView): number[] {
+    const { versions } = now.map
+    const known = before?.map.versions
+    const size = now.table.partitionCount
+    const { closed } = this.local
+    const changed: number[] = []
+    for (let first = 0; first < Math.max(versions.length, known?.length ?? 0); first += size) {
+      const id = keyspaceAt(now.map, first / size)?.id
+      const wasId = before === undefined ? id : keyspaceAt(before.map, first / size)?.id
+      const isKept = first === 0 || (id !== undefined && id === wasId)
+      // This node may have missed the maps in which a new keyspace's rows began to move.
+      if (!isKept && closed.size + this.tasks.size + now.map.rows.size === 0) continue
+      for (let partition = first; partition < first + size; partition += 1) {
+        if (known?.[partition] === versions[partition]) continue
+        const hasWork =
+          isKept ||
+          closed.has(partition) ||
+          this.tasks.has(partition) ||
+          now.map.rows.has(partition)
+        if (hasWork) changed.push(partition)
+      }
+    }
+    return changed
   }
 
   /** Whether the task still has to be done. It is obsolete once its row has changed. */

@@ -17,8 +17,11 @@ import {
   HEADER_KIND,
   HeaderField,
   invariant,
+  isHiddenCell,
+  isKeyspaceKey,
   isSerial,
   isTransactionRecord,
+  KEYSPACE_PREFIX_BYTES,
   momentOf,
   ROUND_BYTES,
   type StampText,
@@ -31,7 +34,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { WriteSink } from '@cassiopeia/storage'
 import type { LoopTime } from '../../base/transport/loop-time'
-import { isHiddenCell } from '../coordinator/page-merge'
+
 import type { ExpiryWatch } from './expiry-watch'
 import {
   EXPIRED,
@@ -235,6 +238,8 @@ export class ChangeJournal {
     const isOfFile = key.subarray(0, FILE_KEY_PREFIX.length).equals(FILE_KEY_PREFIX)
     for (const length of this.prefixLengths) {
       if (length > key.length) break
+      // A prefix belongs to keyspace 0 unless it begins with the bytes of another.
+      if (length < KEYSPACE_PREFIX_BYTES && isKeyspaceKey(key)) continue
       // As in scans, the keys of files are hidden unless the prefix asks for them alone.
       if (isOfFile && length < FILE_KEY_PREFIX.length) continue
       const recorders = this.byPrefix.get(name.slice(0, length))

@@ -3,6 +3,7 @@ import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   cellExpiryMs,
   cellKey,
+  isHiddenCell,
   isTombstone,
   isTransactionRecord,
   keyHash,
@@ -10,7 +11,7 @@ import {
 import { type CellStore, type ReadSink, Visit } from '@cassiopeia/storage'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { leadingMember } from '../../cluster/topology/leadership'
-import { isHiddenCell } from '../coordinator/page-merge'
+
 import { UpcomingExpiries, type UpcomingExpiry } from './upcoming-expiries'
 
 export interface ExpiryWatchPorts {

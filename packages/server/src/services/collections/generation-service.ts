@@ -101,7 +101,8 @@ export class GenerationService {
     if (!this.hasListed) await this.listPartitions(view)
     if (this.populated.size === 0) return
     let failure: unknown
-    for (const { partition } of new Leadership(view).led) {
+    const populated = [...this.populated].sort((a, b) => a - b)
+    for (const { partition } of new Leadership(view).among(populated)) {
       if (this.closed) return
       if (!this.populated.has(partition)) continue
       // A damaged partition must not keep the others from being searched.

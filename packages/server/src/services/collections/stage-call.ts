@@ -39,14 +39,15 @@ export async function answerStage(
     return { generation: Buffer.from(id, 'latin1') }
   }
   const { pages, generation, expiresAtMs, ttlMs, unlessNewerThan } = params
-  const wantedMs = ttlMs === undefined ? expiresAtMs : Math.floor(node.wallMs()) + ttlMs
+  const { keyspaces } = node.coordinator.shared
+  const wantedMs = keyspaces.givenExpiryOf(key, { expiryMs: expiresAtMs, ttlMs }, node.wallMs())
   const commit = (keys: AtomicKeys): StageAnswer => {
     const [found, changed] = keys.update(key, (...state) => ({ reply: state }))
     // An earlier attempt has succeeded, and its answer was lost.
     if (generationOf(found) === generation.toString('latin1')) return {}
     if (unlessNewerThan !== undefined && changed > unlessNewerThan) return { isSuperseded: true }
     if (params.ifAbsent === true && found !== undefined) return { isSuperseded: true }
-    staging.commit(keys, pages, Math.min(wantedMs ?? 0, EXPIRY_MS_MAX))
+    staging.commit(keys, pages, Math.min(wantedMs, EXPIRY_MS_MAX))
     return {}
   }
   const answer = await node.keyService.transact(commit, [key, staging.hiddenKey], { deadlineMs })
@@ -64,7 +65,8 @@ function isValid(params: StageParams): boolean {
   return (
     isCount(pages) &&
     Buffer.isBuffer(generation) &&
-    [expiresAtMs, ttlMs].every(isTime) &&
+    isTime(expiresAtMs) &&
+    (isTime(ttlMs) || ttlMs === Number.POSITIVE_INFINITY) &&
     (unlessNewerThan === undefined || isStamp(unlessNewerThan))
   )
 }

@@ -1,4 +1,4 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, DEFAULT_EXPIRY } from '@cassiopeia/protocol'
 import type { CollectionPage } from '../keys/collection-form'
 import type { TransactionKeys } from '../keys/transaction-keys'
 import {
@@ -66,7 +66,7 @@ async function storeOnce<Cursor>(
   const commit = (keys: TransactionKeys): number | undefined => {
     if (versionsIn(keys) !== versions) return undefined
     if (pages === 0) return order.store(keys, last)
-    staging.commit(keys, pages, 0)
+    staging.commit(keys, pages, DEFAULT_EXPIRY)
     return keys.find(to)!.open!().count
   }
   return keyService.transact(commit, [...sources, to, staging.hiddenKey])

@@ -63,8 +63,8 @@ export class CutReplica implements CutPeer {
       throw new CassioError('CASSIO_STALE_MAP', `it is still at epoch ${membership.epoch}`)
     }
     await store.prepareHold()
-    const proofs = Buffer.alloc(cutoffs.partitions * PROOF_BYTES)
-    for (let partition = 0; partition < cutoffs.partitions; partition += 1) {
+    const proofs = Buffer.alloc(cutoffs.blockSize * PROOF_BYTES)
+    for (let partition = 0; partition < cutoffs.blockSize; partition += 1) {
       proofs.writeUIntBE(cutoffs.provenOf(partition), partition * PROOF_BYTES, PROOF_BYTES)
     }
     return { proofs }

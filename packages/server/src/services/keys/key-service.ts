@@ -23,7 +23,6 @@ import {
   type SerialAnswer,
   type SerialParams,
   STAMP_BYTES,
-  type StampText,
   type StoredValue,
   setCellExpiryMs,
   stampMs,
@@ -41,8 +40,8 @@ import type { Requester } from '../../replication/coordinator/operation'
 import type { ElementSession } from '../../replication/headers/element-session'
 import { valueBytesOf } from '../../replication/headers/header'
 import type { Headers } from '../../replication/headers/headers'
-import type { KeyState, Task } from '../../replication/paxos/advance'
-import { type KeyCommand, perform } from '../../replication/paxos/commands'
+import type { Task } from '../../replication/paxos/advance'
+import type { KeyCommand } from '../../replication/paxos/commands'
 import type { Visit } from '../../replication/paxos/home/home'
 import type {
   TransactionCoordinator,
@@ -57,7 +56,7 @@ import { OUTDATED, readElements } from './collection-reads'
 import { type FoundValue, foundIn, foundWith, type KeyOperation, versionIn } from './key-operation'
 import { NextValues } from './next-values'
 import { RequestBudget } from './request-budget'
-import { runFromOutside } from './serial-call'
+import { operationOf, runFromOutside } from './serial-call'
 import { runInRoundsOrLocked, runLocked } from './slow-operations'
 import { TransactionKeys } from './transaction-keys'
 import { ValueBudget } from './value-budget'
@@ -161,6 +160,7 @@ export class KeyService {
       mayEnlarge: () => this.hasLargeCollections,
       isFollowed: owner.isFollowed,
       forms: owner.forms,
+      keyspaces: owner.coordinator.shared.keyspaces,
     })
     this.resultBytesMax = tuningOf(transport).threshold(
       'keyspace.result-bytes',
@@ -423,7 +423,8 @@ export class KeyService {
     const { shared } = this.owner.coordinator
     const { bytes, kind } = command.do === 'set' ? command.value : NOTHING
     checkSizes(key, bytes, kind, this.valueBytesMax)
-    const operation = (keyState: KeyState, stamp: StampText) => perform(command, keyState, stamp)
+    const timed = this.nextValues.toCommand(key, command)
+    const operation = operationOf(key, timed, shared.keyspaces)
     const serial = shared.serial!
     const runHere = ({ token, isRepeat }: SerialParams) =>
       (isRepeat === true
@@ -433,7 +434,7 @@ export class KeyService {
       this.isAway(key)
         ? runFromOutside(
             serial,
-            { key, command, token: serial.newToken() },
+            { key, command: timed, token: serial.newToken() },
             { level, deadlineMs },
             runHere,
           )
@@ -650,7 +651,7 @@ export class KeyService {
   ): Promise<WriteReceipt> {
     const { valueBytesMax } = this
     const { coordinator } = this.owner
-    const { bytes, kind, expiryMs } = value ?? NOTHING
+    const { bytes, kind, expiryMs } = value ? this.nextValues.withExpiry(key, value) : NOTHING
     checkSizes(key, bytes, kind, valueBytesMax)
     const { hash, partition } = this.locate(key)
     const cell = Buffer.allocUnsafe(cellBytes(key.length, bytes.length))
@@ -679,11 +680,12 @@ export class KeyService {
     return { hash, partition: partitionOfKeyAt(key, 0, key.length, hash, table.partitionBits) }
   }
 
-  /** @throws CassioError if the key is invalid, or if there is no cluster yet. */
+  /** @throws CassioError if the key or its keyspace is invalid, or if there is no cluster yet. */
   private check(key: Buffer): ClusterView {
-    const { view } = this.owner.coordinator.shared
+    const { view, keyspaces } = this.owner.coordinator.shared
     if (view === undefined) throw this.owner.notFormed()
     checkSizes(key)
+    keyspaces.check(key)
     return view
   }
 

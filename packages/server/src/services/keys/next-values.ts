@@ -1,13 +1,18 @@
 import {
   checkSizes,
+  DEFAULT_EXPIRY,
   HEADER_KIND,
   ITEMS_TYPE_AT,
   invariant,
+  isKeyspaceKey,
+  isOwnKey,
   type StoredValue,
   ValueKind,
 } from '@cassiopeia/protocol'
+import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
 import type { ElementSession } from '../../replication/headers/element-session'
 import { HeaderValue, headerOf } from '../../replication/headers/header'
+import type { KeyCommand } from '../../replication/paxos/commands'
 import { JOURNAL_CELL_BYTES_MAX } from '../../replication/watch/change-journal'
 import type { CollectionForms } from './collection-form'
 import type { FoundValue } from './key-operation'
@@ -28,19 +33,48 @@ export interface NextValuesParts {
   /** Whether this node's journal records the key's changes. */
   readonly isFollowed: (key: Buffer) => boolean
   readonly forms: CollectionForms
+  readonly keyspaces: KeyspaceRules
 }
 
 /** Turns the value that an operation returns into the one that is stored. */
 export class NextValues {
   constructor(private readonly parts: NextValuesParts) {}
 
-  /** @throws CassioError CASSIO_VALUE_TOO_LARGE. */
+  /** Replaces `DEFAULT_EXPIRY` by the expiry of the key's keyspace. */
+  withExpiry(key: Buffer, value: StoredValue): StoredValue {
+    if (value.expiryMs !== DEFAULT_EXPIRY) return value
+    const expiryMs = this.parts.keyspaces.expiryOf(key, DEFAULT_EXPIRY)
+    if (value.kind === HEADER_KIND) return new HeaderValue(headerOf(value, key), expiryMs)
+    return { kind: value.kind, bytes: value.bytes, expiryMs }
+  }
+
+  /** Like `withExpiry`, for a command that another node may get in place of this one. */
+  toCommand(key: Buffer, command: KeyCommand): KeyCommand {
+    if (command.do !== 'set') return command
+    const value = this.withExpiry(key, command.value)
+    const isNever = value.expiryMs === 0 && isKeyspaceKey(key)
+    return { ...command, value: isNever ? { ...value, ttlMs: Number.POSITIVE_INFINITY } : value }
+  }
+
+  /**
+   * Returns the value that a key gets when a large collection is moved there.
+   * @throws CassioError CASSIO_QUOTA.
+   */
+  toMoved(from: Buffer, to: Buffer, value: StoredValue): StoredValue {
+    // A collection that was built under a hidden key is new to users.
+    if (isOwnKey(from)) this.parts.keyspaces.checkGrowth(to, value, undefined)
+    return new HeaderValue(headerOf(value, from), this.parts.keyspaces.expiryOf(to, value.expiryMs))
+  }
+
+  /** @throws CassioError CASSIO_VALUE_TOO_LARGE, CASSIO_QUOTA. */
   toStored(
     key: Buffer,
-    next: StoredValue,
+    given: StoredValue,
     found: FoundValue | undefined,
     elements: ElementSession,
   ): StoredValue {
+    const next = this.withExpiry(key, given)
+    this.parts.keyspaces.checkGrowth(key, next, found)
     if (next.kind === HEADER_KIND) {
       const header = headerOf(next, key)
       const { generation } = header.fields

@@ -1,4 +1,4 @@
-import { partitionOf } from '@cassiopeia/placement'
+import { partitionOfKey } from '@cassiopeia/placement'
 import {
   type CassioError,
   type ConsistencyCode,
@@ -8,7 +8,6 @@ import {
   cellValue,
   collectionSizeOf,
   HEADER_KIND,
-  keyHash,
   omittedCell,
   type PackedScanPage,
   type ScanPage,
@@ -106,5 +105,5 @@ async function assemble(
 function cursorAfter(cell: Buffer, { partitionBits }: ScanTerms): ScanPage['next'] {
   const afterKey = Buffer.from(cellKey(cell, 0))
   if (partitionBits === undefined) return { partition: 0, afterKey }
-  return { partition: partitionOf(keyHash(afterKey, 0, afterKey.length), partitionBits), afterKey }
+  return { partition: partitionOfKey(afterKey, partitionBits), afterKey }
 }

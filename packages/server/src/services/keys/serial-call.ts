@@ -3,18 +3,20 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   checkSizes,
+  DEFAULT_EXPIRY,
   EXPIRY_MS_MAX,
   type GivenValue,
+  isKeyspaceKey,
   MALFORMED_COMMAND,
   type SerialAnswer,
-  type SerialCommand,
   type SerialParams,
   type StampText,
   storedKindFault,
   ValueKind,
 } from '@cassiopeia/protocol'
+import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
 import type { SerialWrites } from '../../replication/coordinator/plain-operations'
-import type { KeyState } from '../../replication/paxos/advance'
+import type { Effect, KeyState } from '../../replication/paxos/advance'
 import { found, type KeyCommand, perform } from '../../replication/paxos/commands'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import type { LineEdits, RunOnKey } from './line-edits'
@@ -32,6 +34,7 @@ export interface SerialCallOptions {
   /** The call comes from a client, and was not passed on by another node. */
   readonly isFirst: boolean
   readonly lines: LineEdits
+  readonly keyspaces: KeyspaceRules
 }
 
 /**
@@ -100,7 +103,7 @@ async function carryOut(
   { key, command, token, isRepeat = false }: SerialParams,
   options: SerialCallOptions,
 ): Promise<SerialAnswer> {
-  const { wallMs, deadlineMs } = options
+  const { deadlineMs, keyspaces } = options
   if (command.do === 'get') return findSerial(serial, key, deadlineMs)
   if (command.do === 'outcome') return findOutcome(serial, key, command.token, deadlineMs)
   const name = { tokens: [token], isRepeat }
@@ -109,8 +112,7 @@ async function carryOut(
     const run: RunOnKey = (operation) => serial.run(key, operation, deadlineMs, name)
     answer = await options.lines.carryOut(key, command.edit, options, run)
   } else {
-    const timed = withExpiry(command, wallMs) as KeyCommand
-    const operation = (keyState: KeyState, stamp: StampText) => perform(timed, keyState, stamp)
+    const operation = operationOf(key, withExpiry(key, command, options), keyspaces)
     // If a repeated operation has already been done, its own change may have made the condition
     // false.
     const isConditional =
@@ -182,7 +184,7 @@ function isCommand(command: Record<string, unknown> | undefined): boolean {
     case 'count': {
       const { by, kind, min, max, ttlMs, expiryMs } = command
       const areBounds = [min, max].every((bound) => bound === undefined || isInteger(bound))
-      const areTimes = [ttlMs, expiryMs].every((ms) => ms === undefined || isTime(ms))
+      const areTimes = isTtl(ttlMs) && (expiryMs === undefined || isTime(expiryMs))
       return isInteger(by) && isKind(kind) && areBounds && areTimes
     }
     default:
@@ -213,7 +215,7 @@ export function isValue(value: Partial<GivenValue> | undefined): boolean {
     isKind(value.kind) &&
     storedKindFault(value.kind!, value.bytes) === undefined &&
     isTime(value.expiryMs) &&
-    (value.ttlMs === undefined || isTime(value.ttlMs))
+    isTtl(value.ttlMs)
   )
 }
 
@@ -225,22 +227,59 @@ function isTime(ms: unknown): boolean {
   return Number.isSafeInteger(ms) && Number(ms) >= 0 && Number(ms) <= EXPIRY_MS_MAX
 }
 
+function isTtl(ms: unknown): boolean {
+  return ms === undefined || ms === Number.POSITIVE_INFINITY || isTime(ms)
+}
+
 function isKind(kind: unknown): boolean {
   return (Object.values(ValueKind) as unknown[]).includes(kind)
 }
 
-function withExpiry(command: SerialCommand, wallMs: number): SerialCommand {
-  if (command.do === 'set') return { ...command, value: expiring(command.value, wallMs) }
+function withExpiry(key: Buffer, command: KeyCommand, options: SerialCallOptions): KeyCommand {
+  const { keyspaces, wallMs } = options
+  if (command.do === 'set') return { ...command, value: expiring(key, command.value, options) }
   if (command.do !== 'count' || command.ttlMs === undefined) return command
-  return { ...command, expiryMs: expiryAfter(command.ttlMs, wallMs) }
+  return { ...command, expiryMs: keyspaces.givenExpiryOf(key, command, wallMs) }
 }
 
-/** Returns a value whose time to live has become an expiry, by this node's clock. */
-export function expiring({ ttlMs, ...value }: GivenValue, wallMs: number): GivenValue {
-  if (ttlMs === undefined) return value
-  return { ...value, expiryMs: expiryAfter(ttlMs, wallMs) }
+/** Returns a value whose time to live, or that of its keyspace, has become an expiry. */
+export function expiring(
+  key: Buffer,
+  given: GivenValue,
+  { keyspaces, wallMs }: Pick<SerialCallOptions, 'keyspaces' | 'wallMs'>,
+): GivenValue {
+  const { ttlMs: _, ...value } = given
+  return { ...value, expiryMs: keyspaces.givenExpiryOf(key, given, wallMs) }
 }
 
-function expiryAfter(ttlMs: number, wallMs: number): number {
-  return Math.min(Math.floor(wallMs) + ttlMs, EXPIRY_MS_MAX)
+/** Like `expiring`, for a value that ends in another way, and needs no default. */
+export function expiringWithoutDefault(
+  { ttlMs, ...value }: GivenValue,
+  wallMs: number,
+): GivenValue {
+  if (ttlMs === undefined || ttlMs === Number.POSITIVE_INFINITY) return value
+  return { ...value, expiryMs: Math.min(Math.floor(wallMs) + ttlMs, EXPIRY_MS_MAX) }
+}
+
+/**
+ * Returns the operation for a command, under the rules of the key's keyspace. A key that it creates
+ * without naming an expiry gets the keyspace's time to live.
+ */
+export function operationOf(
+  key: Buffer,
+  command: KeyCommand,
+  keyspaces: KeyspaceRules,
+): (keyState: KeyState, stamp: StampText) => Effect {
+  if (!isKeyspaceKey(key)) return (keyState, stamp) => perform(command, keyState, stamp)
+  const namesNone =
+    command.do === 'set'
+      ? command.keepsExpiry === true
+      : command.do !== 'count' || (command.ttlMs ?? command.expiryMs) === undefined
+  return (keyState, stamp) => {
+    const effect = perform(command, keyState, stamp)
+    const { next } = effect
+    keyspaces.checkGrowth(key, next, keyState.value)
+    if (!next || !namesNone || keyState.value !== undefined) return effect
+    return { ...effect, next: { ...next, expiryMs: keyspaces.expiryOf(key, DEFAULT_EXPIRY) } }
+  }
 }

@@ -8,7 +8,7 @@ import {
   type StoredValue,
 } from '@cassiopeia/protocol'
 import { firstCellValue } from '../../replication/headers/generation'
-import { HeaderValue, headerOf } from '../../replication/headers/header'
+import { headerOf } from '../../replication/headers/header'
 import { nameOf, type TransactionView } from '../../replication/transactions/transaction-view'
 import {
   type FoundCollection,
@@ -121,7 +121,7 @@ export class TransactionKeys implements AtomicKeys {
       if (value.kind === HEADER_KIND) {
         invariant(keyspaceIdOfKey(from) === keyspaceIdOfKey(to), 'a header stays in its keyspace')
         const header = headerOf(value, from)
-        this.change(to, new HeaderValue(header, value.expiryMs))
+        this.change(to, this.values.toMoved(from, to, value))
         this.setOwner(header.fields.generation.firstCellKey, to)
       } else this.update(to, () => ({ next: value, reply: undefined }))
       this.change(from, null)

@@ -19,7 +19,7 @@ import type { Login } from '../../cluster/access/login'
 import type { KeyState } from '../../replication/paxos/advance'
 import type { NodeContext } from '../keys/node-context'
 import { readOnlyError } from '../keys/read-only'
-import { expiring } from '../keys/serial-call'
+import { expiringWithoutDefault } from '../keys/serial-call'
 import { FenceRules } from './fence-rules'
 import type { KeySweeper } from './key-sweeper'
 import {
@@ -165,7 +165,7 @@ export class LeaseCalls {
       { key, value, isRewrite = false, wasStored }: (typeof writes)[number],
       index: number,
     ) => {
-      const next = value && expiring(value, node.wallMs())
+      const next = value && expiringWithoutDefault(value, node.wallMs())
       const operation = (keyState: KeyState) => {
         if (firstFence === undefined) return FenceRules.write(keyState, fence, next)
         if (FenceRules.isOfAnother(keyState, own, firstFence, isRewrite)) return { result: false }

@@ -4,6 +4,7 @@ import type {
   ControlMethod,
   FilesLoad,
   HotKeysReport,
+  KeyspaceBytes,
   MemberTraffic,
   MoveProgress,
   NodeLoad,
@@ -65,6 +66,7 @@ export interface ReportParts {
     load(): FilesLoad | undefined
     findings(nowMs: number): readonly Finding[]
   }
+  readonly keyspaceBytes: () => KeyspaceBytes
   readonly quotas: () => readonly QuotaUsage[]
   readonly tls: NodeTls | undefined
   readonly plain: () => PlainCount
@@ -115,7 +117,13 @@ export class NodeReports {
     const load = nodeLoad(this.parts, this.health.ownProblems(this.parts.time.nowMs))
     const tls = this.parts.tls?.status(this.parts.plain())
     const files = this.parts.bucket().load()
-    return { ...load, ...(tls && { tls }), ...(files && { files }) }
+    const keyspaces = this.parts.keyspaceBytes()
+    return {
+      ...load,
+      ...(tls && { tls }),
+      ...(files && { files }),
+      ...(keyspaces.length > 0 && { keyspaces }),
+    }
   }
 
   /** Call this once a second. @param lateMs How long timers have to wait for other work. */

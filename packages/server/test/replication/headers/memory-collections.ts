@@ -7,6 +7,7 @@ import {
   VALUE_BYTES_DEFAULT,
 } from '@cassiopeia/protocol'
 import { formOf } from '../../../src/protocols/redis/data-types/any-form/forms'
+import { KeyspaceRules } from '../../../src/replication/coordinator/keyspace-rules'
 import { ChangeList } from '../../../src/replication/headers/change-list'
 import type { Collection } from '../../../src/replication/headers/collection'
 import { ElementSession, type SessionHost } from '../../../src/replication/headers/element-session'
@@ -132,6 +133,7 @@ export class MemoryCollections {
       mayEnlarge,
       forms,
       isFollowed: () => false,
+      keyspaces: new KeyspaceRules(() => 0),
     })
   }
 

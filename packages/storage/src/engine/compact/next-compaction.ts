@@ -8,7 +8,7 @@ import {
   pickCompaction,
 } from '../../compaction/picker'
 import type { StoreSettings } from '../../options'
-import { droppedShare } from '../../table/partition-set'
+import { droppedBytesShare } from '../../table/partition-set'
 import { TableKind } from '../../table/table-info'
 import type { ValueFileId } from '../../values/value-file-id'
 import type { DiskSpaceMonitor } from '../budgets/disk-space'
@@ -51,7 +51,8 @@ export function nextCompaction(
   for (const { entry, hidden } of tables.version.tables) {
     const { info, run, applied, after } = entry
     const damaged = tables.damage.tables.has(info.number)
-    const table = { info, droppedShare: droppedShare({ info, after, hidden: hidden?.partitions }) }
+    const listed = { info, after, hidden: hidden?.partitions }
+    const table = { info, droppedShare: droppedBytesShare(listed, settings.partitions) }
     if (info.kind === TableKind.tombstones) {
       deletes.push({ ...table, applied, tried: tried.has(info.number), damaged })
       continue

@@ -50,6 +50,8 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   // To see the progress of these two needs only 'metrics'.
   repair: 'members',
   members: 'members',
+  // The list needs only 'login'.
+  keyspaces: 'members',
   'log-level': 'members',
   profile: 'members',
   cut: 'backup',
@@ -64,6 +66,9 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   // The answer is the whole cluster map, with the hashes of passwords.
   join: 'root',
   'has-map': 'peer',
+  'has-keyspaces': 'peer',
+  'keyspace-edit': 'peer',
+  'keyspace-sizes': 'peer',
   page: 'peer',
   'page-by-key': 'peer',
   vote: 'peer',

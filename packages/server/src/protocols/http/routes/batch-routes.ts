@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer'
 import {
   CassioError,
   type ConsistencyCode,
+  DEFAULT_EXPIRY,
   EXPIRY_MS_MAX,
   encodeText,
   errorToWire,
@@ -261,6 +262,8 @@ function parseOperation(line: unknown, wallMs: number, json: JsonForm): Operatio
   if (value === undefined) throw new RangeError('the line has no value')
   const { kind, bytes } = json.read(value)
   const expiryMs =
-    ttl === undefined ? 0 : Math.min(Math.floor(wallMs) + parseDuration(String(ttl)), EXPIRY_MS_MAX)
+    ttl === undefined
+      ? DEFAULT_EXPIRY
+      : Math.min(Math.floor(wallMs) + parseDuration(String(ttl)), EXPIRY_MS_MAX)
   return { do: what, key, next: { kind, bytes, expiryMs } }
 }

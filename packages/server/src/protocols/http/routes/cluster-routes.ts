@@ -6,6 +6,7 @@ import {
   positionHash,
 } from '@cassiopeia/placement'
 import type { Explanation, NodeStatus, RepairParams, RepairProgress } from '@cassiopeia/protocol'
+import { usedBlocks } from '../../../cluster/topology/keyspace-blocks'
 import type { Exchange } from '../exchange/exchange'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
@@ -142,7 +143,11 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
         const earlier = await repair(exchange, { action: 'progress' })
         const begun = earlier.running
           ? undefined
-          : await repair(exchange, { action: 'start', full })
+          : await repair(exchange, {
+              action: 'start',
+              full,
+              keyspaces: usedBlocks(services.node.view.map),
+            })
         if (begun?.full !== full) {
           const message =
             'another repair is running; wait for it, or stop it with DELETE /v1/repair'

@@ -1,5 +1,6 @@
 import {
   checkNotOmitted,
+  DEFAULT_EXPIRY,
   EXPIRY_MS_MAX,
   formatStamp,
   type SerialAnswer,
@@ -112,7 +113,9 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
       const { body, deadlineMs } = await services.receive(exchange, valueBytesMax, timeout)
       const { kind, bytes } = valueIn(exchange.header('content-type'), body, jsonForm(json))
       const expiryMs =
-        ttl === undefined ? 0 : Math.min(Math.floor(node.wallMs()) + ttl, EXPIRY_MS_MAX)
+        ttl === undefined
+          ? DEFAULT_EXPIRY
+          : Math.min(Math.floor(node.wallMs()) + ttl, EXPIRY_MS_MAX)
       const value = { kind, bytes, expiryMs }
       if (when === undefined) {
         const level = levelOf(exchange, consistency)

@@ -1,4 +1,4 @@
-import { pack, type StoredValue, ValueKind } from '@cassiopeia/protocol'
+import { DEFAULT_EXPIRY, pack, type StoredValue, ValueKind } from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../../services/keys/key-operation'
 import { argument, VALUE } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
@@ -106,7 +106,10 @@ function counter(
         if (sum > INTEGER_MAX || sum < INTEGER_MIN) {
           throw refusal('increment or decrement would overflow')
         }
-        const next = { ...numberValue(sum, found?.kind), expiryMs: found?.expiryMs ?? 0 }
+        const next = {
+          ...numberValue(sum, found?.kind),
+          expiryMs: found?.expiryMs ?? DEFAULT_EXPIRY,
+        }
         return { next, reply: sum }
       }
     },

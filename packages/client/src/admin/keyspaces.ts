@@ -1,0 +1,134 @@
+import {
+  CassioError,
+  type KeyspaceAnswer,
+  type KeyspaceEdit,
+  type KeyspaceInfo,
+  type KeyspaceList,
+  type KeyspaceSettings,
+  type KeyspacesParams,
+} from '@cassiopeia/protocol'
+import { type CallOptions, checkNames, OptionNames } from '../call-options'
+import type { Caller } from '../dispatch/caller'
+
+/** Options of `keyspaces.change`. */
+export interface ChangeKeyspaceOptions extends KeyspaceSettings, CallOptions {}
+
+/** Options of `keyspaces.create`. */
+export interface CreateKeyspaceOptions extends ChangeKeyspaceOptions {
+  /**
+   * Whether the text between a key's first braces chooses its partition, so that a scan of
+   * `{cart/42}` asks only its replicas. It cannot be changed later. Default false.
+   */
+  readonly hashTags?: boolean | undefined
+}
+
+/** Options of `keyspaces.drop`. */
+export interface DropKeyspaceOptions extends CallOptions {
+  /** Whether the data is deleted too, which cannot be undone. Default false. */
+  readonly purge?: boolean | undefined
+}
+
+/** Options of `keyspaces.undrop`. */
+export interface UndropKeyspaceOptions extends CallOptions {
+  /** Another name for the keyspace. Default: the one that it had. */
+  readonly as?: string | undefined
+}
+
+/** Options of `keyspaces.list`. */
+export interface ListKeyspacesOptions extends CallOptions {
+  /** Whether all nodes measure the keyspaces, for `bytes`. Default false. */
+  readonly sizes?: boolean | undefined
+}
+
+const MAP_MS = 2_000
+const SETTINGS = ['replicationFactor', 'factors', 'home', 'level', 'ttlMs', 'quotaBytes']
+const NAMES = {
+  list: ['sizes'],
+  create: [...SETTINGS, 'hashTags'],
+  change: SETTINGS,
+  drop: ['purge'],
+  undrop: ['as'],
+  purge: [],
+} as const
+
+/**
+ * Creates and removes keyspaces: `client.keyspaces`. To use one, call `client.keyspace(name)`.
+ *
+ * A change needs the permission 'members' and a majority of the voters. It resolves once the live
+ * members have it; `pending` names the others. After an error with `applied: 'unknown'` it may have
+ * been made. A mistyped name fails with CASSIO_NO_KEYSPACE, and an impossible change with
+ * CASSIO_REFUSED.
+ */
+export class ClientKeyspaces {
+  /** @internal */
+  constructor(private readonly caller: Caller) {}
+
+  /**
+   * All keyspaces, beginning with 'default', and including dropped ones. Any user may ask.
+   * @example
+   * for (const { name, bytes } of await client.keyspaces.list({ sizes: true })) {
+   *   console.log(name, bytes)
+   * }
+   */
+  async list(options: ListKeyspacesOptions = {}): Promise<readonly KeyspaceInfo[]> {
+    return (await this.call<KeyspaceList>({ action: 'list' }, options)).keyspaces
+  }
+
+  /**
+   * Creates an empty keyspace. A name has 1 to 48 letters, digits, '_' and '-', and begins with a
+   * letter.
+   * @example
+   * await client.keyspaces.create('sessions', { ttlMs: 1_800_000, quotaBytes: 2 ** 30 })
+   */
+  create(name: string, options: CreateKeyspaceOptions = {}): Promise<KeyspaceAnswer> {
+    return this.edit({ action: 'create', name }, options)
+  }
+
+  /**
+   * Changes the settings that are given, while the keyspace serves; `null` removes one. Stored
+   * values keep their expiry. After a change of replicas, `client.members()` reports the move.
+   */
+  change(name: string, options: ChangeKeyspaceOptions): Promise<KeyspaceAnswer> {
+    return this.edit({ action: 'change', name }, options)
+  }
+
+  /** Makes a keyspace refuse all requests, and frees its name. Its data stays until `purge`. */
+  drop(name: string, options: DropKeyspaceOptions = {}): Promise<KeyspaceAnswer> {
+    return this.edit({ action: 'drop', name }, options)
+  }
+
+  /** Restores a dropped keyspace; of several with this name, the one that was created last. */
+  undrop(name: string, options: UndropKeyspaceOptions = {}): Promise<KeyspaceAnswer> {
+    return this.edit({ action: 'undrop', name }, options)
+  }
+
+  /** Deletes the data of all dropped keyspaces with this name. It cannot be undone. */
+  purge(name: string, options: CallOptions = {}): Promise<KeyspaceAnswer> {
+    return this.edit({ action: 'purge', name }, options)
+  }
+
+  private async edit(edit: KeyspaceEdit, options: CallOptions): Promise<KeyspaceAnswer> {
+    if (typeof edit.name !== 'string') throw new TypeError("a keyspace's name must be a string")
+    const answer = await this.call<KeyspaceAnswer>(edit, options)
+    // The client's next calls use the new settings. If this fails, it gets them with its next poll.
+    const fetching = async () => this.caller.session.maps().fetchLatest(MAP_MS, options.signal)
+    await fetching().catch(() => {})
+    return answer
+  }
+
+  private async call<Answer>(params: KeyspacesParams, options: CallOptions): Promise<Answer> {
+    const names: readonly string[] = NAMES[params.action]
+    checkNames(options, new Set([...OptionNames.call, ...names]))
+    const given = Object.entries(options).filter(([, value]) => value !== undefined)
+    const own = Object.fromEntries(given.filter(([name]) => names.includes(name)))
+    const rest = Object.fromEntries(given.filter(([name]) => !names.includes(name)))
+    const isOnce = params.action !== 'list'
+    try {
+      return await this.caller.call('keyspaces', { ...own, ...params }, -1, rest, { isOnce })
+    } catch (error) {
+      if ((error as Error).message !== 'there is no method "keyspaces"') throw error
+      const message = 'keyspaces need feature level 5, and a node runs an earlier version'
+      throw new CassioError('CASSIO_REFUSED', message, { advice: 'Upgrade all nodes.' })
+    }
+  }
+}

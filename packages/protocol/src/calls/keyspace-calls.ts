@@ -1,0 +1,94 @@
+import type { ConsistencyLevel } from '../cluster/consistency-level'
+
+/**
+ * The calls about keyspaces.
+ *
+ * | method         | params            | result                                             |
+ * | -------------- | ----------------- | -------------------------------------------------- |
+ * | keyspaces      | `KeyspacesParams` | `KeyspaceList` for 'list', else `KeyspaceAnswer`   |
+ * | keyspace-edit  | `KeyspaceEdit`    | `{ epoch, keyspace }`; to the leader of the voters |
+ * | has-keyspaces  | `{ epoch }`       | whether the node serves that map's; node to node   |
+ * | keyspace-sizes | none              | `KeyspaceBytes`; node to node                      |
+ */
+export type KeyspaceMethod = 'keyspaces' | 'keyspace-edit' | 'has-keyspaces' | 'keyspace-sizes'
+
+/** The settings of a keyspace. A change keeps those that it does not name; `null` removes one. */
+export interface KeyspaceSettings {
+  /**
+   * How many replicas each key has. With several datacenters it applies to each one that the
+   * keyspace uses. A new keyspace has the factor of the keyspace 'default'.
+   */
+  readonly replicationFactor?: number | undefined
+  /** The replicas by datacenter, such as `{ east: 3, west: 3 }`. 0 removes a datacenter. */
+  readonly factors?: Readonly<Record<string, number>> | undefined
+  /** The datacenters that decide on QUORUM and on atomic operations. */
+  readonly home?: readonly string[] | undefined
+  /** The consistency level of requests that name none. */
+  readonly level?: ConsistencyLevel | null | undefined
+  /** The time to live, in milliseconds, of values that are set without one. */
+  readonly ttlMs?: number | null | undefined
+  /** Sets are refused while the keyspace has more than this many bytes. */
+  readonly quotaBytes?: number | null | undefined
+}
+
+/** A change of the cluster's keyspaces. */
+export type KeyspaceEdit = { readonly name: string } & (
+  | ({ readonly action: 'create'; readonly hashTags?: boolean | undefined } & KeyspaceSettings)
+  | ({ readonly action: 'change' } & KeyspaceSettings)
+  | { readonly action: 'drop'; readonly purge?: boolean | undefined }
+  | { readonly action: 'undrop'; readonly as?: string | undefined }
+  | { readonly action: 'purge' }
+)
+
+export type KeyspacesParams =
+  | { readonly action: 'list'; readonly sizes?: boolean | undefined }
+  | KeyspaceEdit
+
+/** A keyspace as users see it. */
+export interface KeyspaceInfo {
+  /** Unique among the keyspaces that are not dropped. */
+  readonly name: string
+  /** No other keyspace of the cluster ever has this id. */
+  readonly id: number
+  /** From 0 to 63, for Redis' SELECT. It is free again after a purge. */
+  readonly number: number
+  /** How many replicas each key has; with several datacenters, in the home. */
+  readonly replicationFactor: number
+  /** The replicas by datacenter; null while the cluster does not tell datacenters apart. */
+  readonly factors: Readonly<Record<string, number>> | null
+  /** The datacenters that are its home; null like `factors`. */
+  readonly home: readonly string[] | null
+  /** The consistency level of requests that name none. */
+  readonly level: ConsistencyLevel | null
+  /** The time to live of values that are set without one. */
+  readonly ttlMs: number | null
+  /** Sets are refused while `bytes` is above this. */
+  readonly quotaBytes: number | null
+  /** Whether the text between a key's first braces chooses its partition. */
+  readonly hashTags: boolean
+  /** A dropped keyspace refuses requests, and keeps its data until it is purged. */
+  readonly isDropped: boolean
+  /** The partitions whose replicas are not yet where they should be. */
+  readonly movingPartitions: number
+  /** The bytes of one copy of all live keys and values, if they were asked for. An estimate. */
+  readonly bytes?: number
+}
+
+export interface KeyspaceList {
+  readonly epoch: number
+  /** By number, beginning with 'default'. */
+  readonly keyspaces: readonly KeyspaceInfo[]
+}
+
+/** The result of a change of a keyspace. */
+export interface KeyspaceAnswer {
+  /** The epoch of the cluster map that has the change. */
+  readonly epoch: number
+  /** The keyspace after the change; null if it was purged. */
+  readonly keyspace: KeyspaceInfo | null
+  /** The addresses of the members that have not confirmed the change. They follow when they can. */
+  readonly pending: readonly string[]
+}
+
+/** One node's shares of the sizes of keyspaces. Shares of 0 are left out. */
+export type KeyspaceBytes = readonly (readonly [id: number, bytes: number])[]

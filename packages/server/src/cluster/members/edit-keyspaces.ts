@@ -1,0 +1,210 @@
+import {
+  CassioError,
+  type ClusterMap,
+  DEFAULT_KEYSPACE,
+  hasHashTags,
+  homeOf,
+  isSameScheme,
+  KEYSPACE_COUNT_MAX,
+  type Keyspace,
+  type KeyspaceEdit,
+  type KeyspaceSettings,
+  keyspaceAt,
+  keyspaceByName,
+  keyspaceId,
+  keyspaceNumber,
+  type MapChange,
+} from '@cassiopeia/protocol'
+import { isSameBlockGoal } from '../topology/goal-rows'
+import { keyspacesMaxOf } from '../topology/keyspace-blocks'
+import { changedScheme, replicasOf } from './plan-schemes'
+import { targetChange, targetOf } from './plan-target'
+
+/**
+ * Applies the edits of users to the keyspaces of the cluster map. Pure.
+ *
+ *   create ──> serving ── drop ──> dropped ── purge ──> gone; its number is free
+ *                 ^────── undrop ─────┘
+ */
+
+export interface EditedKeyspaces {
+  /** Undefined if the map is as asked already. */
+  readonly change: MapChange | undefined
+  /** The id of the keyspace; undefined after a purge. */
+  readonly id: number | undefined
+}
+
+type Replicas = Pick<Keyspace, 'replicationFactor' | 'scheme'>
+
+/**
+ * @param isRepeat An earlier attempt may have been carried out.
+ * @throws CassioError CASSIO_NO_KEYSPACE, CASSIO_REFUSED.
+ */
+export function editKeyspaces(
+  map: ClusterMap,
+  edit: KeyspaceEdit,
+  isRepeat = false,
+): EditedKeyspaces {
+  const { name } = edit
+  if (name === DEFAULT_KEYSPACE) {
+    const message = `the keyspace ${name} always exists, and has no settings of its own`
+    throw refusal(message, 'Its replicas are changed by: cassio members --rf')
+  }
+  const { keyspaces = [] } = map
+  const serving = keyspaces.find((each) => each.name === name && !each.isDropped)
+  const dropped = keyspaces.filter((each) => each.name === name && each.isDropped)
+  const done = (keyspace?: Keyspace) => ({ change: undefined, id: keyspace?.id })
+  switch (edit.action) {
+    case 'create':
+      return isRepeat && serving && isAsCreated(map, serving, edit)
+        ? done(serving)
+        : create(map, edit)
+    case 'change':
+      return change(map, keyspaceByName(map, name)!, edit)
+    case 'drop': {
+      if (isRepeat && serving === undefined) return done(edit.purge ? undefined : latest(dropped))
+      const keyspace = keyspaceByName(map, name)!
+      return edit.purge ? purge(map, [keyspace]) : replace(map, { ...keyspace, isDropped: true })
+    }
+    case 'undrop': {
+      const { as = name } = edit
+      const taken = keyspaces.find((each) => each.name === as && !each.isDropped)
+      if (isRepeat && taken !== undefined && dropped.length === 0) return done(taken)
+      const { isDropped: _, ...keyspace } = latest(dropped) ?? refuseNotDropped(map, edit)
+      checkFree(map, as, `Give it another name: cassio keyspace ${name} --undrop --as NAME`)
+      return replace(map, { ...keyspace, name: as })
+    }
+    case 'purge':
+      if (dropped.length > 0) return purge(map, dropped)
+      return isRepeat ? done() : refuseNotDropped(map, edit)
+  }
+}
+
+function create(map: ClusterMap, edit: KeyspaceEdit & { action: 'create' }): EditedKeyspaces {
+  const { name, hashTags } = edit
+  checkFree(map, name, `To change its settings, leave out --create: cassio keyspace ${name}`)
+  const count = (map.keyspacesCreated ?? 0) + 1
+  if (count > KEYSPACE_COUNT_MAX) {
+    throw refusal(`a cluster can create ${KEYSPACE_COUNT_MAX} keyspaces in its life`)
+  }
+  const id = keyspaceId({ count, number: freeNumber(map), hasHashTags: hashTags })
+  const keyspace = withDefaults({ name, id, ...newReplicas(map, edit) }, edit)
+  const keyspaces = [...(map.keyspaces ?? []), keyspace].sort(
+    (a, b) => keyspaceNumber(a.id) - keyspaceNumber(b.id),
+  )
+  const target = targetChange(map, { keyspaces })
+  return { change: { epoch: map.epoch, ...target, keyspacesCreated: count }, id }
+}
+
+function change(map: ClusterMap, known: Keyspace, settings: KeyspaceSettings): EditedKeyspaces {
+  const keyspace = withDefaults({ ...known, ...changedReplicas(map, known, settings) }, settings)
+  if (isSame(keyspace, known)) return { change: undefined, id: known.id }
+  if (isSameBlockGoal(keyspace, known)) return replace(map, keyspace)
+  const target = targetChange(map, { keyspaces: replaced(map, keyspace) })
+  // `members --cancel` goes back to `before`.
+  const before = map.before === undefined && { before: targetOf(map) }
+  return { change: { epoch: map.epoch, ...target, ...before }, id: known.id }
+}
+
+/** The tables stay as they are, so that a purge moves nothing and cannot be refused. */
+function purge(map: ClusterMap, purged: readonly Keyspace[]): EditedKeyspaces {
+  const keyspaces = map.keyspaces!.filter((each) => !purged.includes(each))
+  return { change: { epoch: map.epoch, keyspaces }, id: undefined }
+}
+
+function replace(map: ClusterMap, keyspace: Keyspace): EditedKeyspaces {
+  return { change: { epoch: map.epoch, keyspaces: replaced(map, keyspace) }, id: keyspace.id }
+}
+
+function replaced(map: ClusterMap, keyspace: Keyspace): Keyspace[] {
+  return map.keyspaces!.map((each) => (each.id === keyspace.id ? keyspace : each))
+}
+
+/** A new keyspace is like keyspace 0, but has only the datacenters that `factors` names. */
+function newReplicas(map: ClusterMap, settings: KeyspaceSettings): Replicas {
+  const { factors } = settings
+  if (factors === undefined || map.scheme === undefined) return changedReplicas(map, map, settings)
+  const named = Object.keys(factors).filter((name) => factors[name]! > 0)
+  const homes = homeOf(map.scheme).filter((name) => named.includes(name))
+  const { home = homes.length > 0 ? homes : named.slice(0, 1) } = settings
+  return replicasOf(changedScheme(map, [], { factors, home }))
+}
+
+function changedReplicas(
+  map: ClusterMap,
+  present: Replicas,
+  { replicationFactor, factors, home }: KeyspaceSettings,
+): Replicas {
+  const { scheme } = present
+  if (scheme === undefined) {
+    if (factors === undefined && home === undefined) {
+      return { replicationFactor: replicationFactor ?? present.replicationFactor }
+    }
+    throw refusal(
+      'the cluster does not tell datacenters apart yet',
+      'Give a single number of replicas, or first name the datacenters: cassio members --rf NAME=N',
+    )
+  }
+  const each = scheme.map(({ datacenter, factor }) => [datacenter, replicationFactor ?? factor])
+  const request = { factors: factors ?? Object.fromEntries(each), ...(home && { home }) }
+  return replicasOf(changedScheme(map, scheme, request))
+}
+
+function withDefaults(
+  keyspace: Keyspace,
+  { level, ttlMs, quotaBytes }: KeyspaceSettings,
+): Keyspace {
+  const given = Object.entries({ level, ttlMs, quotaBytes }).filter(([, to]) => to !== undefined)
+  const fields = Object.entries({ ...keyspace, ...Object.fromEntries(given) })
+  return Object.fromEntries(fields.filter(([, value]) => value !== null)) as unknown as Keyspace
+}
+
+function isAsCreated(
+  map: ClusterMap,
+  known: Keyspace,
+  edit: KeyspaceEdit & { action: 'create' },
+): boolean {
+  const wanted = withDefaults({ name: known.name, id: known.id, ...newReplicas(map, edit) }, edit)
+  return isSame(known, wanted) && hasHashTags(known.id) === (edit.hashTags === true)
+}
+
+function isSame(a: Keyspace, b: Keyspace): boolean {
+  const fields = ['replicationFactor', 'level', 'ttlMs', 'quotaBytes'] as const
+  return fields.every((field) => a[field] === b[field]) && isSameScheme(a.scheme, b.scheme)
+}
+
+function freeNumber(map: ClusterMap): number {
+  const max = keyspacesMaxOf(map.partitionBits)
+  for (let number = 1; number < max; number += 1) {
+    if (keyspaceAt(map, number) === undefined) return number
+  }
+  const dropped = map.keyspaces!.find(({ isDropped }) => isDropped)?.name
+  throw refusal(
+    `the cluster has ${max} keyspaces, which is the limit; dropped ones count until they are purged`,
+    `Remove one: cassio keyspace ${dropped === undefined ? 'NAME --drop' : dropped} --purge`,
+  )
+}
+
+function checkFree(map: ClusterMap, name: string, advice: string): void {
+  const isTaken = map.keyspaces?.some((each) => each.name === name && !each.isDropped)
+  if (isTaken || name === DEFAULT_KEYSPACE) throw refusal(`the keyspace ${name} exists`, advice)
+}
+
+function latest(keyspaces: readonly Keyspace[]): Keyspace | undefined {
+  return [...keyspaces].sort((a, b) => a.id - b.id).at(-1)
+}
+
+function refuseNotDropped({ keyspaces = [] }: ClusterMap, { name, action }: KeyspaceEdit): never {
+  if (keyspaces.some((each) => each.name === name)) {
+    const advice = `To delete its data: cassio keyspace ${name} --drop --purge`
+    throw refusal(`the keyspace ${name} is not dropped`, action === 'purge' ? advice : undefined)
+  }
+  const names = new Set(keyspaces.filter(({ isDropped }) => isDropped).map((each) => each.name))
+  const known = names.size === 0 ? 'none is dropped' : `dropped: ${[...names].join(', ')}`
+  const message = `there is no dropped keyspace ${JSON.stringify(name)}; ${known}`
+  throw new CassioError('CASSIO_NO_KEYSPACE', message)
+}
+
+function refusal(message: string, advice?: string): CassioError {
+  return new CassioError('CASSIO_REFUSED', message, advice === undefined ? {} : { advice })
+}

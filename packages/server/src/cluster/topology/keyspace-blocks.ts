@@ -1,0 +1,35 @@
+import { type ClusterMap, KEYSPACES_MAX, keyspaceNumber } from '@cassiopeia/protocol'
+import { type GoalRows, isSameBlockGoal } from './goal-rows'
+
+/** A store has at most 2 to this power of partitions. */
+const STORE_PARTITION_BITS = 24
+
+/** The most keyspaces, with keyspace 0. They are fewer only with 19 or 20 partition bits. */
+export function keyspacesMaxOf(partitionBits: number): number {
+  return Math.min(KEYSPACES_MAX, 2 ** (STORE_PARTITION_BITS - partitionBits))
+}
+
+/** The numbers of the blocks of partitions that keyspaces use, beginning with 0. */
+export function usedBlocks({ keyspaces = [] }: Pick<ClusterMap, 'keyspaces'>): number[] {
+  return [0, ...keyspaces.map(({ id }) => keyspaceNumber(id))]
+}
+
+/**
+ * Groups the used blocks whose partitions have the same replicas, position by position. Keyspaces
+ * share the placement tables, so a question about replicas needs only one block of each group.
+ * @returns the numbers in each group.
+ */
+export function groupBlocks(map: ClusterMap, goal: GoalRows): number[][] {
+  if (map.keyspaces === undefined) return [[0]]
+  const misplaced = new Set<number>()
+  for (const partition of map.rows.keys()) misplaced.add(partition >>> map.partitionBits)
+  const groups: number[][] = []
+  for (const number of usedBlocks(map)) {
+    const isAlike = ([first]: number[]) =>
+      !misplaced.has(first!) && isSameBlockGoal(goal.blockAt(first!), goal.blockAt(number))
+    const group = misplaced.has(number) ? undefined : groups.find(isAlike)
+    if (group === undefined) groups.push([number])
+    else group.push(number)
+  }
+  return groups
+}

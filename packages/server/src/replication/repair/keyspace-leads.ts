@@ -1,0 +1,105 @@
+import type { Clock } from '@cassiopeia/env'
+import type { Leadership, LedPartition } from '../../cluster/topology/leadership'
+import type { RepairState } from './repair-state'
+
+/** A partition that is written is noticed within this time, or a part of a shorter interval. */
+const NOTICE_MS = 5_000
+/** Partitions whose full comparison is due are searched this often, or more in short intervals. */
+const SEARCH_MS = 3_600_000
+const INTERVAL_SHARE = 1 / 4
+/** A replica leads a comparison itself if the usual leader has not within this many intervals. */
+const PATIENCE = 1.5
+
+export interface KeyspaceLeadsParts {
+  readonly state: RepairState
+  readonly clock: Clock
+  readonly intervalMs: number
+  readonly fullIntervalMs: number
+  /** Returns a test of whether a partition's next comparison must be full. */
+  readonly fullDue: () => (partition: number) => boolean
+  /** Called for a partition that needs no comparison until it is written again. */
+  readonly onProven: (partition: number) => void
+}
+
+/**
+ * Chooses the partitions of keyspaces other than 0 whose comparisons this node leads: those of its
+ * `UnprovenPartitions` of which it is the first live replica, or that have waited too long. The
+ * first replica may have missed the only write to a partition, and then does not know of it.
+ */
+export class KeyspaceLeads {
+  /** `Leadership.led` when `all` was made. */
+  private first: readonly LedPartition[] | undefined
+  private all: readonly LedPartition[] = []
+  private seen = { atMs: 0, timesAdded: 0, timesDirtied: 0 }
+  private searchedMs = Number.NEGATIVE_INFINITY
+
+  constructor(private readonly parts: KeyspaceLeadsParts) {}
+
+  /** `Leadership.led`, followed by these partitions. It is the same array until they change. */
+  ledBy(leadership: Leadership): readonly LedPartition[] {
+    const { led } = leadership
+    if (led !== this.first) {
+      const further = this.choose(leadership)
+      this.first = led
+      this.all = further.length === 0 ? led : [...led, ...further]
+    }
+    return this.all
+  }
+
+  /** Call this before looking for due partitions. */
+  refresh(): void {
+    const { state, clock, intervalMs, fullIntervalMs } = this.parts
+    const { cutoffs, unproven, timesDirtied } = state
+    if (cutoffs.partitions === cutoffs.blockSize) return
+    const nowMs = clock.monotonicMs()
+    if (nowMs >= this.searchedMs + Math.min(SEARCH_MS, fullIntervalMs * INTERVAL_SHARE)) {
+      this.searchedMs = nowMs
+      this.addFullDue()
+    }
+    if (unproven.entries.size === 0 && this.all === this.first) return
+    const { seen } = this
+    const { timesAdded } = unproven
+    const usualMs = intervalMs * INTERVAL_SHARE
+    const restMs = timesAdded === seen.timesAdded ? usualMs : Math.min(NOTICE_MS, usualMs)
+    if (timesDirtied === seen.timesDirtied && nowMs < seen.atMs + restMs) return
+    this.seen = { atMs: nowMs, timesAdded, timesDirtied }
+    this.first = undefined
+  }
+
+  private addFullDue(): void {
+    const { cutoffs, unproven } = this.parts.state
+    const isFullDue = this.parts.fullDue()
+    for (let partition = cutoffs.blockSize; partition < cutoffs.partitions; partition += 1) {
+      if (cutoffs.provenOf(partition) > 0 && isFullDue(partition)) unproven.add(partition)
+    }
+  }
+
+  private choose(leadership: Leadership): readonly LedPartition[] {
+    const { state, clock, intervalMs, onProven } = this.parts
+    const { unproven, cutoffs } = state
+    if (unproven.entries.size === 0) return []
+    const { view } = leadership
+    const wallMs = clock.wallMs()
+    const isFullDue = this.parts.fullDue()
+    const usual: number[] = []
+    const overdue: number[] = []
+    for (const [partition, entry] of unproven.entries) {
+      const isProven =
+        cutoffs.provenOf(partition) >= entry.newestMs &&
+        !state.isDirty(partition) &&
+        !isFullDue(partition)
+      if (isProven || !view.rowOf(partition).targets.includes(view.ownIndex)) {
+        unproven.delete(partition)
+        onProven(partition)
+        continue
+      }
+      // The clock may have been set back.
+      if (entry.sinceMs === 0 || entry.sinceMs > wallMs) entry.sinceMs = wallMs
+      const verifiedMs = state.verifiedMs[partition]!
+      const sinceMs = Math.max(entry.sinceMs, verifiedMs > wallMs ? 0 : verifiedMs)
+      if (wallMs - sinceMs > intervalMs * PATIENCE) overdue.push(partition)
+      else usual.push(partition)
+    }
+    return [...leadership.among(usual), ...leadership.among(overdue, true)]
+  }
+}

@@ -1,0 +1,191 @@
+import { type Ports, Sleeper } from '@cassiopeia/env'
+import {
+  CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
+  type ClusterMap,
+  cellKeyLength,
+  invariant,
+  keyspaceIdOfKey,
+  keyspaceNumber,
+  ReplicaOutcome,
+  stampMs,
+} from '@cassiopeia/protocol'
+import { type CellStore, Visit } from '@cassiopeia/storage'
+import type { RepairState } from '../../replication/repair/repair-state'
+import type { KeyspaceCells, LocalReplica } from '../../replication/replica/local-replica'
+import { type StepResult, WorkLoop } from '../../replication/streaming/work-loop'
+import { writeBlockRecord } from './block-record'
+
+export interface BlockKeeperParts {
+  readonly directory: string
+  readonly store: CellStore
+  readonly local: LocalReplica
+  readonly state: RepairState
+  /** The record as the node has found it at its start. */
+  readonly recorded: ReadonlyMap<number, number>
+  readonly ports: Pick<Ports, 'disk' | 'timers' | 'random' | 'logger'>
+}
+
+/**
+ * Gives each block of this node's partitions to the keyspace that the cluster map names. Numbers
+ * are reused, so a block may still hold the cells and proofs of a purged keyspace: the node may
+ * have been down, or have crashed while it removed them. When the map has another id than the
+ * record, the node takes these steps:
+ *
+ * 1. It refuses all cells of the block, and forgets its cutoffs, proofs and promises. An old proof
+ *    would let the store purge tombstones of the new keyspace that other replicas lack.
+ * 2. It makes that durable, and drops the block's partitions from the store.
+ * 3. It records the new id, and only then accepts cells with this id.
+ *
+ * Invariant: all cells of a block have the recorded id. After a crash the steps begin again.
+ *
+ * Reads need no such care, because every key begins with its keyspace's id. A block without a
+ * recorded id is not dropped, so the loss of the record deletes nothing.
+ *
+ * Rejected: emptying the block before the map is used. That needs a flush, and a node with a full
+ * disk would stay with an old map.
+ */
+export class BlockKeeper implements KeyspaceCells {
+  /** By number: how many cells have arrived. */
+  readonly arrivals: number[] = []
+  /** The ids by number, in the record and in the map. */
+  private recorded: ReadonlyMap<number, number>
+  private wanted: ReadonlyMap<number, number>
+  /** By number: the id whose cells are accepted. */
+  private readonly open: (number | undefined)[] = []
+  private isListed = false
+  private readonly loop: WorkLoop
+  private readonly waiting = new Set<Sleeper>()
+  private readonly blockSize: number
+
+  constructor(private readonly parts: BlockKeeperParts) {
+    this.recorded = parts.recorded
+    this.wanted = parts.recorded
+    this.blockSize = parts.state.cutoffs.blockSize
+    const complaint = 'the partitions of a keyspace cannot be prepared or emptied'
+    this.loop = new WorkLoop({ ...parts.ports, complaint, laterMs: 0, step: () => this.step() })
+  }
+
+  /** Step 1. Call it before any other part of the node uses the map. */
+  setMap({ keyspaces = [], versions }: ClusterMap): void {
+    const { state, local } = this.parts
+    state.cover(versions.length)
+    const wanted = new Map(keyspaces.map(({ id }) => [keyspaceNumber(id), id]))
+    for (const [number, id] of this.wanted) {
+      if (wanted.get(number) === id) continue
+      state.reset(number)
+      local.purges?.reset(number * this.blockSize, (number + 1) * this.blockSize)
+    }
+    this.wanted = wanted
+    this.openRecorded()
+    for (const promise of local.promises.all()) {
+      const id = keyspaceIdOfKey(promise.key, 0, promise.key.length)
+      if (id !== 0 && wanted.get(keyspaceNumber(id)) !== id) local.promises.lift(promise)
+    }
+    if (!this.isSettled || !this.isListed) this.loop.wake()
+  }
+
+  refusalOf(cell: Buffer, at: number, partition: number): ReplicaOutcome | undefined {
+    const number = Math.floor(partition / this.blockSize)
+    const keyAt = at + CELL_HEADER_BYTES
+    const id = keyspaceIdOfKey(cell, keyAt, keyAt + cellKeyLength(cell, at))
+    if (this.open[number] === id) return undefined
+    return this.wanted.get(number) === id ? ReplicaOutcome.overloaded : ReplicaOutcome.invalid
+  }
+
+  onCell(cell: Buffer, at: number, partition: number): void {
+    const number = Math.floor(partition / this.blockSize)
+    invariant(this.open[number] !== undefined, 'a block is recorded before it gets cells')
+    this.arrivals[number] = (this.arrivals[number] ?? 0) + 1
+    this.parts.state.unproven.add(partition, stampMs(cell, at + CELL_STAMP_AT))
+  }
+
+  /** Whether the block of this keyspace holds no cells of another one. */
+  isOpen(id: number): boolean {
+    return id === 0 || this.open[keyspaceNumber(id)] === id
+  }
+
+  /** @returns whether all blocks are as the map has them, now or within this time. */
+  async settle(timeoutMs: number): Promise<boolean> {
+    if (this.isSettled) return true
+    const rest = new Sleeper(this.parts.ports.timers)
+    this.waiting.add(rest)
+    await rest.sleep(timeoutMs)
+    this.waiting.delete(rest)
+    return this.isSettled
+  }
+
+  close(): Promise<void> {
+    for (const rest of this.waiting) rest.wake()
+    return this.loop.close()
+  }
+
+  private get isSettled(): boolean {
+    const { recorded, wanted } = this
+    return recorded.size === wanted.size && this.outdated(wanted).length === 0
+  }
+
+  /** The numbers of the blocks that hold another keyspace than the wanted one. */
+  private outdated(wanted: ReadonlyMap<number, number>): number[] {
+    const { recorded } = this
+    return [...recorded.keys()].filter((number) => wanted.get(number) !== recorded.get(number))
+  }
+
+  private openRecorded(): void {
+    this.open.length = 0
+    for (const [number, id] of this.recorded) {
+      if (this.wanted.get(number) === id) this.open[number] = id
+    }
+    if (this.isSettled) for (const rest of this.waiting) rest.wake()
+  }
+
+  private async step(): Promise<StepResult> {
+    if (this.isSettled) {
+      if (!this.isListed) await this.listUnproven()
+      return 'idle'
+    }
+    const { wanted } = this
+    const { ports, directory } = this.parts
+    const outdated = this.outdated(wanted)
+    if (outdated.length > 0) await this.empty(outdated)
+    await writeBlockRecord(ports.disk, directory, wanted)
+    this.recorded = wanted
+    this.openRecorded()
+    return 'more'
+  }
+
+  /** Step 2. */
+  private async empty(numbers: readonly number[]): Promise<void> {
+    const { state, store, ports } = this.parts
+    const partitions = numbers.flatMap((number) => this.partitionsOf(number))
+    await state.save()
+    await store.drop(partitions)
+    // Digests that were computed before are invalid now.
+    for (const partition of partitions) state.cutoffs.arrivals[partition]! += 1
+    ports.logger.info('keyspaces purged', { numbers: numbers.join(', ') })
+  }
+
+  /** Finds the partitions with cells from before the start, by one seek in each. */
+  private async listUnproven(): Promise<void> {
+    const { state, store, recorded } = this.parts
+    const newest = store.newestStamp()
+    for (const [number, id] of newest === undefined ? [] : recorded) {
+      const partitions = this.partitionsOf(number)
+      const add = (partition: number) => {
+        if (this.isOpen(id)) state.unproven.add(partition, stampMs(newest!, 0))
+      }
+      await store
+        .scanRange({ partitions, withoutValues: true }, (_cell, _at, partition) => {
+          add(partition)
+          return Visit.nextPartition
+        })
+        // A damaged block may have cells of any partition.
+        .catch(() => partitions.forEach(add))
+    }
+    this.isListed = true
+  }
+
+  private partitionsOf(number: number): number[] {
+    return Array.from({ length: this.blockSize }, (_, at) => number * this.blockSize + at)
+  }
+}

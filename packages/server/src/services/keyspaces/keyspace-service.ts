@@ -1,0 +1,112 @@
+import type { Ports } from '@cassiopeia/env'
+import {
+  type ClusterMap,
+  FeatureLevel,
+  type KeyspaceAnswer,
+  type KeyspaceList,
+  type KeyspacesParams,
+} from '@cassiopeia/protocol'
+import { audited } from '../../cluster/access/access-calls'
+import type { Login } from '../../cluster/access/login'
+import { describeKeyspaces, parseKeyspaceEdit } from '../../cluster/members/keyspace-forms'
+import type { MembersService } from '../../cluster/members/members-service'
+import type { Membership } from '../../cluster/topology/membership'
+import { BlockKeeper, type BlockKeeperParts } from './block-keeper'
+import { KeyspaceSizes, type KeyspaceSizesParts } from './keyspace-sizes'
+
+/** How long a change waits for a member to get the map, and then to prepare or empty its block. */
+const CONFIRM_MS = 1_500
+
+export interface KeyspaceServiceParts
+  extends BlockKeeperParts,
+    Pick<KeyspaceSizesParts, 'rules' | 'loads' | 'calls'> {
+  readonly membership: Membership
+  readonly members: Pick<MembersService, 'answer'>
+  readonly ports: Ports
+}
+
+/**
+ * A node's part in keyspaces. It is loaded when the cluster first has one, or a client asks.
+ *
+ * - This class serves the calls of `protocol/src/calls/keyspace-calls.ts`. The leader of the voters
+ *   decides on changes, by `cluster/members/edit-keyspaces.ts`.
+ * - `BlockKeeper` gives each block of partitions to its keyspace, and empties it after a purge.
+ * - `KeyspaceSizes` measures keyspaces, with a `SizeMeter` for each.
+ * - Requests are checked by `replication/coordinator/keyspace-rules.ts`.
+ */
+export class KeyspaceService {
+  readonly sizes: KeyspaceSizes
+  private readonly keeper: BlockKeeper
+
+  constructor(private readonly parts: KeyspaceServiceParts) {
+    const { local, membership } = parts
+    const keeper = new BlockKeeper(parts)
+    this.keeper = keeper
+    local.keyspaces = keeper
+    const view = () => membership.view!
+    this.sizes = new KeyspaceSizes({ ...parts, keeper, view, cutoffs: local.cutoffs })
+  }
+
+  /** Call it before any other part of the node uses the map. */
+  setMap(map: ClusterMap): void {
+    this.keeper.setMap(map)
+    this.sizes.forgetPurged()
+  }
+
+  /** Serves the call 'keyspaces'. The caller's permission has been checked. */
+  async answerClient(
+    params: unknown,
+    deadlineMs: number,
+    login: Login,
+  ): Promise<KeyspaceList | KeyspaceAnswer> {
+    const { membership, members } = this.parts
+    const given = params as KeyspacesParams | null
+    if (given?.action === 'list') return this.list(given.sizes === true)
+    const edit = parseKeyspaceEdit(params)
+    membership.features.require(FeatureLevel.keyspaces, 'keyspaces')
+    const deciding = members.answer('keyspace-edit', { edit }, '', deadlineMs)
+    const decided = await audited(login, `keyspace ${JSON.stringify(edit)}`, deciding)
+    const { epoch, keyspace } = decided as Omit<KeyspaceAnswer, 'pending'>
+    return { epoch, keyspace, pending: await this.membersWithout(epoch) }
+  }
+
+  answerPeer(method: 'has-keyspaces' | 'keyspace-sizes', params: unknown): Promise<unknown> {
+    if (method === 'has-keyspaces') return this.serves(Number((params as { epoch: number }).epoch))
+    const { membership } = this.parts
+    if (membership.view === undefined) throw membership.notFormed()
+    return this.sizes.measureShares()
+  }
+
+  close(): Promise<void> {
+    return this.keeper.close()
+  }
+
+  private async list(withSizes: boolean): Promise<KeyspaceList> {
+    const sizes = withSizes ? await this.sizes.ofAll() : undefined
+    const { map } = this.parts.membership.view!
+    const keyspaces = describeKeyspaces(map).map((each) =>
+      sizes === undefined ? each : { ...each, bytes: sizes.get(each.id) ?? 0 },
+    )
+    return { epoch: map.epoch, keyspaces }
+  }
+
+  /** Waits for the live members. @returns the addresses of all that do not confirm the map. */
+  private async membersWithout(epoch: number): Promise<string[]> {
+    const { membership, calls } = this.parts
+    const view = membership.view!
+    const confirms = async (seat: number) => {
+      if (seat === view.ownIndex) return this.serves(epoch)
+      if (!view.isLive(seat)) return false
+      const asked = calls.call(view.peers[seat], 'has-keyspaces', { epoch }, 2 * CONFIRM_MS)
+      return asked.catch(() => false)
+    }
+    const answers = await Promise.all(view.everyone.map(confirms))
+    return view.everyone.filter((_, i) => answers[i] !== true).map((seat) => view.addressOf(seat))
+  }
+
+  private async serves(epoch: number): Promise<boolean> {
+    const { membership } = this.parts
+    await membership.reach(epoch, CONFIRM_MS)
+    return membership.epoch >= epoch && this.keeper.settle(CONFIRM_MS)
+  }
+}

@@ -1,0 +1,168 @@
+import type { Ports } from '@cassiopeia/env'
+import { type KeyspaceBytes, keyspaceNumber } from '@cassiopeia/protocol'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { MemberLoads } from '../../cluster/gossip/member-loads'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
+import type { BlockKeeper } from './block-keeper'
+import { SizeMeter, type SizeMeterParts } from './size-meter'
+
+/** After measuring, a node rests this many times as long. */
+const REST_FACTOR = 20
+/** For a list of sizes, a node measures for about this long. */
+const LIST_MS = 300
+const ANSWER_MS = 4_000
+/** Shares that heartbeats do not bring are fetched this often, while clients write. */
+const REFRESH_MS = 5_000
+
+export interface KeyspaceSizesParts extends Pick<SizeMeterParts, 'store' | 'cutoffs'> {
+  readonly keeper: BlockKeeper
+  readonly rules: KeyspaceRules
+  readonly loads: Pick<MemberLoads, 'of' | 'refresh'>
+  readonly calls: PeerCalls
+  readonly view: () => ClusterView
+  readonly ports: Pick<Ports, 'clock' | 'random'>
+}
+
+/**
+ * The sizes of keyspaces. Those with a quota are measured whenever they change, and each node
+ * gossips its shares. Others are measured only for a list.
+ */
+export class KeyspaceSizes {
+  /** This node's shares of the keyspaces with a quota, for its heartbeats. */
+  gossiped: KeyspaceBytes = []
+  private readonly meters = new Map<number, SizeMeter>()
+  /** By id: the cells and the replicas at the last sample. */
+  private readonly sampled = new Map<number, { arrivals: number | undefined; replicas: string }>()
+  private working: Promise<unknown> | undefined
+  private listing: Promise<KeyspaceBytes> | undefined
+  private restUntilMs = 0
+  private refreshedMs = 0
+
+  constructor(private readonly parts: KeyspaceSizesParts) {}
+
+  /** Call this once a second. */
+  tick(nowMs: number): void {
+    const { rules, loads, keeper, ports } = this.parts
+    const view = this.parts.view()
+    const limited = view.map.keyspaces?.filter((each) => each.quotaBytes !== undefined) ?? []
+    if (limited.length === 0 && this.gossiped.length === 0) return
+    this.gossiped = this.sharesOf(limited.map(({ id }) => id))
+    const live = view.everyone.filter((seat) => view.isLive(seat))
+    rules.sizes = sumOf(
+      live.map((seat) =>
+        seat === view.ownIndex ? this.gossiped : loads.of(view.map.seats[seat]!)?.keyspaces,
+      ),
+    )
+    if (rules.isAsked && nowMs >= this.refreshedMs + REFRESH_MS) {
+      rules.isAsked = false
+      this.refreshedMs = nowMs
+      void loads.refresh()
+    }
+    if (this.working !== undefined || nowMs < this.restUntilMs) return
+    const replicas = `${view.map.epoch} ${live.join()}`
+    const wallMs = ports.clock.wallMs()
+    const due = limited.filter(({ id }) => {
+      const last = this.sampled.get(id)
+      if (last?.replicas !== replicas) return true
+      const isWritten = last.arrivals !== keeper.arrivals[keyspaceNumber(id)]
+      return isWritten || this.meterOf(id).exactUntilMs <= wallMs
+    })
+    if (due.length === 0) return
+    for (const { id } of due) {
+      this.sampled.set(id, { arrivals: keeper.arrivals[keyspaceNumber(id)], replicas })
+    }
+    void this.work(due.map(({ id }) => id))
+  }
+
+  /** The size of each keyspace by its id, from the shares of the members that answer. */
+  async ofAll(): Promise<ReadonlyMap<number, number>> {
+    const view = this.parts.view()
+    const ask = (seat: number) =>
+      seat === view.ownIndex
+        ? this.measureShares()
+        : this.parts.calls.call(view.peers[seat], 'keyspace-sizes', null, ANSWER_MS)
+    const live = view.everyone.filter((seat) => view.isLive(seat))
+    return sumOf(await Promise.all(live.map((seat) => ask(seat).catch(() => undefined))))
+  }
+
+  /** This node's shares of all keyspaces. Calls at the same time share the work. */
+  measureShares(): Promise<KeyspaceBytes> {
+    this.listing ??= this.list().finally(() => {
+      this.listing = undefined
+    })
+    return this.listing
+  }
+
+  private async list(): Promise<KeyspaceBytes> {
+    const { clock } = this.parts.ports
+    const ids = this.ids()
+    const untilMs = clock.monotonicMs() + LIST_MS
+    // Callers cannot keep a node measuring: it works ahead of its rests only by one list.
+    if (this.restUntilMs > untilMs + LIST_MS * REST_FACTOR) return this.sharesOf(ids)
+    for (let due = ids, rounds = 0; due.length > 0 && rounds < REST_FACTOR; rounds += 1) {
+      while (this.working !== undefined) await this.working
+      await this.work(due)
+      if (clock.monotonicMs() > untilMs) break
+      due = due.filter((id) => this.meters.get(id)?.exactUntilMs === 0)
+    }
+    return this.sharesOf(ids)
+  }
+
+  /** Takes one sample of each keyspace. Never rejects. */
+  private work(ids: readonly number[]): Promise<unknown> {
+    const { keeper, ports, view } = this.parts
+    const sampleAll = async () => {
+      const beganMs = ports.clock.monotonicMs()
+      for (const id of ids) {
+        // A damaged partition is rebuilt by others. The earlier estimate stays meanwhile.
+        if (keeper.isOpen(id))
+          await this.meterOf(id)
+            .sample(view())
+            .catch(() => {})
+      }
+      const restMs = (ports.clock.monotonicMs() - beganMs) * REST_FACTOR
+      this.restUntilMs = Math.max(this.restUntilMs, beganMs) + restMs
+    }
+    this.working = sampleAll().finally(() => {
+      this.working = undefined
+    })
+    return this.working
+  }
+
+  /** Frees the memory of purged keyspaces. */
+  forgetPurged(): void {
+    for (const id of this.meters.keys()) {
+      if (this.parts.keeper.isOpen(id)) continue
+      this.meters.delete(id)
+      this.sampled.delete(id)
+    }
+  }
+
+  private ids(): number[] {
+    return [0, ...(this.parts.view().map.keyspaces ?? []).map(({ id }) => id)]
+  }
+
+  private meterOf(id: number): SizeMeter {
+    const meter = this.meters.get(id) ?? new SizeMeter(id, { ...this.parts, ...this.parts.ports })
+    this.meters.set(id, meter)
+    return meter
+  }
+
+  private sharesOf(ids: readonly number[]): KeyspaceBytes {
+    const counted = ids.filter((id) => (this.meters.get(id)?.bytes ?? 0) > 0)
+    return counted.map((id) => [id, this.meters.get(id)!.bytes])
+  }
+}
+
+/** @param reports `KeyspaceBytes` of nodes. Malformed ones are left out. */
+function sumOf(reports: readonly unknown[]): Map<number, number> {
+  const sizes = new Map<number, number>()
+  for (const report of reports) {
+    for (const share of Array.isArray(report) ? report : []) {
+      const [id, bytes] = Array.isArray(share) ? share : []
+      if (Number.isSafeInteger(bytes)) sizes.set(id, (sizes.get(id) ?? 0) + bytes)
+    }
+  }
+  return sizes
+}
