@@ -113,8 +113,8 @@ export interface ScanOptions extends ValueOptions {
  */
 export interface DeletePrefixOptions extends CallOptions {
   /**
-   * The level of each delete. A level below QUORUM counts as QUORUM. Default: the client's level
-   * for writes.
+   * The level of each delete. A level below QUORUM counts as QUORUM, and LOCAL_ONE as
+   * LOCAL_QUORUM. Default: the client's level for writes.
    */
   readonly consistency?: ConsistencyLevel | undefined
   /** Called after every thousand keys and at the end. */

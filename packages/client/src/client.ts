@@ -1,5 +1,4 @@
 import {
-  atLeastQuorum,
   CassioError,
   type ClusterMap,
   type ConsistencyCode,
@@ -56,7 +55,7 @@ import type { ClientEvents, ClientListener } from './events'
 import { explainUnsupported } from './failures'
 import { ClientFiles } from './files/client-files'
 import { type DeletionReport, deleteKeys, runAll } from './keys/batch'
-import { checkDeletable } from './keys/deletable'
+import { checkDeletable, deletionLevel } from './keys/deletable'
 import { type ItemsOptions, type ItemsPage, itemsOf, readPages } from './keys/items'
 import { encodeBound, encodeKey, type Key } from './keys/keys'
 import { beginScan, readKey, readScanEntry, type ScanCaller, type ScanEntry } from './keys/scan'
@@ -655,7 +654,8 @@ export class CassioClient {
   mirror(prefix: Key, options: MirrorOptions = NO_OPTIONS): Mirror<unknown, string | Buffer> {
     // Programs without a mirror do not load its code.
     const mirrors = require('./mirror/client-mirror') as typeof import('./mirror/client-mirror')
-    return new mirrors.Mirror(this.caller, scanCallerOf(this.caller), encodeBound(prefix), options)
+    const caller = this.caller.pinned()
+    return new mirrors.Mirror(caller, scanCallerOf(caller), encodeBound(prefix), options)
   }
 
   /**
@@ -861,13 +861,12 @@ export class CassioClient {
     const terms = { ttlMs: undefined, stamp: undefined }
     const remove = (key: Buffer) => caller.write(key, tombstoneCell(key, terms), calls)
     const del = caller.tracing?.bind(remove) ?? remove
-    const { id, replicationFactor, level = 'QUORUM' } = await caller.findKeyspace(options)
+    const keyspace = await caller.findKeyspace(options)
+    const { id, level = 'QUORUM' } = keyspace
     const { timeoutMs, signal } = options
     const fallback = this.settings.writeLevel || ConsistencyLevel[level]
     const asked = levelOf(options, fallback) as ConsistencyCode
-    const isLocal = asked === ConsistencyLevel.LOCAL_ONE
-    const raised = isLocal ? ConsistencyLevel.LOCAL_QUORUM : atLeastQuorum(asked, replicationFactor)
-    const consistency = consistencyName(raised)
+    const consistency = consistencyName(deletionLevel(asked, keyspace))
     const calls = { timeoutMs, signal, consistency }
     const keyOf = (cells: Buffer, at: number) => readKey(cells, at, 'buffer') as Buffer
     const keysOf = (prefix: Buffer) =>

@@ -64,6 +64,10 @@ export function expiredError(
     const message = `not sent within ${time}: ${others}`
     return operation.failure('CASSIO_OVERLOADED', message)
   }
+  if (waiting === 'map' && operation.binding?.isInDoubt) {
+    const message = `the keyspace is not in the cluster map, and no newer one came within ${time}`
+    return operation.failure('CASSIO_TIMEOUT', message, { causes })
+  }
   if (sentCount === 0 && waiting === 'map' && ready.length > 0) {
     const message = `no cluster map within ${time}: the cluster has not formed`
     return operation.failure('CASSIO_UNAVAILABLE', message, { causes })

@@ -39,6 +39,7 @@ const FINAL: ReadonlySet<unknown> = new Set([
   'CASSIO_UNAUTHORIZED',
   'CASSIO_INVALID',
   'CASSIO_REFUSED',
+  'CASSIO_NO_KEYSPACE',
 ])
 const FINAL_TRIES = 5
 const READS_IN_FLIGHT_MAX = 100

@@ -27,8 +27,8 @@ export interface SourceWatch {
    * Returns the next event. The first comes as soon as the watch has begun, later ones at least
    * every few seconds.
    * @throws when the watch has ended. The mirror begins another one, unless the code is
-   *   CASSIO_FORBIDDEN, CASSIO_UNAUTHORIZED, CASSIO_INVALID or CASSIO_REFUSED several times in a
-   *   row.
+   *   CASSIO_FORBIDDEN, CASSIO_UNAUTHORIZED, CASSIO_INVALID, CASSIO_REFUSED or
+   *   CASSIO_NO_KEYSPACE several times in a row.
    */
   next(): Promise<SourceEvent>
   /** Asks for an event whose `currentMs` is now or later, sooner than usual. It never fails. */

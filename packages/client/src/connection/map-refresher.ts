@@ -97,7 +97,8 @@ export class MapRefresher {
 
   /** Begins a round, unless one is under way. Calls that wait for the map go on if it succeeds. */
   askLatest(): void {
-    if (this.isAskingLatest || this.isClosed) return
+    // Also after `close`, because the client lets its calls in flight end.
+    if (this.isAskingLatest) return
     this.isAskingLatest = true
     this.latestBegun += 1
     const end = (hasSucceeded: boolean) => (): void => {

@@ -70,6 +70,8 @@ export interface Binding {
   bind(operation: Operation, view: ClusterView): boolean
   /** A node has refused the keyspace's id. */
   doubt(): void
+  /** Whether it waits for the latest map. */
+  readonly isInDoubt: boolean
 }
 
 /** The caller's promise, and its signal. */

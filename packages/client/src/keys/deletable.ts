@@ -1,4 +1,20 @@
-import { CassioError, Permissions, type Whoami } from '@cassiopeia/protocol'
+import {
+  atLeastQuorum,
+  CassioError,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  Permissions,
+  type Whoami,
+} from '@cassiopeia/protocol'
+import type { Replication } from '../connection/cluster-view'
+
+/** The level at which keys are found and deleted: one that sees all that a quorum has. */
+export function deletionLevel(asked: ConsistencyCode, keyspace: Replication): ConsistencyCode {
+  if (asked === ConsistencyLevel.LOCAL_ONE) return ConsistencyLevel.LOCAL_QUORUM
+  if (keyspace.scheme === undefined) return atLeastQuorum(asked, keyspace.replicationFactor)
+  // ONE, TWO and THREE may ask no replica of the home.
+  return asked < ConsistencyLevel.QUORUM ? ConsistencyLevel.QUORUM : asked
+}
 
 /**
  * Refuses to delete a prefix before anything is deleted, if the user can see a key in it that it

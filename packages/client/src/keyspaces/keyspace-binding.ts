@@ -43,12 +43,16 @@ export class KeyspaceBinding implements Binding {
     this.plain = isCall ? { ...body, params: { ...(body.params as object) } } : body
   }
 
+  get isInDoubt(): boolean {
+    return this.maps.latestDone < this.round
+  }
+
   bind(operation: Operation, view: ClusterView): boolean {
     const requiredId = this.requiredId ?? (operation.mayBeApplied ? this.id : undefined)
     const found = view.keyspace(this.name)
     const isUsable = found !== undefined && found.id === (requiredId ?? found.id)
     if (!isUsable && this.round === 0) this.doubt()
-    if (this.maps.latestDone < this.round) {
+    if (this.isInDoubt) {
       this.maps.askLatest()
       return false
     }
@@ -69,7 +73,7 @@ export class KeyspaceBinding implements Binding {
     if (plain.type === MessageType.CALL) {
       const params = plain.params as { readonly key?: Buffer; readonly level?: string }
       const changed = KEYED_CALLS[plain.method]!.enter(params as never, keyspace, partitionBits)
-      // The parameters are changed in place: callers read the name of an operation from them.
+      // They are changed in place, so that an operation keeps its name.
       const { params: sent } = operation.body as typeof plain
       const levels = hasLevelParam(plain) && { level: params.level ?? level }
       Object.assign(sent as object, changed, levels)

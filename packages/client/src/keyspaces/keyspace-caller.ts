@@ -4,6 +4,7 @@ import type { KeyLocation } from '../connection/cluster-view'
 import { AnswerShape } from '../dispatch/answers'
 import { Caller } from '../dispatch/caller'
 import type { Submission } from '../dispatch/dispatcher'
+import type { Body } from '../dispatch/operation'
 import { KeyspaceBinding, routingHash } from './keyspace-binding'
 import { cellsWithoutKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests'
 
@@ -36,9 +37,10 @@ export class KeyspaceCaller extends Caller {
   }
 
   override locate(key: Buffer): KeyLocation {
-    const view = this.session.view()
+    const { session } = this
+    const view = session.view()
     // The next call finds a keyspace that is newer than the map.
-    if (view.keyspace(this.name) === undefined) this.session.maps().askLatest()
+    if (view.keyspace(this.name) === undefined && !session.isClosed) session.maps().askLatest()
     const keyspace = keyspaceByName(view.map, this.name)!
     return view.locate(wholeKey(keyspace.id, key), routingHash(keyspace.id, key), keyspace)
   }
@@ -56,7 +58,7 @@ export class KeyspaceCaller extends Caller {
     const call = body.type === MessageType.CALL ? KEYED_CALLS[body.method] : undefined
     if (body.type === MessageType.CALL && call === undefined) return super.submit(submission)
     const binding = new KeyspaceBinding(this.name, this.pinnedId, this.session.maps(), body)
-    const answered = super.submit<T>({ ...submission, binding })
+    const answered = super.submit<T>({ ...submission, body: withOwnParams(body), binding })
     const leave = shape === AnswerShape.cell ? cellsWithoutKeyspace : call?.leave
     if (leave === undefined && !this.isPinned) return answered
     return answered.then((answer) => {
@@ -64,4 +66,13 @@ export class KeyspaceCaller extends Caller {
       return leave === undefined || answer === undefined ? answer : (leave(answer as never) as T)
     })
   }
+}
+
+/**
+ * A binding changes the parameters in place, and callers make the next page's from them. Only the
+ * caller of an atomic operation must see the change: its errors name the key with its keyspace.
+ */
+function withOwnParams(body: Body): Body {
+  if (body.type !== MessageType.CALL || body.method === 'serial') return body
+  return { ...body, params: { ...(body.params as object) } }
 }

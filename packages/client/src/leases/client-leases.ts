@@ -46,7 +46,7 @@ export class ClientLeases {
     checkCallbacks(options)
     // Programs without leases do not load this code.
     const loaded = require('./lease-sessions') as typeof import('./lease-sessions')
-    const sessions = new loaded.LeaseSessions(caller.pinned(), {
+    const sessions = new loaded.LeaseSessions(caller, {
       name,
       publicName,
       ttlMs,

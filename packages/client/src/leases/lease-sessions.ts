@@ -31,16 +31,17 @@ export class LeaseSessions {
 
   /** @throws CassioError CASSIO_LOCKED if this is not the first session, and the name is held. */
   async take(): Promise<HeldLease> {
-    const { caller, settings, firstFence } = this
+    const { settings, firstFence } = this
+    const caller = this.caller.pinned()
     const { clock } = caller.session.ports
     let takenMs = clock.monotonicMs()
-    let fence = await this.sendTake()
+    let fence = await this.sendTake(caller)
     // After a slow call, for example the one that connects, too little of `ttlMs` would be left. A
     // heartbeat may count from now on only if no keeper can have decided in between, so the name is
     // taken anew.
     if (clock.monotonicMs() - takenMs > settings.ttlMs / 2) {
       takenMs = clock.monotonicMs()
-      fence = await this.sendTake()
+      fence = await this.sendTake(caller)
     }
     this.firstFence ??= fence
     this.isTakePending = false
@@ -80,8 +81,7 @@ export class LeaseSessions {
     return featureLevelOf(this.caller.session.view().map) >= FeatureLevel.leaseRetakes
   }
 
-  private async sendTake(): Promise<string> {
-    const { caller } = this
+  private async sendTake(caller: Caller): Promise<string> {
     const { name, ttlMs } = this.settings
     const drawn = caller.session.ports.random.bytes(16).toString('hex')
     this.holder ||= drawn.slice(0, LEASE_HOLDER_DIGITS)

@@ -54,7 +54,7 @@ export function clusterSource(caller: Caller, scans: ScanCaller, prefix: Buffer)
     reads: { scan, get },
     expectsLogin: () => session.expectsLogin,
     watch(signal) {
-      const requests = new WatchRequests(caller.pinned(), terms, signal)
+      const requests = new WatchRequests(caller, terms, signal)
       let connected: Promise<void> | undefined
       return {
         hurry: () => requests.hurry(),

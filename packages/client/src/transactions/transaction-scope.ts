@@ -43,9 +43,10 @@ export class TransactionScope {
   }
 
   private enter(whole: Transaction, name: string): Transaction {
-    const keyOf = name === DEFAULT_KEYSPACE ? (key: Key) => key : this.keysIn(name)
+    const isDefault = name === DEFAULT_KEYSPACE
+    const keyOf = isDefault ? (key: Key) => key : this.keysIn(name)
     return {
-      get: async (key) => whole.get(keyOf(key)),
+      get: isDefault ? (key) => whole.get(key) : async (key) => whole.get(keyOf(key)),
       set: (key, value, options) => whole.set(keyOf(key), value, options),
       del: (key) => whole.del(keyOf(key)),
     }
