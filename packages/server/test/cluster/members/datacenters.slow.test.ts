@@ -67,9 +67,17 @@ describe('members by datacenter', () => {
       expect(votingDatacenters(cluster, 5)).toEqual(['west', 'west', 'west'])
       await cluster.run(client.members({ action: 'change', change: LOST, isRepeat: true }))
 
-      await cluster.run(Promise.all([0, 1, 2].map((index) => cluster.restart(index))))
+      // The old voters return together, and learn that they were removed.
+      const rejoin = { rejoin: true, join: [cluster.contactPoints[5]!] }
+      const restartEast = () =>
+        Promise.all([0, 1, 2].map((index) => cluster.restart(index, rejoin)))
+      await cluster.run(restartEast())
       await cluster.advance(3_000)
       expect([0, 1, 2].filter((index) => cluster.isRunning(index))).toEqual([])
+      await cluster.run(restartEast())
+      expect(cluster.node(0).context.view.ownIndex).toBeGreaterThan(5)
+      await cluster.run(cluster.members.change({ add: ['east'], factors: { east: 1 } }))
+      expect(await cluster.run(client.get('key', { consistency: 'ALL' }))).toBe('value')
     })
   })
 
