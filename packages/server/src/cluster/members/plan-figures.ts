@@ -190,18 +190,24 @@ function replicasIn(holdings: Holdings, partition: number): number[] {
   return replicas
 }
 
-/** The size of a partition of each keyspace: the mean over all members whose load is known. */
+/**
+ * The size of a partition of each keyspace. The members whose load is known give the total, which
+ * is divided in the proportion of the keyspaces' sizes.
+ */
 function partitionSizes(map: ClusterMap, counted: readonly Counted[], facts: PlanFacts): number[] {
+  const measured = counted.map(({ keyspace }) => facts.keyspaceBytes?.get(keyspace.id) ?? 0)
+  const weights = sum(measured) > 0 ? measured : counted.map(() => 1)
   let bytes = 0
-  let partitions = 0
+  let weighed = 0
   for (const { id } of map.members) {
     const load = facts.load(id)
-    const count = sum(counted.map(({ moves }) => moves.held[map.seats.indexOf(id)]!))
-    if (load === undefined || count === 0) continue
+    const seat = map.seats.indexOf(id)
+    const held = sum(counted.map(({ moves }, at) => moves.held[seat]! * weights[at]!))
+    if (load === undefined || held === 0) continue
     bytes += load.cellBytes
-    partitions += count
+    weighed += held
   }
-  return counted.map(() => (partitions === 0 ? 0 : bytes / partitions))
+  return weights.map((weight) => (weighed === 0 ? 0 : (bytes * weight) / weighed))
 }
 
 function sum(numbers: readonly number[]): number {

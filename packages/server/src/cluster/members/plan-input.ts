@@ -105,6 +105,8 @@ export interface PlanFacts {
   readonly bytesPerSecondMax: number
   /** The rate at which it may receive data from other datacentres. */
   readonly remoteBytesPerSecondMax?: number
+  /** The sizes of the keyspaces by their ids. Without them, all count as equally large. */
+  readonly keyspaceBytes?: ReadonlyMap<number, number> | undefined
   /** The usual round trip from one datacentre to another; undefined if it was not measured. */
   roundTripMs?(from: string, to: string): number | undefined
   /** The time since anything arrived from a datacentre; undefined if no node remembers. */

@@ -2,7 +2,7 @@ import { type ClusterMap, type MembersRequest, schemeOf } from '@cassiopeia/prot
 import { judgeDeparture } from '../../../src/cluster/members/departure'
 import { isFulfilled } from '../../../src/cluster/members/fulfilled'
 import { acceptLossCommand } from '../../../src/cluster/members/losses'
-import { cancelChange } from '../../../src/cluster/members/plan'
+import { cancelChange, planChange } from '../../../src/cluster/members/plan'
 import { planProgress } from '../../../src/cluster/members/plan-progress'
 import { replicasOf } from '../../../src/cluster/members/plan-schemes'
 import { targetChange } from '../../../src/cluster/members/plan-target'
@@ -19,7 +19,7 @@ import {
   upgraded,
   withKeyspace,
 } from './plan-support'
-import { foundMap, joined, makeMember } from './support'
+import { factsOf, foundMap, joined, makeMember } from './support'
 
 const EAST = ['a:1', 'b:1', 'c:1', 'd:1']
 const ADD_WEST = { add: ['west'], factors: { west: 3 } }
@@ -155,6 +155,20 @@ describe('plan: keyspaces', () => {
   it('--rf: moves only keyspace 0', () => {
     const next = begin(mixed, { replicationFactor: 2 })
     expect(Math.max(...next.rows.keys())).toBe(PARTITIONS - 1)
+  })
+
+  it('their sizes are known: an empty one adds no bytes to the figures', () => {
+    const facts = { ...factsOf(mixed, { cellBytes: 3_000 }), keyspaceBytes: new Map([[0, 77]]) }
+    expect(planChange(mixed, { replicationFactor: 4 }, facts).plan.bytes).toBe(4_000)
+  })
+
+  it('a node is replaced: its heir gets its partitions in each, and nothing else moves', () => {
+    const grown = joined(mixed, makeMember('e', { datacenter: 'east', rack: 'a' }))
+    const begun = begin(grown, { replace: [{ old: 'a:1', by: 'e:1' }] })
+    for (const name of ['cache', 'default', 'wide']) {
+      const wanted = holders(mixed, name).map((row) => row.map((n) => n.replace('a', 'e')).sort())
+      expect(holders(begun, name)).toEqual(wanted)
+    }
   })
 
   it('a node is added: each gets its share, and cancelling restores the table', () => {
