@@ -240,6 +240,7 @@ function connectCluster(
     store,
     damage,
     loads,
+    keyspaceSizes: () => all().keyspaces.load().sizes.ofAll(),
     disk,
     timers,
     time,

@@ -11,7 +11,6 @@ import {
   type MapChange,
   type MembersAnswer,
   type MembersParams,
-  type MembersRequest,
   type MoveReport,
   type RestoreAnswer,
 } from '@cassiopeia/protocol'
@@ -31,12 +30,7 @@ import type { NodeIdentity } from '../topology/node-identity'
 import { chooseVoters, votersOf } from '../topology/voters'
 import type { DamageWatch } from './damaged-replicas'
 import { DamagedReplicas } from './damaged-replicas'
-import {
-  DatacenterSurvey,
-  refuseAnswering,
-  type SurveyAnswer,
-  surveyFacts,
-} from './datacenter-survey'
+import { DatacenterSurvey } from './datacenter-survey'
 import { NO_BACKUPS, withBackupReport, withRestoreReport } from './edit-backups'
 import { LevelRaiser } from './feature-level-raiser'
 import { joinedMap } from './join'
@@ -49,7 +43,8 @@ import {
 } from './leader-calls'
 import { isMoving, MoveWatch } from './move-watch'
 import type { RebalancerFacts } from './node-liveness'
-import { checkDatacenter, type PlanFacts, parseRequest, usesDatacenters } from './plan-input'
+import { checkDatacenter, parseRequest } from './plan-input'
+import { type InquiryParts, inquire } from './plan-inquiry'
 import { Rebalancer, ROWS_MOVING_MAX } from './rebalancer'
 import { VoterRecovery } from './recovery'
 import { successorOf, Takeover } from './takeover'
@@ -73,6 +68,7 @@ export interface MembersServiceParts {
   readonly store: CellStore
   readonly damage: DamageWatch
   readonly loads: MemberLoads
+  readonly keyspaceSizes: InquiryParts['keyspaceSizes']
   readonly disk: Disk
   readonly timers: Timers
   readonly time: LoopTime
@@ -393,13 +389,13 @@ export class MembersService {
     const { watch } = this
     const { authority } = this.parts.membership.changes
     const { action, wish: requested = {}, epoch, isRepeat = false } = params
-    const isPlanned = action === 'plan' || action === 'change'
-    const facts = this.planFacts(isPlanned ? await this.inquire(requested) : [])
+    const isPlanned = action !== 'progress' && action !== 'cancel'
+    const inquiry = isPlanned ? await inquire(this.parts, this.survey, requested) : undefined
     const map = authority.map!
     if (action === 'progress') return { epoch: map.epoch, move: watch.progressOf(map) }
     const { planChange, cancelChange, isFulfilled } = loadPlanner()
     if (action === 'plan') {
-      const { plan } = planChange(map, requested, facts)
+      const { plan } = planChange(map, requested, inquiry!.facts)
       return { epoch: map.epoch, plan, move: watch.progressOf(map) }
     }
     const isDone = (current: ClusterMap) =>
@@ -412,7 +408,7 @@ export class MembersService {
     const changed = await this.change((current) => {
       if (isDone(current)) return undefined
       if (action === 'cancel') return cancelChange(current, isRepeat)
-      const planned = planChange(current, requested, facts)
+      const planned = planChange(current, requested, inquiry!.facts)
       plan = planned.plan
       return planned.change
     })
@@ -429,31 +425,11 @@ export class MembersService {
 
   /** Plans or makes a change with `lost` without a leader, whose voters are lost too. */
   private async giveUp(view: ClusterView, { action, wish }: MembersParams): Promise<MembersAnswer> {
-    const answers = await this.inquire(wish!)
-    const planned = loadPlanner().planChange(view.map, wish!, this.planFacts(answers))
+    const { facts, answers } = await inquire(this.parts, this.survey, wish!)
+    const planned = loadPlanner().planChange(view.map, wish!, facts)
     this.takeover.check(view, wish!.lost!, answers)
     const map = action === 'change' ? await this.takeover.commit(view, planned) : view.map
     return { epoch: map.epoch, plan: planned.plan, move: this.watch.progressOf(map) }
-  }
-
-  /**
-   * Gets what a plan needs from the members: their loads, and how they see other datacentres.
-   * @throws CassioError if the request is malformed, needs a higher feature level, or gives up a
-   * datacentre that answers.
-   */
-  private async inquire(requested: MembersRequest): Promise<SurveyAnswer[]> {
-    const { membership, loads } = this.parts
-    const { features } = membership
-    const view = membership.view!
-    const { members } = view.map
-    if (usesDatacenters(view.map, parseRequest(requested))) {
-      features.require(FeatureLevel.datacenters, 'datacenters')
-    }
-    const isSpread = members.some(({ datacenter }) => datacenter !== members[0]!.datacenter)
-    const isAsked = isSpread && features.has(FeatureLevel.datacenters)
-    const [answers] = await Promise.all([isAsked ? this.survey.askAll(view) : [], loads.refresh()])
-    if (view.map.scheme !== undefined) refuseAnswering(answers, requested.lost ?? [])
-    return answers
   }
 
   /**
@@ -585,14 +561,6 @@ export class MembersService {
       silentMs: (seat) => this.silentMs(view, seat),
       isVoter: (seat) => authority.voters.includes(view.map.seats[seat]!),
     }
-  }
-
-  private planFacts(answers: readonly SurveyAnswer[]): PlanFacts {
-    const { membership, settings, loads } = this.parts
-    const isLive = (seat: number) => membership.view!.isLive(seat)
-    const { moveBytesPerSecondMax: bytesPerSecondMax, remoteBytesPerSecondMax } = settings
-    const far = answers.length > 0 && { ...surveyFacts(answers), remoteBytesPerSecondMax }
-    return { isLive, load: loads.of, bytesPerSecondMax, ...far }
   }
 }
 

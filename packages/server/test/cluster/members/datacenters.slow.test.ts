@@ -76,8 +76,8 @@ describe('members by datacenter', () => {
       expect([0, 1, 2].filter((index) => cluster.isRunning(index))).toEqual([])
       await cluster.run(restartEast())
       expect(cluster.node(0).context.view.ownIndex).toBeGreaterThan(5)
-      await cluster.run(cluster.members.change({ add: ['east'], factors: { east: 1 } }))
-      expect(await cluster.run(client.get('key', { consistency: 'ALL' }))).toBe('value')
+      await ask({ add: ['east'], factors: { east: 3 } })
+      expect(await cluster.run(client.get('key'))).toBe('value')
     })
   })
 

@@ -1,0 +1,57 @@
+import { FeatureLevel, type MembersRequest } from '@cassiopeia/protocol'
+import type { NodeSettings } from '../../base/common/options'
+import type { MemberLoads } from '../gossip/member-loads'
+import type { Membership } from '../topology/membership'
+import {
+  type DatacenterSurvey,
+  refuseAnswering,
+  type SurveyAnswer,
+  surveyFacts,
+} from './datacenter-survey'
+import { type PlanFacts, parseRequest, usesDatacenters } from './plan-input'
+
+export interface InquiryParts {
+  readonly settings: Pick<NodeSettings, 'moveBytesPerSecondMax' | 'remoteBytesPerSecondMax'>
+  readonly membership: Membership
+  readonly loads: MemberLoads
+  /** Measures the keyspaces, and returns their sizes by id. Never rejects. */
+  readonly keyspaceSizes: () => Promise<ReadonlyMap<number, number>>
+}
+
+export interface Inquiry {
+  readonly facts: PlanFacts
+  /** Empty if all members are in one datacentre. */
+  readonly answers: readonly SurveyAnswer[]
+}
+
+/**
+ * Gets what a plan needs from the members: their loads, the sizes of the keyspaces, and how they
+ * see other datacentres.
+ *
+ * @throws CassioError if the request is malformed, needs a higher feature level, or gives up a
+ * datacentre that answers.
+ */
+export async function inquire(
+  { settings, membership, loads, keyspaceSizes }: InquiryParts,
+  survey: DatacenterSurvey,
+  requested: MembersRequest,
+): Promise<Inquiry> {
+  const { features } = membership
+  const view = membership.view!
+  const { members, scheme, keyspaces } = view.map
+  if (usesDatacenters(view.map, parseRequest(requested))) {
+    features.require(FeatureLevel.datacenters, 'datacenters')
+  }
+  const isSpread = members.some(({ datacenter }) => datacenter !== members[0]!.datacenter)
+  const isAsked = isSpread && features.has(FeatureLevel.datacenters)
+  const [answers, keyspaceBytes] = await Promise.all([
+    isAsked ? survey.askAll(view) : [],
+    keyspaces && keyspaceSizes(),
+    loads.refresh(),
+  ])
+  if (scheme !== undefined) refuseAnswering(answers, requested.lost ?? [])
+  const { moveBytesPerSecondMax: bytesPerSecondMax, remoteBytesPerSecondMax } = settings
+  const isLive = (seat: number) => membership.view!.isLive(seat)
+  const far = isAsked && { ...surveyFacts(answers), remoteBytesPerSecondMax }
+  return { facts: { isLive, load: loads.of, bytesPerSecondMax, keyspaceBytes, ...far }, answers }
+}
