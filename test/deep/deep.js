@@ -20,6 +20,9 @@ const HELP = `Searches for bugs for a given time. See docs/internals/testing.md.
   planted    each planted bug must be found
   simulate, members, atomic, transactions, protocols
              simulated clusters of each kind, with new seeds
+  datacenters, datacenters-members, datacenters-atomic, datacenters-transactions,
+  datacenters-protocols
+             the same with datacenters and keyspaces
   seeds      the other random tests, with new seeds
 
 Each stage gets a share of the time, and is stopped when that is over. --jobs defaults to the number

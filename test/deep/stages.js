@@ -115,6 +115,9 @@ const STAGES = [
   ...['members', 'atomic', 'transactions', 'protocols'].map((kind) =>
     simulation(kind, `--${kind}`),
   ),
+  ...[[], ['--members'], ['--atomic'], ['--transactions'], ['--protocols']].map((flags) =>
+    simulation(['datacenters', ...flags].join('').replace('--', '-'), '--datacenters', ...flags),
+  ),
   seeds,
 ]
 

@@ -61,6 +61,7 @@ export class Ending {
     history.finalNodes.push(...(await cluster.run(this.replicas.finalNodes(convergesAlone))))
     if (convergesAlone) await this.compareInFull()
     if (plan.quietMs > 0) await cluster.advance(plan.quietMs)
+    if (plan.sites !== undefined) await cluster.run(this.readLocally(), 600_000)
     await cluster.run(this.readFinally(), 600_000)
     const finish = clients.map((client, index) => {
       const keys = plan.keys.filter((_, place) => place % clients.length === index)
@@ -131,6 +132,17 @@ export class Ending {
     const { nowMs: atMs } = this.world
     const { order } = this.recorder
     return { key, stage, atMs, order, votes: this.replicas.statesOf(key) }
+  }
+
+  /** Reads every key in each datacenter that is left. */
+  private async readLocally(): Promise<void> {
+    const byDatacenter = new Map(this.clients.map((client) => [client.datacenter, client]))
+    const reads = [...byDatacenter].flatMap(([datacenter, client]) =>
+      this.world.hasNodesIn(datacenter)
+        ? this.plan.keys.map((key) => client.read(key, 'LOCAL_QUORUM', FINAL_TIMEOUT_MS))
+        : [],
+    )
+    await Promise.all(reads)
   }
 
   /** Reads every key at all its replicas, which repairs what differs; then all hold the same. */

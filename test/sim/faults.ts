@@ -57,7 +57,35 @@ export const MEMBER_KINDS = Object.freeze([
 ] as const)
 export type MemberKind = (typeof MEMBER_KINDS)[number]
 
-export type FaultKind = (typeof FAULT_KINDS)[number] | MemberKind
+/** Faults of whole datacenters, and of the links between them: see `datacenters/`. */
+export const SITE_FAULT_KINDS = Object.freeze([
+  'siteCut',
+  'siteLink',
+  'siteDown',
+  'farClocks',
+  'forwarderCrash',
+] as const)
+export type SiteFaultKind = (typeof SITE_FAULT_KINDS)[number]
+
+/** Changes of datacenters. 'loseSpareSite' loses one that the home can do without. */
+export const SITE_CHANGES = Object.freeze([
+  'home',
+  'siteFactor',
+  'addSite',
+  'drainSite',
+  'loseSite',
+  'loseSpareSite',
+  'keyspaceLayout',
+  'lateMap',
+] as const)
+export type SiteChange = (typeof SITE_CHANGES)[number]
+
+export type FaultKind = (typeof FAULT_KINDS)[number] | MemberKind | SiteFaultKind | SiteChange
+
+/** The changes by which a datacenter may leave the home, apart from its loss. */
+export const HOME_KINDS: readonly FaultKind[] = ['home', 'keyspaceLayout']
+/** The changes by which a datacenter may begin to count. */
+export const LAYOUT_KINDS: readonly FaultKind[] = [...HOME_KINDS, 'siteFactor', 'addSite']
 
 /** What happens to the world from `atMs` on, for `forMs`. Times are since the chaos began. */
 export interface PlannedFault {
@@ -75,6 +103,11 @@ export interface PlannedFault {
 export type FaultAction =
   /** All links, or one direction between two processes. */
   | { readonly type: 'links'; readonly options: Partial<LinkOptions>; readonly only?: Direction }
+  | {
+      readonly type: 'someLinks'
+      readonly options: Partial<LinkOptions>
+      readonly pairs: readonly Direction[]
+    }
   | { readonly type: 'reset'; readonly between: Direction }
   | { readonly type: 'partition'; readonly groups: readonly (readonly string[])[] }
   /** Nothing passes in these directions; connections stay, half open. */
@@ -100,7 +133,11 @@ export type FaultAction =
   /** Bits of files flip, if the node is down; `draws` (0 to 1) say which. */
   | { readonly type: 'rot'; readonly node: number; readonly where: RotPlace; draws: number[] }
   /** `draws` (0 to 1) choose among the members of that moment, and between ways of doing it. */
-  | { readonly type: 'members'; readonly change: MemberKind; readonly draws: readonly number[] }
+  | {
+      readonly type: 'members'
+      readonly change: MemberKind | SiteChange
+      readonly draws: readonly number[]
+    }
 
 export type Direction = readonly [from: string, to: string]
 
@@ -117,6 +154,8 @@ export const clientName = (index: number) => `client-${index}`
 
 /** How far a wall clock may be off, either way, by 'skew'; and again by 'strobe'. */
 export const SKEW_MAX_MS = 1_000
+/** How far the clocks of one datacenter may be off, either way, by 'farClocks'. */
+export const FAR_CLOCKS_MS = 4_000
 /** How fast or slow a drifting clock may run. */
 export const DRIFT_MAX = 0.01
 /** The largest jump of a clock, as in Jepsen's clock nemesis. */
@@ -128,7 +167,12 @@ export const WILD_JUMP_MAX_MS: number = 13 * 365 * 24 * 3_600_000
 export const STOPPING_TYPES: readonly FaultAction['type'][] = ['syncFail', 'readFail', 'writeFail']
 
 /** Whether the power goes in such runs: then only what was synced is promised to stay. */
-export const POWER_KINDS: readonly FaultKind[] = ['powerCut', 'halfOpen']
+export const POWER_KINDS: readonly FaultKind[] = [
+  'powerCut',
+  'halfOpen',
+  'siteDown',
+  'forwarderCrash',
+]
 
 /** How the links are when no fault is laid on them, for the options that one has changed. */
 export function linksAtRest(options: Partial<LinkOptions>): Partial<LinkOptions> {

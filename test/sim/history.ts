@@ -12,6 +12,12 @@ export interface OperationRecord {
   /** Written, or read; undefined for a delete, and when nothing was found. */
   value: string | undefined
   readonly level: Level
+  /** The client's datacenter, in a run that has several. */
+  readonly datacenter?: string | undefined
+  /** Set for what a conditional write has found or written, if it is judged with plain calls. */
+  readonly isAtomic?: boolean | undefined
+  /** Set for a write whose condition was not met. Its outcome is 'fail'. */
+  isRefused?: boolean
   /** Of a set whose value expires. */
   readonly ttlMs?: number | undefined
   readonly timeoutMs: number
@@ -111,6 +117,16 @@ export interface FinalNode {
   readonly seesAll: boolean
 }
 
+/** A datacenter that was destroyed. */
+export interface DatacenterLoss {
+  readonly datacenter: string
+  readonly atMs: number
+  /** The calls that ended before this time have reached all datacenters. */
+  readonly arrivedMs: number
+  /** The new home, if the lost datacenter was the whole home. */
+  readonly heir?: string | undefined
+}
+
 /** What happened in a run, as data: checkers are functions of it. */
 export interface History {
   readonly plan: Plan
@@ -122,6 +138,7 @@ export interface History {
   readonly peaks: readonly Peak[]
   /** How often a node was killed or stopped by itself. */
   deaths: number
+  loss?: DatacenterLoss
   /** What went wrong outside of any call: a node that did not start again, one that stopped. */
   readonly incidents: { readonly rule: string; readonly message: string }[]
   /** What the wall clocks say at the world's beginning. */
@@ -146,6 +163,8 @@ export class Recorder {
       | 'verb'
       | 'key'
       | 'level'
+      | 'datacenter'
+      | 'isAtomic'
       | 'timeoutMs'
       | 'ttlMs'
       | 'atomic'
@@ -193,12 +212,18 @@ export function formatRecord(record: OperationRecord): string {
   const time = `${invokeMs.toFixed(3).padStart(11)} – ${completeMs.toFixed(3).padStart(11)}`
   const what = value === undefined ? (verb === 'get' ? 'nothing' : '') : value.split('|')[0]
   const ttl = record.ttlMs === undefined ? '' : `ttl ${record.ttlMs}`
-  const plain = [verb, key, level, what, ttl]
+  const plain = [record.isAtomic && 'atomic', verb, key, level, what, ttl]
   const special = record.transaction
     ? [JSON.stringify(record.transaction)]
     : record.atomic && [key, atomicWords(record)]
-  const words = [...(special ?? plain), outcome, stamp, record.error].filter(Boolean)
-  return `#${String(index).padEnd(5)} ${time}  client-${client}  ${words.join(' ')}`
+  const words = [
+    ...(special ?? plain),
+    record.isRefused ? 'refused' : outcome,
+    stamp,
+    record.error,
+  ].filter(Boolean)
+  const where = record.datacenter === undefined ? '' : ` in ${record.datacenter}`
+  return `#${String(index).padEnd(5)} ${time}  client-${client}${where}  ${words.join(' ')}`
 }
 
 export function formatCall({ workload, completeMs, what, outcome, detail }: WorkloadCall): string {

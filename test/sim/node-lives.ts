@@ -100,6 +100,11 @@ export class NodeLives {
     this.start(node)
   }
 
+  /** Starts a node again that was buried, or has left. */
+  revive(node: number): void {
+    if (this.gone.delete(node)) this.start(node)
+  }
+
   /** Nodes that serve, or are to. */
   get alive(): number[] {
     return Array.from({ length: this.nodes }, (_, node) => node).filter(

@@ -1,6 +1,12 @@
 import { parseArgs } from 'node:util'
-import { ATOMIC_SEEDS, MEMBER_SEEDS, PROTOCOL_SEEDS, TRANSACTION_SEEDS } from './plan'
-import { WORKLOADS } from './protocols/workloads'
+import {
+  ATOMIC_SEEDS,
+  DATACENTER_SEEDS,
+  MEMBER_SEEDS,
+  PROTOCOL_SEEDS,
+  TRANSACTION_SEEDS,
+} from './plan'
+import { DATACENTER_WORKLOADS, WORKLOADS } from './protocols/workloads'
 
 /** What the command was asked to do. */
 export interface SimulateOptions {
@@ -51,6 +57,8 @@ Which runs
   --protocols      runs with clients of Redis, HTTP and the SDK, likewise from ${PROTOCOL_SEEDS} on
   --workload NAME  of those, only the seeds with this workload:
                    ${Object.keys(WORKLOADS).join(', ')}
+  --datacenters    runs of any of these kinds with two or three datacenters, and keyspaces:
+                   ${DATACENTER_SEEDS} is added to their seeds
   --nodes N        of these seeds, only those whose clusters begin with N nodes, 1 to 7
   --seed N         this seed alone; the same seed and the same code give the same run
   --repro FILE     this plan alone, such as those in test/sim/regressions
@@ -98,7 +106,7 @@ export function parseOptions(argv: readonly string[]): SimulateOptions {
     throw new UsageError(`--workload is one of ${Object.keys(WORKLOADS).join(', ')}`)
   }
   const [first, last] = rangeOf(values.seeds, minutes !== undefined)
-  const kind = firstSeedOf(values)
+  const kind = firstSeedOf(values) + (hasDatacenters(values) ? DATACENTER_SEEDS : 0)
   const from = first < kind ? kind : 0
   return {
     seed,
@@ -131,6 +139,7 @@ function parse(argv: readonly string[]) {
         atomic: { type: 'boolean' },
         transactions: { type: 'boolean' },
         protocols: { type: 'boolean' },
+        datacenters: { type: 'boolean' },
         workload: { type: 'string' },
         nodes: { type: 'string' },
         minutes: { type: 'string' },
@@ -156,6 +165,10 @@ function firstSeedOf(values: ReturnType<typeof parse>): number {
   if (protocols === true || workload !== undefined) return PROTOCOL_SEEDS
   if (transactions === true) return TRANSACTION_SEEDS
   return atomic === true ? ATOMIC_SEEDS : members === true ? MEMBER_SEEDS : 0
+}
+
+function hasDatacenters({ datacenters, workload }: ReturnType<typeof parse>): boolean {
+  return datacenters === true || DATACENTER_WORKLOADS.includes(workload ?? '')
 }
 
 function rangeOf(text: string | undefined, isTimed: boolean): readonly [number, number] {

@@ -1,5 +1,9 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import type { ConsistencyLevel } from '@cassiopeia/protocol'
 import { type AtomicVerb, withAtomicCalls } from './atomic/draw-atomic'
+import { type Condition, withLevels } from './datacenters/draw-calls'
+import { makeDatacenterPlan } from './datacenters/draw-datacenters'
+import { factorIn, layoutOf, type PlannedSites } from './datacenters/layout'
 import { drawFaults, NODES_NEEDED } from './draw-faults'
 import { drawOperations } from './draw-operations'
 import { drawClientOptions, drawNodeOptions } from './draw-options'
@@ -8,7 +12,7 @@ import { makeMembersPlan } from './members/draw-members'
 import { type PlannedWorkloads, withProtocols } from './protocols/draw-protocols'
 import { type PlannedTransaction, withTransactions } from './transactions/draw-transactions'
 
-export type Level = 'ONE' | 'QUORUM' | 'ALL'
+export type Level = ConsistencyLevel
 export type Verb = 'set' | 'get' | 'del'
 
 export interface PlannedOperation {
@@ -21,6 +25,8 @@ export interface PlannedOperation {
   readonly padBytes: number
   /** After which the value of a set expires; absent when it does not. */
   readonly ttlMs?: number
+  /** Makes a write conditional. */
+  readonly condition?: Condition
   /** Instead of the verb: a call that is judged with all others on its key. */
   readonly atomic?: AtomicVerb
   /** Instead of both: a call on several keys. */
@@ -83,6 +89,8 @@ export interface Plan {
   readonly nodes: number
   /** Nodes are spread over so many, one after the other. Absent: all are in one. */
   readonly racks?: number
+  /** Absent: the cluster has one datacenter, and no keyspaces. */
+  readonly sites?: PlannedSites
   /**
    * Where members change: the founder that holds the feature level at 0, until it is restarted or
    * has left. Absent: the cluster is founded at the latest level.
@@ -142,6 +150,9 @@ export const TRANSACTION_SEEDS: number = 30_000_000_000
 /** Seeds from here on are of runs with clients of all protocols; in every fifth, members change. */
 export const PROTOCOL_SEEDS: number = 40_000_000_000
 
+/** Added to a seed of any kind, this gives a run of that kind with datacenters and keyspaces. */
+export const DATACENTER_SEEDS: number = 100_000_000_000
+
 /** The share of runs in which thresholds and shortcuts are drawn. */
 const TUNED_SHARE = 0.7
 
@@ -155,6 +166,7 @@ export function hasWorkload({ workloads }: Plan, name: string): boolean {
 }
 
 function makePlanOfKind(seed: number): Plan {
+  if (seed >= DATACENTER_SEEDS) return makePlanWithDatacenters(seed)
   if (seed >= PROTOCOL_SEEDS) {
     return withProtocols(makeBasePlan(seed, seed % 5 === 4))
   }
@@ -163,6 +175,18 @@ function makePlanOfKind(seed: number): Plan {
     return seed >= TRANSACTION_SEEDS ? withTransactions(plan) : withAtomicCalls(plan)
   }
   return makeBasePlan(seed, seed >= MEMBER_SEEDS)
+}
+
+function makePlanWithDatacenters(seed: number): Plan {
+  const kind = seed - DATACENTER_SEEDS
+  if (kind < ATOMIC_SEEDS) {
+    const plan = makeDatacenterPlan(seed, { hasChanges: kind >= MEMBER_SEEDS, mayLoseData: true })
+    return withLevels(plan, factorIn(layoutOf(plan.sites!)))
+  }
+  const hasChanges = kind >= PROTOCOL_SEEDS ? seed % 5 === 4 : seed % 2 === 1
+  const plan = makeDatacenterPlan(seed, { hasChanges, mayLoseData: false })
+  if (kind >= PROTOCOL_SEEDS) return withProtocols(plan)
+  return kind >= TRANSACTION_SEEDS ? withTransactions(plan) : withAtomicCalls(plan)
 }
 
 function makeBasePlan(seed: number, changesMembers: boolean): Plan {

@@ -1,4 +1,4 @@
-import { FAULT_KINDS, MEMBER_KINDS } from './faults'
+import { FAULT_KINDS, MEMBER_KINDS, SITE_CHANGES, SITE_FAULT_KINDS } from './faults'
 import { PROBES } from './probes'
 import type { RunResult } from './run'
 
@@ -127,7 +127,14 @@ export class Summary {
   }
 
   private get kinds(): readonly string[] {
-    return (this.moods.members ?? 0) > 0 ? [...FAULT_KINDS, ...MEMBER_KINDS] : FAULT_KINDS
+    const groups = [
+      (this.moods.members ?? 0) > 0 ? MEMBER_KINDS : [],
+      SITE_FAULT_KINDS,
+      SITE_CHANGES,
+    ]
+    const hasRun = (kinds: readonly string[]) =>
+      kinds === MEMBER_KINDS || kinds.some((kind) => this.fired(kind) > 0)
+    return [...FAULT_KINDS, ...groups.filter(hasRun).flat()]
   }
 
   /** Named, and what each of them would have been. */
@@ -162,7 +169,7 @@ export class Summary {
 }
 
 function isFault(kind: string): boolean {
-  return [...FAULT_KINDS, ...MEMBER_KINDS].some((each) => each === kind)
+  return kind !== 'heal' && kind !== 'node'
 }
 
 function noEffort(): Effort {

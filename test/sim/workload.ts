@@ -1,6 +1,8 @@
-import { CassioClient, type CassioError } from '@cassiopeia/client'
+import type { CassioClient, CassioError } from '@cassiopeia/client'
 import type { Ports } from '@cassiopeia/env'
 import { AtomicClient } from './atomic/atomic-client'
+import { ConditionalCalls } from './datacenters/conditional-calls'
+import { newClient } from './datacenters/new-client'
 import { clientName } from './faults'
 import { type OperationRecord, orderOf, type Recorder } from './history'
 import type { Level, Plan, PlannedOperation } from './plan'
@@ -13,7 +15,9 @@ type Asked = Pick<PlannedOperation, 'verb' | 'level' | 'ttlMs'> & { readonly pad
 /** One client on a machine of its own, with what it asks written down. */
 export class SimClient {
   readonly client: CassioClient
+  readonly datacenter: string | undefined
   private readonly ports: Ports
+  private readonly conditional: ConditionalCalls
   private readonly atomic: AtomicClient
   private readonly transactions: TransactionClient
   private sequence = 0
@@ -24,12 +28,12 @@ export class SimClient {
     world: World,
     private readonly recorder: Recorder,
   ) {
-    this.ports = world.clientPorts(clientName(index))
-    this.client = new CassioClient({
-      ...plan.client,
-      contactPoints: world.cluster.contactPoints,
-      ports: this.ports,
-    })
+    this.datacenter = plan.sites?.clients[index]
+    this.ports = world.clientPorts(clientName(index), this.datacenter)
+    const { contactPoints } = world.cluster
+    const options = { ...plan.client, contactPoints, ports: this.ports }
+    this.client = newClient(options, plan.sites, this.datacenter)
+    this.conditional = new ConditionalCalls(this.client, recorder, describe)
     const nextValue = () => this.nextValue(0)
     this.atomic = new AtomicClient(this.client, index, recorder, nextValue)
     const sleep = (ms: number) => this.sleep(ms)
@@ -41,11 +45,12 @@ export class SimClient {
     for (const operation of this.plan.operations[this.index]!) {
       await this.sleep(operation.waitMs)
       if (isOver()) return
-      const { key, atomic, transaction } = operation
+      const { key, atomic, transaction, condition } = operation
       const { timeoutMs } = this.plan.client
       if (transaction !== undefined) await this.transactions.callAll(transaction, timeoutMs)
       else if (atomic !== undefined) await this.atomic.call(key, atomic, 'chaos', timeoutMs)
-      else await this.call(key, operation, 'chaos', timeoutMs)
+      else if (condition === undefined) await this.call(key, operation, 'chaos', timeoutMs)
+      else await this.conditional.call(this.ask(key, operation, 'chaos', timeoutMs), condition)
     }
   }
 
@@ -85,21 +90,29 @@ export class SimClient {
     return new Promise((resolve) => this.ports.timers.after(ms, resolve))
   }
 
-  private async call(
+  /** The record of a call that is about to begin. */
+  private ask(
     key: string,
     { verb, level, ttlMs, padBytes = 0 }: Asked,
     phase: OperationRecord['phase'],
     timeoutMs: number,
-  ): Promise<OperationRecord> {
-    const { client, recorder, index } = this
+  ) {
+    const { index, datacenter } = this
     const value = verb === 'set' ? this.nextValue(padBytes) : undefined
     const asked = { client: index, phase, verb, key, level, timeoutMs, value }
-    const record = recorder.invoke(ttlMs === undefined ? asked : { ...asked, ttlMs })
+    return { ...asked, ...(ttlMs && { ttlMs }), ...(datacenter && { datacenter }) }
+  }
+
+  private async call(...call: Parameters<SimClient['ask']>): Promise<OperationRecord> {
+    const { client, recorder } = this
+    const record = recorder.invoke(this.ask(...call))
+    const { key, verb, value, level, timeoutMs, ttlMs } = record
     const options = { consistency: level, timeoutMs }
     try {
       if (verb === 'get') {
         const entry = await client.getEntry<string>(key, options)
         const stamp = entry === undefined ? undefined : orderOf(entry.stamp)
+        this.conditional.known.set(key, entry)
         const { value: read, expiresAtMs } = entry ?? {}
         recorder.complete(record, { outcome: 'ok', value: read, stamp, expiresAtMs })
       } else {

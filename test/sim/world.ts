@@ -1,20 +1,22 @@
 import type { Ports } from '@cassiopeia/env'
-import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import type { SimulatedCluster } from '@cassiopeia/server'
+import { SiteOperator } from './datacenters/site-operator'
 import { type FaultAction, nodeName, type PlannedFault } from './faults'
 import type { FaultRecord, History } from './history'
 import { isDiskAction, LaidLinkFaults } from './laid-faults'
-import { foundingOptions } from './members/machines'
+import { startFounders } from './members/machines'
 import { Operator } from './members/operator'
 import { NodeLives } from './node-lives'
 import type { Plan } from './plan'
 
 /** Other faults may set a clock back further, and none shows a time before 1970. */
 const DAY_MS = 24 * 3_600_000
+const PREPARE_LIMIT_MS = 60_000
 
 /** The cluster of one run, and everything that befalls it. */
 export class World {
   readonly lives: NodeLives
-  /** Where members change. */
+  /** Where members change, or there are datacenters. */
   readonly operator: Operator | undefined
   private readonly links: LaidLinkFaults
   /** How far each node's clock is off by jumps and strobes that will be taken back. */
@@ -31,17 +33,18 @@ export class World {
     this.lives = new NodeLives(cluster, plan.nodes, history)
     this.links = new LaidLinkFaults(cluster.simulation)
     const { lives, links } = this
-    if (plan.mood === 'members') {
-      this.operator = new Operator({ plan, cluster, lives, links, history })
-    }
+    const parts = { plan, cluster, lives, links, history }
+    if (plan.sites !== undefined) this.operator = new SiteOperator(parts)
+    else if (plan.mood === 'members') this.operator = new Operator(parts)
   }
 
   static async start(plan: Plan, history: History): Promise<World> {
-    const { nodes, seed } = plan
-    const node = plan.mood === 'members' ? foundingOptions(plan) : plan.node
-    const tuning = plan.isTuned === true ? 'drawn' : undefined
-    const cluster = await startCluster({ simulated: true, nodes, seed, node, tuning })
-    return new World(plan, history, cluster)
+    const cluster = await startFounders(plan)
+    const world = new World(plan, history, cluster)
+    if (world.operator instanceof SiteOperator) {
+      await cluster.run(world.operator.prepare(), PREPARE_LIMIT_MS)
+    }
+    return world
   }
 
   get simulation() {
@@ -52,8 +55,13 @@ export class World {
     return this.cluster.simulation.nowMs
   }
 
-  clientPorts(name: string): Ports {
-    return this.cluster.clientPorts(name)
+  clientPorts(name: string, datacenter?: string): Ports {
+    return this.cluster.clientPorts(name, datacenter)
+  }
+
+  /** Whether the run has datacenters, and this one has members now. */
+  hasNodesIn(datacenter: string | undefined): boolean {
+    return this.operator instanceof SiteOperator && this.operator.hasNodesIn(datacenter)
   }
 
   /** Lays the plan's faults on the world, from now on. */
@@ -122,6 +130,9 @@ export class World {
       case 'links':
         links.lay(action.options, action.only)
         return true
+      case 'someLinks':
+        for (const pair of action.pairs) links.lay(action.options, pair)
+        return true
       case 'reset':
         simulation.resetConnections(...action.between)
         return true
@@ -169,6 +180,9 @@ export class World {
     switch (action.type) {
       case 'links':
         links.lift(action.options, action.only)
+        break
+      case 'someLinks':
+        for (const pair of action.pairs) links.lift(action.options, pair)
         break
       case 'partition':
       case 'cuts':

@@ -1,4 +1,4 @@
-import { DRIFT_MAX, SKEW_MAX_MS } from '../faults'
+import { DRIFT_MAX, FAR_CLOCKS_MS, SKEW_MAX_MS } from '../faults'
 import type { History } from '../history'
 
 /**
@@ -19,6 +19,10 @@ export function clockBounds({ plan }: History): ClockBounds {
   if (plan.kinds.includes('skew')) {
     aheadMs += SKEW_MAX_MS
     behindMs += SKEW_MAX_MS
+  }
+  if (plan.kinds.includes('farClocks')) {
+    aheadMs += FAR_CLOCKS_MS
+    behindMs += FAR_CLOCKS_MS
   }
   for (const { forMs, action } of plan.faults) {
     if (action.type === 'clockRate') {

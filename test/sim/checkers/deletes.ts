@@ -1,13 +1,21 @@
 import type { History } from '../history'
 import type { Violation } from '.'
-import { byKey, hasNewerStamp, inOrder, isAcknowledged, isRead, Promises, Sweep } from './promises'
+import {
+  byKey,
+  hasNewerStamp,
+  inOrder,
+  isAcknowledged,
+  isRead,
+  promisesOf,
+  Sweep,
+} from './promises'
 
 /**
  * What was deleted stays deleted: a value that is read after a delete was acknowledged was written
  * under a higher stamp. A key that was written again may be read, under the stamp of that write.
  */
 export function checkDeletes(history: History): Violation[] {
-  const promises = new Promises(history.plan)
+  const promises = promisesOf(history)
   const violations: Violation[] = []
   for (const [key, records] of byKey(history)) {
     const dels = records.filter((record) => record.verb === 'del' && isAcknowledged(record))

@@ -7,22 +7,20 @@ import {
 } from '../history'
 import type { Violation } from '.'
 import { Ends } from './ends'
-import { byKey, hasNewerStamp, isAcknowledged, Promises } from './promises'
+import { byKey, hasNewerStamp, isAcknowledged, promisesOf } from './promises'
 
 /**
  * What the replicas hold when all is over: the same, nothing older than what was acknowledged, and
  * nothing that was deleted. A tombstone may be gone from some: then all had it.
  */
 export function checkFinal(history: History): Violation[] {
-  const promises = new Promises(history.plan)
+  const promises = promisesOf(history)
   const keys = byKey(history)
   const violations = history.finalVotes.flatMap((votes) => {
     const records = keys.get(votes.key) ?? []
     const seen = records.filter(
       (record) =>
-        isAcknowledged(record) &&
-        promises.meetsQuorum(record) &&
-        record.completeOrder < votes.order,
+        isAcknowledged(record) && promises.isKept(record) && record.completeOrder < votes.order,
     )
     return new FinalKey(votes, seen, new Ends(records, history)).check()
   })

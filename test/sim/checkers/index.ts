@@ -3,7 +3,8 @@
  * reads before them, `session` the same for one client alone, `deletes` that what was deleted stays so,
  * `expiry` values that expire, `stamps` the writes among themselves, `progress` that calls end and
  * succeed when they must, `atomic` that calls of which nothing may come in the middle are linearizable, `transactions` those on several keys, `final` what replicas hold at the end, `bounds` what nodes hold on the way.
- * Each is a function of the history alone; `promises` says which level promises what.
+ * Each is a function of the history alone; `promises` says which level promises what, and
+ * `datacenter-promises` does so for several datacenters; `local-progress` judges calls during a cut.
  */
 import type { History, OperationRecord } from '../history'
 import { checkAtomic } from './atomic'
@@ -11,6 +12,7 @@ import { checkBounds } from './bounds'
 import { checkDeletes } from './deletes'
 import { checkExpiry } from './expiry'
 import { checkFinal } from './final'
+import { checkLocalProgress } from './local-progress'
 import { checkOrder } from './order'
 import { checkProgress } from './progress'
 import { checkSession } from './session'
@@ -34,6 +36,7 @@ const CHECKERS = [
   checkExpiry,
   checkStamps,
   checkProgress,
+  checkLocalProgress,
   checkFinal,
   checkBounds,
 ]

@@ -1,4 +1,4 @@
-import type { FinalVotes, History, OperationRecord, ReplicaState } from '../history'
+import type { DatacenterLoss, FinalVotes, History, OperationRecord, ReplicaState } from '../history'
 import { type Level, makePlan, type Plan } from '../plan'
 
 /** The seed of some plan; what matters of it is set by each test. */
@@ -11,6 +11,8 @@ interface Details {
   readonly client?: number
   readonly key?: string
   readonly level?: Level
+  readonly datacenter?: string
+  readonly isAtomic?: boolean
   readonly outcome?: OperationRecord['outcome']
   readonly ttlMs?: number
   readonly expiresAtMs?: number
@@ -35,6 +37,7 @@ export class MadeHistory implements History {
   readonly incidents: { rule: string; message: string }[] = []
   readonly epochMs = 0
   deaths = 0
+  loss?: DatacenterLoss
 
   constructor(plan: Partial<Plan> = {}) {
     const usual = { mood: 'mixed', nodes: 3, kinds: [], faults: [] } as const
@@ -96,6 +99,8 @@ export class MadeHistory implements History {
       key: details.key ?? 'key',
       value,
       level: details.level ?? 'QUORUM',
+      datacenter: details.datacenter,
+      isAtomic: details.isAtomic,
       timeoutMs: TIMEOUT_MS,
       invokeMs,
       invokeOrder: invokeMs,

@@ -8,13 +8,14 @@ import {
   isAcknowledged,
   isBefore,
   isRead,
-  Promises,
+  type Promises,
+  promisesOf,
   Sweep,
 } from './promises'
 
 /** What the reads of one key may say, given what was answered before they were asked. */
 export function checkOrder(history: History): Violation[] {
-  const promises = new Promises(history.plan)
+  const promises = promisesOf(history)
   return [...byKey(history).values()].flatMap((records) =>
     new KeyOrder(records, promises, history).check(),
   )
@@ -75,9 +76,7 @@ class KeyOrder {
     const latest = this.latestWrite.before(read)
     const source = read.value === undefined ? undefined : this.setOf.get(read.value)
     if (source === undefined) return
-    const write = latest.find(
-      (each) => isBefore(source, each) && this.promises.meet(source.level, each.level),
-    )
+    const write = latest.find((each) => isBefore(source, each) && this.promises.meet(source, each))
     if (write === undefined) return
     this.report('time-travel', 'an overwritten value came back', source, write, read)
   }

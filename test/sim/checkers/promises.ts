@@ -1,35 +1,32 @@
+import { majorityOf } from '../datacenters/layout'
 import type { History, OperationRecord } from '../history'
-import { type Level, type Plan, replicationFactorOf } from '../plan'
+import { type Level, replicationFactorOf } from '../plan'
+import { DatacenterPromises } from './datacenter-promises'
 
-/** Replicas that must have answered. */
-export function requiredAt(level: Level, replicationFactor: number): number {
-  if (level === 'ONE') return 1
-  return level === 'ALL' ? replicationFactor : Math.floor(replicationFactor / 2) + 1
+/** Which calls must see each other. */
+export interface Promises {
+  /** Calls with the same scope have the same promises. */
+  scopeOf(call: OperationRecord): string
+  /** Whether a call must see one that had ended when it began. */
+  meet(earlier: OperationRecord, later: OperationRecord): boolean
+  /** Whether all replicas must have an acknowledged write in the end, or a newer one. */
+  isKept(write: OperationRecord): boolean
 }
 
-/** Pairs of levels that share a replica: only then does one call promise to see the other. */
-export class Promises {
-  private readonly replicationFactor: number
-  /**
-   * Where members change, one replica is none: it may be lost for good, or be no member any more without knowing it
-   * yet.
-   */
-  private readonly isOneEnough: boolean
-
-  constructor(plan: Plan) {
-    this.isOneEnough = plan.mood !== 'members'
-    this.replicationFactor = replicationFactorOf(plan)
-  }
-
-  meet(a: Level, b: Level): boolean {
-    const { replicationFactor } = this
-    if (!this.isOneEnough) return a !== 'ONE' && b !== 'ONE'
-    return requiredAt(a, replicationFactor) + requiredAt(b, replicationFactor) > replicationFactor
-  }
-
-  /** A write at this level is seen by every read at QUORUM. */
-  meetsQuorum({ level }: OperationRecord): boolean {
-    return this.meet(level, 'QUORUM')
+export function promisesOf(history: History): Promises {
+  const { plan } = history
+  if (plan.sites !== undefined) return new DatacenterPromises(history, plan.sites)
+  const factor = replicationFactorOf(plan)
+  const requiredAt = (level: Level) =>
+    level === 'ONE' ? 1 : level === 'ALL' ? factor : majorityOf(factor)
+  // Two levels meet if they share a replica. Where members change, one replica is not enough: it
+  // may be lost for good, or be no member any more without knowing it yet.
+  const meet = (a: Level, b: Level) =>
+    plan.mood === 'members' ? a !== 'ONE' && b !== 'ONE' : requiredAt(a) + requiredAt(b) > factor
+  return {
+    scopeOf: ({ level }) => level,
+    meet: (earlier, later) => meet(earlier.level, later.level),
+    isKept: ({ level }) => meet(level, 'QUORUM'),
   }
 }
 
@@ -61,15 +58,13 @@ export function byKey(history: History): Map<string, OperationRecord[]> {
   return keys
 }
 
-const LEVELS: readonly Level[] = ['ONE', 'QUORUM', 'ALL']
-
 /**
  * Goes through calls in the order in which they were asked, and knows for each the greatest of those
  * that had been answered by then at a level that it meets: in n log n steps.
  */
 export class Sweep {
   private readonly ended: readonly OperationRecord[]
-  private readonly best = new Map<Level, OperationRecord>()
+  private readonly best = new Map<string, OperationRecord>()
   private next = 0
 
   /**
@@ -83,25 +78,16 @@ export class Sweep {
     this.ended = [...records].sort((a, b) => a.completeOrder - b.completeOrder)
   }
 
-  /** The greatest that ended before `record` began, of each level that it meets. */
-  before(record: OperationRecord): OperationRecord[] {
-    return this.endedBy(record.invokeOrder, record.level)
-  }
-
-  /** @param order Must not go back from call to call. */
-  endedBy(order: number, level: Level): OperationRecord[] {
+  /** The greatest that ended before `call` began, of each scope that it meets. */
+  before(call: OperationRecord): OperationRecord[] {
     for (; this.next < this.ended.length; this.next += 1) {
       const record = this.ended[this.next]!
-      if (record.completeOrder >= order) break
-      const best = this.best.get(record.level)
-      if (best === undefined || this.exceeds(record, best)) this.best.set(record.level, record)
+      if (record.completeOrder >= call.invokeOrder) break
+      const scope = this.promises.scopeOf(record)
+      const best = this.best.get(scope)
+      if (best === undefined || this.exceeds(record, best)) this.best.set(scope, record)
     }
-    const found: OperationRecord[] = []
-    for (const each of LEVELS) {
-      const best = this.best.get(each)
-      if (best !== undefined && this.promises.meet(each, level)) found.push(best)
-    }
-    return found
+    return [...this.best.values()].filter((best) => this.promises.meet(best, call))
   }
 
   /** The greatest of them all. */

@@ -8,7 +8,8 @@ import {
   isAcknowledged,
   isRead,
   isWrite,
-  Promises,
+  type Promises,
+  promisesOf,
   Sweep,
 } from './promises'
 
@@ -17,7 +18,7 @@ import {
  * take effect in its own order, and after what it has read.
  */
 export function checkSession(history: History): Violation[] {
-  const promises = new Promises(history.plan)
+  const promises = promisesOf(history)
   return [...byKey(history).values()].flatMap((records) => {
     const ends = new Ends(records, history)
     const clients = new Set(records.map(({ client }) => client))

@@ -1,6 +1,6 @@
 import type { History, OperationRecord } from '../history'
 import type { Violation } from '.'
-import { byKey, hasNewerStamp, inOrder, isAcknowledged, Promises, Sweep } from './promises'
+import { byKey, hasNewerStamp, inOrder, isAcknowledged, promisesOf, Sweep } from './promises'
 
 /** Acknowledged writes have stamps of their own, and those of one key, or of one node, rise with time. */
 export function checkStamps(history: History): Violation[] {
@@ -22,7 +22,7 @@ function checkUnique(history: History): Violation[] {
 
 function checkKeys(history: History): Violation[] {
   const violations: Violation[] = []
-  const promises = new Promises(history.plan)
+  const promises = promisesOf(history)
   for (const [key, records] of byKey(history)) {
     const writes = records.filter(isAcknowledged)
     const sweep = new Sweep(writes, promises, hasNewerStamp)
@@ -40,7 +40,13 @@ function checkKeys(history: History): Violation[] {
 function checkNodes(history: History): Violation[] {
   const violations: Violation[] = []
   const byTag = new Map<string, OperationRecord[]>()
+  // A round may use a ballot that its node drew at the end of the previous round on that key. Plain
+  // writes to such a key may become rounds too.
+  const atomicKeys = new Set(
+    history.records.filter(({ isAtomic }) => isAtomic).map(({ key }) => key),
+  )
   for (const write of history.records.filter(isAcknowledged)) {
+    if (atomicKeys.has(write.key)) continue
     const tag = write.stamp!.slice(write.stamp!.lastIndexOf('-') + 1)
     byTag.set(tag, [...(byTag.get(tag) ?? []), write])
   }

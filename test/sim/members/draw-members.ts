@@ -12,7 +12,7 @@ import {
 import type { Plan } from '../plan'
 
 /** What may befall a cluster besides. None of it damages what nodes keep, or sets clocks far off. */
-const OTHER_KINDS: readonly FaultKind[] = Object.freeze([
+export const OTHER_KINDS: readonly FaultKind[] = Object.freeze([
   'lose',
   'duplicate',
   'reorder',

@@ -1,6 +1,14 @@
 import type { SimProcess } from '@cassiopeia/env'
 import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
-import { type Node, type NodeOptions, type SimulatedCluster, startNode } from '@cassiopeia/server'
+import {
+  type Node,
+  type NodeOptions,
+  type SimulatedCluster,
+  startCluster,
+  startNode,
+} from '@cassiopeia/server'
+import { SimulatedCluster as Source } from '../../../packages/server/src/testing/simulated-cluster'
+import { datacentersOfNodes, type PlannedSites } from '../datacenters/layout'
 import type { Plan } from '../plan'
 
 /** As far as the rig looks into a cluster, to start nodes otherwise than it does. */
@@ -9,16 +17,31 @@ interface ClusterInside {
   readonly machines: SimProcess[]
   readonly contactPoints: string[]
   readonly nodes: (Node | undefined)[]
+  readonly sites: { place(index: number, changes: Partial<NodeOptions>): Partial<NodeOptions> }
+  readonly longLinks: { place(process: string, datacenter: string): void }
   newMachine(index: number): SimProcess
 }
 
+/** Starts the cluster of a run. */
+export function startFounders(plan: Plan): Promise<SimulatedCluster> {
+  const { nodes, seed, sites } = plan
+  const node = plan.mood === 'members' || sites ? foundingOptions(plan) : plan.node
+  const tuning = plan.isTuned === true ? 'drawn' : undefined
+  if (sites === undefined) return startCluster({ simulated: true, nodes, seed, node, tuning })
+  // `startCluster` would copy the options, and give all nodes the same rack.
+  const layout = { options: node, datacenters: datacentersOfNodes(sites).slice(0, nodes) }
+  const started = Source.startIn(layout, { seed, tuning, virtualTimers: true }, sites.latencyMs)
+  return started as unknown as Promise<SimulatedCluster>
+}
+
 /** Options that founders are started with where a plan has racks: each of them asks once, in order. */
-export function foundingOptions(plan: Plan): Partial<NodeOptions> {
-  const { node, nodes, racks = 1, earlierFounder } = plan
+function foundingOptions(plan: Plan): Partial<NodeOptions> {
+  const { node, nodes, racks = 1, earlierFounder, sites } = plan
   let asked = 0
   let started = 0
   return {
     ...node,
+    ...(sites && layoutOptions(sites)),
     // Every later start has the latest level.
     get featureLevelMax() {
       started += 1
@@ -30,6 +53,12 @@ export function foundingOptions(plan: Plan): Partial<NodeOptions> {
       return rack
     },
   }
+}
+
+function layoutOptions({ layout: { factors, home }, hasNoScheme }: PlannedSites) {
+  if (hasNoScheme) return { replicationFactor: factors[home[0]!]! }
+  const replicas = Object.entries(factors).map((entry) => entry.join('='))
+  return { replicas: replicas.join(), home: home.join() }
 }
 
 function rackOf(index: number, racks: number): string {
@@ -50,13 +79,17 @@ export class Machines {
   }
 
   /** @returns the index of a node to be, which will ask `seeds`. */
-  add(seeds: readonly string[]): number {
+  add(seeds: readonly string[], datacenter?: string): number {
     const { machines, contactPoints } = this.inside
     const index = machines.length
     const machine = this.inside.newMachine(index)
     machines.push(machine)
     contactPoints.push(`${machine.host}:9000`)
     this.seeds.set(index, seeds)
+    if (datacenter !== undefined) {
+      this.inside.sites.place(index, { datacenter })
+      this.inside.longLinks.place(machine.name, datacenter)
+    }
     return index
   }
 
@@ -75,7 +108,7 @@ export class Machines {
     const { rack: _, ...options } = inside.options
     const node = await startNode({
       ...options,
-      rack,
+      ...inside.sites.place(index, { rack }),
       listen: cluster.contactPoints[index]!,
       join: seeds,
       dataDirectory: '/data',

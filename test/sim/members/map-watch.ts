@@ -4,6 +4,7 @@ import {
   cellKeyLength,
   crc32,
   featureLevelOf,
+  keyspaceIdOfKey,
   type MapChange,
 } from '@cassiopeia/protocol'
 import type { Node, SimulatedCluster } from '@cassiopeia/server'
@@ -63,14 +64,17 @@ export function workOf(node: Node): string {
   return [...counts].map(([work, count]) => ` ${work} ${count}`).join('')
 }
 
-/** Keys that a node holds though it neither holds nor joins their partitions. */
+/** Keys that a node holds though it neither holds nor joins their partitions, or that are purged. */
 export async function strayCells(node: Node): Promise<string[]> {
   const view = viewOf(node)!
   const strays: string[] = []
+  const ids = [0, ...(view.map.keyspaces ?? []).map(({ id }) => id)]
   await storeOf(node).scan(0, view.map.versions.length - 1, undefined, (cell, at, partition) => {
-    if (view.rowOf(partition).targets.includes(view.ownIndex)) return true
     const from = at + CELL_HEADER_BYTES
-    const key = cell.toString('utf8', from, from + cellKeyLength(cell, at))
+    const to = from + cellKeyLength(cell, at)
+    const isKnown = ids.includes(keyspaceIdOfKey(cell, from, to))
+    if (isKnown && view.rowOf(partition).targets.includes(view.ownIndex)) return true
+    const key = cell.toString('utf8', from, to)
     strays.push(`${key} of partition ${partition}`)
     return true
   })
@@ -172,14 +176,18 @@ function sumOf(map: ClusterMap): number {
     rest.featureLevel,
     rest.members.map(({ id, address, rack, weight, phase }) => [id, address, rack, weight, phase]),
     rest.replicationFactor,
+    rest.scheme,
+    rest.keyspaces?.map((keyspace) => Object.entries(keyspace).sort()),
+    rest.tables?.map(({ datacenter, placement }) => [datacenter, crc32(placement)]),
     rest.seats,
     rest.voters,
     rest.removed.map(({ id, address, epoch }) => [id, address, epoch]),
-    sorted.map(([partition, { holders, factor, move }]) => [
+    sorted.map(([partition, { holders, factor, scheme, move }]) => [
       partition,
       holders,
       factor,
-      move && [move.stage, move.joiner, move.leaver, move.factor],
+      scheme,
+      move && [move.stage, move.joiner, move.leaver, move.factor, move.scheme],
     ]),
     earlier && [earlier[1], earlier[2]],
   ])

@@ -7,7 +7,13 @@ import {
   quorum,
 } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
-import { type Direction, type FaultAction, type MemberKind, nodeName } from '../faults'
+import {
+  type Direction,
+  type FaultAction,
+  type MemberKind,
+  nodeName,
+  type SiteChange,
+} from '../faults'
 import type { History } from '../history'
 import type { LaidLinkFaults } from '../laid-faults'
 import type { LifeRules, NodeLives } from '../node-lives'
@@ -37,13 +43,13 @@ export interface OperatorParts {
  * for before the next, as more than that no cluster promises to survive.
  */
 export class Operator implements LifeRules {
-  private readonly machines: Machines
-  private readonly watch: MapWatch
+  protected readonly machines: Machines
+  protected readonly watch: MapWatch
   private readonly random: KeyedRandom
   /** Node ids by index; a wiped node gets another one. */
-  private readonly ids: (string | undefined)[] = []
+  protected readonly ids: (string | undefined)[] = []
   /** Ids of those that were told to go. */
-  private readonly leaving = new Set<string>()
+  protected readonly leaving = new Set<string>()
   /** What is under way, in words. */
   private readonly tasks = new Set<string>()
   private losses: Promise<unknown> = Promise.resolve()
@@ -52,10 +58,10 @@ export class Operator implements LifeRules {
   private asking = 0
   /** The id of the node that was lost last. */
   private lost = ''
-  private healed = false
+  protected healed = false
   private taskCount = 0
 
-  constructor(private readonly parts: OperatorParts) {
+  constructor(protected readonly parts: OperatorParts) {
     const { plan, cluster, lives } = parts
     this.random = new KeyedRandom(plan.seed, 'operator')
     this.machines = new Machines(cluster, plan.racks ?? 1)
@@ -150,7 +156,11 @@ export class Operator implements LifeRules {
     ].join('')
   }
 
-  private perform(change: MemberKind, draws: readonly number[], forMs: number): Promise<unknown> {
+  protected perform(
+    change: MemberKind | SiteChange,
+    draws: readonly number[],
+    forMs: number,
+  ): Promise<unknown> {
     switch (change) {
       case 'join':
         return this.newcomer()
@@ -175,15 +185,24 @@ export class Operator implements LifeRules {
         return this.cutVoters(forMs)
       case 'longPause':
         return this.pause(draws[0]!, forMs)
+      default:
+        throw new Error(`${change} needs a run with datacenters`)
     }
   }
 
   /** Starts another node. @returns its index, once it is a member. */
-  private async newcomer(): Promise<number> {
-    const node = this.machines.add(this.watch.latest!.members.map(({ address }) => address))
+  protected async newcomer(datacenter = this.anyDatacenter()): Promise<number> {
+    const seeds = this.watch.latest!.members.map(({ address }) => address)
+    const node = this.machines.add(seeds, datacenter)
     this.parts.lives.begin(node)
     await this.until(() => this.memberAt(node) !== undefined)
     return node
+  }
+
+  /** One that has a share of the data; undefined in a run without datacenters. */
+  private anyDatacenter(): string | undefined {
+    if (this.parts.plan.sites === undefined) return undefined
+    return this.memberAt(this.pick(this.random.unit())!)!.datacenter
   }
 
   private async add(count: number, full?: { roomBytes: number; forMs: number }): Promise<void> {
@@ -217,6 +236,7 @@ export class Operator implements LifeRules {
     if (this.healed || node === undefined || this.sharing.length < 2) return
     const id = this.ids[node]!
     if (this.voters.includes(id) && this.voters.length < 3) return
+    const datacenter = this.parts.plan.sites && this.memberAt(node)!.datacenter
     const isGone = () => !this.watch.latest!.members.some((each) => each.id === id)
     this.leaving.add(id)
     this.hasLost = true
@@ -244,7 +264,7 @@ export class Operator implements LifeRules {
       (await this.wish({ remove: [id] }, isGone, true, /needs/))
     )
       return
-    const heir = await this.newcomer()
+    const heir = await this.newcomer(datacenter)
     await this.wish({ replace: [{ old: id, by: this.addressOf(heir) }] }, isGone, true)
   }
 
@@ -316,7 +336,7 @@ export class Operator implements LifeRules {
   }
 
   /** Whether a node more can be lost: all acknowledged writes are on others as well, and will be. */
-  private mayLose(): boolean {
+  protected mayLose(): boolean {
     const map = this.watch.latest!
     const { lives } = this.parts
     if (this.asking > 0) return false
@@ -333,7 +353,7 @@ export class Operator implements LifeRules {
   }
 
   /** Whether who decides on members knows that the node that was lost last is not there. */
-  private isLossNoticed(): boolean {
+  protected isLossNoticed(): boolean {
     const { leader, lost } = this
     const view =
       leader === undefined ? undefined : this.parts.cluster.node(leader).coordinator.shared.view
@@ -356,7 +376,7 @@ export class Operator implements LifeRules {
    * @param isDone Whether the cluster has it already. @param mustBe It is not given up, whatever is said against it.
    * @param unless Words after which it is all the same. @returns whether it was done.
    */
-  private async wish(
+  protected async wish(
     wish: MembersRequest,
     isDone: () => boolean,
     mustBe = false,
@@ -384,8 +404,12 @@ export class Operator implements LifeRules {
     return true
   }
 
+  private ask(action: 'change' | 'cancel', wish?: MembersRequest): Promise<unknown> {
+    return this.call('members', { action, ...(wish && { wish }) })
+  }
+
   /** Asks any node that serves. */
-  private async ask(action: 'change' | 'cancel', wish?: MembersRequest): Promise<unknown> {
+  protected async call(method: string, params: object): Promise<unknown> {
     const { cluster, lives } = this.parts
     const serving = lives.alive.filter(
       (each) => lives.serves(each) && !cluster.machine(each).paused,
@@ -395,13 +419,9 @@ export class Operator implements LifeRules {
     const late = this.sleep(CALL_MS).then(() => {
       throw new Error('no answer came')
     })
-    const params = { action, ...(wish && { wish }) }
     this.asking += 1
     try {
-      return await Promise.race([
-        node.onClientCall('members', params, node.nowMs() + CALL_MS),
-        late,
-      ])
+      return await Promise.race([node.onClientCall(method, params, node.nowMs() + CALL_MS), late])
     } finally {
       this.asking -= 1
     }
@@ -435,7 +455,7 @@ export class Operator implements LifeRules {
     return leader === undefined ? [] : authorityOf(this.parts.cluster.node(leader)).voters
   }
 
-  private memberAt(node: number): ClusterMember | undefined {
+  protected memberAt(node: number): ClusterMember | undefined {
     return this.watch.latest!.members.find(({ id }) => id === this.ids[node])
   }
 
@@ -444,40 +464,40 @@ export class Operator implements LifeRules {
     return addresses.filter((address) => address !== this.addressOf(node))
   }
 
-  private addressOf(node: number): string {
+  protected addressOf(node: number): string {
     return this.parts.cluster.contactPoints[node]!
   }
 
-  private get nowMs(): number {
+  protected get nowMs(): number {
     return this.parts.cluster.simulation.nowMs
   }
 
-  private sleep(ms: number): Promise<void> {
+  protected sleep(ms: number): Promise<void> {
     return this.parts.cluster.simulation.sleep(ms)
   }
 
-  private async until(isSo: () => boolean, everyMs = 50): Promise<void> {
+  protected async until(isSo: () => boolean, everyMs = 50): Promise<void> {
     while (!isSo()) await this.sleep(everyMs)
   }
 
   /** Unless all has been healed by then. */
-  private after(ms: number, run: () => void): void {
+  protected after(ms: number, run: () => void): void {
     this.parts.cluster.simulation.at(this.nowMs + ms, () => {
       if (!this.healed) run()
     })
   }
 
-  private note(what: string): void {
+  protected note(what: string): void {
     this.parts.history.faults.push({ atMs: this.nowMs, kind: 'node', what: `operator: ${what}` })
   }
 
-  private incident(rule: string, message: string): void {
+  protected incident(rule: string, message: string): void {
     this.note(message)
     this.parts.history.incidents.push({ rule, message })
   }
 }
 
-function both(a: string, b: string): Direction[] {
+export function both(a: string, b: string): Direction[] {
   return [
     [a, b],
     [b, a],

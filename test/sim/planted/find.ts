@@ -1,6 +1,7 @@
-import { MEMBER_KINDS } from '../faults'
+import { MEMBER_KINDS, SITE_CHANGES } from '../faults'
 import {
   ATOMIC_SEEDS,
+  DATACENTER_SEEDS,
   hasWorkload,
   MEMBER_SEEDS,
   makePlan,
@@ -58,15 +59,19 @@ export function findPlanted(name: string, options: FindOptions): Promise<Planted
  * those of such runs, and where it is about atomic operations or transactions, runs with those.
  */
 export function* plansFor(bug: ClusterBug, firstSeed: number): Generator<Plan> {
-  const { needs, kind, nodes, workload } = bug
-  const isOfMembers = needs.some((kind) => MEMBER_KINDS.some((each) => each === kind))
+  const { needs, kind, nodes, workload, hasDatacenters = false, fits } = bug
+  const isOfMembers = needs.some((kind) =>
+    [...MEMBER_KINDS, ...SITE_CHANGES].some((each) => each === kind),
+  )
   const usual = isOfMembers ? MEMBER_SEEDS : 0
   const from =
     workload !== undefined ? PROTOCOL_SEEDS : kind === undefined ? usual : FIRST_SEEDS[kind]
-  for (let seed = firstSeed + from; ; seed += 1) {
+  for (let seed = firstSeed + from + (hasDatacenters ? DATACENTER_SEEDS : 0); ; seed += 1) {
     const plan = makePlan(seed)
     if (nodes !== undefined && plan.nodes !== nodes) continue
-    if (workload === undefined ? plan.mood === 'calm' : !hasWorkload(plan, workload)) continue
+    const isTooCalm = plan.mood === 'calm' && !hasDatacenters
+    if (workload === undefined ? isTooCalm : !hasWorkload(plan, workload)) continue
+    if (fits?.(plan) === false) continue
     if (needs.every((kind) => plan.kinds.includes(kind))) yield plan
   }
 }

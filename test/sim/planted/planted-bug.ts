@@ -1,4 +1,5 @@
 import type { FaultKind } from '../faults'
+import type { Plan } from '../plan'
 
 /**
  * A bug to be planted in the database for as long as a test runs, by replacing a method of one of its
@@ -19,6 +20,10 @@ export interface ClusterBug extends Planted {
   readonly nodes?: number
   /** Only such runs can: with atomic operations on single keys, or with transactions on several. */
   readonly kind?: 'atomic' | 'transactions'
+  /** Only runs with datacenters can. If it needs no fault, calm ones count too. */
+  readonly hasDatacenters?: boolean
+  /** Only plans that pass this test can. */
+  readonly fits?: (plan: Plan) => boolean
   /** Only runs with this workload of `protocols/` can. If it needs no fault, calm ones count too. */
   readonly workload?: string
   /** Seeds, of those, within which it must be found: some four times what it took. */

@@ -1,8 +1,9 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import type { PlannedSites } from '../datacenters/layout'
 import type { FaultKind } from '../faults'
 import type { Plan } from '../plan'
 import { BYTE_FAULTS } from './scene'
-import { WORKLOADS } from './workloads'
+import { DATACENTER_WORKLOADS, WORKLOADS } from './workloads'
 
 /** The workloads of a run. Each draws the rest from the plan's seed. */
 export interface PlannedWorkloads {
@@ -19,7 +20,7 @@ export interface PlannedWorkloads {
  */
 const LEFT_OUT: readonly FaultKind[] = [
   ...BYTE_FAULTS,
-  ...(['jump', 'strobe', 'unset', 'rot', 'diskFull'] as const),
+  ...(['jump', 'strobe', 'unset', 'rot', 'diskFull', 'farClocks'] as const),
 ]
 /** The share of runs without faults: most wrong answers have needed none. */
 const CALM_SHARE = 0.4
@@ -31,6 +32,9 @@ const LARGE_SHARE = 0.5
 const BACKUP_SHARE = 0.08
 /** In them, proofs move on several times. */
 const BACKUP_REPAIR = { antiEntropy: true, repairIntervalMs: 2_000, repairLagMs: 300 }
+/** The shares of the runs with datacenters that have these workloads, and no other. */
+const KEYSPACES_SHARE = 0.25
+const TRAFFIC_SHARE = 0.04
 const SMALL_COLLECTION_BYTES = 24
 const WORKERS = [2, 6] as const
 const PAUSE_MS = { min: 10, max: 200 }
@@ -41,15 +45,19 @@ const MIB = 1024 * 1024
 /** The plan's cluster and faults, under the workloads of all protocols. */
 export function withProtocols(plan: Plan): Plan {
   const random = new KeyedRandom(plan.seed, 'plan:protocols')
-  const hasBackups = new KeyedRandom(plan.seed, 'plan:backups').chance(BACKUP_SHARE)
-  const all = Object.keys(WORKLOADS).filter((name) => name !== 'backups')
+  const alone = drawLoneWorkload(plan)
+  const hasBackups = alone === 'backups'
+  const all = Object.keys(WORKLOADS).filter(
+    (name) => name !== 'backups' && !DATACENTER_WORKLOADS.includes(name),
+  )
   const draw = () => all[random.below(all.length)]!
   const drawn = [...new Set(random.chance(PAIR_SHARE) ? [draw(), draw()] : [draw()])]
-  const names = hasBackups ? ['backups'] : drawn
+  const names = alone === undefined ? drawn : [alone]
   const workers = Math.round(random.between(...WORKERS))
   const pauseMs = Math.round(PAUSE_MS.min * (PAUSE_MS.max / PAUSE_MS.min) ** random.unit())
   const mayBeCalm = plan.mood !== 'members' && !hasBackups
-  const isCalm = plan.mood === 'calm' || (mayBeCalm && random.chance(CALM_SHARE))
+  const mustBeCalm = plan.mood === 'calm' || alone === 'traffic'
+  const isCalm = mustBeCalm || (mayBeCalm && random.chance(CALM_SHARE))
   const isLarge = random.chance(LARGE_SHARE) || names.includes('collections') || hasBackups
   const smallCollectionBytesMax = random.below(2) * SMALL_COLLECTION_BYTES
   const isKept = (kind: FaultKind) => !isCalm && (hasBackups || !LEFT_OUT.includes(kind))
@@ -62,6 +70,7 @@ export function withProtocols(plan: Plan): Plan {
     kinds: plan.kinds.filter(isKept),
     faults: plan.faults.filter(({ kind, atMs }) => isKept(kind) && atMs <= chaosMs),
     buggify: plan.buggify && !isCalm,
+    ...(plan.sites && { sites: sitesFor(names, plan.sites) }),
     chaosMs,
     quietMs: 0,
     node: {
@@ -69,6 +78,7 @@ export function withProtocols(plan: Plan): Plan {
       memtableBytes: 256 * 1024,
       memoryBytesMax: 16 * MIB,
       ...(hasBackups && BACKUP_REPAIR),
+      ...(alone === 'traffic' && { repairIntervalMs: 600_000, repairLagMs: 10_000 }),
       ...(isLarge && { smallCollectionBytesMax }),
     },
     client: isCalm ? { ...plan.client, timeoutMs: 5_000 } : plan.client,
@@ -78,4 +88,19 @@ export function withProtocols(plan: Plan): Plan {
     ),
     workloads: { names, workers, pauseMs },
   }
+}
+
+/** Draws whether a run has one of the workloads that need it for themselves. */
+function drawLoneWorkload({ seed, sites }: Plan): string | undefined {
+  if (new KeyedRandom(seed, 'plan:backups').chance(BACKUP_SHARE)) return 'backups'
+  if (sites === undefined || sites.hasNoScheme) return undefined
+  const draw = new KeyedRandom(seed, 'plan:lone').unit()
+  if (draw < KEYSPACES_SHARE) return 'keyspaces'
+  return draw < KEYSPACES_SHARE + TRAFFIC_SHARE ? 'traffic' : undefined
+}
+
+/** SQL tables exist only in the default keyspace, and one workload creates its own keyspaces. */
+function sitesFor(names: readonly string[], sites: PlannedSites): PlannedSites {
+  const { keyspace: _, ...rest } = sites
+  return names.includes('tables') || names.includes('keyspaces') ? rest : sites
 }

@@ -85,7 +85,8 @@ export function followers(scene: Scene): Workload {
       void readChanges(mirror)
       const subscriber = scene.redis(2)
       subscriber.onMessage = (message) => notified.add(String(message.at(-1)))
-      await scene.persist(() => subscriber.call('SUBSCRIBE', '__keyevent@0__:set'))
+      const channel = `__keyevent@${scene.keyspace === undefined ? 0 : 1}__:set`
+      await scene.persist(() => subscriber.call('SUBSCRIBE', channel))
     },
     async work(worker) {
       const [sdk, redis] = [await scene.sdk(worker), scene.redis(worker)]

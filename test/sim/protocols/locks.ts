@@ -30,7 +30,7 @@ export function locks(scene: Scene): Workload {
   function connect(worker: number): Promise<CassioClient> {
     if (worker > 0 || !scene.isCalm) return scene.sdk(worker)
     const { simulation } = scene.world
-    const ports = scene.world.clientPorts(FAR.machine)
+    const ports = scene.world.clientPorts(FAR.machine, scene.datacenterOf(worker))
     const latencyMs = scene.random.between(FAR.latencyMinMs, FAR.latencyMaxMs)
     const link = { latencyMinMs: latencyMs, latencyMaxMs: latencyMs }
     for (const { name } of simulation.processes) {

@@ -22,7 +22,7 @@ export function outages(scene: Scene): Workload {
   return {
     async work(worker) {
       const machine = `outage-${worker}`
-      const ports = world.clientPorts(machine)
+      const ports = world.clientPorts(machine, scene.datacenterOf(worker))
       const writer = await scene.sdk(worker, { ports, timeoutMs: TIMEOUT_MS })
       const operator = await scene.sdk(worker)
       const nodes = Array.from({ length: world.lives.count }, (_, node) => nodeName(node))

@@ -1,7 +1,7 @@
 import { hasWorkload, makePlan, type Plan, PROTOCOL_SEEDS } from '../plan'
 import { formatFailure } from '../report'
 import { runPlan } from '../run'
-import { WORKLOADS } from './workloads'
+import { DATACENTER_WORKLOADS, WORKLOADS } from './workloads'
 
 function firstPlan(isWanted: (plan: Plan) => boolean): Plan {
   for (let seed = PROTOCOL_SEEDS; ; seed += 1) {
@@ -19,7 +19,9 @@ function runWith(isWanted: (plan: Plan) => boolean): ReturnType<typeof runPlan> 
   return runs.get(plan)!
 }
 
-describe.each(Object.keys(WORKLOADS))('simulation: workload %s', (name) => {
+const NAMES = Object.keys(WORKLOADS).filter((name) => !DATACENTER_WORKLOADS.includes(name))
+
+describe.each(NAMES)('simulation: workload %s', (name) => {
   test.each(['calm', 'mixed'])('a %s run: all rules hold', async (mood) => {
     const result = await runWith((plan) => plan.mood === mood && hasWorkload(plan, name))
     if (result.violations.length > 0) throw new Error(formatFailure(result))

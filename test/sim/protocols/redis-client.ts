@@ -25,6 +25,7 @@ const ANSWER_TIMEOUT_MS = 15_000
 interface Session {
   readonly connection: Connection
   readonly waiting: ((answer: Answer) => void)[]
+  selected?: Promise<Answer[]>
   lose(): void
 }
 
@@ -43,6 +44,8 @@ export class RedisClient {
     private readonly ports: Ports,
     private readonly addresses: () => readonly string[],
     private node: number,
+    /** Selected at the beginning of each connection. */
+    private readonly keyspace?: string,
   ) {}
 
   get isConnected(): boolean {
@@ -63,15 +66,26 @@ export class RedisClient {
   /** Sends the commands in one write. A failed one has a `CallError` as its answer. */
   async pipeline(commands: readonly Command[]): Promise<Answer[]> {
     this.session ??= this.connect()
-    const { connection, waiting, lose } = this.session
-    const timer = this.ports.timers.after(ANSWER_TIMEOUT_MS, lose)
-    const answers = commands.map(() => new Promise<Answer>((resolve) => waiting.push(resolve)))
-    connection.write(Buffer.concat(commands.map(encodeRequest)))
-    return Promise.all(answers).finally(() => timer.cancel())
+    const { session, keyspace } = this
+    if (keyspace === undefined) return this.send(session, commands)
+    // Commands behind a refused SELECT would run in the default keyspace.
+    session.selected ??= this.send(session, [['SELECT', keyspace]])
+    const [answer] = await session.selected
+    if (answer === 'OK' && session === this.session) return this.send(session, commands)
+    session.lose()
+    return commands.map(() => new CallError(`SELECT: ${answer}`, 'none'))
   }
 
   close(): void {
     this.session?.lose()
+  }
+
+  private send(session: Session, commands: readonly Command[]): Promise<Answer[]> {
+    const { connection, waiting, lose } = session
+    const timer = this.ports.timers.after(ANSWER_TIMEOUT_MS, lose)
+    const answers = commands.map(() => new Promise<Answer>((resolve) => waiting.push(resolve)))
+    connection.write(Buffer.concat(commands.map(encodeRequest)))
+    return Promise.all(answers).finally(() => timer.cancel())
   }
 
   private connect(): Session {

@@ -1,5 +1,7 @@
-import { CassioClient, type ClientOptions } from '@cassiopeia/client'
+import type { CassioClient, ClientOptions } from '@cassiopeia/client'
 import { KeyedRandom, type Ports } from '@cassiopeia/env'
+import { RUN_KEYSPACE } from '../datacenters/layout'
+import { newClient } from '../datacenters/new-client'
 import { clientName, type FaultKind } from '../faults'
 import { type HttpAnswer, type HttpCall, httpCall } from '../files/http-call'
 import type { History } from '../history'
@@ -64,6 +66,11 @@ export class Scene {
     return this.plan.mood === 'calm'
   }
 
+  /** The keyspace that all clients use, unless it is the default one. */
+  get keyspace(): string | undefined {
+    return this.plan.sites?.keyspace && RUN_KEYSPACE
+  }
+
   get workers(): number {
     return this.plan.workloads!.workers
   }
@@ -76,23 +83,31 @@ export class Scene {
   async sdk(node: number, options: Partial<ClientOptions> = {}): Promise<CassioClient> {
     const all = this.world.cluster.contactPoints
     const contactPoints = all.map((_, index) => all[(node + index) % all.length]!)
-    const client = new CassioClient({ contactPoints, ports: this.portsOf(node), ...options })
+    const given = { contactPoints, ports: this.portsOf(node), ...options }
+    const client = newClient(given, this.plan.sites, this.datacenterOf(node))
     this.sdks.push(client)
     await this.persist(() => client.connect())
     return client
   }
 
   /** A new Redis client, which connects to this node first. */
-  redis(node: number): RedisClient {
-    const client = new RedisClient(this.portsOf(node), () => this.world.cluster.contactPoints, node)
+  redis(node: number, keyspace = this.keyspace): RedisClient {
+    const client = new RedisClient(
+      this.portsOf(node),
+      () => this.addressesFor(node),
+      node,
+      keyspace,
+    )
     this.redises.push(client)
     return client
   }
 
   /** @throws CallError if there is no answer, or its status is 500 or more. */
   async http(node: number, call: HttpCall): Promise<HttpAnswer> {
-    const all = this.world.cluster.contactPoints
-    const answer = await httpCall(this.portsOf(node), all[node % all.length]!, call)
+    const all = this.addressesFor(node)
+    const query = `${call.path.includes('?') ? '&' : '?'}keyspace=${this.keyspace}`
+    const sent = this.keyspace === undefined ? call : { ...call, path: call.path + query }
+    const answer = await httpCall(this.portsOf(node), all[node % all.length]!, sent)
     if (answer === undefined) throw new CallError('no answer by HTTP', 'unknown')
     if (answer.status < 500) return answer
     const text = answer.body.toString()
@@ -167,6 +182,20 @@ export class Scene {
   /** The workers share the machines of the plan's clients, so the faults of links affect them. */
   portsOf(index: number): Ports {
     return this.world.clientPorts(clientName(index % this.plan.operations.length))
+  }
+
+  /** The datacenter of a worker's machine, in a run that has several. */
+  datacenterOf(index: number): string | undefined {
+    return this.plan.sites?.clients[index % this.plan.operations.length]
+  }
+
+  /** The nodes that a worker's Redis and HTTP clients use: those of its datacenter, if any are left. */
+  private addressesFor(index: number): readonly string[] {
+    const { cluster, lives } = this.world
+    const datacenter = this.datacenterOf(index)
+    if (datacenter === undefined) return cluster.contactPoints
+    const near = cluster.nodesIn(datacenter).filter((node) => lives.alive.includes(node))
+    return (near.length > 0 ? near : lives.alive).map((node) => cluster.contactPoints[node]!)
   }
 }
 

@@ -3,6 +3,7 @@ import { bank } from './bank'
 import { collections } from './collections'
 import { counters } from './counters'
 import { followers } from './followers'
+import { keyspaces } from './keyspaces'
 import { locks } from './locks'
 import { messages } from './messages'
 import { outages } from './outages'
@@ -13,6 +14,7 @@ import { sharedLeases } from './shared-leases'
 import { streams } from './streams'
 import { tables } from './tables'
 import { timestamps } from './timestamps'
+import { traffic } from './traffic'
 
 /** The workloads of `npm run simulate -- --protocols`, by name. Each has keys of its own. */
 export const WORKLOADS: Readonly<Record<string, (scene: Scene) => Workload>> = Object.freeze({
@@ -30,4 +32,9 @@ export const WORKLOADS: Readonly<Record<string, (scene: Scene) => Workload>> = O
   tables,
   collections,
   backups,
+  keyspaces,
+  traffic,
 })
+
+/** The workloads that only runs with datacenters have. */
+export const DATACENTER_WORKLOADS: readonly string[] = ['keyspaces', 'traffic']

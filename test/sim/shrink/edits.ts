@@ -2,8 +2,9 @@
  * What can be taken out of a plan. Pure: each function gives a new plan. They know of a plan only what
  * they must, so that new kinds of faults, verbs and options need nothing here.
  */
+import { datacentersOfNodes } from '../datacenters/layout'
 import { clientName, type FaultKind, nodeName, type PlannedFault } from '../faults'
-import type { History } from '../history'
+import type { History, OperationRecord } from '../history'
 import type { Plan, PlannedOperation } from '../plan'
 
 /** A call of the plan: whose, and which of theirs. */
@@ -50,11 +51,14 @@ export function keepCalls(plan: Plan, kept: readonly CallPlace[], history: Histo
   return { ...plan, operations }
 }
 
+/** Each planned call has one such record. A conditional write has another for what it found. */
+export function isPlanned({ phase, isAtomic, verb }: OperationRecord): boolean {
+  return phase === 'chaos' && !(isAtomic && verb === 'get')
+}
+
 /** How long each planned call of a client lasted; 0 where nobody knows. */
 function durations(history: History, client: number, count: number): number[] {
-  const records = history.records.filter(
-    (record) => record.client === client && record.phase === 'chaos',
-  )
+  const records = history.records.filter((record) => record.client === client && isPlanned(record))
   return Array.from({ length: count }, (_, index) => {
     const { invokeMs = 0, completeMs = 0 } = records[index] ?? {}
     return Number.isFinite(completeMs) ? completeMs - invokeMs : 0
@@ -70,8 +74,7 @@ export function callsWithin(
 ): CallPlace[] {
   const asked = plan.operations.map(() => 0)
   const places: CallPlace[] = []
-  for (const { client, phase, invokeMs } of history.records) {
-    if (phase !== 'chaos') continue
+  for (const { client, invokeMs } of history.records.filter(isPlanned)) {
     if (invokeMs >= fromMs && invokeMs <= toMs) places.push([client, asked[client]!])
     asked[client]! += 1
   }
@@ -103,7 +106,13 @@ export function withoutClient(plan: Plan, gone: number): Plan {
     if (client === gone) return undefined
     return client > gone ? clientName(client - 1) : name
   }
-  return { ...plan, operations, faults: renameIn(plan.faults, rename, plan.nodes) }
+  const { sites } = plan
+  if (sites === undefined) {
+    return { ...plan, operations, faults: renameIn(plan.faults, rename, plan.nodes) }
+  }
+  const clients = sites.clients.filter((_, client) => client !== gone)
+  const faults = renameIn(plan.faults, rename, datacentersOfNodes(sites).length)
+  return { ...plan, operations, faults, sites: { ...sites, clients } }
 }
 
 /** With the first nodes only. Partitions move to others: much of the run is another one then. */

@@ -17,6 +17,7 @@ import {
   callsWithin,
   cutChaos,
   fancyOptions,
+  isPlanned,
   keepCalls,
   plainerPlans,
   sizeOf,
@@ -216,6 +217,7 @@ class Shrinker {
   }
 
   private async fewerNodes(): Promise<void> {
+    if (this.best.plan.sites !== undefined) return
     for (let nodes = NODES_MIN; nodes < this.best.plan.nodes; nodes += 1) {
       if (await this.try(withNodes(this.best.plan, nodes), WORLDS)) return
     }
@@ -276,7 +278,7 @@ class Shrinker {
 
   private beganMs([client, index]: readonly [number, number]): number {
     const { records } = this.best.result.history
-    const own = records.filter((each) => each.client === client && each.phase === 'chaos')
+    const own = records.filter((each) => each.client === client && isPlanned(each))
     return own[index]?.invokeMs ?? Number.POSITIVE_INFINITY
   }
 }

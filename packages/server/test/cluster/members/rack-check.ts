@@ -1,4 +1,4 @@
-import type { ClusterMap, ReplicaRow } from '@cassiopeia/protocol'
+import type { ClusterMap, ClusterMember, ReplicaRow } from '@cassiopeia/protocol'
 import { isLost, nextHolders } from '../../../src/cluster/members/row-moves'
 import { sitesOf } from '../../../src/cluster/topology/cluster-view'
 import { GoalRows } from '../../../src/cluster/topology/goal-rows'
@@ -12,8 +12,13 @@ import { GoalRows } from '../../../src/cluster/topology/goal-rows'
  */
 export function crowdedRack(before: ClusterMap, after: ClusterMap): string | undefined {
   const goal = new GoalRows(before, before.seats)
-  const racks = before.seats.map((id) => before.members.find((each) => each.id === id)?.rack)
-  const names = new Set(before.members.map(({ rack }) => rack))
+  // With a scheme, each datacentre has racks of its own.
+  const rackOf = (member: ClusterMember | undefined) =>
+    member && (before.scheme === undefined ? member.rack : `${member.datacenter}/${member.rack}`)
+  const areNear = (a: string, b: string) =>
+    before.scheme === undefined || a.split('/')[0] === b.split('/')[0]
+  const racks = before.seats.map((id) => rackOf(before.members.find((each) => each.id === id)))
+  const names = new Set(before.members.map((member) => rackOf(member)!))
   const count = (seats: readonly number[], rack: string) =>
     seats.filter((seat) => racks[seat] === rack).length
   for (const [partition, old] of before.rows) {
@@ -27,7 +32,7 @@ export function crowdedRack(before: ClusterMap, after: ClusterMap): string | und
       const had = count(old.holders, rack)
       if (count(next, rack) <= had) continue
       const isEmptier = (other: string) =>
-        count(old.holders, other) < Math.min(had, count(wanted, other))
+        areNear(rack, other) && count(old.holders, other) < Math.min(had, count(wanted, other))
       if (count(next, rack) <= count(wanted, rack) && ![...names].some(isEmptier)) continue
       const [from, to, end] = [old.holders, next, wanted].map((seats) =>
         seats.map((seat) => racks[seat] ?? 'removed').join(' '),
