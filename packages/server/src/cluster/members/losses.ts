@@ -26,8 +26,8 @@ export interface Losses {
 
 /**
  * Finds partitions that have lost a quorum of their replicas, in the home or in another datacentre.
- * An acknowledged write survives any smaller loss. Replicas of former members count as lost too until their partition has moved,
- * because `--recover` removes members without moving data.
+ * An acknowledged write survives any smaller loss. Replicas of former members count as lost too
+ * until their partition has moved, because `--recover` removes members without moving data.
  */
 export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {
   const members = new Set(map.members.map(({ id }) => id))

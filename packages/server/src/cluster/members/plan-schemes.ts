@@ -157,7 +157,7 @@ export function holdingDatacenters(members: readonly ClusterMember[]): string[] 
   return datacentersOf(members.filter(({ phase }) => phase !== 'joined'))
 }
 
-/** Tells an operator how a change affects the keyspaces other than 0, or that it leaves them out. */
+/** Says how a change affects the keyspaces other than 0, or that it leaves them out. */
 export function keyspaceNotes(
   map: ClusterMap,
   { scheme = [], keyspaces = [] }: Replicas,

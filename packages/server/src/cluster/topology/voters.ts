@@ -18,7 +18,8 @@ export function votersOf(map: ClusterMap): readonly string[] {
 
 /**
  * Chooses the voters: one for up to 2 members, three for up to 4, otherwise five. They are spread
- * over racks, and with a scheme first over datacentres (`votesByDatacenter`). Present voters are preferred, so that as few as possible change.
+ * over racks, and with a scheme first over datacentres (`votesByDatacenter`). Present voters are
+ * preferred, so that as few as possible change.
  *
  * @param isFit Whether a member answers, or has been silent only for a short time.
  * @param isLive Whether the member answers now. When the number of voters falls, live ones stay.
