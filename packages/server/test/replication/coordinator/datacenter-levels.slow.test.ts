@@ -130,6 +130,19 @@ test('levels: the highest level through the SDK: is served, and explained by dat
   await cluster.run(client.disconnect())
 })
 
+test('touch: from outside the home, at each level: changes the expiry', async () => {
+  const contactPoints = [cluster.contactPoints[WEST]!]
+  const client = await connectClient(cluster, { contactPoints, datacenter: 'west' })
+  for (const consistency of CONSISTENCY_LEVELS) {
+    await cluster.run(client.set('touched', consistency, { consistency: 'LOCAL_QUORUM' }))
+    expect(await cluster.run(client.touch('touched', { ttlMs: 1_000, consistency }))).toBe(true)
+    expect(await cluster.run(client.get('touched', { consistency }))).toBe(consistency)
+    await cluster.advance(1_500)
+    expect(await cluster.run(client.get('touched', { consistency }))).toBeUndefined()
+  }
+  await cluster.run(client.disconnect())
+})
+
 test('levels: the link is cut: each side serves its own levels, and names the other', async () => {
   cluster.cutDatacenter('west')
   for (const waitMs of [0, 15_000]) {

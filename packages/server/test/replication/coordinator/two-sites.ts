@@ -20,9 +20,11 @@ export const ATTEMPT_MS = 250
 export async function startSites(
   latencyMs = 40,
   node: Partial<NodeOptions> = {},
+  seed = 1,
 ): Promise<SimulatedCluster> {
   const cluster = await startCluster({
     simulated: true,
+    seed,
     datacenters: { east: 3, west: 3 },
     latencyMs,
     node: { partitionBits: 10, repairLagMs: 3_600_000, ...node },
