@@ -1,7 +1,7 @@
 import { ConsistencyLevel } from '@cassiopeia/protocol'
 import { CLOCK_ADVICE } from '../../base/clock/clock-check'
 import type { Stamper } from '../../base/clock/stamper'
-import { type ClusterView, quorumOf } from '../topology/cluster-view'
+import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 import { GoalRows, placementTableOf } from '../topology/goal-rows'
 
 /**
@@ -68,10 +68,8 @@ function clockReason(stamper: Pick<Stamper, 'refusal'>): string | undefined {
  * the same problem.
  */
 function canRead(view: ClusterView, level: ConsistencyLevel): boolean {
-  for (let partition = 0; partition < view.partitionCount; partition += 1) {
-    const row = view.rowOf(partition)
-    const { present } = quorumOf(row, ConsistencyLevel[level])
-    if (present.isMet(view.liveAmong(row.readReplicas))) return true
-  }
-  return false
+  const isReadable = (row: Row) =>
+    quorumOf(row, ConsistencyLevel[level]).present.isMet(view.liveAmong(row.readReplicas))
+  // The first row usually decides, and finding all rows takes long in a large cluster.
+  return isReadable(view.rowOf(0)) || view.allRows.some(isReadable)
 }

@@ -381,8 +381,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   }
 
   /**
-   * @param isWeakRead The level is below QUORUM. Such a read may return the value that a transaction is
-   * about to replace.
+   * @param isWeakRead The level is below a quorum. Such a read may return the value that a
+   * transaction is about to replace.
    */
   private deliver(
     requester: Requester,

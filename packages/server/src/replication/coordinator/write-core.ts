@@ -32,9 +32,9 @@ import {
  *   a client's stamp keeps it, so it only remains to find out whether the write is superseded.
  *
  * While the replicas of a partition change, a write must reach its level among the current ones and
- * among the next ones (`ReplicaQuorum`). Replicas that do not count for the level get the write, and
- * hints, but their answers decide nothing. Otherwise a write at LOCAL_QUORUM could come to depend on
- * another datacenter.
+ * among the next ones (`ReplicaQuorum`). Replicas that do not count for the level get the write
+ * and hints, but their answers decide nothing. Otherwise a write at LOCAL_QUORUM could come to
+ * depend on another datacenter.
  */
 
 /** The next step for a write. */
