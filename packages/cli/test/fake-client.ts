@@ -48,6 +48,7 @@ export class FakeClient implements VerbClient {
 
   /** Tests of users have real nodes. */
   readonly sql = {} as VerbClient['sql']
+  readonly keyspaces = {} as VerbClient['keyspaces']
   readonly access = { whoami: async () => ({ isRoot: true }) } as unknown as VerbClient['access']
 
   async leases(options: LeaseListOptions): Promise<LeaseInfo[]> {

@@ -33,7 +33,7 @@ export function parseRequest(input: VerbInput): MembersRequest | undefined {
 }
 
 /** Reads `--rf 3`, or `--rf east=3,west=3`. */
-function readReplicas(input: VerbInput): MembersRequest {
+export function readReplicas(input: VerbInput): MembersRequest {
   const text = input.text('rf')
   if (text === undefined) return {}
   if (!text.includes('=')) return { replicationFactor: input.wholeNumber('rf', 1, NUMBER_MAX)! }

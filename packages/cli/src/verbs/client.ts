@@ -1,6 +1,7 @@
 import type {
   ClientAccess,
   ClientFiles,
+  ClientKeyspaces,
   ClientSql,
   Coordination,
   Entry,
@@ -92,6 +93,7 @@ export interface VerbClient {
   readonly coordination: Coordination
   readonly files: Pick<ClientFiles, 'put' | 'get' | 'info' | 'list' | 'delete'>
   readonly access: Pick<ClientAccess, keyof ClientAccess>
+  readonly keyspaces: Pick<ClientKeyspaces, keyof ClientKeyspaces>
   readonly sql: ClientSql
   stage(key: TextOrBytes): StagedCollection
   touch(key: TextOrBytes, options: TouchRequest): Promise<boolean>

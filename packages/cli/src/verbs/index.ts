@@ -11,6 +11,7 @@ import { hotKeys } from './hot-keys'
 import { importVerb } from './import'
 import { incr } from './incr'
 import { items } from './items'
+import { keyspace, keyspaces } from './keyspaces'
 import { leases } from './leases'
 import { barrier, event, gate, workers } from './meet'
 import { members } from './members'
@@ -65,6 +66,8 @@ export const VERBS: readonly Verb[] = Object.freeze([
   status,
   hotKeys,
   members,
+  keyspace,
+  keyspaces,
   repair,
   logLevel,
   profile,

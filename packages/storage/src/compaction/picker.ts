@@ -1,3 +1,4 @@
+import { PURGED_SHARE } from '../table/partition-set'
 import { storedBytes, type TableInfo } from '../table/table-info'
 import type { ValueFileId } from '../values/value-file-id'
 import { bottomOf, diskBytesOf, isSeries, plainBytesOf, type SizedInfo, weightOf } from './sizes'
@@ -305,8 +306,9 @@ function dueByDrops<Table extends PickedTable>(
   )
   const bytes = sum(due, (table) => storedBytes(table.info) * shareOf(table))
   if (needsSpace === true || bytes >= options.spaceBytesMin) return due
-  // A table whose partitions were all dropped is removed without writing anything.
-  return due.filter((table) => shareOf(table) === 1)
+  // A table whose partitions were all dropped is removed without writing anything. A purged
+  // keyspace is removed however small it is.
+  return due.filter((table) => shareOf(table) >= PURGED_SHARE)
 }
 
 /** Expects the upper runs to shrink as the bottom run has. A time series will expire instead. */

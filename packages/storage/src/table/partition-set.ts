@@ -40,8 +40,8 @@ export function droppedShare(table: {
   return hidden.length / (info.last.partition - first + 1)
 }
 
-/** Below 1, which would mean that the table has no visible cell. */
-const SHARE_MAX = 0.99
+/** The share of a table with a purged keyspace. 1 would mean that it has no visible cell. */
+export const PURGED_SHARE = 0.99
 
 /**
  * Estimates the dropped share of a table's bytes. Partitions are of similar size only within a
@@ -65,5 +65,5 @@ export function droppedBytesShare(
     const end = Math.min(start + blockSize, info.last.partition + 1)
     return count / (end - Math.max(start, first))
   })
-  return Math.min(SHARE_MAX, Math.max(...shares))
+  return Math.min(PURGED_SHARE, Math.max(...shares))
 }

@@ -10,6 +10,7 @@ import { consoleRoutes } from './routes/console-routes'
 import { counterRoutes } from './routes/counter-routes'
 import { itemRoutes } from './routes/item-routes'
 import { keyRoutes } from './routes/key-routes'
+import { keyspaceRoutes } from './routes/keyspace-routes'
 import { listRoutes } from './routes/list-routes'
 import { sessionRoutes } from './routes/session-routes'
 import { sqlRoutes } from './routes/sql-routes'
@@ -29,6 +30,7 @@ export function allRoutes(node: NodeContext, sql: () => SqlService): readonly Ro
     ...listRoutes(services),
     ...batchRoutes(services),
     ...clusterRoutes(services),
+    ...keyspaceRoutes(services),
     ...fileRoutes(services),
     ...sessionRoutes(services),
     ...userRoutes(services),

@@ -103,8 +103,10 @@ function schemaOf(parameter: Parameter): Schema {
       return { type: 'boolean' }
     case 'choice':
       return { enum: parameter.choices }
-    case 'duration':
-      return { type: 'string', pattern: DURATION, examples: ['500ms', '1h30m'] }
+    case 'duration': {
+      const pattern = parameter.mayBeNever ? `${DURATION}|^never$` : DURATION
+      return { type: 'string', pattern, examples: ['500ms', '1h30m'] }
+    }
     default:
       return { type: 'string' }
   }

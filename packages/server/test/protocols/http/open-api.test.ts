@@ -44,6 +44,14 @@ const QUESTIONS: readonly (readonly [string, string, number, string?, object?])[
   ['post', '/v1/repair', 202, '', { 'Cassio-Full': 'true' }],
   ['delete', '/v1/repair', 200],
   ['get', '/v1/explain/{key}', 200],
+  ['post', '/v1/keyspaces', 201, '{"name":"ryan","ttlMs":60000}'],
+  ['patch', '/v1/keyspaces/{name}', 200, '{"ttlMs":null,"level":"ONE"}'],
+  ['get', '/v1/keyspaces', 200, '', { 'Cassio-Sizes': 'true' }],
+  ['delete', '/v1/keyspaces/{name}', 200],
+  ['post', '/v1/keyspaces/{name}/undrop', 200],
+  ['post', '/v1/keyspaces/{name}/purge', 409],
+  ['delete', '/v1/keyspaces/{name}', 200],
+  ['post', '/v1/keyspaces/{name}/purge', 200],
   ['get', '/v1/traffic', 200],
   ['get', '/v1/hot-keys', 200],
   ['get', '/v1/session', 200],
@@ -89,7 +97,7 @@ describe('http: description', () => {
       expect(namesIn('header')).toEqual(['If-Match', 'If-None-Match'])
       expect(namesIn('query')).toEqual(['keyspace', 'consistency', 'timeout', 'ttl', 'json'])
       const { pattern } = put!.parameters.find(({ name }) => name === 'ttl')!.schema
-      for (const ttl of ['30s', '1h30m', '0.5s', '0s', '5', '', 's', '1 s']) {
+      for (const ttl of ['30s', '1h30m', '0.5s', 'never', '0s', '5', '', 's', '1 s']) {
         const { status } = await ask(cluster, 'PUT', `/v1/keys/k?ttl=${encodeURIComponent(ttl)}`)
         expect([ttl, new RegExp(pattern!).test(ttl)]).toEqual([ttl, status === 204])
       }

@@ -48,9 +48,3 @@ export async function startWorld(nodes = 3, node: ClusterOptions['node'] = {}): 
     },
   }
 }
-
-export async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const found: Item[] = []
-  for await (const item of items) found.push(item)
-  return found
-}

@@ -51,6 +51,13 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'GET /v1/hot-keys': 'metrics',
   'GET /metrics': 'metrics',
 
+  'GET /v1/keyspaces': 'login',
+  'POST /v1/keyspaces': 'members',
+  'PATCH /v1/keyspaces/{name}': 'members',
+  'DELETE /v1/keyspaces/{name}': 'members',
+  'POST /v1/keyspaces/{name}/undrop': 'members',
+  'POST /v1/keyspaces/{name}/purge': 'members',
+
   'GET /v1/users': 'users',
   'POST /v1/users': 'users',
   'PATCH /v1/users/{name}': 'users',

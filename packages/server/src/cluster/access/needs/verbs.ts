@@ -55,6 +55,9 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'hot-keys': 'metrics',
   // The list needs only 'metrics'.
   members: 'members',
+  // To show or use one needs only 'login'.
+  keyspace: 'members',
+  keyspaces: 'login',
   repair: 'members',
   'log-level': 'members',
   'log-level debug': 'members',
@@ -111,7 +114,6 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'agent status': 'anyone',
   shell: 'login',
   consistency: 'anyone',
-  keyspace: 'login',
   timing: 'anyone',
   help: 'anyone',
   clear: 'anyone',

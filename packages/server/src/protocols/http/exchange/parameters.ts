@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer'
-import { parseDuration } from '@cassiopeia/protocol'
+import { DEFAULT_EXPIRY, EXPIRY_MS_MAX, parseDuration } from '@cassiopeia/protocol'
 import { HttpProblem } from './problem'
 
 /**
@@ -7,7 +7,9 @@ import { HttpProblem } from './problem'
  * 5m`. Pure.
  */
 export type Parameter = { readonly doc: string } & (
-  | { readonly type: 'text' | 'duration' | 'flag' }
+  | { readonly type: 'text' | 'flag' }
+  /** If it may be `never`, that is Infinity. */
+  | { readonly type: 'duration'; readonly mayBeNever?: true }
   /** Any bytes. In the query, `%FF` is one byte. */
   | { readonly type: 'key' }
   | { readonly type: 'choice'; readonly choices: readonly string[] }
@@ -100,6 +102,7 @@ function parseValue(name: string, parameter: Parameter, bytes: Buffer): unknown 
       if (text === 'false' || text === '0') return false
       throw wrong('true or false')
     case 'duration':
+      if (parameter.mayBeNever && text === 'never') return Number.POSITIVE_INFINITY
       try {
         return parseDuration(text)
       } catch (error) {
@@ -134,4 +137,10 @@ export function decodePercent(text: string): Buffer {
     String.fromCharCode(Number.parseInt(digits, 16)),
   )
   return Buffer.from(bytes, 'latin1')
+}
+
+/** The expiry of a value with this time to live. Without one, its keyspace decides. */
+export function expiryAfter(ttlMs: number | undefined, wallMs: number): number {
+  if (ttlMs === undefined) return DEFAULT_EXPIRY
+  return Number.isFinite(ttlMs) ? Math.min(Math.floor(wallMs) + ttlMs, EXPIRY_MS_MAX) : 0
 }

@@ -2,8 +2,6 @@ import { isUtf8 } from 'node:buffer'
 import {
   CassioError,
   type ConsistencyCode,
-  DEFAULT_EXPIRY,
-  EXPIRY_MS_MAX,
   encodeText,
   errorToWire,
   type CassioError as Failure,
@@ -21,6 +19,7 @@ import type { AtomicKeys } from '../../../services/keys/transaction-keys'
 import { checkNotReadOnlyToken } from '../exchange/access'
 import type { Exchange } from '../exchange/exchange'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm, valueField } from '../exchange/json-forms'
+import { expiryAfter } from '../exchange/parameters'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, LEVEL, levelOf, TIMEOUT } from '../exchange/services'
 import { JSON_LINES } from './list-routes'
@@ -165,7 +164,7 @@ const OPERATION_LINE = Object.freeze({
     do: { enum: ['get', 'set', 'delete'] },
     key: KEY_FIELD,
     value: { description: 'Only for set, in the form that the parameter json selects.' },
-    ttl: { type: 'string', description: 'Only for set: how long the value lives, such as 30s.' },
+    ttl: { type: 'string', description: 'Only for set: how long the value lives: 30s, or never.' },
   },
 })
 const RESULT_LINE = Object.freeze({
@@ -261,9 +260,12 @@ function parseOperation(line: unknown, wallMs: number, json: JsonForm): Operatio
   if (what === 'delete') return { do: what, key, next: null }
   if (value === undefined) throw new RangeError('the line has no value')
   const { kind, bytes } = json.read(value)
-  const expiryMs =
+  const ttlMs =
     ttl === undefined
-      ? DEFAULT_EXPIRY
-      : Math.min(Math.floor(wallMs) + parseDuration(String(ttl)), EXPIRY_MS_MAX)
+      ? ttl
+      : ttl === 'never'
+        ? Number.POSITIVE_INFINITY
+        : parseDuration(String(ttl))
+  const expiryMs = expiryAfter(ttlMs, wallMs)
   return { do: what, key, next: { kind, bytes, expiryMs } }
 }

@@ -1,7 +1,5 @@
 import {
   checkNotOmitted,
-  DEFAULT_EXPIRY,
-  EXPIRY_MS_MAX,
   formatStamp,
   type SerialAnswer,
   type SerialCondition,
@@ -14,6 +12,7 @@ import { checkIfMatch, conditionOf, etagOf, etagsOf, isNotModified } from '../ex
 import { type Exchange, preconditionFailed } from '../exchange/exchange'
 import { JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'
 import { bodyOf, VALUE_CONTENT, valueIn } from '../exchange/media-types'
+import { expiryAfter } from '../exchange/parameters'
 import { type Headers, HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, keyIn, LEVEL, levelOf, TIMEOUT } from '../exchange/services'
@@ -96,7 +95,11 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
       keyspace: KEYSPACE,
       consistency: LEVEL,
       timeout: TIMEOUT,
-      ttl: { type: 'duration', doc: 'How long the value lives, such as 30s or 7d.' },
+      ttl: {
+        type: 'duration',
+        mayBeNever: true,
+        doc: "How long the value lives: 30s, 7d or never. Default: the keyspace's time to live.",
+      },
       json: JSON_FORM,
     },
     headers: CONDITIONS,
@@ -112,10 +115,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
       const { valueBytesMax } = node.settings
       const { body, deadlineMs } = await services.receive(exchange, valueBytesMax, timeout)
       const { kind, bytes } = valueIn(exchange.header('content-type'), body, jsonForm(json))
-      const expiryMs =
-        ttl === undefined
-          ? DEFAULT_EXPIRY
-          : Math.min(Math.floor(node.wallMs()) + ttl, EXPIRY_MS_MAX)
+      const expiryMs = expiryAfter(ttl, node.wallMs())
       const value = { kind, bytes, expiryMs }
       if (when === undefined) {
         const level = levelOf(exchange, consistency)

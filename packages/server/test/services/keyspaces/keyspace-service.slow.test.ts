@@ -1,5 +1,15 @@
-import { FILE_KEY_PREFIX, inKeyspace, keyspaceId } from '@cassiopeia/protocol'
-import { all, startWorld, type World } from './support'
+import {
+  cellKey,
+  FILE_KEY_PREFIX,
+  inKeyspace,
+  keyspaceId,
+  type PackedScanPage,
+  type PageParams,
+  unpackCells,
+} from '@cassiopeia/protocol'
+import { PeerCalls } from '../../../src/base/transport/peer-calls'
+import { collect } from '../../node/support'
+import { BLOCK, startWorld, type World } from './support'
 
 let world: World
 beforeAll(async () => {
@@ -21,7 +31,7 @@ it('keyspaces: created: serves its own keys immediately, and scans see no other'
   expect(await run(client.getMany(['a', shop('a'), shop('b')]))).toEqual([1, 19, undefined])
   for (const order of ['partition', 'key'] as const) {
     const keysOf = (prefix: Buffer) =>
-      run(all(client.keys({ prefix, order, keyEncoding: 'buffer' })))
+      run(collect(client.keys({ prefix, order, keyEncoding: 'buffer' })))
     expect(await keysOf(shop(''))).toEqual([shop('a')])
     expect(await keysOf(shop(FILE_KEY_PREFIX))).toEqual([shop(hidden)])
     expect(await keysOf(Buffer.alloc(0))).toEqual([Buffer.from('a')])
@@ -48,7 +58,7 @@ it('keyspaces: an id that the map lacks: every request is refused', async () => 
       () => client.touch(key, { ttlMs: 1_000 }),
       () => client.explain(key),
       () => client.transaction(async (tx) => void tx.set(key, 1)),
-      () => all(client.keys({ prefix: key })),
+      () => collect(client.keys({ prefix: key })),
     ]) {
       await expect(run<unknown>(request)).rejects.toMatchObject(NO_KEYSPACE)
     }
@@ -72,4 +82,51 @@ it('keyspaces: dropped: refuses, frees its name, and returns with its data', asy
   for (const node of [0, 1, 2]) expect(await stored(node, number)).toEqual([])
   expect((await run(keyspaces.create('new'))).keyspace).toMatchObject({ number })
   await expect(run(client.get(first('a')))).rejects.toMatchObject(NO_KEYSPACE)
+})
+
+it('keyspaces: the factor changes while it serves: its data moves, and no other', async () => {
+  const { cluster, client, run, create, stored } = world
+  const key = await create('moving', { replicationFactor: 1 })
+  const keys = Array.from({ length: 30 }, (_, i) => key(`k${i}`))
+  await run(client.setMany(keys.slice(0, 20).map((each) => [each, 1] as const)))
+  const { keyspace } = await run(client.keyspaces.change('moving', { replicationFactor: 2 }))
+  expect(keyspace!.movingPartitions).toBe(BLOCK)
+  expect(cluster.node(0).context.view.map.rows.size).toBe(BLOCK)
+  for (const each of keys.slice(20)) await run(client.set(each, 1))
+  await run(client.keyspaces.drop('moving'))
+  while ((await run(client.members())).move !== null) await cluster.advance(1_000)
+  await run(client.keyspaces.undrop('moving'))
+  const copies = [0, 1, 2].map((node) => () => stored(node, keyspace!.number))
+  expect([await copies[0]!(), await copies[1]!(), await copies[2]!()].flat()).toHaveLength(60)
+  expect(await run(client.getMany(keys))).toEqual(keys.map(() => 1))
+})
+
+it.each([4, 8])('keyspaces: a scan of a hash tag among %d nodes: 6 messages', async (nodes) => {
+  const { cluster, client, run, create, close } = await startWorld(nodes)
+  const key = await create('tags', { hashTags: true })
+  const cart = ['{cart/42}a', '{cart/42}b', '{cart/42}c'].map(key)
+  const others = ['{cart/4}a', 'x{cart/42}', '{}a'].map(key)
+  await run(client.setMany([...cart, ...others].map((each) => [each, 1] as const)))
+  const replicas = client.where(cart[0]!).replicas.map(({ address }) => address)
+  const outsider = cluster.contactPoints.findIndex((each) => !replicas.includes(each))
+  const node = cluster.node(outsider)
+  const calls = jest.spyOn(PeerCalls.prototype, 'call')
+  for (const method of ['scan', 'scan-by-key']) {
+    calls.mockClear()
+    const scan = { prefix: key('{cart/42}'), partition: 0, limit: 100, packed: true }
+    const params = { ...scan, level: 'QUORUM', keysOnly: true }
+    const page = (await run(
+      node.onClientCall(method, params, node.nowMs() + 1_000),
+    )) as PackedScanPage
+    expect(unpackCells(page.cells).map((cell) => cellKey(cell, 0))).toEqual(cart)
+    expect(page.next).toBeUndefined()
+    // With their answers, and the client's request and its answer, these are 6 messages.
+    const asked = calls.mock.calls.map(([, , each]) => (each as PageParams).partitions.length)
+    expect(asked).toEqual([1, 1])
+  }
+  calls.mockRestore()
+  expect(
+    await run(collect(client.keys({ prefix: key('{cart/4'), keyEncoding: 'buffer' }))),
+  ).toHaveLength(4)
+  await close()
 })
