@@ -168,6 +168,28 @@ describeWithChromium('console', () => {
     expect(await page.evaluate('document.activeElement.textContent')).toBe(SCRIPT)
   })
 
+  test('console: another keyspace is chosen: its keys are listed, edited and placed', async () => {
+    await client.keyspaces.create('shop')
+    const shop = client.keyspace('shop')
+    await Promise.all([client.set('cart', 'outside'), shop.set('cart', 'inside')])
+    await logIn()
+    await openKey('cart')
+    await page.locator('pre').getByText('outside').waitFor()
+    await page.getByLabel('Keyspace').selectOption('shop')
+    await page.getByLabel('Keyspace').and(page.locator(':focus')).waitFor()
+    await page.getByRole('button', { name: 'cart', exact: true }).click()
+    await page.locator('pre').getByText('inside').waitFor()
+    await page.getByRole('button', { name: 'Edit' }).click()
+    await page.getByLabel('Value', { exact: true }).fill('edited')
+    await page.getByRole('button', { name: 'Set', exact: true }).click()
+    await page.getByText('The value is set.').waitFor()
+    expect([await client.get('cart'), await shop.get('cart')]).toEqual(['outside', 'edited'])
+    const asked = page.waitForResponse(`${origin}/v1/where/cart?keyspace=shop`)
+    await page.getByRole('button', { name: 'Show placement' }).click()
+    expect((await asked).ok()).toBe(true)
+    await client.keyspaces.drop('shop', { purge: true })
+  })
+
   test('console: a key is changed concurrently: nothing is overwritten unnoticed', async () => {
     await client.set('shared', 'first')
     await logIn()

@@ -2,14 +2,16 @@ import type { NodeStatus } from '@cassiopeia/protocol'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { ask } from './api/ask'
 import type { KeyName } from './api/key-name'
+import { DEFAULT_KEYSPACE } from './api/keyspace'
 import { useTraffic } from './charts/use-traffic'
+import { ChosenKeyspace } from './parts/keyspace-choice'
 import { Login } from './parts/login'
 import { ProblemNote } from './parts/problem-note'
 import { type Shortcut, Shortcuts } from './parts/shortcuts'
 import { ThemeChoice } from './parts/theme'
 import { usePoll } from './parts/use-poll'
 import { useSession } from './parts/use-session'
-import { covers, isReadOnly, type Permits, permitsOf } from './permits'
+import { covers, isReadOnly, type Permits, permitsByKeyspace, permitsOf } from './permits'
 import { ChangesView } from './views/changes-view'
 import { ClusterView } from './views/cluster-view'
 import { FilesView } from './views/files-view'
@@ -32,6 +34,7 @@ const VIEWS = {
 type View = keyof typeof VIEWS
 
 const STATUS_EVERY_MS = 2_000
+const NO_PERMITS = permitsOf(undefined)
 
 /** The view that the URL's fragment names. */
 function viewInAddress(): View {
@@ -40,11 +43,15 @@ function viewInAddress(): View {
 }
 
 /** The views in which the user may see something. */
-function viewsFor({ read, write, abilities }: Permits, hasUsers: boolean): readonly View[] {
+function viewsFor(
+  { read, abilities }: Permits,
+  inKeyspaces: readonly Permits[],
+  hasUsers: boolean,
+): readonly View[] {
   const isShown: Readonly<Record<View, boolean>> = {
     cluster: abilities.includes('metrics'),
-    keys: read.length > 0 || write.length > 0,
-    placement: read.length > 0,
+    keys: inKeyspaces.length > 0,
+    placement: inKeyspaces.some((each) => each.read.length > 0),
     changes: read.length > 0,
     files: abilities.includes('read-files'),
     users: hasUsers && abilities.includes('users'),
@@ -58,15 +65,24 @@ export function App() {
   const [wanted, setView] = useState(viewInAddress)
   const [selection, setSelection] = useState<Selection>()
   const [placed, setPlaced] = useState<KeyName>()
+  const [chosen, setChosen] = useState<string>()
   const theme = useTheme()
   const main = useRef<HTMLElement>(null)
 
   const { session, latest, problem, setSession } = useSession()
   const isIn = session !== undefined && session.rights !== 'none'
   const permits = useMemo(() => permitsOf(latest), [latest])
-  const views = useMemo(() => viewsFor(permits, latest?.hasSecret ?? false), [permits, latest])
+  const byKeyspace = useMemo(() => permitsByKeyspace(latest), [latest])
+  const names = [...byKeyspace.keys()]
+  // A keyspace stays chosen when it is dropped, so that no edit goes to another one by accident.
+  const keyspace = chosen ?? names[0] ?? DEFAULT_KEYSPACE
+  const keyPermits = byKeyspace.get(keyspace) ?? NO_PERMITS
+  const views = useMemo(
+    () => viewsFor(permits, [...byKeyspace.values()], latest?.hasSecret ?? false),
+    [permits, latest],
+  )
   const view = views.includes(wanted) ? wanted : views[0]
-  const mayWrite = permits.write.length > 0
+  const mayWrite = keyPermits.write.length > 0
   const hasMetrics = isIn && permits.abilities.includes('metrics')
   const status = usePoll<NodeStatus>('/v1/status', STATUS_EVERY_MS, hasMetrics)
   const traffic = useTraffic(hasMetrics)
@@ -89,7 +105,14 @@ export function App() {
     () => shortcutsFor(views, mayWrite, () => setSelection('new')),
     [views, mayWrite],
   )
-  const openKey = (key: KeyName) => {
+  const choose = (name: string | undefined) => {
+    setChosen(name)
+    setSelection(undefined)
+    setPlaced(undefined)
+  }
+  const keyspaces = { names, onChoose: choose }
+  const openKey = (key: KeyName, name = DEFAULT_KEYSPACE) => {
+    if (name !== keyspace) choose(name)
     setSelection({ key })
     location.hash = 'keys'
   }
@@ -127,7 +150,9 @@ export function App() {
               Logged in as <strong>{session.user}</strong>
             </span>
           )}
-          {isIn && isReadOnly(permits) && <span class="quiet">Read-only</span>}
+          {isIn && [permits, ...byKeyspace.values()].every(isReadOnly) && (
+            <span class="quiet">Read-only</span>
+          )}
           <ThemeChoice onChange={theme.renew} />
           {/* The browser itself sends a certificate or a password, so the page cannot stop that. */}
           {isIn &&
@@ -144,10 +169,7 @@ export function App() {
         {session?.rights === 'none' && (
           <Login
             onSession={(next) => {
-              if (next.user !== latest?.user) {
-                setSelection(undefined)
-                setPlaced(undefined)
-              }
+              if (next.user !== latest?.user) choose(undefined)
               setSession(next)
             }}
           />
@@ -168,20 +190,28 @@ export function App() {
             {view === 'cluster' && (
               <ClusterView status={status} traffic={traffic} theme={theme.round} onKey={openKey} />
             )}
-            {view === 'keys' && (
-              <KeysView
-                permits={permits}
-                selection={selection}
-                onSelect={setSelection}
-                onPlacement={(key) => {
-                  setPlaced(key)
-                  location.hash = 'placement'
-                }}
-              />
-            )}
-            {view === 'placement' && (
-              <PlacementView permits={permits} selected={placed} onSelect={setPlaced} />
-            )}
+            <ChosenKeyspace.Provider key={keyspace} value={keyspace}>
+              {view === 'keys' && (
+                <KeysView
+                  permits={keyPermits}
+                  keyspaces={keyspaces}
+                  selection={selection}
+                  onSelect={setSelection}
+                  onPlacement={(key) => {
+                    setPlaced(key)
+                    location.hash = 'placement'
+                  }}
+                />
+              )}
+              {view === 'placement' && (
+                <PlacementView
+                  permits={keyPermits}
+                  keyspaces={keyspaces}
+                  selected={placed}
+                  onSelect={setPlaced}
+                />
+              )}
+            </ChosenKeyspace.Provider>
             {view === 'changes' && <ChangesView onKey={openKey} />}
             {view === 'files' && <FilesView mayWrite={permits.abilities.includes('write-files')} />}
             {view === 'services' && isIn && <ServicesView onKey={openKey} />}

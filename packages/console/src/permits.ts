@@ -1,6 +1,7 @@
 import type { Ability } from '@cassiopeia/protocol'
 import type { Session } from './api/answers'
 import type { KeyName } from './api/key-name'
+import { DEFAULT_KEYSPACE } from './api/keyspace'
 
 /**
  * What the user may do. The node decides on each request; the page uses this only to leave out
@@ -22,6 +23,14 @@ export function permitsOf(session: Session | undefined): Permits {
     abilities = ['metrics', 'read-files', ...(mayWrite ? ['write-files' as const] : [])],
   } = session
   return { read, write, abilities }
+}
+
+/** The permits in each keyspace in which the user may read or change keys, by its name. */
+export function permitsByKeyspace(session: Session | undefined): ReadonlyMap<string, Permits> {
+  const { abilities, ...own } = permitsOf(session)
+  const all = [{ name: DEFAULT_KEYSPACE, ...own }, ...(session?.keyspaces ?? [])]
+  const used = all.filter(({ read, write }) => read.length > 0 || write.length > 0)
+  return new Map(used.map(({ name, read, write }) => [name, { read, write, abilities }]))
 }
 
 export function isReadOnly({ write, abilities }: Permits): boolean {

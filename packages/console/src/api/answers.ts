@@ -17,6 +17,12 @@ export interface Session {
   readonly read?: readonly KeyName[]
   readonly write?: readonly KeyName[]
   readonly abilities?: readonly Ability[]
+  /** The same prefixes in the other keyspaces in which the user has any. */
+  readonly keyspaces?: readonly {
+    readonly name: string
+    readonly read: readonly KeyName[]
+    readonly write: readonly KeyName[]
+  }[]
 }
 
 export interface UserLine {

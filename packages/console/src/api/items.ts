@@ -1,6 +1,7 @@
 import { askJson } from './ask'
 import type { Collection } from './collection'
 import { escapeKey, type KeyName } from './key-name'
+import { inKeyspace } from './keyspace'
 
 /** The answer to `GET /v1/items/{key}`. */
 export interface ItemsPage {
@@ -15,11 +16,12 @@ export interface ItemsPage {
 
 /** @param from The cursor of the page before; empty for the first one. @throws Problem. */
 export function readItems(
+  keyspace: string,
   key: KeyName,
   from: string,
   limit: number,
   signal?: AbortSignal,
 ): Promise<ItemsPage> {
   const query = `limit=${limit}${from === '' ? '' : `&from=${from}`}`
-  return askJson(`/v1/items/${escapeKey(key)}?${query}`, signal && { signal })
+  return askJson(inKeyspace(keyspace, `/v1/items/${escapeKey(key)}?${query}`), signal && { signal })
 }

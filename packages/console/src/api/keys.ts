@@ -2,6 +2,7 @@ import { ask } from './ask'
 import type { Collection } from './collection'
 import { type JsonLines, readJsonLines } from './json-lines'
 import { escapeKey, type KeyName } from './key-name'
+import { inKeyspace } from './keyspace'
 
 /** One line of `GET /v1/keys`. */
 export interface KeyLine {
@@ -15,6 +16,7 @@ export interface KeyLine {
 }
 
 export interface KeyQuery {
+  readonly keyspace: string
   readonly prefix: string
   readonly order: 'partition' | 'key'
   /** The page begins after this key. */
@@ -39,7 +41,7 @@ export async function listKeys(query: KeyQuery, signal: AbortSignal): Promise<re
  *   read.
  */
 async function readLines(
-  { prefix, order, after, limit }: KeyQuery,
+  { keyspace, prefix, order, after, limit }: KeyQuery,
   signal: AbortSignal,
   bytesMax?: number,
 ): Promise<JsonLines<KeyLine>> {
@@ -47,7 +49,7 @@ async function readLines(
   if (prefix !== '') parameters.push(`prefix=${encodeURIComponent(prefix)}`)
   if (after !== undefined) parameters.push(`after=${escapeKey(after)}`)
   if (bytesMax === undefined) parameters.push('keys-only=true')
-  const response = await ask(`/v1/keys?${parameters.join('&')}`, { signal })
+  const response = await ask(inKeyspace(keyspace, `/v1/keys?${parameters.join('&')}`), { signal })
   const max = bytesMax ?? Number.POSITIVE_INFINITY
   return readJsonLines(response, (_, characters) => characters > max)
 }
@@ -56,7 +58,11 @@ async function readLines(
  * Some keys that are spread over the cluster: neighbours in the order of keys belong to different
  * partitions.
  */
-export async function sampleKeys(limit: number, signal: AbortSignal): Promise<readonly KeyName[]> {
-  const { lines } = await readLines({ prefix: '', order: 'key', limit }, signal)
+export async function sampleKeys(
+  keyspace: string,
+  limit: number,
+  signal: AbortSignal,
+): Promise<readonly KeyName[]> {
+  const { lines } = await readLines({ keyspace, prefix: '', order: 'key', limit }, signal)
   return lines.map(({ key }) => key)
 }

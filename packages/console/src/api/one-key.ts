@@ -2,6 +2,7 @@ import { ask } from './ask'
 import type { Collection } from './collection'
 import { readItems } from './items'
 import { escapeKey, type KeyName } from './key-name'
+import { inKeyspace } from './keyspace'
 import { Problem } from './problem'
 import { previewOfCollection } from './value-preview'
 
@@ -24,10 +25,15 @@ export interface KeyValue {
 }
 
 /** @returns undefined where the key has no value. @throws Problem. */
-export function readKey(key: KeyName, signal?: AbortSignal): Promise<KeyValue | undefined> {
-  return readWhole(key, signal)
+export function readKey(
+  keyspace: string,
+  key: KeyName,
+  signal?: AbortSignal,
+): Promise<KeyValue | undefined> {
+  return readWhole(keyspace, key, signal)
     .catch((problem: unknown) => {
-      if (problem instanceof Problem && problem.status === 413) return readSize(key, signal)
+      if (problem instanceof Problem && problem.status === 413)
+        return readSize(keyspace, key, signal)
       throw problem
     })
     .catch((problem: unknown) => {
@@ -36,16 +42,23 @@ export function readKey(key: KeyName, signal?: AbortSignal): Promise<KeyValue | 
     })
 }
 
-async function readSize(key: KeyName, signal?: AbortSignal): Promise<KeyValue | undefined> {
-  const { collection, stamp, expiresAtMs } = await readItems(key, '', 1, signal)
+async function readSize(
+  keyspace: string,
+  key: KeyName,
+  signal?: AbortSignal,
+): Promise<KeyValue | undefined> {
+  const { collection, stamp, expiresAtMs } = await readItems(keyspace, key, '', 1, signal)
   if (collection === undefined) return undefined
   const { kind, text } = previewOfCollection(collection)
   const known = { bytes: collection.bytes, etag: `"${stamp}"`, expiresAtMs, collection }
   return { kind: 'dataType', form: 'text', text: `${kind}, ${text}`, ...known }
 }
 
-async function readWhole(key: KeyName, signal?: AbortSignal): Promise<KeyValue> {
-  const response = await ask(`/v1/keys/${escapeKey(key)}`, signal && { signal })
+async function readWhole(keyspace: string, key: KeyName, signal?: AbortSignal): Promise<KeyValue> {
+  const response = await ask(
+    inKeyspace(keyspace, `/v1/keys/${escapeKey(key)}`),
+    signal && { signal },
+  )
   const bytes = new Uint8Array(await response.arrayBuffer())
   const expires = response.headers.get('cassio-expires-at-ms')
   return {
@@ -104,13 +117,14 @@ export interface NewValue {
  * @throws Problem 412 when the key has changed.
  */
 export async function writeKey(
+  keyspace: string,
   key: KeyName,
   { form, text, ttl, isUntyped }: NewValue,
   seen: string | undefined | null,
 ): Promise<void> {
   const query = ttl === '' ? '' : `?ttl=${encodeURIComponent(ttl)}`
   const body = form === 'bytes' ? fromBase64(text) : new TextEncoder().encode(text)
-  await ask(`/v1/keys/${escapeKey(key)}${query}`, {
+  await ask(inKeyspace(keyspace, `/v1/keys/${escapeKey(key)}${query}`), {
     method: 'PUT',
     headers: {
       ...(!isUntyped && { 'Content-Type': TYPES[form] }),
@@ -122,8 +136,11 @@ export async function writeKey(
 }
 
 /** @throws Problem 412 when the key has changed. */
-export async function deleteKey(key: KeyName, seen: string): Promise<void> {
-  await ask(`/v1/keys/${escapeKey(key)}`, { method: 'DELETE', headers: { 'If-Match': seen } })
+export async function deleteKey(keyspace: string, key: KeyName, seen: string): Promise<void> {
+  await ask(inKeyspace(keyspace, `/v1/keys/${escapeKey(key)}`), {
+    method: 'DELETE',
+    headers: { 'If-Match': seen },
+  })
 }
 
 /** @throws Problem when `text` is not Base64. */

@@ -1,6 +1,7 @@
 import { ask } from './ask'
 import type { Change } from './change'
 import { escapeKey, type KeyName } from './key-name'
+import { DEFAULT_KEYSPACE, inKeyspace } from './keyspace'
 import { Problem, problemOf } from './problem'
 
 export interface WatchListener {
@@ -18,12 +19,16 @@ export interface WatchListener {
 export type Watched = { readonly key: KeyName } | { readonly prefix: string }
 
 /** Reports each change. @returns a function that ends the watch. */
-export function watchKeys(watched: Watched, listener: WatchListener): () => void {
+export function watchKeys(
+  watched: Watched,
+  listener: WatchListener,
+  keyspace: string = DEFAULT_KEYSPACE,
+): () => void {
   const query =
     'key' in watched
       ? `key=${escapeKey(watched.key)}`
       : `prefix=${encodeURIComponent(watched.prefix)}`
-  const path = `/v1/watch?${query}`
+  const path = inKeyspace(keyspace, `/v1/watch?${query}`)
   const source = new EventSource(path)
   source.addEventListener('open', () => listener.onOpen?.())
   source.addEventListener('change', ({ data }) => listener.onChange(JSON.parse(data) as Change))

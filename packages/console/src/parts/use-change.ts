@@ -1,6 +1,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { KeyName } from '../api/key-name'
 import { watchKeys } from '../api/watch'
+import { useKeyspace } from './keyspace-choice'
 
 /** Limits how often a key that changes quickly is read again. */
 const PAUSE_MS = 500
@@ -11,11 +12,16 @@ const PAUSE_MS = 500
  * @param isBusy While true, for example during an edit, `reload` is not called.
  */
 export function useChange(key: KeyName, id: string, isBusy: boolean, reload: () => void): void {
+  const keyspace = useKeyspace()
   const [isStale, setStale] = useState(false)
   useEffect(() => {
     const markStale = () => setStale(true)
     // The key may have changed before the watch began, so `onOpen` counts as a change.
-    return watchKeys({ key }, { onOpen: markStale, onChange: markStale, onGap: markStale })
+    return watchKeys(
+      { key },
+      { onOpen: markStale, onChange: markStale, onGap: markStale },
+      keyspace,
+    )
   }, [id])
   useEffect(() => {
     if (!isStale || isBusy) return

@@ -16,7 +16,7 @@ interface ClusterViewProps {
   readonly status: Poll<NodeStatus>
   readonly traffic: TrafficHistory
   readonly theme: number
-  readonly onKey: (key: KeyName) => void
+  readonly onKey: (key: KeyName, keyspace?: string) => void
 }
 
 /** The state and the traffic of the cluster. */

@@ -3,6 +3,7 @@ import type { Collection } from '../api/collection'
 import { readItems } from '../api/items'
 import type { KeyName } from '../api/key-name'
 import { previewOf } from '../api/value-preview'
+import { useKeyspace } from '../parts/keyspace-choice'
 import { ProblemNote } from '../parts/problem-note'
 import { ScrollBox } from '../parts/scroll-box'
 import { useAnswer } from '../parts/use-answer'
@@ -25,11 +26,12 @@ const COLUMNS: Readonly<Record<Collection['type'], readonly string[]>> = {
 
 /** The items of a collection that is too large to be shown whole, a page at a time. */
 export function CollectionPages({ name, type, etag }: CollectionPagesProps) {
+  const keyspace = useKeyspace()
   /** The cursors that led to this page. */
   const [cursors, setCursors] = useState<readonly string[]>([])
   const from = cursors.at(-1) ?? ''
   const { answer, problem, isPending } = useAnswer(
-    (signal) => readItems(name, from, PAGE_ITEMS, signal),
+    (signal) => readItems(keyspace, name, from, PAGE_ITEMS, signal),
     [from, etag],
   )
   const next = answer?.cursor

@@ -3,6 +3,7 @@ import { type KeyName, showKey } from '../api/key-name'
 import { deleteKey, type KeyValue } from '../api/one-key'
 import { Problem, problemOf } from '../api/problem'
 import { Dialog } from '../parts/dialog'
+import { useKeyspace } from '../parts/keyspace-choice'
 import { ProblemNote } from '../parts/problem-note'
 
 interface DeleteDialogProps {
@@ -14,11 +15,12 @@ interface DeleteDialogProps {
 
 /** Deletes a key, but only the version that the user has seen. */
 export function DeleteDialog({ name, value, onClose, onDone }: DeleteDialogProps) {
+  const keyspace = useKeyspace()
   const [problem, setProblem] = useState<Problem>()
   const run = async (event: Event) => {
     event.preventDefault()
     try {
-      await deleteKey(name, value.etag)
+      await deleteKey(keyspace, name, value.etag)
       onDone()
     } catch (error) {
       const given = problemOf(error)

@@ -11,6 +11,8 @@ const KEYS_MAX = 10
 interface HotKeysAnswer {
   readonly requests: number
   readonly keys: readonly {
+    /** Absent for the default keyspace. */
+    readonly keyspace?: string
     /** Only the beginning of a long key. */
     readonly key: KeyName
     readonly keyBytes: number
@@ -20,7 +22,7 @@ interface HotKeysAnswer {
 }
 
 /** Keys that receive a large share of all requests. */
-export function HotKeys({ onKey }: { readonly onKey: (key: KeyName) => void }) {
+export function HotKeys({ onKey }: { readonly onKey: (key: KeyName, keyspace?: string) => void }) {
   const { answer, problem } = usePoll<HotKeysAnswer>('/v1/hot-keys', EVERY_MS, true)
   if (problem?.status === 404) return null
   return (
@@ -45,11 +47,12 @@ export function HotKeys({ onKey }: { readonly onKey: (key: KeyName) => void }) {
               </tr>
             </thead>
             <tbody>
-              {answer.keys.slice(0, KEYS_MAX).map(({ key, keyBytes, reads, writes }) => (
-                <tr key={`${escapeKey(key)} ${keyBytes}`}>
+              {answer.keys.slice(0, KEYS_MAX).map(({ keyspace, key, keyBytes, reads, writes }) => (
+                <tr key={`${keyspace} ${escapeKey(key)} ${keyBytes}`}>
                   <th scope="row">
+                    {keyspace !== undefined && <span class="kind">{keyspace}</span>}
                     {bytesOf(key) === keyBytes ? (
-                      <button type="button" class="plain key" onClick={() => onKey(key)}>
+                      <button type="button" class="plain key" onClick={() => onKey(key, keyspace)}>
                         {showKey(key)}
                       </button>
                     ) : (

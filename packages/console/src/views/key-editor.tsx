@@ -4,6 +4,7 @@ import { type KeyValue, readKey, type ValueForm, writeKey } from '../api/one-key
 import { Problem, problemOf } from '../api/problem'
 import { formatTtl } from '../format'
 import { lineEndsOf } from '../line-ends'
+import { useKeyspace } from '../parts/keyspace-choice'
 import { ProblemNote } from '../parts/problem-note'
 import { takeFocus } from '../parts/take-focus'
 import { ValueText } from '../parts/value-text'
@@ -22,6 +23,7 @@ interface KeyEditorProps {
 
 /** Sets a key, but only replaces the version that the user has seen. */
 export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorProps) {
+  const keyspace = useKeyspace()
   const [newName, setNewName] = useState('')
   const [form, setForm] = useState<ValueForm>(value?.form ?? 'text')
   const [text, setText] = useState(value?.text ?? '')
@@ -45,7 +47,12 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
     try {
       if (isUnaddressable(key)) throw new Problem(400, 'browsers cannot send a URL with this key')
       const whole = form === 'text' && ends === '\r\n' ? text.replaceAll('\n', ends) : text
-      await writeKey(key, { form, text: whole, ttl: ttl.trim(), isUntyped }, isBlind ? null : seen)
+      await writeKey(
+        keyspace,
+        key,
+        { form, text: whole, ttl: ttl.trim(), isUntyped },
+        isBlind ? null : seen,
+      )
       onDone(key)
     } catch (error) {
       const given = problemOf(error)
@@ -56,7 +63,7 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
   }
   const showConflict = async () => {
     try {
-      const present = await readKey(key)
+      const present = await readKey(keyspace, key)
       setOther(present)
       setSeen(present?.etag)
       setProblem(

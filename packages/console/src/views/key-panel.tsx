@@ -3,6 +3,7 @@ import { escapeKey, isUnaddressable, type KeyName, showKey } from '../api/key-na
 import { type KeyValue, readKey } from '../api/one-key'
 import { formatBytes, formatSpan, formatTime, stampMs } from '../format'
 import { lineEndsOf } from '../line-ends'
+import { useKeyspace } from '../parts/keyspace-choice'
 import { ProblemNote } from '../parts/problem-note'
 import { useAnswer } from '../parts/use-answer'
 import { useChange } from '../parts/use-change'
@@ -29,6 +30,7 @@ const DATA_TYPE = 'dataType'
 
 /** One key: its value, the actions on it, and each replica's version. */
 export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: KeyPanelProps) {
+  const keyspace = useKeyspace()
   const id = escapeKey(name)
   const heading = useRef<HTMLHeadingElement>(null)
   const [work, setWork] = useState<'edit' | 'delete'>()
@@ -40,7 +42,7 @@ export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: Key
   const isAddressable = !isUnaddressable(name)
   const reload = () => setReloads((last) => last + 1)
   const { answer, problem, isPending } = useAnswer(
-    isAddressable ? (signal) => readKey(name, signal) : undefined,
+    isAddressable ? (signal) => readKey(keyspace, name, signal) : undefined,
     [id, reloads],
   )
   useChange(name, id, work !== undefined, reload)

@@ -2,6 +2,7 @@ import { useState } from 'preact/hooks'
 import { escapeKey, type KeyName } from '../api/key-name'
 import { type KeyQuery, listKeys } from '../api/keys'
 import { plural } from '../format'
+import { KeyspaceChoice, type KeyspaceChoiceProps, useKeyspace } from '../parts/keyspace-choice'
 import { Prefixes } from '../parts/prefixes'
 import { ProblemNote } from '../parts/problem-note'
 import { useAnswer } from '../parts/use-answer'
@@ -16,13 +17,15 @@ export type Selection = { readonly key: KeyName } | 'new' | undefined
 
 interface KeysViewProps {
   readonly permits: Permits
+  readonly keyspaces: KeyspaceChoiceProps
   readonly selection: Selection
   readonly onSelect: (selection: Selection) => void
   readonly onPlacement: (key: KeyName) => void
 }
 
 /** Lists all keys, page by page, with the selected one beside them. */
-export function KeysView({ permits, selection, onSelect, onPlacement }: KeysViewProps) {
+export function KeysView({ permits, keyspaces, selection, onSelect, onPlacement }: KeysViewProps) {
+  const keyspace = useKeyspace()
   const [draft, setDraft] = useState('')
   const [prefix, setPrefix] = useState('')
   const [order, setOrder] = useState<KeyQuery['order']>('key')
@@ -31,7 +34,7 @@ export function KeysView({ permits, selection, onSelect, onPlacement }: KeysView
   const mayWrite = permits.write.length > 0
   const after = before.at(-1)
   // One key more than is shown tells whether there is another page.
-  const query = { prefix, order, after, limit: PAGE_KEYS + 1 }
+  const query = { keyspace, prefix, order, after, limit: PAGE_KEYS + 1 }
   // A page stays while the next one loads, so its numbers and buttons follow its own query.
   const loadPage = async (signal: AbortSignal) => {
     return { found: await listKeys(query, signal), prefix, order, before }
@@ -63,6 +66,7 @@ export function KeysView({ permits, selection, onSelect, onPlacement }: KeysView
       <Prefixes verb="read" prefixes={permits.read} />
       <Prefixes verb="change" prefixes={permits.write} />
       <form class="tools" onSubmit={show}>
+        <KeyspaceChoice {...keyspaces} />
         <label>
           Begin with
           <input

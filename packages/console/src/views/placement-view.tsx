@@ -3,8 +3,10 @@ import type { Placement, Where } from '../api/answers'
 import { askJson } from '../api/ask'
 import { escapeKey, isUnaddressable, type KeyName, showKey } from '../api/key-name'
 import { sampleKeys } from '../api/keys'
+import { inKeyspace } from '../api/keyspace'
 import { neighboursOf } from '../charts/neighbours'
 import { formatCount } from '../format'
+import { KeyspaceChoice, type KeyspaceChoiceProps, useKeyspace } from '../parts/keyspace-choice'
 import { ProblemNote } from '../parts/problem-note'
 import { useAnswer } from '../parts/use-answer'
 import type { Permits } from '../permits'
@@ -18,21 +20,23 @@ const EXAMPLE = 'example'
 
 interface PlacementViewProps {
   readonly permits: Permits
+  readonly keyspaces: KeyspaceChoiceProps
   readonly selected: KeyName | undefined
   readonly onSelect: (key: KeyName) => void
 }
 
 /** Where keys are stored: the vectors of nodes and keys, seen from the partition of one key. */
-export function PlacementView({ permits, selected, onSelect }: PlacementViewProps) {
+export function PlacementView({ permits, keyspaces, selected, onSelect }: PlacementViewProps) {
+  const keyspace = useKeyspace()
   const [draft, setDraft] = useState(selected === undefined ? '' : showKey(selected))
   const [lit, setLit] = useState<string>()
   const placement = useAnswer((signal) => askJson<Placement>('/v1/placement', { signal }), [])
   const [prefix = ''] = permits.read
   const example = typeof prefix === 'string' ? `${prefix}${EXAMPLE}` : prefix
-  const sample = useAnswer((signal) => placeSample(example, signal), [])
+  const sample = useAnswer((signal) => placeSample(keyspace, example, signal), [])
   const id = selected === undefined ? undefined : escapeKey(selected)
   const found = useAnswer(
-    selected === undefined ? undefined : (signal) => placeKey(selected, signal),
+    selected === undefined ? undefined : (signal) => placeKey(keyspace, selected, signal),
     [id],
   )
   const { again } = placement
@@ -64,6 +68,7 @@ export function PlacementView({ permits, selected, onSelect }: PlacementViewProp
         as far as racks and an even load allow.
       </p>
       <form class="tools" onSubmit={submit}>
+        <KeyspaceChoice {...keyspaces} />
         <label>
           Key
           <input
@@ -121,8 +126,11 @@ export function PlacementView({ permits, selected, onSelect }: PlacementViewProp
   )
 }
 
-async function placeKey(key: KeyName, signal: AbortSignal): Promise<PlacedKey> {
-  return { key, where: await askJson<Where>(`/v1/where/${escapeKey(key)}`, { signal }) }
+async function placeKey(keyspace: string, key: KeyName, signal: AbortSignal): Promise<PlacedKey> {
+  return {
+    key,
+    where: await askJson<Where>(inKeyspace(keyspace, `/v1/where/${escapeKey(key)}`), { signal }),
+  }
 }
 
 interface Sample {
@@ -131,10 +139,14 @@ interface Sample {
   readonly first: PlacedKey
 }
 
-async function placeSample(example: KeyName, signal: AbortSignal): Promise<Sample> {
-  const names = await sampleKeys(SAMPLE_KEYS, signal)
+async function placeSample(
+  keyspace: string,
+  example: KeyName,
+  signal: AbortSignal,
+): Promise<Sample> {
+  const names = await sampleKeys(keyspace, SAMPLE_KEYS, signal)
   const keys = await Promise.all(
-    names.filter((key) => !isUnaddressable(key)).map((key) => placeKey(key, signal)),
+    names.filter((key) => !isUnaddressable(key)).map((key) => placeKey(keyspace, key, signal)),
   )
-  return { keys, first: keys[0] ?? (await placeKey(example, signal)) }
+  return { keys, first: keys[0] ?? (await placeKey(keyspace, example, signal)) }
 }

@@ -1,7 +1,9 @@
 import type { Explanation, ReplicaVote } from '@cassiopeia/protocol'
 import { askJson } from '../api/ask'
 import { escapeKey, type KeyName } from '../api/key-name'
+import { inKeyspace } from '../api/keyspace'
 import { formatBytes, formatLatency, formatTime, NONE, stampMs } from '../format'
+import { useKeyspace } from '../parts/keyspace-choice'
 import { ProblemNote, sentence } from '../parts/problem-note'
 import { ScrollBox } from '../parts/scroll-box'
 import { useAnswer } from '../parts/use-answer'
@@ -36,9 +38,10 @@ const OUTCOMES: Readonly<Record<Explanation['outcome'], string>> = {
 
 /** Shows what each replica holds, and which version a read returns. */
 export function Replicas({ name, reloads, onReload }: ReplicasProps) {
+  const keyspace = useKeyspace()
   const id = escapeKey(name)
   const { answer, problem } = useAnswer(
-    (signal) => askJson<Explanation>(`/v1/explain/${id}`, { signal }),
+    (signal) => askJson<Explanation>(inKeyspace(keyspace, `/v1/explain/${id}`), { signal }),
     [id, reloads],
   )
   return (

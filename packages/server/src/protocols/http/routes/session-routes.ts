@@ -1,5 +1,6 @@
 import { type AccessAnswer, CassioError, keyNotation } from '@cassiopeia/protocol'
 import type { Login } from '../../../cluster/access/login'
+import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import { credentialsIn, type HttpCredentials } from '../exchange/credentials'
 import type { Exchange } from '../exchange/exchange'
 import { invalid, parseObject } from '../exchange/json-body'
@@ -38,7 +39,7 @@ const SESSION = {
     },
     keyspaces: {
       type: 'array',
-      description: 'The same prefixes for other keyspaces than the default one. * stands for all.',
+      description: 'The same prefixes for each other keyspace in which the caller has any.',
       items: { type: 'object', properties: { name: TEXT, read: PREFIXES, write: PREFIXES } },
     },
   },
@@ -113,7 +114,7 @@ export function sessionRoutes(services: HttpServices): readonly Route[] {
         } catch (error) {
           if (!isUnauthorized(error)) throw error
         }
-        exchange.sendJson(200, sessionOf(login))
+        exchange.sendJson(200, sessionOf(login, node.keyspace))
       },
     }),
     route({
@@ -143,14 +144,16 @@ export function sessionRoutes(services: HttpServices): readonly Route[] {
       async run(exchange) {
         const credentials = parseLogin(await exchange.body(BODY_BYTES_MAX))
         if (!access.hasSecret) {
-          exchange.sendJson(200, sessionOf(access.rootLogin(originIn(exchange))))
+          exchange.sendJson(200, sessionOf(access.rootLogin(originIn(exchange)), node.keyspace))
           return
         }
         const given = await logIn(exchange, credentials)
         const token = sessionToken(node, given, String(credentials.password))
         // The answer describes what the cookie allows.
         const login = await access.logIn({ password: token }, originIn(exchange))
-        exchange.sendJson(200, sessionOf(login), { 'Set-Cookie': cookies(exchange, token) })
+        exchange.sendJson(200, sessionOf(login, node.keyspace), {
+          'Set-Cookie': cookies(exchange, token),
+        })
       },
     }),
     route({
@@ -178,10 +181,15 @@ export function sessionRoutes(services: HttpServices): readonly Route[] {
   ]
 }
 
-function sessionOf(login: Login | undefined): object {
+function sessionOf(login: Login | undefined, first: ClientKeyspace): object {
   if (login === undefined) return { rights: 'none', hasSecret: true }
-  const { user, method, tokenId, expiresAtMs, read, write, abilities, keyspaces } = login.whoami()
-  const mayWrite = [{ write }, ...(keyspaces ?? [])].some((each) => each.write.length > 0)
+  const { user, method, tokenId, expiresAtMs, read, write, abilities } = login.whoami()
+  const keyspaces = first
+    .all()
+    .slice(1)
+    .map(({ id, name }) => ({ name, ...login.permissions.inKeyspace(id).list }))
+    .filter((each) => each.read.length > 0 || each.write.length > 0)
+  const mayWrite = [{ write }, ...keyspaces].some((each) => each.write.length > 0)
   return {
     rights: mayWrite || abilities.includes('write-files') ? 'write' : 'read',
     hasSecret: method !== 'none',
@@ -192,11 +200,14 @@ function sessionOf(login: Login | undefined): object {
     read: read.map(keyNotation),
     write: write.map(keyNotation),
     abilities,
-    keyspaces: keyspaces?.map((each) => ({
-      name: each.name,
-      read: each.read.map(keyNotation),
-      write: each.write.map(keyNotation),
-    })),
+    keyspaces:
+      keyspaces.length === 0
+        ? undefined
+        : keyspaces.map((each) => ({
+            name: each.name,
+            read: each.read.map(keyNotation),
+            write: each.write.map(keyNotation),
+          })),
   }
 }
 
