@@ -1,10 +1,11 @@
 /**
  * Runs Redis' own test suite against a node, as against a server that somebody else has started:
  *
- *   node test/conformance/redis-suite.mjs SOURCE [--file unit/type/list] [--quick] [--failures] [--json]
+ *   node test/conformance/redis-suite.mjs SOURCE [--file unit/type/list] [--quick] [--keyspaces] [--failures] [--json]
  *
  * SOURCE is the folder of Redis 7.0's sources (`apt-get source redis`). It needs `tclsh` and the build. Each file runs by
  * itself; a test that hangs counts as failed, and its file runs again without it. `--quick` leaves out what Redis calls slow.
+ * With `--keyspaces` the suite works in its usual databases 9 to 11, and runs its tests of several databases.
  */
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -12,6 +13,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { parseArgs, stripVTControlCharacters } from 'node:util'
+import { CassioClient } from '@cassiopeia/client'
 
 const ROOT = resolve(import.meta.dirname, '..', '..')
 const HOST = '127.0.0.1'
@@ -37,24 +39,20 @@ const NEEDS = [
   'save',
 ]
 const TAGS = ['local-process', ...NEEDS].map((need) => `-needs:${need}`).join(' ')
-/** How a value lies in Redis' memory, and digests of that, are not compared; there is one database. */
-const OPTIONS = [
-  '--singledb',
-  '--ignore-encoding',
-  '--ignore-digest',
-  '--durable',
-  '--clients',
-  '1',
-]
+/** How a value lies in Redis' memory, and digests of that, are not compared. */
+const OPTIONS = ['--ignore-encoding', '--ignore-digest', '--durable', '--clients', '1']
 /** Without a test that ends. */
 const SILENT_S = 60
 const HANGS_MAX = 10
+/** The highest number that the suite selects. */
+const DATABASES = 12
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     file: { type: 'string', multiple: true, default: FILES },
     quick: { type: 'boolean', default: false },
+    keyspaces: { type: 'boolean', default: false },
     failures: { type: 'boolean', default: false },
     json: { type: 'boolean', default: false },
   },
@@ -100,6 +98,16 @@ async function startNode() {
   return { port, directory, stop }
 }
 
+async function createKeyspaces(port) {
+  const client = new CassioClient({ contactPoints: [`${HOST}:${port}`] })
+  try {
+    await client.connect()
+    for (let i = 1; i <= DATABASES; i += 1) await client.keyspaces.create(`db${i}`)
+  } finally {
+    await client.disconnect()
+  }
+}
+
 /**
  * Tests of scripts run twice: as functions, which a node does not have, and with EVAL. As a
  * function, this test takes the error of FUNCTION LOAD for the first of two lines, and waits for
@@ -125,6 +133,7 @@ async function run(port, file, skipped) {
   // Its two processes meet 32 ports below this one.
   const basePort = (await freePort()) + 32
   const args = ['tests/test_helper.tcl', '--host', HOST, '--port', String(port), ...OPTIONS]
+  if (!values.keyspaces) args.push('--singledb')
   args.push(
     '--baseport',
     String(basePort),
@@ -188,6 +197,7 @@ for (const signal of ['SIGINT', 'SIGTERM']) {
 }
 const results = []
 try {
+  if (values.keyspaces) await createKeyspaces(node.port)
   for (const file of values.file) {
     const result = await judge(node, file)
     results.push(result)

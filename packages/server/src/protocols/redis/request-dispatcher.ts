@@ -34,9 +34,16 @@ const NEVER_QUEUED: ReadonlySet<string> = new Set([
 ])
 /**
  * These commands run even above a user's rate. Later commands of a pipeline rely on them: without
- * MULTI they would not be atomic, and without AUTH they would run as another user.
+ * MULTI they would not be atomic, without AUTH they would run as another user, and without SELECT
+ * in another keyspace.
  */
-const NEVER_REFUSED: ReadonlySet<string> = new Set([...NEVER_QUEUED, 'unwatch', 'auth', 'hello'])
+const NEVER_REFUSED: ReadonlySet<string> = new Set([
+  ...NEVER_QUEUED,
+  'unwatch',
+  'auth',
+  'hello',
+  'select',
+])
 
 /**
  * Starts the request that a connection's reader holds, and passes its result to the writer. Plain

@@ -1,5 +1,4 @@
 import {
-  checkNotColocated,
   copyBytes,
   KEYSPACE_PREFIX_BYTES,
   keyspaceIdOfKey,
@@ -38,10 +37,8 @@ export function withWholeKeys(
 function checkKeyNames(keyspace: ClientKeyspace, spec: CommandSpec, args: readonly Buffer[]): void {
   // Finding the keys costs more than looking at the first two bytes of every argument.
   if (!args.some((arg) => arg[0] === RESERVED && arg[1] === 0)) return
-  for (const key of spec.subcommands === undefined ? keysOf(spec, args) : args) {
-    checkNotColocated(key)
+  for (const key of spec.subcommands === undefined ? keysOf(spec, args) : args)
     keyspace.wholeKey(key)
-  }
 }
 
 function prefixed(keyspace: ClientKeyspace, spec: CommandSpec, args: Buffer[]): Buffer[] {

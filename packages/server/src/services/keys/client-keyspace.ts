@@ -3,8 +3,10 @@ import {
   type ClusterMap,
   type ConsistencyCode,
   ConsistencyLevel,
+  checkNotColocated,
   DEFAULT_KEYSPACE,
   isKeyspaceKey,
+  KEY_BYTES_MAX,
   type Keyspace,
   keyspaceByName,
   keyspaceIdOfKey,
@@ -108,9 +110,15 @@ export class ClientKeyspace {
   /**
    * Returns the whole form of a client's key. The empty key stays empty, so that it is refused as
    * in keyspace 0.
-   * @throws as `wholePrefix`.
+   * @throws as `wholePrefix`, also for a colocated key; CassioError CASSIO_KEY_TOO_LARGE.
    */
   wholeKey(key: Buffer): Buffer {
+    const bytesMax = KEY_BYTES_MAX - this.prefix.length
+    if (this.id === 0) checkNotColocated(key)
+    else if (key.length > bytesMax) {
+      const message = `the key has ${key.length} bytes; keys in a keyspace have 1 to ${bytesMax}`
+      throw new CassioError('CASSIO_KEY_TOO_LARGE', message)
+    }
     return key.length === 0 ? key : this.wholePrefix(key)
   }
 

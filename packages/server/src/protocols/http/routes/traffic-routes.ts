@@ -1,9 +1,4 @@
-import {
-  type HotKeysReport,
-  keyNotation,
-  keyspaceIdOfKey,
-  withoutKeyspace,
-} from '@cassiopeia/protocol'
+import { DEFAULT_KEYSPACE, type HotKeysReport, keyNotation } from '@cassiopeia/protocol'
 import { EXPOSITION_TYPE } from '../../../services/reports/exposition'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE } from '../exchange/services'
@@ -48,20 +43,21 @@ export function trafficRoutes(services: HttpServices): readonly Route[] {
         const deadlineMs = services.deadlineMs(undefined)
         const found = await services.node.call('hot-keys', undefined, deadlineMs, exchange.login)
         const { requests, keys } = found as HotKeysReport
-        const wanted =
-          parameters.keyspace === undefined ? exchange.keyspace.all() : [exchange.keyspace]
-        const shown = keys.flatMap(({ key, keyBytes, reads, writes }) => {
-          const keyspace = wanted.find(({ id }) => id === keyspaceIdOfKey(key))
-          if (keyspace === undefined) return []
-          return {
-            ...(keyspace.id !== 0 && { keyspace: keyspace.name }),
-            key: keyNotation(withoutKeyspace(key)),
-            keyBytes: keyBytes - keyspace.prefix.length,
-            reads: Math.round(reads),
-            writes: Math.round(writes),
-          }
+        const wanted = parameters.keyspace
+        exchange.sendJson(200, {
+          requests: Math.round(requests),
+          keys: keys
+            .filter(
+              ({ keyspace = DEFAULT_KEYSPACE }) => wanted === undefined || keyspace === wanted,
+            )
+            .map(({ keyspace, key, keyBytes, reads, writes }) => ({
+              keyspace,
+              key: keyNotation(key),
+              keyBytes,
+              reads: Math.round(reads),
+              writes: Math.round(writes),
+            })),
         })
-        exchange.sendJson(200, { requests: Math.round(requests), keys: shown })
       },
     }),
     route({

@@ -1,5 +1,6 @@
 import type { Usage } from '@cassiopeia/env'
-import type { NodeStatus } from '@cassiopeia/protocol'
+import { type NodeStatus, type PackedScanPage, unpackCells } from '@cassiopeia/protocol'
+import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
 import { argument, many, optional } from '../arguments/command-arguments'
 import type { CommandSpec } from '../command'
 import { Verbatim } from '../protocol/reply'
@@ -10,6 +11,9 @@ import type { RespSession } from '../resp-session'
  * send.
  */
 export const REDIS_VERSION = '7.0.0'
+
+/** The number of keys in a keyspace is estimated from a page of this size. */
+const SAMPLE_KEYS = 1_000
 
 type Fields = Readonly<Record<string, string | number>>
 
@@ -24,10 +28,18 @@ export const INFO_COMMANDS: readonly CommandSpec[] = [
     summary: 'Returns information about this node, in sections.',
     run: async (session, names) => {
       const { node } = session.gateway
-      // Client libraries send INFO for each connection, so it asks no other node.
       const all = sections(session, node.reports.status())
-      const shown = session.login.permissions.has('metrics') ? all : withoutMetrics(all)
-      return new Verbatim(infoText(shown, names))
+      if (!session.login.permissions.has('metrics')) {
+        return new Verbatim(infoText(withoutMetrics(all), names))
+      }
+      if (!node.coordinator.shared.view?.map.keyspaces?.length) {
+        return new Verbatim(infoText(all, names))
+      }
+      // Nodes report only the sum of all keyspaces. Client libraries send a bare INFO for each
+      // connection, so that asks no other node.
+      const isAsked = names.some((name) => /^(keyspace|all|everything)$/i.test(name.toString()))
+      const Keyspace = isAsked ? await keysByKeyspace(session) : {}
+      return new Verbatim(infoText({ ...all, Keyspace }, names))
     },
   },
 ]
@@ -115,7 +127,7 @@ function sections(session: RespSession, status: NodeStatus): Readonly<Record<str
       operations_in_flight: status.operationsInFlight,
       ...Object.fromEntries([...errors.byCode].map(([code, count]) => [`errors_${code}`, count])),
     },
-    Keyspace: keys === 0 ? {} : { db0: `keys=${keys},expires=0,avg_ttl=0` },
+    Keyspace: keys === 0 ? {} : { db0: keysField(keys) },
   }
 }
 
@@ -148,6 +160,39 @@ function processorFields(usage: Usage): Fields {
     used_cpu_sys_children: '0.000000',
     used_cpu_user_children: '0.000000',
   }
+}
+
+function keysField(keys: number): string {
+  return `keys=${keys},expires=0,avg_ttl=0`
+}
+
+/** Has a field for each keyspace that has keys, and whose replicas answer. */
+async function keysByKeyspace({ gateway }: RespSession): Promise<Fields> {
+  const { node, deadlineMs } = gateway
+  const { partitionCount } = node.view.table
+  const estimate = async ({ id, number, prefix }: ClientKeyspace) => {
+    const partition = number * partitionCount
+    const params = {
+      partition,
+      level: 'LOCAL_ONE',
+      limit: SAMPLE_KEYS,
+      keysOnly: true,
+      packed: true,
+    }
+    const page = await node.call(
+      'scan',
+      id === 0 ? params : { ...params, prefix },
+      deadlineMs,
+      node.access.own,
+    )
+    const { cells, next } = page as PackedScanPage
+    // The page ends somewhere within its last partition.
+    const share = next === undefined ? 1 : (next.partition - partition + 0.5) / partitionCount
+    const keys = Math.round(unpackCells(cells).length / share)
+    return keys === 0 ? [] : [[`db${number}`, keysField(keys)]]
+  }
+  const found = node.keyspace.all().map((keyspace) => estimate(keyspace).catch(() => []))
+  return Object.fromEntries((await Promise.all(found)).flat())
 }
 
 /** Estimates the number of keys from what the members last reported. DBSIZE counts them exactly. */

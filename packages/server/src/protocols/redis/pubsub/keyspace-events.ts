@@ -94,12 +94,15 @@ export class KeyspaceEvents {
    * @throws CassioError if this node cannot follow changes.
    */
   async begin(names: readonly Buffer[]): Promise<void> {
-    for (const name of names) this.numbers.add(eventChannelOf(name)?.number ?? ANY_KEYSPACE)
+    const named = new Set(names.map((name) => eventChannelOf(name)?.number ?? ANY_KEYSPACE))
+    for (const number of named) this.numbers.add(number)
     this.expiries ??= this.node.watches.followExpiries((key) => {
       if (this.followers.has(keyspaceIdOfKey(key))) this.publishEvent('expired', 'x', key)
     })
     this.adjustFollowers()
-    const begun = [...this.followers.values()].map((follower) => follower.begin())
+    const begun = [...this.followers]
+      .filter(([id]) => named.has(keyspaceNumber(id)) || named.has(ANY_KEYSPACE))
+      .map(([, follower]) => follower.begin())
     await Promise.all([this.expiries.started, ...begun])
   }
 

@@ -1,11 +1,8 @@
 import { REDIS_NEEDS } from '../../../../src/cluster/access/needs/redis'
 import { COMMANDS } from '../../../../src/protocols/redis/commands'
-import type { Answer } from '../reply-parser'
-import { keyPositions, ON_KEYS, withKeys } from './examples'
-import { type Caller, NO_CHANNELS, NO_COMMAND, NO_KEYS, withRedisUsers } from './support'
+import { askInAllWays, fill, keyPositions, ON_KEYS, STORED, versionsOf, withKeys } from './examples'
+import { NO_CHANNELS, NO_COMMAND, NO_KEYS, withRedisUsers } from './support'
 
-const STORED = 'classified'
-const CALL = 'return redis.call(unpack(ARGV))'
 const SCANS = ['scan 0 COUNT 1', 'scan 0 MATCH their:*', 'keys *', 'keys their:s', 'dbsize']
 /** Requests for the commands that any user may run, where the name alone is not one. */
 const OF_ANY_USER = [
@@ -21,37 +18,6 @@ const rowsWith = (...needs: readonly string[]) =>
 
 function rowOf([name, word]: readonly string[]): string {
   return `${name}|${word}` in REDIS_NEEDS ? `${name}|${word}` : name!
-}
-
-/** Stores a value of each type. */
-async function fill(root: Caller, prefix: string): Promise<void> {
-  const lines = [
-    ...[`SET $s ${STORED}`, `HSET $h f ${STORED}`, `RPUSH $l ${STORED} v`, `SADD $e ${STORED}`],
-    ...[`ZADD $z 1 ${STORED}`, 'DEL $x $x2'],
-    ...['$x', '$x2'].flatMap((key) => [
-      `XADD ${key} 1-1 f ${STORED}`,
-      `XGROUP CREATE ${key} g 0`,
-      `XREADGROUP GROUP g c STREAMS ${key} >`,
-    ]),
-  ]
-  for (const line of lines) await root.ask(withKeys(line.split(' '), () => prefix))
-}
-
-/** What the replicas hold of all keys with a prefix, with their stamps. */
-async function versionsOf(root: Caller, prefix: string): Promise<Answer[]> {
-  const found: Answer[] = []
-  for (const key of ((await root.ask(`KEYS ${prefix}*`)) as string[]).sort()) {
-    const fields = (await root.ask(`CASSIO.EXPLAIN ${key}`)) as Answer[]
-    found.push(key, fields.slice(fields.indexOf('votes')))
-  }
-  return found
-}
-
-/** Sends a request by itself, from a script, and in a transaction. */
-async function askInAllWays(user: Caller, words: readonly string[]): Promise<Answer[]> {
-  const answers = [await user.ask(words), await user.ask(['EVAL', CALL, '0', ...words])]
-  await user.ask('MULTI')
-  return [...answers, await user.ask(words), await user.ask('EXEC')]
 }
 
 describe('resp permissions: every command', () => {

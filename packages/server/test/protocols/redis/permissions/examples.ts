@@ -1,3 +1,9 @@
+import type { Answer } from '../reply-parser'
+import type { Caller } from './support'
+
+export const STORED = 'classified'
+export const CALL = 'return redis.call(unpack(ARGV))'
+
 /**
  * A request for each command on keys. A word that begins with `$` is a key, and its letter is the
  * type that the command expects: string, hash, list, set (e), sorted set, stream (x).
@@ -51,4 +57,36 @@ export function withKeys(words: readonly string[], prefixAt: (at: number) => str
 
 export function keyPositions(words: readonly string[]): number[] {
   return words.flatMap((word, at) => (word.startsWith('$') ? [at] : []))
+}
+
+/** Stores a value of each type. @param types The letters of the keys to store. */
+export async function fill(root: Caller, prefix: string, types = 'shlezx'): Promise<void> {
+  const lines = [
+    ...[`SET $s ${STORED}`, `HSET $h f ${STORED}`, `RPUSH $l ${STORED} v`, `SADD $e ${STORED}`],
+    ...[`ZADD $z 1 ${STORED}`, 'DEL $x $x2'],
+    ...['$x', '$x2'].flatMap((key) => [
+      `XADD ${key} 1-1 f ${STORED}`,
+      `XGROUP CREATE ${key} g 0`,
+      `XREADGROUP GROUP g c STREAMS ${key} >`,
+    ]),
+  ]
+  const wanted = lines.filter((line) => types.includes(line[line.indexOf('$') + 1]!))
+  for (const line of wanted) await root.ask(withKeys(line.split(' '), () => prefix))
+}
+
+/** What the replicas hold of all keys with a prefix, with their stamps. */
+export async function versionsOf(root: Caller, prefix: string): Promise<Answer[]> {
+  const found: Answer[] = []
+  for (const key of ((await root.ask(`KEYS ${prefix}*`)) as string[]).sort()) {
+    const fields = (await root.ask(`CASSIO.EXPLAIN ${key}`)) as Answer[]
+    found.push(key, fields.slice(fields.indexOf('votes')))
+  }
+  return found
+}
+
+/** Sends a request by itself, from a script, and in a transaction. */
+export async function askInAllWays(user: Caller, words: readonly string[]): Promise<Answer[]> {
+  const answers = [await user.ask(words), await user.ask(['EVAL', CALL, '0', ...words])]
+  await user.ask('MULTI')
+  return [...answers, await user.ask(words), await user.ask('EXEC')]
 }

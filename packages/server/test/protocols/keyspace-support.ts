@@ -1,0 +1,16 @@
+import type { KeyspaceEdit } from '@cassiopeia/protocol'
+import type { SimulatedCluster } from '../../src'
+import { AccessWorld } from '../cluster/access/support'
+
+/** Changes the keyspaces of a cluster. All its nodes know the change afterwards. */
+export async function editKeyspace(cluster: SimulatedCluster, edit: KeyspaceEdit): Promise<void> {
+  await new AccessWorld(cluster).call('keyspaces', edit)
+}
+
+/** Creates keyspaces, which get the next numbers. */
+export async function createKeyspaces(
+  cluster: SimulatedCluster,
+  ...names: readonly string[]
+): Promise<void> {
+  for (const name of names) await editKeyspace(cluster, { action: 'create', name })
+}
