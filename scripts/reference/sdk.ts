@@ -85,6 +85,8 @@ class SdkWriter {
   private readonly client: Item
   /** The calls and exports that have a heading so far. */
   private readonly written = new Set(['CassioClient'])
+  /** The types of the client's properties have no heading, but a section. */
+  private readonly sectionOf = new Map<string, string>()
   private readonly placed = new Set(SECTIONS.flatMap(({ exports }) => wordsOf(exports)))
 
   constructor(private readonly api: ReadonlyMap<string, Item>) {
@@ -101,6 +103,7 @@ class SdkWriter {
       const owner = member.isCall ? undefined : this.api.get(member.uses[0]!)!
       if (owner !== undefined) {
         this.written.add(owner.name)
+        this.sectionOf.set(owner.name, title)
         blocks.push(owner.doc.text, `Its type is ${code(owner.name)}.`)
       }
       for (const call of owner?.variants[0] ?? [member]) {
@@ -134,7 +137,8 @@ class SdkWriter {
 
   private typesLine(uses: readonly string[]): string {
     const names = [...new Set(uses)].filter((name) => this.api.has(name) && name !== 'Key')
-    return names.length === 0 ? '' : `Types: ${names.map((name) => linkTo(name)).join(', ')}.`
+    const links = names.map((name) => linkTo(this.sectionOf.get(name) ?? name, name))
+    return names.length === 0 ? '' : `Types: ${links.join(', ')}.`
   }
 }
 

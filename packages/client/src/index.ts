@@ -162,13 +162,13 @@ export {
   type TokenOptions,
 } from './admin/access'
 export type { LogLevelOptions, ProfileOptions } from './admin/diagnostics'
-export {
-  type ChangeKeyspaceOptions,
+export type {
+  ChangeKeyspaceOptions,
   ClientKeyspaces,
-  type CreateKeyspaceOptions,
-  type DropKeyspaceOptions,
-  type ListKeyspacesOptions,
-  type UndropKeyspaceOptions,
+  CreateKeyspaceOptions,
+  DropKeyspaceOptions,
+  ListKeyspacesOptions,
+  UndropKeyspaceOptions,
 } from './admin/keyspaces'
 export type { MembersOptions, MembersWish } from './admin/members'
 export type { RepairFailure, RepairReport, RepairSummary } from './admin/repair-summary'

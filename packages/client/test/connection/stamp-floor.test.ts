@@ -1,5 +1,11 @@
 import { CellFlag, stampCounter, stampMs, writeCell } from '@cassiopeia/protocol'
-import { NO_READING, nextReading, raiseStamp, stampFloor } from '../../src/connection/stamp-floor'
+import {
+  hybridSince,
+  NO_READING,
+  nextReading,
+  raiseStamp,
+  stampFloor,
+} from '../../src/connection/stamp-floor'
 
 const STAMP_AT = 8
 
@@ -45,6 +51,13 @@ describe('stamp floor', () => {
     expect(set).toEqual({ ceilingMs: 1_060_100, atMs: 13_100 })
     // And back again.
     expect(nextReading(set, 1_004_000, 2, 14_000)).toEqual({ ceilingMs: 1_004_002, atMs: 14_000 })
+  })
+
+  test('stamp floor: a node that is far away: its usual round trip is added, and no more', () => {
+    const usual = nextReading(NO_READING, 1_000_000, 260, 10_000, 260)
+    expect([usual.ceilingMs, hybridSince(usual)]).toEqual([1_000_260, 1_000_000])
+    expect(nextReading(NO_READING, 1_000_000, 3_000, 10_000, 260).ceilingMs).toBe(1_000_325)
+    expect(nextReading(NO_READING, 1_000_000, 9_000, 10_000, 9_000).ceilingMs).toBe(1_001_000)
   })
 
   test('stamp floor: raised: above every counter of that millisecond', () => {

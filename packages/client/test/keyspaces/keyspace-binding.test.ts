@@ -7,6 +7,7 @@ import {
   keyspaceId,
   keyspaceIdOfKey,
   MessageType,
+  type SerialParams,
 } from '@cassiopeia/protocol'
 import type { FakeRequest } from '../fake-node'
 import { World } from '../world'
@@ -150,4 +151,32 @@ test('keyspace: a key that leaves no space for the keyspace: refused with its ow
     code: 'CASSIO_KEY_TOO_LARGE',
     message: 'the key has 65518 bytes; keys in a keyspace have at most 65517',
   })
+})
+
+test('keyspace: an atomic operation with an unknown outcome: any client asks about its key', async () => {
+  const world = await worldWith(shop(1))
+  const client = await world.connected()
+  const asked: Buffer[] = []
+  for (const node of world.all) {
+    node.script = (request) => {
+      const { key, command } = request.call.params as SerialParams
+      asked.push(Buffer.from(key))
+      if (command.do === 'outcome') request.result({ applied: true })
+      else request.fault(new CassioError('CASSIO_FAILED', 'lost', { applied: 'unknown' }))
+      return true
+    }
+  }
+  const keys = client.keyspace('shop')
+  const { operation } = (await world.failure(keys.increment('a'))) as unknown as CassioError
+  await world.run(Promise.all([keys.outcome(operation!), client.outcome(operation!)]))
+  expect(asked).toEqual(Array(3).fill(inKeyspace(shop(1).id, Buffer.from('a'))))
+})
+
+test('keyspace: used before connect has ended, and right before disconnect: the calls end well', async () => {
+  const world = await worldWith(shop(1))
+  const client = world.client({ keyspace: 'shop' })
+  await world.run(Promise.all([client.connect(), client.set('a', 1)]))
+  setKeyspaces(world, [shop(2)])
+  await world.run(Promise.all([client.set('a', 2), client.disconnect()]))
+  expect(world.cluster.cells.size).toBe(2)
 })
