@@ -34,6 +34,8 @@ export interface MergeOptions {
   readonly page: CellPacker
   /** Whether parts of files are wanted. Replicas of earlier releases always send them. */
   readonly withHidden: boolean
+  /** The replicas have shown values, which the page must not have. */
+  readonly dropsValues?: boolean
   /** The decided versions of the keys that `findProposals` has returned, by their names. */
   readonly decided: ReadonlyMap<string, Buffer> | undefined
 }
@@ -46,7 +48,7 @@ export interface MergeOptions {
  */
 export function mergePages(
   shown: readonly PackedPage[],
-  { from, frontier, wallMs, limits, page, withHidden, decided }: MergeOptions,
+  { from, frontier, wallMs, limits, page, withHidden, dropsValues = false, decided }: MergeOptions,
 ): ScanCursor | undefined {
   const merged = new SkippingMerge(shown.map((each) => new PageCursor(each)))
   let last = from
@@ -66,10 +68,11 @@ export function mergePages(
     if (plain && (isTombstone(plain, 0) || isExpired(plain, 0, wallMs))) continue
     const isFull = page.count >= limits.cells
     // A page with a single cell may have any size.
-    const isTooLarge = page.count > 0 && page.bytes + packedSize(buffer, at, false) > limits.bytes
+    const isTooLarge =
+      page.count > 0 && page.bytes + packedSize(buffer, at, dropsValues) > limits.bytes
     if (isFull || isTooLarge) return here()
-    if (plain === undefined) page.add(buffer, at, false)
-    else page.add(plain, 0, false)
+    if (plain === undefined) page.add(buffer, at, dropsValues)
+    else page.add(plain, 0, dropsValues)
     last = { partition }
     hasTaken = true
   }
@@ -134,6 +137,30 @@ export function findHiddenWrites(shown: readonly PackedPage[]): Map<string, Buff
     }
   }
   return found
+}
+
+/**
+ * Whether some key is live in one page, and deleted or expired in another. Pure.
+ * @param matters Called with such a key.
+ */
+export function hasDisputedKey(
+  shown: readonly PackedPage[],
+  wallMs: number,
+  matters: (key: Buffer) => boolean,
+): boolean {
+  const isDead = ({ buffer, at }: Pick<PageCursor, 'buffer' | 'at'>) =>
+    isTombstone(buffer, at) || isExpired(buffer, at, wallMs)
+  const cursors = shown.map((each) => new PageCursor(each))
+  const merged = new SkippingMerge(cursors)
+  for (merged.skipTo(0, NO_KEY); !merged.ended; merged.advance()) {
+    const key = cellKey(merged.buffer, merged.at)
+    const differs = (each: PageCursor) =>
+      !each.ended &&
+      isDead(each) !== isDead(merged) &&
+      compareKeyOf(each.buffer, each.at, key) === 0
+    if (cursors.some(differs) && matters(key)) return true
+  }
+  return false
 }
 
 function hasSerialCell({ cells }: PackedPage): boolean {

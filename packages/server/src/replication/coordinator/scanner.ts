@@ -39,7 +39,13 @@ import {
   seatsAmong,
 } from '../../cluster/topology/row-levels'
 import { PAGE_BYTES_MAX, PAGE_CELLS_MAX, readPage, readPageByKey } from '../replica/page-reader'
-import { findHiddenWrites, findProposals, frontierOf, mergePages } from './page-merge'
+import {
+  findHiddenWrites,
+  findProposals,
+  frontierOf,
+  hasDisputedKey,
+  mergePages,
+} from './page-merge'
 import { chooseNearest } from './read-replicas'
 import { parsePageAnswer, parseScanParams } from './scan-messages'
 
@@ -231,10 +237,11 @@ export class Scanner {
     deadlineMs: number,
   ): Promise<Asked> {
     const failed = new Map<number, unknown>()
+    let asked = scan
     for (;;) {
       const assignments = assign(view, scan, question, failed)
       const requests = [...assignments].flatMap(([member, partitions]) => {
-        const request = requestOf(view, scan, question, partitions)
+        const request = requestOf(view, asked, question, partitions)
         return forEachPrefix(request, scan.prefixes).map((each) => ({ member, request: each }))
       })
       const answers = await Promise.allSettled(
@@ -248,7 +255,11 @@ export class Scanner {
         else failed.set(requests[i]!.member, answer.reason)
       }
       if (pages.length < answers.length) continue
-      const { frontier, decided } = await this.decide(view, scan, pages, deadlineMs)
+      if (asked.keysOnly && this.needsRecords(view, scan, pages)) {
+        asked = { ...scan, keysOnly: false }
+        continue
+      }
+      const { frontier, decided } = await this.decide(view, asked, pages, deadlineMs)
       const limits = { cells: scan.limit, bytes: this.pageBytes }
       const wallMs = this.ports.wallMs()
       const withHidden = wantsHiddenKeys(scan)
@@ -259,10 +270,17 @@ export class Scanner {
         limits,
         page,
         withHidden,
+        dropsValues: asked !== scan,
         decided,
       })
       return { next: last ?? frontier, isFull: last !== undefined }
     }
+  }
+
+  /** Whether pages without values may hide a write. `findHiddenWrites` needs whole cells. */
+  private needsRecords(view: ClusterView, scan: Scan, pages: readonly PackedPage[]): boolean {
+    const matters = (key: Buffer) => mayHideWrite(view, scan, key)
+    return view.hasDatacenters && hasDisputedKey(pages, this.ports.wallMs(), matters)
   }
 
   /** Reads the keys on which the pages show no decision. If they are many, the page ends early. */
@@ -291,9 +309,7 @@ export class Scanner {
     })
     const decided = view.hasDatacenters ? findHiddenWrites(pages) : new Map<string, Buffer>()
     for (const name of decided.keys()) {
-      const partition = partitionOfKey(Buffer.from(name, 'latin1'), view.table.partitionBits)
-      // Within the home, a round has seen every write that a majority had.
-      if (!leavesHome(view.rowOf(partition), ConsistencyLevel[scan.level])) decided.delete(name)
+      if (!mayHideWrite(view, scan, Buffer.from(name, 'latin1'))) decided.delete(name)
     }
     if (open.length === 0 && decided.size === 0) return { frontier }
     const reads = open.map(async ({ afterKey: key }) => {
@@ -344,6 +360,12 @@ function forEachPrefix(request: PageParams, prefixes: Scan['prefixes']): readonl
   if (prefixes === undefined) return [request]
   const share = Math.ceil(request.limit / prefixes.length) + SHARE_SLACK_CELLS
   return prefixes.map((prefix) => ({ ...request, prefix, limit: Math.min(request.limit, share) }))
+}
+
+/** See `findHiddenWrites`. Within the home, a round has seen every write that a majority had. */
+function mayHideWrite(view: ClusterView, { level }: Scan, key: Buffer): boolean {
+  const row = view.rowOf(partitionOfKey(key, view.table.partitionBits))
+  return leavesHome(row, ConsistencyLevel[level])
 }
 
 function cursorOf(partition: number, afterKey: Buffer | undefined): ScanCursor {

@@ -36,9 +36,14 @@ function nameAt(index: number): string {
   return stampText(stamp, 0)
 }
 
-function scan(index: number, level: ConsistencyLevel, prefix: string): Promise<unknown> {
+function scan(
+  index: number,
+  level: ConsistencyLevel,
+  prefix: string,
+  keysOnly = false,
+): Promise<unknown> {
   const node = cluster.node(index)
-  const params = { partition: 0, limit: 10, level, keysOnly: false, prefix: Buffer.from(prefix) }
+  const params = { partition: 0, limit: 10, level, keysOnly, prefix: Buffer.from(prefix) }
   return cluster.run(() => node.onClientCall('scan', params, node.nowMs() + 2_000))
 }
 
@@ -86,33 +91,35 @@ test.each([EAST, WEST])('levels: node %i: slices and mutations do the same', asy
   }
 })
 
-test('scan: a round has written a key again without seeing a local write: the write is shown', async () => {
-  const key = Buffer.from('hidden')
+/** Two replicas in west get a write. All others get the cell of a later round that missed it. */
+async function hideWrite(name: string, old: Buffer | undefined): Promise<void> {
+  const key = Buffer.from(name)
   const [changed, written, again] = [nameAt(WEST), nameAt(WEST), nameAt(WEST)]
-  const plain = cellOf('hidden', 'new')
+  const plain = cellOf(name, 'new')
   plain.write(written, CELL_STAMP_AT, 'hex')
   const record = { changed, since: NEVER, fence: NEVER, done: [] }
   const stamp = Buffer.from(again, 'hex')
-  const old = makeSerialCell({
-    key,
-    value: Buffer.from('old'),
-    kind: 0,
-    expiryMs: 0,
-    stamp,
-    record,
-  })
+  const ofRound = makeSerialCell({ key, value: old, kind: 0, expiryMs: 0, stamp, record })
   const sink = { onWritten() {}, onWriteFailed() {} }
   for (const index of cluster.contactPoints.keys()) {
     const { store } = cluster.node(index).coordinator.shared
     const hash = keyHash(key, 0, key.length)
-    store.write(index > WEST ? plain : old, 0, partitionOfKey(key, 10), hash, sink, 0)
+    store.write(index > WEST ? plain : ofRound, 0, partitionOfKey(key, 10), hash, sink, 0)
   }
   await cluster.advance(10)
-  const valueAt = async (level: ConsistencyLevel) =>
-    `${cellValue(((await scan(WEST, level, 'hidden')) as ScanPage).cells[0]!, 0)}`
-  expect(await valueAt('LOCAL_QUORUM')).toBe('new')
-  expect(await valueAt('EACH_QUORUM')).toBe('new')
-  expect(await valueAt('QUORUM')).toBe('old')
+}
+
+test('scan: a round has written a key again without seeing a local write: the write is shown', async () => {
+  await hideWrite('hidden/changed', Buffer.from('old'))
+  await hideWrite('hidden/created', undefined)
+  const valuesAt = async (level: ConsistencyLevel, keysOnly = false) => {
+    const { cells } = (await scan(WEST, level, 'hidden/', keysOnly)) as ScanPage
+    return cells.map((cell) => `${cellValue(cell, 0)}`)
+  }
+  expect(await valuesAt('LOCAL_QUORUM')).toEqual(['new', 'new'])
+  expect(await valuesAt('LOCAL_QUORUM', true)).toEqual(['', ''])
+  expect(await valuesAt('EACH_QUORUM')).toEqual(['new', 'new'])
+  expect(await valuesAt('QUORUM')).toEqual(['old'])
 })
 
 test('levels: the highest level through the SDK: is served, and explained by datacenter', async () => {
