@@ -23,6 +23,7 @@ function scanRefused(holders: number[], refusalOf: (peer: number) => ErrorCode) 
   const view = {
     map: { replicationFactor: 3, members: holders, epoch: 7 },
     table: { partitionBits: 0 },
+    partitionCount: 1,
     peers: [undefined, ...holders],
     rowOf: () => row,
     replicasOf: () => holders,
@@ -72,6 +73,7 @@ test("scanner: in the order of keys, a key's partition moves: its new cell is re
   const view = {
     map: { epoch: 7 },
     table: { partitionBits: 10 },
+    partitionCount: 1_024,
     peers: [undefined, ...holders],
     rowOf: (partition: number) => (partition === own ? moving : resting),
     isLive: () => true,
