@@ -39,6 +39,8 @@ export class MapExchange implements AuthorityOwner {
   private readonly history: MapUpdates
   /** When each peer was last sent changes, and from which epoch on. */
   private readonly lastSent = new Map<PeerLink, { readonly epoch: number; readonly atMs: number }>()
+  /** The epoch that each peer in another datacenter reports, and since when. */
+  private readonly lastReported = new Map<PeerLink, { epoch: number; atMs: number }>()
 
   constructor(
     private readonly nodeId: string,
@@ -56,7 +58,20 @@ export class MapExchange implements AuthorityOwner {
    */
   onEpoch(address: string, epoch: number): void {
     const peer = this.owner.peerAt(address)
-    if (peer !== undefined && epoch > 0) this.inform(peer, epoch)
+    if (peer !== undefined && epoch > 0 && !this.isFollowing(peer, epoch)) this.inform(peer, epoch)
+  }
+
+  /**
+   * Whether a peer in another datacenter has moved on lately. While data moves its reports are
+   * always behind, and every node would send it the changes that are already on their way.
+   */
+  private isFollowing(peer: PeerLink, epoch: number): boolean {
+    if (this.owner.view?.isRemote(peer.member) !== true) return false
+    const { nowMs } = this.ports.time
+    const last = this.lastReported.get(peer)
+    if (last?.epoch === epoch) return nowMs < last.atMs + RESEND_MS
+    this.lastReported.set(peer, { epoch, atMs: nowMs })
+    return last !== undefined
   }
 
   inform(peer: PeerLink, epoch: number): void {
@@ -73,6 +88,7 @@ export class MapExchange implements AuthorityOwner {
 
   forget(peer: PeerLink): void {
     this.lastSent.delete(peer)
+    this.lastReported.delete(peer)
   }
 
   /**
