@@ -1,0 +1,153 @@
+import type { CassioClient } from '@cassiopeia/client'
+import { sleep } from '@cassiopeia/env'
+import { describeScheme, type MembersRequest } from '@cassiopeia/protocol'
+import type { SimulatedCluster } from '../../../src'
+import { connectClient, withCluster } from '../../node/support'
+import { contentsOf } from './contents'
+
+const node = { partitionBits: 10, datacenter: 'east' }
+const ADD_WEST = { add: ['west'], factors: { east: 3, west: 3 }, home: ['east'] }
+const LOCAL = { consistency: 'LOCAL_QUORUM' } as const
+const LIMIT_MS = 120_000
+
+function clientIn(cluster: SimulatedCluster, datacenter: string): Promise<CassioClient> {
+  const name = `client in ${datacenter}`
+  return connectClient(cluster, { name, datacenter, ports: cluster.clientPorts(name, datacenter) })
+}
+
+/** Writes and reads back at LOCAL_QUORUM, and counts atomically, until `work` has ended. */
+async function underLoad(cluster: SimulatedCluster, client: CassioClient, work: Promise<void>) {
+  let isOver = false
+  const { timers } = cluster.clientPorts('load')
+  const write = async (writer: number) => {
+    for (let i = 0; !isOver; i += 1) {
+      const key = `load ${writer} ${i % 20}`
+      if (i >= 20) expect(await client.get(key, LOCAL)).toBe(i - 20)
+      await client.set(key, i, LOCAL)
+      await sleep(timers, 20)
+    }
+  }
+  const count = async () => {
+    for (let last = await client.increment('busy'); !isOver; last += 1) {
+      expect(await client.increment('busy')).toBe(last + 1)
+    }
+  }
+  const end = () => {
+    isOver = true
+  }
+  await cluster.run(Promise.all([work.finally(end), write(0), write(1), count()]), LIMIT_MS)
+}
+
+function schemeOf(cluster: SimulatedCluster, index = 0): string {
+  return describeScheme(cluster.node(index).context.view.map.scheme!)
+}
+
+/** Three nodes in east with data, and three in west that have only joined. */
+async function beforeWest(cluster: SimulatedCluster, keys: number, bytes: number): Promise<void> {
+  const client = await connectClient(cluster)
+  const random = cluster.simulation.random('values')
+  const set = (_: unknown, i: number) =>
+    client.set(`key ${i}`, random.bytes(bytes), i % 3 === 0 ? { ifAbsent: true } : {})
+  await cluster.run(Promise.all(Array.from({ length: keys }, set)))
+  await cluster.run(client.disconnect())
+  for (let i = 0; i < 3; i += 1) await cluster.run(cluster.startNewcomer({ datacenter: 'west' }))
+  await cluster.advance(2_000)
+}
+
+async function keysOn(cluster: SimulatedCluster, index: number, prefix: string): Promise<number> {
+  const contents = await cluster.run(contentsOf(cluster, index))
+  return [...contents.keys()].filter((key) => key.startsWith(prefix)).length
+}
+
+describe('rows that move between datacenters', () => {
+  it('west is added and made the home under load: the data crosses once, and no write is lost', async () => {
+    await withCluster({ nodes: 3, latencyMs: 40, seed: 1, node }, async (cluster) => {
+      const [keys, bytes] = [300, 40_000]
+      await beforeWest(cluster, keys, bytes)
+      const client = await clientIn(cluster, 'west')
+      const change = (requested: MembersRequest) =>
+        underLoad(cluster, client, cluster.members.change(requested))
+      const [sent, fromMs] = [cluster.bytesBetween(), cluster.simulation.nowMs]
+      await change(ADD_WEST)
+      console.log(cluster.bytesBetween() - sent, cluster.simulation.nowMs - fromMs)
+      expect(cluster.bytesBetween() - sent).toBeLessThan(1.3 * keys * bytes)
+      expect(cluster.simulation.nowMs - fromMs).toBeLessThan(20_000)
+      for (const index of cluster.nodesIn('west')) {
+        expect(await keysOn(cluster, index, 'key')).toBe(keys)
+        expect(cluster.node(index).context.counters.partitionsProven).toBeGreaterThan(1_000)
+      }
+      await change({ home: ['west'] })
+      console.log(cluster.bytesBetween() - sent, cluster.simulation.nowMs - fromMs)
+      expect(schemeOf(cluster)).toBe('east=3, west=3 (home)')
+    })
+  })
+
+  it('130 ms each way, 100 kB/s between two nodes: west is filled, and no node is suspected', async () => {
+    await withCluster({ nodes: 3, latencyMs: 130, seed: 2, node }, async (cluster) => {
+      await beforeWest(cluster, 600, 10_000)
+      for (const east of cluster.nodesIn('east')) {
+        for (const west of cluster.nodesIn('west')) {
+          const [from, to] = [cluster.machine(east).name, cluster.machine(west).name]
+          cluster.simulation.setLink({ bytesPerMs: 100 }, from, to)
+        }
+      }
+      const fromMs = cluster.simulation.nowMs
+      await cluster.run(cluster.members.change(ADD_WEST), LIMIT_MS)
+      console.log(cluster.bytesBetween(), cluster.simulation.nowMs - fromMs)
+      expect(await keysOn(cluster, 5, 'key')).toBe(600)
+      const lines = cluster.contactPoints.flatMap((_, index) => cluster.machine(index).logLines())
+      expect(lines.filter((line) => /cannot be|not answer/.test(JSON.stringify(line)))).toEqual([])
+    })
+  })
+
+  it('west is removed: the writes that only west has acknowledged reach the home', async () => {
+    const options = { ...node, hintBytesMax: 0, antiEntropy: false }
+    const datacenters = { east: 3, west: 3 }
+    await withCluster({ datacenters, latencyMs: 40, seed: 3, node: options }, async (cluster) => {
+      const client = await clientIn(cluster, 'west')
+      await writeWhileCut(cluster, client, 'west')
+      cluster.heal()
+      await cluster.advance(10_000)
+      expect(await keysOn(cluster, 0, 'west')).toBe(0)
+      await cluster.run(cluster.members.change({ factors: { west: 0 } }), LIMIT_MS)
+      const counts = [0, 1, 2].map((index) => keysOn(cluster, index, 'west'))
+      let held = 0
+      for (const count of counts) held += await count
+      expect(held).toBeGreaterThanOrEqual(2 * CUT_WRITES)
+      await cluster.advance(1_000)
+      expect(await keysOn(cluster, 3, 'west')).toBe(0)
+    })
+  })
+
+  it('the home is lost: the next one has the writes of all survivors', async () => {
+    const options = { ...node, hintBytesMax: 0, antiEntropy: false }
+    const datacenters = { east: 1, north: 1, west: 3 }
+    await withCluster({ datacenters, latencyMs: 40, seed: 4, node: options }, async (cluster) => {
+      const west = await clientIn(cluster, 'west')
+      await writeWhileCut(cluster, west, 'west')
+      await writeWhileCut(cluster, await clientIn(cluster, 'north'), 'north')
+      cluster.kill(0)
+      cluster.heal()
+      await cluster.advance(10_000)
+      const lost = { lost: ['east'], home: ['west'], acceptLoss: true }
+      await cluster.run(cluster.members.change(lost), LIMIT_MS)
+      expect(schemeOf(cluster, 2)).toBe('north=1, west=3 (home)')
+      for (const key of [...keysOf('west'), ...keysOf('north')]) {
+        expect(await cluster.run(west.get(key, { consistency: 'SERIAL' }))).toBe(key)
+      }
+    })
+  })
+})
+
+const CUT_WRITES = 20
+
+function keysOf(datacenter: string): string[] {
+  return Array.from({ length: CUT_WRITES }, (_, i) => `${datacenter} ${i}`)
+}
+
+/** Leaves the datacenter cut off, long enough for its connections to end. */
+async function writeWhileCut(cluster: SimulatedCluster, client: CassioClient, datacenter: string) {
+  cluster.cutDatacenter(datacenter)
+  await cluster.advance(15_000)
+  await cluster.run(Promise.all(keysOf(datacenter).map((key) => client.set(key, key, LOCAL))))
+}
