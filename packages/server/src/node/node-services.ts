@@ -163,12 +163,7 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
     calls,
     ports,
     remoteRate: parts.remoteRate,
-    decidedCell: (key, deadlineMs) => {
-      const lookUp = async () => (await parts.serial.lookUpCell(key, deadlineMs))?.cell
-      const finish = () =>
-        parts.serial.run(key, () => ({ result: null }), deadlineMs, { mayRepeat: true })
-      return lookUp().then((cell) => cell ?? finish().then(lookUp))
-    },
+    decidedCell: (key, stamp, deadlineMs) => parts.serial.decidedCell(key, stamp, deadlineMs),
     operations: () => coordinator.size,
   })
   const mover = openMover(repair, settings.moveBytesPerSecondMax)

@@ -3,6 +3,7 @@ import {
   CassioError,
   cellKey,
   cellSize,
+  isSerial,
   type PackedPage,
   type RepairCopy,
   type RepairPaged,
@@ -15,9 +16,10 @@ import type { CellStore } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { RemoteRate } from '../../base/transport/remote-rate'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { hides } from '../replica/hides'
 import type { LocalReplica } from '../replica/local-replica'
 import { encodeEnds, parsePageParams, readPage } from '../replica/page-reader'
-import { type Decide, decidedCells, isInHome, mustCheck } from './decided-cells'
+import { type Decide, decidedCells, isHomeLost, isInHome, mustCheck, raisedAbove } from './decided-cells'
 import { LinkBatches } from './link-batches'
 import { RELAYS, type RelayPeer } from './relay-calls'
 import type { RepairPeer } from './repair-calls'
@@ -127,8 +129,10 @@ export class CellRelay implements RelayPeer {
     const inside = to.filter((seat) => isInHome(row, seat))
     await deliver(inside, cells)
     const provenMs = local.cutoffs.provenOf(partition)
+    // A key may be locked nearly all the time, and must not keep its row in the joint stage.
+    const passesLocks = row.move?.stage === 'joining'
     const checked = mustCheck(view, row, to)
-      ? await decidedCells(cells, () => provenMs, decider())
+      ? await decidedCells(cells, () => provenMs, decider(), passesLocks)
       : cells
     const decided = checked.filter((cell): cell is Buffer => cell !== undefined)
     await deliver(outside, decided)
@@ -224,7 +228,7 @@ export class CellRelay implements RelayPeer {
   }
 
   private async store({ epoch, partition, cells, isRemote }: RepairRelay): Promise<void> {
-    const { own, onRemoteCopy } = this.parts
+    const { own, view, onRemoteCopy } = this.parts
     const taken: Buffer[] = []
     const storeOne = async (cell: Buffer): Promise<void> => {
       try {
@@ -234,7 +238,13 @@ export class CellRelay implements RelayPeer {
         if ((error as CassioError).code !== 'CASSIO_OVERLOADED') throw error
         // A busy key always has a promise, which refuses even the cell that the replica holds.
         const [held] = (await own.fetch({ epoch, partition, keys: [cellKey(cell, 0)] })).cells
-        if (held === undefined || reconcile(held, 0, cell, 0) < 0) throw error
+        if (held !== undefined && reconcile(held, 0, cell, 0) >= 0) return
+        const isHidden = held !== undefined && isSerial(cell, 0) && hides(cell, 0, held, 0)
+        if (isHidden && isHomeLost(view(), view().rowOf(partition))) {
+          // The next comparison spreads it.
+          await own.apply({ epoch, partition, cells: [raisedAbove(held, cell)] })
+        }
+        throw error
       }
     }
     const ended = await Promise.allSettled(cells.map(storeOne))

@@ -44,7 +44,7 @@ export interface RepairServiceParts {
   readonly calls: PeerCalls
   readonly remoteRate: RemoteRate
   /** See `SerialService.decidedCell`. */
-  readonly decidedCell: (key: Buffer, deadlineMs: number) => Promise<Buffer | undefined>
+  readonly decidedCell: (key: Buffer, stamp: Buffer, deadlineMs: number) => Promise<Buffer>
   readonly ports: Ports
   /** The number of client requests in flight. */
   readonly operations: () => number
@@ -153,8 +153,8 @@ export class RepairService {
       view: () => this.view!,
       decider: () => {
         const deadlineMs = clock.monotonicMs() + DECIDE_MS
-        return async (key) =>
-          clock.monotonicMs() < deadlineMs ? decidedCell(key, deadlineMs) : undefined
+        return async (key, stamp) =>
+          clock.monotonicMs() < deadlineMs ? decidedCell(key, stamp, deadlineMs) : undefined
       },
       onRemoteCopy: (cells) => this.onRemoteCopy(cells),
     })

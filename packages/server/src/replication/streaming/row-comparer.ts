@@ -64,14 +64,16 @@ export class RowComparer {
     }
     if (waiting.length === 0) return 'idle'
     const batch = new Map<RowTask, readonly number[]>()
-    // Comparisons between datacenters work in another way, so a batch has only one kind.
+    // Comparisons between datacenters, and those for another scheme, work in another way. So a
+    // batch has only one kind.
     let isRemote: boolean | undefined
     for (const task of waiting) {
       if (batch.size >= this.batchSize) break
       if (this.taken.has(task)) continue
       const others = leadsMove(view, task.row) ? this.othersOf(view, task) : undefined
       if (others === undefined) continue
-      const isAcross = others.some((seat) => view.isRemote(seat))
+      const { joiner, leaver } = task.row.move!
+      const isAcross = (joiner < 0 && leaver < 0) || others.some((seat) => view.isRemote(seat))
       isRemote ??= isAcross
       if (isAcross === isRemote) batch.set(task, others)
     }

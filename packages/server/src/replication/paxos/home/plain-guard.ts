@@ -1,14 +1,11 @@
 import {
   type CassioError,
-  CELL_STAMP_AT,
   cellKey,
   cellSize,
-  compareStamps,
   isSerial,
-  stampText,
-  versionOf,
 } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
+import { hides } from '../../replica/hides'
 import type { CellGuard } from '../../replica/local-replica'
 
 /**
@@ -22,13 +19,6 @@ import type { CellGuard } from '../../replica/local-replica'
 
 /** If plain writes have interrupted this many reads of a key, its atomic cell must come again. */
 const READS_MAX = 4
-
-/** Whether `cell`, an atomic one, has a higher stamp than a plain one, and an older value. */
-export function hides(cell: Buffer, at: number, held: Buffer, heldAt: number): boolean {
-  if (isSerial(held, heldAt)) return false
-  if (compareStamps(held, heldAt + CELL_STAMP_AT, cell, at + CELL_STAMP_AT) >= 0) return false
-  return versionOf(cell, at) < stampText(held, heldAt + CELL_STAMP_AT)
-}
 
 export interface PlainGuardParts {
   readonly store: Pick<CellStore, 'read' | 'readNow' | 'isPending' | 'settled'>
