@@ -9,6 +9,11 @@ export interface LeadershipOptions {
   readonly heartbeatTicks: number
   /** How many entries a message may contain. Default 64. */
   readonly entriesPerMessage?: number
+  /**
+   * Whether a member answers much later than the majority. It gets further entries only with its
+   * answer or a heartbeat, because each message repeats all that it has not confirmed.
+   */
+  readonly isFar?: (id: NodeId) => boolean
 }
 
 /**
@@ -20,6 +25,8 @@ interface Progress {
   next: number
   /** The last entry that the member is known to have saved: `matchIndex` in the paper. */
   matched: number
+  /** The last entry of the latest message. */
+  sent: number
   /** Whether it has answered since the last check of the quorum. */
   active: boolean
   /** Ticks until a snapshot may be sent again. */
@@ -48,7 +55,7 @@ export class Leadership<Command, Data> {
   tick(committed: number): boolean {
     this.ticks += 1
     for (const member of this.members.values()) member.snapshotTicks -= 1
-    if (this.ticks % this.options.heartbeatTicks === 0) this.broadcast(committed)
+    if (this.ticks % this.options.heartbeatTicks === 0) this.broadcast(committed, true)
     if (this.ticks % this.options.electionTicks !== 0) return true
     const hasAnswered = (id: NodeId) => id === this.id || this.members.get(id)?.active === true
     const holds = isQuorum(this.log.configuration, hasAnswered)
@@ -57,9 +64,10 @@ export class Leadership<Command, Data> {
   }
 
   /** Sends every other member the entries that it lacks, or a heartbeat if it lacks none. */
-  broadcast(committed: number): void {
+  broadcast(committed: number, isHeartbeat = false): void {
     for (const id of membersOf(this.log.configuration)) {
-      if (id !== this.id) this.sendTo(id, this.member(id), committed)
+      if (id === this.id || (!isHeartbeat && this.isAwaited(id))) continue
+      this.sendTo(id, this.member(id), committed)
     }
   }
 
@@ -78,9 +86,10 @@ export class Leadership<Command, Data> {
       member.next = Math.max(member.next, index + 1)
     } else {
       member.next = Math.max(member.matched, index) + 1
+      member.sent = 0
     }
     const moved = member.next !== before && member.next <= this.log.lastIndex
-    if (moved && from !== this.id) this.sendTo(from, member, committed)
+    if (moved && from !== this.id && !this.isAwaited(from)) this.sendTo(from, member, committed)
   }
 
   /** This node has saved its own entries up to `index`. */
@@ -99,11 +108,16 @@ export class Leadership<Command, Data> {
     return this.members.get(id)?.matched ?? 0
   }
 
+  private isAwaited(id: NodeId): boolean {
+    const { sent, matched } = this.member(id)
+    return sent > matched && this.options.isFar?.(id) === true
+  }
+
   private member(id: NodeId): Progress {
     const known = this.members.get(id)
     if (known !== undefined) return known
     // Begin with the last entry, which this broadcast is for and which the new member has not got.
-    const member = { next: this.log.lastIndex, matched: 0, active: false, snapshotTicks: 0 }
+    const member = { next: this.log.lastIndex, matched: 0, sent: 0, active: false, snapshotTicks: 0 }
     this.members.set(id, member)
     return member
   }
@@ -124,6 +138,7 @@ export class Leadership<Command, Data> {
     const { entriesPerMessage = 64 } = this.options
     const last = lacksSnapshot ? previousIndex : previousIndex + entriesPerMessage
     const entries = this.log.between(previousIndex + 1, last)
+    member.sent = previousIndex + entries.length
     this.send(id, { type: 'appendEntries', previousIndex, previousTerm, entries, committed })
   }
 }

@@ -25,6 +25,15 @@ test('raft model: random faults and changes of members: safe, and live after hea
   expect(search(api, FIRST_SEED, amount(100))).toBeUndefined()
 })
 
+test('raft model: most members are far: safe, and live after healing', () => {
+  class FarRaft<Command, Data> extends api.Raft<Command, Data> {
+    constructor(options: api.RaftOptions, state: api.State<Command, Data>) {
+      super({ ...options, isFar: (id) => id !== 'a' }, state)
+    }
+  }
+  expect(search({ ...api, Raft: FarRaft }, FIRST_SEED, amount(20))).toBeUndefined()
+})
+
 test.each(PLANTED_BUGS.map((bug) => [bug.name, bug] as const))(
   'raft model: planted bug: found (%s)',
   (_, bug) => {

@@ -53,6 +53,8 @@ export interface AuthorityOwner {
   onDecided(map: ClusterMap, change?: MapChange): void
   /** Sends a message to a voter, by id. It may get lost. */
   onRaftMessage(to: string, message: Buffer): void
+  /** Whether a voter is in another datacenter. */
+  isFar(id: string): boolean
   /** Called when this node's disk turns out to be an old copy. */
   onOutdated(): void
   onFatal(error: CassioError): void
@@ -271,6 +273,7 @@ export class Authority {
         electionTicks: ELECTION_TICKS,
         heartbeatTicks: HEARTBEAT_TICKS,
         entriesPerMessage: this.entriesPerMessage,
+        isFar: (id) => this.owner.isFar(id),
         random: () => this.ports.random.unit(),
       },
       state,

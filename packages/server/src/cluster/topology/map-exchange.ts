@@ -124,6 +124,11 @@ export class MapExchange implements AuthorityOwner {
     if (peer !== undefined && canFollow(peer)) peer.send(MessageType.RAFT, message)
   }
 
+  isFar(id: string): boolean {
+    const { view } = this.owner
+    return view?.hasDatacenters === true && view.isRemote(view.seatOf(id))
+  }
+
   onOutdated(): void {
     const { nodeId, settings } = this
     this.owner.onFatal(new CassioError('CASSIO_CORRUPT', oldCopyText(nodeId, settings.advertise)))

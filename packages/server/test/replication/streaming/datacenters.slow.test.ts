@@ -3,7 +3,7 @@ import { sleep } from '@cassiopeia/env'
 import { describeScheme, type MembersRequest } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, withCluster } from '../../node/support'
-import { contentsOf } from './contents'
+import { contentsOf, insideOf } from './contents'
 
 const node = { partitionBits: 10, datacenter: 'east' }
 const ADD_WEST = { add: ['west'], factors: { east: 3, west: 3 }, home: ['east'] }
@@ -62,7 +62,7 @@ async function keysOn(cluster: SimulatedCluster, index: number, prefix: string):
 describe('rows that move between datacenters', () => {
   it('west is added and made the home under load: the data crosses once, and no write is lost', async () => {
     await withCluster({ nodes: 3, latencyMs: 40, seed: 1, node }, async (cluster) => {
-      const [keys, bytes] = [300, 40_000]
+      const [keys, bytes] = [300, 30_000]
       await beforeWest(cluster, keys, bytes)
       const client = await clientIn(cluster, 'west')
       const change = (requested: MembersRequest) =>
@@ -110,9 +110,8 @@ describe('rows that move between datacenters', () => {
       await cluster.advance(10_000)
       expect(await keysOn(cluster, 0, 'west')).toBe(0)
       await cluster.run(cluster.members.change({ factors: { west: 0 } }), LIMIT_MS)
-      const counts = [0, 1, 2].map((index) => keysOn(cluster, index, 'west'))
       let held = 0
-      for (const count of counts) held += await count
+      for (const index of [0, 1, 2]) held += await keysOn(cluster, index, 'west')
       expect(held).toBeGreaterThanOrEqual(2 * CUT_WRITES)
       await cluster.advance(1_000)
       expect(await keysOn(cluster, 3, 'west')).toBe(0)
@@ -124,7 +123,14 @@ describe('rows that move between datacenters', () => {
     const datacenters = { east: 1, north: 1, west: 3 }
     await withCluster({ datacenters, latencyMs: 40, seed: 4, node: options }, async (cluster) => {
       const west = await clientIn(cluster, 'west')
+      await cluster.run(west.set('west 0', 'old', { consistency: 'ALL' }))
       await writeWhileCut(cluster, west, 'west')
+      // This round writes the old value again, with a higher stamp, and only north gets it.
+      await cluster.advance(100)
+      const { serial, time } = insideOf(cluster, 0).parts
+      const idle = () => ({ result: null })
+      await cluster.run(() => serial.run(Buffer.from('west 0'), idle, time.refresh() + 1_000))
+      await cluster.advance(1_000)
       await writeWhileCut(cluster, await clientIn(cluster, 'north'), 'north')
       cluster.kill(0)
       cluster.heal()

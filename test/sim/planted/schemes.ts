@@ -1,0 +1,87 @@
+import { CELL_HEADER_BYTES, CELL_STAMP_AT, type ReplicaRow } from '../../../packages/protocol/src'
+import { Handover } from '../../../packages/server/src/cluster/members/handover'
+import { SchemeSteps } from '../../../packages/server/src/cluster/members/scheme-steps'
+import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
+import { all, type PlantedBug, replace, replaceGetter } from './planted-bug'
+
+const MODEL = { rig: 'tests', suites: ['packages/server/test/cluster/members/scheme-steps'] } as const
+
+/** Only the replicas that the rule needs take part. */
+const noneDesired = () => replaceGetter(Handover, 'desired', () => () => 0)
+
+/** Bugs in how rows change their scheme. Hints and repair hide most of them from clusters. */
+export const SCHEME_BUGS: readonly PlantedBug[] = [
+  {
+    ...MODEL,
+    name: 'a change of the scheme needs no witnesses of the present groups',
+    plant: () =>
+      all(
+        noneDesired(),
+        replace(Handover, 'needWitnesses', () => () => {}),
+      ),
+  },
+  {
+    ...MODEL,
+    name: 'a change of the scheme needs no majority of the next groups',
+    plant: () =>
+      all(
+        noneDesired(),
+        replace(Handover, 'needHeirs', () => () => {}),
+        replace(Handover, 'needAll', () => () => {}),
+      ),
+  },
+  {
+    ...MODEL,
+    name: 'a scheme changes without a joint stage',
+    plant: () =>
+      replace(
+        SchemeSteps,
+        'corrected',
+        (corrected) =>
+          function (this: SchemeSteps) {
+            const { holders } = (this as unknown as { row: ReplicaRow }).row
+            const move = this.schemeMove()
+            const row = move && { holders, factor: move.factor, scheme: move.scheme }
+            return corrected.call(this) ?? row
+          },
+      ),
+  },
+  {
+    ...MODEL,
+    name: 'the home moves in one step',
+    plant: () =>
+      replace(
+        SchemeSteps,
+        'nextScheme',
+        (nextScheme) =>
+          function (this: SchemeSteps) {
+            const next = nextScheme.call(this)
+            const { scheme } = (this as unknown as { goal: ReplicaRow }).goal
+            return next && this.datacenters.length === 0 ? [...scheme!] : next
+          },
+      ),
+  },
+  {
+    rig: 'tests',
+    name: 'the heir of a lost home does not ask the other survivors',
+    suites: ['packages/server/test/replication/streaming/datacenters'],
+    tests: 'the home is lost',
+    plant: () =>
+      all(
+        noneDesired(),
+        replace(Handover, 'needWitnesses', () => () => {}),
+      ),
+  },
+  {
+    rig: 'tests',
+    name: 'a comparison takes every cell of the home for decided',
+    suites: ['packages/server/test/replication/repair/datacenters'],
+    tests: 'only when decided',
+    plant: () =>
+      replace(SerialService, 'decidedCell', () => async (_key: Buffer, stamp: Buffer) => {
+        const header = Buffer.alloc(CELL_HEADER_BYTES)
+        stamp.copy(header, CELL_STAMP_AT)
+        return header
+      }),
+  },
+]
