@@ -22,6 +22,7 @@ import { PARTITION_BUGS } from './planted/partitions'
 import type { PlantedBug } from './planted/planted-bug'
 import { QUORUM_BUGS } from './planted/quorums'
 import { READ_BUGS } from './planted/reads'
+import { SCHEME_BUGS } from './planted/schemes'
 import { SERIAL_BUGS } from './planted/serial'
 import { STORAGE_BUGS } from './planted/storage'
 import { TRANSACTION_BUGS } from './planted/transactions'
@@ -37,6 +38,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...STORAGE_BUGS,
   ...CONVERGENCE_BUGS,
   ...MEMBER_BUGS,
+  ...SCHEME_BUGS,
   ...ATOMIC_BUGS,
   ...SERIAL_BUGS,
   ...TRANSACTION_BUGS,

@@ -117,7 +117,13 @@ export class Leadership<Command, Data> {
     const known = this.members.get(id)
     if (known !== undefined) return known
     // Begin with the last entry, which this broadcast is for and which the new member has not got.
-    const member = { next: this.log.lastIndex, matched: 0, sent: 0, active: false, snapshotTicks: 0 }
+    const member = {
+      next: this.log.lastIndex,
+      matched: 0,
+      sent: 0,
+      active: false,
+      snapshotTicks: 0,
+    }
     this.members.set(id, member)
     return member
   }

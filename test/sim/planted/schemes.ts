@@ -4,7 +4,10 @@ import { SchemeSteps } from '../../../packages/server/src/cluster/members/scheme
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { all, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
-const MODEL = { rig: 'tests', suites: ['packages/server/test/cluster/members/scheme-steps'] } as const
+const MODEL = {
+  rig: 'tests',
+  suites: ['packages/server/test/cluster/members/scheme-steps'],
+} as const
 
 /** Only the replicas that the rule needs take part. */
 const noneDesired = () => replaceGetter(Handover, 'desired', () => () => 0)

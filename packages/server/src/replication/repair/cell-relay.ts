@@ -19,7 +19,14 @@ import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { hides } from '../replica/hides'
 import type { LocalReplica } from '../replica/local-replica'
 import { encodeEnds, parsePageParams, readPage } from '../replica/page-reader'
-import { type Decide, decidedCells, isHomeLost, isInHome, mustCheck, raisedAbove } from './decided-cells'
+import {
+  type Decide,
+  decidedCells,
+  isHomeLost,
+  isInHome,
+  mustCheck,
+  raisedAbove,
+} from './decided-cells'
 import { LinkBatches } from './link-batches'
 import { RELAYS, type RelayPeer } from './relay-calls'
 import type { RepairPeer } from './repair-calls'

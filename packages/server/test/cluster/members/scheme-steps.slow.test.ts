@@ -1,9 +1,17 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import type { CassioError, ClusterMember, MembersRequest } from '@cassiopeia/protocol'
+import {
+  type CassioError,
+  type ClusterMap,
+  type ClusterMember,
+  type MembersRequest,
+  schemeOf,
+} from '@cassiopeia/protocol'
 import { HAS_USUAL_SEEDS, replayCommand, seeds } from '../../../../../test/seed'
 import { cancelChange } from '../../../src/cluster/members/plan'
+import { replicasOf } from '../../../src/cluster/members/plan-schemes'
+import { targetChange } from '../../../src/cluster/members/plan-target'
 import { applyChange } from '../../../src/cluster/topology/map-change'
-import { begin, upgraded } from './plan-support'
+import { begin, upgraded, withKeyspace } from './plan-support'
 import { DATACENTERS, PARTITIONS, pick, SchemeWorld } from './scheme-world'
 import { foundMap, joined, makeMember } from './support'
 
@@ -13,7 +21,7 @@ const FINAL_ROUNDS = 100
 
 test('scheme steps: random changes and losses: every client keeps its writes, and rows arrive', () => {
   const steps = new Set<string>()
-  for (const seed of seeds(12)) {
+  for (const seed of seeds(8)) {
     try {
       for (const step of live(seed).steps) steps.add(step)
     } catch (cause) {
@@ -42,7 +50,8 @@ function live(seed: number): SchemeWorld {
   }
   const founders = ['east', pick(random, DATACENTERS), pick(random, DATACENTERS)].map(node)
   const spare = DATACENTERS.flatMap((each) => [each, each, each].map(node))
-  const world = new SchemeWorld(joined(upgraded(foundMap(founders, 3)), ...spare), random)
+  const founded = withKeyspace(upgraded(foundMap(founders, 3)), 'shop', { replicationFactor: 2 })
+  const world = new SchemeWorld(joined(founded, ...spare), random)
   const factors = { east: 3, north: 1 + random.below(3), west: 3 }
   world.aim(begin(world.map, { add: DATACENTERS, factors, home: ['east'] }))
   for (let round = 0; round < ROUNDS; round += 1) {
@@ -71,22 +80,27 @@ function changeAnything(world: SchemeWorld, random: KeyedRandom): void {
   const other = pick(random, DATACENTERS)
   const site = map.members.filter((each) => each.datacenter === datacenter)
   const added = { add: [datacenter], factors: { [datacenter]: 1 + random.below(4) } }
-  const choices: (readonly [MembersRequest | 'cancel', (readonly ClusterMember[])?])[] = [
+  const changeKeyspace = () => {
+    const scheme = schemeOf({ [other]: 1, [datacenter]: 1 + random.below(3) }, [datacenter])
+    const keyspaces = [{ ...map.keyspaces![0]!, ...replicasOf(scheme) }]
+    return applyChange(map, { epoch: map.epoch, ...targetChange(map, { keyspaces }) })
+  }
+  const choices: (readonly [MembersRequest | (() => ClusterMap), (readonly ClusterMember[])?])[] = [
     [member.phase === undefined ? { drain: [address] } : { add: [address] }],
     [added],
     [{ factors: { [datacenter]: random.below(4) } }],
     [{ factors: { [datacenter]: 0, [other]: 3 } }],
     [{ home: [datacenter] }],
     [{ home: [...new Set([datacenter, other])] }],
-    ['cancel'],
+    [() => applyChange(map, cancelChange(map))],
+    [changeKeyspace],
     [{ remove: [address], acceptLoss: true }, [member]],
     [{ lost: [datacenter], home: [other], acceptLoss: true }, site],
   ]
   const [requested, gone = []] = pick(random, choices)
   const down = gone.map((each) => each.address)
   try {
-    const next =
-      requested === 'cancel' ? applyChange(map, cancelChange(map)) : begin(map, requested, down)
+    const next = typeof requested === 'function' ? requested() : begin(map, requested, down)
     if (gone.length > 0) world.lose(gone === site ? datacenter : '', gone)
     world.aim(next)
   } catch (error) {

@@ -18,9 +18,10 @@ import { sitesOf } from '../../../src/cluster/topology/cluster-view'
 import { GoalRows } from '../../../src/cluster/topology/goal-rows'
 import { applyChange } from '../../../src/cluster/topology/map-change'
 import { comparisonSet } from '../../../src/replication/streaming/comparison-set'
+import { BITS } from './support'
 
-/** Only these rows move. All others get their goal immediately. */
-export const PARTITIONS = [0, 1, 2, 3]
+/** Only these rows move; the last is one of a keyspace. All others get their goal immediately. */
+export const PARTITIONS = [0, 1, 2, 2 ** BITS]
 export const DATACENTERS = ['east', 'north', 'west']
 /** Older writes are forgotten: comparisons have spread them. */
 const WRITES_MAX = 60
@@ -76,8 +77,7 @@ export class SchemeWorld implements RebalancerFacts {
     const isGone = (seat: number) => members.some(({ id }) => id === this.map.seats[seat])
     for (const write of this.writes) {
       const row = this.rowOf(write.partition)
-      const isSafe = (reader: string) =>
-        reader !== datacenter && this.isIntact(row, reader, isGone)
+      const isSafe = (reader: string) => reader !== datacenter && this.isIntact(row, reader, isGone)
       const local = (reader: string) =>
         row.scheme?.some((each) => each.datacenter === reader && !each.isHome)
       const wasLocal = write.readers.some((reader) => local(reader) && isSafe(reader))
@@ -174,7 +174,8 @@ export class SchemeWorld implements RebalancerFacts {
 
   private groupOf(row: ReplicaRow, reader: string) {
     const level = reader === 'QUORUM' ? QUORUM : LOCAL_QUORUM
-    return rowQuorum(row, replicasOf(row), level, { ...factsOf(this.map).sites, own: reader }).present
+    return rowQuorum(row, replicasOf(row), level, { ...factsOf(this.map).sites, own: reader })
+      .present
   }
 }
 

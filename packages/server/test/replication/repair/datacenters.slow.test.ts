@@ -21,7 +21,8 @@ describe('repair between datacenters', () => {
       const west = await connectClient(cluster, { name: 'west', datacenter: 'west' })
       const keys = Array.from({ length: count }, (_, i) => `key ${i}`)
       const partitions = [...new Set([...keys, 'deleted'].map(partitionOfKey))]
-      const provenMs = () => insideOf(cluster, 0).services.repair.provenMs(partitionOfKey('deleted'))
+      const provenMs = () =>
+        insideOf(cluster, 0).services.repair.provenMs(partitionOfKey('deleted'))
       await cluster.run(east.set('deleted', 1, { consistency: 'ALL' }))
       cluster.cutDatacenter('west')
       await cluster.advance(15_000)
@@ -43,7 +44,9 @@ describe('repair between datacenters', () => {
       const [sent, fromMs] = [cluster.bytesBetween(), cluster.simulation.nowMs]
       expect((await cluster.run(east.repair({ partitions }))).verified).toBe(partitions.length)
       expect(cluster.bytesBetween() - sent).toBeLessThan(1.3 * count * bytes)
-      const booked = cluster.contactPoints.map((_, i) => insideOf(cluster, i).parts.remoteRate.bytes)
+      const booked = cluster.contactPoints.map(
+        (_, i) => insideOf(cluster, i).parts.remoteRate.bytes,
+      )
       expect(booked.reduce((a, b) => a + b)).toBeGreaterThan(count * bytes)
       const seconds = (cluster.simulation.nowMs - fromMs) / 1_000
       expect(Math.max(...booked)).toBeLessThan(rate * seconds + bytes)
@@ -65,7 +68,8 @@ describe('repair between datacenters', () => {
       cell.write('new', cell.indexOf(cellValue(cell, 0).subarray(-3)))
       cell.writeUIntBE(cell.readUIntBE(CELL_STAMP_AT, 6) + 500, CELL_STAMP_AT, 6)
       await cluster.run(repair.applyAll(partition, cell))
-      const hasNew = async (index: number) => (await valueOn(cluster, index, 'lock'))!.includes('new')
+      const hasNew = async (index: number) =>
+        (await valueOn(cluster, index, 'lock'))!.includes('new')
 
       for (const index of [1, 2]) cluster.kill(index)
       await cluster.advance(5_000)

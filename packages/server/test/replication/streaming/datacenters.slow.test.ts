@@ -69,7 +69,6 @@ describe('rows that move between datacenters', () => {
         underLoad(cluster, client, cluster.members.change(requested))
       const [sent, fromMs] = [cluster.bytesBetween(), cluster.simulation.nowMs]
       await change(ADD_WEST)
-      console.log(cluster.bytesBetween() - sent, cluster.simulation.nowMs - fromMs)
       expect(cluster.bytesBetween() - sent).toBeLessThan(1.3 * keys * bytes)
       expect(cluster.simulation.nowMs - fromMs).toBeLessThan(20_000)
       for (const index of cluster.nodesIn('west')) {
@@ -77,7 +76,6 @@ describe('rows that move between datacenters', () => {
         expect(cluster.node(index).context.counters.partitionsProven).toBeGreaterThan(1_000)
       }
       await change({ home: ['west'] })
-      console.log(cluster.bytesBetween() - sent, cluster.simulation.nowMs - fromMs)
       expect(schemeOf(cluster)).toBe('east=3, west=3 (home)')
     })
   })
@@ -93,7 +91,6 @@ describe('rows that move between datacenters', () => {
       }
       const fromMs = cluster.simulation.nowMs
       await cluster.run(cluster.members.change(ADD_WEST), LIMIT_MS)
-      console.log(cluster.bytesBetween(), cluster.simulation.nowMs - fromMs)
       expect(await keysOn(cluster, 5, 'key')).toBe(600)
       const lines = cluster.contactPoints.flatMap((_, index) => cluster.machine(index).logLines())
       expect(lines.filter((line) => /cannot be|not answer/.test(JSON.stringify(line)))).toEqual([])

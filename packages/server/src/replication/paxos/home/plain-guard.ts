@@ -1,9 +1,4 @@
-import {
-  type CassioError,
-  cellKey,
-  cellSize,
-  isSerial,
-} from '@cassiopeia/protocol'
+import { type CassioError, cellKey, cellSize, isSerial } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
 import { hides } from '../../replica/hides'
 import type { CellGuard } from '../../replica/local-replica'
