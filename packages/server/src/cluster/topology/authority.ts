@@ -54,7 +54,7 @@ export interface AuthorityOwner {
   /** Sends a message to a voter, by id. It may get lost. */
   onRaftMessage(to: string, message: Buffer): void
   /** Whether a voter is in another datacenter. */
-  isFar(id: string): boolean
+  isFar?(id: string): boolean
   /** Called when this node's disk turns out to be an old copy. */
   onOutdated(): void
   onFatal(error: CassioError): void
@@ -273,7 +273,7 @@ export class Authority {
         electionTicks: ELECTION_TICKS,
         heartbeatTicks: HEARTBEAT_TICKS,
         entriesPerMessage: this.entriesPerMessage,
-        isFar: (id) => this.owner.isFar(id),
+        isFar: (id) => this.owner.isFar?.(id) === true,
         random: () => this.ports.random.unit(),
       },
       state,

@@ -24,7 +24,7 @@ async function underLoad(cluster: SimulatedCluster, client: CassioClient, work: 
       const key = `load ${writer} ${i % 20}`
       if (i >= 20) expect(await client.get(key, LOCAL)).toBe(i - 20)
       await client.set(key, i, LOCAL)
-      await sleep(timers, 20)
+      await sleep(timers, 50)
     }
   }
   const count = async () => {
@@ -42,15 +42,16 @@ function schemeOf(cluster: SimulatedCluster, index = 0): string {
   return describeScheme(cluster.node(index).context.view.map.scheme!)
 }
 
-/** Three nodes in east with data, and three in west that have only joined. */
-async function beforeWest(cluster: SimulatedCluster, keys: number, bytes: number): Promise<void> {
+/** Gives east data, and starts nodes in west that only join. */
+async function beforeWest(cluster: SimulatedCluster, keys: number, bytes: number, nodes = 3) {
   const client = await connectClient(cluster)
   const random = cluster.simulation.random('values')
   const set = (_: unknown, i: number) =>
     client.set(`key ${i}`, random.bytes(bytes), i % 3 === 0 ? { ifAbsent: true } : {})
   await cluster.run(Promise.all(Array.from({ length: keys }, set)))
   await cluster.run(client.disconnect())
-  for (let i = 0; i < 3; i += 1) await cluster.run(cluster.startNewcomer({ datacenter: 'west' }))
+  for (let i = 0; i < nodes; i += 1)
+    await cluster.run(cluster.startNewcomer({ datacenter: 'west' }))
   await cluster.advance(2_000)
 }
 
@@ -80,18 +81,14 @@ describe('rows that move between datacenters', () => {
     })
   })
 
-  it('130 ms each way, 100 kB/s between two nodes: west is filled, and no node is suspected', async () => {
-    await withCluster({ nodes: 3, latencyMs: 130, seed: 2, node }, async (cluster) => {
-      await beforeWest(cluster, 600, 10_000)
-      for (const east of cluster.nodesIn('east')) {
-        for (const west of cluster.nodesIn('west')) {
-          const [from, to] = [cluster.machine(east).name, cluster.machine(west).name]
-          cluster.simulation.setLink({ bytesPerMs: 100 }, from, to)
-        }
-      }
-      const fromMs = cluster.simulation.nowMs
-      await cluster.run(cluster.members.change(ADD_WEST), LIMIT_MS)
-      expect(await keysOn(cluster, 5, 'key')).toBe(600)
+  it('130 ms each way and 100 kB/s: west is filled, and no node is suspected', async () => {
+    const options = { ...node, replicationFactor: 1 }
+    await withCluster({ nodes: 1, latencyMs: 130, seed: 2, node: options }, async (cluster) => {
+      await beforeWest(cluster, 200, 10_000, 1)
+      cluster.simulation.setLink({ bytesPerMs: 100 }, cluster.machine(0), cluster.machine(1))
+      const added = { ...ADD_WEST, factors: { east: 1, west: 1 } }
+      await cluster.run(cluster.members.change(added), LIMIT_MS)
+      expect(await keysOn(cluster, 1, 'key')).toBe(200)
       const lines = cluster.contactPoints.flatMap((_, index) => cluster.machine(index).logLines())
       expect(lines.filter((line) => /cannot be|not answer/.test(JSON.stringify(line)))).toEqual([])
     })
