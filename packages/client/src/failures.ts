@@ -73,8 +73,9 @@ export function expiredError(
     return operation.failure('CASSIO_UNAVAILABLE', message, { causes })
   }
   if (sentCount === 0 && operation.isLocal) {
-    const message = `no node of the datacenter ${pool.locality?.current} has answered within ${time}`
-    const advice = 'Start its nodes, or name other datacenters with the option failover.'
+    const datacenter = pool.locality?.current
+    const message = `no node of the datacenter ${datacenter} has answered within ${time}`
+    const advice = 'Start its nodes, or name other datacenters with failover or --failover.'
     return operation.failure('CASSIO_CONNECTION', message, { causes, advice })
   }
   if (sentCount === 0) {

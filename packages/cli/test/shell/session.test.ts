@@ -54,6 +54,12 @@ describe('session: a script', () => {
     expect([out, failed]).toEqual(['OK\n"0"\n', 2])
   })
 
+  test('keyspace with an option: is the verb, and does not switch', async () => {
+    const { err, session } = await run('keyspace shop --craete')
+    expect(err).toContain('keyspace has no option --craete; did you mean --create?')
+    expect(session.keyspace).toBeUndefined()
+  })
+
   test('last line without an end: is run', async () => {
     expect((await run('set a 1\nget a')).out).toBe('OK\n"1"\n')
   })

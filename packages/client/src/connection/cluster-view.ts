@@ -23,7 +23,7 @@ export interface KeyLocation {
   readonly replicas: readonly ClusterMember[]
   /** The name of the key's keyspace. Absent for the default one. */
   readonly keyspace?: string
-  /** The datacenters that decide on the key's atomic operations. Absent without factors for each. */
+  /** The datacenters of the key's home. Absent until replicas are given by datacenter. */
   readonly home?: readonly string[]
 }
 

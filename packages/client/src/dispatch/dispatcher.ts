@@ -349,8 +349,8 @@ export class Dispatcher implements PoolOwner {
   }
 
   private loadDatacenters(view: ClusterView): DatacenterRouting {
-    const loaded =
-      require('../datacenters/datacenter-routing') as typeof import('../datacenters/datacenter-routing')
+    type Loaded = typeof import('../datacenters/datacenter-routing')
+    const loaded = require('../datacenters/datacenter-routing') as Loaded
     return new loaded.DatacenterRouting(this.settings, this.pool, view, (from, to) => {
       this.pool.regroup()
       this.routes.refresh()

@@ -89,7 +89,8 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
         ? relaySource(ports, { token, tls }, { addresses, prefix, staleMs })
         : clusterSource(caller, scans, prefix)
     const where = keyspaceName === undefined ? '' : ` in the keyspace ${keyspaceName}`
-    const subject = `${JSON.stringify(keyNotation(prefix))}${where}${hasTextKeys ? '' : ', any keys'}`
+    const which = hasTextKeys ? '' : ', any keys'
+    const subject = `${JSON.stringify(keyNotation(prefix))}${where}${which}`
     const abort = () => void this.cells.close(abortedError('none', signal!))
     this.cells = new CellMirror(source, ports, {
       bytesMax,

@@ -108,6 +108,7 @@ describe('SDK: keyspaces in two datacenters', () => {
 
   inCluster("the link is cut: the keyspace's LOCAL_QUORUM goes on", async () => {
     await admin.keyspaces.create('near', { level: 'LOCAL_QUORUM' })
+    expect(admin.keyspace('near').where('a')).toMatchObject({ keyspace: 'near', home: ['east'] })
     const near = client.keyspace('near')
     await near.check()
     cluster.cutDatacenter('west')
