@@ -14,6 +14,7 @@ const WORDS: Partial<Record<ErrorCode, string>> = {
   CASSIO_OVERLOADED: 'TRYAGAIN',
   CASSIO_STAMP_AHEAD: 'TRYAGAIN',
   CASSIO_UNAVAILABLE: 'CLUSTERDOWN',
+  CASSIO_QUOTA: 'OOM',
 }
 
 const CODES = Object.keys(ERROR_CODES) as ErrorCode[]

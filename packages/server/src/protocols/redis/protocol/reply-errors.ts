@@ -14,6 +14,8 @@ const WORDS: Partial<Record<ErrorCode, string>> = Object.freeze({
   // corrected by the other nodes.
   CASSIO_STAMP_AHEAD: 'TRYAGAIN',
   CASSIO_UNAVAILABLE: 'CLUSTERDOWN',
+  // Redis refuses writes like this at its limit of memory, and allows deletes too.
+  CASSIO_QUOTA: 'OOM',
 })
 const REPEATING = /^(?:TRYAGAIN|CLUSTERDOWN) (?=CASSIO_)/
 

@@ -25,6 +25,10 @@ describe('resp keyspaces', () => {
         ['CLIENT INFO', / db=1 /],
         ['CONFIG GET databases', ['databases', '3']],
         ['GET k', null],
+        ['WATCH k', 'OK'],
+        ['SELECT 0', 'OK'],
+        ['SET k 0', 'OK'],
+        ['SELECT 1', 'OK'],
         ['MULTI', 'OK'],
         ['SET k 1', 'QUEUED'],
         ['SELECT 2', 'QUEUED'],
@@ -119,6 +123,21 @@ describe('resp keyspaces', () => {
       await editKeyspace(cluster, { action: 'change', name: 'shop', level: 'LOCAL_ONE' })
       await root.expect(['CASSIO.CONSISTENCY', 'LOCAL_ONE'], ['CASSIO.CONSISTENCY all', 'OK'])
       await root.expect(['SELECT 0', 'OK'], ['SELECT 1', 'OK'], ['CASSIO.CONSISTENCY', 'ALL'])
+      await editKeyspace(cluster, { action: 'change', name: 'shop', ttlMs: 900_000 })
+      await root.expect(
+        ['SET a v', 'OK'],
+        ['SADD b v', 1],
+        ['TTL a', 900],
+        ['TTL b', 900],
+        ['TTL k', -1],
+      )
+      await editKeyspace(cluster, { action: 'change', name: 'shop', quotaBytes: 1 })
+      await cluster.advance(5_000)
+      await root.expect(
+        ['SET a v', /^OOM CASSIO_QUOTA/],
+        ['SADD b w', /^OOM CASSIO_QUOTA/],
+        ['DEL a', 1],
+      )
       const blocked = root.client.ask('BLPOP', 'queue', 0)
       await cluster.advance(100)
       await editKeyspace(cluster, { action: 'drop', name: 'shop' })
