@@ -1,7 +1,10 @@
-import type { MapChange } from '@cassiopeia/protocol'
+import { KeyedRandom } from '@cassiopeia/env'
+import { describeScheme, type MapChange } from '@cassiopeia/protocol'
 import { DamagedReplicas } from '../../../src/cluster/members/damaged-replicas'
 import { applyChange } from '../../../src/cluster/topology/map-change'
-import { makeMap } from './support'
+import { begin, nodes, settle, upgraded } from './plan-support'
+import { SchemeWorld } from './scheme-world'
+import { foundMap, joined, makeMap } from './support'
 
 it('damaged replicas: two of one partition: the second is not refilled until the first is', () => {
   const founded = makeMap('abc')
@@ -14,4 +17,23 @@ it('damaged replicas: two of one partition: the second is not refilled until the
   expect(lacking.rows.get(7)).toMatchObject({ factor: 3, move: { leaver: 0, factor: 2 } })
   // What was acknowledged by seats 0 and 1 only would be gone.
   expect(report(lacking, 1)).toBeUndefined()
+})
+
+it('damaged replicas: in a datacenter: it leaves its own group, and is refilled', () => {
+  const founded = joined(upgraded(foundMap(nodes('abc', 'east'), 3)), ...nodes('xyz', 'west'))
+  const map = settle(begin(founded, { add: ['west'], factors: { east: 3, west: 3 } }))
+  const damaged = new DamagedReplicas()
+  damaged.onReport(4, { partitions: [1], versions: [map.versions[1]!] })
+  // A node that is down in the home does not matter to west.
+  const lacking = applyChange(map, damaged.next(map, (seat) => seat !== 0)!)
+  const world = new SchemeWorld(lacking, new KeyedRandom(1, 'damage'))
+  const seen: string[] = []
+  for (let step = 0; step < 5; step += 1) {
+    world.write()
+    world.work(1)
+    world.step()
+    seen.push(describeScheme(world.rowOf(1).scheme!))
+  }
+  expect([...new Set(seen)]).toEqual(['east=3 (home), west=2', 'east=3 (home), west=3'])
+  expect(world.map.rows.size).toBe(0)
 })

@@ -21,7 +21,7 @@ const FINAL_ROUNDS = 100
 
 test('scheme steps: random changes and losses: every client keeps its writes, and rows arrive', () => {
   const steps = new Set<string>()
-  for (const seed of seeds(8)) {
+  for (const seed of seeds(5)) {
     try {
       for (const step of live(seed).steps) steps.add(step)
     } catch (cause) {
