@@ -28,8 +28,8 @@ export class OtherNodes {
   }
 
   /**
-   * Forwards a change to the node that executes changes of contended keys, or from outside the
-   * home of its keys to the leader of the first one.
+   * Forwards a change to the node that executes changes of contended keys, or to the one that
+   * `Home.leaderFor` names.
    * @param bytes Roughly the size of `params`.
    * @returns undefined if that is this node, or if the other one cannot be asked. The promise
    *   rejects with `NotForwarded` if nothing was changed, and otherwise with an unknown outcome.
@@ -43,7 +43,7 @@ export class OtherNodes {
     const { serial } = this
     const { home } = serial
     const { keys, deadlineMs } = visit
-    const leader = keys.length > 0 && home?.areAllAway(keys) ? serial.leaderOf(keys[0]!) : undefined
+    const leader = home?.leaderFor(keys)
     const node = this.passesOn ? (leader ?? serial.meetingNodeFor(keys)) : undefined
     // Nodes of an earlier release lack some commands, functions for scripts, and clients'
     // transactions.
@@ -51,11 +51,12 @@ export class OtherNodes {
     if (!node.hasBudgetFor(bytes)) return undefined
     const leftMs = deadlineMs - this.nowMs()
     if (leftMs < 1) return undefined
-    const answer = home?.isAnyAway(keys)
-      ? home.visit(visit, (luggage) =>
-          home.send(node, { ...luggage, method, params }, bytes, deadlineMs),
-        )
-      : this.calls.call(node, method, params, leftMs)
+    const answer =
+      home !== undefined && (leader !== undefined || home.isAnyAway(keys))
+        ? home.visit(visit, (luggage) =>
+            home.send(node, { ...luggage, method, params }, bytes, deadlineMs),
+          )
+        : this.calls.call(node, method, params, leftMs)
     return answer.catch(async (error: CassioError) => {
       const { code, message, applied } = error
       if (applied === 'none' && !IN_DOUBT.has(code) && message !== ANSWER_REFUSED) {

@@ -219,14 +219,15 @@ export class TransactionCoordinator {
         this.fail(batch, error as Error)
       }
       // The first attempt may have failed only because this node's replica was behind. That does
-      // not mean that other nodes are changing the keys.
-      if (attempts === 0) continue
+      // not mean that other nodes are changing the keys. But across datacenters there is no time
+      // for another try.
       const tookMs = this.ports.time.nowMs - beganMs
+      const attemptMs = Math.min(tookMs, ATTEMPT_TRIPS * this.serial.longestTripMs)
+      if (attempts === 0 && attemptMs <= REST_MS_MAX) continue
       for (const key of keysOf(batch).values()) this.serial.noteContended(key)
       this.forward(batch)
       await sleep(this.ports.timers, this.ports.random.unit() * restMs)
       // The backoff is long enough for an attempt of another node.
-      const attemptMs = Math.min(tookMs, ATTEMPT_TRIPS * this.serial.longestTripMs)
       restMs = Math.min(Math.max(REST_MS_MAX, attemptMs), Math.max(restMs * 2, attemptMs))
     }
     this.batches.end(batch)

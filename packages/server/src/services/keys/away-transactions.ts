@@ -10,7 +10,7 @@ export interface AwayTransaction<Reply> {
 }
 
 /**
- * Transactions of a node outside the home of their keys. Each is forwarded whole if it can be.
+ * Transactions whose rounds would cross datacenters. Each is forwarded whole if it can be.
  *
  * Their keys are read before they begin, so they could reach the home in any order. Those of one
  * line therefore wait for each other here.

@@ -57,7 +57,7 @@ import { type FoundValue, foundIn, foundWith, type KeyOperation, versionIn } fro
 import { NextValues } from './next-values'
 import { RequestBudget } from './request-budget'
 import { operationOf, runFromOutside } from './serial-call'
-import { runInRoundsOrLocked, runLocked } from './slow-operations'
+import { runInRoundsOrLocked, runInTransaction, runLocked } from './slow-operations'
 import { TransactionKeys } from './transaction-keys'
 import { ValueBudget } from './value-budget'
 
@@ -431,7 +431,7 @@ export class KeyService {
         ? serial.run(key, operation, deadlineMs, { tokens: [token], isRepeat })
         : serial.runUnlessIdle(key, operation, deadlineMs)) as Promise<SerialAnswer>
     const run = () =>
-      this.isAway(key)
+      this.isAway(key) || serial.home?.isWide(key) === true
         ? runFromOutside(
             serial,
             { key, command: timed, token: serial.newToken() },
@@ -458,7 +458,8 @@ export class KeyService {
 
   /** Whether `passing` tries to forward the changes of a key. */
   isPassedOn(key: Buffer): boolean {
-    return this.owner.coordinator.shared.serial?.isContended(key) === true || this.isAway(key)
+    const { serial } = this.owner.coordinator.shared
+    return serial?.isContended(key) === true || serial?.home?.leaderFor([key]) !== undefined
   }
 
   private isAway(key: Buffer): boolean {
@@ -532,11 +533,12 @@ export class KeyService {
     const { coordinator, transactions } = this.owner
     const { line, elsewhere, deadlineMs } = options
     const home = coordinator.shared.serial?.home
-    if (home === undefined || !(home.isAnyAway(keys) || this.away.has(line))) {
+    const hasLeader = home?.leaderFor(keys) !== undefined
+    if (home === undefined || !(hasLeader || home.isAnyAway(keys) || this.away.has(line))) {
       return transactions.run(program, keys, deadlineMs, options)
     }
     const forward = (untilMs: number) =>
-      home.areAllAway(keys) ? elsewhere?.(untilMs, keys) : undefined
+      hasLeader || home.areAllAway(keys) ? elsewhere?.(untilMs, keys) : undefined
     const runHere = (untilMs: number) =>
       home.run({ ...options, keys, deadlineMs: untilMs }, () =>
         transactions.run(program, keys, untilMs, options),
@@ -635,10 +637,13 @@ export class KeyService {
       runInRoundsOrLocked(this.owner.transactions, { key, operation: change, deadlineMs }, (each) =>
         serial![mayBeIdle ? 'runUnlessIdle' : 'run'](key, each, deadlineMs),
       )
+    const { home } = serial!
+    // Other nodes' commands arrive as transactions, and every round between would make them fail.
+    const inHome = home?.isWide(key)
+      ? () => runInTransaction(this.owner.transactions, { key, operation: change, deadlineMs })
+      : work
     const run =
-      serial!.home === undefined
-        ? work
-        : () => this.runFor({ keys: [key], level, deadlineMs }, work)
+      home === undefined ? work : () => home.run({ keys: [key], level, deadlineMs }, inHome)
     return this.values.hold(() => times.watch(Verb.atomic, SERIAL, key, run))
   }
 

@@ -72,7 +72,7 @@ export async function answerSerial(
 }
 
 /**
- * Forwards an operation to the home of its key, under the rules of `Home`.
+ * Forwards an operation to the leader in its key's home, under the rules of `Home`.
  * @param runHere Carries it out on this node, if the key's leader does not answer.
  */
 export function runFromOutside(

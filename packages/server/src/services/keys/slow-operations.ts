@@ -42,7 +42,16 @@ export function runInRoundsOrLocked(
 /** @returns the operation's result. @throws its errors; CassioError. */
 export function runLocked(
   transactions: TransactionCoordinator,
+  slow: SlowOperation,
+): Promise<unknown> {
+  return runInTransaction(transactions, slow, true)
+}
+
+/** @returns the operation's result. @throws its errors; CassioError. */
+export function runInTransaction(
+  transactions: TransactionCoordinator,
   { key, operation, deadlineMs }: SlowOperation,
+  locksFirst = false,
 ): Promise<unknown> {
   const program = (view: TransactionView): unknown => {
     const { value, changed } = view.find(key)
@@ -50,5 +59,5 @@ export function runLocked(
     if (next !== undefined) view.change(key, next)
     return result
   }
-  return transactions.run(program, [key], deadlineMs, { locksFirst: true })
+  return transactions.run(program, [key], deadlineMs, { locksFirst })
 }

@@ -175,9 +175,26 @@ export class Home {
       : keys.some((key) => this.isAway(key))
   }
 
-  /** Whether a transaction is better forwarded: none of its keys is at home here. */
+  /** Whether none of the keys is at home in this node's datacenter. */
   areAllAway(keys: readonly Buffer[]): boolean {
     return this.isAnyAway(keys) && keys.every((key) => this.isAway(key))
+  }
+
+  /** Whether the home of a key has several datacenters. */
+  isWide(key: Buffer): boolean {
+    return (this.rowOf(key).scheme?.filter(({ isHome }) => isHome).length ?? 0) > 1
+  }
+
+  /**
+   * Returns the other node that should carry out a change of these keys: the leader of the lowest.
+   * In a wide home that holds even without contention. A few rounds that collide there take as long
+   * as a client waits.
+   */
+  leaderFor(keys: readonly Buffer[]): PeerLink | undefined {
+    if (keys.length === 0) return undefined
+    const lowest = keys.reduce((low, key) => (key.compare(low) < 0 ? key : low))
+    const isFar = this.isWide(lowest) || this.areAllAway(keys)
+    return isFar ? this.parts.serial.leaderOf(lowest) : undefined
   }
 
   /** Whether this node takes part in the rounds of a partition. */

@@ -1,7 +1,7 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { partitionOfKey } from '@cassiopeia/placement'
 import { isSerial, ReplicaOutcome } from '@cassiopeia/protocol'
-import type { ClusterOptions, SimulatedCluster } from '../../../../src'
+import type { SimulatedCluster } from '../../../../src'
 import type { LocalReplica } from '../../../../src/replication/replica/local-replica'
 import { connectClient, withCluster } from '../../../node/support'
 import { RespClient } from '../../../protocols/redis/resp-client'
@@ -55,7 +55,7 @@ export class Scene {
 
 export function withScene(
   body: (scene: Scene, cluster: SimulatedCluster) => Promise<void>,
-  options: Partial<ClusterOptions> = {},
+  options: Parameters<typeof withCluster>[0] = {},
 ): Promise<unknown> {
   const layout = { seed: 1, datacenters: { east: 3, west: 3 }, latencyMs: LATENCY_MS, ...options }
   const node = { partitionBits: 10, ...options.node }

@@ -1,5 +1,7 @@
 import { SerialReplica } from '../../../../src/replication/paxos/serial-replica'
-import { errorText } from '../../../protocols/redis/resp-client'
+import { ask, type Question } from '../../../protocols/http/http-client'
+import { errorText, type RespClient } from '../../../protocols/redis/resp-client'
+import { numbered } from '../../../services/collections/support'
 import { partsOf } from '../../transactions/internals'
 import { cellsIn, loseDecided, losePlain, withScene } from './scene'
 
@@ -163,4 +165,87 @@ test('home: the other datacenter is down: only its own clients are refused', asy
     const cells = await cellsIn(cluster, 'a', [0, 4])
     expect(cells[1]).toEqual(cells[0])
   })
+})
+
+test('home: a large collection was deleted in the home: its old header outside is not used', async () => {
+  await withScene(
+    async (scene, cluster) => {
+      const [east, west] = [await scene.redis('east'), await scene.redis('west')]
+      await east('SADD', 'set', ...numbered(300).map((item) => item.padEnd(50)))
+      await cluster.advance(1_000)
+      loseDecided(cluster)
+      await east('EVAL', "redis.call('DEL', KEYS[1])", 1, 'set')
+      expect(await west('SCARD', 'set')).toBe(300)
+      expect(await west('SMEMBERS', 'set')).toEqual([])
+      expect(await west('SCARD', 'set')).toBe(0)
+    },
+    { node: { smallCollectionBytesMax: 0 } },
+  )
+})
+
+test('home: a pipeline outside: scripts and commands keep their order', async () => {
+  await withScene(async (scene, cluster) => {
+    const west = await scene.dial('west')
+    const count = "return redis.call('INCR', KEYS[1])"
+    const asked = [
+      west.ask('SET', 'n', 10),
+      west.ask('EVAL', `redis.call('KEYS', 'page:*') ${count}`, 1, 'n'),
+      west.ask('EVAL', count, 1, 'n'),
+      west.ask('INCR', 'n'),
+      west.ask('INCR', 'n'),
+      west.ask('GET', 'n'),
+      west.ask('SET', 'n', 1),
+      west.ask('INCR', 'n'),
+    ]
+    expect(await cluster.run(Promise.all(asked))).toEqual(['OK', 11, 12, 13, 14, '14', 'OK', 2])
+  })
+})
+
+test('home: HTTP outside: counters and conditions follow local writes', async () => {
+  await withScene(async (_, cluster) => {
+    const node = cluster.nodesIn('west')[0]!
+    const headers = { 'Content-Type': 'application/json' }
+    const path = '/v1/keys/n?consistency=LOCAL_QUORUM'
+    const request = (method: string, to: string, question: Question = {}) =>
+      cluster.run(ask(cluster, method, to, { node, ...question }))
+    losePlain(cluster, 'east')
+    loseDecided(cluster)
+    await request('PUT', path, { headers, body: '5' })
+    const absent = { headers: { ...headers, 'If-None-Match': '*' }, body: '0' }
+    expect((await request('PUT', path, absent)).status).toBe(412)
+    await request('PUT', path, { headers, body: '7' })
+    expect((await request('POST', '/v1/counters/n')).status).toBe(200)
+    expect((await request('GET', path)).body.trim()).toBe('8')
+  })
+})
+
+test('home: it moves while both sides count: no number is lost or given twice', async () => {
+  await withScene(
+    async (scene, cluster) => {
+      let isMoving = true
+      const count = async (datacenter: string, client: RespClient) => {
+        const answers: unknown[] = []
+        while (isMoving) {
+          answers.push(await client.ask('INCR', 'n'))
+          const [own, read] = [Number(answers.at(-1)), await client.ask('GET', 'n')]
+          expect([datacenter, Number(read) < own]).toEqual([datacenter, false])
+          await cluster.simulation.sleep(500)
+        }
+        return answers
+      }
+      const clients = [await scene.dial('east'), await scene.dial('west')] as const
+      const counted = Promise.all([count('east', clients[0]), count('west', clients[1])])
+      const moved = cluster.members.change({ home: ['west'] }).finally(() => {
+        isMoving = false
+      })
+      const answers = (await cluster.run(Promise.all([counted, moved]), 600_000))[0].flat()
+      const numbers = answers.filter((answer) => typeof answer === 'number')
+      const last = Number(await cluster.run(clients[1].ask('INCR', 'n'))) - 1
+      expect(new Set(numbers).size).toBe(numbers.length)
+      expect(last).toBeGreaterThanOrEqual(numbers.length)
+      expect(last).toBeLessThanOrEqual(answers.length)
+      expect((await scene.trips(() => clients[1].ask('INCR', 'other')))[1]).toBe(0)
+    },
+    { datacenters: { east: 2, west: 2 } },
+  )
 })

@@ -1,0 +1,69 @@
+import { ElementSession } from '../../../packages/server/src/replication/headers/element-session'
+import { OutsideReplicas } from '../../../packages/server/src/replication/paxos/home/outside-replicas'
+import { PlainGuard } from '../../../packages/server/src/replication/paxos/home/plain-guard'
+import { TripTimes } from '../../../packages/server/src/replication/paxos/home/trip-times'
+import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
+import { type PlantedBug, replace, replaceGetter } from './planted-bug'
+
+const HOME = ['packages/server/test/replication/paxos/home/home']
+const WIDE_HOME = ['packages/server/test/replication/paxos/home/wide-home']
+
+/** Bugs of atomic operations across datacenters. Each needs a write that is late on the link. */
+export const HOME_BUGS: readonly PlantedBug[] = [
+  {
+    rig: 'tests',
+    name: 'an atomic operation takes no plain cell to the home',
+    suites: HOME,
+    tests: 'rule 1',
+    plant: () => replace(OutsideReplicas, 'newestPlain', () => async () => undefined),
+  },
+  {
+    rig: 'tests',
+    name: "a decided cell is not stored in its client's datacenter",
+    suites: HOME,
+    tests: 'rule 2',
+    plant: () => replace(OutsideReplicas, 'store', () => async () => {}),
+  },
+  {
+    rig: 'tests',
+    name: 'an atomic cell hides a newer plain one outside the home',
+    suites: HOME,
+    tests: 'rule 3',
+    plant: () => replace(PlainGuard, 'keeps', () => () => false),
+  },
+  {
+    rig: 'tests',
+    name: 'cells leave the home before they are decided',
+    suites: HOME,
+    tests: 'only a minority',
+    plant: () =>
+      replace(
+        SerialService,
+        'electorate',
+        (electorate) =>
+          function (this: SerialService, ...args: unknown[]) {
+            const found = electorate.apply(this, args)
+            const { peer } = found.replicas[0]
+            const accept = peer.accept.bind(peer)
+            peer.accept = (call: { cell: Buffer; parent: string }) => {
+              found.onDecided?.(call.cell, call.parent)
+              return accept(call)
+            }
+            return found
+          },
+      ),
+  },
+  {
+    rig: 'tests',
+    name: 'an old header from outside the home is read with the elements of the home',
+    suites: HOME,
+    tests: 'deleted in the home',
+    plant: () => replaceGetter(ElementSession, 'needsHome', () => () => false),
+  },
+  {
+    rig: 'tests',
+    name: 'rounds across datacenters wait as long as those in one',
+    suites: WIDE_HOME,
+    plant: () => replace(TripTimes, 'tripMs', () => () => 0),
+  },
+]
