@@ -14,6 +14,7 @@ import { CONVERGENCE_BUGS } from './planted/convergence'
 import { FILE_BUGS } from './planted/files'
 import { GENERATION_BUGS } from './planted/generations'
 import { GOSSIP_BUGS } from './planted/gossip'
+import { HOME_BUGS } from './planted/home'
 import { LEASE_BUGS } from './planted/leases'
 import { LEVEL_BUGS } from './planted/levels'
 import { MEMBER_BUGS } from './planted/members'
@@ -41,6 +42,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...SCHEME_BUGS,
   ...ATOMIC_BUGS,
   ...SERIAL_BUGS,
+  ...HOME_BUGS,
   ...TRANSACTION_BUGS,
   ...CONTENTION_BUGS,
   ...COLLECTION_BUGS,

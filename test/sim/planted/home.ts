@@ -1,12 +1,12 @@
 import { ElementSession } from '../../../packages/server/src/replication/headers/element-session'
-import { OutsideReplicas } from '../../../packages/server/src/replication/paxos/home/outside-replicas'
-import { PlainGuard } from '../../../packages/server/src/replication/paxos/home/plain-guard'
-import { TripTimes } from '../../../packages/server/src/replication/paxos/home/trip-times'
+import { OutsideReplicas } from '../../../packages/server/src/replication/paxos/outside-replicas'
+import { PlainGuard } from '../../../packages/server/src/replication/paxos/plain-guard'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
+import { TripTimes } from '../../../packages/server/src/replication/paxos/trip-times'
 import { type PlantedBug, replace, replaceGetter } from './planted-bug'
 
-const HOME = ['packages/server/test/replication/paxos/home/home']
-const WIDE_HOME = ['packages/server/test/replication/paxos/home/wide-home']
+const HOME = ['packages/server/test/replication/paxos/home']
+const WIDE_HOME = ['packages/server/test/replication/paxos/wide-home']
 
 /** Bugs of atomic operations across datacenters. Each needs a write that is late on the link. */
 export const HOME_BUGS: readonly PlantedBug[] = [

@@ -2,7 +2,7 @@ import { type Ports, sleep } from '@cassiopeia/env'
 import { CassioError, errorToWire } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { PeerCalls } from '../../base/transport/peer-calls'
-import type { Visit } from '../../replication/paxos/home/home'
+import type { Visit } from '../../replication/paxos/home'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import { NotForwarded } from '../../replication/transactions/forwarding'
 

@@ -6,7 +6,7 @@ import {
 } from '@cassiopeia/protocol'
 import { type ClusterView, downCause, quorumOf } from '../../cluster/topology/cluster-view'
 import type { Hints } from '../hints/hints'
-import type { Home } from './home/home'
+import type { Home } from './home'
 import { KnowingPeer, type KnownCells } from './known-cells'
 import type { PeerBatches } from './peer-batches'
 import type { Electorate } from './round'

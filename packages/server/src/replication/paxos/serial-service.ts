@@ -35,8 +35,8 @@ import { type KeyState, keyStateOf, type Task } from './advance'
 import { awaitReplicas } from './await-replicas'
 import { ContendedKeys } from './contended-keys'
 import { electorateOf } from './electorate'
-import type { Home, Visit } from './home/home'
-import type { HomeAnswer, Luggage } from './home/home-call'
+import type { Home, Visit } from './home'
+import type { HomeAnswer, Luggage } from './home-call'
 import { ImmediateChanges } from './immediate-changes'
 import { KnownCells } from './known-cells'
 import { type PaxosTuning, paxosTuning } from './paxos-tuning'
@@ -219,7 +219,7 @@ export class SerialService {
   private openHome(): Home {
     const { store, local, calls, hints, time, ports } = this.parts
     const { own, batches, known, tuning } = this
-    const { Home } = require('./home/home') as typeof import('./home/home')
+    const { Home } = require('./home') as typeof import('./home')
     const parts = { store, own, calls, batches, hints, known, timers: ports.timers, time, tuning }
     const home = new Home({ ...parts, serial: this, view: () => this.view! })
     local.guard = home.guard

@@ -31,7 +31,7 @@ const UNWATCHED: WriteObserver = Object.freeze({
   noting: (_mode: WriteMode, _cell: Buffer, _at: number, sink: WriteSink) => sink,
 })
 
-/** Keeps out atomic cells that would hide a plain one: see `paxos/home/plain-guard.ts`. */
+/** Keeps out atomic cells that would hide a plain one: see `paxos/plain-guard.ts`. */
 export interface CellGuard {
   /** Gets every cell before the store does. 'unknown' if the key cannot be read in this turn. */
   judge(cell: Buffer, at: number, partition: number, hash: number): 'free' | 'hides' | 'unknown'

@@ -42,7 +42,7 @@ import { valueBytesOf } from '../../replication/headers/header'
 import type { Headers } from '../../replication/headers/headers'
 import type { Task } from '../../replication/paxos/advance'
 import type { KeyCommand } from '../../replication/paxos/commands'
-import type { Visit } from '../../replication/paxos/home/home'
+import type { Visit } from '../../replication/paxos/home'
 import type {
   TransactionCoordinator,
   TransactionOptions,

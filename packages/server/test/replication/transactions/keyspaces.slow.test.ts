@@ -1,6 +1,6 @@
 import { TwoPhaseCommit } from '../../../src/replication/transactions/two-phase-commit'
 import type { RespClient } from '../../protocols/redis/resp-client'
-import { withScene } from '../paxos/home/scene'
+import { withScene } from '../paxos/home-scene'
 
 afterEach(() => jest.restoreAllMocks())
 

@@ -10,11 +10,11 @@ import {
   stampText,
   versionOf,
 } from '@cassiopeia/protocol'
-import type { ClusterView } from '../../../cluster/topology/cluster-view'
-import { seatsAmong } from '../../../cluster/topology/row-levels'
-import { ask, newestOf } from '../round'
-import type { PaxosAcceptor, SerialLook } from '../serial-peer'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { seatsAmong } from '../../cluster/topology/row-levels'
 import { outsideQuorumOf, quorumAmong } from './home-replicas'
+import { ask, newestOf } from './round'
+import type { PaxosAcceptor, SerialLook } from './serial-peer'
 
 /** The pause between two attempts begins at the first value, and doubles up to the second. */
 const REST_MS_MIN = 2

@@ -14,17 +14,12 @@ import {
   versionOf,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
-import type { PeerCalls } from '../../../base/transport/peer-calls'
-import type { PeerLink } from '../../../base/transport/peer-link'
-import { type ClusterView, quorumOf, type Row } from '../../../cluster/topology/cluster-view'
-import { seatsAmong } from '../../../cluster/topology/row-levels'
-import type { Hints } from '../../hints/hints'
-import type { KnownCells } from '../known-cells'
-import type { PaxosTuning } from '../paxos-tuning'
-import { SERIAL_PEERS } from '../serial-calls'
-import type { SerialPeer } from '../serial-peer'
-import type { SerialService } from '../serial-service'
-import { SpareReplicas } from '../spare-replicas'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { PeerLink } from '../../base/transport/peer-link'
+import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
+import { seatsAmong } from '../../cluster/topology/row-levels'
+import type { Hints } from '../hints/hints'
+import type { Task } from './advance'
 import { CellSpreader, SPREAD_PEERS } from './cell-spreader'
 import { DecidedCells } from './decided-cells'
 import {
@@ -42,8 +37,13 @@ import {
   quorumAmong,
   reachesOutside,
 } from './home-replicas'
+import type { KnownCells } from './known-cells'
 import { OutsideReplicas } from './outside-replicas'
+import type { PaxosTuning } from './paxos-tuning'
 import { PlainGuard } from './plain-guard'
+import { SERIAL_PEERS } from './serial-calls'
+import type { SerialPeer } from './serial-peer'
+import { SpareReplicas } from './spare-replicas'
 import { TripTimes } from './trip-times'
 
 /**
@@ -67,8 +67,23 @@ import { TripTimes } from './trip-times'
  * @see docs/internals/datacenters.md
  */
 
+/** The methods of `SerialService` that run rounds and looks. */
+interface Rounds {
+  run(
+    key: Buffer,
+    operation: Task['run'],
+    deadlineMs: number,
+    options: { readonly mayRepeat: boolean } | { readonly plain: Buffer },
+  ): Promise<unknown>
+  lookUpCell(
+    key: Buffer,
+    deadlineMs: number,
+  ): Promise<{ readonly cell: Buffer | undefined } | undefined>
+  leaderOf(key: Buffer): PeerLink | undefined
+}
+
 export interface HomeParts {
-  readonly serial: Pick<SerialService, 'run' | 'lookUpCell' | 'leaderOf'>
+  readonly serial: Rounds
   readonly view: () => ClusterView
   readonly store: CellStore
   /** This node's own replica. */

@@ -6,8 +6,8 @@ import {
   replicaBits,
   type Scheme,
 } from '@cassiopeia/protocol'
-import { type ClusterView, quorumOf, type Row } from '../../../cluster/topology/cluster-view'
-import { seatsAmong } from '../../../cluster/topology/row-levels'
+import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
+import { seatsAmong } from '../../cluster/topology/row-levels'
 
 /** Which replicas of a row belong to its home. Replicas are bits in the order of `targets`. */
 

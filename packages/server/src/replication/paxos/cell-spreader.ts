@@ -7,17 +7,17 @@ import {
   type StampText,
   versionOf,
 } from '@cassiopeia/protocol'
-import type { PeerCalls } from '../../../base/transport/peer-calls'
-import type { ClusterView } from '../../../cluster/topology/cluster-view'
-import { PeerInterface } from '../../../cluster/topology/peer-interface'
-import { seatsAmong } from '../../../cluster/topology/row-levels'
-import type { Hints } from '../../hints/hints'
-import { keepHints } from '../../hints/missed-writes'
-import { chooseReceiver } from '../../replica/relay-channel'
-import type { PaxosTuning } from '../paxos-tuning'
-import { ANSWER_MS, isCell, isParent } from '../serial-calls'
-import type { PaxosAcceptor, SerialAccept } from '../serial-peer'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { PeerInterface } from '../../cluster/topology/peer-interface'
+import { seatsAmong } from '../../cluster/topology/row-levels'
+import type { Hints } from '../hints/hints'
+import { keepHints } from '../hints/missed-writes'
+import { chooseReceiver } from '../replica/relay-channel'
 import { electorsOf } from './home-replicas'
+import type { PaxosTuning } from './paxos-tuning'
+import { ANSWER_MS, isCell, isParent } from './serial-calls'
+import type { PaxosAcceptor, SerialAccept } from './serial-peer'
 
 /**
  * Sends decided cells to the replicas outside the home. They take no part in rounds, so each atomic

@@ -8,7 +8,7 @@ import {
   writeCell,
 } from '@cassiopeia/protocol'
 import type { ReadSink } from '@cassiopeia/storage'
-import { hides, PlainGuard } from '../../../../src/replication/paxos/home/plain-guard'
+import { hides, PlainGuard } from '../../../src/replication/paxos/plain-guard'
 
 const KEY = Buffer.from('key')
 const stampOf = (ms: number) => Buffer.alloc(STAMP_BYTES).fill(ms, 5, 6)

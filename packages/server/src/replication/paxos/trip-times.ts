@@ -1,7 +1,7 @@
 import { type ControlMethod, LatencyEstimate, type ReplicaQuorum } from '@cassiopeia/protocol'
-import type { PeerCalls } from '../../../base/transport/peer-calls'
-import type { PeerLink } from '../../../base/transport/peer-link'
-import type { ClusterView } from '../../../cluster/topology/cluster-view'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { PeerLink } from '../../base/transport/peer-link'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
 
 /** No link on earth is slower. Longer times come from a node that is stuck. */
 const TRIP_MS_MAX = 1_000

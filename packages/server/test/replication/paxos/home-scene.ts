@@ -1,11 +1,11 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { partitionOfKey } from '@cassiopeia/placement'
 import { isSerial, ReplicaOutcome } from '@cassiopeia/protocol'
-import type { SimulatedCluster } from '../../../../src'
-import type { LocalReplica } from '../../../../src/replication/replica/local-replica'
-import { connectClient, withCluster } from '../../../node/support'
-import { RespClient } from '../../../protocols/redis/resp-client'
-import { partsOf } from '../../transactions/internals'
+import type { SimulatedCluster } from '../../../src'
+import type { LocalReplica } from '../../../src/replication/replica/local-replica'
+import { connectClient, withCluster } from '../../node/support'
+import { RespClient } from '../../protocols/redis/resp-client'
+import { partsOf } from '../transactions/internals'
 
 /** One way between two datacenters. */
 export const LATENCY_MS = 40

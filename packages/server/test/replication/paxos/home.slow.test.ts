@@ -1,9 +1,9 @@
-import { SerialReplica } from '../../../../src/replication/paxos/serial-replica'
-import { ask, type Question } from '../../../protocols/http/http-client'
-import { errorText, type RespClient } from '../../../protocols/redis/resp-client'
-import { numbered } from '../../../services/collections/support'
-import { partsOf } from '../../transactions/internals'
-import { cellsIn, loseDecided, losePlain, withScene } from './scene'
+import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
+import { ask, type Question } from '../../protocols/http/http-client'
+import { errorText, type RespClient } from '../../protocols/redis/resp-client'
+import { numbered } from '../../services/collections/support'
+import { partsOf } from '../transactions/internals'
+import { cellsIn, loseDecided, losePlain, withScene } from './home-scene'
 
 afterEach(() => jest.restoreAllMocks())
 

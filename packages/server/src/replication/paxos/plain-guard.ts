@@ -1,7 +1,7 @@
 import { type CassioError, cellKey, cellSize, isSerial } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
-import { hides } from '../../replica/hides'
-import type { CellGuard } from '../../replica/local-replica'
+import { hides } from '../replica/hides'
+import type { CellGuard } from '../replica/local-replica'
 
 /**
  * Rule 3: a replica outside the home refuses an atomic cell that would hide its plain one.

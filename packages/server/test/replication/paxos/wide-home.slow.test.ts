@@ -1,10 +1,10 @@
 import { ValueKind } from '@cassiopeia/protocol'
-import { chooseSeed } from '../../../../../../test/seed'
-import type { KeyState } from '../../../../src/replication/paxos/advance'
-import { KeyLocks } from '../../../../src/replication/transactions/key-locks'
-import type { RespClient } from '../../../protocols/redis/resp-client'
-import { partsOf, writeAll } from '../../transactions/internals'
-import { withScene } from './scene'
+import { chooseSeed } from '../../../../../test/seed'
+import type { KeyState } from '../../../src/replication/paxos/advance'
+import { KeyLocks } from '../../../src/replication/transactions/key-locks'
+import type { RespClient } from '../../protocols/redis/resp-client'
+import { partsOf, writeAll } from '../transactions/internals'
+import { withScene } from './home-scene'
 
 const SEED = chooseSeed()
 const NAMES = ['east', 'north', 'west']
