@@ -8,7 +8,8 @@ import {
   writeCell,
 } from '@cassiopeia/protocol'
 import type { ReadSink } from '@cassiopeia/storage'
-import { hides, PlainGuard } from '../../../src/replication/paxos/plain-guard'
+import { PlainGuard } from '../../../src/replication/paxos/plain-guard'
+import { hides } from '../../../src/replication/replica/hides'
 
 const KEY = Buffer.from('key')
 const stampOf = (ms: number) => Buffer.alloc(STAMP_BYTES).fill(ms, 5, 6)

@@ -34,7 +34,8 @@ test('a plain write without a majority: an earlier attempt may have applied it',
   writeCell(cell, 0, key, Buffer.alloc(0), 0, 0)
   const error = await new Promise<CassioError>((resolve) => {
     const requester = { onFailed: (_: number, failure: CassioError) => resolve(failure) }
-    const serial = { run } as unknown as SerialWrites
+    const runFor: SerialService['runFor'] = (_, work) => work()
+    const serial = { run, runFor } as unknown as SerialWrites
     const [tried, asker] = [['00'.repeat(16)], requester as unknown as Requester]
     writeAsSerial(serial, {
       cell,
