@@ -62,4 +62,4 @@ async function main() {
   await cluster.close()
 }
 
-main()
+void main()
