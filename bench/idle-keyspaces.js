@@ -2,64 +2,71 @@
 //
 //   node bench/idle-keyspaces.js [MINUTES]
 //
-// Three simulated nodes run for that long (default 20: two intervals of repair), without keyspaces
-// and with 63. Each of these has keys, and every other one a quota. The simulator adds little to an
-// idle node, and leaves out the cost of sockets, so the share of keyspaces is not underestimated.
+// Two simulated clusters of three nodes take turns for that long (default 20: two intervals of
+// repair). One has 63 keyspaces, each with keys, and every other one with a quota. The simulator
+// leaves out the cost of sockets, which is the same for both, so their ratio is an upper bound.
 
 const { CassioClient } = require('@cassiopeia/client')
 const { startCluster } = require('@cassiopeia/server')
 
 const IDLE_MS = Number(process.argv[2] ?? 20) * 60_000
-const KEYSPACES = 63
+const TURN_MS = 10_000
+const SETTLE_MS = 40_000
+const NODES = 3
 const KEYS = 10
-/** The sizes are measured in this time. The first comparison of the keys is part of the result. */
-const SETTLE_MS = 20_000
+const CHANGES = 5
 
+/** The processor time of some work, for each node. */
 async function cpuMs(work) {
   const before = process.cpuUsage()
   await work()
   const { user, system } = process.cpuUsage(before)
-  return (user + system) / 1_000
+  return (user + system) / 1_000 / NODES
 }
 
-async function main() {
-  const cluster = await startCluster({ simulated: true, nodes: 3, seed: 'idle keyspaces' })
+async function start(keyspaces) {
+  const cluster = await startCluster({ simulated: true, nodes: NODES, seed: 'idle keyspaces' })
   const { contactPoints } = cluster
   const client = new CassioClient({ contactPoints, ports: cluster.clientPorts() })
   await cluster.run(client.connect())
-  const each = async (count, work) => {
-    const ms = await cpuMs(async () => {
-      for (let i = 0; i < count; i += 1) await cluster.run(work(i))
-    })
-    return (ms / count / 3).toFixed(1)
-  }
-  const measure = async (label) => {
-    await cluster.advance(SETTLE_MS)
-    const idleMs = await cpuMs(() => cluster.advance(IDLE_MS))
-    await cluster.run(client.keyspaces.drop('k30', { purge: true }))
-    const createMs = await each(10, async () => {
-      await client.keyspaces.create('brief')
-      await client.keyspaces.drop('brief', { purge: true })
-    })
-    const changeMs = await each(10, (i) => client.keyspaces.change('k0', { ttlMs: 1e9 + i }))
-    const perSecond = (idleMs / 3 / (IDLE_MS / 1_000)).toFixed(3)
-    console.log(
-      `${label}: ${perSecond} ms per node and idle second; per node ${changeMs} ms for a change, ` +
-        `${createMs} ms to create and purge one`,
-    )
-  }
-  // The first comparison of a new cluster is a full one, and compiles the code.
-  await cluster.advance(IDLE_MS / 2)
-  const idleMs = await cpuMs(() => cluster.advance(IDLE_MS))
-  console.log(`none: ${(idleMs / 3 / (IDLE_MS / 1_000)).toFixed(3)} ms per node and idle second`)
-  for (let i = 0; i < KEYSPACES; i += 1) {
-    await cluster.run(client.keyspaces.create(`k${i}`, i % 2 === 0 ? { quotaBytes: 1e9 } : {}))
-    const entries = Array.from({ length: KEYS }, (_, key) => [`key${key}`, key])
+  const entries = Array.from({ length: KEYS }, (_, key) => [`key${key}`, key])
+  for (let i = 0; i < keyspaces; i += 1) {
+    await cluster.run(client.keyspaces.create(`k${i}`, i % 2 === 0 ? { quotaBytes: 1_000 } : {}))
     await cluster.run(client.keyspace(`k${i}`).setMany(entries))
   }
-  await measure(`${KEYSPACES} keyspaces`)
+  await cluster.advance(SETTLE_MS)
+  return { keyspaces, cluster, client, idleMs: 0 }
+}
+
+async function report({ keyspaces, cluster, client, idleMs }) {
+  const timed = async (work) => {
+    const all = async () => {
+      for (let i = 0; i < CHANGES; i += 1) await cluster.run(work(i))
+    }
+    return ((await cpuMs(all)) / CHANGES).toFixed(1)
+  }
+  const name = keyspaces === 0 ? 'brief' : 'k30'
+  if (keyspaces === 0) await cluster.run(client.keyspaces.create(name))
+  const changeMs = await timed((i) => client.keyspaces.change(name, { ttlMs: 1e9 + i }))
+  const cycleMs = await timed(async () => {
+    await client.keyspaces.drop(name, { purge: true })
+    await client.keyspaces.create(name)
+  })
+  const perSecond = ((idleMs * 1_000) / IDLE_MS).toFixed(3)
+  console.log(
+    `${keyspaces} keyspaces, for each node: ${perSecond} ms in an idle second, ` +
+      `${changeMs} ms for a change, ${cycleMs} ms to purge and create one`,
+  )
   await cluster.run(client.disconnect())
   await cluster.close()
+}
+
+async function main() {
+  const sides = [await start(0), await start(63)]
+  for (let passedMs = 0; passedMs < IDLE_MS; passedMs += TURN_MS) {
+    for (const side of sides) side.idleMs += await cpuMs(() => side.cluster.advance(TURN_MS))
+  }
+  for (const side of sides) await report(side)
 }
 
 void main()

@@ -147,7 +147,7 @@ export interface NodeLoad {
   readonly problems?: readonly Problem[]
   /** Undefined from nodes without the option `files`. */
   readonly files?: FilesLoad
-  /** The node's shares of the keyspaces that have a quota; undefined if there are none. */
+  /** The node's shares of the keyspaces with a quota, except tiny ones; undefined if none. */
   readonly keyspaces?: KeyspaceBytes
   /** Undefined from nodes without TLS: those of earlier versions, and those that have it off. */
   readonly tls?: TlsStatus

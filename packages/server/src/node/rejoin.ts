@@ -52,6 +52,7 @@ const RECORDS: readonly string[] = [
   'purged',
   'raft',
   'repair',
+  'repair-keyspaces',
 ]
 const RECORD_NAME = /^([^.]+)(\.entries|\.generation-\d+)?(\.aside)?$/
 const NODE_ID = /^[0-9a-f-]{36}$/

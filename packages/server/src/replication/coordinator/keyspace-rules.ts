@@ -24,10 +24,8 @@ import type { HeaderValue } from '../headers/header'
  * neither the time to live nor the quota of their keyspace.
  */
 export class KeyspaceRules {
-  /** The sizes of the keyspaces with a quota, by id, as the nodes have last reported them. */
-  sizes: ReadonlyMap<number, number> = new Map()
-  /** Set whenever a quota is checked. */
-  isAsked = false
+  /** Returns the size of a keyspace with a quota, as the nodes have last reported it. */
+  sizeOf: (id: number) => number = () => 0
   private map: Pick<ClusterMap, 'keyspaces'> = {}
   private byNumber: (Keyspace | undefined)[] = []
 
@@ -66,9 +64,8 @@ export class KeyspaceRules {
   quotaRefusalOf(bytes: Uint8Array, from = 0, to: number = bytes.length): CassioError | undefined {
     const keyspace = this.ofUserKey(bytes, from, to)
     if (keyspace?.quotaBytes === undefined) return undefined
-    this.isAsked = true
     const { id, name, quotaBytes } = keyspace
-    const size = this.sizes.get(id) ?? 0
+    const size = this.sizeOf(id)
     if (size <= quotaBytes) return undefined
     const message = `the keyspace ${name} has about ${size} bytes, and a quota of ${quotaBytes}`
     const advice = `Delete keys, or raise the quota: cassio keyspace ${name} --quota SIZE`

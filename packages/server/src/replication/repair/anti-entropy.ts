@@ -228,20 +228,18 @@ export class AntiEntropy {
    * objects, not even before V8 has compiled it.
    */
   oldestMs(): number {
-    const led = this.led()
-    const { verifiedMs, cutoffs } = this.parts.state
+    if (this.led().length === 0) return 0
+    const { led } = this.leadership!
+    const { verifiedMs } = this.parts.state
     const nowMs = this.parts.clock.wallMs()
-    let oldestMs = Number.POSITIVE_INFINITY
+    let oldestMs = Math.min(nowMs, this.keyspaces.oldestMs)
     for (let i = 0; i < led.length; i += 1) {
-      const { partition } = led[i]!
-      const atMs =
-        partition < cutoffs.blockSize ? verifiedMs[partition]! : this.verifiedMsOf(partition)
-      if (atMs === 0 && partition >= cutoffs.blockSize) continue
+      const atMs = verifiedMs[led[i]!.partition]!
       // See `verifiedMsOf`.
       if (atMs === 0 || atMs > nowMs) return -1
       if (atMs < oldestMs) oldestMs = atMs
     }
-    return led.length === 0 ? 0 : Math.round(nowMs - oldestMs)
+    return Math.round(nowMs - oldestMs)
   }
 
   /**
@@ -298,16 +296,13 @@ export class AntiEntropy {
   /**
    * When all replicas were last found equal, by this node's clock. 0 means never. A time in the
    * future also gives 0: it comes from a clock that was ahead and has been corrected, and would
-   * keep the partition from being due until that date. In a keyspace other than 0, the replicas
-   * count as equal until the partition is written.
+   * keep the partition from being due until that date.
    */
   private verifiedMsOf(partition: number): number {
     const { state, clock } = this.parts
+    if (partition >= state.cutoffs.blockSize) return this.keyspaces.sinceMsOf(partition)
     const verifiedMs = state.verifiedMs[partition]!
-    const wallMs = clock.wallMs()
-    const knownMs = verifiedMs > wallMs ? 0 : verifiedMs
-    if (partition < state.cutoffs.blockSize) return knownMs
-    return Math.max(knownMs, Math.min(wallMs, state.unproven.entries.get(partition)?.sinceMs ?? 0))
+    return verifiedMs > clock.wallMs() ? 0 : verifiedMs
   }
 
   private blockersOf(partition: number): readonly Blocker[] {

@@ -27,6 +27,8 @@ export interface KeyspaceLeadsParts {
  * first replica may have missed the only write to a partition, and then does not know of it.
  */
 export class KeyspaceLeads {
+  /** Since when the oldest of them has waited, by the wall clock, when they were last chosen. */
+  oldestMs = Number.POSITIVE_INFINITY
   /** `Leadership.led` when `all` was made. */
   private first: readonly LedPartition[] | undefined
   private all: readonly LedPartition[] = []
@@ -41,6 +43,10 @@ export class KeyspaceLeads {
     if (led !== this.first) {
       const further = this.choose(leadership)
       this.first = led
+      this.oldestMs = further.reduce(
+        (ms, { partition }) => Math.min(ms, this.sinceMsOf(partition)),
+        Number.POSITIVE_INFINITY,
+      )
       this.all = further.length === 0 ? led : [...led, ...further]
     }
     return this.all
@@ -64,6 +70,18 @@ export class KeyspaceLeads {
     if (timesDirtied === seen.timesDirtied && nowMs < seen.atMs + restMs) return
     this.seen = { atMs: nowMs, timesAdded, timesDirtied }
     this.first = undefined
+  }
+
+  /**
+   * The replicas of a partition count as equal until it is written.
+   * @returns the later of that time and the last comparison; 0 if there was neither.
+   */
+  sinceMsOf(partition: number): number {
+    const { state, clock } = this.parts
+    const wallMs = clock.wallMs()
+    const verifiedMs = state.verifiedMs[partition]!
+    const writtenMs = Math.min(wallMs, state.unproven.entries.get(partition)?.sinceMs ?? 0)
+    return Math.max(writtenMs, verifiedMs > wallMs ? 0 : verifiedMs)
   }
 
   private addFullDue(): void {
@@ -95,9 +113,7 @@ export class KeyspaceLeads {
       }
       // The clock may have been set back.
       if (entry.sinceMs === 0 || entry.sinceMs > wallMs) entry.sinceMs = wallMs
-      const verifiedMs = state.verifiedMs[partition]!
-      const sinceMs = Math.max(entry.sinceMs, verifiedMs > wallMs ? 0 : verifiedMs)
-      if (wallMs - sinceMs > intervalMs * PATIENCE) overdue.push(partition)
+      if (wallMs - this.sinceMsOf(partition) > intervalMs * PATIENCE) overdue.push(partition)
       else usual.push(partition)
     }
     return [...leadership.among(usual), ...leadership.among(overdue, true)]

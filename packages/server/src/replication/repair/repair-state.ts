@@ -7,6 +7,7 @@ import { UnprovenPartitions } from './unproven-partitions'
 const DIRTY = 1
 const JOINED = 2
 const FULL_DUE = 4
+const KEYSPACES_SUFFIX = '-keyspaces'
 
 /**
  * A node's record of the agreement of replicas on each partition, stored in one record file
@@ -19,6 +20,9 @@ const FULL_DUE = 4
  *      u8   bits: 1, dirty: data is known to be missing on some replica
  *                 2, joined: this node has emptied its replica, and accepts writes since
  *                 4, full: its next comparison must be full. Releases up to 0.3.0 ignore this bit
+ *
+ * Keyspaces other than 0 have their rows in a second record, `repair-keyspaces`. It may be 63 times
+ * as large, and is written only when they change.
  */
 export class RepairState {
   /** By partition; 0: never. */
@@ -56,6 +60,10 @@ export class RepairState {
     const state = new RepairState(cutoffs, disk, path)
     const record = await readRecord(disk, path)
     if (record !== undefined) state.decode(record)
+    const mayHaveKeyspaces = cutoffs.partitionsMax > cutoffs.blockSize
+    const later = mayHaveKeyspaces ? await readRecord(disk, path + KEYSPACES_SUFFIX) : undefined
+    if (later !== undefined) state.decode(later)
+    cutoffs.hasKeyspaceChanges = false
     state.kept = cutoffs.proofs()
     return state
   }
@@ -93,6 +101,7 @@ export class RepairState {
     this.verifiedMs.fill(0, from, to)
     this.flags.fill(0, from, to)
     this.rows[block] = undefined
+    cutoffs.noteChange(from)
   }
 
   isDirty(partition: number): boolean {
@@ -102,13 +111,18 @@ export class RepairState {
   /** Records that some replica of the partition lacks data that only a comparison can find. */
   markDirty(partition: number): void {
     this.timesDirtied += 1
-    this.flags[partition]! |= DIRTY
+    this.setFlags(partition, this.flags[partition]! | DIRTY)
     if (partition >= this.cutoffs.blockSize) this.unproven.add(partition)
   }
 
   /** Records that the replicas have been compared. */
   markClean(partition: number): void {
-    this.flags[partition]! &= ~DIRTY
+    this.setFlags(partition, this.flags[partition]! & ~DIRTY)
+  }
+
+  private setFlags(partition: number, flags: number): void {
+    this.flags[partition] = flags
+    this.cutoffs.noteChange(partition)
   }
 
   /** Whether this node may lack cells that are proven, so that only a full comparison will do. */
@@ -118,7 +132,7 @@ export class RepairState {
 
   /** Makes all comparisons of the partition full, until one of them has succeeded. */
   markFullDue(partition: number): void {
-    this.flags[partition]! |= FULL_DUE
+    this.setFlags(partition, this.flags[partition]! | FULL_DUE)
   }
 
   /** Like `markFullDue`, for all proofs. Comparisons that have already begun do not count. */
@@ -150,7 +164,7 @@ export class RepairState {
    */
   join(partition: number, repairCutoffMs: number): void {
     this.cutoffs.raise(partition, repairCutoffMs)
-    this.flags[partition] = JOINED
+    this.setFlags(partition, JOINED)
   }
 
   /** Forgets all agreements, because this node deletes its data of the partition. */
@@ -196,24 +210,33 @@ export class RepairState {
   }
 
   private async write(): Promise<void> {
-    const proofs = this.cutoffs.proofs()
-    await writeRecord(this.disk, this.path, this.encode())
+    const { cutoffs, disk, path } = this
+    const { blockSize, partitions, hasKeyspaceChanges } = cutoffs
+    cutoffs.hasKeyspaceChanges = false
+    const proofs = cutoffs.proofs(hasKeyspaceChanges ? partitions : blockSize)
+    const later = hasKeyspaceChanges ? this.encode(1, partitions / blockSize) : undefined
+    try {
+      await writeRecord(disk, path, this.encode(0, 1))
+      if (later !== undefined) await writeRecord(disk, path + KEYSPACES_SUFFIX, later)
+    } catch (error) {
+      cutoffs.hasKeyspaceChanges ||= hasKeyspaceChanges
+      throw error
+    }
     await this.settled().then(
       () => {
-        this.kept = proofs
+        if (proofs.length < this.kept.length) this.kept.set(proofs)
+        else this.kept = proofs
       },
       // A store that has failed purges nothing.
       () => {},
     )
   }
 
-  private encode(): Buffer {
-    const { partitions, blockSize } = this.cutoffs
+  /** The record of the blocks from `from` to below `to`. */
+  private encode(from: number, to: number): Buffer {
     const count = Buffer.alloc(COUNT_BYTES)
     const parts: Buffer[] = [count]
-    for (let block = 0; block * blockSize < partitions; block += 1) {
-      this.rowsOf(block)?.addTo(parts)
-    }
+    for (let block = from; block < to; block += 1) this.rowsOf(block)?.addTo(parts)
     const bytes = parts.reduce((sum, { length }) => sum + length, 0)
     count.writeUInt32BE((bytes - COUNT_BYTES) / ROW_BYTES)
     return Buffer.concat(parts, bytes)

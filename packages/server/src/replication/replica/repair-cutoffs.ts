@@ -44,6 +44,8 @@ export class RepairCutoffs {
   arrivals: Uint32Array
   /** The highest repair cutoff that any partition has had. */
   highestMs = 0
+  /** Set when a limit changes in a keyspace other than 0. `RepairState` clears it. */
+  hasKeyspaceChanges = false
   /** The partitions of one keyspace. */
   readonly blockSize: number
   private repairCutoffMs: Float64Array
@@ -106,6 +108,7 @@ export class RepairCutoffs {
 
   raise(partition: number, ms: number): void {
     if (ms <= this.repairCutoffMs[partition]!) return
+    this.noteChange(partition)
     this.repairCutoffMs[partition] = ms
     this.highestMs = Math.max(this.highestMs, ms)
   }
@@ -113,6 +116,7 @@ export class RepairCutoffs {
   /** Records that all replicas have agreed up to `ms`. @returns whether this is new. */
   prove(partition: number, ms: number): boolean {
     if (!(ms > this.provenMs[partition]!)) return false
+    this.noteChange(partition)
     this.provenMs[partition] = ms
     writeStamp(this.proofStamps, partition * STAMP_BYTES, ms, STAMP_COUNTER_MAX, LAST_TAG)
     this.raise(partition, ms)
@@ -128,6 +132,7 @@ export class RepairCutoffs {
    * it would refuse copies of cells that it lacks.
    */
   forget(partition: number): void {
+    this.noteChange(partition)
     this.provenMs[partition] = 0
     this.proofStamps.fill(0, partition * STAMP_BYTES, (partition + 1) * STAMP_BYTES)
   }
@@ -139,9 +144,13 @@ export class RepairCutoffs {
     this.arrivals[partition]! += 1
   }
 
-  /** Returns the stamps up to which tombstones are proven, 16 bytes for each partition. */
-  proofs(): Uint8Array {
-    return Buffer.from(this.proofStamps)
+  noteChange(partition: number): void {
+    if (partition >= this.blockSize) this.hasKeyspaceChanges = true
+  }
+
+  /** Returns the stamps up to which tombstones are proven, 16 bytes for each of the first partitions. */
+  proofs(partitions: number = this.partitions): Uint8Array {
+    return Buffer.from(this.proofStamps.subarray(0, partitions * STAMP_BYTES))
   }
 }
 

@@ -85,6 +85,8 @@ export class MovingRows {
       const isKept = first === 0 || (id !== undefined && id === wasId)
       // This node may have missed the maps in which a new keyspace's rows began to move.
       if (!isKept && closed.size + this.tasks.size + now.map.rows.size === 0) continue
+      if (known !== undefined && bytesOf(known, first, size).equals(bytesOf(versions, first, size)))
+        continue
       for (let partition = first; partition < first + size; partition += 1) {
         if (known?.[partition] === versions[partition]) continue
         const hasWork =
@@ -158,4 +160,10 @@ export function leadsMove(view: ClusterView, row: Row): boolean {
  */
 export function isUrgent(view: ClusterView, tasks: readonly RowTask[]): boolean {
   return tasks.some(({ row }) => row.holders.some((seat) => !view.isLive(seat)))
+}
+
+/** The versions of one block as bytes, which compare far faster. */
+function bytesOf(versions: Uint32Array, first: number, size: number): Buffer {
+  const { buffer, byteOffset, byteLength } = versions.subarray(first, first + size)
+  return Buffer.from(buffer, byteOffset, byteLength)
 }

@@ -50,7 +50,7 @@ export class KeyspaceService {
   /** Call it before any other part of the node uses the map. */
   setMap(map: ClusterMap): void {
     this.keeper.setMap(map)
-    this.sizes.forgetPurged()
+    this.sizes.setMap(map)
   }
 
   /** Serves the call 'keyspaces'. The caller's permission has been checked. */

@@ -1,5 +1,10 @@
 import type { Ports } from '@cassiopeia/env'
-import { type KeyspaceBytes, keyspaceNumber } from '@cassiopeia/protocol'
+import {
+  type ClusterMap,
+  type Keyspace,
+  type KeyspaceBytes,
+  keyspaceNumber,
+} from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { MemberLoads } from '../../cluster/gossip/member-loads'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
@@ -11,6 +16,8 @@ import { SizeMeter, type SizeMeterParts } from './size-meter'
 const REST_FACTOR = 20
 /** For a list of sizes, a node measures for about this long. */
 const LIST_MS = 300
+/** Small shares are not gossiped. Together they are at most this part of the quota. */
+const NEGLECTED_SHARE = 0.001
 const ANSWER_MS = 4_000
 /** Shares that heartbeats do not bring are fetched this often, while clients write. */
 const REFRESH_MS = 5_000
@@ -32,47 +39,71 @@ export class KeyspaceSizes {
   /** This node's shares of the keyspaces with a quota, for its heartbeats. */
   gossiped: KeyspaceBytes = []
   private readonly meters = new Map<number, SizeMeter>()
-  /** By id: the cells and the replicas at the last sample. */
-  private readonly sampled = new Map<number, { arrivals: number | undefined; replicas: string }>()
+  private limited: readonly Keyspace[] = []
+  private members = 1
+  /** The sums of the gossiped shares, if a request has needed them in this second. */
+  private reported: ReadonlyMap<number, number> | undefined
+  /** By id: the count of cells at the last sample, unless `replicas` has changed since. */
+  private readonly sampled = new Map<number, number>()
+  /** The epoch and the live members. */
+  private replicas = ''
   private working: Promise<unknown> | undefined
   private listing: Promise<KeyspaceBytes> | undefined
   private restUntilMs = 0
   private refreshedMs = 0
 
-  constructor(private readonly parts: KeyspaceSizesParts) {}
+  constructor(private readonly parts: KeyspaceSizesParts) {
+    parts.rules.sizeOf = (id) => {
+      this.reported ??= this.sumReported()
+      return this.reported.get(id) ?? 0
+    }
+  }
+
+  /** Call this with each map. */
+  setMap({ keyspaces = [], members }: ClusterMap): void {
+    this.limited = keyspaces.filter(({ quotaBytes }) => quotaBytes !== undefined)
+    this.members = members.length
+    this.reported = undefined
+    for (const id of this.meters.keys()) if (!this.parts.keeper.isOpen(id)) this.meters.delete(id)
+    this.updateGossiped()
+  }
 
   /** Call this once a second. */
   tick(nowMs: number): void {
-    const { rules, loads, keeper, ports } = this.parts
-    const view = this.parts.view()
-    const limited = view.map.keyspaces?.filter((each) => each.quotaBytes !== undefined) ?? []
-    if (limited.length === 0 && this.gossiped.length === 0) return
-    this.gossiped = this.sharesOf(limited.map(({ id }) => id))
-    const live = view.everyone.filter((seat) => view.isLive(seat))
-    rules.sizes = sumOf(
-      live.map((seat) =>
-        seat === view.ownIndex ? this.gossiped : loads.of(view.map.seats[seat]!)?.keyspaces,
-      ),
-    )
-    if (rules.isAsked && nowMs >= this.refreshedMs + REFRESH_MS) {
-      rules.isAsked = false
+    if (this.limited.length === 0) return
+    const { loads, keeper, ports } = this.parts
+    if (this.reported !== undefined && nowMs >= this.refreshedMs + REFRESH_MS) {
       this.refreshedMs = nowMs
       void loads.refresh()
     }
+    this.reported = undefined
     if (this.working !== undefined || nowMs < this.restUntilMs) return
-    const replicas = `${view.map.epoch} ${live.join()}`
+    const view = this.parts.view()
+    const replicas = `${view.map.epoch} ${view.everyone.filter((seat) => view.isLive(seat))}`
+    if (replicas !== this.replicas) this.sampled.clear()
+    this.replicas = replicas
     const wallMs = ports.clock.wallMs()
-    const due = limited.filter(({ id }) => {
-      const last = this.sampled.get(id)
-      if (last?.replicas !== replicas) return true
-      const isWritten = last.arrivals !== keeper.arrivals[keyspaceNumber(id)]
-      return isWritten || this.meterOf(id).exactUntilMs <= wallMs
-    })
-    if (due.length === 0) return
-    for (const { id } of due) {
-      this.sampled.set(id, { arrivals: keeper.arrivals[keyspaceNumber(id)], replicas })
+    const due: number[] = []
+    for (const { id } of this.limited) {
+      const arrivals = keeper.arrivals[keyspaceNumber(id)] ?? 0
+      if (this.sampled.get(id) === arrivals && this.meterOf(id).exactUntilMs > wallMs) continue
+      this.sampled.set(id, arrivals)
+      due.push(id)
     }
-    void this.work(due.map(({ id }) => id))
+    if (due.length > 0) void this.work(due)
+  }
+
+  private sumReported(): ReadonlyMap<number, number> {
+    const view = this.parts.view()
+    const sharesOf = (seat: number) =>
+      seat === view.ownIndex ? this.gossiped : this.parts.loads.of(view.map.seats[seat]!)?.keyspaces
+    return sumOf(view.everyone.filter((seat) => view.isLive(seat)).map(sharesOf))
+  }
+
+  private updateGossiped(): void {
+    const matters = ({ id, quotaBytes }: Keyspace) =>
+      (this.meters.get(id)?.bytes ?? 0) * this.members > quotaBytes! * NEGLECTED_SHARE
+    this.gossiped = this.sharesOf(this.limited.filter(matters).map(({ id }) => id))
   }
 
   /** The size of each keyspace by its id, from the shares of the members that answer. */
@@ -121,6 +152,7 @@ export class KeyspaceSizes {
             .sample(view())
             .catch(() => {})
       }
+      this.updateGossiped()
       const restMs = (ports.clock.monotonicMs() - beganMs) * REST_FACTOR
       this.restUntilMs = Math.max(this.restUntilMs, beganMs) + restMs
     }
@@ -128,15 +160,6 @@ export class KeyspaceSizes {
       this.working = undefined
     })
     return this.working
-  }
-
-  /** Frees the memory of purged keyspaces. */
-  forgetPurged(): void {
-    for (const id of this.meters.keys()) {
-      if (this.parts.keeper.isOpen(id)) continue
-      this.meters.delete(id)
-      this.sampled.delete(id)
-    }
   }
 
   private ids(): number[] {
