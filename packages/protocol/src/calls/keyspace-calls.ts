@@ -90,5 +90,8 @@ export interface KeyspaceAnswer {
   readonly pending: readonly string[]
 }
 
-/** One node's shares of the sizes of keyspaces. Shares of 0 are left out. */
-export type KeyspaceBytes = readonly (readonly [id: number, bytes: number])[]
+/**
+ * One node's shares of the sizes of keyspaces, as `ID=BYTES` with spaces between them. Shares of 0
+ * are left out. Heartbeats carry it, and as arrays it would cost an idle node a tenth more time.
+ */
+export type KeyspaceBytes = string

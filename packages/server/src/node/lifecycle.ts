@@ -275,7 +275,7 @@ function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
     every(1_000, 500, (lateMs) => reports.tick(time.nowMs, lateMs)),
     every(1_000, 500, () => identity.diskMark.tick(time.nowMs, counters.cellsTaken)),
     every(1_000, 500, () => access.tick()),
-    every(1_000, 500, () => parts.keyspaces.service?.sizes.tick(time.nowMs)),
+    every(1_000, 500, () => parts.keyspaces.service?.tick(time.nowMs)),
     every(1_000, 500, () => parts.leases.tick()),
     every(1_000, 500, () => parts.generations.tick(time.nowMs)),
     every(1_000, 500, () => parts.bucket.tick(time.nowMs)),

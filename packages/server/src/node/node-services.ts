@@ -209,7 +209,7 @@ function connectCluster(
     move: () => all().members.watch.progress,
     leases: () => all().leases.counts,
     bucket: () => all().bucket,
-    keyspaceBytes: () => all().keyspaces.service?.sizes.gossiped ?? [],
+    keyspaceBytes: () => all().keyspaces.service?.sizes.gossiped ?? '',
     quotas: () => all().access.quotas.usage(),
     plain: () => all().acceptor.plain,
     clients: () => {

@@ -45,6 +45,7 @@ export async function answerTransaction(
     })
     if (!isSame) return { applied: false, ...(wantsSnapshot && snapshotOf(found)) }
     for (const { key, value } of writes) {
+      keyspaces.check(key)
       const isFull = value !== null && keyspaces.quotaRefusalOf(key) !== undefined
       if (isFull) keyspaces.checkGrowth(key, value, view.find(key).value)
       view.change(key, value && expiring(key, value, { keyspaces, wallMs }))

@@ -3,6 +3,7 @@ import {
   cellKeyLength,
   FeatureLevel,
   featureLevelOf,
+  keyspaceAt,
 } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '@cassiopeia/storage'
 import type { NodeSettings } from '../../base/common/options'
@@ -105,6 +106,7 @@ export class GenerationService {
     for (const { partition } of new Leadership(view).among(populated)) {
       if (this.closed) return
       if (!this.populated.has(partition)) continue
+      if (keyspaceAt(view.map, partition >>> view.map.partitionBits)?.isDropped) continue
       // A damaged partition must not keep the others from being searched.
       await this.searchPartition(partition).catch((error) => {
         failure ??= error

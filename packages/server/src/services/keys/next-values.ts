@@ -66,13 +66,14 @@ export class NextValues {
     return new HeaderValue(headerOf(value, from), this.parts.keyspaces.expiryOf(to, value.expiryMs))
   }
 
-  /** @throws CassioError CASSIO_VALUE_TOO_LARGE, CASSIO_QUOTA. */
+  /** @throws CassioError CASSIO_VALUE_TOO_LARGE, CASSIO_QUOTA, CASSIO_NO_KEYSPACE. */
   toStored(
     key: Buffer,
     given: StoredValue,
     found: FoundValue | undefined,
     elements: ElementSession,
   ): StoredValue {
+    this.parts.keyspaces.check(key)
     const next = this.withExpiry(key, given)
     this.parts.keyspaces.checkGrowth(key, next, found)
     if (next.kind === HEADER_KIND) {

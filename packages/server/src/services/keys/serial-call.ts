@@ -276,6 +276,8 @@ export function operationOf(
       ? command.keepsExpiry === true
       : command.do !== 'count' || (command.ttlMs ?? command.expiryMs) === undefined
   return (keyState, stamp) => {
+    // The keyspace may have been dropped while the operation waited, or this node's map was old.
+    keyspaces.check(key)
     const effect = perform(command, keyState, stamp)
     const { next } = effect
     keyspaces.checkGrowth(key, next, keyState.value)

@@ -78,11 +78,21 @@ export class BlockKeeper implements KeyspaceCells {
     }
     this.wanted = wanted
     this.openRecorded()
-    for (const promise of local.promises.all()) {
-      const id = keyspaceIdOfKey(promise.key, 0, promise.key.length)
-      if (id !== 0 && wanted.get(keyspaceNumber(id)) !== id) local.promises.lift(promise)
-    }
+    this.liftPurgedPromises()
     if (!this.isSettled || !this.isListed) this.loop.wake()
+  }
+
+  /**
+   * Call this once a second. A round that began before a purge may get promises in the block of the
+   * next keyspace, and no cell can ever end them.
+   */
+  liftPurgedPromises(): void {
+    const { promises } = this.parts.local
+    if (promises.size === 0) return
+    for (const promise of promises.all()) {
+      const id = keyspaceIdOfKey(promise.key)
+      if (id !== 0 && this.wanted.get(keyspaceNumber(id)) !== id) promises.lift(promise)
+    }
   }
 
   refusalOf(cell: Buffer, at: number, partition: number): ReplicaOutcome | undefined {

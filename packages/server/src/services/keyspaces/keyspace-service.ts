@@ -53,6 +53,12 @@ export class KeyspaceService {
     this.sizes.setMap(map)
   }
 
+  /** Call this once a second. */
+  tick(nowMs: number): void {
+    this.keeper.liftPurgedPromises()
+    this.sizes.tick(nowMs)
+  }
+
   /** Serves the call 'keyspaces'. The caller's permission has been checked. */
   async answerClient(
     params: unknown,

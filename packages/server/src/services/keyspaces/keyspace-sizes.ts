@@ -37,7 +37,7 @@ export interface KeyspaceSizesParts extends Pick<SizeMeterParts, 'store' | 'cuto
  */
 export class KeyspaceSizes {
   /** This node's shares of the keyspaces with a quota, for its heartbeats. */
-  gossiped: KeyspaceBytes = []
+  gossiped: KeyspaceBytes = ''
   private readonly meters = new Map<number, SizeMeter>()
   private limited: readonly Keyspace[] = []
   private members = 1
@@ -174,7 +174,7 @@ export class KeyspaceSizes {
 
   private sharesOf(ids: readonly number[]): KeyspaceBytes {
     const counted = ids.filter((id) => (this.meters.get(id)?.bytes ?? 0) > 0)
-    return counted.map((id) => [id, this.meters.get(id)!.bytes])
+    return counted.map((id) => `${id}=${this.meters.get(id)!.bytes}`).join(' ')
   }
 }
 
@@ -182,9 +182,8 @@ export class KeyspaceSizes {
 function sumOf(reports: readonly unknown[]): Map<number, number> {
   const sizes = new Map<number, number>()
   for (const report of reports) {
-    for (const share of Array.isArray(report) ? report : []) {
-      const [id, bytes] = Array.isArray(share) ? share : []
-      if (Number.isSafeInteger(bytes)) sizes.set(id, (sizes.get(id) ?? 0) + bytes)
+    for (const [, id, bytes] of String(report).matchAll(/(\d+)=(\d+)/g)) {
+      sizes.set(Number(id), (sizes.get(Number(id)) ?? 0) + Number(bytes))
     }
   }
   return sizes
