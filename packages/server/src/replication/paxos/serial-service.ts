@@ -806,7 +806,9 @@ export class SerialService {
       this.triedMs.set(promise, nowMs)
       this.finishing += 1
       const untilMs = time.nowMs + FINISH_MS
-      const look = this.run(promise.key, () => ({ result: null }), untilMs, { mayRepeat: true })
+      // A promise of the next ballot would be abandoned too, and need another such round.
+      const options = { mayRepeat: true, comesBack: false }
+      const look = this.run(promise.key, () => ({ result: null }), untilMs, options)
       const end = () => {
         invariant(this.finishing > 0, 'each abandoned round ends once')
         this.finishing -= 1
