@@ -1,6 +1,7 @@
 import { layoutOf } from '../datacenters/layout'
 import type { History, OperationRecord } from '../history'
 import type { Violation } from '.'
+import { isServed } from './promises'
 
 /**
  * A cut between datacenters fails no call that needs only the caller's own datacenter. Only runs
@@ -22,7 +23,7 @@ export function checkLocalProgress({ plan, records }: History): Violation[] {
   }
 
   return records
-    .filter((record) => record.outcome !== 'ok' && !record.isRefused && isLocal(record))
+    .filter((record) => !isServed(record) && isLocal(record))
     .map((record) => ({
       rule: 'local-progress',
       message: 'a call failed that needs no other datacenter',

@@ -1,5 +1,6 @@
 import type { History } from '../history'
 import type { Violation } from '.'
+import { isServed } from './promises'
 
 /** How long after its deadline a call may settle: clients wake in steps, and wait for late answers. */
 const DEADLINE_SLACK_MS = 100
@@ -13,7 +14,7 @@ export function checkProgress(history: History): Violation[] {
       violations.push({ rule, message, key: record.key, witnesses: [record] })
     const overMs = record.completeMs - record.invokeMs - record.timeoutMs
     if (overMs > DEADLINE_SLACK_MS) report('hang', `settled ${overMs} ms after its deadline`)
-    if (record.outcome === 'ok' || record.isRefused) continue
+    if (isServed(record)) continue
     if (mood === 'calm') report('calm', 'a call failed though nothing was wrong')
     else if (record.phase === 'final') report('liveness', 'a call failed after all was healed')
   }

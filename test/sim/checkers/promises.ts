@@ -48,6 +48,16 @@ export function isRead(record: OperationRecord): boolean {
   return record.verb === 'get' && record.outcome === 'ok'
 }
 
+/**
+ * Whether a call has succeeded as far as a healthy cluster can promise. A plain write replaces the
+ * record of a key's atomic operations. If it meets a round that must be repeated, the outcome of
+ * that round's operations is lost.
+ */
+export function isServed({ outcome, isRefused, isAtomic, error }: OperationRecord): boolean {
+  if (outcome === 'ok' || isRefused) return true
+  return isAtomic === true && error?.includes('which is no longer known') === true
+}
+
 export function byKey(history: History): Map<string, OperationRecord[]> {
   const keys = new Map<string, OperationRecord[]>()
   for (const record of history.records) {
