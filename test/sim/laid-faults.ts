@@ -4,6 +4,7 @@ import type { Direction, FaultAction } from './faults'
 /** Faults of links that last now. They may overlap: each link is as bad as the worst laid on it. */
 export class LaidLinkFaults {
   private readonly cuts = new Map<string, number>()
+  private readonly barred = new Set<readonly Direction[]>()
   private readonly everywhere: Partial<LinkOptions>[] = []
   private readonly directed = new Map<string, Partial<LinkOptions>[]>()
   private readonly touched = new Set<keyof LinkOptions>()
@@ -27,6 +28,17 @@ export class LaidLinkFaults {
     }
   }
 
+  /** Like `cut`, but it outlasts `clear`. */
+  bar(pairs: readonly Direction[]): void {
+    this.barred.add(pairs)
+    this.cut(pairs)
+  }
+
+  unbar(pairs: readonly Direction[]): void {
+    this.barred.delete(pairs)
+    this.mend(pairs)
+  }
+
   lay(options: Partial<LinkOptions>, only: Direction | undefined): void {
     this.listOf(only).push(options)
     this.apply(options, only)
@@ -43,6 +55,7 @@ export class LaidLinkFaults {
   clear(): void {
     this.cuts.clear()
     this.simulation.heal()
+    for (const pairs of this.barred) this.cut(pairs)
     for (const key of this.directed.keys()) {
       const [from, to] = key.split('\0')
       this.simulation.setLink({}, from!, to!)

@@ -186,19 +186,25 @@ export class SiteOperator extends Operator {
     return nodes
   }
 
-  /** Starts a former member on its old disk, until it has erased it and joined again. */
+  /**
+   * Starts a former member on its old disk, until it has erased it and joined again. Clients stay
+   * away meanwhile: until it has reached a member, it cannot know that it was given up.
+   */
   private async bringBack(node: number, name: string): Promise<void> {
-    const { lives } = this.parts
+    const { cluster, lives, links } = this.parts
     const others = this.map.members.filter(({ datacenter }) => datacenter !== name)
-    this.machines.joinAgain(
-      node,
-      others.map(({ address }) => address),
-    )
+    const seeds = others.map(({ address }) => address)
+    this.machines.joinAgain(node, seeds, true)
+    const names = cluster.simulation.processes.map((process) => process.name)
+    const clients = names.filter((each) => !each.startsWith('node-'))
     this.note(`${nodeName(node)} returns`)
+    const pairs = clients.flatMap((client) => both(client, nodeName(node)))
+    links.bar(pairs)
     while (this.memberAt(node) === undefined) {
       lives.revive(node)
-      await this.sleep(1_000)
+      await this.sleep(RETRY_MS)
     }
+    links.unbar(pairs)
   }
 
   /** The next change of the map reaches one datacenter late, and its clients go on meanwhile. */

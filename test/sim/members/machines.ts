@@ -69,6 +69,7 @@ function rackOf(index: number, racks: number): string {
 export class Machines {
   /** What nodes that join were told of when they were first started, by index. */
   private readonly seeds = new Map<number, readonly string[]>()
+  private readonly rejoining = new Set<number>()
   private readonly inside: ClusterInside
 
   constructor(
@@ -93,8 +94,9 @@ export class Machines {
     return index
   }
 
-  /** What was a founder is to join from now on. */
-  joinAgain(index: number, seeds: readonly string[]): void {
+  /** What was a founder is to join from now on. @param rejoins It erases its data by itself. */
+  joinAgain(index: number, seeds: readonly string[], rejoins = false): void {
+    if (rejoins) this.rejoining.add(index)
     this.seeds.set(index, seeds)
   }
 
@@ -111,6 +113,7 @@ export class Machines {
       ...inside.sites.place(index, { rack }),
       listen: cluster.contactPoints[index]!,
       join: seeds,
+      rejoin: this.rejoining.has(index),
       dataDirectory: '/data',
       ports: cluster.machine(index).restart(),
       onFatal: (error) => {
