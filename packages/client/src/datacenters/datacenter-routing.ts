@@ -53,6 +53,11 @@ export class DatacenterRouting implements Locality {
     return this.policy.current
   }
 
+  /** Whether the map has no member in the current datacenter. A newer one may have some again. */
+  get isDeserted(): boolean {
+    return !this.view.datacenters.includes(this.current)
+  }
+
   /** A client without `datacenter` stays where it got its first map, while there are members. */
   install(view: ClusterView): void {
     this.view = view

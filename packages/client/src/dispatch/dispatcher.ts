@@ -371,6 +371,7 @@ export class Dispatcher implements PoolOwner {
         return false
       }
       error = this.datacenters?.admit(operation)
+      if (operation.isLocal && this.datacenters?.isDeserted) this.onMapWanted()
     } catch (thrown) {
       if (!(thrown instanceof CassioError)) throw thrown
       error = thrown
