@@ -1,11 +1,15 @@
 import type { CassioClient } from '@cassiopeia/client'
+import { keyHash } from '@cassiopeia/placement'
 import {
   CELL_STAMP_AT,
   cellSize,
   crc32,
+  DEFAULT_KEYSPACE,
   formatStamp,
   isExpired,
   isTombstone,
+  keyspaceByName,
+  keyspacePrefix,
   type NodeStatus,
 } from '@cassiopeia/protocol'
 import type { Node, SimulatedCluster } from '@cassiopeia/server'
@@ -37,12 +41,14 @@ export class Replicas {
 
   /** What the replicas hold that serve and are whole. */
   statesOf(key: string): ReplicaState[] {
-    const { hash, partition } = this.client.where(key)
-    const bytes = Buffer.from(key)
+    const { partition, keyspace = DEFAULT_KEYSPACE } = this.client.where(key)
     return this.nodesOf(key)
       .filter((node) => this.isWhole(node))
       .map((node) => {
         const running = this.cluster.node(node)
+        const id = keyspaceByName(viewOf(running)!.map, keyspace)?.id ?? 0
+        const bytes = Buffer.concat([keyspacePrefix(id), Buffer.from(key)])
+        const hash = keyHash(bytes, 0, bytes.length)
         const provenMs = this.lives.proofs.limitMsOf(node, running, partition)
         return readCell(nodeName(node), running, bytes, partition, hash, provenMs)
       })
