@@ -1,5 +1,4 @@
 import type { CassioClient } from '@cassiopeia/client'
-import { keyHash } from '@cassiopeia/placement'
 import {
   CELL_STAMP_AT,
   cellSize,
@@ -8,6 +7,7 @@ import {
   formatStamp,
   isExpired,
   isTombstone,
+  keyHash,
   keyspaceByName,
   keyspacePrefix,
   type NodeStatus,

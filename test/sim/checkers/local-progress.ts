@@ -10,6 +10,8 @@ import { isServed } from './promises'
 export function checkLocalProgress({ plan, records }: History): Violation[] {
   const { sites, kinds } = plan
   if (sites === undefined || plan.buggify || kinds.join() !== 'siteCut') return []
+  // Without a scheme all nodes form one datacenter, whatever their names.
+  if (sites.hasNoScheme) return []
   const { factors, home } = layoutOf(sites)
   const atomicKeys = new Set(records.filter(({ isAtomic }) => isAtomic).map(({ key }) => key))
 
