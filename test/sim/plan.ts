@@ -158,7 +158,7 @@ const TUNED_SHARE = 0.7
 
 export function makePlan(seed: number): Plan {
   const isTuned = new KeyedRandom(seed, 'plan:tuning').chance(TUNED_SHARE)
-  return { ...makePlanOfKind(seed), isTuned }
+  return { isTuned, ...makePlanOfKind(seed) }
 }
 
 export function hasWorkload({ workloads }: Plan, name: string): boolean {

@@ -70,6 +70,8 @@ export function withProtocols(plan: Plan): Plan {
     kinds: plan.kinds.filter(isKept),
     faults: plan.faults.filter(({ kind, atMs }) => isKept(kind) && atMs <= chaosMs),
     buggify: plan.buggify && !isCalm,
+    // With lowered thresholds, writes are sent again as hints.
+    ...(alone === 'traffic' && { isTuned: false }),
     ...(plan.sites && { sites: sitesFor(names, plan.sites) }),
     chaosMs,
     quietMs: 0,

@@ -2,7 +2,9 @@ import { layoutOf } from '../datacenters/layout'
 import type { Scene, Workload } from './scene'
 
 const VALUE_BYTES = 32 * 1024
-const WRITES = 60
+const WRITES = 100
+/** The maps and the first comparisons have crossed the link after this time. */
+const START_MS = 5_000
 const LEVELS = ['LOCAL_ONE', 'LOCAL_QUORUM', 'QUORUM', 'EACH_QUORUM', 'ALL'] as const
 /** Frames, keys, answers and gossip may add this much to the values. */
 const OVERHEAD_MAX = 1.3
@@ -22,6 +24,7 @@ export function traffic(scene: Scene): Workload {
   let working = scene.workers
   return {
     async begin() {
+      await scene.sleep(START_MS)
       beforeBytes = cluster.bytesBetween()
     },
     async work(worker) {
