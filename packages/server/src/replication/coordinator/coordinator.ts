@@ -77,7 +77,7 @@ export class Coordinator {
       operations.partitionOperations -
       this.writes.lingering -
       this.shared.stalled +
-      times.inProgress
+      Math.max(0, times.inProgress - (this.shared.serial?.home?.waiting ?? 0))
     this.gate = new RequestGate(inProgress, counters, options, ports)
     times.onAnswered = (...answers) => this.gate.onAnswered(...answers)
   }

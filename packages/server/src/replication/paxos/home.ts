@@ -130,6 +130,12 @@ export interface Visit<Result> {
 const CELL_BYTES_MAX = 1024 * 1024
 /** At most this many plain cells are taken to the home by rule 3 at a time. */
 const RESCUES_MAX = 1_024
+/**
+ * Operations that wait for another datacenter do not count at the `RequestGate`, or a cut that is
+ * not noticed yet would stop local requests. These limits bound them instead.
+ */
+const VISITS_MAX = 4_096
+const SENT_BYTES_MAX = 32 * 1024 * 1024
 const RESCUE_MS = 5_000
 const MAP_POLL_MS = 10
 
@@ -145,7 +151,10 @@ export class Home {
   private readonly farTuning: PaxosTuning & { holdMs: number }
   /** The keys that rule 3 is taking to the home, as latin1. */
   private readonly rescuing = new Set<string>()
+  /** The transactions that wait for an earlier one of their line. */
+  queued = 0
   private visits = 0
+  private sentBytes = 0
   private closed = false
 
   constructor(private readonly parts: HomeParts) {
@@ -175,6 +184,11 @@ export class Home {
   /** The number of operations and cells that are on their way. */
   get inFlight(): number {
     return this.visits + this.spreader.size + this.farSpares.size
+  }
+
+  /** The number of clients' operations that wait for another datacenter. */
+  get waiting(): number {
+    return this.visits + this.queued
   }
 
   /** Whether this node is outside the home of a key. */
@@ -260,6 +274,7 @@ export class Home {
   ): Promise<Result> {
     const { keys, deadlineMs, isRepeat } = visit
     const level = levelOf(visit)
+    if (this.visits >= VISITS_MAX) throw overloaded(isRepeat)
     this.visits += 1
     try {
       const found = await Promise.all(
@@ -286,8 +301,15 @@ export class Home {
     deadlineMs: number,
   ): Promise<HomeAnswer> {
     const [along, ahead] = fitting(call.plain, CELL_BYTES_MAX - bytes)
-    for (const cell of ahead) await this.ask(node, onlyPlain(cell), deadlineMs)
-    return this.ask(node, { ...call, plain: along }, deadlineMs)
+    if (this.sentBytes >= SENT_BYTES_MAX) throw overloaded(isRepeatIn(call))
+    const allBytes = call.plain.reduce((sum, { length }) => sum + length, bytes)
+    this.sentBytes += allBytes
+    try {
+      for (const cell of ahead) await this.ask(node, onlyPlain(cell), deadlineMs)
+      return await this.ask(node, { ...call, plain: along }, deadlineMs)
+    } finally {
+      this.sentBytes -= allBytes
+    }
   }
 
   /** Runs an operation between the home's parts of rules 1 and 2. */
@@ -331,7 +353,7 @@ export class Home {
     if (next !== undefined) return this.ask(next, { ...call, isPassedOn: true }, deadlineMs)
     const work = async () => (method === undefined ? null : answer(method, call.params))
     const changedBy = (result: unknown) => (result as { changed?: Buffer[] } | null)?.changed ?? []
-    const isRepeat = (call.params as { isRepeat?: unknown } | undefined)?.isRepeat === true
+    const isRepeat = isRepeatIn(call)
     const done = await this.carryOut(call, { deadlineMs, isRepeat, changedBy }, work)
     const [cells, left] = fitting(done.cells, CELL_BYTES_MAX)
     return { ...done, cells, left: left.map((cell) => cellKey(cell, 0)) }
@@ -433,6 +455,15 @@ function levelOf({ level, isPlain }: Pick<Visit<unknown>, 'level' | 'isPlain'>):
   const { LOCAL_ONE, LOCAL_QUORUM, QUORUM } = ConsistencyLevel
   if (level === undefined) return LOCAL_QUORUM
   return isPlain === true || level === LOCAL_QUORUM || level === LOCAL_ONE ? level : QUORUM
+}
+
+function isRepeatIn({ params }: HomeCall): boolean {
+  return (params as { readonly isRepeat?: unknown } | undefined)?.isRepeat === true
+}
+
+function overloaded(isRepeat: boolean | undefined): CassioError {
+  const applied = isRepeat === true ? 'unknown' : 'none'
+  return new CassioError('CASSIO_OVERLOADED', 'too many operations wait for the home', { applied })
 }
 
 function onlyPlain(cell: Buffer): HomeCall {

@@ -19,7 +19,11 @@ export class AwayTransactions {
   /** Resolves when the last transaction of a line has ended. */
   private readonly ends = new WeakMap<object, Promise<unknown>>()
 
-  constructor(private readonly time: { readonly nowMs: number }) {}
+  /** @param onQueued Gets 1 when a transaction begins to wait for its line, and -1 afterwards. */
+  constructor(
+    private readonly time: { readonly nowMs: number },
+    private readonly onQueued: (change: number) => void,
+  ) {}
 
   /** Whether a transaction of this line is in progress, which later ones must not overtake. */
   has(line: object | undefined): boolean {
@@ -30,9 +34,13 @@ export class AwayTransactions {
     const { line, deadlineMs } = transaction
     if (line === undefined) return begin(transaction, deadlineMs)
     const givenMs = deadlineMs - this.time.nowMs
-    const reply =
-      this.ends.get(line)?.then(() => begin(transaction, this.time.nowMs + givenMs)) ??
-      begin(transaction, deadlineMs)
+    const earlier = this.ends.get(line)
+    if (earlier !== undefined) this.onQueued(1)
+    const follow = () => {
+      this.onQueued(-1)
+      return begin(transaction, this.time.nowMs + givenMs)
+    }
+    const reply = earlier?.then(follow) ?? begin(transaction, deadlineMs)
     const forget = () => {
       if (this.ends.get(line) === end) this.ends.delete(line)
     }

@@ -149,7 +149,9 @@ export class KeyService {
     const { outputBudget, time, timers } = transport
     this.valueBytesMax = settings.valueBytesMax
     this.forms = owner.forms
-    this.away = new AwayTransactions(time)
+    this.away = new AwayTransactions(time, (change) => {
+      owner.coordinator.shared.serial!.home!.queued += change
+    })
     this.nextValues = new NextValues({
       valueBytesMax: settings.valueBytesMax,
       smallCollectionBytesMax: tuningOf(transport).threshold(
@@ -430,8 +432,9 @@ export class KeyService {
       (isRepeat === true
         ? serial.run(key, operation, deadlineMs, { tokens: [token], isRepeat })
         : serial.runUnlessIdle(key, operation, deadlineMs)) as Promise<SerialAnswer>
+    const isFar = this.isAway(key) || serial.home?.isWide(key) === true
     const run = () =>
-      this.isAway(key) || serial.home?.isWide(key) === true
+      isFar
         ? runFromOutside(
             serial,
             { key, command: timed, token: serial.newToken() },
@@ -439,9 +442,11 @@ export class KeyService {
             runHere,
           )
         : runHere({ key, command, token: NO_STAMP })
-    return this.withinBudget(cellBytes(key.length, bytes.length), deadlineMs, () =>
-      this.values.hold(() => shared.times.watch(Verb.atomic, SERIAL, key, run), deadlineMs),
-    )
+    const counted = () =>
+      this.values.hold(() => shared.times.watch(Verb.atomic, SERIAL, key, run), deadlineMs)
+    // `Home` has its own limits. Local writes must not wait for operations that cross the link.
+    if (isFar) return counted()
+    return this.withinBudget(cellBytes(key.length, bytes.length), deadlineMs, counted)
   }
 
   /**
