@@ -13,7 +13,7 @@ import {
   writesBytes,
 } from './transaction-record'
 
-/** This many transactions with several keys can be committed in a keyspace through a node at a time. */
+/** A node commits at most this many transactions with several keys at a time in a keyspace. */
 const SLOTS_MAX = 1_024
 /**
  * While a transaction waits for a record, another one is opened at this interval. The one before

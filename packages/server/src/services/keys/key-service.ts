@@ -529,7 +529,7 @@ export class KeyService {
     return reply
   }
 
-  /** Like `TransactionCoordinator.run`, for a client of this node, which may be outside the home. */
+  /** Like `TransactionCoordinator.run`, for a client of a node that may be outside the home. */
   runTransaction<Reply>(
     program: Program<Reply>,
     keys: readonly Buffer[],
