@@ -1,11 +1,14 @@
 // Measures what keyspaces cost an idle cluster, in processor time.
 //
 //   node bench/idle-keyspaces.js [MINUTES]
+//   node bench/idle-keyspaces.js real KEYSPACES [SECONDS]
 //
 // Two simulated clusters of three nodes take turns for that long (default 20: two intervals of
 // repair). One has 63 keyspaces, each with keys, and every other one with a quota. The simulator
 // leaves out the cost of sockets, which is the same for both, so their ratio is an upper bound.
+// With `real`, one cluster runs in this process, with sockets and disks. Run it with 0 and with 63.
 
+const { setTimeout: sleep } = require('node:timers/promises')
 const { CassioClient } = require('@cassiopeia/client')
 const { startCluster } = require('@cassiopeia/server')
 
@@ -24,16 +27,20 @@ async function cpuMs(work) {
   return (user + system) / 1_000 / NODES
 }
 
+async function fill(client, keyspaces) {
+  const entries = Array.from({ length: KEYS }, (_, key) => [`key${key}`, key])
+  for (let i = 0; i < keyspaces; i += 1) {
+    await client.keyspaces.create(`k${i}`, i % 2 === 0 ? { quotaBytes: 1_000 } : {})
+    await client.keyspace(`k${i}`).setMany(entries)
+  }
+}
+
 async function start(keyspaces) {
   const cluster = await startCluster({ simulated: true, nodes: NODES, seed: 'idle keyspaces' })
   const { contactPoints } = cluster
   const client = new CassioClient({ contactPoints, ports: cluster.clientPorts() })
   await cluster.run(client.connect())
-  const entries = Array.from({ length: KEYS }, (_, key) => [`key${key}`, key])
-  for (let i = 0; i < keyspaces; i += 1) {
-    await cluster.run(client.keyspaces.create(`k${i}`, i % 2 === 0 ? { quotaBytes: 1_000 } : {}))
-    await cluster.run(client.keyspace(`k${i}`).setMany(entries))
-  }
+  await cluster.run(fill(client, keyspaces))
   await cluster.advance(SETTLE_MS)
   return { keyspaces, cluster, client, idleMs: 0 }
 }
@@ -61,7 +68,21 @@ async function report({ keyspaces, cluster, client, idleMs }) {
   await cluster.close()
 }
 
+async function measureReal(keyspaces, seconds = 30) {
+  const cluster = await startCluster({ nodes: NODES })
+  const client = new CassioClient({ contactPoints: cluster.contactPoints })
+  await client.connect()
+  await fill(client, keyspaces)
+  await client.disconnect()
+  await sleep(seconds * 500)
+  const ms = await cpuMs(() => sleep(seconds * 1_000))
+  console.log(`${keyspaces} keyspaces: ${(ms / seconds).toFixed(2)} ms in an idle second of a node`)
+  await cluster.close()
+}
+
 async function main() {
+  const [mode, ...numbers] = process.argv.slice(2)
+  if (mode === 'real') return measureReal(...numbers.map(Number))
   const sides = [await start(0), await start(63)]
   for (let passedMs = 0; passedMs < IDLE_MS; passedMs += TURN_MS) {
     for (const side of sides) side.idleMs += await cpuMs(() => side.cluster.advance(TURN_MS))
