@@ -180,7 +180,7 @@ function freeNumber(map: ClusterMap): number {
   }
   const dropped = map.keyspaces!.find(({ isDropped }) => isDropped)?.name
   throw refusal(
-    `the cluster has ${max} keyspaces, which is the limit; dropped ones count until they are purged`,
+    `the cluster has ${max} keyspaces, the limit; dropped ones count until they are purged`,
     `Remove one: cassio keyspace ${dropped === undefined ? 'NAME --drop' : dropped} --purge`,
   )
 }

@@ -148,7 +148,7 @@ export class RepairCutoffs {
     if (partition >= this.blockSize) this.hasKeyspaceChanges = true
   }
 
-  /** Returns the stamps up to which tombstones are proven, 16 bytes for each of the first partitions. */
+  /** Returns the stamps up to which tombstones are proven, 16 bytes for each partition from 0. */
   proofs(partitions: number = this.partitions): Uint8Array {
     return Buffer.from(this.proofStamps.subarray(0, partitions * STAMP_BYTES))
   }
