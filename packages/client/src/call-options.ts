@@ -157,7 +157,7 @@ const SCAN_NAMES = [
 const DELETE_PREFIX_NAMES = [...READ_NAMES, 'onProgress'] as const
 const WATCH_NAMES = [
   ...CALL_NAMES,
-  ...['key', 'prefix', 'from', 'keyEncoding', 'valueEncoding', 'onProblem'],
+  ...['key', 'prefix', 'from', 'keyEncoding', 'valueEncoding', 'onProblem', 'consistency'],
 ] as const
 const REPAIR_NAMES = [...CALL_NAMES, 'partitions', 'full', 'onProgress'] as const
 

@@ -114,6 +114,7 @@ export {
   parseConsistencyLevel,
   type RemovedMember,
   type RepairStatus,
+  type WatchConsistency,
   type ReplicaRow,
   type ReplicaVote,
   type RepositoryRecord,

@@ -239,8 +239,11 @@ export {
   type PollAnswer,
   type PollParams,
   type PollQuestion,
+  parseWatchConsistency,
   ROUND_BYTES,
+  WATCH_CONSISTENCIES,
   type WatchAnswer,
+  type WatchConsistency,
   type WatchFilter,
   type WatchParams,
 } from './calls/watch-calls'

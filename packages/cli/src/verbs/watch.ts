@@ -1,3 +1,4 @@
+import { parseWatchConsistency, WATCH_CONSISTENCIES } from '@cassiopeia/protocol'
 import { renderStamp } from '../output/explain'
 import { renderValue, showValue, toJson } from '../output/value'
 import { textOrBytes } from '../shell/parse'
@@ -11,6 +12,12 @@ export const watch: Verb = {
     { name: 'key', value: 'KEY', isData: true, summary: 'only changes of this key' },
     { name: 'from', value: 'PLACE', summary: 'continue after the place of an earlier change' },
     { name: 'limit', value: 'N', summary: 'stop after this many changes' },
+    {
+      name: 'consistency',
+      value: 'LEVEL',
+      summary: 'QUORUM, the default, follows the home; LOCAL_QUORUM follows your datacenter',
+      choices: WATCH_CONSISTENCIES,
+    },
     { name: 'entry', summary: 'also print the stamp and the place of each change' },
   ],
   examples: ['watch user:', 'watch --key config', 'watch --json'],
@@ -27,10 +34,12 @@ export const watch: Verb = {
     const key = input.data('key')
     if (prefix !== undefined && key !== undefined) throw invalid('give PREFIX or --key, not both')
     const from = input.text('from')
+    const consistency = input.parsed('consistency', parseWatchConsistency)
     const client = await connect()
     const { timeoutMs, signal } = request
     const events = client.watch({
       signal,
+      consistency,
       keyEncoding: 'buffer',
       onProblem: ({ code, message }) =>
         note(`waiting for new credentials: ${message}`, { type: 'problem', code, message }),

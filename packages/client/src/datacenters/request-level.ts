@@ -26,7 +26,7 @@ export function settleLevel(operation: Operation, view: ClusterView, given: Give
   const { body, level } = operation
   if (body.type !== MessageType.CALL) return level
   const params = body.params as { level: ConsistencyLevel }
-  if (hasLevelParam(body)) return ConsistencyLevel[params.level] ?? 0
+  if (hasLevelParam(body) || body.method === 'watch') return ConsistencyLevel[params.level] ?? 0
   if (body.method !== 'serial' && body.method !== 'transaction') return 0
   const code = level || atomicLevel(keysOf(body.params as SerialParams), view, given)
   params.level = consistencyName(code as ConsistencyCode)

@@ -87,7 +87,7 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
     const source =
       addresses.length > 0
         ? relaySource(ports, { token, tls }, { addresses, prefix, staleMs })
-        : clusterSource(caller, scans, prefix)
+        : clusterSource(caller, scans, prefix, settings.level)
     const where = keyspaceName === undefined ? '' : ` in the keyspace ${keyspaceName}`
     const which = hasTextKeys ? '' : ', any keys'
     const subject = `${JSON.stringify(keyNotation(prefix))}${where}${which}`

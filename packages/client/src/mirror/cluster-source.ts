@@ -1,5 +1,5 @@
 import type { MirrorSource, SourceEvent } from '@cassiopeia/mirror'
-import { type CassioError, cellSize } from '@cassiopeia/protocol'
+import { type CassioError, ConsistencyLevel, cellSize, isLocalLevel, type WatchConsistency } from '@cassiopeia/protocol'
 import { AnswerShape } from '../dispatch/answers'
 import type { Caller } from '../dispatch/caller'
 import { beginScan, type ScanCaller } from '../keys/scan'
@@ -13,11 +13,14 @@ const WAIT_MS = 2_000
 const SILENCE_MS = 10_000
 /** The mirror takes about this many bytes of a scan without a pause. */
 const PAGE_BYTES = 256 * 1024
-const consistency = 'QUORUM'
 
-/** The keys with a prefix, as this client gets them from the nodes. */
-export function clusterSource(caller: Caller, scans: ScanCaller, prefix: Buffer): MirrorSource {
+/**
+ * The keys with a prefix, as this client gets them from the nodes.
+ * @param given Without it, the level is chosen when the first watch begins, and stays.
+ */
+export function clusterSource(caller: Caller, scans: ScanCaller, prefix: Buffer, given: WatchConsistency | undefined): MirrorSource {
   const { session } = caller
+  let consistency = given
   const terms = {
     filter: { prefix },
     from: undefined,
@@ -50,17 +53,21 @@ export function clusterSource(caller: Caller, scans: ScanCaller, prefix: Buffer)
     }
   }
 
+  async function begin(signal: AbortSignal): Promise<WatchRequests> {
+    await session.connect()
+    consistency ??= await usualLevel(caller, signal)
+    return new WatchRequests(caller, { ...terms, level: consistency }, signal)
+  }
+
   return {
     reads: { scan, get },
     expectsLogin: () => session.expectsLogin,
     watch(signal) {
-      const requests = new WatchRequests(caller, terms, signal)
-      let connected: Promise<void> | undefined
+      let requests: WatchRequests | undefined
       return {
-        hurry: () => requests.hurry(),
+        hurry: () => requests?.hurry(),
         async next(): Promise<SourceEvent> {
-          connected ??= session.connect()
-          await connected
+          requests ??= await begin(signal)
           const { answer, madeMs, currentMs } = await requests.next()
           const { cells, marks, gap, wallMs } = answer
           const time = wallMs === undefined ? undefined : { wallMs, sinceMs: madeMs }
@@ -69,4 +76,12 @@ export function clusterSource(caller: Caller, scans: ScanCaller, prefix: Buffer)
       }
     },
   }
+}
+
+/** The level of a mirror whose options name none. It follows the level of the client's reads. */
+async function usualLevel(caller: Caller, signal: AbortSignal): Promise<WatchConsistency> {
+  const { readLevelGiven } = caller.settings
+  const keyspace = caller.isInKeyspace ? await caller.findKeyspace({ signal }) : undefined
+  const level = readLevelGiven ?? ConsistencyLevel[keyspace?.level ?? 'QUORUM']
+  return isLocalLevel(level) ? 'LOCAL_QUORUM' : 'QUORUM'
 }

@@ -1,5 +1,5 @@
 import { MIRROR_DEFAULTS } from '@cassiopeia/mirror'
-import { type CassioError, formatAddress, parseAddress } from '@cassiopeia/protocol'
+import { type CassioError, formatAddress, parseAddress, parseWatchConsistency, type WatchConsistency } from '@cassiopeia/protocol'
 import { checkCallback, checkNames, keyEncodingOf, signalOf, wantsStored } from '../call-options'
 import {
   type ClientTlsOptions,
@@ -9,6 +9,12 @@ import {
 
 /** Options of `client.mirror`. */
 export interface MirrorOptions {
+  /**
+   * With 'QUORUM' the mirror follows the home datacenter. With 'LOCAL_QUORUM' it follows the
+   * client's own, and stays current while that is cut off. Default: 'LOCAL_QUORUM' if the client's
+   * reads in this keyspace have a LOCAL level, else 'QUORUM'. It cannot be combined with `from`.
+   */
+  readonly consistency?: WatchConsistency | undefined
   /**
    * Saves the mirror in this file, and begins with what the file has, even while no node answers.
    * Give each mirror a file of its own. Default: none.
@@ -51,6 +57,7 @@ export interface MirrorOptions {
 }
 
 const NAMES: ReadonlySet<keyof MirrorOptions> = new Set([
+  'consistency',
   'file',
   'from',
   'tls',
@@ -68,7 +75,7 @@ const BYTES_MAX = 3 * 1024 ** 3
 /** @throws TypeError or RangeError for wrong options. */
 export function parseMirrorOptions(options: MirrorOptions) {
   checkNames(options, NAMES)
-  const { file, tls, token, onProblem } = options
+  const { file, tls, token, onProblem, consistency } = options
   const { bytesMax = MIRROR_DEFAULTS.bytesMax, rescanMs = MIRROR_DEFAULTS.rescanMs } = options
   if (file !== undefined && (typeof file !== 'string' || file === '')) {
     throw new TypeError('file must be a path')
@@ -83,14 +90,19 @@ export function parseMirrorOptions(options: MirrorOptions) {
   if (typeof rescanMs !== 'number' || !(rescanMs >= 1_000)) {
     throw new RangeError('rescanMs must be 1000 or more')
   }
+  const addresses = addressesOf(options)
+  if (consistency !== undefined && addresses.length > 0) {
+    throw new TypeError('give consistency or from, not both: a relay has a level of its own')
+  }
   return {
+    level: consistency === undefined ? undefined : parseWatchConsistency(`${consistency}`),
     file,
     tls,
     token,
     bytesMax,
     rescanMs,
     onProblem,
-    addresses: addressesOf(options),
+    addresses,
     hasTextKeys: keyEncodingOf({ keyEncoding: options.keyEncoding }) === 'utf8',
     isStored: wantsStored(options),
     signal: signalOf(options),

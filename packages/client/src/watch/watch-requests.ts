@@ -5,6 +5,7 @@ import {
   heldAtLeastMs,
   packedCellsFault,
   type WatchAnswer,
+  type WatchConsistency,
   type WatchFilter,
   type WatchParams,
 } from '@cassiopeia/protocol'
@@ -16,6 +17,7 @@ import { abortedError, explainUnsupported } from '../failures'
 
 export interface WatchSettings {
   readonly filter: WatchFilter
+  readonly level: WatchConsistency
   /** The cursor to continue from. Undefined: begin now. */
   readonly from: string | undefined
   /** A request fails when no node has answered for this long. */
@@ -101,6 +103,7 @@ export class WatchRequests {
     for (let isReported = false; ; ) {
       let failure: unknown
       try {
+        if (this.hasLeftDatacenter) this.node = undefined
         this.node ??= this.chooseNode()
         if (this.node !== undefined) {
           const answer = await this.poll(this.node)
@@ -137,8 +140,12 @@ export class WatchRequests {
 
   private async poll(target: PoolNode): Promise<TimedAnswer> {
     const { id, cursor, answered, signal, caller } = this
-    const { filter, waitMs, needsFreshness } = this.terms
-    const params: WatchParams = { id, filter, answered, waitMs, ...(cursor && { place: cursor }) }
+    const { filter, level, waitMs, needsFreshness } = this.terms
+    const params: WatchParams = {
+      ...{ id, filter, answered, waitMs },
+      ...(cursor && { place: cursor }),
+      ...(level !== 'QUORUM' && { level }),
+    }
     const options = { timeoutMs: waitMs + GRACE_MS, signal }
     const sentAtMs = caller.session.ports.clock.monotonicMs()
     const terms = { target, isOnce: true }
@@ -157,6 +164,12 @@ export class WatchRequests {
     return { answer, madeMs, currentMs }
   }
 
+  /** Whether the client has failed over or returned, and a local watch must follow it. */
+  private get hasLeftDatacenter(): boolean {
+    if (this.terms.level === 'QUORUM' || this.node === undefined) return false
+    return !this.caller.session.dispatcher().pool.near.includes(this.node)
+  }
+
   /** Continues through another node, if one may have a later release. */
   private avoid(node: PoolNode): void {
     this.unsupported.add(node)
@@ -169,7 +182,8 @@ export class WatchRequests {
     const { session } = this.caller
     const { pool } = session.dispatcher()
     const { clock, random } = session.ports
-    const isNear = pool.near.some((node) => node.isResponsive(clock.monotonicMs()))
+    const isLocal = this.terms.level !== 'QUORUM'
+    const isNear = isLocal || pool.near.some((node) => node.isResponsive(clock.monotonicMs()))
     const isWaitingForNear = pool.near.length === 0 && pool.isDiallingNear
     if (!isNear && !isWaitingForNear) pool.locality?.reachOut()
     const nodes = isNear ? pool.near : pool.ready

@@ -8,9 +8,11 @@ import {
   cellSize,
   formatStamp,
   isTombstone,
+  parseWatchConsistency,
   type StampText,
   stampText,
   type WatchAnswer,
+  type WatchConsistency,
 } from '@cassiopeia/protocol'
 import {
   checkCallback,
@@ -37,6 +39,12 @@ export interface WatchOptions {
    * now.
    */
   readonly from?: string | undefined
+  /**
+   * With 'QUORUM', the default, the watch follows the home datacenter from anywhere. With
+   * 'LOCAL_QUORUM' it follows the client's own, and goes on while that is cut off. The levels of
+   * the client and the keyspace do not apply.
+   */
+  readonly consistency?: WatchConsistency | undefined
   /** Whether keys come as text or as Buffers. Default 'utf8'. */
   readonly keyEncoding?: 'utf8' | 'buffer' | undefined
   /**
@@ -154,7 +162,7 @@ export class Watch<T = unknown, K = string>
     options: WatchOptions,
   ) {
     checkNames(options, OptionNames.watch)
-    const { key, prefix, from, onProblem } = options
+    const { key, prefix, from, onProblem, consistency = 'QUORUM' } = options
     if (key !== undefined && prefix !== undefined) {
       throw new TypeError('give key or prefix, not both')
     }
@@ -162,6 +170,7 @@ export class Watch<T = unknown, K = string>
     checkCallback('onProblem', onProblem)
     const filter =
       key === undefined ? { prefix: encodeBound(prefix ?? '') } : { key: encodeKey(key) }
+    const level = parseWatchConsistency(`${consistency}`)
     const timeoutMs = timeoutOf(options, SILENCE_MS)
     this.encoding = keyEncodingOf(options)
     this.isStored = wantsStored(options)
@@ -178,6 +187,7 @@ export class Watch<T = unknown, K = string>
     }
     const terms = {
       filter,
+      level,
       from,
       timeoutMs,
       waitMs: WAIT_MS,

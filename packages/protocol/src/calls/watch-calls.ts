@@ -1,3 +1,22 @@
+/**
+ * Whose writes a watch promises: with 'QUORUM' all that the home has acknowledged, with
+ * 'LOCAL_QUORUM' those that the caller's datacenter has.
+ */
+export type WatchConsistency = 'QUORUM' | 'LOCAL_QUORUM'
+
+export const WATCH_CONSISTENCIES: readonly WatchConsistency[] = Object.freeze([
+  'QUORUM',
+  'LOCAL_QUORUM',
+])
+
+/** Reads the level of a watch, in upper or lower case. @throws RangeError for any other text. */
+export function parseWatchConsistency(text: string): WatchConsistency {
+  const level = WATCH_CONSISTENCIES.find((each) => each === text.toUpperCase())
+  if (level !== undefined) return level
+  const levels = WATCH_CONSISTENCIES.join(' or ')
+  throw new RangeError(`the level of a watch or mirror is ${levels}, not ${JSON.stringify(text)}`)
+}
+
 /** Which keys to watch: a single one, or all that begin with a prefix. */
 export type WatchFilter = { readonly key: Buffer } | { readonly prefix: Buffer }
 
@@ -26,6 +45,8 @@ export interface WatchParams {
   /** Chosen by the client, 32 hexadecimal digits. */
   readonly id: string
   readonly filter: WatchFilter
+  /** Absent: QUORUM. Nodes of earlier releases ignore it; for them the two levels are the same. */
+  readonly level?: WatchConsistency
   /** Where to continue: the `place` of an answer. Absent: start with changes from now on. */
   readonly place?: string
   /** The number of the last answer that the client has received; 0 for none. */
@@ -172,6 +193,15 @@ export const ChangeMark = Object.freeze({
   valueless: 2,
   /** Node to node only: an atomic operation has proposed it, and it may not have been decided. */
   atomic: 4,
+  /**
+   * Node to node, with datacenters, as are the next two. No change: a comparison has copied this
+   * key, and perhaps others, from another datacenter.
+   */
+  copied: 8,
+  /** The change is late because it came as a hint. */
+  hinted: 16,
+  /** The atomic operation is decided, because the replica is outside the home. */
+  decided: 32,
 })
 
 /**

@@ -175,6 +175,7 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
     counters.tombstonePiles += 1
     repair.markDirty(partition)
   }
+  repair.onRemoteCopy = (cells) => parts.journal.noteCopies(cells)
   carrier.onHintsLost = () => repair.markAllDirty()
   return { coordinator, replica, relay: new WriteRelay(replica, time), repair, mover }
 }

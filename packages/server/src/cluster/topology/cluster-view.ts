@@ -93,6 +93,7 @@ export class ClusterView {
   private groups: readonly (readonly number[])[] | undefined
   private readonly sharedRows = new Map<string, Row>()
   private readonly sharedQuorums = new Map<string, Row['quorums']>()
+  private readonly blockRows: (readonly Row[] | undefined)[] = []
   private distinctRows: readonly Row[] | undefined
   private loads: Uint32Array | undefined
 
@@ -228,11 +229,16 @@ export class ClusterView {
 
   /** The rows of all partitions, without repetitions. Those of keyspaces may differ in version. */
   get allRows(): readonly Row[] {
-    const size = this.table.partitionCount
-    const rowsOf = ([number]: readonly number[]) =>
-      Array.from({ length: size }, (_, position) => this.rowOf(number! * size + position))
-    this.distinctRows ??= [...new Set(this.blockGroups.flatMap(rowsOf))]
+    this.distinctRows ??= [...new Set(this.blockGroups.flatMap(([at]) => this.rowsOfBlock(at!)))]
     return this.distinctRows
+  }
+
+  /** The rows of the keyspace with this number, without repetitions. */
+  rowsOfBlock(number: number): readonly Row[] {
+    const size = this.table.partitionCount
+    const rowAt = (_: unknown, position: number) => this.rowOf(number * size + position)
+    this.blockRows[number] ??= [...new Set(Array.from({ length: size }, rowAt))]
+    return this.blockRows[number]
   }
 
   /**

@@ -26,6 +26,8 @@ export interface Requester {
    * it.
    */
   readonly readsRecords?: boolean
+  /** If set, `onFound` also gets tombstones and expired cells, unless a round has served the read. */
+  readonly readsRemovals?: boolean
   /**
    * If set, a write that lacks answers of replicas at its deadline goes on waiting for them. This is
    * called then, with the error that the write would have had. Its answer follows.

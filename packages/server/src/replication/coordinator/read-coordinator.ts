@@ -406,13 +406,17 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
       return
     }
     shared.note(requester, Verb.read, level, Outcome.ok, startedMs, distanceMs)
-    if (cell === undefined || isTombstone(cell, at) || this.isExpired(cell, at)) {
+    if (cell === undefined || this.isHidden(requester, cell, at)) {
       requester.onNotFound(token)
     } else if (isOfSerial && (requester.readsRecords !== true || isLocked(cell, at))) {
       const plain = withoutRecord(cell, at)
-      if (isTombstone(plain, 0) || this.isExpired(plain, 0)) requester.onNotFound(token)
+      if (this.isHidden(requester, plain, 0)) requester.onNotFound(token)
       else requester.onFound(token, plain, 0)
     } else requester.onFound(token, cell, at)
+  }
+
+  private isHidden(requester: Requester, cell: Buffer, at: number): boolean {
+    return (isTombstone(cell, at) || this.isExpired(cell, at)) && requester.readsRemovals !== true
   }
 
   /**

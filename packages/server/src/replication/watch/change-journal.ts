@@ -34,8 +34,11 @@ import {
 } from '@cassiopeia/protocol'
 import type { WriteSink } from '@cassiopeia/storage'
 import type { LoopTime } from '../../base/transport/loop-time'
-
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { seatsAmong } from '../../cluster/topology/row-levels'
+import { electorsOf } from '../paxos/home/home-replicas'
 import type { ExpiryWatch } from './expiry-watch'
+import { rowOfKey } from './feed-scope'
 import {
   EXPIRED,
   filterName,
@@ -72,13 +75,14 @@ const RECENT_MS = 60_000
 /**
  * Records the writes that this node takes as a replica, for nodes that follow changes. Nothing is
  * recorded while there are none. Changes are in the order in which they have become durable here.
- * Cells that are only copied from other replicas are not recorded.
+ * Cells that are only copied from other replicas are not recorded, but see `noteCopies`.
  */
 export class ChangeJournal {
   /** Whether anything is to be recorded. Checked before each write. */
   isWatched = false
   /** Notices when keys expire, while a node asks for that. */
   expiries: ExpiryWatch | undefined
+  view: ClusterView | undefined
   private readonly recorders = new Map<string, Recorder>()
   /**
    * The lengths of all followed prefixes. Only prefixes of these lengths are looked up for a key.
@@ -117,7 +121,8 @@ export class ChangeJournal {
     if (!isOwn && this.expiries?.isActive === true) this.expiries.note(cell, at)
     if (mode === WriteMode.repair || isOwn) return sink
     const recorders = this.recordersOf(cellKey(cell, at))
-    const change = recorders.length === 0 ? undefined : recentChangeIn(cell, at, mode, parent)
+    if (recorders.length === 0) return sink
+    const change = recentChangeIn(cell, at, this.marksOf(mode, cell, at), parent)
     if (change === undefined) return sink
     return {
       onWritten: (token, newest, newestAt) => {
@@ -181,11 +186,30 @@ export class ChangeJournal {
     return this.recordersOf(key).length > 0
   }
 
-  /** Ends the journals of single keys. Their followers learn that changes may be missing. */
-  forgetKeys(isMeant: (key: Buffer) => boolean): void {
+  /**
+   * Notes that a comparison has brought these cells from another datacenter. They may be millions,
+   * so each journal gets only one entry for them.
+   */
+  noteCopies(cells: readonly Buffer[]): void {
+    if (!this.isWatched) return
+    const noted = new Set<Recorder>()
+    for (const cell of cells) {
+      if (isTransactionRecord(cell, 0) || isHiddenCell(cell, 0)) continue
+      if (this.expiries?.isActive === true) this.expiries.note(cell, 0)
+      const key = cellKey(cell, 0)
+      const recorders = this.recordersOf(key).filter((each) => !noted.has(each))
+      if (recorders.length === 0) continue
+      for (const recorder of recorders) noted.add(recorder)
+      this.add(recorders, { cell: bareCellOf(key), marks: ChangeMark.copied })
+    }
+  }
+
+  /** Ends some journals. Their followers learn that changes may be missing. */
+  forgetFilters(isMeant: (filter: KeyFilter) => boolean): void {
     for (const [name, recorder] of this.recorders) {
       const key = keyOfFilterName(name)
-      if (key !== undefined && isMeant(key)) this.forget(name, recorder)
+      const filter = key === undefined ? { prefixes: recorder.prefixes } : { key }
+      if (name !== EXPIRED && isMeant(filter)) this.forget(name, recorder)
     }
   }
 
@@ -196,6 +220,15 @@ export class ChangeJournal {
     this.recorders.clear()
     this.expiries?.end()
     this.isWatched = false
+  }
+
+  private marksOf(mode: WriteMode, cell: Buffer, at: number): number {
+    const isHint = mode === WriteMode.hint
+    const late = isHint ? ChangeMark.late : 0
+    const view = this.view
+    if (view?.hasDatacenters !== true) return late
+    const isDecided = isSerial(cell, at) && isOutsideHome(view, cellKey(cell, at))
+    return late | (isHint ? ChangeMark.hinted : 0) | (isDecided ? ChangeMark.decided : 0)
   }
 
   private untilChange(recorder: Recorder, waitMs: number): Promise<void> {
@@ -284,7 +317,7 @@ export class ChangeJournal {
     this.isWatched = this.recorders.size > 0
     const expired = this.recorders.get(EXPIRED)
     if (expired === undefined) this.expiries?.end()
-    else this.expiries?.begin((key) => this.add([expired], { cell: cellOfExpired(key), marks: 0 }))
+    else this.expiries?.begin((key) => this.add([expired], { cell: bareCellOf(key), marks: 0 }))
     if (!this.isWatched) {
       // The recorded changes are useless now.
       this.order = []
@@ -317,10 +350,17 @@ export class ChangeJournal {
   }
 }
 
-function cellOfExpired(key: Buffer): Buffer {
+/** A tombstone without a stamp. It only names a key. */
+export function bareCellOf(key: Buffer): Buffer {
   const cell = Buffer.alloc(cellBytes(key.length, 0))
   writeCell(cell, 0, key, Buffer.alloc(0), CellFlag.tombstone, 0)
   return cell
+}
+
+/** Whether this node takes no part in a key's rounds, and so gets only decided cells. */
+function isOutsideHome(view: ClusterView, key: Buffer): boolean {
+  const row = rowOfKey(view, key)
+  return seatsAmong(row, ~electorsOf(view, row)).includes(view.ownIndex)
 }
 
 export function newJournalName(random: Random): string {
@@ -331,14 +371,14 @@ export function newJournalName(random: Random): string {
 function recentChangeIn(
   cell: Buffer,
   at: number,
-  mode: WriteMode,
+  given: number,
   parent: StampText | undefined,
 ): RecordedChange | undefined {
   const isAtomic = isSerial(cell, at)
   const plain = isAtomic
     ? withoutRecord(cell, at)
     : Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
-  let marks = mode === WriteMode.hint ? ChangeMark.late : 0
+  let marks = given
   let round: Buffer | undefined
   if (isAtomic) {
     const ageMs = stampMs(cell, at + CELL_STAMP_AT) - stampMs(plain, CELL_STAMP_AT)

@@ -1,6 +1,7 @@
-import { cellKey, invariant, type StampText } from '@cassiopeia/protocol'
+import { cellKey, invariant, quorum, type StampText } from '@cassiopeia/protocol'
 import {
   type Change,
+  isCounted,
   type Journals,
   KeyVersions,
   type Question,
@@ -80,7 +81,7 @@ export class ChangeVotes {
   add(change: ReplicaChange, replicas: Replicas, nowMs: number): readonly Change[] {
     const name = nameOf(change)
     if (!this.keys.get(name)?.knows(change.stamp) && !this.isUnreported(change)) {
-      const isDoubt = !change.isLate || this.mayBeUnreported(name, change, replicas.factor)
+      const isDoubt = !change.isLate || this.mayBeUnreported(name, change, replicas)
       if (isDoubt) this.doubts.push({ change, replicas })
       return []
     }
@@ -140,16 +141,20 @@ export class ChangeVotes {
   /**
    * Whether a late change may be unreported. If only one replica takes it late, because it was
    * away, the others have shown it in time. So it must reach two replicas late, or the key's only
-   * replica.
+   * replica. A write that was held up in another datacenter is new here, however old it is.
    */
-  private mayBeUnreported(key: string, { replica, stamp }: ReplicaChange, factor: number): boolean {
-    if (msOf(stamp) < this.options.sinceMs) return false
+  private mayBeUnreported(key: string, change: ReplicaChange, replicas: Replicas): boolean {
+    const { replica, stamp, mayBeFromAfar = false } = change
+    const { factor } = replicas
+    if (!isCounted(replicas, replica)) return false
+    if (msOf(stamp) < this.options.sinceMs && !mayBeFromAfar) return false
     const name = `${stamp} ${key}`
     const shown = this.late.get(name) ?? new Set()
     if (shown.has(replica)) return false
     this.late.set(name, shown.add(replica))
     if (this.late.size > this.options.keysMax) this.late.delete(this.late.keys().next().value!)
-    return shown.size === Math.min(factor, 2)
+    // A read may miss it until a majority has it.
+    return shown.size === Math.min(factor, 2) || (mayBeFromAfar && shown.size === quorum(factor))
   }
 
   private touch(name: string, replicas: Replicas, nowMs: number): KeyVersions {

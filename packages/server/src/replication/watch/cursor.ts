@@ -9,7 +9,8 @@ export interface WatchCursor {
   readonly sinceMs: number
   readonly nodes: ReadonlyMap<string, ChangesCursor>
   /**
-   * From feature level 2 on: `nodes` has all members, or all replicas that the key's feed needs.
+   * From feature level 2 on: `nodes` has all members that a prefix's feed follows, or exactly the
+   * replicas that the feed needs: those of a key, or of datacenters that are changing.
    * Those that have not answered yet have `UNANSWERED`.
    */
   readonly scope?: 'all' | 'key' | undefined

@@ -2,7 +2,6 @@ import {
   CELL_STAMP_AT,
   ChangeMark,
   type ChangesAnswer,
-  ConsistencyLevel,
   cellKey,
   ROUND_BYTES,
   replicaBits,
@@ -11,14 +10,32 @@ import {
   unpackCells,
 } from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
+import { avoidsHome, seatsAmong } from '../../cluster/topology/row-levels'
 import { rowOfKey } from './feed-scope'
-import type { ReplicaChange, Replicas } from './key-versions'
+import { isCounted, type ReplicaChange, type Replicas } from './key-versions'
+import { factorOf, type WatchLevel } from './watched-replicas'
+
+/** Whether a comparison has copied cells from another datacenter to a member that counts. */
+export function hasCopies(
+  view: ClusterView,
+  replica: string,
+  { cells, marks }: ChangesAnswer,
+  level: WatchLevel,
+): boolean {
+  if (!marks.includes(ChangeMark.copied)) return false
+  return unpackCells(cells).some((cell, i) => {
+    if (marks[i] !== ChangeMark.copied) return false
+    const row = rowOfKey(view, cellKey(cell, 0))
+    return seatsAmong(row, quorumOf(row, level).present.replicas).includes(view.seatOf(replica))
+  })
+}
 
 /** Decodes a member's answer to the call 'changes'. Each change comes with its key's replicas. */
 export function* decodeChanges(
   view: ClusterView,
   replica: string,
   { cells, marks, rounds, epoch }: ChangesAnswer,
+  level: WatchLevel,
 ): Generator<readonly [ReplicaChange, Replicas]> {
   const seat = view.seatOf(replica)
   // With a newer cluster map, a round may need other replicas than this node knows of.
@@ -26,6 +43,7 @@ export function* decodeChanges(
   let roundAt = 0
   for (const [i, cell] of unpackCells(cells).entries()) {
     const mark = marks[i]!
+    if (mark === ChangeMark.copied) continue
     const stamp = stampText(cell, CELL_STAMP_AT)
     const isLate = (mark & ChangeMark.late) !== 0
     const isAtomic = rounds && (mark & ChangeMark.atomic) !== 0
@@ -38,22 +56,39 @@ export function* decodeChanges(
       roundAt += ROUND_BYTES
     }
     const row = rowOfKey(view, cellKey(cell, 0))
-    const isHolder = row.holders.includes(seat)
+    const replicas = replicasOf(view, row, level)
+    const isHolder = row.holders.includes(seat) && isCounted(replicas, replica)
     // A node that is only joining the replicas counts in rounds, but may lack earlier changes.
     // Other nodes may have been holders when they took the write, or be holders by a newer map.
     if (isAtomic === false && isMapKnown && row.move?.joiner === seat) continue
     if (!isMapKnown) ballot = undefined
     const isValueless = (mark & ChangeMark.valueless) !== 0
     const change = { cell, isValueless, replica, stamp, isAtomic, isLate, isHolder, ballot, parent }
-    yield [change, replicasOf(view, row)]
+    yield [row.scheme === undefined ? change : inDatacenters(change, mark, row, level), replicas]
   }
 }
 
-function replicasOf(view: ClusterView, row: Row): Replicas {
+/** Adds what is known of a change whose key has a scheme. */
+function inDatacenters(
+  change: ReplicaChange,
+  mark: number,
+  row: Row,
+  level: WatchLevel,
+): ReplicaChange {
+  const mayBeFromAfar = (mark & ChangeMark.hinted) !== 0 && row.scheme!.length > 1
+  if (!change.isAtomic || !avoidsHome(row, level)) return { ...change, mayBeFromAfar }
+  // An earlier home may have left a proposal here, on which only the present one can decide.
+  if ((mark & ChangeMark.decided) === 0) return { ...change, mayBeFromAfar, ballot: undefined }
+  return { ...change, mayBeFromAfar, isDecided: true, ballot: change.stamp, parent: undefined }
+}
+
+function replicasOf(view: ClusterView, row: Row, level: WatchLevel): Replicas {
   const idAt = (seat: number) => view.memberAt(seat)?.id ?? ''
-  const isMajority = (some: ReadonlySet<string>) => {
-    const bits = replicaBits(row.targets, (seat) => some.has(idAt(seat)))
-    return quorumOf(row, ConsistencyLevel.QUORUM).joint.isMet(bits)
-  }
-  return { ids: row.targets.map(idAt), factor: row.factor, isMajority }
+  const { present, next, joint } = quorumOf(row, level)
+  const isMajority = (some: ReadonlySet<string>) =>
+    joint.isMet(replicaBits(row.targets, (seat) => some.has(idAt(seat))))
+  const factor = factorOf(view, row, level)
+  if (row.scheme === undefined) return { ids: row.targets.map(idAt), factor, isMajority }
+  const ids = seatsAmong(row, present.replicas | next.replicas).map(idAt)
+  return { ids, factor, isMajority, counted: seatsAmong(row, present.replicas).map(idAt) }
 }

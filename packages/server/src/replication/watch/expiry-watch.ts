@@ -10,6 +10,7 @@ import {
 } from '@cassiopeia/protocol'
 import { type CellStore, type ReadSink, Visit } from '@cassiopeia/storage'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { usedBlocks } from '../../cluster/topology/keyspace-blocks'
 import { leadingMember } from '../../cluster/topology/leadership'
 
 import { UpcomingExpiries, type UpcomingExpiry } from './upcoming-expiries'
@@ -119,17 +120,21 @@ export class ExpiryWatch {
     const search = Symbol('search')
     this.search = search
     this.searchSinceMs = sinceMs
-    const { clock, timers, view } = this.ports
+    const { clock, timers } = this.ports
     const wait = (ms: number) => sleep(timers, ms)
     let partition = 0
     let afterKey: Buffer | undefined
     while (this.search === search) {
-      const count = view()?.map.versions.length
-      if (count !== undefined && partition >= count) break
+      const span = this.spanFrom(partition)
+      if (span === 'none') break
+      if (span !== undefined && span.first > partition) {
+        partition = span.first
+        afterKey = undefined
+      }
       const beganMs = clock.monotonicMs()
       try {
-        if (count !== undefined) {
-          const next = await this.scanStep(partition, count, afterKey, sinceMs)
+        if (span !== undefined) {
+          const next = await this.scanStep(partition, span.end, afterKey, sinceMs)
           partition = next.partition
           afterKey = next.afterKey
           this.arm()
@@ -145,6 +150,16 @@ export class ExpiryWatch {
     if (this.search !== search) return
     this.search = undefined
     this.arm()
+  }
+
+  /** The partitions of the next keyspace that ends after this one. Undefined without a map. */
+  private spanFrom(partition: number): { first: number; end: number } | 'none' | undefined {
+    const view = this.ports.view()
+    if (view === undefined) return undefined
+    const size = view.table.partitionCount
+    const later = usedBlocks(view.map).filter((number) => (number + 1) * size > partition)
+    const first = Math.min(...later) * size
+    return later.length === 0 ? 'none' : { first, end: first + size }
   }
 
   /** Scans up to `CELLS_AT_ONCE` cells. @returns where the search continues. */

@@ -1,20 +1,17 @@
 import { partitionOfKey } from '@cassiopeia/placement'
-import {
-  ConsistencyLevel,
-  FeatureLevel,
-  featureLevelOf,
-  quorum,
-  replicaBits,
-} from '@cassiopeia/protocol'
-import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
+import { ConsistencyLevel, FeatureLevel, featureLevelOf, quorum } from '@cassiopeia/protocol'
+import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 import type { WatchCursor } from './cursor'
 import type { KeyFilter } from './filter'
+import type { CoversWrites } from './freshness'
+import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-replicas'
 
 /**
  * Decides which members a feed follows, and which of them must have shown their journals. Pure.
  *
  * A feed of a prefix follows all members. So does a feed of one key below feature level 2. From
- * there on it follows the nodes that take the key's writes, and keeps up with moves by these rules:
+ * there on it follows the nodes that take the key's writes, and keeps up with moves by these rules.
+ * A prefix with a whole hash tag counts as one key.
  *
  * 1. *A newcomer's journal begins with the feed's first request.* Until its move ends, the holders
  *    acknowledge every write, so nothing is lost. Later that is a loss like a restart, which the
@@ -28,14 +25,18 @@ import type { KeyFilter } from './filter'
  *    map.
  * 4. *A node that joins a key's replicas begins a new journal of the key* (`hasJoined`). One from
  *    an earlier time as a replica would lack the writes in between, without a sign.
+ *
+ * With datacenters, a feed follows only those that acknowledge writes at its level
+ * (`WatchedReplicas`). These change when the home moves, or this node's datacenter begins or ceases
+ * to count. Then rules 2 and 3 apply to a feed of a prefix, too.
  */
 
-/** The holders of a key before a move. */
+/** The replicas that acknowledged writes before a move. */
 interface FormerHolders {
   readonly ids: readonly string[]
-  readonly factor: number
+  readonly isWitnessed: CoversWrites
   /** When the feed learned that the key has other holders. */
-  readonly untilMs: number
+  untilMs: number
   isDrained: boolean
 }
 
@@ -46,40 +47,59 @@ const LINGER_MS = 5_000
 
 /** See the top of this file. */
 export class FeedScope {
-  /** Which members the feed's cursor lists. Undefined below feature level 2. */
+  /** Whether the feed has one partition or many. Undefined below feature level 2. */
   kind: WatchCursor['scope']
   /** The members to follow. It may name nodes that have left the cluster. */
   ids: ReadonlySet<string> = new Set()
-  private view: ClusterView | undefined
+  private replicas: WatchedReplicas | undefined
   private former: FormerHolders[] = []
   /** The latest newcomer, and the last epoch at which its move is known to have been under way. */
   private joiner: { readonly seat: number; readonly epoch: number } | undefined
-  /** The members in the cursor of a key from which the feed continues, until it has a view. */
+  /** The members that the cursor lists from which the feed continues, until it has a view. */
   private resumed: readonly string[] | undefined
 
   constructor(
     private readonly filter: KeyFilter,
     from: WatchCursor | undefined,
+    private readonly level: WatchLevel = ConsistencyLevel.QUORUM,
   ) {
-    if (from?.scope !== 'key' || !('key' in filter)) return
-    this.kind = 'key'
+    if (from?.scope !== 'key') return
+    if ('key' in filter) this.kind = 'key'
     this.resumed = [...from.nodes.keys()]
+  }
+
+  /** Which members the feed's cursor lists. While datacenters change, it must name each. */
+  get cursorScope(): WatchCursor['scope'] {
+    if (this.kind !== 'all') return this.kind
+    return this.replicas!.isSettled && this.undrained.length === 0 ? 'all' : 'key'
+  }
+
+  /** Whether the feed must notice when other members begin to acknowledge its writes. */
+  get isNarrow(): boolean {
+    return this.kind === 'key' || this.view?.hasDatacenters === true
   }
 
   /** @returns whether former holders must be drained from now on. */
   setView(view: ClusterView, nowMs: number): boolean {
-    const before = this.view
-    this.view = view
+    const before = this.replicas
+    const replicas = WatchedReplicas.of(view, this.filter, this.level)
+    this.replicas = replicas
     if (featureLevelOf(view.map) >= FeatureLevel.sharedPolls) {
-      this.kind = 'key' in this.filter ? 'key' : 'all'
+      this.kind = replicas.isSingle ? 'key' : 'all'
     }
-    const former = this.kind === 'key' ? this.formerHolders(before) : undefined
+    const former = this.isNarrow ? this.formerHolders(before) : undefined
     if (former !== undefined) this.former.push({ ...former, untilMs: nowMs, isDrained: false })
-    const seat = this.kind === 'key' ? (this.row.move?.joiner ?? -1) : -1
+    const seat = this.kind === 'key' ? (replicas.row.move?.joiner ?? -1) : -1
     if (seat >= 0) this.joiner = { seat, epoch: view.map.epoch }
     this.resumed = undefined
     this.listIds()
     return former !== undefined
+  }
+
+  /** Call it when the watchers get a gap. Former holders in another datacenter may be gone. */
+  onGap(): void {
+    if (this.view?.hasDatacenters !== true) return
+    for (const holders of this.former) holders.untilMs = Number.NEGATIVE_INFINITY
   }
 
   /**
@@ -91,7 +111,7 @@ export class FeedScope {
     if (this.former.length === 0) return undefined
     let outcome: 'gap' | 'changed' | undefined
     for (const holders of this.undrained) {
-      const isReachable = hasWitness(holders, (id) => this.view!.seatOf(id) >= 0)
+      const isReachable = holders.isWitnessed((id) => this.view!.seatOf(id) >= 0)
       if (seenMs >= holders.untilMs) outcome ??= 'changed'
       else if (!isReachable || nowMs - holders.untilMs > DRAIN_MS_MAX) outcome = 'gap'
       else continue
@@ -106,18 +126,20 @@ export class FeedScope {
 
   /** Whether a feed that continues from this one's cursor would need the member. */
   isNeeded(id: string): boolean {
-    if (this.kind !== 'key') return true
-    return this.row.targets.includes(this.view!.seatOf(id)) || this.isUndrained(id)
+    if (this.cursorScope !== 'key') return true
+    return this.replicas!.seats.includes(this.view!.seatOf(id)) || this.isUndrained(id)
   }
 
   /** Whether a member may lack versions that former holders have not shown yet. */
   isNewcomer(id: string): boolean {
-    return this.former.some(({ ids, isDrained }) => !isDrained && !ids.includes(id))
+    // Among many partitions, a member may be a former holder of one and a newcomer to another.
+    const isNew = ({ ids }: FormerHolders) => this.kind === 'all' || !ids.includes(id)
+    return this.undrained.some(isNew)
   }
 
   /** Rule 3. @param epoch That of the member's map. */
   isAhead(epoch: number | undefined): boolean {
-    return this.kind === 'key' && epoch !== undefined && epoch > this.view!.map.epoch
+    return this.isNarrow && epoch !== undefined && epoch > this.view!.map.epoch
   }
 
   /** Rule 1: whether a member was still joining when its map had this epoch. */
@@ -128,24 +150,21 @@ export class FeedScope {
 
   /** Whether every acknowledged write is known to at least one of these members. */
   coversWrites(isKnown: (id: string) => boolean): boolean {
-    const isCovered = (holders: FormerHolders) => holders.isDrained || hasWitness(holders, isKnown)
+    const isCovered = (holders: FormerHolders) => holders.isDrained || holders.isWitnessed(isKnown)
     return this.coversNewWrites(isKnown) && this.former.every(isCovered)
   }
 
   /** The same for the writes that the present holders acknowledge. */
   coversNewWrites(isKnown: (id: string) => boolean): boolean {
-    const { view } = this
-    if (view === undefined) return false
-    const isSeen = (row: Row) => {
-      const known = replicaBits(row.targets, (seat) => isKnown(view.memberAt(seat)?.id ?? ''))
-      return quorumOf(row, ConsistencyLevel.QUORUM).present.isWitnessed(known)
-    }
+    const { replicas } = this
+    if (replicas === undefined) return false
+    const { view } = replicas
     if (view.everyone.every((seat) => isKnown(view.memberAt(seat)!.id))) return true
-    return 'key' in this.filter ? isSeen(this.row) : view.allRows.every(isSeen)
+    return replicas.isWitnessed(isKnown)
   }
 
-  private get row(): Row {
-    return rowOfKey(this.view!, (this.filter as { readonly key: Buffer }).key)
+  private get view(): ClusterView | undefined {
+    return this.replicas?.view
   }
 
   private get undrained(): FormerHolders[] {
@@ -156,37 +175,39 @@ export class FeedScope {
     return this.undrained.some(({ ids }) => ids.includes(id))
   }
 
-  /** The holders that the key had in an earlier view, or by the cursor, if it has others now. */
+  /** The holders of an earlier view, or those in the cursor, if the keys have others now. */
   private formerHolders(
-    before: ClusterView | undefined,
-  ): Pick<FormerHolders, 'ids' | 'factor'> | undefined {
-    const { row, resumed, view } = this
+    before: WatchedReplicas | undefined,
+  ): Pick<FormerHolders, 'ids' | 'isWitnessed'> | undefined {
+    const { resumed } = this
+    const replicas = this.replicas!
     if (resumed !== undefined) {
       // A cursor does not say which of its members were holders, so all count as such.
-      const isSame = resumed.every((id) => row.targets.includes(view!.seatOf(id)))
-      return isSame ? undefined : { ids: resumed, factor: row.factor }
+      const isFollowed = (id: string) => replicas.seats.includes(replicas.view.seatOf(id))
+      if (replicas.isSettled && resumed.every(isFollowed)) return undefined
+      const { factor } = replicas
+      return { ids: resumed, isWitnessed: (isKnown) => hasWitness(resumed, factor, isKnown) }
     }
-    if (before === undefined) return undefined
-    const { holders, factor } = rowOfKey(before, (this.filter as { readonly key: Buffer }).key)
-    const isSame =
-      factor === row.factor &&
-      holders.length === row.holders.length &&
-      holders.every((seat) => row.holders.includes(seat))
-    return isSame ? undefined : { ids: holders.map((seat) => before.map.seats[seat]!), factor }
+    if (before === undefined || !replicas.hasReplaced(before)) return undefined
+    const ids = before.holders.map((seat) => before.view.map.seats[seat]!)
+    if (!before.isSingle) return { ids, isWitnessed: (isKnown) => before.isWitnessed(isKnown) }
+    const { factor } = before
+    return { ids, isWitnessed: (isKnown) => hasWitness(ids, factor, isKnown) }
   }
 
   private listIds(): void {
-    const view = this.view!
-    const seats = this.kind === 'key' ? this.row.targets : view.everyone
-    const present = seats.flatMap((seat) => view.memberAt(seat)?.id ?? [])
+    const { view, seats } = this.replicas!
+    const followed = this.kind === undefined ? view.everyone : seats
+    const present = followed.flatMap((seat) => view.memberAt(seat)?.id ?? [])
     this.ids = new Set([...present, ...this.former.flatMap(({ ids }) => ids)])
   }
 }
 
 /** Rule 4: whether this node has begun to join the replicas of a key between two of its views. */
-export function hasJoined(key: Buffer, before: ClusterView, view: ClusterView): boolean {
-  const isJoining = (each: ClusterView) => rowOfKey(each, key).move?.joiner === each.ownIndex
-  return isJoining(view) && !isJoining(before)
+export function hasJoined(filter: KeyFilter, before: ClusterView, view: ClusterView): boolean {
+  const { first, isSingle } = partitionsOfFilter(filter, view.table.partitionBits)
+  const isJoining = (each: ClusterView) => each.rowOf(first).move?.joiner === each.ownIndex
+  return isSingle && isJoining(view) && !isJoining(before)
 }
 
 export function rowOfKey(view: ClusterView, key: Buffer): Row {
@@ -194,7 +215,7 @@ export function rowOfKey(view: ClusterView, key: Buffer): Row {
 }
 
 /** Like `ReplicaQuorum.isWitnessed`, for nodes that may have left the cluster. */
-function hasWitness({ ids, factor }: FormerHolders, isKnown: (id: string) => boolean): boolean {
+function hasWitness(ids: readonly string[], factor: number, isKnown: (id: string) => boolean) {
   const unknown = ids.filter((id) => !isKnown(id)).length
   return unknown < ids.length && unknown < quorum(factor)
 }

@@ -5,6 +5,7 @@ import {
   type ChangesAnswer,
   type ChangesCursor,
   type ChangesParams,
+  ConsistencyLevel,
   cellKey,
   invariant,
   isExpired,
@@ -16,7 +17,7 @@ import {
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { ChangeVotes, type KeyQuestion, type UncertainChange } from './change-votes'
 import { isSameJournal, UNANSWERED, type WatchCursor } from './cursor'
-import { decodeChanges } from './decode-changes'
+import { decodeChanges, hasCopies } from './decode-changes'
 import { FeedScope } from './feed-scope'
 import type { KeyFilter } from './filter'
 import { Freshness, JournalLosses } from './freshness'
@@ -24,6 +25,7 @@ import type { Change, Question } from './key-versions'
 import { ANSWER_BYTES_MAX } from './recorder'
 import { isSameVersion, Reporter, type ReporterPorts } from './reporter'
 import type { FeedAnswer } from './shared-poll'
+import type { WatchLevel } from './watched-replicas'
 import type { Watcher } from './watcher'
 
 /** The parts of the node that a feed uses. */
@@ -34,7 +36,7 @@ export interface FeedPorts extends ReporterPorts {
   nowMs(): number
   /** The time that a stamp would have now. */
   stampTimeMs(): number
-  /** Gives a key's newest cell to all of its replicas. Resolves to false if that has failed. */
+  /** Gives a key's newest cell to all replicas. Resolves to false if it has not done so. */
   repair(key: Buffer): Promise<boolean>
   /** Asks a member, or this node itself, for the changes that it has taken. */
   ask(seat: number, params: ChangesParams): Promise<FeedAnswer>
@@ -87,6 +89,8 @@ const UNDECIDED_MS = 500
 const BATCH_BYTES = 256 * 1024
 /** The number of recently changed keys that a feed remembers. Old changes of others are read. */
 const KEYS_MAX = 16_384
+/** A comparison copies in many batches. Watchers get at most one gap for them in this time. */
+const COPIES_GAP_MS = 1_000
 const NEVER = Number.NEGATIVE_INFINITY
 const LOST = 'nodes have restarted, or no longer know all their changes'
 
@@ -132,6 +136,8 @@ export class Feed {
   /** The number of keys that are being read for a verdict. */
   private asking = 0
   private doubts = 0
+  /** Whether a gap for copies from another datacenter is due, and when the last one was. */
+  private readonly copies = { isDue: false, reportedMs: NEVER }
 
   /**
    * @param from Undefined: the feed begins with the changes from now on.
@@ -142,8 +148,9 @@ export class Feed {
     from: WatchCursor | undefined,
     private readonly ports: FeedPorts,
     private readonly onFailed: (feed: Feed) => void,
+    readonly level: WatchLevel = ConsistencyLevel.QUORUM,
   ) {
-    this.scope = new FeedScope(filter, from)
+    this.scope = new FeedScope(filter, from, level)
     this.from = from
     this.isResumed = from !== undefined
     this.sinceMs = from?.sinceMs ?? ports.stampTimeMs()
@@ -202,7 +209,11 @@ export class Feed {
   }
 
   private get isQuiet(): boolean {
-    return this.isStarted && !this.votes.isWaiting && this.doubts === 0 && this.reporter.isIdle
+    return this.isStarted && !this.votes.isWaiting && !this.isInDoubt && this.reporter.isIdle
+  }
+
+  private get isInDoubt(): boolean {
+    return this.doubts > 0 || this.copies.isDue
   }
 
   setView(view: ClusterView): void {
@@ -398,7 +409,9 @@ export class Feed {
     member.isAnswering = true
     const ready: Change[] = []
     const isNewcomer = this.scope.isNewcomer(id)
-    for (const [shown, replicas] of decodeChanges(this.ports.view()!, id, answer)) {
+    const view = this.ports.view()!
+    this.copies.isDue ||= hasCopies(view, id, answer, this.level)
+    for (const [shown, replicas] of decodeChanges(view, id, answer, this.level)) {
       const change = isNewcomer ? { ...shown, isHolder: false } : shown
       for (const each of this.votes.add(change, replicas, nowMs)) ready.push(each)
     }
@@ -437,7 +450,7 @@ export class Feed {
    */
   private onLoss(id: string, { cursor, answeredMs }: Followed, nowMs: number): void {
     let fromMs = cursor === undefined && this.isResumed ? 0 : answeredMs
-    if (this.scope.kind === 'key') {
+    if (this.scope.isNarrow) {
       // A new replica may have taken writes before this node knew of it.
       if (cursor === undefined) fromMs = this.freshness.seenMs
       // The sooner the others make up for this loss, the less it overlaps with the next one.
@@ -450,7 +463,16 @@ export class Feed {
 
   private reportLoss(reason: string): void {
     this.freshness.onGap()
+    this.scope.onGap()
     this.reporter.reportGap(reason)
+  }
+
+  private reportCopies(nowMs: number): void {
+    const { copies } = this
+    if (!copies.isDue || nowMs - copies.reportedMs < COPIES_GAP_MS) return
+    copies.isDue = false
+    copies.reportedMs = nowMs
+    this.reporter.reportGap('repair has copied changes from another datacenter')
   }
 
   /** Whether enough members answer for the feed to see all writes from now on. */
@@ -471,6 +493,7 @@ export class Feed {
     this.freshness.advanceByQuorums(nowMs, this.wantedMs)
     if (this.freshness.isStuck(nowMs)) this.reportLoss(LOST)
     this.drain()
+    this.reportCopies(nowMs)
     this.complete(nowMs)
     this.askVerdicts()
     this.start()
@@ -535,7 +558,7 @@ export class Feed {
 
   private cursors(): WatchCursor {
     if (this.reached !== undefined) return this.reached
-    const { kind: scope } = this.scope
+    const { cursorScope: scope } = this.scope
     const nodes = new Map<string, ChangesCursor>()
     for (const [id, { cursor }] of this.members) {
       const isListed = scope === undefined ? cursor !== undefined : this.scope.isNeeded(id)
@@ -550,7 +573,7 @@ export class Feed {
    * continue from there.
    */
   private settle(): void {
-    if (!this.isStarted || !this.votes.isSettled || this.doubts > 0) return
+    if (!this.isStarted || !this.votes.isSettled || this.isInDoubt) return
     const { next } = this
     const { seenMs } = this.freshness
     const currentMs = this.votes.isWaiting ? this.nextSeenMs : seenMs

@@ -40,6 +40,10 @@ import { invariant, NO_STAMP, quorum, type StampText } from '@cassiopeia/protoco
  * 9. A read that finds no version at all does not refute a delete or a value that has expired: it
  *    may have been purged. A plain one is reported, and an atomic one causes a gap.
  *
+ * Replicas outside the home get only decided cells, and refuse those that would undo a plain write.
+ *
+ * 10. For a watch that follows them, a decided cell counts as a plain write, and nothing refutes it.
+ *
  * Order. Versions are reported by their stamps, which is the order of decisions, and one without a
  * verdict holds back all newer ones. A version also waits until enough replicas have shown it or a
  * newer one, or have answered a later poll. Enough means that one of them holds whatever a quorum
@@ -64,6 +68,10 @@ export interface ReplicaChange extends Change {
   readonly stamp: StampText
   /** Undefined if the replica runs an earlier release. */
   readonly isAtomic: boolean | undefined
+  /** It is atomic, and needs no proof: see rule 10. */
+  readonly isDecided?: boolean
+  /** Another datacenter may have acknowledged it long before it came here. */
+  readonly mayBeFromAfar?: boolean
   /** The change may be an old one. */
   readonly isLate: boolean
   /** False for a node that joins or has left the replicas. It may lack earlier changes. */
@@ -74,10 +82,12 @@ export interface ReplicaChange extends Change {
   readonly parent: StampText | undefined
 }
 
-/** The replicas of a key. */
+/** The replicas of a key that acknowledge writes at the watch's level. */
 export interface Replicas {
   readonly ids: readonly string[]
   readonly factor: number
+  /** With datacenters: the present ones. A feed may follow others, which are no part of a quorum. */
+  readonly counted?: readonly string[]
   /** While the replicas change, this needs a majority of the present and of the next ones. */
   isMajority(ids: ReadonlySet<string>): boolean
 }
@@ -175,12 +185,14 @@ export class KeyVersions {
       return
     const version = this.find(stamp) ?? this.insert(change, age, nowMs)
     // A round that changes nothing writes a plain version again.
+    if (change.isDecided) version.isAtomic = false
     if (version.isAtomic !== false) version.isAtomic = change.isAtomic ?? version.isAtomic
     if (parent !== undefined && parent < stamp) version.parent = parent
     const takers = version.takers.get(ballot) ?? new Set()
     version.takers.set(ballot, takers.add(replica))
     // Every round needs a majority of the present replicas, so joining nodes do not matter here.
-    const isSafe = version.isAtomic === false && takers.size >= quorum(replicas.factor)
+    const votes = [...takers].filter((id) => isCounted(replicas, id)).length
+    const isSafe = version.isAtomic === false && votes >= quorum(replicas.factor)
     if (ballot !== undefined && replicas.isMajority(takers)) this.onDecided(version, ballot)
     else if (version.isProven || isSafe) this.prove(version)
   }
@@ -241,7 +253,9 @@ export class KeyVersions {
   take(nowMs: number): readonly Change[] {
     const ready: Change[] = []
     const { factor } = this.replicas
-    const witnessed = [...this.shown.values()].sort().at(quorum(factor) - factor - 1) ?? NO_STAMP
+    const shown = [...this.shown].filter(([id]) => isCounted(this.replicas, id))
+    const stamps = shown.map(([, stamp]) => stamp).sort()
+    const witnessed = stamps.at(quorum(factor) - factor - 1) ?? NO_STAMP
     const lastProven = this.pending.findLast(({ isProven }) => isProven)?.stamp ?? NO_STAMP
     for (let first = this.pending[0]; first !== undefined; first = this.pending[0]) {
       if (needsProof(first)) {
@@ -331,6 +345,10 @@ export class KeyVersions {
     this.pending.splice(at, 0, version)
     return version
   }
+}
+
+export function isCounted({ counted }: Replicas, id: string): boolean {
+  return counted?.includes(id) ?? true
 }
 
 function needsProof({ isAtomic, isProven }: Version): boolean {

@@ -33,7 +33,6 @@ export class MemberJournals implements WatchPeer {
   private readonly server: PollServer
   /** By the member's seat. */
   private readonly polls = new Map<number, SharedPoll>()
-  private view: ClusterView | undefined
 
   constructor(
     private readonly journal: ChangeJournal,
@@ -68,10 +67,10 @@ export class MemberJournals implements WatchPeer {
   }
 
   setView(view: ClusterView): void {
-    const before = this.view
-    this.view = view
+    const before = this.journal.view
+    this.journal.view = view
     if (before === undefined || !sharesPolls(view)) return
-    this.journal.forgetKeys((key) => hasJoined(key, before, view))
+    this.journal.forgetFilters((filter) => hasJoined(filter, before, view))
   }
 
   /** Idempotent. */

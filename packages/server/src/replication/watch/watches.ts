@@ -2,8 +2,13 @@ import { Sleeper, type Timer, tuningOf } from '@cassiopeia/env'
 import {
   CassioError,
   ChangeMark,
+  ConsistencyLevel,
   type HurryParams,
   invariant,
+  keyspaceById,
+  keyspaceIdOfKey,
+  noKeyspaceError,
+  WATCH_CONSISTENCIES,
   type WatchAnswer,
   type WatchParams,
 } from '@cassiopeia/protocol'
@@ -15,9 +20,10 @@ import { type ChangeJournal, newJournalName } from './change-journal'
 import { decodeCursor, encodeCursor, type WatchCursor, withWholeIds } from './cursor'
 import { ExpiryFeed } from './expiry-feed'
 import { Feed, type FeedPorts } from './feed'
-import { filterName, type KeyFilter, parseFilter, parsePeerFilter, readableFilter } from './filter'
+import { filterName, type KeyFilter, parseFilter, parsePeerFilter, prefixesOf, readableFilter } from './filter'
 import { MemberJournals, type MemberJournalsPorts } from './member-journals'
 import { WatchBudget } from './watch-budget'
+import type { WatchLevel } from './watched-replicas'
 import { Backlogs, type WatchBatch, Watcher } from './watcher'
 
 /** The limit for feeds of all kinds. Each one may ask all members. */
@@ -47,11 +53,27 @@ interface Session {
   hurry?: { readonly mark: number; readonly cameMs: number }
 }
 
+/** The ports of feeds that depend on their level. */
+export type FeedReads = Pick<FeedPorts, 'read' | 'assemble' | 'repair'>
+
+export interface WatchesPorts extends Omit<FeedPorts, 'ask' | keyof FeedReads>, MemberJournalsPorts {
+  readsAt(level: WatchLevel): FeedReads
+}
+
+export interface WatchTerms {
+  /** The last cursor of an earlier watcher, perhaps of another node's. */
+  readonly from?: WatchCursor | undefined
+  /** Default: QUORUM. */
+  readonly level?: WatchLevel | undefined
+  /** See `Watcher`. Default: true. */
+  readonly needsValues?: boolean
+}
+
 /** All watches through this node, by the native protocol and by HTTP. */
 export class Watches {
   readonly journals: MemberJournals
-  private readonly feedPorts: FeedPorts
-  /** The feeds that new watchers join, by the names of their filters. */
+  private readonly feedPorts: Omit<FeedPorts, keyof FeedReads>
+  /** The feeds that new watchers join, by `feedName`. */
   private readonly shared = new Map<string, Feed>()
   private readonly feeds = new Set<Feed>()
   private readonly expiryFeeds = new Set<ExpiryFeed>()
@@ -68,7 +90,7 @@ export class Watches {
     private readonly journal: ChangeJournal,
     calls: PeerCalls,
     memory: MemoryPlan,
-    private readonly ports: Omit<FeedPorts, 'ask'> & MemberJournalsPorts,
+    private readonly ports: WatchesPorts,
   ) {
     this.journals = new MemberJournals(journal, calls, ports)
     this.feedPorts = {
@@ -96,21 +118,24 @@ export class Watches {
 
   setView(view: ClusterView): void {
     this.journals.setView(view)
-    for (const feed of this.feeds) feed.setView(view)
+    for (const feed of this.feeds) {
+      const error = keyspaceErrorOf(view, feed.filter)
+      if (error === undefined) feed.setView(view)
+      else this.end(feed, error)
+    }
   }
 
   /**
    * Begins to follow changes.
-   * @param from The last cursor of an earlier watcher, perhaps of another node's.
-   * @param needsValues See `Watcher`.
    * @returns once every change that begins from now on will be reported.
    * @throws CassioError.
    */
-  async open(filter: KeyFilter, from?: WatchCursor, needsValues = true): Promise<Watcher> {
-    const name = filterName(filter)
+  async open(filter: KeyFilter, terms: WatchTerms = {}): Promise<Watcher> {
+    const { from, level = ConsistencyLevel.QUORUM, needsValues = true } = terms
+    const name = feedName({ filter, level })
     this.budget.check(name)
     const known = from === undefined ? this.shared.get(name) : undefined
-    const feed = known ?? this.openFeed(filter, from)
+    const feed = known ?? this.openFeed(filter, from, level)
     if (from === undefined) this.shared.set(name, feed)
     else this.gatherLater()
     const watcher = new Watcher(feed.cursor, this.backlogs, (left) => this.leave(left))
@@ -186,11 +211,12 @@ export class Watches {
   private async answerFor(params: WatchParams, filter: KeyFilter): Promise<WatchAnswer> {
     const { id, place: cursor, answered, waitMs } = params
     const session = this.sessions.get(id)
-    const name = filterName(filter)
+    const level = ConsistencyLevel[params.level ?? 'QUORUM']
+    const name = feedName({ filter, level })
     const number = session?.name === name ? session.number : Number.NaN
     const lost = answered === number - 1 ? session?.last : undefined
     if (session === undefined || (answered !== number && lost === undefined)) {
-      return this.begin(id, filter, cursor)
+      return this.begin(id, filter, level, cursor)
     }
     const askedMs = this.ports.nowMs()
     session.askedMs = askedMs
@@ -227,18 +253,20 @@ export class Watches {
   private async begin(
     id: string,
     filter: KeyFilter,
+    level: WatchLevel,
     cursor: string | undefined,
   ): Promise<WatchAnswer> {
     const beganMs = this.ports.nowMs()
     this.sessions.get(id)?.watcher.close()
     this.sessions.delete(id)
-    const watcher = await this.open(filter, cursor === undefined ? undefined : decodeCursor(cursor))
+    const from = cursor === undefined ? undefined : decodeCursor(cursor)
+    const watcher = await this.open(filter, { from, level })
     const last = this.answerOf(watcher.take(this.answerBytesMax), 1)
     const askedMs = this.ports.nowMs()
     const rest = new Sleeper(this.ports.timers)
     // Another call with this id may have begun meanwhile.
     this.sessions.get(id)?.watcher.close()
-    const name = filterName(filter)
+    const name = feedName({ filter, level })
     this.sessions.set(id, {
       watcher,
       name,
@@ -280,7 +308,7 @@ export class Watches {
     if (this.isClosed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
   }
 
-  private openFeed(filter: KeyFilter, from: WatchCursor | undefined): Feed {
+  private openFeed(filter: KeyFilter, from: WatchCursor | undefined, level: WatchLevel): Feed {
     this.checkOpen()
     // If members refused the filter, the polls that all feeds share would fail.
     parsePeerFilter(filter)
@@ -288,9 +316,13 @@ export class Watches {
       const message = `${FEEDS_MAX} different watches go through this node already`
       throw new CassioError('CASSIO_OVERLOADED', message)
     }
-    const ids = this.ports.view()?.map.members.map(({ id }) => id) ?? []
+    const view = this.ports.view()
+    const error = view && keyspaceErrorOf(view, filter)
+    if (error !== undefined) throw error
+    const ids = view?.map.members.map(({ id }) => id) ?? []
     const whole = from && withWholeIds(from, ids)
-    const feed = new Feed(filter, whole, this.feedPorts, (failed) => this.forget(failed))
+    const ports = { ...this.feedPorts, ...this.ports.readsAt(level) }
+    const feed = new Feed(filter, whole, ports, (failed) => this.forget(failed), level)
     this.feeds.add(feed)
     return feed
   }
@@ -319,7 +351,7 @@ export class Watches {
   private gather(): boolean {
     let isDone = true
     for (const feed of this.feeds) {
-      const name = filterName(feed.filter)
+      const name = feedName(feed)
       const shared = this.shared.get(name)
       if (shared === feed) continue
       if (shared === undefined) this.shared.set(name, feed)
@@ -343,14 +375,14 @@ export class Watches {
     this.end(from)
   }
 
-  private end(feed: Feed): void {
+  private end(feed: Feed, why?: CassioError): void {
     this.forget(feed)
-    feed.close()
+    feed.close(why)
   }
 
   private forget(feed: Feed): void {
     this.feeds.delete(feed)
-    const name = filterName(feed.filter)
+    const name = feedName(feed)
     if (this.shared.get(name) === feed) this.shared.delete(name)
   }
 
@@ -369,13 +401,28 @@ export class Watches {
   }
 }
 
+/** Returns the same name for feeds that watchers can share. */
+export function feedName({ filter, level }: Pick<Feed, 'filter' | 'level'>): string {
+  return `${level === ConsistencyLevel.QUORUM ? '' : 'local '}${filterName(filter)}`
+}
+
+/** Returns an error if the filter's keyspace is unknown or dropped. */
+function keyspaceErrorOf({ map }: ClusterView, filter: KeyFilter): CassioError | undefined {
+  const bytes = 'key' in filter ? filter.key : prefixesOf(filter)[0]
+  const id = bytes === undefined ? 0 : keyspaceIdOfKey(bytes)
+  const keyspace = keyspaceById(map, id)
+  if (id === 0 || (keyspace !== undefined && keyspace.isDropped !== true)) return undefined
+  return noKeyspaceError(map, keyspace ? JSON.stringify(keyspace.name) : `with the id ${id}`)
+}
+
 function parseParams(params: unknown): WatchParams {
-  const { id, filter, place, answered, waitMs } = (params ?? {}) as Partial<WatchParams>
+  const { id, filter, level, place, answered, waitMs } = (params ?? {}) as Partial<WatchParams>
   const isValid =
     typeof id === 'string' &&
     /^[0-9a-f]{32}$/.test(id) &&
     Number.isSafeInteger(answered) &&
     Number(waitMs) >= 0 &&
+    (level === undefined || WATCH_CONSISTENCIES.includes(level)) &&
     (place === undefined || typeof place === 'string')
   if (!isValid) throw malformed()
   return { ...(params as WatchParams), filter: parseFilter(filter) }

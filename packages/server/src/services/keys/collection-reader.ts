@@ -104,9 +104,9 @@ export class CollectionReader {
    * @returns undefined if the key has another version by now. No element is read then.
    * @throws CassioError like all reads.
    */
-  async assembleVersion(cell: Buffer, deadlineMs: number): Promise<Buffer | undefined> {
+  async assembleVersion(cell: Buffer, level: ConsistencyCode, deadlineMs: number): Promise<Buffer | undefined> {
     const key = cellKey(cell, 0)
-    const read = { key, header: headerIn(cell, 0), level: ConsistencyLevel.QUORUM, isExact: true }
+    const read = { key, header: headerIn(cell, 0), level, isExact: true }
     const found = await this.readInTurn(read, deadlineMs)
     return found && cellOf(key, found)
   }
@@ -170,7 +170,7 @@ export class CollectionReader {
     known = kept?.get(key, header.stamp)
     if (known !== undefined) return known
     const shared = await turns.take(key, {
-      name: isExact ? header.stamp.toString('hex') : String(level),
+      name: isExact ? `${level} ${header.stamp.toString('hex')}` : String(level),
       deadlineMs,
       run: (untilMs) => this.readWithinBudget(read, untilMs),
       // A watch asks again after each change. Others rest only if a change has overtaken them.

@@ -1,6 +1,7 @@
 import { Mirror } from '@cassiopeia/mirror'
 import { CassioError } from '@cassiopeia/protocol'
-import { filterName } from '../../replication/watch/filter'
+import type { WatchLevel } from '../../replication/watch/watched-replicas'
+import { feedName } from '../../replication/watch/watches'
 import type { NodeContext } from './node-context'
 import { nodeSource, type PrefixFilter } from './node-source'
 
@@ -12,7 +13,8 @@ interface Shared {
 }
 
 /**
- * The mirrors of a node. Callers with the same filter share one, which ends with the last of them.
+ * The mirrors of a node. Callers with the same filter and level share one, which ends with the
+ * last of them.
  */
 export class NodeMirrors {
   private readonly shared = new Map<string, Shared>()
@@ -27,9 +29,9 @@ export class NodeMirrors {
    * Returns a mirror, for use until `signal` fires. If its first scan fails, it ends with that
    * error instead of trying again: the caller may have another node to ask.
    */
-  use(filter: PrefixFilter, signal: AbortSignal): Mirror {
-    const name = filterName(filter)
-    const shared = this.shared.get(name) ?? this.open(name, filter)
+  use(filter: PrefixFilter, signal: AbortSignal, level: WatchLevel): Mirror {
+    const name = feedName({ filter, level })
+    const shared = this.shared.get(name) ?? this.open(name, filter, level)
     shared.users += 1
     const release = () => {
       shared.users -= 1
@@ -40,11 +42,11 @@ export class NodeMirrors {
     return shared.mirror
   }
 
-  private open(name: string, filter: PrefixFilter): Shared {
+  private open(name: string, filter: PrefixFilter, level: WatchLevel): Shared {
     const { timers, time } = this.node.transport
     const clock = { monotonicMs: () => time.refresh(), wallMs: () => this.node.wallMs() }
     const mirror: Mirror = new Mirror(
-      nodeSource(this.node, filter),
+      nodeSource(this.node, filter, level),
       { clock, timers },
       {
         bytesMax: Number.POSITIVE_INFINITY,

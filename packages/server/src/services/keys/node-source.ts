@@ -2,12 +2,13 @@ import { Sleeper } from '@cassiopeia/env'
 import type { MirrorSource, SourceEvent, SourceWatch } from '@cassiopeia/mirror'
 import {
   ChangeMark,
-  ConsistencyLevel,
+  consistencyName,
   type PackedScanPage,
   type PrefixesFilter,
   type ScanCursor,
 } from '@cassiopeia/protocol'
 import { prefixesOf } from '../../replication/watch/filter'
+import type { WatchLevel } from '../../replication/watch/watched-replicas'
 import type { Watcher } from '../../replication/watch/watcher'
 import { cellOf } from './collection-reader'
 import type { NodeContext } from './node-context'
@@ -25,13 +26,13 @@ const PAGE_MS = 5_000
 /**
  * The source for a mirror inside a node. It reads on the node's own behalf, and checks no login.
  */
-export function nodeSource(node: NodeContext, filter: PrefixFilter): MirrorSource {
+export function nodeSource(node: NodeContext, filter: PrefixFilter, level: WatchLevel): MirrorSource {
   const { watches, collections } = node
   const { timers, time } = node.transport
 
   async function* scan(): AsyncGenerator<Buffer> {
     for (const prefix of prefixesOf(filter)) {
-      const options = { prefix, level: 'QUORUM', keysOnly: false, packed: true, limit: PAGE_CELLS }
+      const options = { prefix, level: consistencyName(level), keysOnly: false, packed: true, limit: PAGE_CELLS }
       for (let cursor: ScanCursor | undefined = { partition: 0 }; cursor !== undefined; ) {
         const params = { ...cursor, ...options }
         const page = await node.call('scan', params, time.refresh() + PAGE_MS, node.access.own)
@@ -43,7 +44,7 @@ export function nodeSource(node: NodeContext, filter: PrefixFilter): MirrorSourc
   }
 
   async function get(key: Buffer): Promise<Buffer | undefined> {
-    const found = await collections.read(key, ConsistencyLevel.QUORUM)
+    const found = await collections.read(key, level)
     return found && cellOf(key, found)
   }
 
@@ -54,7 +55,7 @@ export function nodeSource(node: NodeContext, filter: PrefixFilter): MirrorSourc
     return {
       async next() {
         if (watcher === undefined) {
-          watcher = await watches.open(filter)
+          watcher = await watches.open(filter, { level })
           if (signal.aborted) watcher.close()
         } else await watcher.untilReady(sleeper, WAIT_MS)
         return eventOf(watcher)

@@ -7,11 +7,13 @@ import {
 } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { Login } from '../../cluster/access/login'
+import type { WatchLevel } from '../../replication/watch/watched-replicas'
 import type { NodeContext } from '../keys/node-context'
 import { accessOf, checkCommit } from './sql-access'
 import { StoreCalls } from './store-calls'
 import { sqlEntry } from './thread/entry'
 import {
+  type Answered,
   type Encoded,
   type EncodingName,
   type FromView,
@@ -88,6 +90,7 @@ export class NodeView {
   readonly ended: Promise<void>
   /** Why the view takes no more requests. */
   error: CassioError | undefined
+  usedAtMs = 0
   private readonly worker: WorkerHandle
   private readonly store: StoreCalls
   private readonly outbox: Outbox<ToView>
@@ -102,10 +105,11 @@ export class NodeView {
   constructor(
     private readonly node: NodeContext,
     ports: Pick<Ports, 'workers' | 'random' | 'tuning'>,
+    level: WatchLevel,
   ) {
     const { workers, random } = ports
     const { timers } = node.transport
-    this.store = new StoreCalls(node)
+    this.store = new StoreCalls(node, level)
     this.outbox = new Outbox(timers, (messages) => this.deliver(messages))
     const job: ViewJob = {
       sqlite: readSqliteBinary(),
@@ -130,13 +134,17 @@ export class NodeView {
     return this.pending.size + this.followed.size > 0
   }
 
+  get hasStreams(): boolean {
+    return this.followed.size > 0
+  }
+
   get staleMs(): number {
     return Math.max(0, Math.ceil(this.node.nowMs() - this.store.currentMs))
   }
 
   /** @throws CassioError. */
-  ask(method: RequestMethod, request: SqlRequest): Promise<Encoded> {
-    return this.request(++this.lastId, method, request) as Promise<Encoded>
+  ask(method: RequestMethod, request: SqlRequest): Promise<Answered> {
+    return this.request(++this.lastId, method, request) as Promise<Answered>
   }
 
   /**
@@ -240,7 +248,7 @@ export class NodeView {
     if (message.type === 'started') this.deliver([])
     else if (message.type === 'pong') this.pongByMs = undefined
     else if (message.type === 'call') void this.serve(message.id, message.call)
-    else if (message.type === 'answer') this.settle(message.id)?.resolve(message.answer)
+    else if (message.type === 'answer') this.settle(message.id)?.resolve(message)
     else if (message.type === 'following') this.settle(message.id)?.resolve(message.name)
     else if (message.type === 'event')
       this.followed.get(message.id)?.listener.onEvent(message.event)

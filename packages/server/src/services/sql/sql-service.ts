@@ -1,6 +1,8 @@
 import type { Ports, Timer } from '@cassiopeia/env'
-import { CassioError, type SqlChangesAnswer, type SqlMethod } from '@cassiopeia/protocol'
+import { CassioError, ConsistencyLevel, type SqlChangesAnswer, type SqlMethod } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
+import { countsOutside } from '../../replication/paxos/home/home-replicas'
+import { type WatchLevel, watchLevelFor } from '../../replication/watch/watched-replicas'
 import type { NodeContext } from '../keys/node-context'
 import { readOnlyError } from '../keys/read-only'
 import { SqlFeeds } from './feeds'
@@ -31,13 +33,16 @@ const REQUEST_METHODS = {
  *   `store-calls` reads and writes keys for it.
  * - `sql-access` checks permissions.
  * - `feeds` carries events to the SDK, and `unsent` limits what clients leave unread.
+ *
+ * Outside the home, a node with a LOCAL level answers queries from a view of its own datacenter.
+ * Writes get a second view, which follows the home: a unique index relies on every writer having
+ * seen the home's schema within a lease, and a local view looks fresh even while it is cut off.
  */
 export class SqlService {
   writesInFlight = 0
-  private view: NodeView | undefined
+  private readonly views = new Map<WatchLevel, NodeView>()
   private readonly total: UnsentTotal
   private readonly feeds: SqlFeeds
-  private usedAtMs = 0
   private checkTimer: Timer | undefined
   private staysOpen = false
 
@@ -70,7 +75,7 @@ export class SqlService {
     if (what === 'sql-unsubscribe') return this.feeds.unsubscribe(params, login)
     if (what === 'sql-changes') {
       const events = await this.feeds.changes(params, login)
-      return { events, staleMs: this.view?.staleMs ?? 0 } satisfies SqlChangesAnswer
+      return { events, staleMs: this.staleMs } satisfies SqlChangesAnswer
     }
     // The SDK waits a little longer than `timeoutMs`, so that it learns the cause of a timeout.
     const { timeoutMs } = (params ?? {}) as { readonly timeoutMs?: unknown }
@@ -87,11 +92,13 @@ export class SqlService {
     const isWrite = method === 'write' || method === 'applySchema'
     if (method === 'planSchema' || method === 'applySchema') checkSchemaChange(login, what)
     else checkReads(login, what, params)
-    if (!isWrite) return this.open().ask(method, request)
+    if (!isWrite) return (await this.open().ask(method, request)).answer
     if (this.node.settings.readOnly) throw readOnlyError()
     this.writesInFlight += 1
     try {
-      return await this.open().ask(method, request)
+      const { answer, seen } = await this.open(ConsistencyLevel.QUORUM).ask(method, request)
+      await this.untilQueriesSee(seen, request)
+      return answer
     } finally {
       this.writesInFlight -= 1
     }
@@ -104,7 +111,7 @@ export class SqlService {
     listener: SqlListener,
   ): Promise<SqlStream | undefined> {
     checkReads(request.login, request.what, request.params)
-    if (method === 'resume' && this.view === undefined) return undefined
+    if (method === 'resume' && this.views.size === 0) return undefined
     return this.open().follow(method, request, listener)
   }
 
@@ -116,42 +123,70 @@ export class SqlService {
   /** Ends all subscriptions, because the node stops. */
   endStreams(): void {
     this.feeds.close(stopping())
-    this.view?.endStreams(stopping())
+    for (const view of this.views.values()) view.endStreams(stopping())
   }
 
   /** May be called twice. */
   async close(): Promise<void> {
     this.checkTimer?.cancel()
     this.endStreams()
-    await this.view?.close(stopping())
+    await Promise.all([...this.views.values()].map((view) => view.close(stopping())))
   }
 
-  private open(): NodeView {
+  /** The level of the view for queries and subscriptions. */
+  private get readLevel(): WatchLevel {
     const { node } = this
+    const { map, ownDatacenter } = node.view
+    const isOutside = countsOutside(map.scheme, ownDatacenter)
+    return isOutside ? watchLevelFor(node.keyspace.level) : ConsistencyLevel.QUORUM
+  }
+
+  /** How far the views with subscribers may be behind. */
+  private get staleMs(): number {
+    const views = [...this.views.values()]
+    const followed = views.filter(({ hasStreams }) => hasStreams || views.length === 1)
+    return Math.max(0, ...followed.map(({ staleMs }) => staleMs))
+  }
+
+  /** Clients expect a node's queries to show its writes. The write stands even if this fails. */
+  private async untilQueriesSee(seen: string | undefined, request: SqlRequest): Promise<void> {
+    const local = this.views.get(ConsistencyLevel.LOCAL_QUORUM)
+    if (seen === undefined || local === undefined) return
+    const params = { sql: 'SELECT 1', after: seen }
+    await local.ask('query', { ...request, params }).catch(() => {})
+  }
+
+  private open(given?: WatchLevel): NodeView {
+    const { node, views } = this
     if (node.isStopping) throw stopping()
     if (node.epoch === 0) throw node.notFormed()
-    this.usedAtMs = node.nowMs()
+    const level = given ?? this.readLevel
     this.checkTimer ??= node.transport.timers.after(CHECK_EVERY_MS, () => this.onCheckTimer())
-    if (this.view === undefined || this.view.error !== undefined) {
-      this.view = new NodeView(node, this.ports)
+    let view = views.get(level)
+    if (view === undefined || view.error !== undefined) {
+      view = new NodeView(node, this.ports, level)
+      views.set(level, view)
     }
-    return this.view
+    view.usedAtMs = node.nowMs()
+    return view
   }
 
   private onCheckTimer(): void {
-    const { node, view } = this
+    const { node, views } = this
     this.checkTimer = undefined
-    if (node.isStopping || view === undefined) return
+    if (node.isStopping) return
     const nowMs = node.transport.time.refresh()
-    view.checkThread()
+    for (const view of views.values()) view.checkThread()
     if (this.staysOpen) this.keepOpen()
-    else if (view.isUsed || (view.error === undefined && nowMs - this.usedAtMs < IDLE_MS)) {
-      if (view.isUsed) this.usedAtMs = nowMs
-      this.checkTimer = node.transport.timers.after(CHECK_EVERY_MS, () => this.onCheckTimer())
-    } else {
-      this.view = undefined
-      void view.close(new CassioError('CASSIO_CLOSED', 'the SQL view was closed'))
+    for (const [level, view] of views) {
+      if (view.isUsed) view.usedAtMs = nowMs
+      else if (view.error !== undefined || nowMs - view.usedAtMs >= IDLE_MS) {
+        views.delete(level)
+        void view.close(new CassioError('CASSIO_CLOSED', 'the SQL view was closed'))
+      }
     }
+    if (views.size === 0) return
+    this.checkTimer ??= node.transport.timers.after(CHECK_EVERY_MS, () => this.onCheckTimer())
   }
 }
 

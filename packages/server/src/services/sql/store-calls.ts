@@ -1,6 +1,7 @@
 import type { SourceWatch } from '@cassiopeia/mirror'
-import type { TransactionAnswer, TransactionParams } from '@cassiopeia/protocol'
+import { isLocalLevel, type TransactionAnswer, type TransactionParams } from '@cassiopeia/protocol'
 import type { FoundKey } from '@cassiopeia/sql'
+import type { WatchLevel } from '../../replication/watch/watched-replicas'
 import type { NodeContext } from '../keys/node-context'
 import { nodeSource } from '../keys/node-source'
 import { SQL_PREFIX } from './sql-access'
@@ -13,7 +14,7 @@ export class StoreCalls {
   /** The view has been sent every write that was acknowledged before this time. */
   currentMs: number
 
-  constructor(private readonly node: NodeContext) {
+  constructor(private readonly node: NodeContext, private readonly level: WatchLevel) {
     this.currentMs = node.nowMs()
   }
 
@@ -31,7 +32,10 @@ export class StoreCalls {
   /** @returns false if a key is no longer as it was read. */
   async commit(params: TransactionParams, deadlineMs: number): Promise<boolean> {
     const { node } = this
-    const answer = await node.call('transaction', params, deadlineMs, node.access.own)
+    // At a LOCAL level the rows are in this datacenter before the answer, where queries find them.
+    const { level } = node.keyspace
+    const given = isLocalLevel(level) ? { ...params, level: 'LOCAL_QUORUM' } : params
+    const answer = await node.call('transaction', given, deadlineMs, node.access.own)
     return (answer as TransactionAnswer).applied
   }
 
@@ -73,7 +77,7 @@ export class StoreCalls {
   }
 
   private source(prefix: Buffer) {
-    return nodeSource(this.node, { prefix })
+    return nodeSource(this.node, { prefix }, this.level)
   }
 }
 

@@ -29,7 +29,7 @@ async function follow(
   node: number,
   from?: WatchCursor,
 ): Promise<string[]> {
-  const watcher = await cluster.run(cluster.node(node).watches.open(ALL_KEYS, from))
+  const watcher = await cluster.run(cluster.node(node).watches.open(ALL_KEYS, { from }))
   const events: string[] = []
   const take = () => {
     if (watcher.isClosed) return

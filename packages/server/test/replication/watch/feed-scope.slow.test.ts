@@ -35,7 +35,7 @@ class Scene {
   async watch(node: number, from?: string): Promise<void> {
     const { watches } = this.cluster.node(node)
     const cursor = from === undefined ? undefined : decodeCursor(from)
-    const watcher = await this.cluster.run(watches.open({ key: Buffer.from(this.key) }, cursor))
+    const watcher = await this.cluster.run(watches.open({ key: Buffer.from(this.key) }, { from: cursor }))
     const take = () => {
       if (watcher.isClosed) return
       const { events, cursor } = watcher.take()
@@ -143,7 +143,7 @@ const SCENES: readonly (readonly [string, () => Promise<string[]>, string[], () 
           await scene.set('back')
         }),
       ['gap', 'back'],
-      () => replace(ChangeJournal, 'forgetKeys', () => () => {}),
+      () => replace(ChangeJournal, 'forgetFilters', () => () => {}),
     ],
   ]
 
@@ -169,7 +169,7 @@ describe('watch of one key', () => {
       expect(cursor).toHaveLength(18)
       await cluster.run(client.set(key, 'lost'))
       await cluster.run(cluster.restart(scene.replicas[0]!))
-      const second = await cluster.run(watches.open(filter, decodeCursor(cursor)))
+      const second = await cluster.run(watches.open(filter, { from: decodeCursor(cursor) }))
       await cluster.advance(1_000)
       expect(second.take().events).toMatchObject([{ type: 'gap' }])
     })

@@ -12,7 +12,7 @@ const view = {
   memberAt: () => ({ id: 'a' }),
   seatOf: () => 0,
   rowOf: () => row,
-  allRows: [row],
+  rowsOfBlock: () => [row],
   table: { partitionBits: 4 },
 } as unknown as ClusterView
 
@@ -24,7 +24,7 @@ const viewOfThree = {
   memberAt: (seat: number) => ({ id: IDS[seat] }),
   seatOf: (id: string) => IDS.indexOf(id),
   rowOf: () => rowOfThree,
-  allRows: [rowOfThree],
+  rowsOfBlock: () => [rowOfThree],
 } as unknown as ClusterView
 
 const NO_COLLECTIONS = { isTooLarge: () => false, assemble: async () => undefined }

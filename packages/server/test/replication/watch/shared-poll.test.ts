@@ -161,7 +161,7 @@ describe('shared poll', () => {
     const { next } = await pair.simulation.run(pair.ask('k', undefined, 0))
     const answer = pair.ask('k', next, 2_000)
     await pair.simulation.advance(10)
-    pair.journal.forgetKeys(() => true)
+    pair.journal.forgetFilters(() => true)
     expect((await pair.simulation.run(answer)).isCutOff).toBe(true)
   })
 

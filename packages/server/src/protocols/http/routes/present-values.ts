@@ -1,4 +1,5 @@
 import { presentStream } from '@cassiopeia/mirror'
+import type { WatchLevel } from '../../../replication/watch/watched-replicas'
 import type { NodeContext } from '../../../services/keys/node-context'
 import { NodeMirrors } from '../../../services/keys/node-mirrors'
 import type { PrefixFilter } from '../../../services/keys/node-source'
@@ -10,6 +11,7 @@ import { type Headers, HttpProblem, problemDocument, problemOf } from '../exchan
 export interface PresentValuesOptions {
   /** The keys that the caller has asked for and may read. */
   readonly filter: PrefixFilter
+  readonly level: WatchLevel
   readonly headers: Headers
   readonly timeoutMs: number | undefined
   readonly json: JsonForm
@@ -28,13 +30,13 @@ export class PresentValues {
   }
 
   async answer(exchange: Exchange, terms: PresentValuesOptions): Promise<void> {
-    const { filter, timeoutMs, json, line } = terms
+    const { filter, level, timeoutMs, json, line } = terms
     const askedMs = this.node.transport.time.refresh()
     const aborter = new AbortController()
     const { signal } = aborter
     const end = () => aborter.abort()
     const ended = new Promise((resolve) => signal.addEventListener('abort', resolve))
-    const mirror = this.mirrors.use(filter, signal)
+    const mirror = this.mirrors.use(filter, signal, level)
     exchange.whenOver(end)
     exchange.whenStopped(end)
     if (timeoutMs !== undefined) {

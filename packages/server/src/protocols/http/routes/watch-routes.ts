@@ -1,6 +1,7 @@
 import { Sleeper } from '@cassiopeia/env'
 import {
   CELL_STAMP_AT,
+  ConsistencyLevel,
   cellExpiryMs,
   cellKey,
   cellKind,
@@ -8,10 +9,12 @@ import {
   formatStamp,
   isTombstone,
   keyNotation,
+  WATCH_CONSISTENCIES,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { decodeCursor } from '../../../replication/watch/cursor'
 import { parseFilter, prefixesOf, readableFilter } from '../../../replication/watch/filter'
+import { watchLevelFor } from '../../../replication/watch/watched-replicas'
 import type { WatchBatch, WatchEvent, Watcher } from '../../../replication/watch/watcher'
 import { EVENTS, eventText } from '../exchange/event-stream'
 import type { Exchange } from '../exchange/exchange'
@@ -59,6 +62,11 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         choices: ['present'],
         doc: 'present: sends begin, all present values, ready, and then changes without gaps. A key that was not sent between begin and ready does not exist. Expired keys are reported as deleted. It cannot be combined with key or from.',
       },
+      consistency: {
+        type: 'choice',
+        choices: WATCH_CONSISTENCIES,
+        doc: "LOCAL_QUORUM follows this node's datacenter instead of the home. Default: QUORUM; with values=present, LOCAL_QUORUM if the level of the keyspace, else that of the node, is a LOCAL one.",
+      },
       json: JSON_FORM,
       timeout: { type: 'duration', doc: 'Ends after this time. Default: never.' },
     },
@@ -104,13 +112,17 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
       // Without a cluster the client would wait in vain, so this throws.
       node.view
       const writing = eventFormatFor(exchange.hasEvents, jsonForm(parameters.json))
+      const given = parameters.consistency && ConsistencyLevel[parameters.consistency]
       if (parameters.values !== undefined && !('key' in filter)) {
         // Nodes that serve no such request do not load the code of mirrors.
         const loaded = require('./present-values') as typeof import('./present-values')
         present ??= new loaded.PresentValues(node)
-        return present.answer(exchange, { ...writing, filter, headers: type, timeoutMs: timeout })
+        const level = given ?? watchLevelFor(keyspace.level)
+        const terms = { ...writing, filter, level, headers: type, timeoutMs: timeout }
+        return present.answer(exchange, terms)
       }
-      const watcher = await watches.open(filter, from ? decodeCursor(from) : undefined)
+      const watcher = await watches.open(filter, {
+ from: from ? decodeCursor(from) : undefined, level: given })
       let isEnding = false
       const end = () => {
         isEnding = true

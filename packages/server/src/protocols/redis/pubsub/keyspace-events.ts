@@ -12,6 +12,7 @@ import {
   withoutKeyspace,
 } from '@cassiopeia/protocol'
 import type { ExpiryFeed } from '../../../replication/watch/expiry-feed'
+import { watchLevelFor } from '../../../replication/watch/watched-replicas'
 import type { WatchEvent } from '../../../replication/watch/watcher'
 import type { Watches } from '../../../replication/watch/watches'
 import type { ClientKeyspace } from '../../../services/keys/client-keyspace'
@@ -131,8 +132,10 @@ export class KeyspaceEvents {
       follower.close()
     }
     const added = asked.filter(({ id }) => !followers.has(id))
-    return added.map(({ id, prefix }) => {
-      const open = () => node.watches.open({ prefix }, undefined, false)
+    return added.map((keyspace) => {
+      const { id, prefix } = keyspace
+      const open = () =>
+        node.watches.open({ prefix }, { level: watchLevelFor(keyspace.level), needsValues: false })
       const announce = (event: WatchEvent) => this.announce(event)
       const follower = new ChangeFollower({ open, announce, timers, repeatedLines })
       followers.set(id, follower)

@@ -48,7 +48,7 @@ export type StoreCall =
   | { readonly do: 'watch' | 'scan'; readonly cursor: number; readonly prefix: Buffer }
   | { readonly do: 'end'; readonly cursor: number }
   | { readonly do: 'hurry'; readonly cursor: number }
-  /** Reads a key at QUORUM, as a cell for the mirror. */
+  /** Reads a key at the view's level, as a cell for the mirror. */
   | { readonly do: 'get'; readonly key: Buffer }
   /** Reads a key atomically, with the stamp that a commit checks. */
   | { readonly do: 'read'; readonly key: Buffer; readonly timeoutMs: number }
@@ -62,10 +62,16 @@ export type StoreCall =
       readonly timeoutMs: number
     }
 
+export interface Answered {
+  readonly answer: Encoded
+  /** The token of a write or a change of the schema. */
+  readonly seen?: string | undefined
+}
+
 export type FromView =
   | { readonly type: 'started' }
   | { readonly type: 'pong' }
-  | { readonly type: 'answer'; readonly id: number; readonly answer: Encoded }
+  | { readonly type: 'answer';  readonly id: number } & Answered
   /** `name` is the view's id of the subscription. Null: there is none to resume. */
   | { readonly type: 'following'; readonly id: number; readonly name: string | null }
   | { readonly type: 'event'; readonly id: number; readonly event: Encoded }

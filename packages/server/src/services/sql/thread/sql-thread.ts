@@ -4,7 +4,7 @@ import { SqlEngine, type SqlSubscription } from '@cassiopeia/sql'
 import { ENCODINGS } from './encodings'
 import {
   type Delivery,
-  type Encoded,
+  type Answered,
   type FromView,
   Outbox,
   type RequestMethod,
@@ -106,8 +106,8 @@ class ViewThread {
       if (method === 'subscribe' || method === 'resume' || method === 'followTable') {
         await this.follow(method, { ...request, params }, engine)
       } else {
-        const answer = await this.answer(method, { ...request, params }, engine)
-        this.send({ type: 'answer', id, answer })
+        const answered = await this.answer(method, { ...request, params }, engine)
+        this.send({ type: 'answer', id, ...answered })
       }
     } catch (error) {
       this.unsubscribe(id)
@@ -121,18 +121,21 @@ class ViewThread {
     method: RequestMethod,
     request: ViewRequest,
     engine: SqlEngine,
-  ): Promise<Encoded> {
+  ): Promise<Answered> {
     const { access, form } = request
     // The engine checks requests.
     const params = request.params as never
     const encoding = ENCODINGS[form]
     const sinceMs = this.nowMs()
-    if (method === 'query') return encoding.query(await engine.query(params, access))
-    if (method === 'state') return encoding.other(engine.state(access))
-    if (method === 'schema') return encoding.other(await engine.schema(access, params))
-    if (method !== 'write') return encoding.other(await engine[method](params, access))
-    const answer = await engine.write(params, access)
-    return encoding.write(answer, this.nowMs() - sinceMs)
+    if (method === 'query') return { answer: encoding.query(await engine.query(params, access)) }
+    if (method === 'state') return { answer: encoding.other(engine.state(access)) }
+    if (method === 'schema') return { answer: encoding.other(await engine.schema(access, params)) }
+    if (method !== 'write') {
+      const plan = await engine[method](params, access)
+      return { answer: encoding.other(plan), seen: plan.seen }
+    }
+    const written = await engine.write(params, access)
+    return { answer: encoding.write(written, this.nowMs() - sinceMs), seen: written.seen }
   }
 
   private async follow(

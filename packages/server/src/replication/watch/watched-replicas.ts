@@ -1,0 +1,171 @@
+import { partitionOfKey, partitionsOfPrefix } from '@cassiopeia/placement'
+import {
+  type ConsistencyCode,
+  ConsistencyLevel,
+  isLocalLevel,
+  replicaBits,
+  type Scheme,
+} from '@cassiopeia/protocol'
+import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
+import { seatsAmong } from '../../cluster/topology/row-levels'
+import { type KeyFilter, prefixesOf } from './filter'
+
+/**
+ * Finds the replicas whose journals have the acknowledged writes of a watch. Pure.
+ *
+ * They are the replicas that acknowledge writes at the watch's level: the home's for QUORUM, and
+ * those of this node's datacenter for LOCAL_QUORUM.
+ *
+ * Rejected: following nearer replicas at QUORUM. They answer promptly while they are cut off, so
+ * `staleMs` would be small although writes are missing.
+ */
+
+export type WatchLevel = typeof ConsistencyLevel.QUORUM | typeof ConsistencyLevel.LOCAL_QUORUM
+
+/** The level at which a node follows the keys of a keyspace whose requests have this level. */
+export function watchLevelFor(level: ConsistencyCode): WatchLevel {
+  return isLocalLevel(level) ? ConsistencyLevel.LOCAL_QUORUM : ConsistencyLevel.QUORUM
+}
+
+/** The partitions of a filter's keys: one, or the block of a keyspace. */
+export function partitionsOfFilter(
+  filter: KeyFilter,
+  partitionBits: number,
+): { readonly first: number; readonly isSingle: boolean } {
+  if ('key' in filter) return { first: partitionOfKey(filter.key, partitionBits), isSingle: true }
+  const ranges = prefixesOf(filter).map((prefix) => partitionsOfPrefix(prefix, partitionBits))
+  const first = ranges[0]?.first ?? 0
+  const isSingle = ranges.every((each) => each.first === first && each.end === first + 1)
+  return { first: isSingle ? first : (first >>> partitionBits) << partitionBits, isSingle }
+}
+
+/** The datacenters whose replicas acknowledge writes at a level, as `levelGroups` chooses them. */
+export function groupOf(scheme: Scheme, level: WatchLevel, own: string): Scheme {
+  const local = scheme.find(({ datacenter }) => datacenter === own)
+  const isLocal = level === ConsistencyLevel.LOCAL_QUORUM && local?.isHome === false
+  return isLocal ? [local] : scheme.filter(({ isHome }) => isHome)
+}
+
+/** The number of replicas of which a majority acknowledges a write. */
+export function factorOf(view: ClusterView, { scheme, factor }: Row, level: WatchLevel): number {
+  if (scheme === undefined) return factor
+  return groupOf(scheme, level, view.ownDatacenter).reduce((sum, each) => sum + each.factor, 0)
+}
+
+/** The groups of datacenters in which some partitions acknowledge writes. */
+interface Groups {
+  /** One name for each different group. */
+  readonly present: ReadonlySet<string>
+  /** The number of different groups now, after the rows' moves, and in the target. */
+  readonly count: number
+  /** The members of all of them. */
+  readonly seats: readonly number[]
+}
+
+/** Many feeds have the same partitions and level. */
+const SHARED = new WeakMap<ClusterView, Map<string, WatchedReplicas>>()
+
+/** The replicas of some partitions at one level, by one cluster map. */
+export class WatchedReplicas {
+  private known: Groups | undefined
+
+  private constructor(
+    readonly view: ClusterView,
+    private readonly first: number,
+    readonly isSingle: boolean,
+    private readonly level: WatchLevel,
+  ) {}
+
+  static of(view: ClusterView, filter: KeyFilter, level: WatchLevel): WatchedReplicas {
+    const { first, isSingle } = partitionsOfFilter(filter, view.table.partitionBits)
+    if (isSingle) return new WatchedReplicas(view, first, true, level)
+    const shared = SHARED.get(view) ?? new Map<string, WatchedReplicas>()
+    const name = `${first} ${level}`
+    const found = shared.get(name) ?? new WatchedReplicas(view, first, false, level)
+    SHARED.set(view, shared.set(name, found))
+    return found
+  }
+
+  /** The row of the first partition. */
+  get row(): Row {
+    return this.view.rowOf(this.first)
+  }
+
+  /** The members to follow. A group's journals begin as soon as it is planned. */
+  get seats(): readonly number[] {
+    return this.view.hasDatacenters ? this.groups.seats : this.candidates
+  }
+
+  /** The members that may have acknowledged writes. */
+  get holders(): readonly number[] {
+    if (!this.isSingle) return this.seats
+    const { row } = this
+    const counted = seatsAmong(row, quorumOf(row, this.level).present.replicas)
+    return row.holders.filter((seat) => counted.includes(seat))
+  }
+
+  /** Whether all partitions acknowledge writes in the same datacenters, and will go on doing so. */
+  get isSettled(): boolean {
+    return !this.view.hasDatacenters || this.groups.count === 1
+  }
+
+  /** The smallest group's size. */
+  get factor(): number {
+    const factorIn = (row: Row) => factorOf(this.view, row, this.level)
+    return this.rows.reduce((least, row) => Math.min(least, factorIn(row)), factorIn(this.row))
+  }
+
+  /** Whether every acknowledged write is known to at least one of these members. */
+  isWitnessed(isKnown: (id: string) => boolean): boolean {
+    const { view, level } = this
+    return this.rows.every((row) => {
+      const known = replicaBits(row.targets, (seat) => isKnown(view.memberAt(seat)?.id ?? ''))
+      return quorumOf(row, level).present.isWitnessed(known)
+    })
+  }
+
+  /** Whether writes that were acknowledged by an earlier map may be missing in these replicas. */
+  hasReplaced(before: WatchedReplicas): boolean {
+    if (this.isSingle) return before.describeHolders() !== this.describeHolders()
+    if (!this.view.hasDatacenters && !before.view.hasDatacenters) return false
+    const names = new Set([...before.groups.present, ...this.groups.present])
+    return names.size > 1
+  }
+
+  private describeHolders(): string {
+    return `${this.factor} of ${[...this.holders].sort((a, b) => a - b)}`
+  }
+
+  private get rows(): readonly Row[] {
+    const { view, first } = this
+    return this.isSingle ? [this.row] : view.rowsOfBlock(first >>> view.table.partitionBits)
+  }
+
+  private get candidates(): readonly number[] {
+    return this.isSingle ? this.row.targets : this.view.everyone
+  }
+
+  private get groups(): Groups {
+    this.known ??= this.findGroups()
+    return this.known
+  }
+
+  private findGroups(): Groups {
+    const { view, level, rows } = this
+    const present = new Set(rows.map(({ scheme }) => scheme))
+    const next = rows.flatMap(({ move }) => (move === undefined ? [] : [move.scheme]))
+    const all = [...new Set([...present, ...next, view.goal.rowOf(this.first).scheme])]
+    // Without a scheme, all datacenters form one group.
+    const namesIn = (scheme: Scheme | undefined) =>
+      scheme && groupOf(scheme, level, view.ownDatacenter).map(({ datacenter }) => datacenter)
+    const nameOf = (scheme: Scheme | undefined) => JSON.stringify(namesIn(scheme) ?? null)
+    const groups = all.map(namesIn)
+    const isFollowed = (seat: number) =>
+      groups.some((names) => names?.includes(view.datacenterOf(seat)!) ?? true)
+    return {
+      present: new Set([...present].map(nameOf)),
+      count: new Set(all.map(nameOf)).size,
+      seats: this.candidates.filter(isFollowed),
+    }
+  }
+}
