@@ -1,6 +1,8 @@
+import { ConsistencyLevel } from '../../../packages/protocol/src'
 import { frontierOf } from '../../../packages/server/src/replication/coordinator/page-merge'
 import { Scanner } from '../../../packages/server/src/replication/coordinator/scanner'
 import { KeyVersions } from '../../../packages/server/src/replication/watch/key-versions'
+import { Watches } from '../../../packages/server/src/replication/watch/watches'
 import { ViewManager } from '../../../packages/sql/src/view-manager'
 import { type PlantedBug, replace } from './planted-bug'
 
@@ -42,6 +44,23 @@ export const WATCH_BUGS: readonly PlantedBug[] = [
     seedsMax: 12,
     rules: ['shows-refused', 'decided-once', 'copy-differs'],
     plant: reportsProposals,
+  },
+  {
+    name: 'a QUORUM watch follows nearer replicas',
+    needs: [],
+    hasDatacenters: true,
+    workload: 'followers',
+    seedsMax: 12,
+    rules: ['stale-bound', 'change-missed'],
+    plant: () =>
+      replace(
+        Watches,
+        'open',
+        (original) =>
+          function (this: unknown, filter: object, terms: object) {
+            return original.call(this, filter, { ...terms, level: ConsistencyLevel.LOCAL_QUORUM })
+          },
+      ),
   },
   {
     name: 'an SQL view shows proposals',

@@ -1,5 +1,6 @@
 import type { CassioClient, Mirror, Watch } from '@cassiopeia/client'
 import { Claims, untilCurrent } from './claims'
+import { LocalFollowers } from './local-followers'
 import { CallError } from './redis-client'
 import type { Scene, Workload } from './scene'
 
@@ -19,6 +20,7 @@ const DRIFT_MS = 50
  */
 export function followers(scene: Scene): Workload {
   const claims = new Claims(scene)
+  const local = scene.plan.sites && new LocalFollowers(scene)
   const turnMs = Math.max(60, scene.plan.workloads!.pauseMs)
   const reported = new Set<string>()
   const notified = new Set<string>()
@@ -81,6 +83,7 @@ export function followers(scene: Scene): Workload {
       watch = reader.watch({ prefix: PREFIX, timeoutMs: 600_000 })
       mirror = reader.mirror(PREFIX)
       await Promise.all([watch.started, mirror.ready])
+      await local?.begin()
       void follow()
       void readChanges(mirror)
       const subscriber = scene.redis(2)
@@ -128,6 +131,8 @@ export function followers(scene: Scene): Workload {
         else await claims.make(door, keys, (value) => doors[door]!(keys, value))
         if (first === REUSED) await scene.attempt('del', () => sdk.del(REUSED))
         if (worker === 0) checkBounds()
+        await local?.write(worker, sdk)
+        local?.checkBounds()
       }
     },
     async finish() {
@@ -150,6 +155,7 @@ export function followers(scene: Scene): Workload {
       }
       if (hasGap && scene.isCalm) scene.wrong('needless-gap', 'a watch has reported a gap')
       claims.judge()
+      await local?.finish()
       await Promise.all([watch.return(), mirror.close()])
     },
   }

@@ -18,6 +18,7 @@ import type {
   RepairSummary,
   ScanEntry,
   StagedCollection,
+  WatchConsistency,
   WatchEvent,
   WriteReceipt,
 } from '@cassiopeia/client'
@@ -57,6 +58,7 @@ export interface WatchRequest extends CallRequest {
   readonly key?: TextOrBytes
   readonly prefix?: TextOrBytes
   readonly from?: string
+  readonly consistency?: WatchConsistency
   readonly keyEncoding: 'buffer'
   readonly onProblem: (error: { readonly code: string; readonly message: string }) => void
 }

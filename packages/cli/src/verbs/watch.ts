@@ -39,7 +39,6 @@ export const watch: Verb = {
     const { timeoutMs, signal } = request
     const events = client.watch({
       signal,
-      consistency,
       keyEncoding: 'buffer',
       onProblem: ({ code, message }) =>
         note(`waiting for new credentials: ${message}`, { type: 'problem', code, message }),
@@ -47,6 +46,7 @@ export const watch: Verb = {
       ...(prefix !== undefined && { prefix }),
       ...(key !== undefined && { key }),
       ...(from !== undefined && { from }),
+      ...(consistency !== undefined && { consistency }),
     })
     let count = 0
     for await (const event of untilInterrupted(events, signal)) {

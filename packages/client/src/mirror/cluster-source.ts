@@ -1,5 +1,11 @@
 import type { MirrorSource, SourceEvent } from '@cassiopeia/mirror'
-import { type CassioError, ConsistencyLevel, cellSize, isLocalLevel, type WatchConsistency } from '@cassiopeia/protocol'
+import {
+  type CassioError,
+  ConsistencyLevel,
+  cellSize,
+  isLocalLevel,
+  type WatchConsistency,
+} from '@cassiopeia/protocol'
 import { AnswerShape } from '../dispatch/answers'
 import type { Caller } from '../dispatch/caller'
 import { beginScan, type ScanCaller } from '../keys/scan'
@@ -18,7 +24,12 @@ const PAGE_BYTES = 256 * 1024
  * The keys with a prefix, as this client gets them from the nodes.
  * @param given Without it, the level is chosen when the first watch begins, and stays.
  */
-export function clusterSource(caller: Caller, scans: ScanCaller, prefix: Buffer, given: WatchConsistency | undefined): MirrorSource {
+export function clusterSource(
+  caller: Caller,
+  scans: ScanCaller,
+  prefix: Buffer,
+  given: WatchConsistency | undefined,
+): MirrorSource {
   const { session } = caller
   let consistency = given
   const terms = {
@@ -78,10 +89,14 @@ export function clusterSource(caller: Caller, scans: ScanCaller, prefix: Buffer,
   }
 }
 
-/** The level of a mirror whose options name none. It follows the level of the client's reads. */
+/**
+ * The level of a mirror whose options name none. Levels such as ONE or ALL do not say where a
+ * client wants to read, so the keyspace decides then.
+ */
 async function usualLevel(caller: Caller, signal: AbortSignal): Promise<WatchConsistency> {
-  const { readLevelGiven } = caller.settings
+  const { readLevelGiven = 0 } = caller.settings
+  if (readLevelGiven === ConsistencyLevel.QUORUM) return 'QUORUM'
+  if (isLocalLevel(readLevelGiven)) return 'LOCAL_QUORUM'
   const keyspace = caller.isInKeyspace ? await caller.findKeyspace({ signal }) : undefined
-  const level = readLevelGiven ?? ConsistencyLevel[keyspace?.level ?? 'QUORUM']
-  return isLocalLevel(level) ? 'LOCAL_QUORUM' : 'QUORUM'
+  return isLocalLevel(ConsistencyLevel[keyspace?.level ?? 'QUORUM']) ? 'LOCAL_QUORUM' : 'QUORUM'
 }

@@ -1,5 +1,11 @@
 import { MIRROR_DEFAULTS } from '@cassiopeia/mirror'
-import { type CassioError, formatAddress, parseAddress, parseWatchConsistency, type WatchConsistency } from '@cassiopeia/protocol'
+import {
+  type CassioError,
+  formatAddress,
+  parseAddress,
+  parseWatchConsistency,
+  type WatchConsistency,
+} from '@cassiopeia/protocol'
 import { checkCallback, checkNames, keyEncodingOf, signalOf, wantsStored } from '../call-options'
 import {
   type ClientTlsOptions,
@@ -11,8 +17,9 @@ import {
 export interface MirrorOptions {
   /**
    * With 'QUORUM' the mirror follows the home datacenter. With 'LOCAL_QUORUM' it follows the
-   * client's own, and stays current while that is cut off. Default: 'LOCAL_QUORUM' if the client's
-   * reads in this keyspace have a LOCAL level, else 'QUORUM'. It cannot be combined with `from`.
+   * client's own, and stays current while that is cut off. Default: the client's level for reads
+   * if that is QUORUM or a LOCAL one, else 'LOCAL_QUORUM' if the keyspace has a LOCAL level, else
+   * 'QUORUM'. It cannot be combined with `from`.
    */
   readonly consistency?: WatchConsistency | undefined
   /**

@@ -200,7 +200,8 @@ export interface ViewCallers {
 function clientSqlStore({ caller, scans, atomic }: ViewCallers): SqlStore {
   const within = (ms: number) => ({ timeoutMs: Math.min(ms, TIMEOUT_MS_MAX) })
   return {
-    source: (prefix) => clusterSource(caller, scans, prefix),
+    // A view that writes must follow the home: unique indexes rely on its freshness.
+    source: (prefix) => clusterSource(caller, scans, prefix, 'QUORUM'),
     async read(key, timeoutMs) {
       const { stamp, found } = await atomic.find(key, within(timeoutMs))
       return { stamp: stamp!, value: found }

@@ -1,10 +1,5 @@
 import { partitionOfKeyAt } from '@cassiopeia/placement'
-import {
-  type ConsistencyCode,
-  ConsistencyLevel,
-  cellSize,
-  keyHash,
-} from '@cassiopeia/protocol'
+import { type ConsistencyCode, ConsistencyLevel, cellSize, keyHash } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { avoidsHome } from '../../cluster/topology/row-levels'
 import type { ReadCoordinator } from '../coordinator/read-coordinator'
@@ -22,7 +17,11 @@ export interface FeedReadsParts {
   readonly serial: Parameters<typeof readDecided>[0]
   readonly reads: Pick<ReadCoordinator, 'get'>
   readonly collections: {
-    assembleVersion(cell: Buffer, level: WatchLevel, deadlineMs: number): Promise<Buffer | undefined>
+    assembleVersion(
+      cell: Buffer,
+      level: WatchLevel,
+      deadlineMs: number,
+    ): Promise<Buffer | undefined>
   }
   readonly time: { refresh(): number }
   view(): ClusterView

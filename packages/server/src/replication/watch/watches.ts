@@ -20,7 +20,14 @@ import { type ChangeJournal, newJournalName } from './change-journal'
 import { decodeCursor, encodeCursor, type WatchCursor, withWholeIds } from './cursor'
 import { ExpiryFeed } from './expiry-feed'
 import { Feed, type FeedPorts } from './feed'
-import { filterName, type KeyFilter, parseFilter, parsePeerFilter, prefixesOf, readableFilter } from './filter'
+import {
+  filterName,
+  type KeyFilter,
+  parseFilter,
+  parsePeerFilter,
+  prefixesOf,
+  readableFilter,
+} from './filter'
 import { MemberJournals, type MemberJournalsPorts } from './member-journals'
 import { WatchBudget } from './watch-budget'
 import type { WatchLevel } from './watched-replicas'
@@ -56,7 +63,9 @@ interface Session {
 /** The ports of feeds that depend on their level. */
 export type FeedReads = Pick<FeedPorts, 'read' | 'assemble' | 'repair'>
 
-export interface WatchesPorts extends Omit<FeedPorts, 'ask' | keyof FeedReads>, MemberJournalsPorts {
+export interface WatchesPorts
+  extends Omit<FeedPorts, 'ask' | keyof FeedReads>,
+    MemberJournalsPorts {
   readsAt(level: WatchLevel): FeedReads
 }
 

@@ -104,7 +104,11 @@ export class CollectionReader {
    * @returns undefined if the key has another version by now. No element is read then.
    * @throws CassioError like all reads.
    */
-  async assembleVersion(cell: Buffer, level: ConsistencyCode, deadlineMs: number): Promise<Buffer | undefined> {
+  async assembleVersion(
+    cell: Buffer,
+    level: ConsistencyCode,
+    deadlineMs: number,
+  ): Promise<Buffer | undefined> {
     const key = cellKey(cell, 0)
     const read = { key, header: headerIn(cell, 0), level, isExact: true }
     const found = await this.readInTurn(read, deadlineMs)

@@ -26,13 +26,23 @@ const PAGE_MS = 5_000
 /**
  * The source for a mirror inside a node. It reads on the node's own behalf, and checks no login.
  */
-export function nodeSource(node: NodeContext, filter: PrefixFilter, level: WatchLevel): MirrorSource {
+export function nodeSource(
+  node: NodeContext,
+  filter: PrefixFilter,
+  level: WatchLevel,
+): MirrorSource {
   const { watches, collections } = node
   const { timers, time } = node.transport
 
   async function* scan(): AsyncGenerator<Buffer> {
     for (const prefix of prefixesOf(filter)) {
-      const options = { prefix, level: consistencyName(level), keysOnly: false, packed: true, limit: PAGE_CELLS }
+      const options = {
+        prefix,
+        level: consistencyName(level),
+        keysOnly: false,
+        packed: true,
+        limit: PAGE_CELLS,
+      }
       for (let cursor: ScanCursor | undefined = { partition: 0 }; cursor !== undefined; ) {
         const params = { ...cursor, ...options }
         const page = await node.call('scan', params, time.refresh() + PAGE_MS, node.access.own)

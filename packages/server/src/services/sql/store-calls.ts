@@ -14,7 +14,10 @@ export class StoreCalls {
   /** The view has been sent every write that was acknowledged before this time. */
   currentMs: number
 
-  constructor(private readonly node: NodeContext, private readonly level: WatchLevel) {
+  constructor(
+    private readonly node: NodeContext,
+    private readonly level: WatchLevel,
+  ) {
     this.currentMs = node.nowMs()
   }
 

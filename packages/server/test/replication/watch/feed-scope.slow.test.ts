@@ -35,7 +35,9 @@ class Scene {
   async watch(node: number, from?: string): Promise<void> {
     const { watches } = this.cluster.node(node)
     const cursor = from === undefined ? undefined : decodeCursor(from)
-    const watcher = await this.cluster.run(watches.open({ key: Buffer.from(this.key) }, { from: cursor }))
+    const watcher = await this.cluster.run(
+      watches.open({ key: Buffer.from(this.key) }, { from: cursor }),
+    )
     const take = () => {
       if (watcher.isClosed) return
       const { events, cursor } = watcher.take()

@@ -122,7 +122,9 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         return present.answer(exchange, terms)
       }
       const watcher = await watches.open(filter, {
- from: from ? decodeCursor(from) : undefined, level: given })
+        from: from ? decodeCursor(from) : undefined,
+        level: given,
+      })
       let isEnding = false
       const end = () => {
         isEnding = true
