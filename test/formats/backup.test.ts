@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { cellKey, cellValue, isTombstone, unpackCells } from '@cassiopeia/protocol'
 import { choosePoint } from '../../packages/backup/src'
+import { decodeManifest } from '../../packages/backup/src/repository/manifest'
 import { all, joined, KEY, World } from '../../packages/backup/test/runner/world'
 
 /** The objects of two repositories in Base64: a full backup with a file, and an increment. */
@@ -38,3 +39,11 @@ test.each([
     expect(await all(saved.chunksOf(Buffer.alloc(16, 7)))).toEqual([Buffer.alloc(5_000, 'file')])
   },
 )
+
+test('formats: backup, version 1: a manifest with keyspaces has their settings', () => {
+  const bytes = readFileSync(join(__dirname, 'backup-1-keyspaces.bin'))
+  const scheme = [{ datacenter: 'east', factor: 3, isHome: true }]
+  expect(decodeManifest(bytes, 'manifest').keyspaces).toEqual([
+    { name: 'shop', id: 321, replicationFactor: 3, scheme, ttlMs: 60_000, isWhole: false },
+  ])
+})

@@ -847,6 +847,7 @@ export class CassioClient {
         return caller.call(method, params, -1, options, { target, isOnce: true })
       },
       ending: session.ending,
+      client: this as CassioClient,
       fileStore: (signal?: AbortSignal) => this.files.store(signal),
       get valueBytesMax(): number {
         return session.valueBytesMax

@@ -39,6 +39,11 @@ export class KeyspaceClient extends PrefixedClient {
     await this.caller.findKeyspace(options, true)
   }
 
+  /** @internal */
+  get control(): CassioClient['control'] {
+    return this.inner.control
+  }
+
   /** Finds out what became of an atomic operation, like `client.outcome`. */
   outcome(operation: string, options?: CallOptions): Promise<OperationOutcome> {
     return this.inner.outcome(operation, options)

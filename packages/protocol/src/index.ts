@@ -150,6 +150,7 @@ export {
 export {
   type CutAnswer,
   type CutKeepParams,
+  type CutKeyspace,
   type CutNode,
   type CutPageParams,
   type CutParams,

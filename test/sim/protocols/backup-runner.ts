@@ -1,6 +1,12 @@
 import { type Cut, MemoryCells, readContents, Scratch, takeCut } from '@cassiopeia/backup'
 import type { CassioClient } from '@cassiopeia/client'
-import { EXPIRY_MS_MAX, unpackCells } from '@cassiopeia/protocol'
+import {
+  cellKey,
+  EXPIRY_MS_MAX,
+  isTransactionRecord,
+  keyspaceIdOfKey,
+  unpackCells,
+} from '@cassiopeia/protocol'
 import type { CutTime } from './point-ledger'
 import type { Scene } from './scene'
 
@@ -54,7 +60,13 @@ export class BackupRunner {
       await cut.close()
     }
     if (!scene.isOver && random.chance(FAILED_SHARE)) return undefined
-    this.chain = cut.isIncrement ? [...this.chain, ...cells] : cells
+    const continued = [
+      0,
+      ...(cut.keyspaces ?? []).flatMap(({ id, isWhole }) => (isWhole ? [] : id)),
+    ]
+    const counts = (cell: Buffer) =>
+      continued.includes(keyspaceIdOfKey(cellKey(cell, 0))) || isTransactionRecord(cell, 0)
+    this.chain = cut.isIncrement ? [...this.chain.filter(counts), ...cells] : cells
     this.since = cut.next
     this.count += 1
     const name = `${cut.isIncrement ? 'increment' : 'full point'} ${this.index}.${this.count}`

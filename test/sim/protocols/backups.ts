@@ -2,6 +2,7 @@ import type { CassioClient } from '@cassiopeia/client'
 import { sleep } from '@cassiopeia/env'
 import { type CassioError, PIN_IDLE_MS } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
+import { LONGER_MS_MAX } from '../../../packages/server/src/services/cuts/cut-replica'
 import type { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
 import type { FaultKind } from '../faults'
 import { storeOf } from '../node-gauges'
@@ -34,7 +35,7 @@ const FINAL_ATTEMPTS = 10
  *
  * - It has every change that was acknowledged before it began, or before any change that it has.
  * - It has each transaction completely or not at all.
- * - No hold exceeds 100 ms, and without faults no call fails.
+ * - No hold exceeds 100 ms, or its limit across datacenters, and without faults no call fails.
  * - The pins of a killed runner end.
  */
 export function backups(scene: Scene): Workload {
@@ -49,6 +50,9 @@ export function backups(scene: Scene): Workload {
     world.lives.alive
       .filter((node) => world.cluster.isRunning(node))
       .map((node) => storeOf(world.cluster.node(node)))
+  const { sites } = plan
+  // Homes in several datacenters are held for a round trip longer, which the nodes only estimate.
+  const holdMsMax = HOLD_MS_MAX + (sites === undefined ? 0 : LONGER_MS_MAX)
   const timeoutMs = scene.isCalm ? 10_000 : 2_000
   // A repeated write may take effect twice, also after its removal.
   const writer = (node: number) => scene.sdk(node, { timeoutMs, attemptTimeoutMs: timeoutMs })
@@ -125,7 +129,7 @@ export function backups(scene: Scene): Workload {
       if (ackMs >= completeMs || invokeMs <= (ofFirst?.ackMs ?? 0)) continue
       scene.wrong('backup-stale', `${name}: the pair has '${first}', and not '${value}'`)
     }
-    if (heldMs > HOLD_MS_MAX && !hasAny(LATE_TIMERS)) scene.wrong('long-hold', `${heldMs} ms`)
+    if (heldMs > holdMsMax && !hasAny(LATE_TIMERS)) scene.wrong('long-hold', `${heldMs} ms`)
   }
 
   /**
@@ -140,9 +144,9 @@ export function backups(scene: Scene): Workload {
       await sleep((store as StoreEngine).parts.ports.timers, random.between(0, HOLD_DELAY_MS_MAX))
       const held = await hold(limitMs)
       if (hasAny(LATE_TIMERS)) return held
-      world.simulation.at(scene.nowMs + HOLD_MS_MAX, () => {
+      world.simulation.at(scene.nowMs + holdMsMax, () => {
         if (!stores().includes(store) || held.release() === undefined) return
-        scene.wrong('long-hold', `a store was held for ${HOLD_MS_MAX} ms`)
+        scene.wrong('long-hold', `a store was held for ${holdMsMax} ms`)
       })
       return held
     }

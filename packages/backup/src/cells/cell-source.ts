@@ -1,3 +1,5 @@
+import type { Keyspace } from '@cassiopeia/protocol'
+
 /**
  * The cells of a cluster at one moment, or those that changed since an earlier moment. A cut is
  * one, and so is a saved point.
@@ -6,12 +8,16 @@
  * Locks are resolved only after a chain's points are merged, because a transaction's record and
  * the keys that it has locked may be in different points.
  *
+ * Keys have the 18 bytes of their keyspace, and each keyspace has its own block of partitions.
+ *
  * Each method may be called several times, and starts from the beginning each time.
  */
 export interface CellSource {
-  /** The cluster has 2 to this power of partitions. They decide the order of the cells. */
+  /** Each keyspace has 2 to this power of partitions. They decide the order of the cells. */
   readonly partitionBits: number
-  /** The records of transactions, which a reader needs before it meets a lock. */
+  /** The keyspaces besides keyspace 0 that it has, by number. */
+  readonly keyspaces?: readonly Keyspace[] | undefined
+  /** The records of transactions in all keyspaces, which a reader needs before it meets a lock. */
   records(): AsyncIterable<CellPage>
   /** All other cells. */
   cells(options?: CellsOptions): AsyncIterable<CellPage>
@@ -50,4 +56,12 @@ export interface Moment {
   readonly featureLevel: number
   /** The users, their grants and limits, as the cluster map encodes them. Absent without users. */
   readonly access?: Buffer | undefined
+  /** The keyspaces besides keyspace 0 that were not dropped, by number. */
+  readonly keyspaces?: readonly SavedKeyspace[] | undefined
+}
+
+/** A keyspace with its settings at the moment of a cut. */
+export interface SavedKeyspace extends Keyspace {
+  /** Whether the cut has all its cells. Its cells in earlier points of a chain then do not count. */
+  readonly isWhole: boolean
 }

@@ -19,7 +19,10 @@ export interface KeysPart extends Part {
 
 /** The fields of every key besides its value. */
 export interface KeyFacts {
+  /** Without the 18 bytes of its keyspace. */
   readonly key: Buffer
+  /** The id that its keyspace had in the saved cluster. */
+  readonly keyspaceId: number
   /** Undefined if the value never expires. */
   readonly expiresAtMs: number | undefined
   /** The highest fencing token of all writes to the key. Undefined if none had one. */
@@ -66,6 +69,9 @@ export interface SavedFile {
 export interface ContentsOptions {
   /** Values that have expired by then are left out. */
   readonly nowMs: number
+  /** Only the keyspace with this id. Files belong to keyspace 0. Default: all keyspaces. */
+  readonly keyspaceId?: number | undefined
+  readonly withoutFiles?: boolean | undefined
   /** Only keys with this prefix. Files have no keys, so any prefix but an empty one omits them. */
   readonly prefix?: Buffer | undefined
   /** The `position` of the last part that an earlier run has dealt with. */

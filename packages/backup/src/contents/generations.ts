@@ -1,11 +1,11 @@
+import { partitionOfKey } from '@cassiopeia/placement'
 import {
   COLOCATED_KEY_PREFIX,
-  COLOCATED_TOKEN_AT,
   colocatedKey,
   compareKeyOf,
   HeaderField,
   keyBeginsWith,
-  partitionOfToken,
+  keyspaceIdOfKey,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
 import { CellCursor } from '../cells/cell-pages'
@@ -18,9 +18,9 @@ const SKIPPED_PAGES_MAX = 64
 export type CellRuns = AsyncIterable<Buffer>
 
 /** Returns the bytes with which the keys of a header's elements begin. */
-export function generationPrefix(header: Buffer): Buffer {
+export function generationPrefix(key: Buffer, header: Buffer): Buffer {
   const id = header.subarray(HeaderField.generation, HeaderField.generation + STAMP_BYTES)
-  return colocatedKey(header.readUInt32BE(HeaderField.token), id)
+  return colocatedKey(header.readUInt32BE(HeaderField.token), id, keyspaceIdOfKey(key))
 }
 
 /**
@@ -30,7 +30,7 @@ export function generationPrefix(header: Buffer): Buffer {
 export class GenerationCursor {
   private cursor: CellCursor | undefined
   private hasCell = false
-  private last: Buffer | undefined
+  private last: { readonly partition: number; readonly prefix: Buffer } | undefined
 
   /** @param isSelective Whether the source returns few cells cheaply, as a cut does. */
   constructor(
@@ -40,10 +40,10 @@ export class GenerationCursor {
 
   /** Unless the source is selective, prefixes should ascend: each other one reads it anew. */
   async *cellsOf(prefix: Buffer): CellRuns {
-    const token = prefix.readUInt32BE(COLOCATED_TOKEN_AT)
-    const partition = partitionOfToken(token, this.source.partitionBits)
-    const isAhead = this.last !== undefined && this.last.compare(prefix) < 0
-    this.last = prefix
+    const partition = partitionOfKey(prefix, this.source.partitionBits)
+    const { last } = this
+    const isAhead = last && (last.partition - partition || last.prefix.compare(prefix)) < 0
+    this.last = { partition, prefix }
     if (this.isSelective || !isAhead) await this.open(partition, prefix)
     for (let skipped = 0; this.hasCell && this.cursor!.lastPartition < partition; skipped += 1) {
       if (skipped === SKIPPED_PAGES_MAX) await this.open(partition, prefix)

@@ -1,4 +1,12 @@
-import { cellSize, isLocked, isTombstone } from '@cassiopeia/protocol'
+import {
+  CELL_HEADER_BYTES,
+  cellKey,
+  cellSize,
+  isLocked,
+  isTombstone,
+  keyBeginsWith,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
 import type { LockResolver } from '../cells/lock-resolver'
 
 /** Visits the cells that have a value once their locks are resolved. */
@@ -17,4 +25,13 @@ export async function visitLiveCells(
     const unlocked = locks.resolve(cells, at)
     if (!isTombstone(unlocked, 0)) visit(unlocked, 0)
   }
+}
+
+/** The 18 bytes of a keyspace begin with this one. */
+const RESERVED_BYTE = 0xff
+
+/** Whether a cell's key has this prefix, after the 18 bytes of its keyspace if it has them. */
+export function hasPrefix(cells: Buffer, at: number, prefix: Buffer): boolean {
+  if (cells[at + CELL_HEADER_BYTES] !== RESERVED_BYTE) return keyBeginsWith(cells, at, prefix)
+  return prefix.equals(withoutKeyspace(cellKey(cells, at)).subarray(0, prefix.length))
 }

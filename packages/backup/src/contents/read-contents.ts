@@ -23,11 +23,12 @@ import { partitionOfCell } from '../cells/cell-pages'
 import { CellSorter } from '../cells/cell-sorter'
 import type { CellPage, CellSource } from '../cells/cell-source'
 import { loadDecoders } from '../cells/decoders'
+import { keyspaceCells, shareBelow } from '../cells/keyspace-cells'
 import { LockResolver } from '../cells/lock-resolver'
 import type { Scratch } from '../cells/scratch'
 import type { ContentPart, ContentsOptions, SavedFile, SavedKey } from './contents'
 import { GenerationCursor, generationPrefix } from './generations'
-import { visitLiveCells } from './live-cells'
+import { hasPrefix, visitLiveCells } from './live-cells'
 import { formatPosition, lastKeyOf, offsetAfter, type Position, parsePosition } from './positions'
 import { orderOfFileCell, UploadJoin } from './saved-files'
 import { CellKey, collectionPart } from './saved-key'
@@ -58,7 +59,9 @@ export function readContents(
   scratch: Scratch,
   options: ContentsOptions,
 ): AsyncGenerator<ContentPart, void> {
-  return new ContentsReader(source, scratch, options).parts()
+  const { keyspaceId } = options
+  const wanted = keyspaceId === undefined ? source : keyspaceCells(source, keyspaceId)
+  return new ContentsReader(wanted, scratch, options).parts()
 }
 
 const LEASE_RECORDS = Buffer.concat([LEASE_KEY_PREFIX, Buffer.from('r')])
@@ -113,24 +116,24 @@ class ContentsReader {
 
   /** Large collections are passed over in pass 1, so their share is left for pass 2. */
   private shareAt({ lastPartition }: CellPage): number {
-    const share = lastPartition / 2 ** this.source.partitionBits
+    const share = shareBelow(this.source, lastPartition)
     this.share = Math.max(this.share, share * (1 - this.elementBytes / this.bytes))
     return this.share
   }
 
   /** Defers a cell or leaves it out. @returns true if it is a plain key instead. */
   private sortOut(cells: Buffer, at: number): boolean {
-    const { prefix, nowMs, leftOut } = this.options
-    if (keyBeginsWith(cells, at, OWN_KEY_PREFIX)) {
+    const { prefix, nowMs, leftOut, withoutFiles } = this.options
+    if (hasPrefix(cells, at, OWN_KEY_PREFIX)) {
       if (keyBeginsWith(cells, at, COLOCATED_KEY_PREFIX)) this.elementBytes += cellSize(cells, at)
-      else if (keyBeginsWith(cells, at, LEASE_RECORDS)) this.addSessions(cellValue(cells, at))
-      else if (!prefix?.length && keyBeginsWith(cells, at, FILE_KEY_PREFIX)) {
+      else if (hasPrefix(cells, at, LEASE_RECORDS)) this.addSessions(cellValue(cells, at))
+      else if (!prefix?.length && !withoutFiles && keyBeginsWith(cells, at, FILE_KEY_PREFIX)) {
         const order = orderOfFileCell(cells, at)
         if (order !== undefined) this.defer(order, cells, at)
       }
       return false
     }
-    if (prefix !== undefined && !keyBeginsWith(cells, at, prefix)) return false
+    if (prefix !== undefined && !hasPrefix(cells, at, prefix)) return false
     if (isExpired(cells, at, nowMs)) {
       if (leftOut !== undefined) leftOut.expired += 1
     } else if (cellKind(cells, at) === HEADER_KIND) this.defer(orderOfHeader(cells, at), cells, at)
@@ -167,7 +170,7 @@ class ContentsReader {
       /** The offset of the last cell that is in `keys` or `files`. */
       let lastAt = 0
       const placeOf = (at: number) => {
-        const share = partitionOfCell(cells, at, partitionBits) / 2 ** partitionBits
+        const share = shareBelow(this.source, partitionOfCell(cells, at, partitionBits))
         const position = formatPosition({ pass: 2, key: cellKey(cells, at) })
         return { position, share: this.share + share * (1 - this.share) }
       }
@@ -219,5 +222,5 @@ function ownFenceOf(cells: Buffer, at: number): string | undefined {
 function orderOfHeader(cells: Buffer, at: number): Buffer {
   const key = cellKey(cells, at)
   const hash = Buffer.from(keyHash(key, 0, key.length).toString(16))
-  return Buffer.concat([generationPrefix(cellValue(cells, at)), hash])
+  return Buffer.concat([generationPrefix(key, cellValue(cells, at)), hash])
 }

@@ -4,22 +4,25 @@ import {
   cellKind,
   cellSize,
   HEADER_KIND,
+  inKeyspace,
   isExpired,
-  keyBeginsWith,
   OWN_KEY_PREFIX,
 } from '@cassiopeia/protocol'
 import type { CellSource } from '../cells/cell-source'
+import { keyspaceCells, shareBelow } from '../cells/keyspace-cells'
 import { LockResolver } from '../cells/lock-resolver'
 import type { Scratch } from '../cells/scratch'
 import type { CollectionPart, KeysPart, SavedKey } from './contents'
 import { GenerationCursor } from './generations'
-import { visitLiveCells } from './live-cells'
+import { hasPrefix, visitLiveCells } from './live-cells'
 import { formatPosition, offsetAfter } from './positions'
 import { CellKey, collectionPart } from './saved-key'
 
 export interface KeysOptions {
   /** Values that have expired by then are left out. */
   readonly nowMs: number
+  /** Default: 0. */
+  readonly keyspaceId?: number | undefined
   readonly prefix?: Buffer | undefined
   /** Continues behind this key. */
   readonly afterKey?: Buffer | undefined
@@ -34,26 +37,36 @@ export interface KeysOptions {
  * @throws CassioError as `readContents`.
  */
 export async function* readKeys(
-  source: CellSource,
+  all: CellSource,
   scratch: Scratch,
-  { nowMs, prefix, afterKey }: KeysOptions,
+  options: KeysOptions,
 ): AsyncGenerator<KeysPart | CollectionPart, void> {
+  const { nowMs, prefix, keyspaceId = 0 } = options
+  const source = keyspaceCells(all, keyspaceId)
+  const whole = (key: Buffer | undefined) => key && inKeyspace(keyspaceId, key)
+  const afterKey = whole(options.afterKey)
+  // The elements of collections lie outside their keyspace's prefix, and are not needed here.
+  const wholePrefix = whole(prefix ?? (keyspaceId === 0 ? undefined : Buffer.alloc(0)))
   const { partitionBits } = source
   const locks = new LockResolver(source)
   const generations = new GenerationCursor(source, true)
   const fromPartition = afterKey && partitionOfKey(afterKey, partitionBits)
   const placeOf = (key: Buffer) => ({
     position: formatPosition({ pass: 1, key }),
-    share: partitionOfKey(key, partitionBits) / 2 ** partitionBits,
+    share: shareBelow(source, partitionOfKey(key, partitionBits)),
   })
   try {
-    for await (const page of source.cells({ prefix, fromPartition, withoutHidden: true })) {
+    for await (const page of source.cells({
+      prefix: wholePrefix,
+      fromPartition,
+      withoutHidden: true,
+    })) {
       /** Runs of plain keys, and the cells with headers between them. */
       const found: (SavedKey[] | Buffer)[] = []
       const cells = page.cells.subarray(offsetAfter(page, afterKey, partitionBits))
       await visitLiveCells(cells, locks, (cell, at) => {
-        if (keyBeginsWith(cell, at, OWN_KEY_PREFIX) || isExpired(cell, at, nowMs)) return
-        if (prefix !== undefined && !keyBeginsWith(cell, at, prefix)) return
+        if (hasPrefix(cell, at, OWN_KEY_PREFIX) || isExpired(cell, at, nowMs)) return
+        if (prefix !== undefined && !hasPrefix(cell, at, prefix)) return
         const last = found.at(-1)
         if (cellKind(cell, at) === HEADER_KIND)
           found.push(cell.subarray(at, at + cellSize(cell, at)))
@@ -61,7 +74,8 @@ export async function* readKeys(
         else found.push([new CellKey(cell, at)])
       })
       for (const each of found) {
-        if (Array.isArray(each)) yield { type: 'keys', keys: each, ...placeOf(each.at(-1)!.key) }
+        if (Array.isArray(each))
+          yield { type: 'keys', keys: each, ...placeOf(whole(each.at(-1)!.key)!) }
         else yield* collectionPart(each, placeOf(cellKey(each, 0)), generations, scratch)
       }
     }

@@ -8,6 +8,7 @@ import {
   DATA_TYPE_BYTES_MAX,
   invariant,
   isTombstone,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 import type { DECODERS } from '@cassiopeia/server'
 import { loadDecoders } from '../cells/decoders'
@@ -30,6 +31,7 @@ export class SavedCollection {
   private readonly elements: Elements
   private loaded: Promise<void> | undefined
 
+  /** @param key With the 18 bytes of its keyspace. */
   constructor(
     private readonly key: Buffer,
     private readonly headerBytes: Buffer,
@@ -87,7 +89,7 @@ export class SavedCollection {
 
   private async mergeChanges(): Promise<void> {
     const { elements } = this
-    const prefix = generationPrefix(this.headerBytes)
+    const prefix = generationPrefix(this.key, this.headerBytes)
     // The lowest name is last.
     const listed = this.decoding(() => this.header.changes.all())
       .map(({ name, value }) => ({ name: Buffer.from(name, 'latin1'), value }))
@@ -131,7 +133,7 @@ export class SavedCollection {
   }
 
   private damaged(why: string, cause?: unknown): CassioError {
-    const message = `the collection ${abbreviate(this.key.toString())} cannot be read: ${why}`
+    const message = `the collection ${abbreviate(withoutKeyspace(this.key).toString())} cannot be read: ${why}`
     const advice = 'Use an earlier backup for this key. If the cluster has it, delete it there.'
     return new CassioError('CASSIO_CORRUPT', message, { advice }, { cause })
   }

@@ -9,6 +9,8 @@ import {
   cellValue,
   formatStamp,
   isSerial,
+  KEYSPACE_PREFIX_BYTES,
+  keyspaceIdOfKey,
   NEVER,
   serialStateOf,
   ValueKind,
@@ -23,13 +25,16 @@ const KINDS = Object.keys(ValueKind) as StoredKind[]
 /** A cell that is not locked, and has a value. */
 class CellFacts implements KeyFacts {
   readonly key: Buffer
+  readonly keyspaceId: number
   readonly expiresAtMs: number | undefined
   readonly fence: bigint | undefined
   readonly #cells: Buffer
   readonly #at: number
 
   constructor(cells: Buffer, at: number) {
-    this.key = cellKey(cells, at)
+    const key = cellKey(cells, at)
+    this.keyspaceId = keyspaceIdOfKey(key)
+    this.key = this.keyspaceId === 0 ? key : key.subarray(KEYSPACE_PREFIX_BYTES)
     this.expiresAtMs = cellExpiryMs(cells, at) || undefined
     const fence = isSerial(cells, at) ? serialStateOf(cells, at).fence : NEVER
     this.fence = fence === NEVER ? undefined : BigInt(`0x${fence}`)
@@ -62,13 +67,13 @@ export async function* collectionPart(
   generations: GenerationCursor,
   scratch: Scratch,
 ): AsyncGenerator<CollectionPart, void> {
-  const { key, expiresAtMs, fence, stamp } = new CellFacts(cell, 0)
-  const collection = new SavedCollection(key, cellValue(cell, 0), generations, scratch)
+  const { key, keyspaceId, expiresAtMs, fence, stamp } = new CellFacts(cell, 0)
+  const collection = new SavedCollection(cellKey(cell, 0), cellValue(cell, 0), generations, scratch)
   const { count, bytes } = collection
   try {
     yield {
       type: 'collection',
-      ...{ ...place, key, expiresAtMs, fence, stamp, count, bytes },
+      ...{ ...place, key, keyspaceId, expiresAtMs, fence, stamp, count, bytes },
       whole: () => collection.whole(),
       pages: () => collection.pages(),
     }

@@ -1,10 +1,11 @@
-import type { CellSource, Moment } from '../cells/cell-source'
+import type { CellSource, Moment, SavedKeyspace } from '../cells/cell-source'
 
 /**
  * The pinned stores of a cluster at one moment, read from a quorum of each partition's replicas.
  * The pins stay until `close`, or until the process ends.
  */
 export interface Cut extends CellSource, Moment {
+  readonly keyspaces?: readonly SavedKeyspace[] | undefined
   /** Whether the cut has only the cells that changed since `CutOptions.since`. */
   readonly isIncrement: boolean
   /** Why the cut is a full one although `since` was given, as a sentence for the user. */

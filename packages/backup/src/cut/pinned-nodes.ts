@@ -18,24 +18,25 @@ export class PinnedNodes {
   private readonly failures: number[]
   private readonly causes = new Map<number, NodeCause>()
 
-  /** @param groups By partition. */
   constructor(
     readonly all: readonly CutNode[],
-    private readonly groups: readonly (readonly ReadGroup[])[],
+    private readonly groupsOf: (partition: number) => readonly ReadGroup[],
   ) {
     this.failures = all.map(() => 0)
   }
 
   /**
-   * As few nodes as will do. They take turns, but those that have failed come last.
+   * As few nodes as will do. They take turns, but those in other datacenters come later, and those
+   * that have failed last.
    * @throws CassioError CASSIO_UNAVAILABLE if too many were given up.
    */
   choose(partition: number): number[] {
     const { failures } = this
     const turn = Math.floor(partition / SAME_NODES_PARTITIONS)
     const chosen: number[] = []
-    for (const { nodes, needed } of this.groups[partition]!) {
-      const rank = (node: number) => (chosen.includes(node) ? -1 : failures[node]!)
+    for (const { nodes, needed } of this.groupsOf(partition)) {
+      const rank = (node: number) =>
+        chosen.includes(node) ? -1 : 2 * failures[node]! + (this.all[node]!.isRemote ? 1 : 0)
       const best = nodes
         .map((_, i) => nodes[(i + turn) % nodes.length]!)
         .filter((node) => failures[node]! < FAILURES_MAX)

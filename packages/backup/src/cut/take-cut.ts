@@ -3,12 +3,14 @@ import { jitteredBackoffMs, type Ports, type Timer } from '@cassiopeia/env'
 import {
   CassioError,
   type CutAnswer,
-  type CutSelection,
   decodeReadGroups,
   type ErrorCode,
+  keyspaceNumber,
   PIN_IDLE_MS,
+  type ReadGroup,
 } from '@cassiopeia/protocol'
-import type { CellPage, CellSource, CellsOptions } from '../cells/cell-source'
+import type { CellPage, CellSource, CellsOptions, SavedKeyspace } from '../cells/cell-source'
+import { pagesIn } from '../cells/keyspace-cells'
 import { type Control, controlOf } from '../common/control'
 import type { Cut, CutOptions } from './cut'
 import { CutReader } from './cut-reader'
@@ -116,12 +118,19 @@ class CutCalls {
   }
 }
 
+/** The cells of one keyspace that are read: those with stamps above this time. */
+interface Block {
+  readonly id: number
+  readonly aboveMs: number
+}
+
 class PinnedCut implements Cut {
   readonly clusterId: string
   readonly partitionBits: number
   readonly featureLevel: number
   readonly takenAtMs: number
   readonly access: Buffer | undefined
+  readonly keyspaces: readonly SavedKeyspace[]
   readonly isIncrement: boolean
   readonly fullBecause: string | undefined
   readonly next: Buffer
@@ -144,14 +153,22 @@ class PinnedCut implements Cut {
     this.featureLevel = answer.featureLevel
     this.takenAtMs = answer.takenAtMs
     this.access = answer.access
-    this.whole = this.above(-1)
-    this.wanted = this.above(answer.aboveMs)
+    const { keyspaces = [] } = answer
+    const serving = keyspaces.filter(({ keyspace }) => !keyspace.isDropped)
+    this.keyspaces = serving.map(({ keyspace, aboveMs }) => ({ ...keyspace, isWhole: aboveMs < 0 }))
+    const first = { id: 0, aboveMs: answer.aboveMs }
+    const cells = [first, ...serving.map(({ keyspace, aboveMs }) => ({ id: keyspace.id, aboveMs }))]
+    // A lock may depend on a record in a dropped keyspace. Records are few, so all are read.
+    const records = [first, ...keyspaces.map(({ keyspace }) => ({ id: keyspace.id, aboveMs: -1 }))]
+    const whole = (blocks: Block[]) => blocks.map((block) => ({ ...block, aboveMs: -1 }))
+    this.whole = this.sourceOf(whole(records), whole(cells))
+    this.wanted = this.sourceOf(records, cells)
     this.isIncrement = answer.aboveMs >= 0
     this.fullBecause = answer.fullBecause
     this.next = answer.next
     this.heldMs = answer.heldMs
     this.reader = new CutReader({
-      nodes: new PinnedNodes(answer.nodes, decodeReadGroups(answer.groups)),
+      nodes: new PinnedNodes(answer.nodes, groupsIn(answer)),
       fetch: (address, page) => calls.call('cut-page', { ...page, id }, PAGE_TIMEOUT_MS, address),
       pause: calls.pause,
     })
@@ -172,25 +189,30 @@ class PinnedCut implements Cut {
     return this.closing
   }
 
-  /** The cells with stamps above this time. */
-  private above(aboveMs: number): CellSource {
+  private sourceOf(records: readonly Block[], cells: readonly Block[]): CellSource {
     return {
       partitionBits: this.partitionBits,
-      records: () => this.read({ records: true, aboveMs }, {}),
-      cells: (options = {}) => {
-        const { prefix, withoutHidden, withoutFileContent } = options
-        const selection = { records: false, aboveMs, prefix, withoutHidden, withoutFileContent }
-        return this.read(selection, options)
-      },
+      keyspaces: this.keyspaces,
+      records: () => this.read(records, true, {}),
+      cells: (options = {}) => this.read(cells, false, options),
     }
   }
 
-  private read(
-    selection: CutSelection,
-    { fromPartition: from = 0, toPartition = Number.POSITIVE_INFINITY }: CellsOptions,
-  ): AsyncIterable<CellPage> {
-    const to = Math.min(toPartition, 2 ** this.partitionBits)
-    return this.reader.read(selection, { from, to })
+  private async *read(
+    blocks: readonly Block[],
+    records: boolean,
+    { fromPartition = 0, toPartition = Number.POSITIVE_INFINITY, ...selection }: CellsOptions,
+  ): AsyncGenerator<CellPage> {
+    const { partitionBits } = this
+    for (const { id, aboveMs } of blocks) {
+      const first = keyspaceNumber(id) << partitionBits
+      const from = Math.max(fromPartition, first)
+      const to = Math.min(toPartition, first + 2 ** partitionBits)
+      if (from >= to) continue
+      const wanted = { ...selection, records, aboveMs, keyspaceId: id || undefined }
+      // A node may not have emptied the block of a purged keyspace yet.
+      yield* pagesIn(new Set([id]), this.reader.read(wanted, { from, to }), partitionBits)
+    }
   }
 
   /** The reader may pause for long, and it leaves the spare replicas alone until it needs them. */
@@ -212,6 +234,17 @@ class PinnedCut implements Cut {
       // The nodes end the pins themselves.
     }
   }
+}
+
+/** Returns a function that finds the groups of a partition in any keyspace. */
+function groupsIn(answer: CutAnswer): (partition: number) => readonly ReadGroup[] {
+  const { partitionBits, keyspaces = [] } = answer
+  const blocks = [decodeReadGroups(answer.groups)]
+  for (const { keyspace, groups } of keyspaces) {
+    blocks[keyspaceNumber(keyspace.id)] =
+      typeof groups === 'number' ? blocks[groups]! : decodeReadGroups(groups)
+  }
+  return (partition) => blocks[partition >>> partitionBits]![partition % 2 ** partitionBits]!
 }
 
 function aborted(): CassioError {

@@ -1,5 +1,5 @@
-import { pack, unpack } from '@cassiopeia/protocol'
-import type { Moment } from '../cells/cell-source'
+import { isKeyspaceList, pack, unpack } from '@cassiopeia/protocol'
+import type { Moment, SavedKeyspace } from '../cells/cell-source'
 import { damaged } from './errors'
 import { STREAMS, type Stream } from './names'
 
@@ -44,6 +44,7 @@ const FIELDS: Readonly<Record<Exclude<keyof Manifest, 'packs'>, Check>> = Object
   takenAtMs: Number.isFinite,
   featureLevel: isCount,
   access: (value) => value === undefined || isBytes(value),
+  keyspaces: (value) => value === undefined || isSavedKeyspaces(value),
   parent: (value) => value === undefined || isText(value),
   partitionBits: (value) => isCount(value) && (value as number) <= 20,
   next: isBytes,
@@ -55,6 +56,11 @@ const FIELDS: Readonly<Record<Exclude<keyof Manifest, 'packs'>, Check>> = Object
   inPlaceCount: isCount,
 })
 const PACK_FIELDS = Object.freeze([isBytes, isCount, isCount, isCount])
+
+function isSavedKeyspaces(value: unknown): boolean {
+  const hasFlag = (each: Partial<SavedKeyspace>) => typeof each.isWhole === 'boolean'
+  return isKeyspaceList(value) && value.every(hasFlag)
+}
 
 export function encodeManifest(manifest: Manifest): Buffer {
   const fields: [string, unknown][] = Object.entries(manifest).filter(

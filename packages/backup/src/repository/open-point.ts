@@ -1,10 +1,13 @@
 import { cellSize, invariant } from '@cassiopeia/protocol'
 import { partitionOfCell } from '../cells/cell-pages'
 import type { CellPage, CellSource } from '../cells/cell-source'
+import { pagesIn } from '../cells/keyspace-cells'
 import { mergeSources } from '../cells/merge-sources'
 import type { Scratch } from '../cells/scratch'
 import { Chain, checkSegments, filesOf, type Point } from './chain'
-import type { PointName } from './names'
+import { damaged } from './errors'
+import type { Manifest } from './manifest'
+import { manifestName, type PointName } from './names'
 import { packReaders, readStream } from './packs'
 import type { Repository } from './repository'
 import { readChunks } from './saved-files'
@@ -29,13 +32,17 @@ export async function openPoint(
     for (const file of files.values()) checkSegments(cluster, file, sizes)
   }
   const manifests = path.map(({ manifest }) => manifest)
-  const { clusterId, takenAtMs, featureLevel, access, partitionBits } = manifests.at(-1)!
-  const sources = path.map((point) => cellsOf(repository, point))
+  const { clusterId, takenAtMs, featureLevel, access, partitionBits, keyspaces } = manifests.at(-1)!
+  const firsts = (keyspaces ?? []).map(({ id }) => ({ id, at: lastWhole(id, manifests, name) }))
+  const sources = path.map((point, i) => {
+    const ids = firsts.filter(({ at }) => at <= i).map(({ id }) => id)
+    return cellsOf(repository, point, new Set([0, ...ids]))
+  })
   const merged = mergeSources(sources, scratch)
   const fileOf = (upload: Buffer) => files.get(upload.toString('hex'))
   const hasFile = (upload: Buffer) => (fileOf(upload)?.segments.length ?? 0) > 0
   return {
-    ...{ name, clusterId, takenAtMs, featureLevel, access, partitionBits, hasFile },
+    ...{ name, clusterId, takenAtMs, featureLevel, access, partitionBits, keyspaces, hasFile },
     bytes: manifests.reduce((sum, { cellBytes, fileBytes }) => sum + cellBytes + fileBytes, 0),
     fileBytes: manifests.reduce((sum, { fileBytes }) => sum + fileBytes, 0),
     valueBytesMax: manifests.reduce((most, each) => Math.max(most, each.valueBytesMax), 0),
@@ -50,8 +57,22 @@ export async function openPoint(
   }
 }
 
-/** The cells of one point, without those of the points before it. */
-function cellsOf(repository: Repository, { name, manifest }: Point): CellSource {
+/** Returns the index of the last point that has all cells of a keyspace. */
+function lastWhole(id: number, manifests: readonly Manifest[], name: string): number {
+  for (let at = manifests.length - 1; at >= 0; at -= 1) {
+    const saved = manifests[at]!.keyspaces?.find((each) => each.id === id)
+    if (saved === undefined) break
+    if (saved.isWhole) return at
+  }
+  throw damaged(manifestName(name), 'continues a keyspace that its chain lacks')
+}
+
+/** The cells of one point in the keyspaces with these ids, without those of earlier points. */
+function cellsOf(
+  repository: Repository,
+  { name, manifest }: Point,
+  ids: ReadonlySet<number>,
+): CellSource {
   const { partitionBits, packs } = manifest
   async function* pages(
     stream: 'records' | 'cells',
@@ -72,6 +93,7 @@ function cellsOf(repository: Repository, { name, manifest }: Point): CellSource 
   return {
     partitionBits,
     records: () => pages('records'),
-    cells: (options) => pages('cells', options?.fromPartition, options?.toPartition),
+    cells: (options) =>
+      pagesIn(ids, pages('cells', options?.fromPartition, options?.toPartition), partitionBits),
   }
 }

@@ -1,10 +1,11 @@
-import type { CellSource, Moment } from '../cells/cell-source'
+import type { CellSource, Moment, SavedKeyspace } from '../cells/cell-source'
 
 /**
  * A point of a repository, merged with the earlier points of its chain. Reading rejects if an
  * object is missing, changed or swapped.
  */
 export interface SavedPoint extends CellSource, Moment {
+  readonly keyspaces?: readonly SavedKeyspace[] | undefined
   /** Its name in the repository: CLUSTER/CHAIN/POINT. */
   readonly name: string
   /** The size of the cells and files in all those points, before compression. */

@@ -8,6 +8,8 @@ export interface Changes {
   readonly keys: Counts
   readonly files: Counts
   readonly users: Counts
+  /** Those besides the default one. Only their settings count here. */
+  readonly keyspaces: Counts
   /** The size of the keys, values and files that are written. */
   bytes: number
   /** The parts of the point that a restore does not write. */
@@ -24,11 +26,13 @@ export interface Changes {
 export function noChanges(): Changes {
   const none = (): Counts => ({ added: 0, changed: 0, deleted: 0, unchanged: 0 })
   const leftOut = { expired: 0, leased: 0, files: 0 }
-  return { keys: none(), files: none(), users: none(), bytes: 0, leftOut }
+  return { keys: none(), files: none(), users: none(), keyspaces: none(), bytes: 0, leftOut }
 }
 
-export function changesAnything({ keys, files, users }: Changes): boolean {
-  return [keys, files, users].some(({ added, changed, deleted }) => added + changed + deleted > 0)
+export function changesAnything({ keys, files, users, keyspaces }: Changes): boolean {
+  return [keys, files, users, keyspaces].some(
+    ({ added, changed, deleted }) => added + changed + deleted > 0,
+  )
 }
 
 /** Whether anything that the cluster has would be lost. */

@@ -1,10 +1,12 @@
 import {
   CassioError,
+  EVERY_KEYSPACE,
   featureLevelOf,
   type NodeStatus,
   type Permissions,
 } from '@cassiopeia/protocol'
 import type { SavedPoint } from '../repository/saved-point'
+import type { RestoredKeyspaces } from './restored-keyspaces'
 import { accessOf } from './saved-users'
 
 /** The checks before a restore writes anything. Pure. */
@@ -28,6 +30,24 @@ export function checkGrants({ permissions }: Caller, prefix: Buffer): void {
       : "a restore of everything needs the grants write '' and files"
   const advice = 'Log in with the secret, or choose a --prefix that `cassio whoami` lists.'
   throw new CassioError('CASSIO_FORBIDDEN', message, { advice })
+}
+
+/** @throws CassioError CASSIO_FORBIDDEN. */
+export function checkKeyspaceGrants(
+  { permissions }: Caller,
+  keyspaces: Pick<RestoredKeyspaces, 'all' | 'changesMap'>,
+  prefix: Buffer,
+): void {
+  const advice = 'Log in with --secret-file, or restore one keyspace with --keyspace NAME.'
+  for (const { name, id = EVERY_KEYSPACE } of keyspaces.all.values()) {
+    const own = permissions.inKeyspace(id)
+    if (own.mayRead(prefix) && own.mayWrite(prefix)) continue
+    const message = `the restore needs the grant write for all its keys in the keyspace ${name}`
+    throw new CassioError('CASSIO_FORBIDDEN', message, { advice })
+  }
+  if (!keyspaces.changesMap || permissions.has('members')) return
+  const message = "the restore changes a keyspace's settings, which needs the grant members"
+  throw new CassioError('CASSIO_FORBIDDEN', message, { advice: 'Log in with --secret-file.' })
 }
 
 /** @throws CassioError CASSIO_REFUSED; CASSIO_FORBIDDEN. */

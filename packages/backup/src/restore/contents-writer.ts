@@ -1,11 +1,11 @@
 import type { StoredValue } from '@cassiopeia/client'
 import type { ContentPart, KeyFacts, SavedFile } from '../contents/contents'
-import type { FenceWriter } from '../contents/fence-writer'
 import { InFlightCalls } from '../copy/in-flight-calls'
 import type { SavedPoint } from '../repository/saved-point'
 import type { Change, Changes, Mode } from './changes'
 import { FileRestorer } from './file-restorer'
 import { KeyRestorer } from './key-restorer'
+import type { RestoredKeyspaces } from './restored-keyspaces'
 import type { Target } from './target'
 
 /** Calls that read a key, or decide on it by Paxos, cost the nodes more than blind writes. */
@@ -28,14 +28,15 @@ export interface Checkpoint {
 export interface WriterParts {
   readonly target: Target
   readonly point: SavedPoint
-  readonly fences: FenceWriter | undefined
+  readonly keyspaces: RestoredKeyspaces
   readonly restoreId: string
 }
 
 /** Writes the parts of a point, with many calls in progress, or compares them with the cluster. */
 export class ContentsWriter {
   readonly files: FileRestorer
-  private readonly keys: KeyRestorer
+  /** By the keyspace's id in the point. */
+  private readonly keys = new Map<number, KeyRestorer>()
   private readonly inFlight: InFlightCalls
   /** The parts behind the checkpoint, each with the number of its last call. */
   private readonly open: { readonly number: number; readonly checkpoint: Checkpoint }[] = []
@@ -51,8 +52,12 @@ export class ContentsWriter {
     private readonly changes: Changes,
     private reached: Checkpoint,
   ) {
-    const { target, point, fences, restoreId } = parts
-    this.keys = new KeyRestorer(target, fences, mode)
+    const { target, point, keyspaces, restoreId } = parts
+    for (const [id, destination] of keyspaces.all) {
+      // A keyspace that does not exist yet cannot be read.
+      const isBlind = mode.isBlind || destination.id === undefined
+      this.keys.set(id, new KeyRestorer(target, destination, { ...mode, isBlind }))
+    }
     this.files = new FileRestorer(target, point, mode, restoreId, (bytes) => {
       this.passedFileBytes += bytes
     })
@@ -97,7 +102,7 @@ export class ContentsWriter {
       await inFlight.untilMayStart('')
       const whole = await part.whole()
       if (whole !== undefined) this.startKey(part, whole)
-      else this.count('keys', await this.keys.restorePages(part), part.bytes)
+      else this.count('keys', await this.keys.get(part.keyspaceId)!.restorePages(part), part.bytes)
     }
     this.share = part.share
     const checkpoint = { after: part.position, fileBytes: this.takenFileBytes }
@@ -113,8 +118,9 @@ export class ContentsWriter {
 
   private startKey(saved: KeyFacts, value: StoredValue): void {
     const bytes = saved.key.length + value.bytes.length
+    const keys = this.keys.get(saved.keyspaceId)!
     this.start(bytes, () =>
-      this.keys.restore(saved, value).then((change) => this.count('keys', change, bytes)),
+      keys.restore(saved, value).then((change) => this.count('keys', change, bytes)),
     )
   }
 

@@ -1,10 +1,10 @@
-import type { Entry, StoredValue } from '@cassiopeia/client'
+import type { Entry, StoredValue, WriteOptions } from '@cassiopeia/client'
 import { abbreviate, CassioError, ValueKind, valueBytesMax } from '@cassiopeia/protocol'
 import type { CollectionPart, KeyFacts } from '../contents/contents'
-import type { FenceWriter } from '../contents/fence-writer'
 import { CollectionDigest } from '../copy/collection-digest'
 import { digestOfKey, readEntry, StagedWrite } from '../copy/collection-pages'
 import type { Change, Mode } from './changes'
+import type { Destination } from './restored-keyspaces'
 import { isSqlDeletion, isSqlKey } from './sql-deletions'
 import type { Target } from './target'
 
@@ -15,20 +15,26 @@ interface Comparison {
 }
 
 /**
- * Restores single keys. A key that is as in the point is not written again, so it keeps its stamp
+ * Restores single keys of one keyspace. A key that is as in the point is not written again, so it keeps its stamp
  * and wakes no watch. With `onlyMissing` the write itself has the condition: the read before it
  * only saves a round of Paxos.
  */
 export class KeyRestorer {
+  /** The options of a write without expiry. They keep a keyspace's time to live from applying. */
+  private readonly plain: WriteOptions
+
   constructor(
     private readonly target: Target,
-    private readonly fences: FenceWriter | undefined,
+    private readonly destination: Pick<Destination, 'client' | 'fences'>,
     private readonly mode: Mode,
-  ) {}
+  ) {
+    this.plain = Object.freeze({ ...target.request, ...expiryOf(undefined) })
+  }
 
   /** Makes one attempt, which may be repeated. */
   async restore(saved: KeyFacts, value: StoredValue): Promise<Change> {
-    const { target, fences, mode } = this
+    const { target, mode } = this
+    const { client, fences } = this.destination
     const { key, expiresAtMs, fence } = saved
     const { change, ifStamp } = await this.compare(saved, value)
     if (change === 'unchanged') return this.keepFence(saved)
@@ -39,10 +45,10 @@ export class KeyRestorer {
     if (ifStamp !== undefined && (await this.replaceMark(saved, value, ifStamp))) return change
     const isPlain = expiresAtMs === undefined && !mode.onlyMissing
     const options = isPlain
-      ? target.request
-      : { ...target.request, expiresAtMs, ifAbsent: mode.onlyMissing }
+      ? this.plain
+      : { ...target.request, ...expiryOf(expiresAtMs), ifAbsent: mode.onlyMissing }
     const receipt = await (fence === undefined || fences === undefined
-      ? target.client.set(key, value, options)
+      ? client.set(key, value, options)
       : fences.set(key, value, { fence, stamp: saved.stamp }, options))
     return receipt.applied === false ? 'unchanged' : change
   }
@@ -50,7 +56,8 @@ export class KeyRestorer {
   /** Builds a new generation page by page, which then replaces the key's value atomically. */
   async restorePages(saved: CollectionPart): Promise<Change> {
     const { target, mode } = this
-    const { client, request, retryPolicy } = target
+    const { client } = this.destination
+    const { request, retryPolicy } = target
     const change = mode.isBlind ? 'added' : await this.comparePages(saved)
     if (change === 'unchanged') return target.retried(() => this.keepFence(saved))
     if (mode.isDry) return change
@@ -58,7 +65,7 @@ export class KeyRestorer {
     try {
       for await (const page of saved.pages()) await staged.append(page)
       await target.retried(() => this.raiseFence(saved))
-      const options = { expiresAtMs: saved.expiresAtMs, ifAbsent: mode.onlyMissing }
+      const options = { ...expiryOf(saved.expiresAtMs), ifAbsent: mode.onlyMissing }
       return (await staged.commit(options)).superseded ? 'unchanged' : change
     } finally {
       await staged.abandon()
@@ -66,7 +73,8 @@ export class KeyRestorer {
   }
 
   private async compare({ key, expiresAtMs }: KeyFacts, value: StoredValue): Promise<Comparison> {
-    const { client, request } = this.target
+    const { client } = this.destination
+    const { request } = this.target
     const { isBlind, onlyMissing } = this.mode
     if (isBlind) return { change: 'added' }
     if (onlyMissing && !isSqlKey(key)) {
@@ -84,7 +92,8 @@ export class KeyRestorer {
 
   private async comparePages(saved: CollectionPart): Promise<Change> {
     const { target } = this
-    const { client, request, retryPolicy } = target
+    const { client } = this.destination
+    const { request, retryPolicy } = target
     const { key, expiresAtMs } = saved
     const exists = await target.retried(() => client.has(key, request)).catch(ifDamaged)
     if (exists === false) return 'added'
@@ -98,8 +107,9 @@ export class KeyRestorer {
 
   /** @returns false if the mark has expired, or a writer has replaced it. */
   private async replaceMark(saved: KeyFacts, value: StoredValue, ifStamp: string) {
-    const { client, request } = this.target
-    const options = { ...request, expiresAtMs: saved.expiresAtMs, ifStamp }
+    const { client } = this.destination
+    const { request } = this.target
+    const options = { ...request, ...expiryOf(saved.expiresAtMs), ifStamp }
     if ((await client.set(saved.key, value, options)).applied === false) return false
     await this.raiseFence(saved)
     return true
@@ -114,7 +124,7 @@ export class KeyRestorer {
   private async raiseFence(saved: KeyFacts): Promise<void> {
     const { key, fence } = saved
     if (fence === undefined) return
-    await this.fences?.raise(key, { fence, stamp: saved.stamp }, this.target.request)
+    await this.destination.fences?.raise(key, { fence, stamp: saved.stamp }, this.target.request)
   }
 
   private checkSize(key: Buffer, { kind, bytes }: StoredValue): void {
@@ -126,6 +136,10 @@ export class KeyRestorer {
     const advice = 'Start its nodes with the --value-bytes-max of the cluster that was backed up.'
     throw new CassioError('CASSIO_VALUE_TOO_LARGE', message, { advice })
   }
+}
+
+function expiryOf(expiresAtMs: number | undefined): Pick<WriteOptions, 'ttlMs' | 'expiresAtMs'> {
+  return expiresAtMs === undefined ? { ttlMs: Number.POSITIVE_INFINITY } : { expiresAtMs }
 }
 
 function isSame(found: Entry, { kind, bytes }: StoredValue, expiresAtMs?: number): boolean {

@@ -1,12 +1,12 @@
 import { FILES_PREFIX } from '@cassiopeia/files'
 import type { Scratch } from '../cells/scratch'
-import type { FenceWriter } from '../contents/fence-writer'
 import { readContents } from '../contents/read-contents'
 import { InFlightCalls } from '../copy/in-flight-calls'
 import type { SavedPoint } from '../repository/saved-point'
 import { type Changes, type Mode, noChanges } from './changes'
 import { ContentsWriter } from './contents-writer'
 import type { Position, Progress } from './restore-record'
+import type { RestoredKeyspaces } from './restored-keyspaces'
 import type { SavedNames } from './saved-names'
 import type { Target } from './target'
 
@@ -19,8 +19,8 @@ export interface PassParts {
   readonly scratch: Scratch
   readonly prefix: Buffer
   readonly isRoot: boolean
-  /** Undefined if the fences are left out. */
-  readonly fences: FenceWriter | undefined
+  readonly keyspaces: RestoredKeyspaces
+  readonly withFiles: boolean
   /** Keys that have expired by then are left out. */
   readonly nowMs: number
   /** Where the pass begins. */
@@ -38,8 +38,8 @@ export class RestorePass {
     private readonly parts: PassParts,
     private readonly mode: Mode,
   ) {
-    const { target, point, fences, start } = parts
-    const writerParts = { target, point, fences, restoreId: start.restoreId }
+    const { target, point, keyspaces, start } = parts
+    const writerParts = { target, point, keyspaces, restoreId: start.restoreId }
     this.writer = new ContentsWriter(writerParts, mode, this.changes, start)
   }
 
@@ -49,9 +49,11 @@ export class RestorePass {
   }
 
   async run(): Promise<void> {
-    const { target, point, scratch, prefix, nowMs, start, names } = this.parts
+    const { target, point, scratch, prefix, nowMs, start, names, keyspaces, withFiles } = this.parts
     const { writer, changes, mode } = this
-    const options = { nowMs, prefix }
+    const [first, ...others] = keyspaces.all.keys()
+    const keyspaceId = others.length === 0 ? first : undefined
+    const options = { nowMs, prefix, keyspaceId, withoutFiles: !withFiles }
     // The dry pass collects the names for both. It needs all, wherever the restore continues.
     const collecting = mode.isDry ? names : undefined
     const { after } = start
@@ -72,12 +74,14 @@ export class RestorePass {
 
   /** It comes last, so that a point which turns out to be damaged has deleted nothing. */
   private async deleteOthers(names: SavedNames): Promise<void> {
-    const { target, prefix, isRoot } = this.parts
-    const { client, request } = target
-    const isSpared = await target.spareKeys(isRoot)
-    const keys = names.others(target.keys(prefix))
-    await this.deleteAll('keys', keys, isSpared, (key) => client.del(key, request))
-    if (prefix.length > 0) return
+    const { target, prefix, isRoot, keyspaces, withFiles } = this.parts
+    for (const { client, found } of keyspaces.all.values()) {
+      if (found === undefined) continue
+      const isSpared = await target.spareKeys(isRoot, client)
+      const keys = names.others(target.keys(prefix, client), found.id)
+      await this.deleteAll('keys', keys, isSpared, (key) => client.del(key, target.request))
+    }
+    if (!withFiles) return
     const remove = (key: Buffer) => this.writer.files.remove(key.subarray(FILES_PREFIX.length))
     await this.deleteAll('files', names.others(target.keys(FILES_PREFIX)), () => false, remove)
   }

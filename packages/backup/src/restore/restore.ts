@@ -2,29 +2,34 @@ import type { CassioClient } from '@cassiopeia/client'
 import { FILES_PREFIX } from '@cassiopeia/files'
 import {
   CELL_HEADER_BYTES,
+  DEFAULT_KEYSPACE,
+  type KeyspaceInfo,
   Permissions,
   type RestoreAnswer,
   type RestoreRecord,
   sha256Hex,
 } from '@cassiopeia/protocol'
 import type { Scratch } from '../cells/scratch'
-import { FenceWriter } from '../contents/fence-writer'
+import { controlOf } from '../common/control'
 import type { SavedPoint } from '../repository/saved-point'
 import { type Changes, changesAnything, replacesAnything } from './changes'
 import {
   type Caller,
   checkGrants,
+  checkKeyspaceGrants,
   checkLevel,
   checkMayLinkFiles,
   checkMayRestoreUsers,
   lackOfSpace,
 } from './checks'
 import { chooseStart, type Start } from './choose-start'
+import { type KeyspaceChoice, routesOf } from './plan-keyspaces'
 import { type PassParts, RestorePass } from './restore-pass'
 import { formatPosition, ProgressReporter, parsePosition, sendReport } from './restore-record'
+import { type Destination, RestoredKeyspaces, servingKeyspaces } from './restored-keyspaces'
 import { SavedNames } from './saved-names'
 import { accessOf, countUsers, restoreUsers } from './saved-users'
-import { type RestorePorts, Target } from './target'
+import { type RestorePorts, Target, type TargetOptions } from './target'
 
 /**
  * Restores a point by ordinary writes with new stamps, so the target's size does not matter.
@@ -32,13 +37,15 @@ import { type RestorePorts, Target } from './target'
  * 1. `choose-start` decides by the cluster's record whether an earlier run is continued.
  * 2. `checks` refuses what would fail halfway.
  * 3. Unless the cluster is empty, a dry `restore-pass` counts the changes, and the user confirms.
- * 4. The run takes the record over. `restore-record` reports its position from then on.
+ * 4. `restored-keyspaces` creates the missing keyspaces. The run takes the record over, and
+ *    `restore-record` reports its position from then on.
  * 5. A second pass writes (`contents-writer`), and deletes what the point lacks (`saved-names`).
- * 6. `saved-users` sets the users. They come last, so their programs never meet half the data.
+ * 6. The keyspaces get their quotas, and `saved-users` sets the users. They come last, so their
+ *    programs never meet half the data.
  * 7. The record is marked as ended.
  *
  * Each step may be repeated, and a position is reported only when all before it was acknowledged
- * at QUORUM. So a run may be killed at any moment.
+ * at QUORUM, with datacenters at EACH_QUORUM. So a run may be killed at any moment.
  *
  * @see docs/internals/backups.md
  */
@@ -52,10 +59,10 @@ export interface RestoreSource {
   open(name: string | undefined): Promise<SavedPoint>
 }
 
-export interface RestoreOptions {
+export interface RestoreOptions extends KeyspaceChoice, Pick<TargetOptions, 'isHomeOnly'> {
   readonly ports: RestorePorts
   readonly scratch: Scratch
-  /** Restores only these keys, and neither files nor users. */
+  /** Restores only these keys of `keyspace` or the default one, and neither files nor users. */
   readonly prefix?: Buffer | undefined
   /** Changes and deletes nothing. */
   readonly onlyMissing?: boolean | undefined
@@ -99,7 +106,11 @@ export async function restore(
   source: RestoreSource,
   options: RestoreOptions,
 ): Promise<RestoreResult> {
-  const target = new Target(client, options.ports, options)
+  const target = new Target(
+    controlOf(client.keyspace(DEFAULT_KEYSPACE)).client,
+    options.ports,
+    options,
+  )
   try {
     return await new RestoreRun(target, source, options).run()
   } catch (error) {
@@ -122,6 +133,9 @@ class RestoreRun {
   private readonly prefix: Buffer
   private readonly onlyMissing: boolean
   private readonly isFull: boolean
+  /** The only keyspace that is restored, by its names in the point and in the cluster. */
+  private readonly only: { readonly keyspace: string; readonly as: string } | undefined
+  private readonly withFiles: boolean
   private readonly request: string
 
   constructor(
@@ -133,23 +147,32 @@ class RestoreRun {
     this.id = options.ports.random.bytes(8).toString('hex')
     this.prefix = prefix
     this.onlyMissing = onlyMissing
-    this.isFull = prefix.length === 0 && !onlyMissing
+    const { keyspace = prefix.length > 0 ? DEFAULT_KEYSPACE : undefined, as = keyspace } = options
+    this.only = keyspace === undefined ? undefined : { keyspace, as: as! }
+    this.isFull = keyspace === undefined && !onlyMissing
+    const isDefault = [keyspace, as].every(
+      (name) => (name ?? DEFAULT_KEYSPACE) === DEFAULT_KEYSPACE,
+    )
+    this.withFiles = prefix.length === 0 && isDefault
     const words = [source.address, source.choice, prefix.toString('hex'), onlyMissing]
+    if (options.keyspace !== undefined) words.push(keyspace!, as!)
     this.request = sha256Hex(JSON.stringify(words))
   }
 
   async run(): Promise<RestoreResult> {
-    const { target, options, prefix, onlyMissing, isFull, request } = this
+    const { target, options, prefix, onlyMissing, isFull, request, only, withFiles } = this
     const caller = await this.askCaller()
     const { permissions } = caller
-    checkGrants(caller, prefix)
+    if (withFiles || only?.as === DEFAULT_KEYSPACE) checkGrants(caller, prefix)
     // A user with only a prefix cannot keep a record. Its restore is repeated instead of continued.
     const known =
       permissions.write.isAll && permissions.read.isAll
         ? await sendReport(target, { action: 'read' })
         : undefined
-    const hasKeys = await this.findKey(permissions)
-    const hasData = hasKeys || (permissions.has('read-files') && (await this.findFile()))
+    const serving = await target.retried(() => servingKeyspaces(target))
+    const hasKeys = await this.findKey(permissions, serving)
+    const hasData =
+      hasKeys || (withFiles && permissions.has('read-files') && (await this.findFile()))
     const isOnce = options.isOnce === true
     const start: Start = known
       ? chooseStart({ known, request, isFull, isOnce, hasData })
@@ -159,14 +182,22 @@ class RestoreRun {
     const record = 'record' in start ? start.record : undefined
     const point = await this.source.open(record?.point)
     const earlier = record && parsePosition(record.position)
-    // A cluster that was emptied since has lost what the earlier run wrote.
-    const resumed = hasKeys && start.do === 'continue' ? earlier : undefined
+    checkLevel(target.client.clusterMap(), point)
+    const keyspaces = new RestoredKeyspaces(target, routesOf(point, only ?? {}), serving, {
+      replicas: options.replicas,
+      skipsFences: options.skipsFences === true,
+      keepsSettings: prefix.length > 0 || onlyMissing,
+      isContinued: record !== undefined,
+    })
+    checkKeyspaceGrants(caller, keyspaces, prefix)
+    // A cluster that was emptied since, or lacks a keyspace, has lost what the earlier run wrote.
+    const isIntact = hasKeys && keyspaces.missing.length === 0
+    const resumed = isIntact && start.do === 'continue' ? earlier : undefined
     options.onPoint?.(point, resumed && record?.done)
     const { users, tls } = accessOf(point)
-    const withUsers = prefix.length === 0 && options.skipsUsers !== true && users.length > 0
-    checkLevel(target.client.clusterMap(), point)
+    const withUsers = only === undefined && options.skipsUsers !== true && users.length > 0
     if (withUsers) checkMayRestoreUsers(caller, point)
-    if (prefix.length === 0) checkMayLinkFiles(caller, point)
+    if (withFiles) checkMayLinkFiles(caller, point)
 
     const position = resumed ?? {
       restoreId: earlier?.restoreId ?? this.id,
@@ -176,11 +207,11 @@ class RestoreRun {
     }
     const { isBlind } = position
     const { partitionBits } = target.client.clusterMap()
+    const foundId = (savedId: number) => keyspaces.all.get(savedId)?.found?.id
     const names =
-      isBlind || onlyMissing ? undefined : new SavedNames(partitionBits, options.scratch)
-    const fences = options.skipsFences ? undefined : new FenceWriter(target.client, target.pause)
+      isBlind || onlyMissing ? undefined : new SavedNames(partitionBits, options.scratch, foundId)
     const parts: PassParts = {
-      ...{ target, point, scratch: options.scratch, prefix, names, fences },
+      ...{ target, point, scratch: options.scratch, prefix, names, keyspaces, withFiles },
       nowMs: await target.passedMs(),
       isRoot: permissions.isRoot,
       start: position,
@@ -191,6 +222,7 @@ class RestoreRun {
     const plan = await this.plan(parts, permissions)
     if (plan !== undefined) {
       if (withUsers) Object.assign(plan.users, await countUsers(target, point, keepsUsers))
+      Object.assign(plan.keyspaces, keyspaces.counts)
       if (options.isDryRun) return { outcome: 'planned', changes: plan, ...facts }
       // A restore that was begun before adds the rest of its point without a further question.
       const isAsked = record === undefined ? changesAnything(plan) : replacesAnything(plan)
@@ -199,13 +231,19 @@ class RestoreRun {
       }
     }
     // New tokens must also exceed those whose holders had not written yet.
+    const [{ fences }] = [...keyspaces.all.values()] as [Destination]
     await target.retried(async () => fences?.passTime(point.takenAtMs))
+    await keyspaces.create()
     const pass = new RestorePass(parts, { isDry: false, isBlind, onlyMissing })
     const write = async () => {
       options.onPass?.('write', pass)
+      await keyspaces.liftQuotas()
       await pass.run()
-      if (withUsers)
-        Object.assign(pass.changes.users, await restoreUsers(target, point, keepsUsers))
+      await keyspaces.finish()
+      Object.assign(pass.changes.keyspaces, keyspaces.counts)
+      if (!withUsers) return
+      const idOf = (savedId: number) => keyspaces.all.get(savedId)?.id
+      Object.assign(pass.changes.users, await restoreUsers(target, point, keepsUsers, idOf))
     }
     if (start.do === 'begin-unrecorded') await write()
     else await this.recorded(known!, point, pass, resumed ? record!.done : 0, write)
@@ -219,11 +257,19 @@ class RestoreRun {
     return { permissions, isOpen: whoami.method === 'none' }
   }
 
-  /** Whether the caller sees any key. */
-  private async findKey(permissions: Permissions): Promise<boolean> {
-    const { target } = this
-    const isSpared = await target.spareKeys(permissions.isRoot)
-    for await (const key of target.keys(NO_PREFIX)) if (!isSpared(key)) return true
+  /** Whether the caller sees any key in the keyspaces that the restore may concern. */
+  private async findKey(
+    permissions: Permissions,
+    others: readonly KeyspaceInfo[],
+  ): Promise<boolean> {
+    const { target, only } = this
+    const readable = others.filter(({ id }) => permissions.inKeyspace(id).mayRead(this.prefix))
+    for (const name of [DEFAULT_KEYSPACE, ...readable.map((each) => each.name)]) {
+      if (name !== (only?.as ?? name)) continue
+      const client = target.clientIn(name)
+      const isSpared = await target.spareKeys(permissions.isRoot, client)
+      for await (const key of target.keys(NO_PREFIX, client)) if (!isSpared(key)) return true
+    }
     return false
   }
 

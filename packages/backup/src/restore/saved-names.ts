@@ -1,10 +1,10 @@
 import { fileKey } from '@cassiopeia/files'
-import { CassioError, cellBytes, writeCell } from '@cassiopeia/protocol'
+import { CassioError, cellBytes, inKeyspace, keyspaceNumber, writeCell } from '@cassiopeia/protocol'
 import { CellCursor, comparePlaces, type PlacedCell, partitionOfCell } from '../cells/cell-pages'
 import { CellSorter } from '../cells/cell-sorter'
 import type { CellSource } from '../cells/cell-source'
 import type { Scratch } from '../cells/scratch'
-import type { ContentPart } from '../contents/contents'
+import type { ContentPart, KeyFacts } from '../contents/contents'
 
 const NO_VALUE = Buffer.alloc(0)
 
@@ -16,18 +16,22 @@ export class SavedNames {
   private readonly sorter: CellSorter
   private sorted: CellSource | undefined
 
-  /** @param partitionBits Those of the target cluster. */
+  /**
+   * @param partitionBits Those of the target cluster.
+   * @param idOf Returns the id that a saved keyspace has there; undefined if it has none.
+   */
   constructor(
     private readonly partitionBits: number,
     scratch: Scratch,
+    private readonly idOf: (savedId: number) => number | undefined,
   ) {
     this.sorter = new CellSorter(partitionBits, scratch)
   }
 
   async add(part: ContentPart): Promise<void> {
     const { sorter } = this
-    if (part.type === 'keys') for (const { key } of part.keys) sorter.add(cellOf(key))
-    else if (part.type === 'collection') sorter.add(cellOf(part.key))
+    if (part.type === 'keys') for (const saved of part.keys) this.addKey(saved)
+    else if (part.type === 'collection') this.addKey(part)
     else for (const { sha256 } of part.files) sorter.add(cellOf(fileKey(sha256)))
     await sorter.spillIfFull()
   }
@@ -37,15 +41,16 @@ export class SavedNames {
    * @throws CassioError CASSIO_PROTOCOL if the scan has another order, in which saved keys would
    *   pass for others.
    */
-  async *others(scan: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void> {
+  async *others(scan: AsyncIterable<Buffer>, keyspaceId = 0): AsyncGenerator<Buffer, void> {
     const { partitionBits } = this
     this.sorted ??= this.sorter.finish()
-    const saved = new CellCursor(this.sorted.cells(), partitionBits)
+    const fromPartition = keyspaceNumber(keyspaceId) << partitionBits
+    const saved = new CellCursor(this.sorted.cells({ fromPartition }), partitionBits)
     let last: PlacedCell | undefined
     try {
       let hasMore = await saved.nextPage()
       for await (const key of scan) {
-        const cells = cellOf(key)
+        const cells = cellOf(inKeyspace(keyspaceId, key))
         const found = { cells, at: 0, partition: partitionOfCell(cells, 0, partitionBits) }
         if (last !== undefined && comparePlaces(last, found) >= 0) {
           throw new CassioError('CASSIO_PROTOCOL', 'a scan has returned keys out of order')
@@ -59,6 +64,11 @@ export class SavedNames {
     } finally {
       await saved.close()
     }
+  }
+
+  private addKey({ key, keyspaceId }: KeyFacts): void {
+    const id = this.idOf(keyspaceId)
+    if (id !== undefined) this.sorter.add(cellOf(inKeyspace(id, key)))
   }
 }
 

@@ -3,6 +3,7 @@ import {
   CassioError,
   type ClusterAccess,
   EDIT_ID_BYTES,
+  type Grant,
   NO_USERS,
   parseStoredAccess,
   storedAccess,
@@ -37,17 +38,29 @@ export async function countUsers(
   return { added: saved.length - known, changed, deleted: 0, unchanged }
 }
 
-/** Sets all users of the point in one change of the cluster map. It removes none. */
+/**
+ * Sets all users of the point in one change of the cluster map. It removes none.
+ * @param idOf Returns the id that a saved keyspace has now. Grants in other keyspaces are left out,
+ *   since their ids may mean other keyspaces in this cluster.
+ */
 export async function restoreUsers(
   target: Target,
   point: Moment,
   onlyMissing: boolean,
+  idOf: (savedId: number) => number | undefined,
 ): Promise<Counts> {
   const { added } = await countUsers(target, point, onlyMissing)
   const { clusterId } = target.client.clusterMap()
-  const saved = accessOf(point).users.map(({ saltClusterId = point.clusterId, ...user }) =>
-    saltClusterId === clusterId ? user : { ...user, saltClusterId },
-  )
+  const moved = (grant: Grant): Grant[] => {
+    if (grant.keyspaceId === undefined) return [grant]
+    const keyspaceId = idOf(grant.keyspaceId)
+    return keyspaceId === undefined ? [] : [{ ...grant, keyspaceId }]
+  }
+  const saved = accessOf(point).users.map(({ saltClusterId = point.clusterId, ...user }) => ({
+    ...user,
+    grants: user.grants.flatMap(moved),
+    ...(saltClusterId !== clusterId && { saltClusterId }),
+  }))
   const { users } = storedAccess({ ...NO_USERS, users: saved }) as { readonly users: unknown }
   const editId = target.ports.random.bytes(EDIT_ID_BYTES)
   const edit = { do: 'restore-users', users, onlyMissing, editId }

@@ -6,6 +6,7 @@ import {
   LEASE_KEY_PREFIX,
   OWN_KEY_PREFIX,
   type PassTimeAnswer,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { loadDecoders } from '../cells/decoders'
 import { type Control, controlOf } from '../common/control'
@@ -15,13 +16,18 @@ export type RestorePorts = Pick<Ports, 'clock' | 'timers' | 'random'>
 
 const LEASE_RECORDS = Buffer.concat([LEASE_KEY_PREFIX, Buffer.from('r')])
 
+export interface TargetOptions extends CallOptions {
+  /** Does not wait for datacenters outside the home. */
+  readonly isHomeOnly?: boolean | undefined
+}
+
 /** The cluster into which a point is restored. Its calls are repeated while nodes restart. */
 export class Target {
   readonly control: Control
   readonly retryPolicy: RetryPolicy
   /** The options of all reads and writes. */
   readonly request: {
-    readonly consistency: 'QUORUM'
+    readonly consistency: 'QUORUM' | 'EACH_QUORUM'
     readonly signal: AbortSignal
     readonly timeoutMs?: number
   }
@@ -30,20 +36,25 @@ export class Target {
   constructor(
     readonly client: CassioClient,
     readonly ports: RestorePorts,
-    { signal, timeoutMs }: CallOptions = {},
+    { signal, timeoutMs, isHomeOnly }: TargetOptions = {},
   ) {
     this.control = controlOf(client)
     const clock = { nowMs: () => ports.clock.monotonicMs(), pause: this.pause }
     this.retryPolicy = new RetryPolicy(clock, isTransient)
     const signals = [this.ending.signal, ...(signal === undefined ? [] : [signal])]
     this.request = Object.freeze({
-      consistency: 'QUORUM',
+      consistency: isHomeOnly || !client.clusterMap().scheme ? 'QUORUM' : 'EACH_QUORUM',
       signal: AbortSignal.any(signals),
       ...(timeoutMs !== undefined && { timeoutMs }),
     })
   }
 
   readonly pause = (ms: number): Promise<void> => sleep(this.ports.timers, ms)
+
+  /** Returns a client for the keys of a keyspace. */
+  clientIn(keyspace: string): CassioClient {
+    return controlOf(this.client.keyspace(keyspace)).client
+  }
 
   retried<Result>(call: () => Promise<Result>): Promise<Result> {
     // The time that was spent on the repository, or on a question, does not count as failure.
@@ -80,8 +91,8 @@ export class Target {
   }
 
   /** All keys with a prefix, by partition and key. After an error it continues where it was. */
-  async *keys(prefix: Buffer): AsyncGenerator<Buffer, void> {
-    const { client, request, retryPolicy } = this
+  async *keys(prefix: Buffer, client = this.client): AsyncGenerator<Buffer, void> {
+    const { request, retryPolicy } = this
     let after: Buffer | undefined
     retryPolicy.succeeded()
     for (let attempt = 1; ; attempt += 1) {
@@ -102,14 +113,16 @@ export class Target {
    * Returns a test for the keys that a restore never deletes, and that do not count as data: the
    * cluster's own, and those of leases. Only the root user can read which keys leases have.
    */
-  async spareKeys(isRoot: boolean): Promise<(key: Buffer) => boolean> {
-    const { client, request } = this
+  async spareKeys(isRoot: boolean, client = this.client): Promise<(key: Buffer) => boolean> {
+    const { request } = this
     const leased = new Set<string>()
     const readLeases = async () => {
       const options = { ...request, prefix: LEASE_RECORDS, keyEncoding: 'buffer' } as const
       for await (const { value } of client.scan<Buffer>(options)) {
         const { leaseRecord, leaseKeys } = loadDecoders()
-        for (const key of leaseRecord(value).flatMap(leaseKeys)) leased.add(key.toString('latin1'))
+        for (const key of leaseRecord(value).flatMap(leaseKeys)) {
+          leased.add(withoutKeyspace(key).toString('latin1'))
+        }
       }
     }
     if (isRoot) await this.retried(readLeases)

@@ -1,4 +1,5 @@
 import type { CellPage } from '../cells/cell-source'
+import { shareBelow } from '../cells/keyspace-cells'
 import type { Cut } from '../cut/cut'
 import { forEach } from '../repository/chain'
 import { encodeManifest, type Manifest, type PackEntry } from '../repository/manifest'
@@ -73,7 +74,7 @@ export class PointWriter {
     await this.savePages('records', cut.records(), (page) => survey.addRecords(page))
     await this.savePages('cells', cut.cells({ withoutFileContent: true }), (page) => {
       survey.addCells(page)
-      const share = (page.lastPartition + 1) / 2 ** cut.partitionBits
+      const share = shareBelow(cut, page.lastPartition)
       this.options.onProgress?.({
         point: this.point,
         step: 'cells',
@@ -124,6 +125,7 @@ export class PointWriter {
     const files = this.files.filter(({ segments }) => segments.length > 0)
     const manifest: Manifest = {
       ...{ clusterId, takenAtMs, featureLevel, access, partitionBits, next, parent },
+      ...(this.cut.keyspaces?.length && { keyspaces: this.cut.keyspaces }),
       ...{ cellCount, cellBytes, valueBytesMax },
       fileCount: files.length,
       fileBytes: files.reduce((sum, { size }) => sum + size, 0),

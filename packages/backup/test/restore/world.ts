@@ -16,7 +16,7 @@ import {
 import { partitionOfCell } from '../../src/cells/cell-pages'
 import { restore } from '../../src/restore/restore'
 import { ClientCluster } from '../../src/runner/client-cluster'
-import { Runner, type RunnerOptions } from '../../src/runner/runner'
+import { Runner, type RunnerOptions, type SavedBackup } from '../../src/runner/runner'
 
 export const SECRET = 'a secret of more than twenty characters'
 const KEY = Buffer.from('0123456789abcdef'.repeat(4))
@@ -41,7 +41,8 @@ export class Site {
   /** @param from The site whose bucket it shares. Its clock is behind that site's. */
   static async start(seed: string | number, options: ClusterOptions, from?: Site): Promise<Site> {
     const node = { partitionBits: 10, ...options.node }
-    const cluster = await startCluster({ simulated: true, seed, nodes: 1, ...options, node })
+    const size = options.datacenters === undefined && { nodes: 1 }
+    const cluster = await startCluster({ simulated: true, seed, ...size, ...options, node })
     const login = node.secret === undefined ? {} : { secret: node.secret }
     const ports = cluster.clientPorts()
     const client = new CassioClient({ contactPoints: cluster.contactPoints, ports, ...login })
@@ -53,11 +54,25 @@ export class Site {
     return this.cluster.run(work)
   }
 
-  async backUp(options: RunnerOptions = {}): Promise<void> {
+  /** Returns a client in another datacenter. It ends with the cluster. */
+  async clientIn(datacenter: string): Promise<CassioClient> {
+    const { cluster, login } = this
+    const ports = cluster.clientPorts(`client-${datacenter}`, datacenter)
+    const client = new CassioClient({
+      contactPoints: cluster.contactPoints,
+      ports,
+      datacenter,
+      ...login,
+    })
+    await this.run(client.connect())
+    return client
+  }
+
+  backUp(options: RunnerOptions = {}, client = this.client): Promise<SavedBackup> {
     const ports = this.cluster.clientPorts()
     const repository = new Repository(this.bucket, ports.random, { key: KEY })
-    await this.run(
-      new Runner(new ClientCluster(this.client, ports), repository, ports, options).backUp(),
+    return this.run(
+      new Runner(new ClientCluster(client, ports), repository, ports, options).backUp(),
     )
   }
 

@@ -26,7 +26,7 @@ export async function requireKeys(
   const permissions = id ? Permissions.of(whoami).inKeyspace(id) : Permissions.of(whoami)
   const prefix = Buffer.from(given)
   if (permissions.mayRead(prefix) && (kind === 'read' || permissions.mayWrite(prefix))) {
-    return permissions
+    return Permissions.of(whoami)
   }
   const who = `${whoami.tokenId === undefined ? '' : 'this token of '}the user ${whoami.user}`
   const keys = prefix.length === 0 ? 'keys' : `keys that begin with ${renderValue(given)}`

@@ -24,7 +24,8 @@ export const backup: Verb = {
   ],
   notes:
     'ADDRESS is s3://BUCKET/PREFIX or a directory; AWS_ variables name the server and the ' +
-    'credentials. Once a day it saves everything, and otherwise only changes. With --every it goes ' +
+    'credentials. A point has all keyspaces that are not dropped. ' +
+    'Once a day it saves everything, and otherwise only changes. With --every it goes ' +
     'on after failures, and ends with exit code 0 at SIGTERM. The exit code is 1 if the point ' +
     'lacks a file that is damaged in the cluster.',
   takesConsistency: false,

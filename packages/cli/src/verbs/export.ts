@@ -2,7 +2,7 @@ import type { Verb } from './verb'
 
 export const exportVerb: Verb = {
   name: 'export',
-  summary: 'write all keys, or those with a prefix, to a file, as a backup',
+  summary: 'write all keys of a keyspace, or those with a prefix, to a file',
   operands: [{ name: 'FILE', optional: true }],
   options: [
     { name: 'prefix', value: 'PREFIX', summary: 'only keys with this prefix' },
@@ -31,6 +31,7 @@ export const exportVerb: Verb = {
     '.gz or .zst, the file is compressed. Without FILE the lines go to standard output. The file ' +
     'is named FILE.part until it is complete. An export shows one moment. If it cannot, as when it is resumed, ' +
     'has a level other than QUORUM, or its user lacks the grant backup, it says so. A table has a column for each field of the values, and can be imported, too.',
+  takesKeyspace: true,
   takesConsistency: true,
   endsInOrder: true,
   run(call) {

@@ -72,6 +72,7 @@ export const importVerb: Verb = {
     'import customers.csv --key id --prefix customer:',
     'import prices.csv --key article --value price --ttl 7d',
     'import redis://10.0.0.5:6379',
+    'import redis://10.0.0.5:6379/2 --keyspace sessions',
     'import redis://10.0.0.5:6379 --verify --extra',
   ],
   notes:
@@ -79,6 +80,7 @@ export const importVerb: Verb = {
     'replaced, unless --stamps is given and they are newer. The first row of a table names its columns; all its ' +
     'values are text. With --verify it lists the differences, and exits with 1 if there are any. ' +
     'FILE may also be redis://[USER@]HOST[:PORT][/DATABASE]: it copies all keys, then follows changes until Ctrl-C.',
+  takesKeyspace: true,
   takesConsistency: true,
   isWrite: true,
   endsInOrder: true,

@@ -1,5 +1,6 @@
-import { DEFAULT_KEYSPACE, type Keyspace } from '@cassiopeia/protocol'
+import { DEFAULT_KEYSPACE, type Keyspace, keyspaceByName } from '@cassiopeia/protocol'
 import type { VerbClient } from './client'
+import type { VerbCall } from './verb'
 
 /** Returns a client whose calls on keys go to a keyspace. All other calls stay as they are. */
 export function clientInKeyspace(client: VerbClient, name: string): VerbClient {
@@ -12,6 +13,14 @@ export function clientInKeyspace(client: VerbClient, name: string): VerbClient {
       return typeof value === 'function' ? value.bind(owner) : value
     },
   })
+}
+
+/** Identifies the keys that a verb uses, for the state that it keeps between its runs. */
+export function placeOf({ client, keyspace }: Pick<VerbCall, 'client' | 'keyspace'>): string {
+  const map = client.clusterMap()
+  return keyspace === undefined
+    ? map.clusterId
+    : `${map.clusterId}-${keyspaceByName(map, keyspace)!.id}`
 }
 
 /** The keyspaces in the client's map that are not dropped; none before it has connected. */

@@ -3,7 +3,7 @@ import type { Verb } from './verb'
 
 export const restore: Verb = {
   name: 'restore',
-  summary: 'write the keys, files and users of a backup into a cluster',
+  summary: 'write the keyspaces, keys, files and users of a backup into a cluster',
   operands: [{ name: 'ADDRESS', optional: true }],
   options: [
     KEY_FILE_OPTION,
@@ -14,6 +14,14 @@ export const restore: Verb = {
       value: 'TIME',
       summary: 'the last point before this: 10m (ago), or 2026-12-18T16:30Z (default: the latest)',
     },
+    { name: 'keyspace', value: 'NAME', summary: 'only this keyspace, and no users' },
+    { name: 'as', value: 'NAME', summary: 'with --keyspace: its name in the cluster' },
+    {
+      name: 'rf',
+      value: 'REPLICAS',
+      summary: 'for keyspaces that are created: 3, or east=3,west=3 (default: as saved)',
+    },
+    { name: 'home-only', summary: 'do not wait for datacenters outside the home' },
     { name: 'prefix', value: 'PREFIX', summary: 'only keys that begin with this', isData: true },
     { name: 'missing', summary: 'only add what the cluster lacks; change and delete nothing' },
     { name: 'dry-run', summary: 'only count what would be added, changed and deleted' },
@@ -28,6 +36,7 @@ export const restore: Verb = {
   examples: [
     'restore s3://acme/db --key-file backup.key',
     'restore s3://acme/db --at 10m --prefix user/ --missing',
+    'restore s3://acme/db --keyspace shop --as shop-before --at 1h',
     'restore /backup/db --at 2026-12-18T16:30Z --to old.jsonl.gz',
   ],
   notes:

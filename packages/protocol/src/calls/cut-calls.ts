@@ -1,3 +1,5 @@
+import type { Keyspace } from '../cluster/keyspace'
+
 /**
  * The control calls for a cut: the pinned stores of all nodes at one moment. A client may send its
  * calls to any node.
@@ -7,7 +9,7 @@
  * | cut         | `CutParams`     | `CutAnswer`                                   |
  * | cut-page    | `CutPageParams` | `PackedPage`, which may be empty and not last |
  * | cut-keep    | `CutKeepParams` | null                                          |
- * | cut-prepare, cut-hold, cut-release, tombstone-hold | node to node | |
+ * | cut-lead, cut-prepare, cut-hold, cut-release, tombstone-hold | node to node | |
  *
  * @see docs/internals/backups.md
  */
@@ -15,6 +17,7 @@ export type CutMethod =
   | 'cut'
   | 'cut-page'
   | 'cut-keep'
+  | 'cut-lead'
   | 'cut-prepare'
   | 'cut-hold'
   | 'cut-release'
@@ -39,18 +42,31 @@ export interface CutAnswer {
   readonly heldMs: number
   /** The nodes that count. */
   readonly nodes: readonly CutNode[]
-  /** Which of them must be read for each partition: see `encodeReadGroups`. */
+  /** Which of them must be read for each partition of keyspace 0: see `encodeReadGroups`. */
   readonly groups: Buffer
   /** An increment has the cells with later stamps. -1 in a full cut. */
   readonly aboveMs: number
   /** Why the cut is a full one in spite of `since`. */
   readonly fullBecause?: string
   readonly next: Buffer
+  /** The other keyspaces by number, also dropped ones. Absent if there are none. */
+  readonly keyspaces?: readonly CutKeyspace[]
+}
+
+/** A keyspace of a cut. Of a dropped one only the records of transactions are needed. */
+export interface CutKeyspace {
+  readonly keyspace: Keyspace
+  /** Like `CutAnswer.aboveMs`. An increment may have -1 here, and then has the whole keyspace. */
+  readonly aboveMs: number
+  /** Like `CutAnswer.groups`; or the number of an earlier keyspace with the same ones. */
+  readonly groups: Buffer | number
 }
 
 export interface CutNode {
   readonly id: string
   readonly address: string
+  /** Set if it is in another datacenter than the node that the client has asked. */
+  readonly isRemote?: true
 }
 
 /** The cells that a reader wants of each partition. */
@@ -58,8 +74,11 @@ export interface CutSelection {
   /** Whether it wants the records of transactions, or all other cells. */
   readonly records: boolean
   readonly aboveMs: number
+  /** The keyspace to which the partitions belong. Absent for keyspace 0. */
+  readonly keyspaceId?: number | undefined
+  /** It includes the 18 bytes of a keyspace. */
   readonly prefix?: Buffer | undefined
-  /** Leaves out `HIDDEN_KEYS`. */
+  /** Leaves out the `HIDDEN_KEYS` of the keyspace. */
   readonly withoutHidden?: boolean | undefined
   /** Leaves out the chunks and tails of files. */
   readonly withoutFileContent?: boolean | undefined

@@ -1,7 +1,7 @@
-import { type Cut, readKeys, type Scratch } from '@cassiopeia/backup'
+import { type Cut, readKeys, type Scratch, savedKeyspace } from '@cassiopeia/backup'
 import type { StoredValue } from '@cassiopeia/client'
 import type { RetryPolicy } from '@cassiopeia/env'
-import type { CassioError } from '@cassiopeia/protocol'
+import { type CassioError, DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest } from '../common/client'
 import { endsKey, keyBytes, type StoredEntry } from '../formats/lines'
 import { collectionLines } from './collection-lines'
@@ -15,6 +15,8 @@ const CUTS_MAX = 3
 export type Cutter = { takeCut(): Promise<Cut>; readonly scratch: Scratch } | string
 
 export interface ClusterSourceOptions {
+  /** The name of the client's keyspace, unless it is the default one. */
+  readonly keyspace?: string | undefined
   readonly prefix: string | Buffer | undefined
   readonly cutter: Cutter
   readonly request: TransferRequest
@@ -90,9 +92,10 @@ export class ClusterSource implements ExportSource {
   }
 
   private cutBatches(cut: Cut, after: string | undefined): AsyncIterable<ExportBatch> {
-    const { prefix, cutter } = this.options
+    const { prefix, cutter, keyspace = DEFAULT_KEYSPACE } = this.options
     const parts = readKeys(cut, (cutter as Exclude<Cutter, string>).scratch, {
       nowMs: cut.takenAtMs,
+      keyspaceId: savedKeyspace(cut, keyspace)?.id,
       prefix: prefix === undefined ? undefined : keyBytes(prefix),
       afterKey: after === undefined ? undefined : Buffer.from(after, 'base64'),
     })
@@ -109,7 +112,7 @@ export class ClusterSource implements ExportSource {
       entries: [entry],
       after: endsKey(entry) ? () => entry.key.toString('base64') : undefined,
       // The scan follows the order of partitions, which are about the same size.
-      share: () => client.where(entry.key).partition / partitions,
+      share: () => (client.where(entry.key).partition % partitions) / partitions,
     })
     this.hasScanned = true
     const entries = client.scan({

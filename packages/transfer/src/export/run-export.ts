@@ -38,6 +38,8 @@ export interface ExportOptions extends RunOptions {
 
 export interface PointExportOptions extends RunOptions {
   readonly scratch: Scratch
+  /** The keyspace's id in the point. Default: 0. */
+  readonly keyspaceId?: number | undefined
   /** Values that have expired by then are left out. Default: the time of the point. */
   readonly nowMs?: number | undefined
 }
@@ -69,7 +71,11 @@ export async function runExport(
   options: ExportOptions,
 ): Promise<ClusterExportTotals> {
   const retryPolicy = new RetryPolicy(options.clock, isTransient)
-  const source = new ClusterSource(client, options, retryPolicy)
+  const source = new ClusterSource(
+    client,
+    { ...options, keyspace: options.header.keyspace },
+    retryPolicy,
+  )
   try {
     const takenAtMs = await source.open()
     if (options.checkpoint?.afterKey !== undefined) source.notSnapshotBecause ??= 'it was resumed'
@@ -91,10 +97,10 @@ export function exportPoint(
   target: ExportTarget,
   options: PointExportOptions,
 ): Promise<ExportTotals> {
-  const { scratch, nowMs = point.takenAtMs } = options
+  const { scratch, nowMs = point.takenAtMs, keyspaceId = 0 } = options
   const prefix = options.prefix === undefined ? undefined : keyBytes(options.prefix)
   const batches = (after: string | undefined) => {
-    const parts = readContents(point, scratch, { nowMs, prefix, after })
+    const parts = readContents(point, scratch, { nowMs, keyspaceId, prefix, after })
     return savedBatches(parts, ({ position }) => position)
   }
   const header = headerAt(options.header, point.takenAtMs)

@@ -30,6 +30,8 @@ export interface ExportHeader {
   /** The time when the export began, in ISO 8601. */
   readonly exportedAt: string
   readonly clusterId: string
+  /** The name of its keys' keyspace, unless that is the default one. */
+  readonly keyspace?: string
   /** The export contains only keys with this prefix. Written like the `key` of a line. */
   readonly prefix?: unknown
   /** Whether each line contains its stamp. */

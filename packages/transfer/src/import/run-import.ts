@@ -22,6 +22,8 @@ export interface ImportOptions {
   readonly skipsFences?: boolean | undefined
   /** The time to live of entries without an expiry. */
   readonly ttlMs: number | undefined
+  /** Whether such entries must not get their keyspace's time to live. Called like `hasUniqueKeys`. */
+  readonly ignoresDefaultTtl?: (() => boolean) | undefined
   /** The prefix of all keys in the cluster. */
   readonly prefix: string
   /** When the source was exported, if it is an export. Called when a fence is met. */
@@ -104,7 +106,7 @@ class ImportRun {
   firstRepeated: string | undefined
   private readonly retryPolicy: RetryPolicy
   private readonly inFlight: InFlightCalls
-  private readonly request: TransferWrite
+  private plain: TransferWrite | undefined
   private readonly sums: ImportChecksums | undefined
   private seen: KeySet | undefined
   /**
@@ -126,9 +128,17 @@ class ImportRun {
   ) {
     this.retryPolicy = new RetryPolicy(options.clock, isTransient)
     this.inFlight = new InFlightCalls(this.retryPolicy)
-    const { request, ttlMs, state } = options
-    this.request = Object.freeze({ ...request, ...(ttlMs === undefined ? {} : { ttlMs }) })
+    const { state } = options
     this.sums = state && new ImportChecksums()
+  }
+
+  /** The options of a write whose entry has neither expiry nor stamp. */
+  private get request(): TransferWrite {
+    if (this.plain !== undefined) return this.plain
+    const { request, ignoresDefaultTtl } = this.options
+    const { ttlMs = ignoresDefaultTtl?.() ? Number.POSITIVE_INFINITY : undefined } = this.options
+    this.plain = Object.freeze({ ...request, ...(ttlMs === undefined ? {} : { ttlMs }) })
+    return this.plain
   }
 
   /** Whether part of the source is already in the cluster. */
@@ -236,7 +246,7 @@ class ImportRun {
   /** Pages are written one after the other. A later run begins again at the first one. */
   private async takePage(record: TransferRecord): Promise<void> {
     const { client, totals, sums, retryPolicy } = this
-    const { skip, prefix, request, withStamps, ttlMs } = this.options
+    const { skip, prefix, request, withStamps } = this.options
     const key = prefixed(record.key, prefix)
     const page = record.value as StoredValue
     const isSkipped = skip !== undefined && this.number < skip.done
@@ -256,7 +266,7 @@ class ImportRun {
       else if (this.isExpired(record)) totals.expired += 1
       else {
         const { expiresAtMs, stamp } = record
-        const expiry = expiresAtMs === undefined ? { ttlMs } : { expiresAtMs }
+        const expiry = expiresAtMs === undefined ? { ttlMs: this.request.ttlMs } : { expiresAtMs }
         const unlessNewerThan = withStamps ? stamp : undefined
         const fence = this.fenceOf(record)
         if (fence !== undefined && client !== undefined) {

@@ -344,8 +344,10 @@ export class RedisCopy {
     const { target, retryPolicy } = this
     const { request } = this.options
     const { expiresAtMs } = found
+    // A key that never expires in Redis must not get its keyspace's time to live.
+    const expiry = expiresAtMs ? { expiresAtMs } : { ttlMs: Number.POSITIVE_INFINITY }
     if ('value' in found) {
-      await target.set(name, found.value, { ...request, ...(expiresAtMs && { expiresAtMs }) })
+      await target.set(name, found.value, { ...request, ...expiry })
       return found.value.bytes.length
     }
     const staged = new StagedWrite(target.stage(name), request, retryPolicy)
@@ -359,7 +361,7 @@ export class RedisCopy {
         if (!this.totals.complete) this.options.onProgress(this.progress)
       }
       // Without any page, the key was deleted just now.
-      await (bytes > 0 ? staged.commit({ expiresAtMs }) : target.del(name, request))
+      await (bytes > 0 ? staged.commit(expiry) : target.del(name, request))
       return bytes
     } finally {
       this.pagedBytes -= bytes

@@ -1,5 +1,6 @@
-import type { SavedPoint, Scratch } from '@cassiopeia/backup'
+import { type SavedPoint, type Scratch, savedKeyspace } from '@cassiopeia/backup'
 import { processClock } from '@cassiopeia/env'
+import { DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
 import {
   ExportFile,
   type ExportHeader,
@@ -12,7 +13,7 @@ import {
 } from '@cassiopeia/transfer'
 import { renderKeys } from '../../output/transfer'
 import { formatBytes, formatDuration } from '../../output/units'
-import { streamTarget } from '../transfer/copy-keys'
+import { noteOtherKeyspaces, streamTarget } from '../transfer/copy-keys'
 import { interrupted, meterOf } from '../transfer/progress'
 import type { VerbCall, VerbOutcome } from '../verb'
 
@@ -25,17 +26,20 @@ export async function exportToFile(
   const { input, request, print, note } = call
   const path = input.text('to')!
   const prefix = input.data('prefix')
+  const keyspace = savedKeyspace(point, input.text('keyspace') ?? DEFAULT_KEYSPACE)
   const header: ExportHeader = {
     format: FORMAT,
     version: VERSION,
     exportedAt: new Date(point.takenAtMs).toISOString(),
     clusterId: point.clusterId,
+    ...(keyspace && { keyspace: keyspace.name }),
     ...(typeof prefix === 'string' && { prefix }),
     stamps: false,
   }
   const meter = meterOf(call)
   const { keys, bytes, complete } = await exportPoint(point, await openTarget(path, point, call), {
     ...{ header, prefix, scratch, signal: request.signal },
+    keyspaceId: keyspace?.id,
     checkpoint: undefined,
     onProgress: (progress) => meter.update(progress),
   })
@@ -47,6 +51,7 @@ export async function exportToFile(
   const text = `exported ${renderKeys(keys)} (${formatBytes(bytes)}) in ${time}`
   if (file === null) note(text, json)
   else await print(text, json)
+  noteOtherKeyspaces(call, point.keyspaces)
   return 'found'
 }
 

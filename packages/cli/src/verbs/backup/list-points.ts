@@ -1,10 +1,11 @@
 import { type CheckedPoint, checkPoints, matchingClusters } from '@cassiopeia/backup'
 import { formatTime } from '@cassiopeia/env'
+import { DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
 import { formatBytes } from '../../output/units'
 import { FileProgress } from '../transfer/progress'
 import type { VerbCall, VerbOutcome } from '../verb'
 import { openRepository } from './open-repository'
-import { counted, pointToJson } from './render-backup'
+import { counted, keyspacesOf, pointToJson } from './render-backup'
 
 /** `cassio backups ADDRESS`. */
 export async function listPoints(call: VerbCall): Promise<VerbOutcome> {
@@ -26,12 +27,17 @@ export async function listPoints(call: VerbCall): Promise<VerbOutcome> {
   const problems = points.flatMap(({ problem }) => problem ?? [])
   const lacksKey = problems.filter(({ code }) => code === 'CASSIO_CONFIG')
   if (lacksKey.length > 0 && lacksKey.length === points.length) throw lacksKey[0]
+  let shown = DEFAULT_KEYSPACE
   for (const [i, point] of points.entries()) {
     const isFirst = point.cluster !== points[i - 1]?.cluster
     const title = isFirst ? `cluster ${point.cluster}\n${style.dim(row(TITLES))}\n` : ''
+    if (isFirst) shown = DEFAULT_KEYSPACE
+    const names = keyspacesOf(point)?.join(', ') ?? shown
+    const change = names === shown ? '' : `${style.dim(`keyspaces from here on: ${names}`)}\n`
+    shown = names
     const { problem } = point
     const state = problem ? style.red(problem.message) : readsAll ? 'intact' : ''
-    await print(title + row([...cellsOf(point), state]), {
+    await print(title + change + row([...cellsOf(point), state]), {
       ...pointToJson(point),
       verified: readsAll && problem === undefined,
       problem: problem ? { code: problem.code, message: problem.message } : null,

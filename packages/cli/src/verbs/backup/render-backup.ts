@@ -1,6 +1,6 @@
 import type { CheckedPoint, SavedBackup } from '@cassiopeia/backup'
 import { formatTime } from '@cassiopeia/env'
-import type { CassioError } from '@cassiopeia/protocol'
+import { type CassioError, DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
 import { formatBytes, formatDuration } from '../../output/units'
 
 /** Texts and JSON about points. Pure. */
@@ -23,6 +23,7 @@ export function renderBackup(backup: SavedBackup): string {
     )
   }
   if (manifest.inPlaceCount > 0) parts.push(`${counted(manifest.inPlaceCount, 'file')} in place`)
+  if (manifest.keyspaces) parts.push(counted(manifest.keyspaces.length + 1, 'keyspace'))
   const time = formatDuration(elapsedMs)
   const lines = [`${formatTime(point.takenAtMs)} saved ${kind} in ${time}: ${parts.join(', ')}`]
   if (fullBecause !== undefined) lines.push(`  why full: ${fullBecause}`)
@@ -88,5 +89,11 @@ export function pointToJson(point: CheckedPoint): object {
     packBytes,
     files: manifest?.fileCount ?? null,
     fileBytes: manifest?.fileBytes ?? null,
+    keyspaces: keyspacesOf(point) ?? null,
   }
+}
+
+/** The names of a point's keyspaces; undefined if its manifest cannot be read. */
+export function keyspacesOf({ manifest }: CheckedPoint): string[] | undefined {
+  return manifest && [DEFAULT_KEYSPACE, ...(manifest.keyspaces ?? []).map(({ name }) => name)]
 }

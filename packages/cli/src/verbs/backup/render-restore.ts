@@ -10,10 +10,10 @@ export function renderPoint({ takenAtMs, clusterId }: SavedPoint, nowMs: number)
   return `the point of ${formatTime(takenAtMs)} (${age} ago) of cluster ${clusterId.slice(0, 8)}`
 }
 
-/** One line for keys, and one each for files and users if there are any. */
+/** One line for keys, and one each for files, users and keyspaces if there are any. */
 export function renderChanges(changes: Changes, isDone: boolean): string {
   const words = isDone ? ['added', 'changed', 'deleted'] : ['to add', 'to change', 'to delete']
-  const lines = (['keys', 'files', 'users'] as const).flatMap((what) => {
+  const lines = (['keys', 'files', 'users', 'keyspaces'] as const).flatMap((what) => {
     const { added, changed, deleted, unchanged } = changes[what]
     if (what !== 'keys' && added + changed + deleted + unchanged === 0) return []
     const counts = [added, changed, deleted, unchanged].map((count) => count.toLocaleString('en'))

@@ -4,6 +4,7 @@ import {
   choosePoint,
   loadRestore,
   openPoint,
+  type Replicas,
   type RestoreOptions,
   type RestoreResult,
   type RestoreSource,
@@ -11,6 +12,7 @@ import {
 } from '@cassiopeia/backup'
 import type { CassioClient } from '@cassiopeia/client'
 import { formatTime, type Ports, processClock } from '@cassiopeia/env'
+import { parseFactors } from '@cassiopeia/protocol'
 import { ProgressMeter } from '@cassiopeia/transfer'
 import { renderTransfer } from '../../output/transfer'
 import { formatBytes, formatDuration } from '../../output/units'
@@ -27,9 +29,19 @@ const LOG_EVERY_MS = 30_000
 
 /** The options that cannot be given with each of these. */
 const EXCLUDED: Readonly<Record<string, readonly string[]>> = Object.freeze({
-  to: ['missing', 'dry-run', 'once', 'skip-users', 'skip-fences', 'ignore-space'],
-  once: ['prefix', 'missing', 'yes'],
-  cancel: ['at', 'prefix', 'missing', 'dry-run', 'once', 'to'],
+  to: [
+    'missing',
+    'dry-run',
+    'once',
+    'skip-users',
+    'skip-fences',
+    'ignore-space',
+    'as',
+    'rf',
+    'home-only',
+  ],
+  once: ['keyspace', 'prefix', 'missing', 'yes'],
+  cancel: ['at', 'keyspace', 'prefix', 'missing', 'dry-run', 'once', 'to'],
 })
 
 /** `cassio restore ADDRESS`. */
@@ -85,6 +97,9 @@ function checkOptions(input: VerbInput): void {
   if (input.operands.length === 0 && !input.flag('cancel')) {
     throw invalid('restore needs ADDRESS, as it was given to cassio backup')
   }
+  if (input.flag('as') && !input.flag('keyspace')) throw invalid('--as needs --keyspace')
+  const empty = ['keyspace', 'as'].find((name) => input.text(name) === '')
+  if (empty !== undefined) throw invalid(`--${empty} needs a name`)
   // An empty variable in a script must not turn the restore of a prefix into that of everything.
   if (input.data('prefix')?.length === 0) {
     throw invalid('the prefix is empty; to restore everything, leave out --prefix')
@@ -102,6 +117,10 @@ function optionsOf(
   return {
     ...{ ports, scratch, signal: call.request.signal, timeoutMs: call.request.timeoutMs },
     prefix: prefix === undefined ? undefined : Buffer.from(prefix),
+    keyspace: input.text('keyspace'),
+    as: input.text('as'),
+    replicas: input.parsed('rf', parseReplicas),
+    isHomeOnly: input.flag('home-only'),
     onlyMissing: input.flag('missing'),
     isOnce: input.flag('once'),
     isDryRun: input.flag('dry-run'),
@@ -123,6 +142,10 @@ function optionsOf(
       return confirm(call, plan)
     },
   }
+}
+
+function parseReplicas(text: string): Replicas {
+  return /^\d+$/.test(text) ? { replicationFactor: Number(text) } : { factors: parseFactors(text) }
 }
 
 async function confirm({ input, ask, client }: VerbCall, plan: Changes): Promise<boolean> {
@@ -174,7 +197,13 @@ async function printResult(
     : `${size} would be written`
   await print(`${renderChanges(changes, isDone)}\n${last}`, json)
   for (const remark of remarksOn(changes.leftOut)) note(remark)
-  if (isDone && requiredTls && !input.flag('prefix')) {
+  if (isDone && input.flag('keyspace') && changes.keyspaces.added > 0 && point.access) {
+    note('The keyspace is new, so no user has a grant in it: cassio grant --keyspace')
+  }
+  if (input.flag('prefix') && !input.flag('keyspace') && point.keyspaces !== undefined) {
+    note('--prefix concerns the default keyspace. For another one, add --keyspace NAME.')
+  }
+  if (isDone && requiredTls && !input.flag('prefix') && !input.flag('keyspace')) {
     note('The cluster of the backup required TLS. A restore does not set that: cassio tls require')
   }
   return 'found'

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { Scratch, takeCut } from '@cassiopeia/backup'
 import type { CassioClient } from '@cassiopeia/client'
 import { nodePorts, processClock } from '@cassiopeia/env'
-import { FeatureLevel, type Permissions } from '@cassiopeia/protocol'
+import { FeatureLevel, type Keyspace, type Permissions } from '@cassiopeia/protocol'
 import {
   type Cutter,
   type ExportCheckpoint,
@@ -17,7 +17,7 @@ import {
   VERSION,
 } from '@cassiopeia/transfer'
 import { renderKeys } from '../../output/transfer'
-import type { VerbCall, VerbInput } from '../verb'
+import type { VerbCall } from '../verb'
 import { interrupted, meterOf } from './progress'
 
 export interface CopyTotals {
@@ -99,16 +99,28 @@ function cutterOf(client: CassioClient, { request, permissions }: ExportCall): C
   }
 }
 
-export function headerOf(client: TransferClient, input: VerbInput): ExportHeader {
+export function headerOf(client: TransferClient, { input, keyspace }: VerbCall): ExportHeader {
   const prefix = input.text('prefix')
   return {
     format: FORMAT,
     version: VERSION,
     exportedAt: new Date().toISOString(),
     clusterId: client.clusterMap().clusterId,
+    ...(keyspace && { keyspace }),
     ...(prefix === undefined ? {} : { prefix }),
     stamps: input.flag('stamps'),
   }
+}
+
+/** Says which keyspaces an export lacks, unless the user has chosen one. */
+export function noteOtherKeyspaces(call: VerbCall, others: readonly Keyspace[] = []): void {
+  if (others.length === 0 || call.keyspace !== undefined || call.input.flag('keyspace')) return
+  const leftOutKeyspaces = others.map(({ name }) => name)
+  call.note(
+    `The export has only the default keyspace. Left out: ${leftOutKeyspaces.join(', ')}. ` +
+      'Export each with --keyspace NAME.',
+    { leftOutKeyspaces },
+  )
 }
 
 /** The options that must be the same in all runs that write one file. */

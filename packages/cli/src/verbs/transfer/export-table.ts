@@ -98,7 +98,7 @@ async function copyTo(
   client: TransferClient,
   call: ExportCall,
 ): Promise<CopyTotals> {
-  const header = headerOf(client, call.input)
+  const header = headerOf(client, call)
   if (call.input.flag('resume') && (await isExport(keysPath, header))) {
     // The keys are counted when the table is made.
     return { keys: 0, bytes: (await stat(keysPath)).size, elapsedMs: 0 }

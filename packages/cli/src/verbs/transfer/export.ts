@@ -9,12 +9,14 @@ import { requireKeys } from '../../access/require-keys'
 import { renderKeys } from '../../output/transfer'
 import { formatBytes, formatDuration } from '../../output/units'
 import type { VerbClient } from '../client'
+import { knownKeyspaces } from '../in-keyspace'
 import { invalid, type VerbCall, type VerbOutcome } from '../verb'
 import {
   type CopyTotals,
   copyKeys,
   type ExportCall,
   headerOf,
+  noteOtherKeyspaces,
   openExport,
   streamTarget,
 } from './copy-keys'
@@ -43,7 +45,9 @@ export async function runExportVerb(call: VerbCall): Promise<VerbOutcome> {
       `${path} contains lines of JSON, the format of backups. To write a table, use --format csv.`,
     )
   }
+  noteOtherKeyspaces(call, knownKeyspaces(client))
   if (
+    call.keyspace === undefined &&
     input.text('prefix') === undefined &&
     permissions.has('read-files') &&
     (await hasFiles(client))
@@ -58,7 +62,7 @@ async function exportLines(
   client: TransferClient,
   call: ExportCall,
 ): Promise<CopyTotals> {
-  const header = headerOf(client, call.input)
+  const header = headerOf(client, call)
   const { target, checkpoint } = await openTarget(path, header, call)
   return copyKeys(client, { target, checkpoint, header, canResume: path !== '-' }, call)
 }

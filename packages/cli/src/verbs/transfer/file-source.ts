@@ -54,6 +54,7 @@ export class FileSource implements ImportSource {
     private readonly path: string,
     private readonly opened: OpenInput,
     private readonly input: VerbInput,
+    keyspace: string | undefined,
   ) {
     const as = input.choice('as', VALUE_TYPES)
     this.reading = {
@@ -69,6 +70,13 @@ export class FileSource implements ImportSource {
       unchecked: input.flag('unchecked'),
       onHeader: (header) => {
         this.header = header
+        const isChosen = keyspace !== undefined || input.flag('keyspace') || input.flag('dry-run')
+        if (header.keyspace !== undefined && !isChosen) {
+          throw invalid(
+            `this is an export of the keyspace ${header.keyspace}`,
+            `Say where its keys go: --keyspace ${header.keyspace}, or --keyspace default`,
+          )
+        }
         if (input.flag('stamps') && !header.stamps) {
           throw invalid('the file was exported without --stamps, so it contains no stamps')
         }
@@ -79,11 +87,14 @@ export class FileSource implements ImportSource {
   /**
    * @throws CassioError CASSIO_INVALID when the input is not text, or an export that is cut off.
    */
-  static async open(path: string, { input, standardInput }: VerbCall): Promise<FileSource> {
+  static async open(
+    path: string,
+    { input, standardInput, keyspace }: VerbCall,
+  ): Promise<FileSource> {
     const opened = await openInput(path, standardInput)
     const isFile = opened.totalBytes !== undefined
     if (isFile && !input.flag('unchecked')) await checkTail(path)
-    return new FileSource(path, opened, input)
+    return new FileSource(path, opened, input, keyspace)
   }
 
   records(): RecordBatches {

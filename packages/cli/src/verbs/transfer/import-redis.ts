@@ -17,6 +17,7 @@ import { renderKeys } from '../../output/transfer'
 import { formatBytes, formatDuration } from '../../output/units'
 import { renderValue, toJson } from '../../output/value'
 import { textOrBytes } from '../../shell/parse'
+import { placeOf } from '../in-keyspace'
 import { invalid, type VerbCall, type VerbOutcome } from '../verb'
 import { interrupted, meterOf } from './progress'
 
@@ -82,7 +83,7 @@ async function inspectSource({ note }: VerbCall, login: Login): Promise<void> {
       if (Number(database) !== address.database) {
         const url = formatSource({ ...address, database: Number(database) })
         note(
-          `Database ${database} has another ${renderKeys(keys)}. To copy them, import ${url}, perhaps with --prefix.`,
+          `Database ${database} has another ${renderKeys(keys)}. To copy them, import ${url}, perhaps with --prefix or --keyspace.`,
         )
       } else if (Number(/\bsubexpiry=(\d+)/.exec(facts)?.[1] ?? 0) > 0) {
         note(
@@ -99,7 +100,7 @@ async function copy(call: VerbCall, login: Login, target: CopyTarget): Promise<V
   const { input, request, note, print, showProgress, isWatched, environment } = call
   const { signal, ...writeRequest } = request
   const prefix = input.text('prefix') ?? ''
-  const path = copiedKeysPath(login.address, target.clusterMap().clusterId, prefix, environment)
+  const path = copiedKeysPath(login.address, placeOf(call), prefix, environment)
   const copied = CopiedKeys.open(path)
   if (copied.size > 0) {
     note(`Continuing after ${renderKeys(copied.size)}. Only differences are written.`)

@@ -19,6 +19,7 @@ import { renderDifference, renderKeys } from '../../output/transfer'
 import { formatBytes, formatDuration } from '../../output/units'
 import { toJson } from '../../output/value'
 import { textOrBytes } from '../../shell/parse'
+import { placeOf } from '../in-keyspace'
 import { invalid, type VerbCall, type VerbInput, type VerbOutcome } from '../verb'
 import { FileSource, type ImportSource } from './file-source'
 import { runRedisImport } from './import-redis'
@@ -88,8 +89,8 @@ class ImportJob {
     const { input, connect, request, print } = call
     const isDry = input.flag('dry-run')
     const client: TransferClient | undefined = isDry ? undefined : await connect()
-    if (!isDry) await refuseRowsAsKeys(call, prefix)
-    const state = client && (await source.state(client.clusterMap().clusterId))
+    if (!isDry && call.keyspace === undefined) await refuseRowsAsKeys(call, prefix)
+    const state = client && (await source.state(placeOf(call)))
     const skip = input.flag('resume') ? await state?.load() : undefined
     if (!input.flag('resume')) {
       // Without this, a run that ends before it has saved its own state would leave the old one. A
@@ -105,6 +106,7 @@ class ImportJob {
       hasUniqueKeys: () => source.isCopy(),
       withStamps,
       ttlMs,
+      ignoresDefaultTtl: () => call.keyspace !== undefined && source.isCopy(),
       prefix,
       skipsFences: input.flag('skip-fences'),
       exportedAtMs: () => source.exportedAtMs(),

@@ -52,7 +52,33 @@ describe('cassio restore', () => {
     expect((await on(old, `import ${file} --verify --extra`)).code).toBe(0)
   })
 
+  test('--keyspace: lists, restores, exports and imports one, and names what is left out', async () => {
+    const [own, file] = [join(old.directory, 'own'), join(old.directory, 'shop.jsonl')]
+    await on(old, 'keyspace shop --create')
+    await on(old, 'set cart full --keyspace shop')
+    expect((await on(old, `backup ${own}`)).out).toContain('2 keyspaces')
+    expect((await on(old, `backups ${own}`)).out).toContain('keyspaces from here on: default, shop')
+    const restored = await on(fresh, `restore ${own} --keyspace shop --as copy --rf 1`)
+    expect(restored.out).toMatch(/^keys: {2}1 added.*\nkeyspaces: 1 added/)
+
+    expect((await on(old, `export ${file}`)).err).toContain('Left out: shop.')
+    expect((await on(old, `restore ${own} --to ${file}`)).err).toContain('Left out: shop.')
+    await on(old, `restore ${own} --to ${file} --keyspace shop`)
+    expect((await on(fresh, `import ${file} --keyspace copy --verify --extra`)).out).toContain(
+      '1 key: all equal',
+    )
+    const exported = await on(old, `export ${file} --keyspace shop --json`)
+    expect(JSON.parse(exported.out)).toMatchObject({ exported: 1, snapshot: true })
+    expect((await on(fresh, `import ${file}`)).err).toContain('--keyspace shop, or')
+    await on(fresh, 'keyspace brief --create --ttl 1m')
+    await on(fresh, `import ${file} --keyspace brief`)
+    expect((await on(fresh, `import ${file} --keyspace brief --verify`)).out).toContain('all equal')
+  })
+
   test.each([
+    [['restore', address, '--as', 'x'], /--as needs --keyspace/],
+    [['restore', address, '--keyspace', ''], /--keyspace needs a name/],
+    [['restore', address, '--rf', 'many'], /--rf: /],
     [['restore'], /needs ADDRESS/],
     [['restore', address, '--prefix', ''], /the prefix is empty/],
     [['restore', address, '--once', '--missing'], /exclude each other/],

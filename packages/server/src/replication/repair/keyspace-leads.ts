@@ -1,4 +1,7 @@
 import type { Clock } from '@cassiopeia/env'
+import { keyspaceNumber } from '@cassiopeia/protocol'
+import { activeHolds } from '../../cluster/members/tombstone-holds'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Leadership, LedPartition } from '../../cluster/topology/leadership'
 import type { RepairState } from './repair-state'
 
@@ -25,6 +28,9 @@ export interface KeyspaceLeadsParts {
  * Chooses the partitions of keyspaces other than 0 whose comparisons this node leads: those of its
  * `UnprovenPartitions` of which it is the first live replica, or that have waited too long. The
  * first replica may have missed the only write to a partition, and then does not know of it.
+ *
+ * While backups hold tombstones, idle partitions are compared too. An increment begins at the
+ * oldest proof of its keyspace, and an idle partition would keep that proof old for ever.
  */
 export class KeyspaceLeads {
   /** Since when the oldest of them has waited, by the wall clock, when they were last chosen. */
@@ -33,13 +39,17 @@ export class KeyspaceLeads {
   private first: readonly LedPartition[] | undefined
   private all: readonly LedPartition[] = []
   private seen = { atMs: 0, timesAdded: 0, timesDirtied: 0 }
+  private view: ClusterView | undefined
+  /** The numbers of the keyspaces whose proofs must advance for backups. */
+  private backedUp: ReadonlySet<number> = new Set()
   private searchedMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly parts: KeyspaceLeadsParts) {}
 
   /** `Leadership.led`, followed by these partitions. It is the same array until they change. */
   ledBy(leadership: Leadership): readonly LedPartition[] {
-    const { led } = leadership
+    const { led, view } = leadership
+    if (view !== this.view) this.addBackedUp(view)
     if (led !== this.first) {
       const further = this.choose(leadership)
       this.first = led
@@ -84,6 +94,21 @@ export class KeyspaceLeads {
     return Math.max(writtenMs, verifiedMs > wallMs ? 0 : verifiedMs)
   }
 
+  private addBackedUp(view: ClusterView): void {
+    const { cutoffs, unproven } = this.parts.state
+    const keyspaces = activeHolds(view.map).length > 0 ? (view.map.keyspaces ?? []) : []
+    const serving = keyspaces.filter(({ isDropped }) => !isDropped)
+    if (serving.length + this.backedUp.size > 0) this.first = undefined
+    this.view = view
+    this.backedUp = new Set(serving.map(({ id }) => keyspaceNumber(id)))
+    for (const number of this.backedUp) {
+      const first = number * cutoffs.blockSize
+      for (let partition = first; partition < first + cutoffs.blockSize; partition += 1) {
+        if (view.rowOf(partition).targets.includes(view.ownIndex)) unproven.add(partition)
+      }
+    }
+  }
+
   private addFullDue(): void {
     const { cutoffs, unproven } = this.parts.state
     const isFullDue = this.parts.fullDue()
@@ -103,6 +128,7 @@ export class KeyspaceLeads {
     const overdue: number[] = []
     for (const [partition, entry] of unproven.entries) {
       const isProven =
+        !this.backedUp.has(Math.floor(partition / cutoffs.blockSize)) &&
         cutoffs.provenOf(partition) >= entry.newestMs &&
         !state.isDirty(partition) &&
         !isFullDue(partition)

@@ -1,17 +1,11 @@
 import type { Timers } from '@cassiopeia/env'
-import { CassioError, type NodeCause, type ReadGroup } from '@cassiopeia/protocol'
+import { CassioError, type Keyspace, type NodeCause, type ReadGroup } from '@cassiopeia/protocol'
 import { type ClusterView, downCause } from '../../cluster/topology/cluster-view'
 import type { Membership } from '../../cluster/topology/membership'
-import {
-  type CutPeer,
-  type Held,
-  PROOF_BYTES,
-  type Prepared,
-  QUICK_STEP_MS,
-  SLOW_STEP_MS,
-} from './cut-peer'
-import { type HeldEpochs, heldGroupsOf, readGroupsOf } from './cut-quorum'
-import { HOLD_LIMIT_MS } from './cut-replica'
+import { type CutPeer, type Held, type Prepared, QUICK_STEP_MS, SLOW_STEP_MS } from './cut-peer'
+import { oldestProof, oldestProofIn, partitionsOf } from './cut-proofs'
+import { countingSeats, type HeldEpochs, heldGroupsOf, readGroupsOf } from './cut-quorum'
+import { HOLD_LIMIT_MS, LONGER_MS_MAX } from './cut-replica'
 import { gather } from './gather'
 
 /**
@@ -23,6 +17,8 @@ const HOLD_GRACE_MS = 20
 const RELEASE_GRACE_MS = 200
 /** The release must reach the first node before that ends its hold itself. */
 const HOLD_PATIENCE_MS = HOLD_LIMIT_MS - 15
+/** A round trip may take this much longer than its average. */
+const ROUND_TRIP_MARGIN = 1.25
 
 export interface CutAttemptParts {
   readonly membership: Membership
@@ -36,14 +32,21 @@ export interface HeldNode extends HeldEpochs, Pick<Held, 'tombstones'> {
   readonly heldMs: number
 }
 
-export interface ValidCut {
+/** The part of a cut that concerns one keyspace. */
+export interface HeldBlock {
+  /** By position in the block, with seats for nodes. */
+  readonly groups: readonly (readonly ReadGroup[])[]
+  /** The oldest proof of its partitions, known before the stores were held. */
+  readonly provenMs: number
+}
+
+/** Its own `groups` and `provenMs` are those of keyspace 0. */
+export interface ValidCut extends HeldBlock {
   readonly takenAtMs: number
   /** By seat. */
   readonly nodes: ReadonlyMap<number, HeldNode>
-  /** By partition, with seats for nodes. */
-  readonly groups: readonly (readonly ReadGroup[])[]
-  /** The oldest proof of all partitions, known before the stores were held. */
-  readonly provenMs: number
+  /** The other keyspaces, also dropped ones: their records may decide about locks elsewhere. */
+  readonly keyspaces: readonly (HeldBlock & { readonly keyspace: Keyspace })[]
 }
 
 /**
@@ -51,10 +54,11 @@ export interface ValidCut {
  *
  * 1. **Prepare.** The nodes catch up with the map, and report their proofs. Without a quorum of
  *    each row the attempt ends here, and no write has waited.
- * 2. **Hold.** Each node stops its commits, pins its store, and answers.
+ * 2. **Hold.** Each node in a home stops its commits, pins its store, and answers.
  * 3. **Release.** A node counts if its answer came before this step began, and it was still held
  *    when the release arrived. So all that count were held when the step began, by no clock.
- * 4. **Judge**, by `cut-quorum.ts`.
+ * 4. **Judge**, by `cut-quorum.ts`. The keyspaces must have been the same all the time, so that no
+ *    row or proof of one is taken for that of another with its number.
  *
  * A node does this and not the client, whose distance and pauses would make the holds longer.
  */
@@ -78,19 +82,31 @@ export class CutAttempt {
   async run(to: string | undefined): Promise<ValidCut> {
     const { id } = this
     const { membership, wallMs } = this.parts
+    const keyspacesBefore = keyspacesText(this.view)
     const prepared = await this.prepare(to)
     const before = this.view
-    const seats = [...prepared.keys()]
-    const hold = (peer: CutPeer) => peer.hold({ id, to })
-    const held = await this.step(seats, hold, HOLD_GRACE_MS, HOLD_PATIENCE_MS)
+    const counting = before.hasDatacenters ? countingSeats(before.allRows) : prepared
+    const seats = [...prepared.keys()].filter((seat) => counting.has(seat))
+    const longerMs = roundTripMs(before, seats)
+    const hold = (peer: CutPeer) => peer.hold({ id, to, longerMs })
+    const held = await this.step(seats, hold, HOLD_GRACE_MS, HOLD_PATIENCE_MS + longerMs)
     const takenAtMs = Math.floor(wallMs())
     const nodes = await this.release(seats, held)
     await membership.reach(
       Math.max(0, ...[...nodes.values()].map(({ last }) => last)),
       QUICK_STEP_MS,
     )
-    const groups = this.judge([this.view, before], nodes)
-    return { takenAtMs, nodes, groups, provenMs: oldestProof(prepared, groups.length) }
+    const { view } = this
+    if (keyspacesText(view) !== keyspacesBefore) {
+      throw this.failure('a keyspace was created or dropped meanwhile', 'Try again.')
+    }
+    const groups = this.judge(0, [view, before], nodes)
+    const keyspaces = (view.map.keyspaces ?? []).map((keyspace) => ({
+      keyspace,
+      groups: this.judge(keyspace.id, [view, before], nodes),
+      provenMs: oldestProofIn(keyspace.id, before, prepared),
+    }))
+    return { takenAtMs, nodes, groups, provenMs: oldestProof(prepared, groups.length), keyspaces }
   }
 
   private async prepare(to: string | undefined): Promise<ReadonlyMap<number, Prepared>> {
@@ -101,7 +117,13 @@ export class CutAttempt {
     }
     const prepare = (peer: CutPeer) => peer.prepare({ epoch: view.map.epoch, to })
     const prepared = await this.step(live, prepare, PREPARE_GRACE_MS, SLOW_STEP_MS)
-    if (!this.isEnough(prepared)) throw this.tooFew('are ready')
+    // A node that will not be held may know of a new keyspace, whose home is elsewhere.
+    const latest = Math.max(0, ...[...prepared.values()].map(({ epoch = 0 }) => epoch))
+    await this.parts.membership.reach(latest, QUICK_STEP_MS)
+    if (this.view.map.epoch < latest) {
+      throw this.failure('this node has an old cluster map', 'See cassio status.')
+    }
+    if (!this.isEnough(prepared)) throw this.tooFew('are ready', prepared)
     return prepared
   }
 
@@ -121,15 +143,18 @@ export class CutAttempt {
     return new Map(await this.step(seats, release, RELEASE_GRACE_MS, QUICK_STEP_MS))
   }
 
+  /** @returns the groups of a keyspace's partitions. */
   private judge(
+    keyspaceId: number,
     views: readonly ClusterView[],
     nodes: ReadonlyMap<number, HeldNode>,
   ): ReadGroup[][] {
-    return Array.from(this.view.map.versions, (_, partition) => {
+    return partitionsOf(this.view, keyspaceId).map((partition) => {
       const rows = views.map((view) => ({ row: view.rowOf(partition), epoch: view.map.epoch }))
       const groups = heldGroupsOf(rows, nodes)
       if (groups !== undefined) return groups
-      throw this.tooFew(this.isEnough(nodes) ? 'had the same cluster map' : 'were held together')
+      const what = this.isEnough(nodes) ? 'had the same cluster map' : 'were held together'
+      throw this.tooFew(what, nodes)
     })
   }
 
@@ -154,24 +179,32 @@ export class CutAttempt {
     this.causes.set(seat, { node: this.view.addressOf(seat), code, message: error.message })
   }
 
-  private tooFew(what: string): CassioError {
-    const message = `no cut was made: too few replicas of some partitions ${what}`
-    const advice = 'See cassio status. A backup needs a majority of the replicas of each partition.'
+  private tooFew(what: string, seats: ReadonlyMap<number, unknown>): CassioError {
+    const { view } = this
+    const lacks = (at: number) => !readGroupsOf(view.rowOf(at), (seat) => seats.has(seat))
+    const names = (view.map.keyspaces ?? [])
+      .filter(({ id }) => partitionsOf(view, id).some(lacks))
+      .map(({ name, isDropped }) => (isDropped ? `${name} (dropped, but not purged)` : name))
+    const where = names.length === 0 ? '' : `, in these keyspaces: ${names.join(', ')}`
+    const whose = view.hasDatacenters ? "home's replicas" : 'replicas'
+    const advice = `See cassio status. A backup needs a majority of the ${whose} of each partition.`
+    return this.failure(`too few replicas of some partitions ${what}${where}`, advice)
+  }
+
+  private failure(why: string, advice: string): CassioError {
     // The client decides when to try again. The SDK would ask the next node immediately.
     const details = { causes: [...this.causes.values()], advice, isFinal: true }
-    return new CassioError('CASSIO_UNAVAILABLE', message, details)
+    return new CassioError('CASSIO_UNAVAILABLE', `no cut was made: ${why}`, details)
   }
 }
 
-/** A proof that one replica knows holds for all. */
-function oldestProof(prepared: ReadonlyMap<number, Prepared>, partitions: number): number {
-  let oldestMs = Number.POSITIVE_INFINITY
-  for (let at = 0; at < partitions * PROOF_BYTES; at += PROOF_BYTES) {
-    let provenMs = 0
-    for (const { proofs } of prepared.values()) {
-      provenMs = Math.max(provenMs, proofs.readUIntBE(at, PROOF_BYTES))
-    }
-    oldestMs = Math.min(oldestMs, provenMs)
-  }
-  return oldestMs
+/** Returns by how much a hold of these nodes must be longer than one within a datacenter. */
+function roundTripMs(view: ClusterView, seats: readonly number[]): number {
+  const remote = seats.filter((seat) => view.isRemote(seat))
+  const ms = Math.max(0, ...remote.map((seat) => view.peers[seat]?.latencyMs ?? 0))
+  return Math.min(LONGER_MS_MAX, Math.ceil(ms * ROUND_TRIP_MARGIN))
+}
+
+function keyspacesText({ map }: ClusterView): string {
+  return (map.keyspaces ?? []).map(({ id, isDropped }) => `${id} ${isDropped}`).join()
 }

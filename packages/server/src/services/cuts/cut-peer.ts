@@ -1,12 +1,18 @@
-import type { CutKeepParams, CutPageParams, PackedPage, TombstoneHold } from '@cassiopeia/protocol'
+import {
+  type CutKeepParams,
+  type CutPageParams,
+  isKeyspaceId,
+  type PackedPage,
+  type TombstoneHold,
+} from '@cassiopeia/protocol'
 import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
 
 /** A node's part in a cut. */
 export interface CutPeer {
   /** Catches up with the map, and makes memory for a hold. Writes go on. */
   prepare(call: { readonly epoch: number } & Purpose): Promise<Prepared>
-  /** Holds the store's commits, and pins it. */
-  hold(call: { readonly id: string } & Purpose): Promise<Held>
+  /** Holds the store's commits, and pins it. `longerMs` is added to the hold's time limit. */
+  hold(call: { readonly id: string; readonly longerMs?: number } & Purpose): Promise<Held>
   /** @returns null if the hold has ended before, or has not begun yet. Its pin ends then. */
   release(call: { readonly id: string }): Promise<Released | null>
   page(call: CutPageParams): Promise<PackedPage>
@@ -19,8 +25,12 @@ interface Purpose {
 }
 
 export interface Prepared {
-  /** The node's proven limit of each partition, in `PROOF_BYTES`. */
+  /** The node's proven limit of each partition of keyspace 0, in `PROOF_BYTES`. */
   readonly proofs: Buffer
+  /** The epoch of the node's map. Nodes without keyspaces in their code do not send it. */
+  readonly epoch?: number
+  /** For each other keyspace, the lowest proven limit of the partitions that the node holds. */
+  readonly keyspaces?: readonly (readonly [id: number, provenMs: number])[]
 }
 
 export interface Held {
@@ -70,10 +80,11 @@ function hasEpoch(message: unknown): boolean {
 }
 
 function isPageCall(call: Fields): boolean {
-  const { partitions, afterKey, prefix, aboveMs, bytesMax } = call
+  const { partitions, afterKey, prefix, aboveMs, bytesMax, keyspaceId } = call
   return (
     hasId(call) &&
     [aboveMs, bytesMax].every(Number.isSafeInteger) &&
+    (keyspaceId === undefined || isKeyspaceId(keyspaceId)) &&
     [afterKey, prefix].every((key) => key === undefined || Buffer.isBuffer(key)) &&
     Array.isArray(partitions) &&
     partitions.every((each, i) => Number.isInteger(each) && each > (partitions[i - 1] ?? -1))

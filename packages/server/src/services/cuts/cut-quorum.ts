@@ -40,6 +40,16 @@ export function readGroupsOf(row: Row, counts: (seat: number) => boolean): ReadG
   return groups.every(({ nodes, needed }) => nodes.length >= needed) ? groups : undefined
 }
 
+/** The nodes that count for QUORUM in any of these rows: those in their homes. */
+export function countingSeats(rows: readonly Row[]): Set<number> {
+  const seats = new Set<number>()
+  for (const row of rows) {
+    const { replicas } = quorumOf(row, ConsistencyLevel.QUORUM).joint
+    for (const [bit, seat] of row.targets.entries()) if (replicas & (1 << bit)) seats.add(seat)
+  }
+  return seats
+}
+
 /**
  * The groups of a partition, by the first of its rows for which enough replicas count.
  * @param held By seat.

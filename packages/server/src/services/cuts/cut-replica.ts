@@ -20,10 +20,13 @@ import {
   QUICK_STEP_MS,
   type Released,
 } from './cut-peer'
+import { ownProofs } from './cut-proofs'
 import { readPinnedPage, SKIPPED_CELLS_MAX } from './pinned-page'
 
 /** A hold may last 100 ms. The node ends it earlier, because timers can be late. */
 export const HOLD_LIMIT_MS = 80
+/** A hold across datacenters is longer by a round trip, up to this. */
+export const LONGER_MS_MAX = 1_000
 /** The most cuts for which a node keeps pins. A killed runner leaves one for a minute. */
 const PINS_MAX = 8
 /** Exports leave this many pins to backups. They may wait for a reader for days, and can scan. */
@@ -67,10 +70,10 @@ export class CutReplica implements CutPeer {
     for (let partition = 0; partition < cutoffs.blockSize; partition += 1) {
       proofs.writeUIntBE(cutoffs.provenOf(partition), partition * PROOF_BYTES, PROOF_BYTES)
     }
-    return { proofs }
+    return { proofs, epoch: membership.epoch, keyspaces: ownProofs(membership.view!, cutoffs) }
   }
 
-  async hold({ id, to }: Parameters<CutPeer['hold']>[0]): Promise<Held> {
+  async hold({ id, to, longerMs = 0 }: Parameters<CutPeer['hold']>[0]): Promise<Held> {
     const { store, membership } = this.parts
     this.checkSpace(to)
     if (this.cuts.has(id)) throw new CassioError('CASSIO_INVALID', 'the cut has begun already')
@@ -78,7 +81,7 @@ export class CutReplica implements CutPeer {
     this.cuts.set(id, cut)
     const { epoch } = membership
     try {
-      cut.hold = await store.hold(HOLD_LIMIT_MS)
+      cut.hold = await store.hold(HOLD_LIMIT_MS + Math.min(longerMs, LONGER_MS_MAX))
     } catch (error) {
       this.end(id)
       throw error

@@ -4,12 +4,15 @@ import {
   CassioError,
   type CutAnswer,
   type CutKeepParams,
+  type CutKeyspace,
   type CutPageParams,
   type CutParams,
   encodeReadGroups,
   FeatureLevel,
   featureLevelOf,
+  keyspaceNumber,
   pack,
+  type ReadGroup,
   storedAccess,
 } from '@cassiopeia/protocol'
 import type { LoopTime } from '../../base/transport/loop-time'
@@ -21,12 +24,15 @@ import { activeHolds, HOLD_LAPSE_MS, type HoldEdit } from '../../cluster/members
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { type Fields, fieldsOf } from '../../cluster/topology/peer-interface'
 import { votersOf } from '../../cluster/topology/voters'
-import { CutAttempt, type ValidCut } from './cut-attempt'
+import { CutAttempt, type HeldBlock, type ValidCut } from './cut-attempt'
 import { CUT_PEERS, type CutPeer, hasId, QUICK_STEP_MS } from './cut-peer'
+import { countingSeats } from './cut-quorum'
 import { CutReplica, type CutReplicaParts } from './cut-replica'
 import { encodeBase, type IncrementPlan, planIncrement } from './increment-rule'
 
 const ID_BYTES = 16
+/** The time limit for a cut that another node leads. The client waits a little longer. */
+const LEAD_MS = 28_000
 /** How long a change of a hold waits for the voters to have a leader. */
 const ELECTION_MS = 6_000
 /** A hold is renewed only for a gain of this much, since each renewal changes the cluster map. */
@@ -43,7 +49,7 @@ export interface CutServiceParts extends CutReplicaParts {
  * Serves the calls of `protocol/src/calls/cut-calls.ts`.
  *
  * - `cut-attempt` holds all nodes at one moment, and `cut-quorum` says whether enough of them were.
- * - `increment-rule` decides whether the cut may leave out old cells.
+ * - `increment-rule` decides by `cut-proofs` whether the cut may leave out old cells.
  * - `cut-replica` keeps this node's pins, and `pinned-page` reads them.
  */
 export class CutService {
@@ -68,6 +74,7 @@ export class CutService {
 
   /** @returns undefined for other methods. */
   answerPeer(method: string, params: unknown): Promise<unknown> | undefined {
+    if (method === 'cut-lead') return this.lead(checked(fieldsOf<CutParams>(params)))
     return CUT_PEERS.answer(this.own, method, params)
   }
 
@@ -75,17 +82,30 @@ export class CutService {
     this.own.close()
   }
 
-  private audit({ since, to }: CutParams, login: Login): Promise<CutAnswer> {
-    const isName = typeof to === 'string' && to.length <= BACKUP_TEXT_LENGTH_MAX
-    if (!(to === undefined || isName) || !(since === undefined || Buffer.isBuffer(since))) {
-      throw malformed()
-    }
+  private audit(params: CutParams, login: Login): Promise<CutAnswer> {
+    const { since, to } = checked(params)
     this.parts.membership.features.require(FeatureLevel.cuts, 'backups')
     const what = to === undefined ? 'cut' : `cut for ${JSON.stringify(to)}`
     return audited(login, what, this.cut({ since, to }))
   }
 
-  private async cut({ since, to }: CutParams): Promise<CutAnswer> {
+  /** A node outside the homes lets one in a home lead, so that its distance lengthens no hold. */
+  private async cut(params: CutParams): Promise<CutAnswer> {
+    const { view } = this
+    if (!view.hasDatacenters) return this.lead(params)
+    const live = [...countingSeats(view.allRows)].filter((seat) => view.isLive(seat))
+    const peers = live.every((seat) => view.isRemote(seat)) ? live.map((at) => view.peers[at]!) : []
+    const [nearest] = peers.sort((a, b) => a.latencyMs - b.latencyMs)
+    const answer = (await (nearest === undefined
+      ? this.lead(params)
+      : this.parts.calls.call(nearest, 'cut-lead', params, LEAD_MS))) as CutAnswer
+    const nodes = answer.nodes.map((node) =>
+      view.isRemote(view.seatOf(node.id)) ? { ...node, isRemote: true as const } : node,
+    )
+    return { ...answer, nodes }
+  }
+
+  private async lead({ since, to }: CutParams): Promise<CutAnswer> {
     const { membership, ports } = this.parts
     if (to !== undefined && !activeHolds(this.view.map).some((hold) => hold.to === to)) {
       await this.editHolds({ action: 'begin', to })
@@ -102,6 +122,9 @@ export class CutService {
       clusterId,
       takenAtMs: cut.takenAtMs,
       provenMs: cut.provenMs,
+      keyspaces: cut.keyspaces
+        .filter(({ keyspace }) => !keyspace.isDropped)
+        .map(({ keyspace, provenMs }) => [keyspace.id, provenMs]),
       holds: [...cut.nodes.values()].map(({ tombstones }) => tombstones),
       lastEnd: backups?.holds?.find((hold) => hold.to === to)?.lastEnd,
       reported: backups?.repositories.find((each) => each.to === to),
@@ -117,9 +140,21 @@ export class CutService {
     const { clusterId, partitionBits, access, seats } = view.map
     const held = [...cut.nodes.keys()].sort((a, b) => a - b)
     const indexes = new Map(held.map((seat, index) => [seat, index]))
-    const groups = cut.groups.map((each) =>
-      each.map(({ nodes, needed }) => ({ nodes: nodes.map((seat) => indexes.get(seat)!), needed })),
-    )
+    const indexed = ({ nodes, needed }: ReadGroup) => ({
+      nodes: nodes.map((seat) => indexes.get(seat)!),
+      needed,
+    })
+    const encoded = ({ groups }: HeldBlock) =>
+      encodeReadGroups(groups.map((each) => each.map(indexed)))
+    const groups = encoded(cut)
+    const sent = new Map([[0, groups]])
+    const keyspaces = cut.keyspaces.map((block): CutKeyspace => {
+      const { keyspace } = block
+      const own = encoded(block)
+      const same = [...sent].find(([, bytes]) => bytes.equals(own))?.[0]
+      if (same === undefined) sent.set(keyspaceNumber(keyspace.id), own)
+      return { keyspace, aboveMs: plan.aboveMs.get(keyspace.id) ?? -1, groups: same ?? own }
+    })
     return {
       id,
       clusterId,
@@ -129,10 +164,11 @@ export class CutService {
       ...(access && { access: pack(storedAccess(access)) }),
       heldMs: Math.max(...[...cut.nodes.values()].map(({ heldMs }) => heldMs)),
       nodes: held.map((seat) => ({ id: seats[seat]!, address: view.addressOf(seat) })),
-      groups: encodeReadGroups(groups),
+      groups,
       aboveMs: plan.base?.sinceMs ?? -1,
       ...(plan.fullBecause !== undefined && { fullBecause: plan.fullBecause }),
       next: encodeBase(plan.next),
+      ...(keyspaces.length > 0 && { keyspaces }),
     }
   }
 
@@ -141,8 +177,9 @@ export class CutService {
    * the hold stays at its base, and lapses a day after that: a runner that cuts but never saves
    * cannot keep tombstones for ever. A full cut needs no earlier point.
    */
-  private async advanceHold(to: string, { base, next }: IncrementPlan): Promise<void> {
-    const { sinceMs, takenAtMs, holdEpoch: epoch } = base ?? next
+  private async advanceHold(to: string, plan: IncrementPlan): Promise<void> {
+    const { base, next, releasedMs: sinceMs } = plan
+    const { takenAtMs, holdEpoch: epoch } = base ?? next
     const untilMs = takenAtMs + HOLD_LAPSE_MS
     const hold = activeHolds(this.view.map).find((each) => each.to === to)
     if (hold?.epoch !== epoch) return
@@ -188,6 +225,14 @@ export class CutService {
     const { ownIndex, peers } = this.view
     return seat === ownIndex ? this.own : CUT_PEERS.remote(this.parts.calls, peers[seat])
   }
+}
+
+function checked({ since, to }: CutParams): CutParams {
+  const isName = typeof to === 'string' && to.length <= BACKUP_TEXT_LENGTH_MAX
+  if (!(to === undefined || isName) || !(since === undefined || Buffer.isBuffer(since))) {
+    throw malformed()
+  }
+  return { since, to }
 }
 
 function malformed(): CassioError {

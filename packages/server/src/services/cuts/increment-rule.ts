@@ -16,6 +16,10 @@ import type { Held } from './cut-peer'
  *
  * All disks may have been put back from copies. The cluster then has the same id and holds, but the
  * previous point is not part of its past. So the map must show traces of that point.
+ *
+ * Keyspace 0 decides whether the cut is an increment. Each other keyspace has a *P* of its own. If
+ * it has none, or one below the limit, the increment has all its cells, and readers ignore its
+ * cells in earlier points. That covers keyspaces that are new, or were dropped for a while.
  */
 
 /** The base of the next increment. Clients save it as opaque bytes. */
@@ -26,13 +30,19 @@ export interface IncrementBase {
   readonly sinceMs: number
   /** The epoch in which the repository's hold began; 0 if there was none. */
   readonly holdEpoch: number
+  /** *P* of the other keyspaces. Absent if there are none. */
+  readonly keyspaces?: Proofs
 }
+
+type Proofs = readonly (readonly [id: number, provenMs: number])[]
 
 export interface IncrementFacts {
   readonly clusterId: string
   readonly takenAtMs: number
-  /** The oldest proof of all partitions, known before the stores were held. */
+  /** The oldest proof of keyspace 0, known before the stores were held. */
   readonly provenMs: number
+  /** The same for the other keyspaces that are not dropped. */
+  readonly keyspaces: Proofs
   /** The repository's hold on each node that counts. */
   readonly holds: readonly Held['tombstones'][]
   /** Why a hold of the repository has last ended. */
@@ -46,6 +56,10 @@ export interface IncrementPlan {
   readonly base: IncrementBase | undefined
   readonly fullBecause: string | undefined
   readonly next: IncrementBase
+  /** By id: *P* of the other keyspaces of which the cut needs only the changes. */
+  readonly aboveMs: ReadonlyMap<number, number>
+  /** The hold may rise to this limit, whether or not this cut is saved. */
+  readonly releasedMs: number
 }
 
 const ENDS: Readonly<Record<HoldEnd, string>> = {
@@ -70,7 +84,20 @@ export function planIncrement(since: Buffer | undefined, facts: IncrementFacts):
   const base = fullBecause === undefined ? given : undefined
   // Earlier proofs stay true, also if the only node that knew them has left.
   const sinceMs = Math.max(provenMs, limitMs, base?.sinceMs ?? 0)
-  return { base, fullBecause, next: { clusterId, takenAtMs, sinceMs, holdEpoch } }
+  const isKept = (ms: number) => ms > 0 && ms >= limitMs
+  const earlier = new Map(base?.keyspaces)
+  const keyspaces = facts.keyspaces.map(
+    ([id, ms]) => [id, Math.max(ms, earlier.get(id) ?? 0)] as const,
+  )
+  const aboveMs = new Map(
+    keyspaces.map(([id]) => [id, earlier.get(id) ?? 0] as const).filter(([, ms]) => isKept(ms)),
+  )
+  // A proof below the limit stops the limit until it has caught up.
+  const needed = [...aboveMs.values(), ...keyspaces.map(([, ms]) => ms).filter((ms) => ms > 0)]
+  const releasedMs = Math.min(base?.sinceMs ?? sinceMs, ...needed)
+  const others = keyspaces.length > 0 && { keyspaces }
+  const next = { clusterId, takenAtMs, sinceMs, holdEpoch, ...others }
+  return { base, fullBecause, next, aboveMs, releasedMs }
 }
 
 function whyFull(
@@ -97,7 +124,7 @@ export function encodeBase(base: IncrementBase): Buffer {
 function decodeBase(bytes: Buffer): IncrementBase | undefined {
   try {
     const base = fieldsOf<IncrementBase>(unpack(bytes))
-    const numbers = [base.takenAtMs, base.sinceMs, base.holdEpoch]
+    const numbers = [base.takenAtMs, base.sinceMs, base.holdEpoch, ...(base.keyspaces ?? []).flat()]
     const isValid = numbers.every((each) => Number.isSafeInteger(each) && each! >= 0)
     return isValid ? (base as IncrementBase) : undefined
   } catch {

@@ -8,7 +8,8 @@ import {
   type CutSelection,
   cellKey,
   cellSize,
-  HIDDEN_KEYS,
+  hiddenKeysOf,
+  inKeyspace,
   isTransactionRecord,
   type PackedPage,
   RECORD_KEY_PREFIX,
@@ -58,9 +59,13 @@ export async function readPinnedPage(
 }
 
 function rangeOf(call: CutPageParams): ScanRange {
-  const { partitions, afterKey, records, withoutHidden, withoutFileContent } = call
-  const prefix = records ? RECORD_KEY_PREFIX : call.prefix
-  const except = withoutHidden ? HIDDEN_KEYS : withoutFileContent ? CHUNK_KEYS : undefined
+  const { partitions, afterKey, records, withoutHidden, withoutFileContent, keyspaceId = 0 } = call
+  const prefix = records ? inKeyspace(keyspaceId, RECORD_KEY_PREFIX) : call.prefix
+  const except = withoutHidden
+    ? hiddenKeysOf(keyspaceId)
+    : withoutFileContent
+      ? CHUNK_KEYS
+      : undefined
   return { partitions, afterKey, lower: prefix, upper: prefix && afterPrefix(prefix), except }
 }
 

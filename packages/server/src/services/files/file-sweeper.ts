@@ -1,4 +1,5 @@
 import type { Files } from '@cassiopeia/files'
+import { isHomeIn } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 
 const FIRST_AFTER_MS = 600_000
@@ -52,8 +53,15 @@ export class FileSweeper {
   }
 }
 
-/** Whether this node looks after files in this hour. */
+/**
+ * Whether this node looks after files in this hour. Only nodes in the home take turns: all that is
+ * decided about files is read and written there, at QUORUM.
+ */
 export function hasTurn(view: ClusterView, wallMs: number): boolean {
-  const live = view.everyone.filter((seat) => seat === view.ownIndex || view.isLive(seat))
+  const live = view.everyone.filter(
+    (seat) =>
+      (seat === view.ownIndex || view.isLive(seat)) &&
+      isHomeIn(view.map.scheme, view.datacenterOf(seat)),
+  )
   return live[Math.floor(wallMs / EVERY_MS) % live.length] === view.ownIndex
 }

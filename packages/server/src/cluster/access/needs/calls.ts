@@ -92,6 +92,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'serial-spread': 'peer',
   'at-home': 'peer',
   'sweep-keys': 'peer',
+  'cut-lead': 'peer',
   'cut-prepare': 'peer',
   'cut-hold': 'peer',
   'cut-release': 'peer',

@@ -1,0 +1,68 @@
+import {
+  CELL_HEADER_BYTES,
+  cellKeyLength,
+  cellSize,
+  keyspaceIdOfKey,
+  keyspaceNumber,
+} from '@cassiopeia/protocol'
+import { PageBuilder, partitionOfCell } from './cell-pages'
+import type { CellPage, CellSource } from './cell-source'
+
+/** Selects cells by their keyspace. Numbers are reused, so a partition does not identify it. */
+
+export function keyspaceIdOfCell(cells: Buffer, at: number): number {
+  const from = at + CELL_HEADER_BYTES
+  return keyspaceIdOfKey(cells, from, from + cellKeyLength(cells, at))
+}
+
+/** Returns the cells of the keyspaces with these ids, and stops reading behind the last one. */
+export async function* pagesIn(
+  ids: ReadonlySet<number>,
+  pages: AsyncIterable<CellPage>,
+  partitionBits: number,
+): AsyncGenerator<CellPage> {
+  const lastNumber = Math.max(...[...ids].map(keyspaceNumber))
+  for await (const page of pages) {
+    if (page.firstPartition >>> partitionBits > lastNumber) return
+    const { cells } = page
+    const isWanted = (at: number) => ids.has(keyspaceIdOfCell(cells, at))
+    let at = page.lastPartition >>> partitionBits === 0 && ids.has(0) ? cells.length : 0
+    while (at < cells.length && isWanted(at)) at += cellSize(cells, at)
+    if (at === cells.length) {
+      yield page
+      continue
+    }
+    const kept = new PageBuilder()
+    for (at = 0; at < cells.length; at += cellSize(cells, at)) {
+      if (isWanted(at))
+        kept.add({ cells, at, partition: partitionOfCell(cells, at, partitionBits) })
+    }
+    if (kept.bytes > 0) yield kept.take()
+  }
+}
+
+/** Returns the cells of one keyspace, with the records of all. */
+export function keyspaceCells(source: CellSource, id: number): CellSource {
+  const { partitionBits } = source
+  const first = keyspaceNumber(id) << partitionBits
+  return {
+    partitionBits,
+    records: () => source.records(),
+    cells(options = {}) {
+      const fromPartition = Math.max(first, options.fromPartition ?? 0)
+      const toPartition = Math.min(first + 2 ** partitionBits, options.toPartition ?? Infinity)
+      const pages = source.cells({ ...options, fromPartition, toPartition })
+      return pagesIn(new Set([id]), pages, partitionBits)
+    },
+  }
+}
+
+/** Returns the share of a source's partitions that lie below this one, from 0 to 1. */
+export function shareBelow(
+  { partitionBits, keyspaces = [] }: CellSource,
+  partition: number,
+): number {
+  const number = partition >>> partitionBits
+  const earlier = keyspaces.filter(({ id }) => keyspaceNumber(id) <= number).length
+  return (earlier + ((partition / 2 ** partitionBits) % 1)) / (keyspaces.length + 1)
+}

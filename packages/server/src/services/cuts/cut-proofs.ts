@@ -1,0 +1,61 @@
+import { keyspaceNumber } from '@cassiopeia/protocol'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
+import type { RepairCutoffs } from '../../replication/replica/repair-cutoffs'
+import { PROOF_BYTES, type Prepared } from './cut-peer'
+
+/**
+ * Finds the oldest proof of each keyspace. Pure.
+ *
+ * A proof that one replica knows holds for all, in every datacenter. So a write that only a
+ * datacenter outside the home has acknowledged is above the proof until the home has it.
+ *
+ * Nodes report keyspace 0 by partition. That would be megabytes with many keyspaces, so they
+ * report the others by one number each, which holds for all partitions that they have.
+ */
+
+export function ownProofs(
+  view: ClusterView,
+  cutoffs: Pick<RepairCutoffs, 'provenOf'>,
+): [id: number, provenMs: number][] {
+  return (view.map.keyspaces ?? []).map(({ id }) => {
+    const held = partitionsOf(view, id).filter((at) => view.replicasOf(at).includes(view.ownIndex))
+    const lowest = held.reduce((ms, at) => Math.min(ms, cutoffs.provenOf(at)), Infinity)
+    return [id, held.length === 0 ? 0 : lowest]
+  })
+}
+
+/** @param prepared By seat. */
+export function oldestProof(prepared: ReadonlyMap<number, Prepared>, partitions: number): number {
+  let oldestMs = Number.POSITIVE_INFINITY
+  for (let at = 0; at < partitions * PROOF_BYTES; at += PROOF_BYTES) {
+    let provenMs = 0
+    for (const { proofs } of prepared.values()) {
+      provenMs = Math.max(provenMs, proofs.readUIntBE(at, PROOF_BYTES))
+    }
+    oldestMs = Math.min(oldestMs, provenMs)
+  }
+  return oldestMs
+}
+
+/** A report counts for a partition only if the node had the same row as `view`. */
+export function oldestProofIn(
+  id: number,
+  view: ClusterView,
+  prepared: ReadonlyMap<number, Prepared>,
+): number {
+  let oldestMs = Number.POSITIVE_INFINITY
+  for (const row of new Set(partitionsOf(view, id).map((at) => view.rowOf(at)))) {
+    const proofs = row.holders.map((seat) => {
+      const { epoch = -1, keyspaces = [] } = prepared.get(seat) ?? {}
+      const hasRow = row.version <= epoch && epoch <= view.map.epoch
+      return (hasRow && keyspaces.find((each) => each[0] === id)?.[1]) || 0
+    })
+    oldestMs = Math.min(oldestMs, Math.max(0, ...proofs))
+  }
+  return oldestMs
+}
+
+export function partitionsOf({ table }: ClusterView, keyspaceId: number): number[] {
+  const first = keyspaceNumber(keyspaceId) * table.partitionCount
+  return Array.from({ length: table.partitionCount }, (_, position) => first + position)
+}
