@@ -1,6 +1,6 @@
 import type { CassioClient, MirrorOptions } from '@cassiopeia/client'
 import type { Address, ConfigFiles, Datagrams, Disk, DiskLock, Listener } from '@cassiopeia/env'
-import { CassioError, formatAddress, isLoopbackHost } from '@cassiopeia/protocol'
+import { CassioError, DEFAULT_KEYSPACE, formatAddress, isLoopbackHost } from '@cassiopeia/protocol'
 import { hostKey, hostProblems } from '../catalog/records'
 import { admit, checkParameters, isHostPattern } from '../consul/admission'
 import { catalogRoutes } from '../consul/catalog-routes'
@@ -31,6 +31,7 @@ import { followMaintenance } from '../services/maintenance'
 import { Registrar } from '../services/registrar'
 import type { HostPorts } from '../services/registration'
 import { SavedReports } from '../services/saved-reports'
+import { Datacenters } from './datacenters'
 import { openFile, type RenderedFile } from './files'
 import {
   LISTENER_TOKEN,
@@ -69,7 +70,9 @@ export interface AgentOptions extends HostIdentity {
   readonly dns?: Address | undefined
   /** Default: consul. */
   readonly dnsDomain?: string | undefined
-  /** The name that Consul's clients see. Default: dc1. */
+  /** The keyspace that its client was made with. */
+  readonly keyspace?: string | undefined
+  /** The name that Consul's clients see. Default: `keyspace`, or else dc1. */
   readonly datacenter?: string | undefined
   /** Holds the copies and registrations. Undefined: nothing survives a restart. */
   readonly directory?: string | undefined
@@ -143,6 +146,8 @@ export class Agent {
   private readonly registered: SavedRegistrations
   private readonly savedReports: SavedReports
   private readonly locks: Locks
+  private readonly datacenters: Datacenters
+  private readonly datacenter: string
   private readonly listeners: Listener[] = []
   private readonly credentials: ServedCredentials[] = []
   private readonly renderers: Renderer[] = []
@@ -190,10 +195,19 @@ export class Agent {
       this.registrar.onCopyChanged(key)
       this.locks.onKey(key, exists)
     }
-    this.copies = new Copies(client, ports, { ...source, prefixes, directory, onKey, onFailure })
+    const keyspace = options.keyspace === DEFAULT_KEYSPACE ? undefined : options.keyspace
+    const saved = { prefixes, directory, keyspace }
+    this.copies = new Copies(client, ports, { ...source, ...saved, onKey, onFailure })
     const copyOf = (key: string) => this.copies.find(key)?.mirror
     this.registrar = new Registrar(client, ports, { leaseName: hostKey(host), ttlMs, copyOf })
     this.services = new LocalServices({ host, address }, this.registrar, ports)
+    this.datacenter = options.datacenter ?? keyspace ?? 'dc1'
+    this.datacenters = new Datacenters(client, this.services, ports, {
+      ...saved,
+      keyspace: keyspace ?? DEFAULT_KEYSPACE,
+      datacenter: this.datacenter,
+      host,
+    })
     this.savedReports = new SavedReports(
       this.services,
       ports,
@@ -254,7 +268,11 @@ export class Agent {
       for (const each of this.credentials) each.close()
       await Promise.all(this.listeners.map((listener) => listener.close()))
       await Promise.all(this.renderers.map((renderer) => renderer.close()))
-      await Promise.all([this.registered.close(), this.savedReports.close()])
+      await Promise.all([
+        this.datacenters.close(),
+        this.registered.close(),
+        this.savedReports.close(),
+      ])
       this.services.close()
       await Promise.all([this.locks.close(), this.copies.close(), this.registrar.close()])
       await this.lock?.release()
@@ -280,7 +298,8 @@ export class Agent {
 
   private async listen(): Promise<void> {
     const { client, copies, ports, options, services, registered, savedReports } = this
-    const { datacenter = 'dc1', dnsDomain: domain = 'consul', labels = {} } = options
+    const { datacenter, datacenters } = this
+    const { dnsDomain: domain = 'consul', labels = {} } = options
     const { host, httpToken } = options
     const checkHosts = isLoopbackHost(options.listen.host) ? undefined : (options.checkHosts ?? [])
     const reading = { copies, locks: this.locks, ports, datacenter, host }
@@ -290,6 +309,7 @@ export class Agent {
       ...kvRoutes({ ...reading, client }),
       ...sessionRoutes(reading, services),
       ...localRoutes({ services, registered, savedReports, datacenter, labels, checkHosts }),
+      'GET /v1/catalog/datacenters': () => json(datacenters.names()),
       'GET /v1/agent/status': () => json(this.status()),
       'GET /metrics': () => ({
         headers: { 'Content-Type': 'text/plain; version=0.0.4; charset=utf-8' },
@@ -300,10 +320,10 @@ export class Agent {
       path.startsWith('/v1/') ? notOffered(`the route ${path}`) : undefined,
     )
     const present = this.served({ token: httpToken }, options.readHttpToken)
-    const local = await serveHttp(ports, options.listen, route, {
+    const local = await serveHttp(ports, options.listen, datacenters.routing(route), {
       admit(head) {
         admit(head, present.token)
-        checkParameters(head, datacenter)
+        checkParameters(head)
       },
     })
     this.addListener('listen', local)
@@ -312,9 +332,11 @@ export class Agent {
       const serverAddress = host === '0.0.0.0' || host === '::' ? options.address : host
       const { answer } = new OutsideNames(ports, () => {
         const serial = Math.floor(ports.clock.wallMs() / 1_000)
-        return { domain, datacenter, serverAddress, serial, catalog: copies.completeCatalog }
+        const catalog = copies.completeCatalog
+        const other = (label: string) => datacenters.other(label, catalog)
+        return { domain, datacenter, serverAddress, serial, catalog, other }
       })
-      this.addListener('dns', await serveDns(ports, options.dns, answer))
+      this.addListener('dns', await serveDns(ports, options.dns, datacenters.patient(answer)))
     }
     if (options.relay !== undefined) this.addListener('relay', await this.serveRelay(options.relay))
   }

@@ -39,13 +39,15 @@ export function admit({ headers, query }: RequestHead, token: string | undefined
   throw new HttpError(403, `${cause}; set CONSUL_HTTP_TOKEN to the agent's --http-token-file`)
 }
 
+/** The datacenter that a request names, if its route asks one. */
+export function datacenterOf({ path, query }: RequestHead): string | undefined {
+  return (OF_DATACENTER.test(path) && query.get('dc')) || undefined
+}
+
 /** @throws HttpError for parameters that the agent cannot honour. */
-export function checkParameters({ path, query }: RequestHead, datacenter: string): void {
+export function checkParameters({ path, query }: RequestHead): void {
   const isAmong = (...routes: readonly RegExp[]) => routes.some((route) => route.test(path))
   const differs = (name: string, usual: string) => (query.get(name) || usual) !== usual
-  if (differs('dc', datacenter) && isAmong(OF_DATACENTER)) {
-    throw new HttpError(500, `No path to datacenter ${query.get('dc')}`)
-  }
   const isElsewhere = differs('ns', 'default') || differs('partition', 'default')
   if (isElsewhere && isAmong(OF_DATACENTER, OF_NAMESPACE)) {
     throw notOffered('namespaces or partitions')

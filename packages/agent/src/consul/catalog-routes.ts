@@ -15,7 +15,7 @@ import {
 
 const MEMBER_ALIVE = 1
 
-/** Consul's routes for the services and hosts of the whole cluster. */
+/** Consul's routes for the services and hosts of one datacenter. */
 export function catalogRoutes(reading: ReadContext): Routes {
   const { copies, datacenter } = reading
   const { catalog } = copies
@@ -48,7 +48,6 @@ export function catalogRoutes(reading: ReadContext): Routes {
   const hostWith = (host: Host, Services: unknown) =>
     host.address === '' ? null : { Node: nodeForm(host, datacenter), Services }
   return {
-    'GET /v1/catalog/datacenters': () => json([datacenter]),
     'GET /v1/catalog/services': (request) =>
       read(request, Topic.names, () => {
         const lists = catalog.names().map((name) => [name, select(request, name)] as const)

@@ -24,6 +24,8 @@ export interface CopiesOptions extends Pick<MirrorOptions, 'from' | 'token' | 't
   readonly prefixes: readonly string[]
   /** Where the mirrors' files are. Undefined: nothing is saved. */
   readonly directory?: string | undefined
+  /** The client's keyspace, unless it is the default one. Each has files of its own. */
+  readonly keyspace?: string | undefined
   /** Called for each key that is written or deleted. */
   readonly onKey: (key: string, exists: boolean) => void
   /** Called when a mirror has failed permanently. */
@@ -49,6 +51,8 @@ export class Copies {
   readonly locks: Copy | undefined
   /** The session of each key that is held, according to `locks`. */
   readonly holders = new Map<string, string>()
+  /** Resolves when each of `all` is complete or has failed. */
+  readonly filled: Promise<unknown>
   private readonly versions: Versions
 
   constructor(
@@ -66,11 +70,14 @@ export class Copies {
     for (const prefix of [...options.prefixes].sort()) {
       if (this.find(prefix) === undefined) this.all.push(this.open(prefix))
     }
-    for (const copy of this.all) {
-      this.follow(copy).catch((error: CassioError) => {
-        if (copy !== this.maintenance) options.onFailure(error)
+    const fill = (copy: Copy) =>
+      new Promise<void>((resolve) => {
+        this.follow(copy, resolve).catch((error: CassioError) => {
+          resolve()
+          if (copy !== this.maintenance) options.onFailure(error)
+        })
       })
-    }
+    this.filled = Promise.all(this.all.map(fill))
     if (options.prefixes.length === 0) return
     this.locks = this.open(LOCKS_PREFIX)
     this.follow(this.locks).catch(({ message: reason }: Error) =>
@@ -157,7 +164,7 @@ export class Copies {
   }
 
   private open(prefix: string): Copy {
-    const { directory, from, token, tls } = this.options
+    const { directory, keyspace, from, token, tls } = this.options
     const { clock, logger } = this.ports
     let loggedMs = Number.NEGATIVE_INFINITY
     const onProblem = ({ message }: Error) => {
@@ -167,12 +174,14 @@ export class Copies {
       loggedMs = atMs
       logger.warn('a copy has a problem', { prefix, reason: message })
     }
-    const file = directory && `${directory}/${encodeURIComponent(prefix)}.mirror`
+    // An escaped prefix has no @.
+    const name = `${encodeURIComponent(prefix)}${keyspace === undefined ? '' : `@${keyspace}`}`
+    const file = directory && `${directory}/${name}.mirror`
     const copy = new Copy(prefix, this.client.mirror(prefix, { file, from, token, tls, onProblem }))
     return copy
   }
 
-  private async follow(copy: Copy): Promise<void> {
+  private async follow(copy: Copy, onComplete = () => {}): Promise<void> {
     const onKey = (key: string, exists: boolean) => {
       this.raise(Topic.key(key), exists)
       this.raise(Topic.mirror(copy.prefix))
@@ -181,6 +190,7 @@ export class Copies {
     }
     const onReady = () => {
       copy.isComplete = true
+      onComplete()
     }
     if (copy === this.services || copy === this.hosts) {
       const onChange = (change: CatalogChange) => this.onChange(change)

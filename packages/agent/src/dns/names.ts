@@ -31,13 +31,22 @@ export function meaningOf(
 ): Meaning | undefined {
   if (labels.length === 1 && labels[0] === SERVER_LABEL) return { address: names.serverAddress }
   const rest = [...labels]
-  const isKind = (label = '') => ['service', 'node', 'addr'].includes(label)
-  if (!isKind(rest.at(-1)) && rest.at(-1) === names.datacenter.toLowerCase()) rest.pop()
+  if (datacenterLabelOf(labels) === names.datacenter.toLowerCase()) rest.pop()
   const kind = rest.pop()
   if (kind !== undefined && !isKind(kind)) return undefined
   if (rest.length === 0) return PARENT
   if (kind === 'service') return serviceOf(rest, catalog)
   return kind === 'node' ? hostOf(rest.join('.'), catalog) : addressOf(rest.join('.'))
+}
+
+/** The label that can only be the name of a datacenter, if a name has one. */
+export function datacenterLabelOf(labels: readonly string[]): string | undefined {
+  const last = labels.at(-1)
+  return last === undefined || isKind(last) ? undefined : last
+}
+
+function isKind(label: string): boolean {
+  return label === 'service' || label === 'node' || label === 'addr'
 }
 
 /** Takes NAME, TAG.NAME, _NAME._tcp and _NAME._TAG. Both may have dots; the longest name wins. */

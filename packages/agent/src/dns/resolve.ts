@@ -15,7 +15,7 @@ import {
   writeAnswer,
   writeName,
 } from './message'
-import { type Meaning, meaningOf, type Names } from './names'
+import { datacenterLabelOf, type Meaning, meaningOf, type Names } from './names'
 
 /**
  * Answers DNS messages from the catalog. Pure.
@@ -34,6 +34,8 @@ export interface Zone extends Names {
   /** The serial number of the SOA record. */
   readonly serial: number
   readonly random: Pick<Random, 'unit'>
+  /** Finds the other datacenter that a label names. Its catalog may not be complete yet. */
+  other?(label: string): Pick<Zone, 'datacenter' | 'catalog'> | undefined
   /** The known IP addresses of a host name in another domain. */
   outside(name: string): readonly string[]
 }
@@ -87,7 +89,10 @@ function follow(
   let labels: readonly string[] | undefined = first
   let name: string | undefined
   while (labels !== undefined) {
-    const meaning = meaningOf(labels, zone.catalog!, zone)
+    const label = datacenterLabelOf(labels)
+    const { datacenter, catalog } = (label !== undefined && zone.other?.(label)) || zone
+    if (catalog === undefined) return { code: ResultCode.serverFailure }
+    const meaning = meaningOf(labels, catalog, { datacenter, serverAddress: zone.serverAddress })
     if (!meaning) return { code: ResultCode.noSuchName, records: aliases, isNegative: true }
     const found = recordsOf(meaning, name, type, zone)
     const head = found.next()

@@ -2,6 +2,7 @@ import type { CassioClient, Entry, StoredValue, Transaction } from '@cassiopeia/
 import { ConcurrencyLimit } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { HttpError } from '../http/exchange'
+import { LASTING } from '../lasting'
 import { type Change, type Effect, LockRule } from './lock-rule'
 import {
   contendersKey,
@@ -168,10 +169,12 @@ async function apply(
   value: unknown,
   change: string,
 ): Promise<void> {
-  if (fate === 'write') t.set(key, value)
-  else if (fate === 'keep') t.set(key, entry!.value, { expiresAtMs: entry!.expiresAtMs })
-  else if (entry !== undefined) t.del(key)
-  if (record !== undefined) t.set(recordKey(key), { ...record, change })
+  if (fate === 'write') t.set(key, value, record?.holder ? LASTING : {})
+  else if (fate === 'keep') {
+    const { value: kept, expiresAtMs } = entry!
+    t.set(key, kept, expiresAtMs === undefined ? LASTING : { expiresAtMs })
+  } else if (entry !== undefined) t.del(key)
+  if (record !== undefined) t.set(recordKey(key), { ...record, change }, LASTING)
   else if (before !== undefined) t.del(recordKey(key))
   if (delayMs) t.set(delayKey(key), true, { ttlMs: delayMs })
 
@@ -184,7 +187,7 @@ async function apply(
     throw new HttpError(429, `a semaphore has at most ${CONTENDERS_MAX} contenders`)
   }
   if (contends || others.length > 0)
-    t.set(contendersKey(folder), contends ? [...others, id] : others)
+    t.set(contendersKey(folder), contends ? [...others, id] : others, LASTING)
   else t.del(contendersKey(folder))
 }
 

@@ -25,7 +25,7 @@ export class Locks {
   private readonly reaper: Reaper
 
   constructor(
-    client: CassioClient,
+    client: Pick<CassioClient, 'lease' | 'get' | 'getEntry' | 'transaction'>,
     private readonly copies: Copies,
     ports: LockPorts,
     private readonly options: LocksOptions,

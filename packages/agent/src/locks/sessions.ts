@@ -1,6 +1,7 @@
 import type { CassioClient, Lease } from '@cassiopeia/client'
 import { sleep, type Timer } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
+import { LASTING } from '../lasting'
 import { LOCKS_PREFIX, parseSession, type Session, type SessionTerms, sessionKey } from './records'
 import { CALL_MS, CHANGE_MS, type LockPorts, retrying } from './retry'
 
@@ -117,7 +118,7 @@ export class Sessions {
         const session = parseSession(await t.get(sessionKey(id)))
         // A session of this host that the agent does not own is under a lease that it has lost.
         if (session === undefined || (!own && session.host === this.options.host)) return undefined
-        t.set(sessionKey(id), { ...session, renewals: session.renewals + 1 })
+        t.set(sessionKey(id), { ...session, renewals: session.renewals + 1 }, LASTING)
         return session
       }, CALL),
     )

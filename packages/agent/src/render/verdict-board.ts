@@ -1,5 +1,6 @@
 import type { CassioClient } from '@cassiopeia/client'
 import type { Logger } from '@cassiopeia/env'
+import { LASTING } from '../lasting'
 import type { RenderFailure } from './drafts'
 import { Incomplete, type Sources } from './sources'
 import type { Target } from './target'
@@ -65,7 +66,7 @@ export class VerdictBoard {
   /** Begins to write the saved verdict. A host that is cut off must not wait for this. */
   publish(): void {
     const { verdict } = this.target.state
-    this.write(() => this.client.set(this.prefix + this.names.host, verdict))
+    this.write(() => this.client.set(this.prefix + this.names.host, verdict, LASTING))
   }
 
   /** Removes this host's verdict, because its file has all current data. */

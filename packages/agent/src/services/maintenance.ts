@@ -2,6 +2,7 @@ import type { CassioClient, Mirror } from '@cassiopeia/client'
 import type { Logger } from '@cassiopeia/env'
 import type { CassioError } from '@cassiopeia/protocol'
 import { refuseProblems, serviceProblems } from '../catalog/records'
+import { LASTING } from '../lasting'
 import type { LocalServices } from './local-services'
 
 /**
@@ -22,7 +23,7 @@ export async function setMaintenance(
 ): Promise<void> {
   refuseProblems(problemsOf(name, host, reason))
   const key = `${MAINTENANCE_PREFIX}${name}/${host}`
-  if (reason !== undefined) return void (await client.set(key, reason))
+  if (reason !== undefined) return void (await client.set(key, reason, LASTING))
   await client.del(key)
   try {
     // The maintenance may have begun under another spelling of the name.

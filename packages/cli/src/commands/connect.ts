@@ -1,4 +1,4 @@
-import { CassioClient } from '@cassiopeia/client'
+import { CassioClient, type ClientOptions } from '@cassiopeia/client'
 import type { Logger } from '@cassiopeia/env'
 import {
   CassioError,
@@ -128,11 +128,12 @@ export interface OpenClient {
 }
 
 /** Creates a client and begins to connect. Callers that need the connection await `connected`. */
-export function openClient(settings: ConnectSettings): OpenClient {
+export function openClient(settings: ConnectSettings, more: ClientOptions = {}): OpenClient {
   const { timeoutMs, advice, consistency: _, fromFiles, ...options } = settings
   const client = new CassioClient({
     ...options,
     ...fromFiles,
+    ...more,
     ...(options.failover && { timeoutMs: FAILOVER_TIMEOUT_MS }),
     connectTimeoutMs: timeoutMs ?? CONNECT_TIMEOUT_MS,
   })

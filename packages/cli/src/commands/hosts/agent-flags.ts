@@ -12,8 +12,15 @@ export interface AgentFlag {
 export const AGENT_DEFAULT = '127.0.0.1:8500'
 export const DNS_DEFAULT = '127.0.0.1:8600'
 
+export const KEYSPACE_FLAG: AgentFlag = {
+  name: 'keyspace',
+  value: 'NAME',
+  summary: 'the keyspace of the services, hosts and keys (default: default)',
+}
+
 /** `cassio service` has these, too. */
 export const HOST_FLAGS: readonly AgentFlag[] = [
+  KEYSPACE_FLAG,
   { name: 'host', value: 'NAME', summary: "name of this host (default: the system's)" },
   {
     name: 'address',
@@ -49,7 +56,12 @@ export const AGENT_FLAGS: readonly AgentFlag[] = [
   {
     name: 'datacenter',
     value: 'NAME',
-    summary: "the name that Consul's clients see (default dc1)",
+    summary: "the name that Consul's clients see (default: that of --keyspace, else dc1)",
+  },
+  {
+    name: 'cluster-datacenter',
+    value: 'NAME',
+    summary: 'the datacenter whose nodes it uses (default: that of the first contact that answers)',
   },
   {
     name: 'data',

@@ -18,17 +18,17 @@ import {
   type ConnectSettings,
   findConnection,
   logLogins,
-  openClient,
   parseAddresses,
 } from '../connect'
 import { areFiles, readingAgain, readTlsFile } from '../credentials'
 import { configError, readSecretFile } from '../secret'
 import { AGENT_DEFAULT, DNS_DEFAULT } from './agent-flags'
 import { type AgentFile, readAgentFile } from './agent-settings'
+import { type KeyspaceFlag, openCatalogClient } from './catalog-client'
 import { readFiles, reloadAtHangUp } from './templates'
 import { type HostFlags, hostPorts, identityOf, leaseTtlMs, parsePairs } from './this-host'
 
-export interface AgentFlags extends ConnectFlags, HostFlags {
+export interface AgentFlags extends ConnectFlags, KeyspaceFlag, HostFlags {
   readonly label?: string[]
   readonly listen?: string
   readonly httpTokenFile?: string
@@ -36,6 +36,7 @@ export interface AgentFlags extends ConnectFlags, HostFlags {
   readonly dns?: string
   readonly dnsDomain?: string
   readonly datacenter?: string
+  readonly clusterDatacenter?: string
   readonly data?: string
   readonly mirror?: string[]
   readonly writable?: string[]
@@ -57,13 +58,13 @@ export async function runAgent({ config: path, ...given }: AgentFlags, io: Io): 
   const mistakes = file.mistakes.sort((a, b) => a.line - b.line)
   if (mistakes.length > 0) throw mistakesError(path!, mistakes)
   // The agent's --datacenter is a name for Consul's clients.
-  const connection = { ...flags, datacenter: undefined }
+  const connection = { ...flags, datacenter: flags.clusterDatacenter }
   const settings = await findConnection(connection, io.environment, askHiddenOnTerminal(io))
   const options = { ...(await readOptions(flags, settings)), services, files }
   const ports = hostPorts(flags, io)
   const stop = new StopRequest(['SIGINT', 'SIGTERM'])
   const stopped = once(stop.signal, 'abort').then(() => undefined)
-  const { client } = openClient(settings)
+  const { client } = openCatalogClient(settings, flags)
   logLogins(client, ports.logger)
   let agent: Agent | undefined
   const fileSettings = files.map((each) => each.settings)
@@ -129,6 +130,7 @@ async function readOptions(flags: AgentFlags, login: ConnectSettings): Promise<A
     checkHosts: flags.checkHost,
     dns: dns === 'off' ? undefined : parseListen('dns', dns),
     dnsDomain: flags.dnsDomain?.toLowerCase().replace(/^\.|\.$/g, ''),
+    keyspace: flags.keyspace,
     datacenter: flags.datacenter,
     directory: flags.data,
     mirror: flags.mirror,

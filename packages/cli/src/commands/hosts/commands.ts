@@ -3,7 +3,13 @@ import type { Io } from '../../process/io'
 import { killAfterFlag, SERVICE_KILL_AFTER } from '../../process/kill-after'
 import type { Finish } from '../../program/begin-program'
 import { withEnvironment } from '../common-options'
-import { AGENT_DEFAULT, AGENT_FLAGS, type AgentFlag, HOST_FLAGS } from './agent-flags'
+import {
+  AGENT_DEFAULT,
+  AGENT_FLAGS,
+  type AgentFlag,
+  HOST_FLAGS,
+  KEYSPACE_FLAG,
+} from './agent-flags'
 
 const JSON_FLAG: AgentFlag = { name: 'json', summary: 'print lines of JSON' }
 
@@ -71,7 +77,11 @@ export function addHostCommands(
 
   const all = { name: 'all', summary: 'also the instances that are not healthy' }
   const follow = { name: 'follow', summary: 'then print each change, until Ctrl-C' }
-  define('services', [all, follow, JSON_FLAG], ['services', 'services web --all --follow'])
+  define(
+    'services',
+    [all, follow, KEYSPACE_FLAG, JSON_FLAG],
+    ['services', 'services web --all --follow'],
+  )
     .summary('list the healthy instances of services; exit code 1 if there is none')
     .argument('[NAME]', 'only this service')
     .action(async (name: string | undefined, flags) => {
@@ -79,7 +89,7 @@ export function addHostCommands(
     })
 
   const label = { name: 'label', value: 'NAME[=VALUE]', summary: 'only with it', many: true }
-  define('hosts', [label, JSON_FLAG], ['hosts --label disk=ssd'])
+  define('hosts', [label, KEYSPACE_FLAG, JSON_FLAG], ['hosts --label disk=ssd'])
     .summary('list the hosts that run an agent; exit code 1 if there is none')
     .action(async (flags) => finish(await lists().runHosts(flags, io)))
 
@@ -148,6 +158,7 @@ export function addRender(program: Command, io: Io, finish: Finish): Command {
     .option('--accept', 'write the first text even if a service has shrunk or it has a verdict')
     .option('--name <NAME>', 'hosts with the same name share verdicts (default: name of FILE)')
     .option('--host <NAME>', "name of this host (default: the system's)")
+    .option('--keyspace <NAME>', KEYSPACE_FLAG.summary)
     .option('--follow <PREFIX>', 'mirror only this prefix for keys that begin with it', addPrefix)
     .option('--state <DIR>', 'keeps the data of the last good file (default .FILE.cassio)')
     .option(

@@ -18,10 +18,11 @@ import { askHiddenOnTerminal } from '../../process/ask-on-terminal'
 import { ExitCode } from '../../process/exit-codes'
 import { type Io, say, write } from '../../process/io'
 import { StopRequest } from '../../process/signals'
-import { type ConnectFlags, findConnection, openClient } from '../connect'
+import { type ConnectFlags, findConnection } from '../connect'
 import { configError } from '../secret'
+import { type KeyspaceFlag, openCatalogClient } from './catalog-client'
 
-export interface ListFlags extends ConnectFlags {
+export interface ListFlags extends ConnectFlags, KeyspaceFlag {
   readonly all?: boolean
   readonly follow?: boolean
   readonly label?: string[]
@@ -77,7 +78,7 @@ async function withClient(
   body: (client: CassioClient) => Promise<number>,
 ): Promise<number> {
   const settings = await findConnection(flags, io.environment, askHiddenOnTerminal(io))
-  const { client, connected } = openClient(settings)
+  const { client, connected } = openCatalogClient(settings, flags)
   try {
     await connected
     return await body(client)

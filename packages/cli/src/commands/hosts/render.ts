@@ -23,12 +23,13 @@ import { askHiddenOnTerminal } from '../../process/ask-on-terminal'
 import { ExitCode } from '../../process/exit-codes'
 import { type Io, say, write } from '../../process/io'
 import { StopRequest } from '../../process/signals'
-import { type ConnectFlags, findConnection, logLogins, openClient } from '../connect'
+import { type ConnectFlags, findConnection, logLogins } from '../connect'
 import { attributeName } from '../node-flags'
 import { configError } from '../secret'
+import { type KeyspaceFlag, openCatalogClient } from './catalog-client'
 import { readTemplate, reloadAtHangUp } from './templates'
 
-export interface RenderFlags extends ConnectFlags {
+export interface RenderFlags extends ConnectFlags, KeyspaceFlag {
   readonly host?: string
   readonly accept?: boolean
   readonly once?: boolean
@@ -56,7 +57,7 @@ export async function runRender(
   let template = await readTemplate(settings)
   const connection = await findConnection(flags, io.environment, askHiddenOnTerminal(io))
   const { timeoutMs = DATA_TIMEOUT_MS } = connection
-  const { client, connected } = openClient(connection)
+  const { client, connected } = openCatalogClient(connection, flags)
   const logger = warningsTo(io, flags.json === true)
   logLogins(client, logger)
   const onProblem = ({ message }: Error) => logger.warn(message)

@@ -7,8 +7,9 @@ import { type Io, write } from '../../process/io'
 import { KILLED_MESSAGE, parseKillAfter, SERVICE_KILL_AFTER } from '../../process/kill-after'
 import { type KillOptions, ProgramStopper } from '../../process/program-stopper'
 import { exitCodeOf } from '../../process/signals'
-import { type ConnectFlags, findConnection, logLogins, openClient } from '../connect'
+import { type ConnectFlags, findConnection, logLogins } from '../connect'
 import { configError } from '../secret'
+import { type KeyspaceFlag, openCatalogClient } from './catalog-client'
 import {
   type HostFlags,
   hostPorts,
@@ -18,7 +19,7 @@ import {
   parsePairs,
 } from './this-host'
 
-export interface ServiceFlags extends ConnectFlags, HostFlags {
+export interface ServiceFlags extends ConnectFlags, KeyspaceFlag, HostFlags {
   readonly port?: string
   readonly id?: string
   readonly tag?: string[]
@@ -65,7 +66,7 @@ export async function runService(
     onKill: () => ports.logger.warn(KILLED_MESSAGE),
   }
   const settings = await findConnection(flags, io.environment, askHiddenOnTerminal(io))
-  const { client, connected } = openClient(settings)
+  const { client, connected } = openCatalogClient(settings, flags)
   logLogins(client, ports.logger)
   let refuse!: (error: CassioError) => void
   const refused = new Promise<CassioError>((resolve) => {
@@ -164,7 +165,7 @@ async function runMaintenance(
   }
   const { host } = identityOf(flags)
   const settings = await findConnection(flags, io.environment, askHiddenOnTerminal(io))
-  const { client, connected } = openClient(settings)
+  const { client, connected } = openCatalogClient(settings, flags)
   const isOn = maintenance === 'on'
   try {
     await connected

@@ -1,0 +1,172 @@
+import type { CassioClient } from '@cassiopeia/client'
+import { type Ports, within } from '@cassiopeia/env'
+import { DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
+import { datacenterOf } from '../consul/admission'
+import { catalogRoutes } from '../consul/catalog-routes'
+import { kvRoutes } from '../consul/kv-routes'
+import { sessionRoutes } from '../consul/session-routes'
+import { Copies } from '../copies/copies'
+import type { Zone } from '../dns/resolve'
+import type { Answerer } from '../dns/serve'
+import { type Handler, HttpError, notOffered, router } from '../http/exchange'
+import { Locks } from '../locks/locks'
+import type { LocalServices } from '../services/local-services'
+
+export interface DatacentersOptions {
+  /** The name under which Consul's clients know the agent's own keyspace. */
+  readonly datacenter: string
+  readonly keyspace: string
+  readonly host: string
+  readonly prefixes: readonly string[]
+  readonly directory: string | undefined
+}
+
+/** The copies of another keyspace. */
+interface Followed {
+  readonly id: number
+  readonly openedMs: number
+  readonly copies: Copies
+  readonly route: Handler
+  /** Resolves when all copies are complete or have failed, or after `FIRST_MS`. */
+  readonly filled: Promise<unknown>
+  close(): Promise<unknown>
+}
+
+/** The first questions wait this long for the copies. Resolvers give up after 5 s. */
+const FIRST_MS = 4_000
+/** Copies that have failed are opened again after this time. Each refusal is in the audit log. */
+const REOPEN_MS = 30_000
+
+/**
+ * Consul's datacenters: each is the keyspace of that name. The agent begins to copy another one at
+ * the first question about it, and then keeps it, so that it can also answer during a cut. Programs
+ * can only read there.
+ */
+export class Datacenters {
+  /** By name. A cluster has at most 64 keyspaces. */
+  private readonly followed = new Map<string, Followed>()
+  /** Set by `other` if the answer that is being made lacks a catalog. */
+  private awaited: Promise<unknown> | undefined
+  private closed = false
+
+  constructor(
+    private readonly client: Pick<CassioClient, 'clusterMap' | 'keyspace'>,
+    private readonly services: LocalServices,
+    private readonly ports: Pick<Ports, 'clock' | 'timers' | 'random' | 'logger'>,
+    private readonly options: DatacentersOptions,
+  ) {}
+
+  /** The agent's own comes first, as the nearest does in Consul. */
+  names(): string[] {
+    const others = [...this.keyspaces().keys()].filter((name) => !this.isOwn(name))
+    return [this.options.datacenter, ...others.sort()]
+  }
+
+  /** Returns a handler that leaves to `own` all requests that name no other datacenter. */
+  routing(own: Handler): Handler {
+    return (request) => {
+      const name = datacenterOf(request)
+      if (name === undefined || this.isOwn(name)) return own(request)
+      if (!this.keyspaces().has(name)) {
+        const known = this.names().join(', ')
+        throw new HttpError(500, `No path to datacenter ${name}; datacenters: ${known}`)
+      }
+      if (request.method !== 'GET') throw notOffered('writes to another datacenter')
+      const { filled, route } = this.follow(name)
+      return filled.then(() => route(request))
+    }
+  }
+
+  /** See `Zone.other`. */
+  other(label: string, own: Zone['catalog']): Pick<Zone, 'datacenter' | 'catalog'> | undefined {
+    if (label === this.options.datacenter.toLowerCase() || this.closed) return undefined
+    const name = [...this.keyspaces().keys()].find((each) => each.toLowerCase() === label)
+    if (name === undefined) return undefined
+    if (this.isOwn(name)) return { datacenter: name, catalog: own }
+    const { copies, filled } = this.follow(name)
+    const catalog = copies.completeCatalog
+    if (catalog === undefined) this.awaited = filled
+    return { datacenter: name, catalog }
+  }
+
+  /** Makes the first DNS questions about a datacenter wait for its copies. */
+  patient(answer: Answerer): Answerer {
+    const takeAwaited = () => {
+      const { awaited } = this
+      this.awaited = undefined
+      return awaited
+    }
+    return (message, transport) => {
+      this.awaited = undefined
+      const reply = answer(message, transport)
+      const awaited = takeAwaited()
+      if (awaited === undefined) return reply
+      const kept = Buffer.from(message)
+      return awaited.then(() => answer(kept, transport)!)
+    }
+  }
+
+  async close(): Promise<void> {
+    this.closed = true
+    await Promise.all([...this.followed.values()].map((each) => each.close()))
+  }
+
+  private isOwn(name: string): boolean {
+    return name === this.options.datacenter || name === this.options.keyspace
+  }
+
+  /** The ids of the keyspaces by their names; none until the client has a map. */
+  private keyspaces(): Map<string, number> {
+    try {
+      const served = (this.client.clusterMap().keyspaces ?? []).filter((each) => !each.isDropped)
+      return new Map([[DEFAULT_KEYSPACE, 0], ...served.map(({ name, id }) => [name, id] as const)])
+    } catch {
+      return new Map()
+    }
+  }
+
+  /** Closes the copies of keyspaces that are gone, and opens this one's if necessary. */
+  private follow(name: string): Followed {
+    const ids = this.keyspaces()
+    const nowMs = this.ports.clock.monotonicMs()
+    for (const [each, { id, copies, openedMs, close }] of this.followed) {
+      const hasFailed = [copies.services, copies.hosts].some(({ mirror }) => mirror.error)
+      if (id === ids.get(each) && !(hasFailed && nowMs - openedMs >= REOPEN_MS)) continue
+      this.followed.delete(each)
+      close().catch(() => {})
+    }
+    const followed = this.followed.get(name) ?? this.open(name, ids.get(name)!)
+    this.followed.set(name, followed)
+    return followed
+  }
+
+  private open(name: string, id: number): Followed {
+    const { ports } = this
+    const { host, prefixes, directory } = this.options
+    const client = this.client.keyspace(name)
+    const copies = new Copies(client, ports, {
+      prefixes,
+      directory,
+      keyspace: name === DEFAULT_KEYSPACE ? undefined : name,
+      onKey: () => {},
+      onFailure: ({ message: reason }) =>
+        ports.logger.warn('another datacenter cannot be read', { datacenter: name, reason }),
+    })
+    const readOnly = { host, ttlMs: undefined, writable: [], hasFailed: () => false }
+    const locks = new Locks(client, copies, ports, readOnly)
+    const reading = { copies, locks, ports, datacenter: name, host }
+    const routes = {
+      ...catalogRoutes(reading),
+      ...kvRoutes({ ...reading, client }),
+      ...sessionRoutes(reading, this.services),
+    }
+    return {
+      id,
+      openedMs: ports.clock.monotonicMs(),
+      copies,
+      route: router(routes, (path) => notOffered(`the route ${path}`)),
+      filled: within(ports.timers, FIRST_MS, copies.filled),
+      close: () => Promise.all([locks.close(), copies.close()]),
+    }
+  }
+}
