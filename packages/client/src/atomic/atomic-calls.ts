@@ -34,6 +34,7 @@ import { INCREMENT_NAMES, type IncrementOptions, increment } from './counters'
 import type { Decide, Step } from './pending-change'
 
 const BACKOFF_MS_MAX = 128
+const NEVER_EXPIRES = Object.freeze({ ttlMs: Number.POSITIVE_INFINITY })
 
 /**
  * Atomic operations on single keys. A majority of the key's replicas decides on each, so no other
@@ -93,10 +94,12 @@ export class AtomicCalls {
     return increment(this, encodeKey(key), by, options, this.timeFor(options))
   }
 
+  /** @param isLasting A new key does not get the time to live of its keyspace. */
   async update<T>(
     key: Key,
     change: (value: T | undefined) => unknown,
     options: CallOptions,
+    isLasting = false,
   ): Promise<T | undefined> {
     this.ignored.note('update', options, OptionNames.call)
     const keyBytes = encodeKey(key)
@@ -106,7 +109,8 @@ export class AtomicCalls {
       const next = change(value as T | undefined)
       const stepTo = (made: unknown): Step => {
         if (made === undefined) return { next: undefined, result: value }
-        return { next: { expiryMs: 0, ...found, ...storedForm(keyBytes, made) }, result: made }
+        const before = found ?? (isLasting && this.caller.isInKeyspace && NEVER_EXPIRES)
+        return { next: { expiryMs: 0, ...before, ...storedForm(keyBytes, made) }, result: made }
       }
       return isPromiseLike(next) ? Promise.resolve(next).then(stepTo) : stepTo(next)
     }

@@ -13,7 +13,7 @@ import { Workers } from './workers'
 export interface OnceOptions extends Omit<HoldOptions, 'ttlMs'> {
   /**
    * Milliseconds for which the result is kept, 1 to 2^47. After that the next caller does the work
-   * again. Default: for ever.
+   * again. Default: for ever, also in a keyspace with a time to live.
    */
   readonly ttlMs?: number | undefined
   /**
@@ -115,9 +115,8 @@ export class Coordination {
     options: OnceOptions = {},
   ): Promise<Result> {
     const { leaseMs, ...others } = options
-    const ttlMs = ttlOf(options, true)
-    const holdMs =
-      leaseMs ?? Math.max(TTL_MS.min, Math.min(ttlMs ?? TTL_MS.standard, TTL_MS.standard))
+    const ttlMs = ttlOf(options, true) ?? Number.POSITIVE_INFINITY
+    const holdMs = leaseMs ?? Math.max(TTL_MS.min, Math.min(ttlMs, TTL_MS.standard))
     const find = async () => {
       const found = await this.client.get(key, { consistency: 'SERIAL' })
       return checkOwnValue<Done<Result>>(found, (value) => 'result' in value)

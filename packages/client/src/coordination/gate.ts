@@ -1,8 +1,9 @@
 import { checkNames } from '../call-options'
 import type { CassioClient } from '../client'
 import type { Key } from '../keys/keys'
+import type { LinePorts } from './membership'
 import { checkOwnValue } from './shared-value'
-import { WAIT_NAMES, type WaitOptions, type WaitPorts, waitFor } from './waiting'
+import { WAIT_NAMES, type WaitOptions, waitFor } from './waiting'
 
 /** A gate that programs wait at while it is closed. It is closed at first. */
 export class Gate {
@@ -10,21 +11,17 @@ export class Gate {
   constructor(
     private readonly client: CassioClient,
     private readonly key: Key,
-    private readonly ports: WaitPorts,
+    private readonly ports: LinePorts,
   ) {}
 
   /** Opens the gate, which lets all waiting programs pass. */
-  async open(): Promise<void> {
-    await this.client.update(this.key, (isOpen) =>
-      checkGateValue(isOpen) === true ? undefined : true,
-    )
+  open(): Promise<void> {
+    return this.setOpen(true)
   }
 
   /** Closes the gate, so that `pass` waits again. */
-  async close(): Promise<void> {
-    await this.client.update(this.key, (isOpen) =>
-      checkGateValue(isOpen) === false ? undefined : false,
-    )
+  close(): Promise<void> {
+    return this.setOpen(false)
   }
 
   /** Whether the gate is open now. */
@@ -36,6 +33,11 @@ export class Gate {
   async pass(options: WaitOptions = {}): Promise<void> {
     checkNames(options, WAIT_NAMES)
     await waitFor(this.ports, options, async () => (await this.isOpen()) || undefined)
+  }
+
+  private async setOpen(wanted: boolean): Promise<void> {
+    const change = (isOpen: unknown) => (checkGateValue(isOpen) === wanted ? undefined : wanted)
+    await this.ports.atomic.update(this.key, change, {}, true)
   }
 }
 

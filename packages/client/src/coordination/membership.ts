@@ -53,7 +53,7 @@ export interface Held {
 }
 
 export interface LinePorts extends WaitPorts {
-  readonly atomic: Pick<AtomicCalls, 'run'>
+  readonly atomic: Pick<AtomicCalls, 'run' | 'update'>
   /** Why the client is not logged in, if nodes have ended its login. */
   loginError(): CassioError | undefined
 }
@@ -267,7 +267,8 @@ export class LineMembership implements Held {
         void this.lose(
           new Error('other members removed the holder because it showed no sign of life'),
         )
-    } catch {
+    } catch (error) {
+      if ((error as CassioError).code === 'CASSIO_NO_KEYSPACE') void this.lose(error as Error)
       // Try again soon, until the loss timer fires.
       this.beatAtMs = this.nowMs + POLL_MS.max
     }

@@ -1,8 +1,9 @@
 import { checkNames } from '../call-options'
 import type { CassioClient } from '../client'
 import type { Key } from '../keys/keys'
+import type { LinePorts } from './membership'
 import { checkOwnValue } from './shared-value'
-import { WAIT_NAMES, type WaitOptions, type WaitPorts, waitFor } from './waiting'
+import { WAIT_NAMES, type WaitOptions, waitFor } from './waiting'
 
 const NEXT_NAMES = new Set([...WAIT_NAMES, 'after'])
 
@@ -32,7 +33,7 @@ export class Signals {
   constructor(
     private readonly client: CassioClient,
     private readonly key: Key,
-    private readonly ports: WaitPorts,
+    private readonly ports: LinePorts,
   ) {}
 
   /**
@@ -40,10 +41,11 @@ export class Signals {
    * @returns how many times it has occurred.
    */
   async signal(details?: unknown): Promise<number> {
-    const next = await this.client.update<SignalledEvent>(this.key, (latest) => {
+    const change = (latest: unknown) => {
       const { count } = checkEventValue(latest)
       return { count: count + 1, ...(details !== undefined && { details }) }
-    })
+    }
+    const next = await this.ports.atomic.update<SignalledEvent>(this.key, change, {}, true)
     return next!.count
   }
 
