@@ -1,11 +1,13 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { inKeyspace } from '@cassiopeia/protocol'
 import {
   decodeRecord,
   heartbeatKeyOf,
   IN_USE_KEY,
   keysOf,
   LEADER_KEY,
+  nameIn,
   recordKeyOf,
   STANDBY_KEY,
 } from '../../packages/server/src/services/leases/lease-record'
@@ -18,6 +20,12 @@ describe('formats: leases', () => {
     const keys = [recordKeyOf('h1/wéb'), heartbeatKeyOf('h1/wéb', '019b5a2c3d4e8f02')]
     const all = [...keys, LEADER_KEY, STANDBY_KEY, IN_USE_KEY]
     expect(all.map((key) => key.toString('hex'))).toEqual(FIXTURE.keys)
+  })
+
+  test('formats: leases, in a keyspace: the keys follow its 18 bytes', () => {
+    const key = Buffer.from(FIXTURE.inKeyspace, 'hex')
+    expect(inKeyspace(0x101, recordKeyOf('h1/wéb'))).toEqual(key)
+    expect(nameIn(key)).toBe('h1/wéb')
   })
 
   test('formats: leases, version 1: a record with a run in each state is read', () => {

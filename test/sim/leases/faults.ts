@@ -100,6 +100,11 @@ export const FAULTS = {
     cluster.partition([[process.name], nodesOf(cluster)])
     return () => cluster.heal()
   }),
+  // Programs of both sides may lose their leases, since either may be the home.
+  'cut a datacenter off': ({ cluster, random }) => {
+    cluster.cutDatacenter('west', (['both', 'in', 'out'] as const)[random.below(3)])
+    return { reach: 'outage', end: () => cluster.heal() }
+  },
   'release during a write': ofProgram((program) => {
     program.isHasty = true
     return () => {}

@@ -1,4 +1,4 @@
-import { CassioClient, type Lease } from '@cassiopeia/client'
+import { CassioClient, type ClientOptions, type Lease } from '@cassiopeia/client'
 import { KeyedRandom, type SimProcess, sleep } from '@cassiopeia/env'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import { emptyKey, type History, lastingKey, ownKey, type Run } from './history'
@@ -21,8 +21,10 @@ export class Program {
     private readonly history: History,
     readonly index: number,
     readonly ttlMs: number,
+    private readonly place: Pick<ClientOptions, 'datacenter' | 'keyspace'> = {},
   ) {
     this.process = cluster.simulation.process(`program-${index}`)
+    cluster.clientPorts(this.process.name, place.datacenter)
     this.random = new KeyedRandom(cluster.simulation.seed, 'program', String(index))
     void this.live()
   }
@@ -59,7 +61,7 @@ export class Program {
   private async live(): Promise<void> {
     const { ports } = this.process
     const { contactPoints } = this.cluster
-    const client = new CassioClient({ contactPoints, ports })
+    const client = new CassioClient({ contactPoints, ports, ...this.place })
     const onLost = ({ message }: Error) => {
       // A paused program cannot notice anything.
       const wasPaused = this.nowMs - this.pause.toMs < 50
@@ -124,7 +126,8 @@ export class Program {
     const id = `${this.run!.id}-hasty-${this.history.runs.length}`
     this.isHasty = false
     // With the usual time limit, the node would drop the slow write.
-    const client = new CassioClient({ contactPoints, ports: this.process.ports, timeoutMs: 20_000 })
+    const { ports } = this.process
+    const client = new CassioClient({ contactPoints, ports, timeoutMs: 20_000, ...this.place })
     await client.connect()
     await client.set(SLOW_PREFIX + id, 'other')
     const lease = await client.lease(`hasty/${id}`, { ttlMs: this.ttlMs })

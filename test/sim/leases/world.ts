@@ -1,6 +1,12 @@
 import { CassioClient, type CassioError } from '@cassiopeia/client'
 import { KeyedRandom, sleep } from '@cassiopeia/env'
-import { LEASE_KEY_PREFIX, type LeaseWriteParams, ValueKind } from '@cassiopeia/protocol'
+import {
+  inKeyspace,
+  LEASE_KEY_PREFIX,
+  type LeaseWriteParams,
+  ValueKind,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import type { NodeContext } from '../../../packages/server/src/services/keys/node-context'
 import { LeaseCalls } from '../../../packages/server/src/services/leases/lease-calls'
@@ -19,15 +25,21 @@ export interface Plan {
   readonly faults: readonly (readonly [FaultName, lastsMs: number, calmMs: number])[]
   /** In the end all programs are killed, and then this happens for 2 s. */
   readonly ending?: FaultName | undefined
+  /** East and west have three nodes each, and every other program. The leases are in a keyspace. */
+  readonly sites?: { readonly latencyMs: number; readonly home: readonly string[] }
 }
 
 const SCAN_EVERY_MS = 500
 const SLOW_WRITE_MS = 4_000
 
-export function drawPlan(seed: number): Plan {
+const KEYSPACE = 'run'
+
+export function drawPlan(seed: number, hasSites = false): Plan {
   const random = new KeyedRandom(seed, 'lease plan')
   const pick = <T>(items: readonly T[]) => items[random.below(items.length)]!
-  const names = Object.keys(FAULTS) as FaultName[]
+  const names = (Object.keys(FAULTS) as FaultName[]).flatMap((name) =>
+    name !== 'cut a datacenter off' ? [name] : hasSites ? [name, name, name] : [],
+  )
   return {
     seed,
     nodes: pick([3, 3, 5]),
@@ -36,16 +48,20 @@ export function drawPlan(seed: number): Plan {
       return [pick(names), 500 + random.below(14_000), random.below(8_000)] as const
     }),
     ending: pick([undefined, 'kill a node', 'kill all nodes'] as const),
+    ...(hasSites && {
+      sites: { latencyMs: pick([3, 40, 130]), home: pick([['west'], ['west'], ['east', 'west']]) },
+    }),
   }
 }
 
 /** Programs hold leases while faults happen, and an observer scans all keys again and again. */
 export async function runLeaseWorld(plan: Plan): Promise<History> {
-  const { seed, nodes } = plan
+  const { seed, nodes, sites } = plan
   // A purged tombstone refuses no fence, and `writeLate` relies on tombstones. With small log
   // files a full disk soon refuses writes.
   const node = { repairLagMs: 600_000, segmentBytes: 4_096 }
-  const cluster = await startCluster({ nodes, node, simulated: true, seed: `leases ${seed}` })
+  const size = sites ? { datacenters: { east: 3, west: 3 }, latencyMs: sites.latencyMs } : { nodes }
+  const cluster = await startCluster({ ...size, node, simulated: true, seed: `leases ${seed}` })
   const history: History = {
     runs: [],
     faults: [],
@@ -66,10 +82,17 @@ export async function runLeaseWorld(plan: Plan): Promise<History> {
 
 async function play(cluster: SimulatedCluster, plan: Plan, history: History): Promise<void> {
   const { simulation, contactPoints } = cluster
-  const programs = plan.ttlsMs.map((ttlMs, index) => new Program(cluster, history, index, ttlMs))
-  const stage: Stage = { cluster, programs, random: new KeyedRandom(plan.seed, 'lease faults') }
-  const observer = new CassioClient({ contactPoints, ports: cluster.clientPorts('observer') })
+  const { sites } = plan
+  const placeOf = (index: number) =>
+    sites && { datacenter: index % 2 === 0 ? 'east' : 'west', keyspace: KEYSPACE }
+  const ports = cluster.clientPorts('observer', placeOf(1)?.datacenter)
+  const observer = new CassioClient({ contactPoints, ports, ...placeOf(1) })
   await observer.connect()
+  const created = sites && (await observer.keyspaces.create(KEYSPACE, { home: sites.home }))
+  const programs = plan.ttlsMs.map(
+    (ttlMs, index) => new Program(cluster, history, index, ttlMs, placeOf(index)),
+  )
+  const stage: Stage = { cluster, programs, random: new KeyedRandom(plan.seed, 'lease faults') }
   let isOver = false
   const observing = (async () => {
     while (!isOver) {
@@ -97,7 +120,7 @@ async function play(cluster: SimulatedCluster, plan: Plan, history: History): Pr
   isOver = true
   await observing
   await findLeftovers(cluster, observer, history)
-  await writeLate(cluster, observer, history)
+  await writeLate(cluster, observer, history, created?.keyspace?.id ?? 0)
   await observer.disconnect()
 }
 
@@ -127,7 +150,12 @@ async function findLeftovers(cluster: SimulatedCluster, client: CassioClient, hi
 }
 
 /** The SDK refuses writes of a lost lease by itself, so these go around it. */
-async function writeLate(cluster: SimulatedCluster, client: CassioClient, history: History) {
+async function writeLate(
+  cluster: SimulatedCluster,
+  client: CassioClient,
+  history: History,
+  keyspace: number,
+) {
   const attempt = async (what: string, write: Promise<unknown>) => {
     const outcome = await write.then(
       () => 'applied',
@@ -144,10 +172,11 @@ async function writeLate(cluster: SimulatedCluster, client: CassioClient, histor
       await attempt(key, client.set(key, id, { fence }))
     }
     const value = { bytes: Buffer.from(id), kind: ValueKind.bytes, expiryMs: 0 }
-    const params: LeaseWriteParams = {
+    const params: LeaseWriteParams & { keyspace: number } = {
+      keyspace,
       name: `p${run.program}`,
       fence: fence.toString(16).padStart(16, '0'),
-      writes: [{ key: Buffer.from(`new/${id}`), value }],
+      writes: [{ key: inKeyspace(keyspace, Buffer.from(`new/${id}`)), value }],
       token: '0'.repeat(32),
     }
     await attempt(`new/${id}`, node.onClientCall('lease-write', params, node.nowMs() + 5_000))
@@ -165,7 +194,9 @@ function slowDownWrites(): () => void {
   const { listKeys } = calls
   return replace(calls, 'listKeys', async function (this: Listing, params, ...rest) {
     const record = await listKeys.call(this, params, ...rest)
-    const isSlow = params.writes.some(({ key }) => `${key}`.startsWith(SLOW_PREFIX))
+    const isSlow = params.writes.some(({ key }) =>
+      `${withoutKeyspace(key)}`.startsWith(SLOW_PREFIX),
+    )
     if (isSlow) await sleep(this.node.transport.timers, SLOW_WRITE_MS)
     return record
   })

@@ -4,6 +4,7 @@ import {
   ConsistencyLevel,
   consistencyName,
   keyspaceIdOfKey,
+  keyspacePrefix,
   MessageType,
   type SerialParams,
   type TransactionParams,
@@ -27,6 +28,13 @@ export function settleLevel(operation: Operation, view: ClusterView, given: Give
   if (body.type !== MessageType.CALL) return level
   const params = body.params as { level: ConsistencyLevel }
   if (hasLevelParam(body) || body.method === 'watch') return ConsistencyLevel[params.level] ?? 0
+  if (body.method === 'lease-write' || body.method === 'lease-release') {
+    const { keyspace = 0 } = body.params as { readonly keyspace?: number }
+    const code = atomicLevel([keyspacePrefix(keyspace)], view, given)
+    if (code === LOCAL_QUORUM) params.level = 'LOCAL_QUORUM'
+    // A lease must outlast the nodes of its client's datacenter, so any node may serve the call.
+    return 0
+  }
   if (body.method !== 'serial' && body.method !== 'transaction') return 0
   const code = level || atomicLevel(keysOf(body.params as SerialParams), view, given)
   params.level = consistencyName(code as ConsistencyCode)

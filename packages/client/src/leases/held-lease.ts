@@ -148,7 +148,7 @@ export class HeldLease implements Lease {
   private async sendRelease(): Promise<void> {
     try {
       await undefined
-      await this.caller.call('lease-release', this.session, -1)
+      await this.caller.call('lease-release', { ...this.session }, -1)
     } catch (error) {
       this.releasing = undefined
       throw error
@@ -167,7 +167,8 @@ export class HeldLease implements Lease {
     try {
       return await this.caller.call('lease-write', params, -1, { timeoutMs })
     } catch (error) {
-      if ((error as CassioError).code === 'CASSIO_FENCED') this.lose(error as Error)
+      const { code } = error as CassioError
+      if (code === 'CASSIO_FENCED' || code === 'CASSIO_NO_KEYSPACE') this.lose(error as Error)
       throw error
     }
   }

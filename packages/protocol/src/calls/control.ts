@@ -97,6 +97,7 @@ export type ControlMethod =
   | 'serial-spread'
   | 'at-home'
   | 'sweep-keys'
+  | 'lease-at-home'
   | 'watch'
   | 'watch-hurry'
   | 'changes'

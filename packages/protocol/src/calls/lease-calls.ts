@@ -15,6 +15,9 @@ import type { GivenValue } from '../values/value'
  * | leases        | `LeasesParams`     | `LeasesAnswer`    |
  *
  * A heartbeat or a write of a session that has ended fails with CASSIO_FENCED.
+ *
+ * Outside keyspace 0 each call also has `keyspace`, the keyspace's id. Keys then have its 18 bytes,
+ * and names do not. Writes and releases may have `level`, that of the client's plain requests.
  */
 export type LeaseMethod = 'lease-take' | 'lease-beat' | 'lease-write' | 'lease-release' | 'leases'
 

@@ -333,6 +333,7 @@ export class NodeCalls {
     }
     if (method === 'knows-ca') return node.transport.tls?.knowsCa(params) ?? true
     if (method === 'sweep-keys') return this.parts.leases.sweep(params)
+    if (method === 'lease-at-home') return this.parts.leases.answerForwarded(params, deadlineMs)
     if (method === 'resp') return runForwarded(redis, params, deadlineMs)
     if (method.startsWith('cut-')) {
       return this.loadCuts().answerPeer(method, params) ?? unknownMethod(method)

@@ -12,14 +12,14 @@ import type { LeaseStore } from './lease-store'
 /** The time limit of each key. It includes the work on the other keys of its wave. */
 const KEY_MS_MAX = 4_000
 
-/** Deletes the keys of sessions that are over. */
+/** Deletes the keys of sessions that are over, in all keyspaces. */
 export class KeySweeper {
   /** How many values this sweeper has deleted. */
   deleted = 0
   private readonly waves: KeyWaves
 
   constructor(
-    private readonly store: LeaseStore,
+    private readonly store: Pick<LeaseStore, 'nowMs' | 'run' | 'serial'>,
     private readonly shared: SharedSweep,
     timers: Timers,
   ) {

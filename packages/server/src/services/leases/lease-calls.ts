@@ -1,4 +1,4 @@
-import { ConcurrencyLimit, forEachLimited, sleep, type Timers } from '@cassiopeia/env'
+import { type ConcurrencyLimit, forEachLimited, sleep, type Timers } from '@cassiopeia/env'
 import {
   CassioError,
   ConsistencyLevel,
@@ -14,16 +14,18 @@ import {
   type LeaseWriteParams,
   type ListedLease,
   leaseHeldError,
+  type StoredValue,
 } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
 import type { KeyState } from '../../replication/paxos/advance'
 import type { NodeContext } from '../keys/node-context'
 import { readOnlyError } from '../keys/read-only'
-import { expiringWithoutDefault } from '../keys/serial-call'
+import { expiringWithoutDefault, levelIn } from '../keys/serial-call'
 import { FenceRules } from './fence-rules'
 import type { KeySweeper } from './key-sweeper'
 import {
   checkName,
+  type LeaseUser,
   mayUseName,
   mayUseSession,
   parseLeaseName,
@@ -31,8 +33,9 @@ import {
   parseSessionParams,
   parseTakeParams,
   parseWriteParams,
-  refuseLease,
+  userOf,
 } from './lease-checks'
+import type { HomeCall, LeaseForwarder } from './lease-forwarder'
 import type { LeaseLimit } from './lease-limit'
 import {
   decodeRecord,
@@ -40,6 +43,7 @@ import {
   holderOf,
   IN_USE_KEY,
   keyCountOf,
+  keysOf,
   type LeaseRecord,
   type LeaseSession,
   withEnded,
@@ -49,27 +53,33 @@ import {
 } from './lease-record'
 import { bytesValue, type LeaseStore } from './lease-store'
 
-/** At most this many keys are written at a time: by one call, and by all calls together. */
+/** At most this many keys are written at a time by one call. */
 const WRITES_OF_ONE_CALL = 128
-const WRITES_AT_A_TIME = 256
 const LISTED_MAX = 1_000
+/** A release brings this many deletes to its client's datacenter. The others follow later. */
+const RETURNED_KEYS_MAX = 1_000
 
-/** Serves the calls of clients (`protocol/src/calls/lease-calls.ts`). */
+/** The parts that the calls of all keyspaces share. */
+export interface SharedParts {
+  readonly sweeper: KeySweeper
+  readonly forwarder: LeaseForwarder
+  readonly heartbeats: HeartbeatGroups
+  /** Bounds the keys that all calls write at a time. */
+  readonly writes: ConcurrencyLimit
+  readonly counts: { taken: number; released: number }
+}
+
+/** Serves the calls about one keyspace's leases (`protocol/src/calls/lease-calls.ts`). */
 export class LeaseCalls {
-  /** Whether the cluster is known to have had a lease. */
+  /** Whether the keyspace is known to have had a lease. */
   isInUse = false
-  readonly counts = { taken: 0, released: 0 }
-  private readonly writes = new ConcurrencyLimit(WRITES_AT_A_TIME)
-  private readonly heartbeats: HeartbeatGroups
 
   constructor(
     private readonly node: NodeContext,
     private readonly store: LeaseStore,
-    private readonly sweeper: KeySweeper,
     private readonly limit: LeaseLimit,
-  ) {
-    this.heartbeats = new HeartbeatGroups(node.transport.timers)
-  }
+    private readonly shared: SharedParts,
+  ) {}
 
   async answer(
     method: LeaseMethod,
@@ -77,38 +87,66 @@ export class LeaseCalls {
     deadlineMs: number,
     login: Login,
   ): Promise<unknown> {
-    const { readOnly, valueBytesMax } = this.node.settings
+    const { store, node } = this
     if (method === 'leases') return this.list(parseListParams(params), deadlineMs, login)
-    checkName(login, parseLeaseName(params))
-    if (readOnly) throw readOnlyError()
-    if (method === 'lease-take') return this.take(parseTakeParams(params), deadlineMs, login)
-    if (method === 'lease-release')
-      return this.release(parseSessionParams(params), deadlineMs, login)
-    // Keepers rely on this limit: they sweep a session for the last time after it has passed.
-    const untilMs = Math.min(deadlineMs, this.store.nowMs() + LEASE_CALL_MS_MAX)
-    if (method === 'lease-beat') return this.heartbeat(parseSessionParams(params), untilMs, login)
-    return this.write(parseWriteParams(params, valueBytesMax), untilMs, login)
+    const name = parseLeaseName(params)
+    checkName(login, store.keyspaceId, name)
+    if (node.settings.readOnly) throw readOnlyError()
+    const user = userOf(login)
+    const untilMs = this.limited(method, deadlineMs)
+    if (method === 'lease-beat') return this.heartbeat(parseSessionParams(params), untilMs, user)
+    const recordKey = store.recordKey(name)
+    const inHome = () =>
+      this.shared.forwarder.run(recordKey, { method, params, user }, untilMs, (call) =>
+        this.carryOut(call, untilMs),
+      )
+    if (method === 'lease-take') return inHome()
+    // Clients at a LOCAL level must find the changes in their own datacenter afterwards.
+    const visit = { level: levelIn(params), deadlineMs: untilMs }
+    if (method === 'lease-release') {
+      const changedBy = (deleted: unknown) => deleted as Buffer[]
+      await store.serial.runFor({ ...visit, keys: [recordKey], changedBy }, inHome)
+      return null
+    }
+    const { writes, isRepeat } = parseWriteParams(params, node.settings.valueBytesMax)
+    const keys = writes.map(({ key }) => key)
+    for (const key of keys) login.checkKey('write', 'lease-write', key)
+    return store.serial.runFor({ ...visit, keys, isRepeat }, inHome)
+  }
+
+  /** Carries out a call whose name and keys the user may write. A release returns its keys. */
+  carryOut({ method, params, user }: HomeCall, deadlineMs: number): Promise<unknown> {
+    const untilMs = this.limited(method, deadlineMs)
+    if (method === 'lease-take') return this.take(parseTakeParams(params), untilMs, user)
+    if (method === 'lease-release') return this.release(parseSessionParams(params), untilMs, user)
+    return this.write(parseWriteParams(params, this.node.settings.valueBytesMax), untilMs, user)
+  }
+
+  /** Keepers rely on this limit: they sweep a session for the last time after it has passed. */
+  private limited(method: LeaseMethod, deadlineMs: number): number {
+    if (method === 'lease-take' || method === 'lease-release') return deadlineMs
+    return Math.min(deadlineMs, this.store.nowMs() + LEASE_CALL_MS_MAX)
   }
 
   private async take(
     { name, id, ttlMs, isRetake }: LeaseTakeParams,
     deadlineMs: number,
-    login: Login,
+    user: LeaseUser,
   ): Promise<LeaseTakeAnswer> {
     await this.enable(deadlineMs)
     const refusal = await this.limit.refusal(deadlineMs)
     const random = this.node.transport.random.u32()
     const record = await this.store.change(name, deadlineMs, (before, stamp) => {
-      if (!before.every((session) => mayUseSession(login, session))) throw refuseLease(login, name)
+      if (!before.every((session) => mayUseSession(user, session))) throw user.refuse(name)
       if (before.some((session) => session.id === id)) return before
       const held = heldSession(before)
       if (isRetake && held && holderOf(held) !== holderOf({ id })) throw leaseHeldError(name)
       if (refusal !== undefined && before.length === 0) throw refusal
       const fence = FenceRules.next(stamp, random, before.at(-1)?.fence)
-      return withNewSession(before, { id, fence, ttlMs, user: login.user })
+      return withNewSession(before, { id, fence, ttlMs, user: user.name })
     })
     await this.store.notify(deadlineMs)
-    this.counts.taken += 1
+    this.shared.counts.taken += 1
     return { fence: record.find((session) => session.id === id)!.fence }
   }
 
@@ -119,7 +157,8 @@ export class LeaseCalls {
   private async enable(deadlineMs: number): Promise<void> {
     const { keyService, view } = this.node
     const { QUORUM } = ConsistencyLevel
-    this.isInUse ||= (await keyService.read(IN_USE_KEY, QUORUM, deadlineMs)) !== undefined
+    const key = this.store.whole(IN_USE_KEY)
+    this.isInUse ||= (await keyService.read(key, QUORUM, deadlineMs)) !== undefined
     const unsupported = view.everyone.filter((seat) => {
       const knows = view.hasBaseline || seat === view.ownIndex || view.peers[seat]?.knowsLeases
       return knows === false || (knows === undefined && !this.isInUse)
@@ -131,18 +170,18 @@ export class LeaseCalls {
       throw new CassioError('CASSIO_REFUSED', message, { advice })
     }
     if (this.isInUse) return
-    await keyService.write(IN_USE_KEY, bytesValue(Buffer.alloc(0)), QUORUM, deadlineMs)
+    await keyService.write(key, bytesValue(Buffer.alloc(0)), QUORUM, deadlineMs)
     this.isInUse = true
   }
 
   private async heartbeat(
     params: LeaseSessionParams,
     deadlineMs: number,
-    login: Login,
+    user: LeaseUser,
   ): Promise<null> {
     const { name, fence } = params
-    await this.heartbeats.join()
-    this.checkHeld(await this.store.read(name, deadlineMs), params, login)
+    await this.shared.heartbeats.join()
+    this.checkHeld(await this.store.read(name, deadlineMs), params, user)
     await this.store.writeHeartbeat(name, fence, deadlineMs)
     return null
   }
@@ -150,12 +189,11 @@ export class LeaseCalls {
   private async write(
     params: LeaseWriteParams,
     deadlineMs: number,
-    login: Login,
+    user: LeaseUser,
   ): Promise<LeaseWriteAnswer> {
     const { store, node } = this
     const { fence, writes, token, firstFence, isRepeat = false } = params
-    for (const { key } of writes) login.checkKey('write', 'lease-write', key)
-    const record = await this.listKeys(params, deadlineMs, login)
+    const record = await this.listKeys(params, deadlineMs, user)
     const own = record.map((session) => session.fence)
     const holder = holderOf(heldSession(record)!)
     const earlier = record.filter((each) => holderOf(each) === holder).map((each) => each.fence)
@@ -166,18 +204,23 @@ export class LeaseCalls {
       index: number,
     ) => {
       const next = value && expiringWithoutDefault(value, node.wallMs())
+      const withinQuota = (keyState: KeyState, stored: StoredValue | null) => {
+        const effect = FenceRules.write(keyState, fence, stored)
+        node.coordinator.shared.keyspaces.checkGrowth(key, effect.next, keyState.value)
+        return effect
+      }
       const operation = (keyState: KeyState) => {
-        if (firstFence === undefined) return FenceRules.write(keyState, fence, next)
+        if (firstFence === undefined) return withinQuota(keyState, next)
         if (FenceRules.isOfAnother(keyState, own, firstFence, isRewrite)) return { result: false }
         const kept = wasStored ? FenceRules.keptValue(keyState, earlier) : undefined
-        return FenceRules.write(keyState, fence, kept ?? next)
+        return withinQuota(keyState, kept ?? next)
       }
       if ((await store.serial.run(key, operation, deadlineMs, options)) === false)
         fenced.push(index)
     }
     const limit = Math.min(writes.length, WRITES_OF_ONE_CALL)
     const errors = await forEachLimited(writes.values(), limit, (each, index) =>
-      this.writes.run(() => write(each, index)),
+      this.shared.writes.run(() => write(each, index)),
     )
     if (errors.length === 0) return { fenced }
     // `applied` tells the client whether a write is still undecided; if so, it must wait before it
@@ -189,11 +232,11 @@ export class LeaseCalls {
    * Checks that the session is held, and adds the keys to its record if they are new.
    * @returns the record from before.
    */
-  private async listKeys(params: LeaseWriteParams, deadlineMs: number, login: Login) {
+  private async listKeys(params: LeaseWriteParams, deadlineMs: number, user: LeaseUser) {
     const { name, writes, forget } = params
     const keys = writes.map(({ key }) => key)
     const change = (record: LeaseRecord): LeaseRecord => {
-      const before = this.checkHeld(record, params, login)
+      const before = this.checkHeld(record, params, user)
       const after = withKeys(before, keys, forget)
       if (after === before) return record
       if (keyCountOf(after) <= LEASE_KEYS_MAX) return withSession(record, after)
@@ -206,31 +249,34 @@ export class LeaseCalls {
     return record
   }
 
-  /** Ends the session and deletes its keys. A keeper does the rest, also if this call fails. */
+  /**
+   * Ends the session and deletes its keys. A keeper does the rest, also if this call fails.
+   * @returns the first of the keys that it has swept.
+   */
   private async release(
     { name, fence }: LeaseSessionParams,
     deadlineMs: number,
-    login: Login,
-  ): Promise<null> {
+    user: LeaseUser,
+  ): Promise<Buffer[]> {
     const { store, node } = this
     const sessionIn = (record: LeaseRecord) => record.find((session) => session.fence === fence)
     let wasHeld = false
     const record = await store.change(name, deadlineMs, (before) => {
       const session = sessionIn(before)
-      if (session !== undefined && !mayUseSession(login, session)) throw refuseLease(login, name)
+      if (session !== undefined && !mayUseSession(user, session)) throw user.refuse(name)
       wasHeld ||= session?.state === 'held'
       return withEnded(before, fence)
     })
-    if (wasHeld) this.counts.released += 1
+    if (wasHeld) this.shared.counts.released += 1
     const session = sessionIn(record)
     // The keys of a replaced session stay for now, because its successor may write them again.
-    if (session?.state !== 'ended') return null
+    if (session?.state !== 'ended') return []
     const isOver = () => node.isStopping || store.nowMs() >= deadlineMs
     // Without the notice, a keeper finds the end when the session has been silent for its time to
     // live.
     store.notify(deadlineMs).catch(() => {})
-    await this.sweeper.sweep(session, isOver)
-    if (!isOver()) return null
+    await this.shared.sweeper.sweep(session, isOver)
+    if (!isOver()) return keysOf(session).slice(0, RETURNED_KEYS_MAX)
     const message = 'the lease has ended, but not all of its keys are deleted yet'
     const code = node.isStopping ? 'CASSIO_CLOSED' : 'CASSIO_TIMEOUT'
     throw new CassioError(code, message, { applied: 'unknown' })
@@ -242,12 +288,13 @@ export class LeaseCalls {
     login: Login,
   ): Promise<LeasesAnswer> {
     const leases: ListedLease[] = []
+    const caller = userOf(login)
     const pageMs = deadlineMs - this.store.nowMs()
     const records = this.store.scan({ prefix, after, level: 'QUORUM', keysOnly: false, pageMs })
     for await (const { name, bytes } of records) {
       const session = decodeRecord(bytes).at(-1)
-      if (session === undefined || !mayUseName(login, name) || !mayUseSession(login, session))
-        continue
+      if (session === undefined || !mayUseName(login, this.store.keyspaceId, name)) continue
+      if (!mayUseSession(caller, session)) continue
       const { fence, ttlMs, user } = session
       const state = session.state === 'held' ? 'held' : 'ended'
       leases.push({ name, state, fence, ttlMs, user, keys: keyCountOf(session) })
@@ -260,15 +307,15 @@ export class LeaseCalls {
   private checkHeld(
     record: LeaseRecord,
     { name, fence }: LeaseSessionParams,
-    login: Login,
+    user: LeaseUser,
   ): LeaseSession {
     const held = heldSession(record)
     if (held?.fence === fence) {
-      if (!mayUseSession(login, held)) throw refuseLease(login, name)
+      if (!mayUseSession(user, held)) throw user.refuse(name)
       this.isInUse = true
       return held
     }
-    const isTaken = held !== undefined && mayUseSession(login, held)
+    const isTaken = held !== undefined && mayUseSession(user, held)
     const message = `the lease ${JSON.stringify(name)} ${isTaken ? 'was taken over' : 'has ended'}`
     throw new CassioError('CASSIO_FENCED', message, { advice: 'Take the lease again.' })
   }

@@ -3,6 +3,9 @@ import {
   CassioError,
   checkSizes,
   type GivenValue,
+  inKeyspace,
+  isKeyspaceId,
+  keyspaceIdOfKey,
   LEASE_KEYS_MAX,
   LEASE_NAME_BYTES_MAX,
   LEASE_TTL_MS,
@@ -12,6 +15,8 @@ import {
   type LeaseTakeParams,
   type LeaseWriteParams,
   leaseNameFault,
+  type Permissions,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { keyText } from '../../cluster/access/key-text'
 import type { Login } from '../../cluster/access/login'
@@ -19,6 +24,12 @@ import { isStamp, isValue } from '../keys/serial-call'
 import { isFence, isLeaseKey, keysOf, type LeaseSession } from './lease-record'
 
 /** Parses and validates the parameters of clients' calls. The parsers throw CASSIO_INVALID. */
+
+export function parseKeyspaceId(params: unknown): number {
+  const { keyspace = 0 } = (params ?? {}) as { readonly keyspace?: number }
+  check(keyspace === 0 || isKeyspaceId(keyspace))
+  return keyspace
+}
 
 export function parseLeaseName(params: unknown): string {
   return requireName(params).name!
@@ -45,12 +56,15 @@ export function parseWriteParams(params: unknown, valueBytesMax: number): LeaseW
   check(isStamp(token) && isFlag(isRepeat))
   check(firstFence === undefined || isFence(firstFence))
   check(Array.isArray(writes) && writes.length <= LEASE_WRITES_MAX)
+  const keyspaceId = parseKeyspaceId(params)
   for (const write of writes!) {
     check(Buffer.isBuffer(write?.key) && isFlag(write.isRewrite) && isFlag(write.wasStored))
     const { key, value } = write
     check(value === null || isValue(value as Partial<GivenValue>))
     checkSizes(key, value?.bytes, value?.kind, valueBytesMax)
     check(!isLeaseKey(key), "a lease cannot hold the cluster's own keys")
+    check(keyspaceIdOfKey(key) === keyspaceId, 'a lease can hold only keys of its own keyspace')
+    check(withoutKeyspace(key).length > 0)
   }
   if (forget !== undefined) {
     const keys = forget?.keys
@@ -82,32 +96,48 @@ function check(isValid: boolean, message = 'the request about a lease is malform
   if (!isValid) throw new CassioError('CASSIO_INVALID', message)
 }
 
+/** The user for whom a call is carried out, on the user's own node or in the keyspace's home. */
+export interface LeaseUser {
+  readonly name: string
+  readonly permissions: Permissions
+  /** Returns the error for a lease with a key that the user may not write. */
+  refuse(leaseName: string): Error
+}
+
+export function userOf(login: Login): LeaseUser {
+  return {
+    name: login.user,
+    get permissions() {
+      return login.permissions
+    },
+    // The refusal names no key, because the caller may not know the lease's keys.
+    refuse: (name) => login.refuse('write', `each key of the lease ${JSON.stringify(name)}`),
+  }
+}
+
 /**
- * A lease belongs to the callers that may write its name, as if that were a key, and all of its
- * keys. Only they may take it, keep it alive, release it or see it in a list.
+ * A lease belongs to the callers that may write its name, as if that were a key of its keyspace,
+ * and all of its keys. Only they may take it, keep it alive, release it or see it in a list.
  *
  * The name is checked before the record is read, so a refusal does not show whether a lease exists.
  */
-export function mayUseName({ permissions }: Login, name: string): boolean {
-  if (name.startsWith(BACKUP_LEASE_PREFIX) && permissions.has('backup')) return true
-  return permissions.isRoot || permissions.mayWrite(Buffer.from(name))
+export function mayUseName({ permissions }: Login, keyspaceId: number, name: string): boolean {
+  const isOfBackup = keyspaceId === 0 && name.startsWith(BACKUP_LEASE_PREFIX)
+  if (isOfBackup && permissions.has('backup')) return true
+  return permissions.isRoot || permissions.mayWrite(inKeyspace(keyspaceId, Buffer.from(name)))
 }
 
-export function mayUseSession({ permissions }: Login, session: LeaseSession): boolean {
+export function mayUseSession({ permissions }: LeaseUser, session: LeaseSession): boolean {
   return permissions.isRoot || keysOf(session).every((key) => permissions.mayWrite(key))
 }
 
 /** @throws CassioError CASSIO_FORBIDDEN; CASSIO_UNAUTHORIZED once the login has ended. */
-export function checkName(login: Login, name: string): void {
-  if (mayUseName(login, name)) return
-  const refusal = login.refuse('write', 'a lease of this name', Buffer.from(name))
-  const [prefix] = login.permissions.write.prefixes
+export function checkName(login: Login, keyspaceId: number, name: string): void {
+  if (mayUseName(login, keyspaceId, name)) return
+  const asKey = inKeyspace(keyspaceId, Buffer.from(name))
+  const refusal = login.refuse('write', 'a lease of this name', asKey)
+  const [prefix] = login.permissions.inKeyspace(keyspaceId).write.prefixes
   if (prefix === undefined) throw refusal
   const advice = `Begin the name with a prefix that you may write, such as "${keyText(prefix)}". ${refusal.advice}`
   throw new CassioError(refusal.code, refusal.message, { advice })
-}
-
-/** Records a refusal. It names no key, because the caller may not know the lease's keys. */
-export function refuseLease(login: Login, name: string): Error {
-  return login.refuse('write', `each key of the lease ${JSON.stringify(name)}`)
 }

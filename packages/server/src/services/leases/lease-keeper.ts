@@ -50,7 +50,7 @@ const TAKEOVER_MS = 5_000
 const IN_FLIGHT_MS = LEASE_CALL_MS_MAX + 1_000
 
 /**
- * Ends leases whose holders have fallen silent, and deletes their keys:
+ * Ends a keyspace's leases whose holders have fallen silent, and deletes their keys:
  *
  * 1. It writes a heartbeat of its own every second (`KeeperElection`).
  * 2. It finds new sessions (`RecordFinder`), and reads the heartbeat of each held session again and
@@ -104,6 +104,11 @@ export class LeaseKeeper {
     return this.election.role === 'leader' && !this.closed
   }
 
+  /** How many leases it has in memory. */
+  get size(): number {
+    return this.leases.size
+  }
+
   /** Undefined unless this keeper leads. */
   get counts(): LeaseExpiry['counts'] | undefined {
     return this.isLeader ? this.expiry.counts : undefined
@@ -150,11 +155,14 @@ export class LeaseKeeper {
     await election.heartbeat()
     // Keepers write no notice for their own changes of records, so a new role needs a full scan.
     if (election.role !== role) this.finder.reset()
-    if (this.isLeader && role !== 'leader') this.ports.logger.info('this node keeps the leases', {})
+    if (this.isLeader && role !== 'leader') {
+      const { keyspaceId } = this.store
+      this.ports.logger.info('this node keeps the leases', keyspaceId === 0 ? {} : { keyspaceId })
+    }
     if (election.role !== 'none') this.onOwnHeartbeat(this.store.nowMs())
     else for (const name of [...leases.keys()]) this.follow(name, [])
     // A failure must not delay the next heartbeat, which reports again.
-    if (this.isLeader) this.limit.report(leases.size, this.deadlineMs()).catch(() => {})
+    if (this.isLeader) this.limit.report(this.deadlineMs()).catch(() => {})
     // A timer may fire a little early.
     return beganMs + OWN_HEARTBEAT_MS - TICK_MS / 2
   }
@@ -375,6 +383,7 @@ export class KeeperElection {
     takeoverAfterMs: number,
   ): Promise<boolean> {
     const { store, id } = this
+    const key = store.whole(roleKey.key)
     const beganMs = store.nowMs()
     const mustWait = () => beganMs - roleKey.changedAtMs < takeoverAfterMs
     const isFree = ({ value, changed }: KeyState) => {
@@ -385,11 +394,11 @@ export class KeeperElection {
     if (!isHeld) {
       // Read first: a Paxos round would compete with the role holder's heartbeats. Replicas often
       // disagree while one of those is written.
-      const found = await store.serial.lookUp(roleKey.key, beganMs + CALL_MS)
+      const found = await store.serial.lookUp(key, beganMs + CALL_MS)
       if (found === undefined ? mustWait() : !isFree(found)) return false
     }
     const operation = (keyState: KeyState) =>
       isFree(keyState) ? { next: bytesValue(id), result: true } : { result: false }
-    return store.run(roleKey.key, operation, store.nowMs() + CALL_MS)
+    return store.run(key, operation, store.nowMs() + CALL_MS)
   }
 }

@@ -1,7 +1,7 @@
 import { CassioError, ConsistencyLevel } from '@cassiopeia/protocol'
 import type { NodeContext } from '../keys/node-context'
 import { FULL_KEY } from './lease-record'
-import { bytesValue } from './lease-store'
+import { bytesValue, type LeaseStore } from './lease-store'
 
 /** A node asks once for this many leases. That bounds the excess, and spares the others a read. */
 const TAKES_PER_CHECK = 100
@@ -13,19 +13,30 @@ const MARK_MS = 5_000
  *
  * Only the keeper knows that number. While it is at the limit, the keeper writes a key that expires
  * soon, and nodes that find this key refuse new names. The keeper learns of a lease within some
- * seconds, so the limit can be exceeded by the leases of that time.
+ * seconds, so the limit can be exceeded by the leases of that time. The keepers of all keyspaces on
+ * a node share its memory, so their leases count together.
  */
 export class LeaseLimit {
   private takesUntilCheck = TAKES_PER_CHECK
 
-  constructor(private readonly node: NodeContext) {}
+  /** @param kept Returns the number of leases that this node's keepers have in memory. */
+  constructor(
+    private readonly node: NodeContext,
+    private readonly store: LeaseStore,
+    private readonly kept: () => number,
+  ) {}
 
   /** The leading keeper calls this with each of its heartbeats. */
-  async report(leases: number, deadlineMs: number): Promise<void> {
+  async report(deadlineMs: number): Promise<void> {
     const { node } = this
-    if (leases < node.settings.leasesMax) return
+    if (this.kept() < node.settings.leasesMax) return
     const mark = { ...bytesValue(Buffer.alloc(0)), expiryMs: Math.floor(node.wallMs()) + MARK_MS }
-    await node.keyService.write(FULL_KEY, mark, ConsistencyLevel.QUORUM, deadlineMs)
+    await node.keyService.write(
+      this.store.whole(FULL_KEY),
+      mark,
+      ConsistencyLevel.QUORUM,
+      deadlineMs,
+    )
   }
 
   /** @returns the error for a new name, if the cluster has too many. */
@@ -33,7 +44,8 @@ export class LeaseLimit {
     const { keyService, settings } = this.node
     this.takesUntilCheck -= 1
     if (this.takesUntilCheck > 0) return undefined
-    if ((await keyService.read(FULL_KEY, ConsistencyLevel.QUORUM, deadlineMs)) === undefined) {
+    const key = this.store.whole(FULL_KEY)
+    if ((await keyService.read(key, ConsistencyLevel.QUORUM, deadlineMs)) === undefined) {
       this.takesUntilCheck = TAKES_PER_CHECK
       return undefined
     }

@@ -1,8 +1,9 @@
-import { partitionOf } from '@cassiopeia/placement'
-import { keyHash, type LeaseMethod } from '@cassiopeia/protocol'
+import { partitionOfKeyAt } from '@cassiopeia/placement'
+import { inKeyspace, isHomeIn, keyHash, type LeaseMethod } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Login } from '../../cluster/access/login'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { SerialService } from '../../replication/paxos/serial-service'
 import type { NodeContext } from '../keys/node-context'
 import type { LeaseCounts } from '../reports/metric'
@@ -17,7 +18,16 @@ export interface LeaseLoaderParts {
   readonly nodeId: string
 }
 
-const IN_USE_HASH = keyHash(IN_USE_KEY, 0, IN_USE_KEY.length)
+/** The `IN_USE_KEY` of a keyspace. */
+interface Mark {
+  readonly keyspaceId: number
+  readonly key: Buffer
+  readonly hash: number
+  readonly partition: number
+}
+
+/** A tick looks for at most this many marks, so that many idle keyspaces cost little. */
+const MARKS_PER_TICK = 8
 
 export function isLeaseMethod(method: string): method is LeaseMethod {
   return /^lease(s|-take|-beat|-write|-release)$/.test(method)
@@ -25,12 +35,16 @@ export function isLeaseMethod(method: string): method is LeaseMethod {
 
 /**
  * Loads `LeaseService` when a client calls it, or when this node's store has `IN_USE_KEY`. That key
- * is written before the first lease, so its replicas start keepers even if all nodes have restarted
- * and no holder is left. Until then the cost is one lookup a second in memory.
+ * is written before the first lease of a keyspace, so its replicas in the home start keepers even
+ * if all nodes have restarted and no holder is left, or the home has moved. Until then the cost is
+ * a few lookups a second in memory.
  */
 export class LeaseLoader implements ReadSink {
   private service: LeaseService | undefined
-  private isReading = false
+  private view: ClusterView | undefined
+  /** The marks of which this node is a replica in the home, in the order of their turns. */
+  private marks: Mark[] = []
+  private reads = 0
 
   constructor(private readonly parts: LeaseLoaderParts) {}
 
@@ -43,34 +57,54 @@ export class LeaseLoader implements ReadSink {
     return this.load().answer(method, params, deadlineMs, login)
   }
 
+  answerForwarded(params: unknown, deadlineMs: number): Promise<unknown> {
+    return this.load().answerForwarded(params, deadlineMs)
+  }
+
   sweep(params: unknown): Promise<unknown> {
     return this.load().sweep(params)
   }
 
-  /** Starts a keeper if this node has `IN_USE_KEY`. Call this once a second. */
+  /** Starts keepers for the marks that this node has, and closes others. Call it once a second. */
   tick(): void {
     const { node, store } = this.parts
     const { view } = node.coordinator.shared
-    if (view === undefined || this.isReading || this.service?.hasKeeper === true) return
-    if (node.settings.readOnly || node.isStopping) return
-    const partition = partitionOf(IN_USE_HASH, view.table.partitionBits)
-    if (!view.replicasOf(partition).includes(view.ownIndex)) return
-    this.isReading = true
-    store.read(IN_USE_KEY, 0, IN_USE_KEY.length, partition, IN_USE_HASH, this, 0)
+    if (view === undefined || node.settings.readOnly || node.isStopping) return
+    if (view !== this.view) this.follow(view)
+    if (this.reads > 0) return
+    const due = this.marks.splice(0, MARKS_PER_TICK)
+    this.marks.push(...due)
+    for (const { keyspaceId, key, hash, partition } of due) {
+      if (this.service?.hasKeeper(keyspaceId) === true) continue
+      this.reads += 1
+      store.read(key, 0, key.length, partition, hash, this, keyspaceId)
+    }
   }
 
-  onRead(_token: number, cell: Buffer | undefined): void {
-    this.isReading = false
+  onRead(keyspaceId: number, cell: Buffer | undefined): void {
+    this.reads -= 1
+    if (cell === undefined) return
     // The store must not be called from its own callback.
-    if (cell !== undefined) this.parts.node.transport.timers.soon(() => this.load().startKeeper())
+    this.parts.node.transport.timers.soon(() => this.load().startKeeper(keyspaceId))
   }
 
   onReadFailed(): void {
-    this.isReading = false
+    this.reads -= 1
   }
 
   close(): void {
     this.service?.close()
+  }
+
+  private follow(view: ClusterView): void {
+    const turns = this.marks.map(({ keyspaceId }) => keyspaceId)
+    const served = (view.map.keyspaces ?? []).filter(({ isDropped }) => isDropped !== true)
+    this.view = view
+    // Marks keep their turns, so that frequent changes of the map starve none of them.
+    this.marks = [0, ...served.map(({ id }) => id)]
+      .flatMap((id) => ownMark(view, id) ?? [])
+      .sort((a, b) => turns.indexOf(a.keyspaceId) - turns.indexOf(b.keyspaceId))
+    this.service?.followMap()
   }
 
   private load(): LeaseService {
@@ -80,4 +114,14 @@ export class LeaseLoader implements ReadSink {
     this.service = new LeaseService(node, serial, calls, nodeId)
     return this.service
   }
+}
+
+/** @returns undefined unless this node is one of the mark's replicas in the home. */
+function ownMark(view: ClusterView, keyspaceId: number): Mark | undefined {
+  const key = inKeyspace(keyspaceId, IN_USE_KEY)
+  const hash = keyHash(key, 0, key.length)
+  const partition = partitionOfKeyAt(key, 0, key.length, hash, view.table.partitionBits)
+  const { readReplicas, scheme } = view.rowOf(partition)
+  const isOwn = readReplicas.includes(view.ownIndex) && isHomeIn(scheme, view.ownDatacenter)
+  return isOwn ? { keyspaceId, key, hash, partition } : undefined
 }

@@ -5,6 +5,7 @@ import {
   type Moment,
   pack,
   unpack,
+  withoutKeyspace,
 } from '@cassiopeia/protocol'
 
 /**
@@ -138,7 +139,8 @@ export function withKeys(
   return { ...session, sequence, keys: packKeys([...keys.values()]) }
 }
 
-// The hidden keys of leases: `LEASE_KEY_PREFIX`, a letter, and what follows.
+// The hidden keys of leases: `LEASE_KEY_PREFIX`, a letter, and what follows. These are the keys of
+// keyspace 0; `LeaseStore` puts them into its own.
 
 /** The key of a lease's record. With the beginning of a name, it is a prefix for scans. */
 export function recordKeyOf(name: string): Buffer {
@@ -146,7 +148,7 @@ export function recordKeyOf(name: string): Buffer {
 }
 
 export function nameIn(recordKey: Buffer): string {
-  return recordKey.toString('utf8', LEASE_KEY_PREFIX.length + 1)
+  return withoutKeyspace(recordKey).toString('utf8', LEASE_KEY_PREFIX.length + 1)
 }
 
 /**
@@ -157,7 +159,7 @@ export function heartbeatKeyOf(name: string, fence: Moment): Buffer {
   return keyOf(`b${fence}${name}`)
 }
 
-/** This key exists in every cluster that has had a lease. */
+/** This key exists in every keyspace that has had a lease. */
 export const IN_USE_KEY: Buffer = keyOf('u')
 /** Exists while the cluster has as many leases as it may have. */
 export const FULL_KEY: Buffer = keyOf('f')
@@ -169,7 +171,7 @@ export const STANDBY_KEY: Buffer = keyOf('k1')
 export const NOTICE_KEYS: readonly Buffer[] = ['n0', 'n1', 'n2'].map(keyOf)
 
 export function isLeaseKey(key: Buffer): boolean {
-  return LEASE_KEY_PREFIX.equals(key.subarray(0, LEASE_KEY_PREFIX.length))
+  return LEASE_KEY_PREFIX.equals(withoutKeyspace(key).subarray(0, LEASE_KEY_PREFIX.length))
 }
 
 function keyOf(rest: string): Buffer {

@@ -1,3 +1,4 @@
+import { ConcurrencyLimit } from '@cassiopeia/env'
 import type { LeaseMethod } from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Login } from '../../cluster/access/login'
@@ -6,82 +7,162 @@ import type { NodeContext } from '../keys/node-context'
 import { readOnlyError } from '../keys/read-only'
 import type { LeaseCounts } from '../reports/metric'
 import { KeySweeper, SharedSweep, SWEEP_PEERS, type SweepPeer } from './key-sweeper'
-import { LeaseCalls } from './lease-calls'
+import { HeartbeatGroups, LeaseCalls, type SharedParts } from './lease-calls'
+import { parseKeyspaceId } from './lease-checks'
+import { isAtHome, LeaseForwarder, parseForwarded } from './lease-forwarder'
 import { LeaseKeeper } from './lease-keeper'
 import { LeaseLimit } from './lease-limit'
+import { IN_USE_KEY } from './lease-record'
 import { LeaseStore } from './lease-store'
+
+/** At most this many keys are written at a time, by all calls together. */
+const WRITES_AT_A_TIME = 256
+
+/** The leases of one keyspace. */
+interface KeyspaceLeases {
+  readonly store: LeaseStore
+  readonly limit: LeaseLimit
+  readonly calls: LeaseCalls
+  /** Only nodes in the keyspace's home have one. */
+  keeper?: LeaseKeeper | undefined
+}
 
 /**
  * Leases on one node. It is loaded when it is first needed (`lease-loader.ts`).
  *
  * - `LeaseCalls` serves clients, and checks their permissions (`lease-checks.ts`);
+ * - `LeaseForwarder` sends their calls to the keyspace's home;
  * - `LeaseKeeper` ends the leases of silent holders, by the rules of `LeaseExpiry`;
  * - `KeySweeper` deletes the keys of leases that are over, by `FenceRules`, in `KeyWaves` and
  *   with the help of other nodes (`SharedSweep`);
  * - `LeaseLimit` bounds their number;
  * - `LeaseStore` reads and changes the hidden keys (`lease-record.ts`).
+ *
+ * A lease lies in one keyspace with all its keys, so it needs no replica outside that keyspace's
+ * home. Each keyspace therefore elects keepers of its own.
  */
 export class LeaseService {
-  private readonly store: LeaseStore
-  private readonly sweeper: KeySweeper
-  private readonly limit: LeaseLimit
-  private readonly calls: LeaseCalls
-  private keeper: LeaseKeeper | undefined
+  private readonly shared: SharedParts
+  /** By their ids. */
+  private readonly keyspaces = new Map<number, KeyspaceLeases>()
+  /** How many leases were ended by keepers that have been closed since. */
+  private endedBefore = 0
 
   constructor(
     private readonly node: NodeContext,
-    serial: SerialService,
+    private readonly serial: SerialService,
     peerCalls: PeerCalls,
     private readonly nodeId: string,
   ) {
-    this.store = new LeaseStore(node, serial)
-    this.sweeper = new KeySweeper(
-      this.store,
-      new SharedSweep(serial, peerCalls),
-      node.transport.timers,
-    )
-    this.limit = new LeaseLimit(node)
-    this.calls = new LeaseCalls(node, this.store, this.sweeper, this.limit)
+    const { timers } = node.transport
+    const store = new LeaseStore(node, serial, 0)
+    this.shared = {
+      sweeper: new KeySweeper(store, new SharedSweep(serial, peerCalls), timers),
+      forwarder: new LeaseForwarder(node, peerCalls),
+      heartbeats: new HeartbeatGroups(timers),
+      writes: new ConcurrencyLimit(WRITES_AT_A_TIME),
+      counts: { taken: 0, released: 0 },
+    }
   }
 
-  get hasKeeper(): boolean {
-    return this.keeper !== undefined
+  hasKeeper(keyspaceId: number): boolean {
+    return this.keyspaces.get(keyspaceId)?.keeper !== undefined
   }
 
   get counts(): LeaseCounts {
-    const { keeper, calls, sweeper } = this
-    const silent = keeper?.ended ?? 0
-    return { ...calls.counts, silent, deletedKeys: sweeper.deleted, kept: keeper?.counts }
+    const { keepers, shared } = this
+    const led = keepers.flatMap(({ counts }) => counts ?? [])
+    const kept = { held: sum(led, 'held'), overdue: sum(led, 'overdue') }
+    return {
+      ...shared.counts,
+      silent: this.endedBefore + sum(keepers, 'ended'),
+      deletedKeys: shared.sweeper.deleted,
+      kept: led.length === 0 ? undefined : kept,
+    }
   }
 
-  async answer(
-    method: LeaseMethod,
-    params: unknown,
-    deadlineMs: number,
-    login: Login,
-  ): Promise<unknown> {
-    try {
-      return await this.calls.answer(method, params, deadlineMs, login)
-    } finally {
-      if (this.calls.isInUse) this.startKeeper()
-    }
+  answer(method: LeaseMethod, params: unknown, deadlineMs: number, login: Login): Promise<unknown> {
+    return this.withCalls(params, (calls) => calls.answer(method, params, deadlineMs, login))
+  }
+
+  /** Serves the call `lease-at-home` of another node. */
+  answerForwarded(params: unknown, deadlineMs: number): Promise<unknown> {
+    if (this.node.settings.readOnly) throw readOnlyError()
+    const call = parseForwarded(params)
+    return this.withCalls(call.params, (calls) => calls.carryOut(call, deadlineMs))
   }
 
   /** Serves the call `sweep-keys` of another node. */
   sweep(params: unknown): Promise<unknown> {
     if (this.node.settings.readOnly) throw readOnlyError()
-    const own: SweepPeer = { sweep: ({ ends }) => this.sweeper.sweepShare(ends) }
+    const own: SweepPeer = { sweep: ({ ends }) => this.shared.sweeper.sweepShare(ends) }
     return SWEEP_PEERS.answer(own, 'sweep-keys', params)!
   }
 
-  /** Makes this node a candidate for the leading keeper, unless it is read-only. */
-  startKeeper(): void {
-    const { node, store, sweeper, limit, nodeId } = this
-    if (node.isStopping || node.settings.readOnly) return
-    this.keeper ??= new LeaseKeeper(store, sweeper, limit, nodeId, node.transport)
+  /** Makes this node a candidate for a keyspace's leading keeper, if it can be one. */
+  startKeeper(keyspaceId: number): void {
+    const { node, shared, nodeId } = this
+    if (node.isStopping || node.settings.readOnly || !this.isServed(keyspaceId)) return
+    const leases = this.leasesOf(keyspaceId)
+    const { store, limit, keeper } = leases
+    if (keeper !== undefined || !this.isAtHome(store)) return
+    leases.keeper = new LeaseKeeper(store, shared.sweeper, limit, nodeId, node.transport)
+  }
+
+  /** Closes the keepers of keyspaces that were dropped, or whose home has moved away. */
+  followMap(): void {
+    for (const [id, leases] of this.keyspaces) {
+      if (!this.isServed(id)) this.keyspaces.delete(id)
+      else if (this.isAtHome(leases.store)) continue
+      leases.keeper?.close()
+      this.endedBefore += leases.keeper?.ended ?? 0
+      leases.keeper = undefined
+    }
   }
 
   close(): void {
-    this.keeper?.close()
+    for (const keeper of this.keepers) keeper.close()
   }
+
+  private get keepers(): LeaseKeeper[] {
+    return [...this.keyspaces.values()].flatMap(({ keeper }) => keeper ?? [])
+  }
+
+  /** @throws CassioError CASSIO_NO_KEYSPACE, and the errors of `work`. */
+  private async withCalls(params: unknown, work: (calls: LeaseCalls) => Promise<unknown>) {
+    const id = parseKeyspaceId(params)
+    const refusal = this.node.coordinator.shared.keyspaces.refusalById(id)
+    if (refusal !== undefined) throw refusal
+    const { calls } = this.leasesOf(id)
+    try {
+      return await work(calls)
+    } finally {
+      if (calls.isInUse) this.startKeeper(id)
+    }
+  }
+
+  private leasesOf(id: number): KeyspaceLeases {
+    const { node, keyspaces } = this
+    const known = keyspaces.get(id)
+    if (known !== undefined) return known
+    const store = new LeaseStore(node, this.serial, id)
+    const limit = new LeaseLimit(node, store, () => sum(this.keepers, 'size'))
+    const leases = { store, limit, calls: new LeaseCalls(node, store, limit, this.shared) }
+    keyspaces.set(id, leases)
+    return leases
+  }
+
+  private isServed(id: number): boolean {
+    return this.node.coordinator.shared.keyspaces.refusalById(id) === undefined
+  }
+
+  /** While the home moves, each partition has its own. That of `IN_USE_KEY` decides. */
+  private isAtHome(store: LeaseStore): boolean {
+    const { view } = this.node
+    return !view.hasDatacenters || isAtHome(view, store.whole(IN_USE_KEY))
+  }
+}
+
+function sum<Field extends string>(items: readonly Record<Field, number>[], field: Field): number {
+  return items.reduce((total, item) => total + item[field], 0)
 }

@@ -6,6 +6,7 @@ import {
   cellKey,
   cellSize,
   cellValue,
+  inKeyspace,
   type Moment,
   type PackedScanPage,
   type ScanCursor,
@@ -47,12 +48,22 @@ export interface RecordScan {
 const PAGE_CELLS = 2_000
 const NOTHING = Buffer.alloc(0)
 
-/** Reads and changes the hidden keys of leases. All methods throw the errors of requests. */
+/** Reads and changes the hidden keys of a keyspace's leases. It throws the errors of requests. */
 export class LeaseStore {
   constructor(
     private readonly node: NodeContext,
     readonly serial: SerialService,
+    readonly keyspaceId: number,
   ) {}
+
+  /** Puts a hidden key of `lease-record.ts` into this keyspace. */
+  whole(key: Buffer): Buffer {
+    return inKeyspace(this.keyspaceId, key)
+  }
+
+  recordKey(name: string): Buffer {
+    return this.whole(recordKeyOf(name))
+  }
 
   /** Reads the monotonic clock. */
   nowMs(): number {
@@ -60,12 +71,12 @@ export class LeaseStore {
   }
 
   async read(name: string, deadlineMs: number): Promise<LeaseRecord> {
-    return decodeRecord((await this.serial.read(recordKeyOf(name), deadlineMs)).value?.bytes)
+    return decodeRecord((await this.serial.read(this.recordKey(name), deadlineMs)).value?.bytes)
   }
 
   /** Like `read`, but it never competes with a change. @returns undefined if replicas disagree. */
   async lookUp(name: string, deadlineMs: number): Promise<LeaseRecord | undefined> {
-    const found = await this.serial.lookUp(recordKeyOf(name), deadlineMs)
+    const found = await this.serial.lookUp(this.recordKey(name), deadlineMs)
     return found && decodeRecord(found.value?.bytes)
   }
 
@@ -88,7 +99,7 @@ export class LeaseStore {
       if (bytes.length > (value?.bytes.length ?? 0)) this.checkSize(bytes)
       return { next: bytesValue(bytes), result }
     }
-    return this.run(recordKeyOf(name), operation, deadlineMs)
+    return this.run(this.recordKey(name), operation, deadlineMs)
   }
 
   /** Runs an atomic operation that may take effect twice without harm. */
@@ -102,18 +113,18 @@ export class LeaseStore {
 
   /** A heartbeat has no content. Keepers only check whether its stamp has changed. */
   async writeHeartbeat(name: string, fence: Moment, deadlineMs: number): Promise<void> {
-    const key = heartbeatKeyOf(name, fence)
+    const key = this.heartbeatKey(name, fence)
     await this.node.keyService.write(key, bytesValue(NOTHING), ConsistencyLevel.QUORUM, deadlineMs)
   }
 
   async removeHeartbeat(name: string, fence: Moment, deadlineMs: number): Promise<void> {
-    const key = heartbeatKeyOf(name, fence)
+    const key = this.heartbeatKey(name, fence)
     await this.node.keyService.write(key, null, ConsistencyLevel.QUORUM, deadlineMs)
   }
 
   /** @returns the stamp of the session's last heartbeat; empty before the first. */
   readHeartbeat(name: string, fence: Moment, deadlineMs: number): Promise<StampText> {
-    return this.readStamp(heartbeatKeyOf(name, fence), deadlineMs)
+    return this.readStamp(this.heartbeatKey(name, fence), deadlineMs)
   }
 
   /**
@@ -124,7 +135,7 @@ export class LeaseStore {
     const operation = ({ value, changed }: KeyState) => ({
       result: value === undefined ? '' : changed,
     })
-    return this.run(heartbeatKeyOf(name, fence), operation, deadlineMs)
+    return this.run(this.heartbeatKey(name, fence), operation, deadlineMs)
   }
 
   /**
@@ -135,7 +146,7 @@ export class LeaseStore {
     const operation = () => ({ next: bytesValue(NOTHING), result: null })
     for (const key of NOTICE_KEYS) {
       try {
-        return await this.run(key, operation, deadlineMs)
+        return await this.run(this.whole(key), operation, deadlineMs)
       } catch (error) {
         if (key === NOTICE_KEYS.at(-1)) throw error
       }
@@ -144,16 +155,18 @@ export class LeaseStore {
 
   /** @returns a text that differs after each `notify`. */
   async readNotices(deadlineMs: number): Promise<string> {
-    return (await Promise.all(NOTICE_KEYS.map((key) => this.readStamp(key, deadlineMs)))).join()
+    return (
+      await Promise.all(NOTICE_KEYS.map((key) => this.readStamp(this.whole(key), deadlineMs)))
+    ).join()
   }
 
   /** Iterates over records, in the order of their names. */
   async *scan(scan: RecordScan): AsyncGenerator<FoundRecord, void> {
     const { node } = this
     const { level, keysOnly, after } = scan
-    const prefix = recordKeyOf(scan.prefix)
+    const prefix = this.recordKey(scan.prefix)
     let cursor: ScanCursor | undefined =
-      after === undefined ? { partition: 0 } : { partition: 0, afterKey: recordKeyOf(after) }
+      after === undefined ? { partition: 0 } : { partition: 0, afterKey: this.recordKey(after) }
     while (cursor !== undefined) {
       const params: ScanParams = { ...cursor, prefix, level, keysOnly, limit: PAGE_CELLS }
       const page = node.call('scan-by-key', params, this.nowMs() + scan.pageMs, node.access.own)
@@ -164,6 +177,10 @@ export class LeaseStore {
       }
       cursor = next
     }
+  }
+
+  private heartbeatKey(name: string, fence: Moment): Buffer {
+    return this.whole(heartbeatKeyOf(name, fence))
   }
 
   private async readStamp(key: Buffer, deadlineMs: number): Promise<StampText> {

@@ -211,7 +211,7 @@ export const CLUSTER_METRICS: readonly Metric[] = [
 export const LEASE_METRICS: readonly Metric[] = [
   gauge(
     'cassiopeia_leases_held',
-    'Leases that are held in the cluster. Only the node of the leading keeper reports it.',
+    'Leases that are held in the keyspaces whose leading keeper is on this node.',
     ({ leases }) => leases?.kept?.held,
   ),
   gauge(

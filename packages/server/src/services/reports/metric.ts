@@ -64,7 +64,7 @@ export interface LeaseCounts {
   /** Leases that this node's keeper has ended. */
   readonly silent: number
   readonly deletedKeys: number
-  /** The leases of the whole cluster. Only the leading keeper reports them. */
+  /** The leases of the keyspaces whose leading keeper is on this node. */
   readonly kept: { readonly held: number; readonly overdue: number } | undefined
 }
 

@@ -1,17 +1,52 @@
+import type { ClientOptions } from '@cassiopeia/client'
 import { LEASE_KEY_PREFIX } from '@cassiopeia/protocol'
-import type { SimulatedCluster } from '../../../src'
-import { grant, passwordOf, SECRET, withAccess } from '../../cluster/access/support'
+import { type SimulatedCluster, startCluster } from '../../../src'
+import { AccessWorld, grant, passwordOf, SECRET, withAccess } from '../../cluster/access/support'
 import { failure } from '../../node/support'
 import { connect, keysIn } from './support'
 
 const NAME = 'services/web/lease'
 
-async function logIn(cluster: SimulatedCluster, user: string) {
-  const ca = await cluster.run(cluster.clientPorts(user).network.tls!.authorities([SECRET]))
-  return connect(cluster, user, { user, password: passwordOf(user), tls: { ca } })
+async function logIn(cluster: SimulatedCluster, user: string, place: ClientOptions = {}) {
+  const ca = await cluster.run(
+    cluster.clientPorts(user, place.datacenter).network.tls!.authorities([SECRET]),
+  )
+  return connect(cluster, user, { user, password: passwordOf(user), tls: { ca }, ...place })
 }
 
 describe('leases: permissions', () => {
+  test('leases: in a keyspace, from outside its home: only the grants of that keyspace count', async () => {
+    const node = { secret: SECRET, partitionBits: 10 }
+    const datacenters = { east: 1, west: 1 }
+    const cluster = await startCluster({ datacenters, node, simulated: true, seed: 'grants' })
+    try {
+      const world = new AccessWorld(cluster)
+      const root = await connect(cluster, 'root', { secret: SECRET })
+      await cluster.run(root.keyspaces.create('shop'))
+      const inShop = (prefix: string) =>
+        ({ do: 'grant-in', keyspace: 'shop', kind: 'write', prefix: Buffer.from(prefix) }) as const
+      await world.add('web', inShop('web/'))
+      await world.add('rival', inShop('web/lease'))
+      await world.add('other', grant('write'))
+      await cluster.run(cluster.simulation.sleep(1_000))
+      const place = { datacenter: 'west', keyspace: 'shop' }
+      const web = await logIn(cluster, 'web', place)
+      const lease = await cluster.run(web.lease('web/lease'))
+      await cluster.run(lease.set('web/a', 1))
+      expect(await cluster.run(web.leases())).toMatchObject([{ user: 'web', keys: 1 }])
+      const refusalOf = async (call: Promise<unknown>) => (await failure(cluster.run(call))).message
+      expect(await refusalOf(lease.set('db/a', 1))).toContain('"db/a" in the keyspace shop')
+      expect(await refusalOf(web.keyspace('default').lease('web/lease'))).toContain('lacks')
+      for (const user of ['rival', 'other']) {
+        const client = await logIn(cluster, user, place)
+        expect(await refusalOf(client.lease('web/lease'))).toContain(`the user ${user} lacks`)
+        expect(await cluster.run(client.leases())).toEqual([])
+      }
+    } finally {
+      await cluster.close()
+    }
+  })
+
   test('leases: a refused write beside others of the same turn: only that call fails', () =>
     withAccess(async (world, cluster) => {
       await world.add('web', grant('read', 'web/'), grant('write', 'web/'))

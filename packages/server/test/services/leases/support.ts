@@ -15,7 +15,7 @@ export async function connect(
   const { contactPoints } = cluster
   const client = new CassioClient({
     contactPoints,
-    ports: cluster.clientPorts(program),
+    ports: cluster.clientPorts(program, options.datacenter),
     ...options,
   })
   await cluster.run(client.connect())
@@ -29,7 +29,7 @@ export function kill({ simulation }: SimulatedCluster, program: string): void {
 /** @returns the keys as latin1, sorted. */
 export function keysIn(
   cluster: SimulatedCluster,
-  client: CassioClient,
+  client: Pick<CassioClient, 'keys'>,
   prefix: Buffer = Buffer.alloc(0),
 ): Promise<string[]> {
   return cluster.run(async () => {

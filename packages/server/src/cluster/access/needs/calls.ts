@@ -92,6 +92,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'serial-spread': 'peer',
   'at-home': 'peer',
   'sweep-keys': 'peer',
+  'lease-at-home': 'peer',
   'cut-lead': 'peer',
   'cut-prepare': 'peer',
   'cut-hold': 'peer',
