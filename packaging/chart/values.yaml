@@ -5,6 +5,14 @@ replicas: 3
 # Replicas of each key. This many pods found the cluster. It cannot be changed later.
 replicationFactor: 3
 
+# The name of this release's datacenter. It is permanent once a second datacenter has joined.
+datacenter: ""
+# HOST:PORT of nodes in another datacenter. With it the pods never found a cluster: they join that
+# one, and get `replicationFactor` replicas of each key. It needs `datacenter`.
+join: []
+# Drains this datacenter, and then stops its pods. It needs `join`.
+leave: false
+
 # The image that packaging/Dockerfile makes. Default: cassiopeia:APP_VERSION.
 image: ""
 imagePullPolicy: IfNotPresent

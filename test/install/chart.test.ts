@@ -138,6 +138,25 @@ testWithHelm(
   },
 )
 
+const WEST = { datacenter: 'west', join: ['db-nodes.east.svc:9000'], existingSecret: 'shared' }
+
+testWithHelm('chart: a second datacenter: its pods only join, and its scaler adds them', () => {
+  const objects = render({ ...WEST, replicationFactor: 2, leave: true })
+  const domain = 'db-nodes.shop.svc.cluster.local'
+  const variables = variablesOf(objects['StatefulSet db'])
+  expect(variables).not.toHaveProperty('CASSIO_MEMBERS')
+  expect(variables).toMatchObject({
+    CASSIO_DATACENTER: 'west',
+    CASSIO_JOIN: `${domain}:9000,db-nodes.east.svc:9000`,
+  })
+  const scaler = objects['Deployment db-scaler']
+  expect(containerOf(scaler).args.slice(5)).toEqual(['--place=west', '--rf=2', '--leave'])
+  expect(variablesOf(scaler)).toMatchObject({
+    CASSIO_CONTACT: `db-0.${domain}:9000,db-1.${domain}:9000,db-nodes.east.svc:9000`,
+    CASSIO_SCALER_DOMAIN: domain,
+  })
+})
+
 testWithHelm('chart: values that look like YAML, numbers or variables: stay text', () => {
   const odd = 'a: "b" #c\n- {{ d }}\\ é $(POD)'
   const texts = { odd, yes: true, no: 'no', count: 12_345_678 }
@@ -167,6 +186,9 @@ testWithHelm.each([
   [{ settings: { members: 'a:1' } }, 'sets the option members itself'],
   [{ backup: { to: 's3://acme/db' } }, 'backup.keySecret'],
   [{ backup: { to: '/backup/db', keySecret: 'key' } }, 'needs backup.claim'],
+  [{ ...WEST, datacenter: '' }, 'join needs datacenter'],
+  [{ ...WEST, existingSecret: '' }, 'join needs the secret'],
+  [{ leave: true }, 'leave needs join'],
   [{ serviceMonitor: { enabled: true } }, 'needs serviceMonitor.secret'],
 ])('chart: %j: is refused, and the message says %s', (values, text) => {
   expect(helm(TEMPLATE, values)).toMatchObject({ status: 1, stderr: expect.stringContaining(text) })

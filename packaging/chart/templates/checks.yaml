@@ -24,6 +24,22 @@
 {{- end }}
 {{- end }}
 
+{{- if and .Values.datacenter (or (hasKey .Values.settings "datacenter") (hasKey .Values.env "CASSIO_DATACENTER")) }}
+{{- fail "the datacenter is given twice: remove it from settings and env" }}
+{{- end }}
+
+{{- if and .Values.join (not .Values.datacenter) }}
+{{- fail "join needs datacenter, a name that no other release of the cluster has" }}
+{{- end }}
+
+{{- if and .Values.join (not .Values.existingSecret) (not (lookup "v1" "Secret" .Release.Namespace $name)) }}
+{{- fail "join needs the secret of the cluster: copy it into a Secret of this namespace, and set existingSecret" }}
+{{- end }}
+
+{{- if and .Values.leave (not .Values.join) }}
+{{- fail "leave needs join, the address of a datacenter that stays" }}
+{{- end }}
+
 {{- if and $backup.to (eq (empty $backup.keySecret) (not $backup.unencrypted)) }}
 {{- fail "backup.to needs either backup.keySecret, a Secret whose key `key` has the output of `cassio secret`, or backup.unencrypted=true" }}
 {{- end }}

@@ -9,6 +9,9 @@
 {{- range $option, $value := .Values.settings }}
 {{- $_ := set $variables (print "CASSIO_" (upper $option | replace "-" "_")) $value }}
 {{- end }}
+{{- with .Values.datacenter }}
+{{- $_ := set $variables "CASSIO_DATACENTER" . }}
+{{- end }}
 {{- with .Values.files.to }}
 {{- $_ := set $variables "CASSIO_FILES" . }}
 {{- end }}
@@ -82,10 +85,12 @@ spec:
             - { name: CASSIO_DATA, value: /data }
             - { name: CASSIO_LISTEN, value: "0.0.0.0:9000" }
             - { name: CASSIO_ADVERTISE, value: "$(POD).{{ include "cassiopeia.nodesHost" . }}:9000" }
+            {{- if not .Values.join }}
             # A pod with an empty volume joins the cluster if there is one. The founders found one
             # only if they have found none for 10 s.
             - { name: CASSIO_MEMBERS, value: {{ include "cassiopeia.founders" . | quote }} }
-            - { name: CASSIO_JOIN, value: "{{ include "cassiopeia.nodesHost" . }}:9000" }
+            {{- end }}
+            - { name: CASSIO_JOIN, value: {{ prepend .Values.join (print (include "cassiopeia.nodesHost" .) ":9000") | join "," | quote }} }
             # The volume of a drained pod is kept, and may be used again.
             - { name: CASSIO_REJOIN, value: "true" }
             - { name: CASSIO_RF, value: {{ int .Values.replicationFactor | quote }} }

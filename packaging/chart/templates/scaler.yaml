@@ -49,10 +49,26 @@ spec:
       containers:
         - name: scaler
           {{- include "cassiopeia.container" . | nindent 10 }}
-          args: [scaler, --replicas, {{ int .Values.replicas | quote }}, --statefulset, {{ quote $name }}]
+          args:
+            - scaler
+            - --replicas
+            - {{ int .Values.replicas | quote }}
+            - --statefulset
+            - {{ quote $name }}
+            {{- with .Values.datacenter }}
+            - --place={{ . }}
+            {{- end }}
+            {{- if .Values.join }}
+            - --rf={{ int .Values.replicationFactor }}
+            {{- end }}
+            {{- if .Values.leave }}
+            - --leave
+            {{- end }}
           env:
             # The Service would not do: the scaler is needed most when no node is ready.
-            - { name: CASSIO_CONTACT, value: {{ include "cassiopeia.founders" . | quote }} }
+            - { name: CASSIO_CONTACT, value: {{ prepend .Values.join (include "cassiopeia.founders" .) | join "," | quote }} }
+            # The scaler of an earlier image ignores a variable, but would refuse a flag.
+            - { name: CASSIO_SCALER_DOMAIN, value: {{ include "cassiopeia.nodesHost" . | quote }} }
             {{- include "cassiopeia.secretVariable" . | nindent 12 }}
           resources:
             requests: { cpu: 10m, memory: 128Mi }

@@ -4,6 +4,7 @@ import { formatAddress } from '@cassiopeia/protocol'
 import { ExitCode } from '../process/exit-codes'
 import type { Io } from '../process/io'
 import { onStopSignal } from '../process/signals'
+import type { Site } from '../scaler/next-step'
 import { Scaler } from '../scaler/scaler'
 import { StatefulSet } from '../scaler/stateful-set'
 import { type ConnectFlags, findConnection, openClient } from './connect'
@@ -17,6 +18,10 @@ const REPLICAS_MAX = 1_000
 export interface ScalerFlags extends ConnectFlags, LogFlags {
   readonly replicas: string
   readonly statefulset: string
+  readonly place?: string
+  readonly rf?: string
+  readonly leave?: boolean
+  readonly domain?: string
   readonly json?: boolean
 }
 
@@ -27,6 +32,7 @@ export async function runScaler(flags: ScalerFlags, io: Io): Promise<number> {
     const given = JSON.stringify(flags.statefulset)
     throw configError(`--statefulset must be a name of a-z, 0-9 and hyphens, not ${given}`)
   }
+  const site = siteOf(flags, replicas, io.environment)
   const server = apiServerOf(io.environment)
   const settings = await findConnection(flags, io.environment)
   const newClient = () => openClient(settings).client
@@ -35,7 +41,7 @@ export async function runScaler(flags: ScalerFlags, io: Io): Promise<number> {
   // A `Disk` would try to make the account's files private.
   const setPorts = { http: ports.http!, clock: ports.clock, files: { readFile } }
   const set = new StatefulSet(flags.statefulset, server, setPorts)
-  const scaler = new Scaler({ replicas, set, newClient }, ports)
+  const scaler = new Scaler({ replicas, site, set, newClient }, ports)
   const forget = onStopSignal(['SIGINT', 'SIGTERM'], () => scaler.close())
   try {
     await scaler.run()
@@ -43,6 +49,14 @@ export async function runScaler(flags: ScalerFlags, io: Io): Promise<number> {
   } finally {
     forget()
   }
+}
+
+function siteOf(flags: ScalerFlags, replicas: number, environment: Io['environment']): Site {
+  const { place: datacenter, rf, leave, domain = environment.CASSIO_SCALER_DOMAIN } = flags
+  if (rf !== undefined && !datacenter) throw configError('--rf needs --place')
+  if (leave && rf === undefined) throw configError('--leave needs --place and --rf')
+  const factor = rf === undefined ? undefined : parseWholeNumber('--rf', rf, 1, replicas)
+  return { domain: domain || undefined, datacenter, factor, leave }
 }
 
 function apiServerOf(environment: Io['environment']): string {

@@ -231,6 +231,13 @@ function addScaler(program: Command, io: Io, finish: Finish): void {
     )
     .requiredOption('--replicas <N>', 'number of nodes')
     .requiredOption('--statefulset <NAME>', "the nodes' StatefulSet, in the namespace of this pod")
+    .option(
+      '--domain <NAME>',
+      "the pods' DNS domain; other members are left alone (env: CASSIO_SCALER_DOMAIN)",
+    )
+    .option('--place <DATACENTER>', "the pods' datacenter; renames that of present members")
+    .option('--rf <N>', 'add the pods as a new datacenter, with this many replicas of each key')
+    .option('--leave', 'drain the datacenter, and then stop all pods')
     .addOption(logLevelOption())
     .option('--json', 'log lines of JSON, also on a terminal')
     .addHelpText(

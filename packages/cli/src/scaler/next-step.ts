@@ -1,7 +1,19 @@
-import type { MemberRole, MembersRequest } from '@cassiopeia/protocol'
+import type { MemberRole, MembersRequest, Scheme } from '@cassiopeia/protocol'
+
+/** The StatefulSet's part in a cluster with several datacenters. */
+export interface Site {
+  /** The DNS domain of the pods. It tells them from pods of the same name elsewhere. */
+  readonly domain?: string | undefined
+  /** The datacenter that the members of the pods should have. */
+  readonly datacenter?: string | undefined
+  /** Set if the pods join a cluster as a new datacenter: the replicas that it gets. */
+  readonly factor?: number | undefined
+  /** Whether the datacenter should give up its replicas, and then all pods. It needs `factor`. */
+  readonly leave?: boolean | undefined
+}
 
 /** The scaler's input for one round. */
-export interface Observation {
+export interface Observation extends Site {
   /** The name of the StatefulSet. Its pods are NAME-0, NAME-1 and so on. */
   readonly name: string
   /** The number of nodes that the user wants. */
@@ -16,6 +28,7 @@ export interface Observation {
 
 export interface ObservedCluster {
   readonly replicationFactor: number
+  readonly scheme?: Scheme | undefined
   readonly members: readonly ObservedMember[]
   readonly isMoving: boolean
 }
@@ -23,6 +36,7 @@ export interface ObservedCluster {
 export interface ObservedMember {
   readonly id: string
   readonly address: string
+  readonly datacenter?: string
   readonly role: MemberRole
   readonly isAlive: boolean
   readonly isVoter: boolean
@@ -44,6 +58,7 @@ export const PATIENCE_MS = 120_000
 
 const RECOVER_ADVICE =
   'If their volumes are lost for good, another node has to take over with the setting recover'
+const LINK_ADVICE = 'If the link to another datacenter is cut, wait for it'
 
 /**
  * Returns the first of these steps that applies, where N is `replicas`:
@@ -51,9 +66,12 @@ const RECOVER_ADVICE =
  * 1. There are fewer pods than N, or than the members need: scale up.
  * 2. A node has joined at the address of a member, whose volume is therefore lost: replace it.
  * 3. A member without data has lost its pod or its volume: remove it.
- * 4. Nodes below N have no share, or are being drained: add them, all in one change.
- * 5. Members from N on have a share: drain them, unless N is below the replication factor.
+ * 4. Nodes below N have no share, or are being drained: add them, all in one change. The first
+ *    nodes of a new datacenter bring its factor.
+ * 5. Members from N on have a share: drain them, unless N is below their datacenter's factor. In a
+ *    datacenter that leaves, N is 0, and the same change sets that factor to 0.
  * 6. Pods from N on have no data: scale down, as far as a majority of the voters remains.
+ * 7. Members have another datacenter than the given one: rename it, while that is possible.
  *
  * No step depends on an earlier one, so the scaler may be killed at any moment, and N may change at
  * any moment. No step accepts a loss, and volumes are kept. So the worst result of an outdated
@@ -63,11 +81,17 @@ const RECOVER_ADVICE =
  * draining in `preStop`, which cannot tell a restart from a removal.
  */
 export function nextStep(observation: Observation): Step {
-  const { name, replicas, pods, cluster, unchangedMs } = observation
-  const members = placeMembers(name, cluster?.members ?? [])
+  const { name, pods, cluster, unchangedMs, datacenter, factor, leave } = observation
+  const replicas = leave ? 0 : observation.replicas
+  const members = placeMembers(observation, cluster?.members ?? [])
   const needed = Math.max(replicas, podsNeeded(members))
   if (pods < needed) return { kind: 'scale', pods: needed, text: `scaling up to ${count(needed)}` }
   const patience = unchangedMs < PATIENCE_MS ? 'wait' : 'blocked'
+  if (cluster === undefined && factor !== undefined) {
+    const text = 'no node of the cluster answers'
+    const advice = 'Check the addresses in join, the link to them, and the secret'
+    return { kind: patience, text: patience === 'wait' ? text : `${text}. ${advice}` }
+  }
   if (cluster === undefined) {
     const text = 'the founders of the cluster do not answer'
     return { kind: patience, text: patience === 'wait' ? text : `${text}. ${RECOVER_ADVICE}` }
@@ -75,7 +99,8 @@ export function nextStep(observation: Observation): Step {
 
   const own = members.filter(({ pod }) => pod !== FOREIGN)
   if (!hasMajority(members, Number.POSITIVE_INFINITY)) {
-    const text = `most voters do not answer, so the members cannot change. ${RECOVER_ADVICE}`
+    const advice = cluster.scheme ? `${LINK_ADVICE}. ${RECOVER_ADVICE}` : RECOVER_ADVICE
+    const text = `most voters do not answer, so the members cannot change. ${advice}`
     return { kind: patience, text }
   }
   const mending = replaceLost(own, name) ?? removeGone(own, pods)
@@ -92,11 +117,25 @@ export function nextStep(observation: Observation): Step {
   const added = wanted.filter(
     ({ role, isAlive }) => role === 'draining' || (role === 'joined' && isAlive && !isWaiting),
   )
-  if (added.length > 0) return change({ add: ids(added) }, `adding ${podNames(name, added)}`)
+  const isNew = factor !== undefined && current.every(({ role }) => role !== 'normal')
+  if (factor !== undefined && (leave || isNew) && isShared(members, datacenter)) {
+    const text = `other nodes already hold data as ${datacenter}: set another datacenter`
+    if (!leave || current.some(({ role }) => role === 'normal')) return { kind: 'blocked', text }
+  }
+  if (added.length >= (isNew ? factor : 1)) {
+    const text = `adding ${podNames(name, added)}`
+    if (!isNew) return change({ add: ids(added) }, text)
+    const request = { add: ids(added), factors: { [datacenter!]: factor } }
+    return change(request, `${text} as ${datacenter}, with ${count(factor, 'replica')}`)
+  }
   if (isWaiting) return waiting
 
   const surplus = current.filter(({ pod, role }) => pod >= replicas && role === 'normal')
-  const { replicationFactor } = cluster
+  if (surplus.length > 0 && leave) {
+    const request = { drain: ids(surplus), factors: { [datacenter!]: 0 } }
+    return change(request, `draining ${datacenter}`)
+  }
+  const replicationFactor = factorOf(cluster, own)
   if (surplus.length > 0 && replicas >= replicationFactor) {
     return change({ drain: ids(surplus) }, `draining ${podNames(name, surplus)}`)
   }
@@ -112,9 +151,39 @@ export function nextStep(observation: Observation): Step {
   const silent = current.filter(({ isAlive }) => !isAlive)
   if (silent.length > 0)
     return { kind: patience, text: `waiting for ${podNames(name, silent)} to answer` }
+  const renaming = rename(current, observation)
+  if (renaming !== undefined) return renaming
   if (cluster.isMoving) return { kind: 'wait', text: 'waiting for data to move' }
   if (pods > replicas) return { kind: patience, text: 'waiting for the voters to change' }
-  return { kind: 'done', text: `the cluster has ${count(replicas, 'node')}, as wanted` }
+  const subject = cluster.scheme && datacenter ? datacenter : 'the cluster'
+  return { kind: 'done', text: `${subject} has ${count(replicas, 'node')}, as wanted` }
+}
+
+/** The replicas that the StatefulSet's own members have to hold. */
+function factorOf({ replicationFactor, scheme }: ObservedCluster, own: readonly Member[]): number {
+  if (scheme === undefined) return replicationFactor
+  const parts = scheme.filter((part) => own.some((each) => each.datacenter === part.datacenter))
+  return parts.reduce((sum, { factor }) => sum + factor, 0)
+}
+
+/** Whether members outside the StatefulSet hold data in this datacenter. */
+function isShared(members: readonly Member[], datacenter: string | undefined): boolean {
+  return members.some(
+    (each) => each.pod === FOREIGN && each.role !== 'joined' && each.datacenter === datacenter,
+  )
+}
+
+function rename(own: readonly Member[], observation: Observation): Step | undefined {
+  const { name, datacenter, cluster } = observation
+  const others = own.filter((each) => each.datacenter !== datacenter)
+  if (datacenter === undefined || others.length === 0) return undefined
+  if (cluster?.scheme !== undefined) {
+    const present = others[0]!.datacenter
+    const text = `names are permanent once replicas are set by datacenter: set it to ${present} again`
+    return { kind: 'blocked', text }
+  }
+  const place = others.map(({ id }) => ({ node: id, datacenter }))
+  return change({ place }, `placing ${podNames(name, others)} in ${datacenter}`)
 }
 
 /** The `pod` of a member outside the StatefulSet. The scaler never changes such a member. */
@@ -127,12 +196,13 @@ interface Member extends ObservedMember {
   readonly isSucceeded: boolean
 }
 
-function placeMembers(name: string, members: readonly ObservedMember[]): Member[] {
+function placeMembers({ name, domain }: Observation, members: readonly ObservedMember[]): Member[] {
   const answering = new Set(members.filter(({ isAlive }) => isAlive).map(({ address }) => address))
   return members.map((member) => {
     const [, set, number] = /^([^.:]+)-(0|[1-9]\d{0,3})[.:]/.exec(member.address) ?? []
     const isSucceeded = !member.isAlive && answering.has(member.address)
-    return { ...member, isSucceeded, pod: set === name ? Number(number) : FOREIGN }
+    const isNear = domain === undefined || member.address.startsWith(`${name}-${number}.${domain}:`)
+    return { ...member, isSucceeded, pod: set === name && isNear ? Number(number) : FOREIGN }
   })
 }
 

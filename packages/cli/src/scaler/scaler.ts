@@ -1,7 +1,7 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { type Ports, Sleeper } from '@cassiopeia/env'
 import { CassioError, type MembersRequest, type NodeStatus } from '@cassiopeia/protocol'
-import { nextStep, type ObservedCluster, type Step } from './next-step'
+import { nextStep, type ObservedCluster, type Site, type Step } from './next-step'
 import type { Scale, StatefulSet, StatefulSetEvent } from './stateful-set'
 
 const ROUND_MS = 2_000
@@ -22,6 +22,7 @@ export type ScalerClient = Pick<CassioClient, 'connect' | 'disconnect' | 'status
 
 export interface ScalerOptions {
   readonly replicas: number
+  readonly site?: Site
   readonly set: StatefulSet
   readonly newClient: () => ScalerClient
 }
@@ -77,13 +78,14 @@ export class Scaler {
   }
 
   private async round(): Promise<void> {
-    const { replicas, set } = this.options
+    const { replicas, site, set } = this.options
     let scale: Scale | undefined
     try {
       scale = await set.readScale()
       const found = await this.observe().catch((error: Error) => error)
       const sighting = found instanceof Error ? undefined : found
       const step = nextStep({
+        ...site,
         name: set.name,
         replicas,
         pods: scale.pods,
@@ -110,12 +112,13 @@ export class Scaler {
       const status = await client.status()
       if (status.clusterId === '') throw new Error('the cluster has not formed yet')
       const members = status.members.map(
-        ({ id, address, role = 'normal', state, isVoter = false }) => {
-          return { id, address, role, isVoter, isAlive: state === 'alive' }
+        ({ id, address, datacenter, role = 'normal', state, isVoter = false }) => {
+          return { id, address, datacenter, role, isVoter, isAlive: state === 'alive' }
         },
       )
-      const { replicationFactor, move } = status
-      return { client, status, cluster: { replicationFactor, members, isMoving: Boolean(move) } }
+      const { replicationFactor, scheme, move } = status
+      const cluster = { replicationFactor, scheme, members, isMoving: Boolean(move) }
+      return { client, status, cluster }
     } catch (error) {
       // A client stays with its first cluster, but pods that lose all volumes found a new one.
       await this.dropClient()

@@ -1,10 +1,12 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { schemeOf } from '@cassiopeia/protocol'
 import { seeds } from '../../../../test/seed'
 import {
   nextStep,
   type Observation,
   type ObservedMember,
   PATIENCE_MS,
+  type Site,
 } from '../../src/scaler/next-step'
 
 /**
@@ -115,6 +117,46 @@ test.each(['10.0.0.7:9000', 'db-old-3.db-nodes:9000', 'db-03.db-nodes:9000', '[:
     expect(nextStep({ ...rest, cluster: { ...cluster!, members } }).kind).toBe('done')
   },
 )
+
+/** The scaler of west, beside three voters in pods of the same names in east. */
+function observeWest(replicas: number, members: string, factor: number, more: Site = {}) {
+  const far = membersOf('0v 1v 2v').map((each) => {
+    const address = each.address.replace(':', '.east:')
+    return { ...each, id: `east-${each.id}`, address, datacenter: 'east' }
+  })
+  const own = membersOf(members).map((each) => ({ ...each, datacenter: 'west', isVoter: false }))
+  const scheme = factor === 0 ? undefined : schemeOf({ east: 3, west: factor }, ['east'])
+  const cluster = { replicationFactor: 3, scheme, isMoving: false, members: [...far, ...own] }
+  const site = { domain: 'db-nodes', datacenter: 'west', factor: 2, ...more }
+  const pods = Math.max(replicas, own.length)
+  return { name: 'db', replicas, pods, cluster, unchangedMs: PATIENCE_MS, ...site }
+}
+
+const LEAVE = { leave: true }
+const west = (factor: number) => ({ factors: { west: factor } })
+const place = (node: string) => ({ node, datacenter: 'sea' })
+const RENAMED = { datacenter: 'sea', factor: undefined }
+
+test.each<[string, Observation, object]>([
+  ['it has joined', observeWest(2, '0j 1j', 0), change({ add: ['0j', '1j'], ...west(2) })],
+  ['too few have joined', observeWest(2, '0j', 0), says('blocked', 'db-1 to join')],
+  [
+    'its name is taken',
+    observeWest(2, '0j 1j', 0, { datacenter: 'east' }),
+    says('blocked', 'as east'),
+  ],
+  ['it grows, with another factor', observeWest(2, '0 1j', 1), change({ add: ['1j'] })],
+  ['it shrinks below the home', observeWest(2, '0 1 2', 2), change({ drain: ['2'] })],
+  ['it would shrink too far', observeWest(3, '0 1 2 3', 4), says('blocked', '4 or more')],
+  ['it leaves', observeWest(2, '0 1', 2, LEAVE), change({ drain: ['0', '1'], ...west(0) })],
+  ['it stays after all', observeWest(2, '0d 1j', 2), change({ add: ['0d', '1j'], ...west(2) })],
+  ['it has left', observeWest(2, '0j 1j', 0, LEAVE), scale(0)],
+  ['it gets a name', observeWest(1, '0', 0, RENAMED), change({ place: [place('0')] })],
+  ['it gets a name too late', observeWest(1, '0', 1, RENAMED), says('blocked', 'to west again')],
+])('scaler of a datacenter: %s: the next step', (_, observation, expected) => {
+  const step = nextStep(observation)
+  expect(step).toEqual({ text: step.text, ...expected })
+})
 
 test('scaler: any observation: no pod with data stops, and no live member is given up', () => {
   for (const seed of seeds(2_000)) {

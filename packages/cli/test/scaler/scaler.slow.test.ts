@@ -1,3 +1,4 @@
+import { describeScheme } from '@cassiopeia/protocol'
 import { seeds } from '../../../../test/seed'
 import { SimulatedSet } from './simulated-set'
 
@@ -91,6 +92,37 @@ describe.each(SEEDS)('scaler, seed %i', (seed) => {
     set.api.scale(4)
     await set.until(() => set.api.pods === 3)
     await set.settle()
+  })
+
+  test('a second set of the same name: is added, scaled and drained by its own scaler', async () => {
+    const east = await installed(seed, 2, 2)
+    const status = () => east.node(0).reports.status()
+    east.site = { datacenter: 'east' }
+    east.setReplicas()
+    await east.until(() => status().members.every(({ datacenter }) => datacenter === 'east'))
+
+    const west = new SimulatedSet(east.simulation, 1, 'db-nodes.west.invalid')
+    west.site = { datacenter: 'west', join: east }
+    west.setReplicas(2)
+    await west.settle()
+    expect(describeScheme(status().scheme!)).toBe('east=2 (home), west=1')
+    // The founders also start with the values that keep them from founding another cluster.
+    east.site = { datacenter: 'east', join: west }
+    east.restart(1)
+    east.setReplicas()
+    await east.settle()
+
+    // One pod is fewer than the home's factor, and enough for west.
+    west.setReplicas(1)
+    await west.settle()
+    west.site = { ...west.site, leave: true }
+    west.setReplicas()
+    await west.until(() => west.api.pods === 0 && status().members.length === 2)
+    expect(describeScheme(status().scheme!)).toBe('east=2 (home)')
+    await expectNoLoss(east)
+    const changes = east.api.events.filter(({ reason }) => reason === 'ChangingMembers')
+    expect(changes.map(({ message }) => message)).toEqual(['placing db-0, db-1 in east'])
+    expect([...east.messages('Warning'), ...west.messages('Warning')]).toEqual([])
   })
 
   test('three nodes with one replica shrink to one: the voters keep their majority', async () => {

@@ -2,6 +2,7 @@ import { CassioClient } from '@cassiopeia/client'
 import { type SimProcess, Simulation } from '@cassiopeia/env'
 import type { MembersRequest } from '@cassiopeia/protocol'
 import { type Node, type NodeOptions, startNode } from '@cassiopeia/server'
+import type { Site } from '../../src/scaler/next-step'
 import { Scaler } from '../../src/scaler/scaler'
 import { StatefulSet } from '../../src/scaler/stateful-set'
 import { API_SERVER, FakeApiServer } from './fake-api-server'
@@ -26,20 +27,24 @@ export class SimulatedSet {
   readonly acknowledged: string[] = []
   /** Further settings for pods that start from now on. */
   settings: Partial<NodeOptions> = {}
+  /** The chart's values for datacenters. They apply to pods and scalers that start from now on. */
+  site: Pick<Site, 'datacenter' | 'leave'> & { join?: SimulatedSet } = {}
   private readonly pods: Pod[] = []
   private readonly founders: string[]
   private readonly scalerMachine: SimProcess
   private replicas = 0
   private writer: CassioClient | undefined
 
+  /** @param world A seed, or the simulation of another set, which needs another `domain`. */
   constructor(
-    seed: number,
+    world: number | Simulation,
     private readonly replicationFactor = 3,
+    private readonly domain = 'db-nodes.invalid',
   ) {
-    this.simulation = new Simulation({ seed })
-    this.founders = Array.from({ length: replicationFactor }, (_, pod) => `${hostOf(pod)}:9000`)
-    this.scalerMachine = this.simulation.process('scaler')
-    this.tendPods()
+    this.simulation = typeof world === 'number' ? new Simulation({ seed: world }) : world
+    this.founders = Array.from({ length: replicationFactor }, (_, at) => `${this.hostOf(at)}:9000`)
+    this.scalerMachine = this.simulation.process(`scaler.${domain}`)
+    this.simulation.at(this.simulation.nowMs, () => this.tendPods())
   }
 
   /** Starts the scaler, after killing the one that runs. */
@@ -50,8 +55,10 @@ export class SimulatedSet {
     const { api } = this
     const set = new StatefulSet('db', API_SERVER, { ...ports, http: api, files: api.files })
     const newClient = () =>
-      new CassioClient({ contactPoints: this.founders, ports, connectTimeoutMs: 2_000 })
-    void new Scaler({ replicas, set, newClient }, ports).run()
+      new CassioClient({ contactPoints: this.contacts(), ports, connectTimeoutMs: 2_000 })
+    const { join, ...given } = this.site
+    const site = { ...given, domain: this.domain, factor: join && this.replicationFactor }
+    void new Scaler({ replicas, site, set, newClient }, ports).run()
   }
 
   /** Installs the chart, and starts a client that writes all the time. */
@@ -100,11 +107,14 @@ export class SimulatedSet {
     }
   }
 
-  /** Such as 'db-3 draining', by the newest map of any running node. */
+  /** The members in this set's pods, such as 'db-3 draining', by the newest map of any running node. */
   members(): string[] {
     const nodes = this.pods.flatMap(({ node }) => node ?? []).sort((a, b) => b.epoch - a.epoch)
     const members = nodes[0]?.reports.status().members ?? []
-    return members.map(({ address, role }) => `${address.split('.')[0]} ${role}`).sort()
+    return members
+      .filter(({ address }) => address.endsWith(`.${this.domain}:9000`))
+      .map(({ address, role }) => `${address.split('.')[0]} ${role}`)
+      .sort()
   }
 
   /** The texts of the scaler's events. */
@@ -162,7 +172,7 @@ export class SimulatedSet {
 
   private newPod(number: number): Pod {
     const name = `volume-${this.simulation.processes.length}`
-    const machine = this.simulation.process(name, { host: hostOf(number) })
+    const machine = this.simulation.process(name, { host: this.hostOf(number) })
     machine.kill()
     return { machine }
   }
@@ -170,8 +180,9 @@ export class SimulatedSet {
   private async start(pod: Pod): Promise<void> {
     const starting: Promise<Node> = startNode({
       listen: `${pod.machine.host}:9000`,
-      members: this.founders,
-      join: this.founders,
+      ...(this.site.join === undefined && { members: this.founders }),
+      ...(this.site.datacenter !== undefined && { datacenter: this.site.datacenter }),
+      join: this.contacts(),
       rejoin: true,
       replicationFactor: this.replicationFactor,
       dataDirectory: '/data',
@@ -190,8 +201,12 @@ export class SimulatedSet {
     pod.node = undefined
     pod.stopAtMs = undefined
   }
-}
 
-function hostOf(pod: number): string {
-  return `db-${pod}.db-nodes.invalid`
+  private contacts(): string[] {
+    return [...this.founders, ...(this.site.join?.founders ?? [])]
+  }
+
+  private hostOf(pod: number): string {
+    return `db-${pod}.${this.domain}`
+  }
 }
