@@ -1,5 +1,5 @@
-import type { MemberStatus, NodeStatus } from '@cassiopeia/protocol'
-import { formatSpan, plural } from './format'
+import type { DatacenterStatus, MemberStatus, MoveProgress, NodeStatus } from '@cassiopeia/protocol'
+import { formatCount, formatSpan, plural } from './format'
 
 export interface Summary {
   readonly tone: 'good' | 'warn' | 'bad'
@@ -20,11 +20,14 @@ export function summarise(status: NodeStatus): Summary {
   }
   const lost = members.filter(({ state }) => state !== 'alive')
   if (lost.length > 0) {
+    const verb = lost.length === 1 ? 'does' : 'do'
+    const title = `${lost.length} of ${plural(members.length, 'node')} ${verb} not answer`
+    if (status.datacenters) return { title, ...effectOfLoss(status, status.datacenters) }
     const replicas = Math.min(replicationFactor, members.length)
     const keepsMajority = lost.length <= Math.floor((replicas - 1) / 2)
     return {
       tone: keepsMajority ? 'warn' : 'bad',
-      title: `${lost.length} of ${plural(members.length, 'node')} ${lost.length === 1 ? 'does' : 'do'} not answer`,
+      title,
       detail: keepsMajority
         ? 'Each key still has a majority of its replicas: reads and writes at QUORUM still work.'
         : 'Keys may lack a majority of their replicas: reads and writes at QUORUM then fail.',
@@ -42,6 +45,52 @@ export function summarise(status: NodeStatus): Summary {
   }
   if (move === null || move === undefined) return { tone: 'good', title: all }
   return { tone: 'good', title: all, detail: 'Data is moving between them.' }
+}
+
+/** The home decides on QUORUM, and each other datacenter on its own LOCAL_QUORUM. */
+function effectOfLoss(
+  { problems = [] }: NodeStatus,
+  datacenters: readonly DatacenterStatus[],
+): Omit<Summary, 'title'> {
+  const weak = datacenters.filter(({ partitions }) => partitions.unavailable > 0)
+  const hasQuorum = problems.every(({ kind }) => kind !== 'no-quorum')
+  const names = weak.map(({ name }) => name).join(' and ')
+  const local =
+    weak.length === 0
+      ? 'Each key still has a majority of its replicas in each datacenter.'
+      : `Keys lack a majority of their replicas in ${names}.`
+  const detail = `${local} Reads and writes at QUORUM ${hasQuorum ? 'still work' : 'fail'}.`
+  return { tone: hasQuorum && weak.length === 0 ? 'warn' : 'bad', detail }
+}
+
+/** How many replicas each key of the default keyspace has, such as '3' or '3 + 2'. Pure. */
+export function replicasOf({ scheme, replicationFactor, members }: NodeStatus): string {
+  if (scheme !== undefined) return scheme.map(({ factor }) => factor).join(' + ')
+  return String(Math.min(replicationFactor, Math.max(1, members.length)))
+}
+
+/** What a datacenter can serve without the others, and the class of its mark. Pure. */
+export function serviceOf({ partitions }: DatacenterStatus): { state: string; text: string } {
+  const { whole, degraded, unavailable } = partitions
+  const served = whole + degraded
+  if (served + unavailable === 0) return { state: 'stale', text: 'Serves no partition yet' }
+  if (unavailable > 0) {
+    const all = plural(served + unavailable, 'partition')
+    return { state: 'silent', text: `Serves ${formatCount(served)} of ${all}` }
+  }
+  const text = `Serves ${plural(served, 'partition')}`
+  if (degraded === 0) return { state: 'alive', text }
+  return { state: 'stale', text: `${text}; ${formatCount(degraded)} miss a replica` }
+}
+
+/** The steps that a change still has to take in a datacenter; empty if there are none. Pure. */
+export function stepsIn(name: string, move: MoveProgress | null): string {
+  return (move?.steps ?? [])
+    .filter(({ datacenter }) => datacenter === name)
+    .map(({ step, partitions }) => {
+      return `${formatCount(partitions)} to ${step === 'home' ? 'change home' : step}`
+    })
+    .join(', ')
 }
 
 /**

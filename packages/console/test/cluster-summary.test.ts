@@ -14,6 +14,17 @@ function statusOf(states: readonly MemberStatus['state'][], more: Partial<NodeSt
 
 describe('console: summary', () => {
   test.each([
+    [0, [], 'warn', 'in each datacenter. Reads and writes at QUORUM still work.'],
+    [9, [], 'bad', 'in west. Reads and writes at QUORUM still work.'],
+    [9, [{ kind: 'no-quorum' }], 'bad', 'in west. Reads and writes at QUORUM fail.'],
+  ])('summary: west lacks %i partitions, problems %j: %s', (unavailable, problems, tone, end) => {
+    const datacenters = [{ name: 'west', partitions: { unavailable } }]
+    const more = { datacenters, problems } as unknown as NodeStatus
+    const summary = summarise(statusOf(['alive', 'suspected', 'suspected'], more))
+    expect(summary).toMatchObject({ tone, detail: expect.stringContaining(end) })
+  })
+
+  test.each([
     [['alive', 'alive', 'alive'], 'good', 'All 3 nodes are up'],
     [['alive'], 'good', 'The only node is up'],
     [['alive', 'alive', 'suspected'], 'warn', '1 of 3 nodes does not answer'],

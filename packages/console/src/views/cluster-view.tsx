@@ -1,12 +1,14 @@
 import type { NodeStatus } from '@cassiopeia/protocol'
 import type { KeyName } from '../api/key-name'
 import type { TrafficHistory } from '../charts/use-traffic'
-import { lastBackupOf, summarise } from '../cluster-summary'
+import { lastBackupOf, replicasOf, summarise } from '../cluster-summary'
 import { formatBytes, formatCount } from '../format'
 import { ProblemNote } from '../parts/problem-note'
 import type { Poll } from '../parts/use-poll'
+import { DatacentersTable } from './datacenters-table'
 import { Encryption } from './encryption'
 import { HotKeys } from './hot-keys'
+import { KeyspacesTable } from './keyspaces-table'
 import { MembersTable } from './members-table'
 import { Moves } from './moves'
 import { Repair } from './repair'
@@ -47,7 +49,7 @@ export function ClusterView({ status, traffic, theme, onKey }: ClusterViewProps)
         </div>
         <div>
           <dt>Replicas per key</dt>
-          <dd>{Math.min(answer.replicationFactor, Math.max(1, answer.members.length))}</dd>
+          <dd>{replicasOf(answer)}</dd>
         </div>
         <div>
           <dt>Partitions</dt>
@@ -62,7 +64,11 @@ export function ClusterView({ status, traffic, theme, onKey }: ClusterViewProps)
           <dd>{lastBackupOf(answer)}</dd>
         </div>
       </dl>
+      {answer.datacenters && (
+        <DatacentersTable datacenters={answer.datacenters} move={answer.move ?? null} />
+      )}
       <MembersTable status={answer} traffic={traffic} />
+      {answer.keyspaces && <KeyspacesTable keyspaces={answer.keyspaces} />}
       <TrafficCharts traffic={traffic} theme={theme} />
       <div class="halves">
         <HotKeys onKey={onKey} />
