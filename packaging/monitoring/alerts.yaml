@@ -22,6 +22,37 @@ groups:
             Their keys cannot be read or written at QUORUM. Start the nodes that are down; cassio status names them.
             If most voters are lost for good, restart a node that is left once with --recover EPOCH.
 
+      - alert: CassiopeiaDatacenterCutOff
+        expr: |
+          count by (datacenter) (cassiopeia_datacenter_members{state="alive"} == 0
+            and on (instance, datacenter) cassiopeia_datacenter_replicas > 0)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value }} nodes reach no member in {{ $labels.datacenter }}'
+          description: >-
+            The link is cut, or its nodes are down. LOCAL levels go on elsewhere, and QUORUM on the side of the home.
+            If it is lost for good, make sure that its nodes have stopped; cassio status then has the command.
+
+      - alert: CassiopeiaDatacenterWithoutQuorum
+        expr: |
+          max by (datacenter) (cassiopeia_datacenter_partitions{state="unavailable"}
+            and on (instance, datacenter) cassiopeia_datacenter_replicas{own="true"}) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value }} partitions lack most of their replicas in {{ $labels.datacenter }}'
+          description: EACH_QUORUM fails for them, and LOCAL_QUORUM may fail there. Start the nodes that are down.
+
+      - alert: CassiopeiaKeyspaceNearQuota
+        expr: max by (keyspace) (cassiopeia_keyspace_bytes / cassiopeia_keyspace_quota_bytes) > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'the keyspace {{ $labels.keyspace }} uses {{ $value | humanizePercentage }} of its quota'
+          description: >-
+            Sets are refused above it. Delete keys, or type cassio keyspace {{ $labels.keyspace }} --quota SIZE.
+
       - alert: CassiopeiaClockWrong
         expr: max by (node) (cassiopeia_problem_seconds{problem="clock"}) > 60
         labels: { severity: critical }

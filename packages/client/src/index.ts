@@ -73,6 +73,7 @@ export {
   type CollectionType,
   ConsistencyLevel,
   type DatacenterReplicas,
+  type DatacenterStatus,
   ERROR_CODES,
   type ErrorCode,
   type ErrorDetails,

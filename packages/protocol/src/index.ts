@@ -160,6 +160,7 @@ export {
   PIN_IDLE_MS,
   type ReadGroup,
 } from './calls/cut-calls'
+export type { DatacenterStatus } from './calls/datacenter-status'
 export type * from './calls/diagnostic-calls'
 export * from './calls/items-call'
 export * from './calls/keyspace-calls'

@@ -1,6 +1,7 @@
 import {
   type BackupStatus,
   describeBlocker,
+  describeScheme,
   type FilesStatus,
   type HintStatus,
   LOCAL_FILES,
@@ -9,6 +10,8 @@ import {
   type NodeStatus,
   type RepairStatus,
 } from '@cassiopeia/protocol'
+import { renderDatacenters } from './datacenters'
+import { renderKeyspaces } from './keyspaces'
 import { renderMove } from './members'
 import { renderProblems } from './problems'
 import type { Style } from './style'
@@ -22,7 +25,9 @@ export function renderStatus(status: NodeStatus, verbose: boolean, style: Style)
   const parts = [
     renderCluster(status, style),
     renderProblems(status.problems ?? [], style),
+    status.datacenters ? renderDatacenters(status.datacenters, style) : '',
     renderMembers(status, verbose, style),
+    status.keyspaces ? renderKeyspaces(status.keyspaces, style) : '',
     status.move ? renderMove(status.move) : '',
     renderOldest(status, style),
     (status.backups ?? []).map((backup) => renderBackup(backup, style)).join('\n'),
@@ -40,9 +45,10 @@ function renderCluster(status: NodeStatus, style: Style): string {
     return style.yellow(`not formed yet; ${status.address} waits for ${missing}`)
   }
   const partitions = 2 ** status.partitionBits
+  const replicas = status.scheme ? describeScheme(status.scheme) : status.replicationFactor
   return (
     `${style.bold(`cluster ${shortId(status.clusterId)}`)}  epoch ${status.epoch}  ` +
-    `RF ${status.replicationFactor}  ${partitions} partitions  ` +
+    `RF ${replicas}  ${partitions} partitions  ` +
     `${status.members.length} ${status.members.length === 1 ? 'member' : 'members'}`
   )
 }
@@ -66,7 +72,10 @@ function renderMembers(status: NodeStatus, verbose: boolean, style: Style): stri
       ...['PARTITIONS', 'VERIFIED', 'LATENCY'],
     ].map((title) => ({ title, align: 'right' as const, spare: verbose ? 0 : spareOf(title) })),
   ]
-  const members = [...status.members].sort((a, b) => compareAddresses(a.address, b.address))
+  const groupOf = (member: MemberStatus) => (status.scheme ? member.datacenter : '')
+  const members = [...status.members].sort(
+    (a, b) => groupOf(a).localeCompare(groupOf(b), 'en') || compareAddresses(a.address, b.address),
+  )
   const rows = members.map((member) => {
     const isSelf = member.id === status.nodeId
     return [

@@ -3,6 +3,9 @@ import { renderStatus } from '../output/status'
 import { toJson } from '../output/value'
 import { invalid, type Verb } from './verb'
 
+/** Limits the wait for the sizes of keyspaces. The status is then shown without them. */
+const SIZES_MS = 2_000
+
 export const status: Verb = {
   name: 'status',
   summary: 'show the members of the cluster as one node sees them',
@@ -34,7 +37,12 @@ export const status: Verb = {
         return client.status(address, request)
       }
     }
-    const found = await ask()
+    let found = await ask()
+    // Without all members, a measurement would delay the status and could miss data.
+    if (found.keyspaces && found.members.every(({ state }) => state === 'alive')) {
+      const listing = client.keyspaces.list({ sizes: true, timeoutMs: SIZES_MS })
+      found = { ...found, keyspaces: (await listing.catch(() => undefined)) ?? found.keyspaces }
+    }
     await print(renderStatus(found, input.flag('verbose'), style), toJson(found))
     return 'found'
   },

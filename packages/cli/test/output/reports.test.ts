@@ -3,6 +3,7 @@ import {
   type MemberStatus,
   type NodeStatus,
   type PurgeState,
+  schemeOf,
 } from '@cassiopeia/protocol'
 import { errorToJson, renderError } from '../../src/output/error'
 import { renderExplanation } from '../../src/output/explain'
@@ -34,6 +35,26 @@ describe('render table', () => {
     // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what is removed
     expect(text.replace(/\u001b\[\d+m/g, '')).toBe('A  B\nx  y')
   })
+})
+
+test('status: with a scheme: a table of datacenters, and members grouped by them', () => {
+  const partitions = { whole: 0, degraded: 0, unavailable: 0 }
+  const common = { members: 3, latencyMs: null, hintBytes: 0, sentBytes: 0, receivedBytes: 0 }
+  const east = { name: 'east', factor: 3, isHome: true, isOwn: false, membersAlive: 0 }
+  const west = { name: 'west', factor: 2, isHome: false, isOwn: true, membersAlive: 2 }
+  const status = nodeStatus({
+    scheme: schemeOf({ east: 3, west: 2 }, ['east']),
+    datacenters: [
+      { ...common, ...east, hintBytes: 9, partitions: { ...partitions, unavailable: 8 } },
+      { ...common, ...west, partitions: { ...partitions, whole: 3, degraded: 5 } },
+    ],
+    members: ['west', 'east', 'west'].map((datacenter, at) => member(at, { datacenter })),
+  })
+  const text = renderStatus(status, false, plainStyle).replace(/ +/g, ' ')
+  expect(text).toContain('RF east=3 (home), west=2')
+  expect(text).toContain('east 3, home 0 of 3 0 of 8 partitions - 9 B - -')
+  expect(text).toContain('west * 2 2 of 3 8 partitions, 5 degraded - - - -')
+  expect(text.match(/\w+(?= rack)/g)).toEqual(['east', 'west', 'west'])
 })
 
 test('status: the feature level, and the members that hold it back', () => {

@@ -9,7 +9,8 @@ import { type CassioError, errorFromWire, errorToWire, type WireError } from '..
 import { pack, unpack } from '../values/message-pack'
 import type { BackupStateMethod, BackupStatus, RestoreStatus } from './backup-state-calls'
 import type { CutMethod } from './cut-calls'
-import type { KeyspaceBytes, KeyspaceMethod } from './keyspace-calls'
+import type { DatacenterStatus } from './datacenter-status'
+import type { KeyspaceBytes, KeyspaceInfo, KeyspaceMethod } from './keyspace-calls'
 import type { LeaseMethod } from './lease-calls'
 import type { Problem } from './problem'
 import type { RepairMethod } from './repair-calls'
@@ -221,10 +222,17 @@ export interface NodeStatus {
   readonly featureLevel?: number
   /** The members that hold a higher level back. */
   readonly featureLevelBlockers?: readonly LevelBlocker[]
-  /** How many replicas each key has. */
+  /** How many replicas each key has; with a `scheme`, only those in the home. */
   readonly replicationFactor: number
   /** The replicas by datacenter. Absent while all nodes count as one datacenter. */
   readonly scheme?: Scheme
+  /** The state of each datacenter, sorted by name. Absent like `scheme`. */
+  readonly datacenters?: readonly DatacenterStatus[]
+  /**
+   * The keyspaces; absent while there is only the default one. Only those with a quota have their
+   * `bytes`.
+   */
+  readonly keyspaces?: readonly KeyspaceInfo[]
   /** The cluster has 2 to this power of partitions. */
   readonly partitionBits: number
   /** The founding members that this node has not reached; empty once the cluster has formed. */

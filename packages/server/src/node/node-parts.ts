@@ -283,6 +283,7 @@ async function openParts(
       stamper,
       calls,
       hints,
+      counters,
       time,
       ports,
       tracing,

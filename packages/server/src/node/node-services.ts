@@ -211,6 +211,7 @@ function connectCluster(
     leases: () => all().leases.counts,
     bucket: () => all().bucket,
     keyspaceBytes: () => all().keyspaces.service?.sizes.gossiped ?? '',
+    keyspaces: () => all().keyspaces.service?.status(),
     quotas: () => all().access.quotas.usage(),
     plain: () => all().acceptor.plain,
     clients: () => {

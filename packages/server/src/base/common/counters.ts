@@ -23,6 +23,8 @@ export class Counters {
   /** Plain writes and reads that conflicted with a SERIAL operation, and were done as one. */
   serialWrites = 0
   serialReads = 0
+  /** Atomic operations and transactions that were sent to a node of the home. */
+  forwardedHome = 0
   /** Entries that were removed from full streams, although MAXLEN ~ N allows them. */
   entriesSqueezed = 0
   /** Generations that this node has found dead, their deleted cells, and finished removals. */

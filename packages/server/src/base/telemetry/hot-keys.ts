@@ -1,4 +1,10 @@
-import { type HotKey, type HotKeysReport, keyHash } from '@cassiopeia/protocol'
+import {
+  type HotKey,
+  type HotKeysReport,
+  keyHash,
+  keyspaceIdOfKey,
+  keyspaceNumber,
+} from '@cassiopeia/protocol'
 import { FrequentKeys } from './frequent-keys'
 
 /** How many keys are counted. Keys with a hundredth of all requests are always among them. */
@@ -17,6 +23,8 @@ export class HotKeys {
   private before = new FrequentKeys(SIZE)
   private recentSinceMs: number
   private beforeSinceMs: number
+  /** By a keyspace's number: the samples since the start, of the last id that had it. */
+  private readonly byKeyspace: ({ id: number; samples: number } | undefined)[] = []
   private left = 1
   private seed = 1
 
@@ -40,6 +48,16 @@ export class HotKeys {
   /** Counts a request for the key `source[from..to)`. */
   add(source: Buffer, from: number, to: number, isWrite: boolean): void {
     this.recent.add(keyHash(source, from, to), source, from, to, isWrite)
+    const id = keyspaceIdOfKey(source, from, to)
+    const counted = this.byKeyspace[keyspaceNumber(id)]
+    if (counted?.id === id) counted.samples += 1
+    else this.byKeyspace[keyspaceNumber(id)] = { id, samples: 1 }
+  }
+
+  /** Estimates the requests in a keyspace since the start. */
+  requestsIn(id: number): number {
+    const counted = this.byKeyspace[keyspaceNumber(id)]
+    return counted?.id === id ? Math.round(counted.samples * GAP_MEAN) : 0
   }
 
   /** Call this about every second. */

@@ -92,6 +92,7 @@ export interface HomeParts {
   /** Like `calls`, but combines calls to replicas. */
   readonly batches: Pick<PeerCalls, 'call'>
   readonly hints: Pick<Hints, 'keep'>
+  readonly counters: { forwardedHome: number }
   readonly known: KnownCells
   readonly timers: Timers
   readonly time: { readonly nowMs: number; refresh(): number }
@@ -300,6 +301,7 @@ export class Home {
     bytes: number,
     deadlineMs: number,
   ): Promise<HomeAnswer> {
+    this.parts.counters.forwardedHome += 1
     const [along, ahead] = fitting(call.plain, CELL_BYTES_MAX - bytes)
     if (this.sentBytes >= SENT_BYTES_MAX) throw overloaded(isRepeatIn(call))
     const allBytes = call.plain.reduce((sum, { length }) => sum + length, bytes)

@@ -56,6 +56,7 @@ export interface SerialServiceParts {
   readonly stamper: Stamper
   readonly calls: PeerCalls
   readonly hints: Pick<Hints, 'keep'>
+  readonly counters: { forwardedHome: number }
   readonly time: LoopTime
   readonly ports: Pick<Ports, 'timers' | 'random' | 'clock' | 'tuning'>
   readonly tracing?: Tracing | undefined
@@ -217,11 +218,11 @@ export class SerialService {
   }
 
   private openHome(): Home {
-    const { store, local, calls, hints, time, ports } = this.parts
+    const { store, local, calls, hints, counters, time, ports } = this.parts
     const { own, batches, known, tuning } = this
     const { Home } = require('./home') as typeof import('./home')
     const parts = { store, own, calls, batches, hints, known, timers: ports.timers, time, tuning }
-    const home = new Home({ ...parts, serial: this, view: () => this.view! })
+    const home = new Home({ ...parts, counters, serial: this, view: () => this.view! })
     local.guard = home.guard
     return home
   }

@@ -3,6 +3,7 @@ import {
   type ClusterMap,
   FeatureLevel,
   type KeyspaceAnswer,
+  type KeyspaceInfo,
   type KeyspaceList,
   type KeyspacesParams,
 } from '@cassiopeia/protocol'
@@ -81,6 +82,16 @@ export class KeyspaceService {
     const { membership } = this.parts
     if (membership.view === undefined) throw membership.notFormed()
     return this.sizes.measureShares()
+  }
+
+  /** The keyspaces with the sizes that need no measuring; undefined if there is only 'default'. */
+  status(): KeyspaceInfo[] | undefined {
+    const map = this.parts.membership.view?.map
+    if (map === undefined || (map.keyspaces ?? []).length === 0) return undefined
+    const sizes = this.sizes.sumReported()
+    return describeKeyspaces(map).map((each) =>
+      each.quotaBytes === null ? each : { ...each, bytes: sizes.get(each.id) ?? 0 },
+    )
   }
 
   close(): Promise<void> {

@@ -93,7 +93,7 @@ export class KeyspaceSizes {
     if (due.length > 0) void this.work(due)
   }
 
-  private sumReported(): ReadonlyMap<number, number> {
+  sumReported(): ReadonlyMap<number, number> {
     const view = this.parts.view()
     const sharesOf = (seat: number) =>
       seat === view.ownIndex ? this.gossiped : this.parts.loads.of(view.map.seats[seat]!)?.keyspaces

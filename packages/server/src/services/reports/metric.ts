@@ -13,6 +13,9 @@ export interface MetricSources {
   readonly store: StoreStats
   readonly memory: MemoryPlan
   readonly requests: readonly RequestSeries[]
+  /** Estimates the requests so far in the keyspace with this id. */
+  readonly requestsIn: (keyspaceId: number) => number
+  readonly stalledRequests: number
   readonly loopDelays: TimeSample
   /** undefined until the cluster has formed. */
   readonly partitions: PartitionStates | undefined

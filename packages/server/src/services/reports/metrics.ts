@@ -1,6 +1,8 @@
 import { BUCKET_METRICS } from './bucket-metrics'
 import { CLUSTER_METRICS, LEASE_METRICS } from './cluster-metrics'
+import { DATACENTER_METRICS } from './datacenter-metrics'
 import { type WrittenMetric, writeExposition } from './exposition'
+import { KEYSPACE_METRICS } from './keyspace-metrics'
 import type { Metric, MetricSources } from './metric'
 import { NODE_METRICS } from './node-metrics'
 import { STORE_METRICS } from './store-metrics'
@@ -12,6 +14,8 @@ export const METRICS: readonly Metric[] = [
   ...STORE_METRICS,
   ...LEASE_METRICS,
   ...BUCKET_METRICS,
+  ...DATACENTER_METRICS,
+  ...KEYSPACE_METRICS,
 ]
 
 export function metricsText(sources: MetricSources): string {

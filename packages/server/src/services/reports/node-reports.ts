@@ -5,6 +5,7 @@ import type {
   FilesLoad,
   HotKeysReport,
   KeyspaceBytes,
+  KeyspaceInfo,
   MemberTraffic,
   MoveProgress,
   NodeLoad,
@@ -37,6 +38,7 @@ import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Hints } from '../../replication/hints/hints'
 import type { RepairService } from '../../replication/repair/repair-service'
 import type { Mover } from '../../replication/streaming/mover'
+import { datacenterStatuses } from './datacenter-status'
 import type { BucketCounts, LeaseCounts } from './metric'
 import { metricsText } from './metrics'
 import { nodeLoad, nodeStatus } from './status'
@@ -67,6 +69,7 @@ export interface ReportParts {
     findings(nowMs: number): readonly Finding[]
   }
   readonly keyspaceBytes: () => KeyspaceBytes
+  readonly keyspaces: () => readonly KeyspaceInfo[] | undefined
   readonly quotas: () => readonly QuotaUsage[]
   readonly tls: NodeTls | undefined
   readonly plain: () => PlainCount
@@ -161,7 +164,13 @@ export class NodeReports {
     this.health.check(time.nowMs)
     const problems = this.health.problems(time.nowMs)
     const now = { uptimeMs, nowMs: time.nowMs, clients: clients(), move: move(), problems }
-    return nodeStatus({ ...this.parts, ...now, wallMs: this.parts.ports.clock.wallMs(), load })
+    const wallMs = this.parts.ports.clock.wallMs()
+    const status = nodeStatus({ ...this.parts, ...now, wallMs, load })
+    const datacenters =
+      status.scheme &&
+      datacenterStatuses(status, this.partitionsByDatacenter(), this.remoteTraffic())
+    const keyspaces = this.parts.keyspaces()
+    return { ...status, ...(datacenters && { datacenters }), ...(keyspaces && { keyspaces }) }
   }
 
   traffic(): NodeTraffic {
@@ -256,6 +265,8 @@ export class NodeReports {
       store: store.stats(),
       memory: settings.memory,
       requests: coordinator.shared.times.series(),
+      requestsIn: (id) => coordinator.shared.hotKeys.requestsIn(id),
+      stalledRequests: coordinator.shared.stalled,
       loopDelays: this.loopDelays,
       partitions: view && this.partitions.statesOf(view),
       startedWallMs: this.startedWallMs,

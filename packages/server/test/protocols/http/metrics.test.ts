@@ -1,8 +1,10 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { makeToken } from '@cassiopeia/protocol'
+import { makeToken, type NodeStatus } from '@cassiopeia/protocol'
 import { parse } from 'yaml'
 import type { SimulatedCluster } from '../../../src'
+import { DATACENTER_METRICS } from '../../../src/services/reports/datacenter-metrics'
+import { KEYSPACE_METRICS } from '../../../src/services/reports/keyspace-metrics'
 import { METRICS } from '../../../src/services/reports/metrics'
 import { connectClient, withCluster } from '../../node/support'
 import { ask } from './http-client'
@@ -50,7 +52,33 @@ function rowsFor(text: string): string[] {
   })
 }
 
+/** The reports of a node in west, which has written to a keyspace and then lost the home. */
+async function cutOffWest(): Promise<{ text: string; status: NodeStatus }> {
+  let reports!: { text: string; status: NodeStatus }
+  const options = { datacenters: { east: 1, west: 2 }, node: { partitionBits: 10 }, seed: 'cut' }
+  await withCluster(options, async (cluster) => {
+    const node = cluster.nodesIn('west')[0]!
+    const send = async (method: string, path: string, body: string) =>
+      expect((await ask(cluster, method, path, { node, body })).status).toBeLessThan(300)
+    await send('POST', '/v1/keyspaces', JSON.stringify({ name: 'carts', quotaBytes: 5_000 }))
+    await send('PUT', '/v1/keys/a?keyspace=carts&consistency=EACH_QUORUM', 'x'.repeat(1_000))
+    await send('POST', '/v1/counters/n?keyspace=carts', '')
+    cluster.cutDatacenter('east')
+    await cluster.advance(10_000)
+    await send('PUT', '/v1/keys/b?consistency=LOCAL_QUORUM', '1')
+    await cluster.advance(3_000)
+    const status = JSON.parse((await ask(cluster, 'GET', '/v1/status', { node })).body)
+    reports = { text: await metricsOf(cluster, node), status }
+  })
+  return reports
+}
+
 describe('http: metrics', () => {
+  let west: Awaited<ReturnType<typeof cutOffWest>>
+  beforeAll(async () => {
+    west = await cutOffWest()
+  })
+
   test('http: metrics: docs/reference/metrics.md has all that a node gives, and nothing else', async () => {
     // Only a node with TLS has the metrics of its certificate. Those of a bucket need `files`.
     const node = { secret: 'sesame', files: 'local' }
@@ -65,7 +93,7 @@ describe('http: metrics', () => {
       const text = (await ask(cluster, 'GET', '/metrics', { headers })).body
       const doc = readFileSync(resolve(root, 'docs/reference/metrics.md'), 'utf8')
       const rows = doc.split('\n').filter((line) => /^\| `[a-z]+_/.test(line))
-      expect(rows).toEqual(rowsFor(text))
+      expect(rows).toEqual(rowsFor(text + west.text))
 
       const given = [...text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name)
       const missing = METRICS.map(({ name }) => name).filter((name) => !given.includes(name))
@@ -78,8 +106,33 @@ describe('http: metrics', () => {
         'cassiopeia_restore_done_ratio',
         'cassiopeia_leases_held',
         'cassiopeia_leases_overdue',
+        ...[...DATACENTER_METRICS, ...KEYSPACE_METRICS].map(({ name }) => name),
       ])
     })
+  })
+
+  test('http: metrics: a datacenter is cut off: status and metrics show it, and keyspaces', async () => {
+    const { text, status } = west
+    const series = seriesIn(text)
+    const values = (name: string) => {
+      const own = series.filter((each) => each.name === `cassiopeia_${name}`)
+      return Object.fromEntries(own.map((each) => [Object.values(each.labels).join(), each.value]))
+    }
+    const none = { whole: 0, degraded: 0, unavailable: 0 }
+    expect(status.datacenters).toMatchObject([
+      { name: 'east', isHome: true, membersAlive: 0, partitions: { ...none, unavailable: 2_048 } },
+      { name: 'west', isOwn: true, hintBytes: 0, partitions: { ...none, whole: 2_048 } },
+    ])
+    expect(status.hints.bytes).toBeGreaterThan(0)
+    expect(values('datacenter_hints_bytes')).toEqual({ east: status.hints.bytes, west: 0 })
+    expect(values('datacenter_replicas')).toEqual({ 'east,true,false': 1, 'west,false,true': 2 })
+    expect(values('datacenter_members')).toMatchObject({ 'east,silent': 1, 'west,alive': 2 })
+    expect(values('datacenter_traffic_bytes_total')['east,sent']).toBeGreaterThan(1_000)
+    expect(values('requests_forwarded_total')).toEqual({ '': 1 })
+    expect(values('keyspace_quota_bytes')).toEqual({ carts: 5_000 })
+    expect(values('keyspace_bytes').carts).toBeGreaterThan(1_000)
+    // A node samples its first request.
+    expect(values('keyspace_requests_total')).toEqual({ default: 0, carts: 129 })
   })
 
   test('http: metrics: connections of clients: those by HTTP, too', async () => {

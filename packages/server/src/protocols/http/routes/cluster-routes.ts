@@ -239,6 +239,8 @@ const STATUS = {
     clusterId: TEXT,
     epoch: COUNT,
     members: { type: 'array', items: MEMBER },
+    datacenters: { type: 'array', items: { type: 'object', required: ['name', 'factor'] } },
+    keyspaces: { type: 'array', items: { type: 'object', required: ['name', 'id'] } },
     problems: { type: 'array', items: PROBLEM },
     counters: { type: 'object', additionalProperties: { type: 'number' } },
   },

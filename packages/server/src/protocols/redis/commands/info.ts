@@ -122,6 +122,7 @@ function sections(session: RespSession, status: NodeStatus): Readonly<Record<str
       cluster_id: status.clusterId,
       epoch: status.epoch,
       replication_factor: status.replicationFactor,
+      ...datacenterFields(status),
       members: members.length,
       members_alive: members.filter(({ state }) => state === 'alive').length,
       operations_in_flight: status.operationsInFlight,
@@ -129,6 +130,17 @@ function sections(session: RespSession, status: NodeStatus): Readonly<Record<str
     },
     Keyspace: keys === 0 ? {} : { db0: keysField(keys) },
   }
+}
+
+/** One numbered field for each datacenter, as Redis has for its replicas. */
+function datacenterFields({ datacenters = [] }: NodeStatus): Fields {
+  return Object.fromEntries(
+    datacenters.map(({ name, factor, isHome, isOwn, members, membersAlive }, at) => [
+      `datacenter${at}`,
+      `name=${name},replicas=${factor},home=${Number(isHome)},own=${Number(isOwn)},` +
+        `members=${members},alive=${membersAlive}`,
+    ]),
+  )
 }
 
 /** Clients that know several nodes send writes to the master. A replica tells them where it is. */
@@ -196,11 +208,12 @@ async function keysByKeyspace({ gateway }: RespSession): Promise<Fields> {
 }
 
 /** Estimates the number of keys from what the members last reported. DBSIZE counts them exactly. */
-function estimateKeys({ members, replicationFactor }: NodeStatus): number {
+function estimateKeys({ members, replicationFactor, scheme }: NodeStatus): number {
+  const replicas = scheme?.reduce((sum, { factor }) => sum + factor, 0) ?? replicationFactor
   const copies = members.reduce((sum, { load }) => sum + (load?.keys ?? 0), 0)
   const partitionsOf = (some: typeof members) =>
     some.reduce((sum, each) => sum + each.partitions, 0)
   const known = partitionsOf(members.filter(({ load }) => load !== null))
   const scale = known === 0 ? 1 : partitionsOf(members) / known
-  return Math.round((copies * scale) / Math.min(replicationFactor, Math.max(1, members.length)))
+  return Math.round((copies * scale) / Math.min(replicas, Math.max(1, members.length)))
 }
