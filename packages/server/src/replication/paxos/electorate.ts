@@ -47,7 +47,9 @@ export function electorateOf(
     const causes = away.map((seat) => downCause(view, seat))
     const names = causes.map(({ node }) => node).join(', ')
     const message = `${live} of ${counting} replicas${row.scheme ? ' in the home' : ''} are live, ${required} are required; not live: ${names}`
-    throw new CassioError('CASSIO_UNAVAILABLE', message, { required, received: 0, causes })
+    const advice = 'Atomic operations need the home: start these nodes, or restore the link.'
+    const details = { required, received: 0, causes, ...(row.scheme && { advice }) }
+    throw new CassioError('CASSIO_UNAVAILABLE', message, details)
   }
   invariant(2 * present.required > counting, 'any two quorums share a replica')
   // A replica that still copies the partition needs no hints: its copy is compared before it

@@ -93,6 +93,7 @@ export class KeyspaceSizes {
     if (due.length > 0) void this.work(due)
   }
 
+  /** The sizes of the keyspaces with a quota, by id, from the shares that have arrived. */
   sumReported(): ReadonlyMap<number, number> {
     const view = this.parts.view()
     const sharesOf = (seat: number) =>
