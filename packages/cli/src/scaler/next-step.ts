@@ -155,6 +155,8 @@ export function nextStep(observation: Observation): Step {
   if (renaming !== undefined) return renaming
   if (cluster.isMoving) return { kind: 'wait', text: 'waiting for data to move' }
   if (pods > replicas) return { kind: patience, text: 'waiting for the voters to change' }
+  // The release may be uninstalled after 'done', and its last members would then stay for ever.
+  if (leave && own.length > 0) return { kind: patience, text: 'waiting for the pods to stop' }
   const subject = cluster.scheme && datacenter ? datacenter : 'the cluster'
   return { kind: 'done', text: `${subject} has ${count(replicas, 'node')}, as wanted` }
 }
@@ -179,7 +181,7 @@ function rename(own: readonly Member[], observation: Observation): Step | undefi
   if (datacenter === undefined || others.length === 0) return undefined
   if (cluster?.scheme !== undefined) {
     const present = others[0]!.datacenter
-    const text = `names are permanent once replicas are set by datacenter: set it to ${present} again`
+    const text = `the datacenter's name is permanent by now: set it to ${present} again`
     return { kind: 'blocked', text }
   }
   const place = others.map(({ id }) => ({ node: id, datacenter }))

@@ -151,6 +151,7 @@ test.each<[string, Observation, object]>([
   ['it leaves', observeWest(2, '0 1', 2, LEAVE), change({ drain: ['0', '1'], ...west(0) })],
   ['it stays after all', observeWest(2, '0d 1j', 2), change({ add: ['0d', '1j'], ...west(2) })],
   ['it has left', observeWest(2, '0j 1j', 0, LEAVE), scale(0)],
+  ['its pods stop', { ...observeWest(1, '0j', 0, LEAVE), pods: 0 }, says('blocked', 'to stop')],
   ['it gets a name', observeWest(1, '0', 0, RENAMED), change({ place: [place('0')] })],
   ['it gets a name too late', observeWest(1, '0', 1, RENAMED), says('blocked', 'to west again')],
 ])('scaler of a datacenter: %s: the next step', (_, observation, expected) => {
