@@ -29,7 +29,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $value }} nodes reach no member in {{ $labels.datacenter }}'
+          summary: '{{ $labels.datacenter }} does not answer {{ $value }} of the other nodes'
           description: >-
             The link is cut, or its nodes are down. LOCAL levels go on elsewhere, and QUORUM on the side of the home.
             If it is lost for good, make sure that its nodes have stopped; cassio status then has the command.

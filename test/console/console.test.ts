@@ -91,6 +91,28 @@ describeWithChromium('console', () => {
     await page.getByRole('heading', { name, exact: true }).waitFor()
   }
 
+  test('console: two datacenters and a keyspace: the cluster view shows both', async () => {
+    const sites = await startCluster({ datacenters: { east: 1, west: 1 } })
+    const own = origin
+    try {
+      origin = `http://${sites.contactPoints[sites.nodesIn('west')[0]!]}`
+      const body = JSON.stringify({ name: 'carts', quotaBytes: 2_048 })
+      const headers = { 'content-type': 'application/json' }
+      await fetch(`${origin}/v1/keyspaces`, { method: 'POST', headers, body })
+      await page.goto(`${origin}/`)
+      const rowOf = (table: string, hasText: string) =>
+        page.locator(`table.${table} tbody tr`, { hasText }).innerText()
+      expect(await rowOf('datacenters', 'east (home)')).toContain('Serves 8,192 partitions')
+      expect(await rowOf('keyspaces', 'carts')).toMatch(/1 in east \(home\), 1 in west.*2 KiB/s)
+      const groups = await page.locator('table.members .group').allInnerTexts()
+      expect(groups).toEqual(['east (home)', 'west (here)'])
+    } finally {
+      await page.close()
+      origin = own
+      await sites.close()
+    }
+  })
+
   test('console: a wrong secret: shows an error and stays logged out; the right one logs in', async () => {
     await page.goto(`${origin}/`)
     await page.getByLabel('Name').and(page.locator(':focus')).waitFor()

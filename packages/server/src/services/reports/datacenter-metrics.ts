@@ -16,7 +16,7 @@ function byDatacenter(read: (datacenter: DatacenterStatus) => readonly Sample[])
 export const DATACENTER_METRICS: readonly Metric[] = [
   gauge(
     'cassiopeia_datacenter_replicas',
-    'Replicas of the default keyspace there. The labels say whether it is a home, and whether this node is in it.',
+    'Replicas of the default keyspace there; labels mark the home, and the place of this node.',
     byDatacenter(({ factor, isHome, isOwn }) => [
       { labels: { home: String(isHome), own: String(isOwn) }, value: factor },
     ]),
@@ -45,7 +45,7 @@ export const DATACENTER_METRICS: readonly Metric[] = [
   ),
   counter(
     'cassiopeia_datacenter_traffic_bytes',
-    'Bytes that this node has sent to another datacenter, and received from it, without TLS and TCP.',
+    'Bytes that this node has exchanged with another datacenter, without TLS and TCP.',
     byDatacenter(({ isOwn, sentBytes: sent, receivedBytes: received }) =>
       isOwn ? [] : by('direction', { sent, received }),
     ),

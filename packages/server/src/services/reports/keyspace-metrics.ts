@@ -22,7 +22,7 @@ export const KEYSPACE_METRICS: readonly Metric[] = [
   ),
   gauge(
     'cassiopeia_keyspace_bytes',
-    'Size of one copy of its keys and values in the whole cluster; only for keyspaces with a quota.',
+    'Size of one copy of all its keys and values; only for keyspaces with a quota.',
     byKeyspace(({ bytes }) => bytes),
   ),
   gauge(
