@@ -55,7 +55,8 @@ const RECORDS: readonly string[] = [
   'repair-keyspaces',
 ]
 const RECORD_NAME = /^([^.]+)(\.entries|\.generation-\d+)?(\.aside)?$/
-const NODE_ID = /^[0-9a-f-]{36}$/
+/** The name of a folder of hints: the id of a node, or the hash of a datacenter's name. */
+const HINTED = /^([0-9a-f-]{36}|datacenter-[0-9a-f]{32})$/
 
 /**
  * Step 1. Call it while the store still locks the directory.
@@ -160,7 +161,7 @@ async function askVerdict(joining: Joining, own: FormerMember): Promise<Verdict>
 
 /** Deletes the node's files. While any data is left, so is the identity, whose id is banned. */
 async function erase(disk: Disk, directory: string): Promise<void> {
-  const hinted = (await listFolder(disk, `${directory}/hints`)).filter((id) => NODE_ID.test(id))
+  const hinted = (await listFolder(disk, `${directory}/hints`)).filter((id) => HINTED.test(id))
   for (const folder of ['commit-log', 'tables', ...hinted.map((id) => `hints/${id}`)]) {
     // The folder may be a file system of its own.
     await removeAll(disk, `${directory}/${folder}`, (name) => name !== 'lost+found')
