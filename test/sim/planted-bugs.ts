@@ -11,10 +11,12 @@ import { CLOCK_BUGS } from './planted/clocks'
 import { COLLECTION_BUGS } from './planted/collections'
 import { CONTENTION_BUGS } from './planted/contention'
 import { CONVERGENCE_BUGS } from './planted/convergence'
+import { DATACENTER_BUGS } from './planted/datacenters'
 import { FILE_BUGS } from './planted/files'
 import { GENERATION_BUGS } from './planted/generations'
 import { GOSSIP_BUGS } from './planted/gossip'
 import { HOME_BUGS } from './planted/home'
+import { KEYSPACE_BUGS } from './planted/keyspaces'
 import { LEASE_BUGS } from './planted/leases'
 import { LEVEL_BUGS } from './planted/levels'
 import { MEMBER_BUGS } from './planted/members'
@@ -49,6 +51,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...GENERATION_BUGS,
   ...WATCH_BUGS,
   ...FILE_BUGS,
+  ...DATACENTER_BUGS,
+  ...KEYSPACE_BUGS,
   ...LEASE_BUGS,
   ...ACCESS_BUGS,
   ...BACKUP_BUGS,

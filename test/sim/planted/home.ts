@@ -8,6 +8,13 @@ import { type PlantedBug, replace, replaceGetter } from './planted-bug'
 const HOME = ['packages/server/test/replication/paxos/home']
 const WIDE_HOME = ['packages/server/test/replication/paxos/wide-home']
 
+/** The three rules of `paxos/home.ts`, each left out. */
+export const withoutRule: Readonly<Record<1 | 2 | 3, PlantedBug['plant']>> = {
+  1: () => replace(OutsideReplicas, 'newestPlain', () => async () => undefined),
+  2: () => replace(OutsideReplicas, 'store', () => async () => {}),
+  3: () => replace(PlainGuard, 'keeps', () => () => false),
+}
+
 /** Bugs of atomic operations across datacenters. Each needs a write that is late on the link. */
 export const HOME_BUGS: readonly PlantedBug[] = [
   {
@@ -15,21 +22,21 @@ export const HOME_BUGS: readonly PlantedBug[] = [
     name: 'an atomic operation takes no plain cell to the home',
     suites: HOME,
     tests: 'rule 1',
-    plant: () => replace(OutsideReplicas, 'newestPlain', () => async () => undefined),
+    plant: withoutRule[1],
   },
   {
     rig: 'tests',
     name: "a decided cell is not stored in its client's datacenter",
     suites: HOME,
     tests: 'rule 2',
-    plant: () => replace(OutsideReplicas, 'store', () => async () => {}),
+    plant: withoutRule[2],
   },
   {
     rig: 'tests',
     name: 'an atomic cell hides a newer plain one outside the home',
     suites: HOME,
     tests: 'rule 3',
-    plant: () => replace(PlainGuard, 'keeps', () => () => false),
+    plant: withoutRule[3],
   },
   {
     rig: 'tests',

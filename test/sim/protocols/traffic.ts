@@ -2,7 +2,8 @@ import { layoutOf } from '../datacenters/layout'
 import type { Scene, Workload } from './scene'
 
 const VALUE_BYTES = 32 * 1024
-const WRITES = 100
+/** With this many, the traffic of an idle cluster adds little. */
+const COPIES = 100
 /** The maps and the first comparisons have crossed the link after this time. */
 const START_MS = 5_000
 const LEVELS = ['LOCAL_ONE', 'LOCAL_QUORUM', 'QUORUM', 'EACH_QUORUM', 'ALL'] as const
@@ -30,7 +31,7 @@ export function traffic(scene: Scene): Workload {
     async work(worker) {
       const sdk = await scene.sdk(worker)
       const copies = counting.filter((name) => name !== scene.datacenterOf(worker)).length
-      for (let left = Math.ceil(WRITES / scene.workers); left > 0; left -= 1) {
+      while (copies > 0 && neededBytes < COPIES * VALUE_BYTES) {
         const [key, consistency] = [`traffic:${scene.unique()}`, scene.pick(LEVELS)]
         const value = Buffer.alloc(VALUE_BYTES).map(() => scene.random.below(256))
         const { error } = await scene.attempt(`set ${key} at ${consistency}`, () =>

@@ -1,0 +1,49 @@
+import { Permissions } from '../../../packages/protocol/src'
+import { BlockKeeper } from '../../../packages/server/src/services/keyspaces/block-keeper'
+import { type PlantedBug, replace } from './planted-bug'
+
+/** Bugs that let one keyspace reach into another. */
+export const KEYSPACE_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'a node keeps the cells of a purged keyspace when its number is reused',
+    hasDatacenters: true,
+    needs: [],
+    workload: 'keyspaces',
+    seedsMax: 12,
+    rules: ['stray-cells'],
+    plant: () => replace(BlockKeeper, 'empty', () => async () => {}),
+  },
+  {
+    // The hint must outlast the purge and the next creation.
+    rig: 'tests',
+    name: 'a hint for a purged keyspace is stored in the next one with its number',
+    suites: ['packages/server/test/services/keyspaces/block-keeper'],
+    tests: 'a node was down',
+    plant: () =>
+      replace(
+        BlockKeeper,
+        'refusalOf',
+        (refusalOf) =>
+          function (this: BlockKeeper, cell: Buffer, at: number, partition: number) {
+            const { open, blockSize } = this as unknown as { open: unknown[]; blockSize: number }
+            const isOpen = open[Math.floor(partition / blockSize)] !== undefined
+            return isOpen ? undefined : refusalOf.call(this, cell, at, partition)
+          },
+      ),
+  },
+  {
+    rig: 'tests',
+    name: 'a grant reaches another keyspace',
+    suites: ['packages/protocol/test/access/keyspace-permissions'],
+    plant: () =>
+      replace(
+        Permissions,
+        'inKeyspace',
+        (inKeyspace) =>
+          function (this: Permissions, id: number) {
+            const granted = this.list.keyspaces?.[0]?.id
+            return inKeyspace.call(this, id === 0 ? 0 : (granted ?? id))
+          },
+      ),
+  },
+]
