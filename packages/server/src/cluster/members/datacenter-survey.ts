@@ -18,23 +18,37 @@ export interface Sighting {
   readonly silentMs?: number
 }
 
+/** Announces that the member with this seat is about to take over the map of this epoch. */
+export interface Candidacy {
+  readonly seat: number
+  readonly epoch: number
+}
+
 export interface SurveyAnswer {
+  readonly seat: number
   readonly epoch: number
   readonly datacenter: string
   readonly isLeader: boolean
   readonly sightings: readonly Sighting[]
+  /** The seats that have announced a `Takeover` of its map; its own only until that has ended. */
+  readonly candidates: readonly number[]
 }
 
 /** The call that a member serves for the node that plans a change. */
 export interface SurveyPeer {
-  look(call: null): Promise<SurveyAnswer>
+  look(call: Candidacy | null): Promise<SurveyAnswer>
 }
 
 /** A member that has not answered within this time is left out. */
 const TIMEOUT_MS = 2_000
 
 export const SURVEY_PEERS = new PeerInterface<SurveyPeer>({
-  look: { method: 'datacenters', timeoutMs: TIMEOUT_MS, isAnswer: isSurveyAnswer },
+  look: {
+    method: 'datacenters',
+    timeoutMs: TIMEOUT_MS,
+    isCall: ({ seat, epoch }) => seat === undefined || [seat, epoch].every(Number.isSafeInteger),
+    isAnswer: isSurveyAnswer,
+  },
 })
 
 export interface SurveyParts {
@@ -55,6 +69,8 @@ export class DatacenterSurvey implements SurveyPeer {
    * old states of dead members are passed on too.
    */
   private readonly heardMs: number[] = []
+  /** By seat: the epoch of the member's last candidacy. */
+  private readonly candidacies = new Map<number, number>()
 
   constructor(private readonly parts: SurveyParts) {}
 
@@ -66,20 +82,26 @@ export class DatacenterSurvey implements SurveyPeer {
   }
 
   /** The answers of this node and of all live members that answer in time. Never rejects. */
-  async askAll(view: ClusterView): Promise<SurveyAnswer[]> {
+  async askAll(view: ClusterView, candidacy: Candidacy | null = null): Promise<SurveyAnswer[]> {
     const asked = view.everyone
       .filter((seat) => view.isLive(seat))
       .map((seat) =>
         seat === view.ownIndex ? this : SURVEY_PEERS.remote(this.parts.calls, view.peers[seat]),
       )
-    const results = await Promise.allSettled(asked.map((peer) => peer.look(null)))
+    const results = await Promise.allSettled(asked.map((peer) => peer.look(candidacy)))
     return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
   }
 
-  async look(): Promise<SurveyAnswer> {
+  /** Only this node forgets its candidacy. Others learn that from its answers. */
+  withdraw({ seat }: Candidacy): void {
+    this.candidacies.delete(seat)
+  }
+
+  async look(candidacy: Candidacy | null): Promise<SurveyAnswer> {
     const { membership, time } = this.parts
     const { view } = membership
     if (view === undefined) throw membership.notFormed()
+    if (candidacy?.seat !== undefined) this.candidacies.set(candidacy.seat, candidacy.epoch)
     const nameOf = (seat: number) => view.memberAt(seat)!.datacenter
     const sightings = [...new Set(view.everyone.map(nameOf))].map((datacenter): Sighting => {
       const seats = view.everyone.filter((seat) => nameOf(seat) === datacenter)
@@ -95,7 +117,10 @@ export class DatacenterSurvey implements SurveyPeer {
       }
     })
     const { isLeader } = membership.changes.authority
-    return { epoch: view.map.epoch, datacenter: nameOf(view.ownIndex), isLeader, sightings }
+    const { epoch } = membership.latest!
+    const candidates = [...this.candidacies].flatMap(([seat, from]) => (from < epoch ? [] : [seat]))
+    const seat = view.ownIndex
+    return { seat, epoch, datacenter: nameOf(seat), isLeader, sightings, candidates }
   }
 }
 
@@ -134,7 +159,8 @@ function sightingsOf(answers: readonly SurveyAnswer[], name: string): Sighting[]
 }
 
 function isSurveyAnswer(answer: unknown): boolean {
-  const { epoch, sightings } = fieldsOf<SurveyAnswer>(answer)
+  const { epoch, sightings, candidates } = fieldsOf<SurveyAnswer>(answer)
   const isSighting = (each: unknown) => isObject(each) && Array.isArray(each.live)
-  return Number.isSafeInteger(epoch) && Array.isArray(sightings) && sightings.every(isSighting)
+  const areSightings = Array.isArray(sightings) && sightings.every(isSighting)
+  return Number.isSafeInteger(epoch) && areSightings && Array.isArray(candidates)
 }

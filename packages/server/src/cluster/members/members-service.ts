@@ -120,8 +120,8 @@ export class MembersService {
     this.watch = new MoveWatch(() => parts.membership.view, parts.loads)
     this.level = new LevelRaiser(parts)
     this.recovery = new VoterRecovery({ ...parts, level: this.level })
-    this.takeover = new Takeover({ ...parts, level: this.level })
     this.survey = new DatacenterSurvey(parts)
+    this.takeover = new Takeover({ ...parts, level: this.level, survey: this.survey })
   }
 
   /** This node's own entry for the cluster map. */
@@ -427,8 +427,9 @@ export class MembersService {
   private async giveUp(view: ClusterView, { action, wish }: MembersParams): Promise<MembersAnswer> {
     const { facts, answers } = await inquire(this.parts, this.survey, wish!)
     const planned = loadPlanner().planChange(view.map, wish!, facts)
-    this.takeover.check(view, wish!.lost!, answers)
-    const map = action === 'change' ? await this.takeover.commit(view, planned) : view.map
+    const lost = wish!.lost!
+    this.takeover.check(view, lost, answers)
+    const map = action === 'change' ? await this.takeover.commit(view, lost, planned) : view.map
     return { epoch: map.epoch, plan: planned.plan, move: this.watch.progressOf(map) }
   }
 

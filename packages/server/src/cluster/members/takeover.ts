@@ -4,7 +4,7 @@ import type { ClusterView } from '../topology/cluster-view'
 import { applyChange } from '../topology/map-change'
 import type { Membership } from '../topology/membership'
 import { votersOf } from '../topology/voters'
-import type { SurveyAnswer } from './datacenter-survey'
+import type { DatacenterSurvey, SurveyAnswer } from './datacenter-survey'
 import type { LevelRaiser } from './feature-level-raiser'
 import type { PlannedChange } from './plan'
 import { refuse } from './plan-input'
@@ -14,6 +14,8 @@ import { refuse } from './plan-input'
  * many epochs, so that clients and returning nodes see it as newer than any of theirs.
  */
 const SKIPPED_EPOCHS = 100_000
+/** The same for the ids of keyspaces, which clients and tokens may have from the lost voters. */
+const SKIPPED_KEYSPACES = 10_000
 
 /**
  * The member that carries out `--lost` because the other voters cannot elect a leader; undefined if
@@ -36,6 +38,7 @@ function survivorsOf(view: ClusterView, lost: readonly string[]): number[] {
 export interface TakeoverParts {
   readonly membership: Membership
   readonly level: Pick<LevelRaiser, 'levelToRecover'>
+  readonly survey: Pick<DatacenterSurvey, 'askAll' | 'withdraw'>
   readonly logger: Logger
 }
 
@@ -50,6 +53,9 @@ export interface TakeoverParts {
  * 2. No member that answers reaches a node of those datacentres: see `refuseAnswering`.
  * 3. Most other members answer, so two groups of survivors cannot both take over.
  * 4. None of them has a newer map, or leads: the map may not have the latest voters yet.
+ * 5. No other member may have taken over. One that dies just afterwards is alone with its map, and
+ *    would come back as a second leader. So a successor first announces itself to most survivors.
+ *    They remember that until they restart, and any two majorities share one of them.
  *
  * That the lost nodes have stopped cannot be checked; the operator confirms it. The new map bans
  * their ids, so they stop as soon as they reach a survivor.
@@ -59,7 +65,7 @@ export class Takeover {
 
   constructor(private readonly parts: TakeoverParts) {}
 
-  /** @throws CassioError CASSIO_REFUSED or CASSIO_UNAVAILABLE if condition 3 or 4 fails. */
+  /** @throws CassioError CASSIO_REFUSED or CASSIO_UNAVAILABLE if condition 3, 4 or 5 fails. */
   check(view: ClusterView, lost: readonly string[], answers: readonly SurveyAnswer[]): void {
     const survivors = survivorsOf(view, lost)
     if (answers.length * 2 <= survivors.length) {
@@ -72,19 +78,39 @@ export class Takeover {
     }
     if (answers.some(({ isLeader }) => isLeader)) throw busy('a member still leads the voters')
     if (answers.some(({ epoch }) => epoch > view.map.epoch)) throw busy('a member has a newer map')
+    for (const rival of new Set(answers.flatMap(({ candidates }) => candidates))) {
+      if (rival === view.ownIndex || !survivors.includes(rival)) continue
+      const begun = `${view.addressOf(rival)} has begun to take over from the lost voters`
+      const own = answers.find(({ seat }) => seat === rival)
+      if (own === undefined) {
+        throw refuse(`${begun}: start it again. If it is lost, start another node with --recover`)
+      }
+      if (own.candidates.includes(rival)) throw busy(begun)
+    }
   }
 
   /** @param view The one that was checked, and for whose map the change was planned. */
-  async commit(view: ClusterView, { change, plan }: PlannedChange): Promise<ClusterMap> {
-    const { membership, level, logger } = this.parts
+  async commit(
+    view: ClusterView,
+    lost: readonly string[],
+    { change, plan }: PlannedChange,
+  ): Promise<ClusterMap> {
+    const { membership, level, survey, logger } = this.parts
+    const candidacy = { seat: view.ownIndex, epoch: view.map.epoch }
     if (this.isRunning) throw busy('this node is taking over from the lost voters')
     this.isRunning = true
     try {
       const featureLevel = await level.levelToRecover(view)
+      this.check(view, lost, await survey.askAll(view, candidacy))
       if (membership.latest !== view.map) throw busy('the cluster map has just changed')
       const voters = [view.map.seats[view.ownIndex]!]
       const next = applyChange(view.map, { ...change, voters, featureLevel })
-      const map: ClusterMap = { ...next, epoch: next.epoch + SKIPPED_EPOCHS }
+      const { epoch, keyspacesCreated } = next
+      const map: ClusterMap = {
+        ...next,
+        epoch: epoch + SKIPPED_EPOCHS,
+        ...(keyspacesCreated && { keyspacesCreated: keyspacesCreated + SKIPPED_KEYSPACES }),
+      }
       await membership.changes.authority.recover(map)
       logger.warn('this node decides on members from now on; a lost datacenter is removed', {
         epoch: map.epoch,
@@ -92,6 +118,7 @@ export class Takeover {
       })
       return map
     } finally {
+      survey.withdraw(candidacy)
       this.isRunning = false
     }
   }

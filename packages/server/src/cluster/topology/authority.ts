@@ -38,9 +38,7 @@ const ENTRY_BYTES_MAX = 256 * 1024
 /** After a write failed on a full disk, it is tried again after this many ticks. */
 const RETRY_TICKS = 25
 
-/**
- * `recover` adds this to the term and to the index. Lost voters cannot have been that far ahead.
- */
+/** Between two recoveries, neither the term nor the index grows by this much. */
 const RECOVERY_STEP = 1_000_000
 
 type RaftState = State<Buffer, Buffer>
@@ -243,11 +241,11 @@ export class Authority {
     try {
       await this.writing
       const before = this.saved
-      const term = Math.max(this.term, before?.term ?? 0) + RECOVERY_STEP
+      const term = aheadOfVoters(Math.max(this.term, before?.term ?? 0), map)
       const lastIndex = before?.entries.at(-1)?.index ?? before?.snapshot.index ?? 0
       const configuration = { voters: [this.nodeId], listeners: [] }
       const data = encodeClusterMap(map)
-      const snapshot = { index: lastIndex + RECOVERY_STEP, term, configuration, data }
+      const snapshot = { index: aheadOfVoters(lastIndex, map), term, configuration, data }
       const saves = before?.saves ?? 0
       const state = { saves, term, vote: null, outdated: false, snapshot, entries: [] }
       await writeRecord(this.ports.disk, this.path, pack({ format: 1, state }))
@@ -406,6 +404,14 @@ export class Authority {
     this.proposals.clear()
     for (const { reject } of proposals) reject(error)
   }
+}
+
+/**
+ * A term or index above that of every other voter. This node's own may be from before earlier
+ * recoveries, or 0 if it was never a voter. But each recovery has removed a node.
+ */
+function aheadOfVoters(own: number, { removed }: ClusterMap): number {
+  return Math.max(own + RECOVERY_STEP, 2 * RECOVERY_STEP * removed.length)
 }
 
 /** Applies a command as every voter does. An invalid change has no effect on any of them. */

@@ -81,6 +81,36 @@ describe('members by datacenter', () => {
     })
   })
 
+  it('the successor dies before others know of its map: no second node takes over', async () => {
+    await withCluster({ datacenters: { east: 2, west: 3 }, seed: 1, node }, async (cluster) => {
+      await cluster.run(cluster.members.ask('progress'))
+      const client = await connectClient(cluster, { contactPoints: [cluster.contactPoints[4]!] })
+      await cluster.run(client.keyspaces.create('before', { factors: { west: 1 } }))
+      await cluster.advance(1_000)
+      for (const index of cluster.nodesIn('east')) cluster.kill(index)
+      await cluster.advance(5_000)
+      const seatOf = (index: number) => cluster.node(index).context.view.ownIndex
+      const [successor, other] = cluster.nodesIn('west').sort((a, b) => seatOf(a) - seatOf(b))
+      const giveUp = (index: number) => {
+        const asked = cluster.node(index)
+        const params = { action: 'change', wish: LOST }
+        return asked.onClientCall('members', params, asked.nowMs() + 1_000)
+      }
+      await cluster.run(giveUp(successor!))
+      cluster.kill(successor!)
+      await cluster.advance(5_000)
+      expect(mapOf(cluster, other!).epoch).toBeLessThan(1_000)
+      const refusal = await failure(cluster.run(giveUp(other!)))
+      expect(refusal.message).toContain(`${cluster.contactPoints[successor!]} has begun`)
+
+      await cluster.run(cluster.restart(successor!))
+      await cluster.advance(3_000)
+      expect(votingDatacenters(cluster, other!)).toEqual(['west', 'west', 'west'])
+      // The lost voters may have created keyspaces, whose ids clients and tokens still have.
+      expect(mapOf(cluster, other!).keyspacesCreated).toBeGreaterThan(1_000)
+    })
+  })
+
   it('most survivors are down too: no node takes over', async () => {
     await withCluster({ datacenters: { east: 3, west: 3 }, seed: 1, node }, async (cluster) => {
       for (const index of [0, 1, 2, 3, 4]) cluster.kill(index)

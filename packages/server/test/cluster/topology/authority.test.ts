@@ -65,3 +65,21 @@ it('authority: the majority is lost for good: the recovered node decides alone, 
   await simulation.advance(10)
   expect([again.isLeader, again.voters]).toEqual([true, [id]])
 })
+
+it('authority: a second recovery, on a node that was no voter: is ahead of the first one', async () => {
+  const simulation = new Simulation({ seed: 3 })
+  const owner = { onDecided() {}, onRaftMessage() {}, onOutdated() {}, onFatal() {} }
+  let map = makeMap('abcd')
+  const termAfterLoss = async (): Promise<number> => {
+    const members = map.members.slice(1)
+    const { id } = members[0]!
+    const { ports } = simulation.process(id, { host: `${id}.invalid` })
+    await simulation.run(ports.disk.makeDirectory('/data'))
+    const authority = new Authority(id, '/data/raft', owner, ports)
+    map = applyChange(map, { epoch: map.epoch, members, voters: [id] })
+    await simulation.run(authority.recover(map))
+    return authority.term
+  }
+  const first = await termAfterLoss()
+  expect(await termAfterLoss()).toBeGreaterThan(first + 100_000)
+})
