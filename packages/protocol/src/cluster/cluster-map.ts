@@ -137,9 +137,8 @@ export interface MapChange {
   readonly members?: readonly ClusterMember[]
   readonly replicationFactor?: number
   readonly placement?: Buffer
-  /** null, here and in `tables`: the first change by datacenter is cancelled. */
-  readonly scheme?: Scheme | null
-  readonly tables?: readonly DatacenterTable[] | null
+  readonly scheme?: Scheme
+  readonly tables?: readonly DatacenterTable[]
   readonly keyspaces?: readonly Keyspace[]
   readonly keyspacesCreated?: number
   readonly voters?: readonly string[]
@@ -278,8 +277,8 @@ export function decodeMapChange(bytes: Buffer, map: ClusterMap): MapChange {
     members: members ?? known,
     replicationFactor: replicationFactor ?? factor,
     placement: placement ?? table,
-    scheme: scheme ?? undefined,
-    tables: tables ?? undefined,
+    scheme,
+    tables,
     keyspaces: keyspaces ?? map.keyspaces,
   })
   const partitions = partitionCountOf({ ...target, partitionBits: map.partitionBits })
@@ -291,8 +290,8 @@ export function decodeMapChange(bytes: Buffer, map: ClusterMap): MapChange {
     ...(members === undefined ? {} : { members: target.members }),
     ...(replicationFactor === undefined ? {} : { replicationFactor: target.replicationFactor }),
     ...(placement === undefined ? {} : { placement: target.placement }),
-    ...(scheme === undefined ? {} : { scheme: target.scheme ?? null }),
-    ...(tables === undefined ? {} : { tables: target.tables ?? null }),
+    ...(scheme === undefined ? {} : { scheme: target.scheme! }),
+    ...(tables === undefined ? {} : { tables: target.tables! }),
     ...(keyspaces === undefined ? {} : { keyspaces: target.keyspaces ?? [] }),
     ...parseCreated(change!),
     ...(voters === undefined ? {} : { voters }),

@@ -2,7 +2,7 @@ import { type ClusterMap, invariant, type ReplicaRow } from '@cassiopeia/protoco
 import { sitesOf } from '../topology/cluster-view'
 import { GoalRows, isSameGoal } from '../topology/goal-rows'
 import { differenceOf, isLost, type RowDifference } from './row-moves'
-import type { SchemeSteps, SeatFacts } from './scheme-steps'
+import type { SchemeRow, SchemeSteps, SeatFacts } from './scheme-steps'
 
 /** A row that does not match the placement. */
 export interface MisplacedRow extends RowDifference {
@@ -98,7 +98,8 @@ export class MisplacedRows {
     const { seats } = this
     const difference = { ...differenceOf(row, goal.holders), goal }
     if (row.scheme !== undefined) {
-      const steps = new (loadSchemeSteps().SchemeSteps)({ ...row, scheme: row.scheme }, goal, seats)
+      invariant(goal.scheme !== undefined, 'a cluster with schemes keeps them')
+      const steps = new (loadSchemeSteps().SchemeSteps)(row as SchemeRow, goal as SchemeRow, seats)
       return { ...difference, steps, isLost: steps.hasNoHeir, corrected: steps.corrected() }
     }
     if (isLost(row, (seat) => !seats.isMember(seat))) return { ...difference, isLost: true }

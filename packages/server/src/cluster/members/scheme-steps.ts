@@ -45,18 +45,14 @@ export type SchemeRow = ReplicaRow & { readonly scheme: Scheme }
  * its cell on a majority there, and local reads would return it afterwards.
  */
 export class SchemeSteps {
-  private readonly goal: SchemeRow
   private readonly isHomeLost: boolean
   private parts: Map<string, RowDifference> | undefined
 
-  /** @param placed It lacks a scheme if the first change by datacenter was cancelled. */
   constructor(
     private readonly row: SchemeRow,
-    private readonly placed: ReplicaRow,
+    private readonly goal: SchemeRow,
     private readonly seats: SeatFacts,
   ) {
-    const { scheme } = placed
-    this.goal = scheme === undefined ? withScheme(placed, seats.siteOf) : { ...placed, scheme }
     this.isHomeLost = isLost(row, (seat) => !seats.isMember(seat), seats.siteOf)
   }
 
@@ -79,7 +75,7 @@ export class SchemeSteps {
     }
     if (row.move !== undefined) return undefined
     if (this.datacenters.length === 0 && isSameScheme(scheme, goal.scheme) && !this.isHomeLost) {
-      return this.placed
+      return goal
     }
     const move = this.schemeMove()
     if (move === undefined || changedGroups({ ...row, move }, seats.siteOf).length > 0) {

@@ -60,7 +60,7 @@ export class ClusterView {
   readonly table: PlacementTable
   /** Where replicas should be. `rowOf` returns where they are now. */
   readonly goal: GoalRows
-  /** Whether the map or one of its rows has a scheme. Otherwise all nodes count as near. */
+  /** Whether the map has a scheme, which it then keeps. Otherwise all nodes count as near. */
   readonly hasDatacenters: boolean
   readonly ownDatacenter: string
   readonly ownIndex: number
@@ -132,7 +132,7 @@ export class ClusterView {
     this.goal = new GoalRows(map, map.seats)
     this.sites = sitesOf(map, this.ownIndex)
     this.ownDatacenter = this.sites.own!
-    this.hasDatacenters = hasSchemes(map)
+    this.hasDatacenters = map.scheme !== undefined
     // If two members have the same address, it belongs to the one that joined last. The other one
     // has lost its disk, and waits to be replaced.
     this.seatsByAddress = new Map(this.members.map((member, seat) => [member?.address, seat]))
@@ -370,14 +370,6 @@ export function sitesOf(map: ClusterMap, own = -1): Sites {
   // Nodes that were removed before their datacenter was recorded form one without a name.
   const names = map.seats.map((id) => byId.get(id) ?? '')
   return { own: names[own], of: (seat) => names[seat] }
-}
-
-function hasSchemes(map: ClusterMap): boolean {
-  if (map.scheme !== undefined) return true
-  // Rows keep their schemes for a while when the first change by datacenter is cancelled.
-  if (featureLevelOf(map) < FeatureLevel.datacenters) return false
-  for (const { scheme, move } of map.rows.values()) if (scheme ?? move?.scheme) return true
-  return false
 }
 
 function hasSameMembers(a: ClusterMap, b: ClusterMap): boolean {

@@ -24,7 +24,7 @@ describe('members by datacenter', () => {
     const datacenters = { east: 2, west: 2 }
     await withCluster({ datacenters, latencyMs: 130, seed: 1, node }, async (cluster) => {
       await cluster.run(cluster.startNewcomer({ datacenter: 'north' }))
-      await cluster.advance(20_000)
+      await cluster.advance(12_000)
       expect(votingDatacenters(cluster, 0)).toEqual(['east', 'east', 'north', 'west', 'west'])
       expect(logged(cluster, 'peer does not answer')).toBe(0)
       const { plan } = await cluster.run(cluster.members.ask('plan', { home: ['west'] }))

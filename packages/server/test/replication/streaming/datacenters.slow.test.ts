@@ -1,12 +1,14 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { sleep } from '@cassiopeia/env'
 import { describeScheme, type MembersRequest } from '@cassiopeia/protocol'
+import { amount, IS_EXHAUSTIVE } from '../../../../../test/seed'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, withCluster } from '../../node/support'
 import { contentsOf, insideOf } from './contents'
 
 const node = { partitionBits: 10, datacenter: 'east' }
-const ADD_WEST = { add: ['west'], factors: { east: 3, west: 3 }, home: ['east'] }
+/** Each further replica moves all rows once more, on more nodes. */
+const FACTOR = IS_EXHAUSTIVE || amount(1) > 1 ? 3 : 2
 const LOCAL = { consistency: 'LOCAL_QUORUM' } as const
 const LIMIT_MS = 120_000
 
@@ -38,12 +40,16 @@ async function underLoad(cluster: SimulatedCluster, client: CassioClient, work: 
   await cluster.run(Promise.all([work.finally(end), write(0), write(1), count()]), LIMIT_MS)
 }
 
+function addWest(factor: number): MembersRequest {
+  return { add: ['west'], factors: { east: factor, west: factor }, home: ['east'] }
+}
+
 function schemeOf(cluster: SimulatedCluster, index = 0): string {
   return describeScheme(cluster.node(index).context.view.map.scheme!)
 }
 
 /** Gives east data, and starts nodes in west that only join. */
-async function beforeWest(cluster: SimulatedCluster, keys: number, bytes: number, nodes = 3) {
+async function beforeWest(cluster: SimulatedCluster, keys: number, bytes: number, nodes: number) {
   const client = await connectClient(cluster)
   const random = cluster.simulation.random('values')
   const set = (_: unknown, i: number) =>
@@ -62,14 +68,14 @@ async function keysOn(cluster: SimulatedCluster, index: number, prefix: string):
 
 describe('rows that move between datacenters', () => {
   it('west is added and made the home under load: the data crosses once, and no write is lost', async () => {
-    await withCluster({ nodes: 3, latencyMs: 40, seed: 1, node }, async (cluster) => {
-      const [keys, bytes] = [300, 30_000]
-      await beforeWest(cluster, keys, bytes)
+    await withCluster({ nodes: FACTOR, latencyMs: 40, seed: 1, node }, async (cluster) => {
+      const [keys, bytes] = [100 * FACTOR, 30_000]
+      await beforeWest(cluster, keys, bytes, FACTOR)
       const client = await clientIn(cluster, 'west')
       const change = (requested: MembersRequest) =>
         underLoad(cluster, client, cluster.members.change(requested))
       const [sent, fromMs] = [cluster.bytesBetween(), cluster.simulation.nowMs]
-      await change(ADD_WEST)
+      await change(addWest(FACTOR))
       expect(cluster.bytesBetween() - sent).toBeLessThan(1.3 * keys * bytes)
       expect(cluster.simulation.nowMs - fromMs).toBeLessThan(20_000)
       for (const index of cluster.nodesIn('west')) {
@@ -77,18 +83,17 @@ describe('rows that move between datacenters', () => {
         expect(cluster.node(index).context.counters.partitionsProven).toBeGreaterThan(1_000)
       }
       await change({ home: ['west'] })
-      expect(schemeOf(cluster)).toBe('east=3, west=3 (home)')
+      expect(schemeOf(cluster)).toBe(`east=${FACTOR}, west=${FACTOR} (home)`)
     })
   })
 
   it('130 ms each way and 100 kB/s: west is filled, and no node is suspected', async () => {
     const options = { ...node, replicationFactor: 1 }
     await withCluster({ nodes: 1, latencyMs: 130, seed: 2, node: options }, async (cluster) => {
-      await beforeWest(cluster, 200, 10_000, 1)
+      await beforeWest(cluster, FACTOR * 50, 10_000, 1)
       cluster.simulation.setLink({ bytesPerMs: 100 }, cluster.machine(0), cluster.machine(1))
-      const added = { ...ADD_WEST, factors: { east: 1, west: 1 } }
-      await cluster.run(cluster.members.change(added), LIMIT_MS)
-      expect(await keysOn(cluster, 1, 'key')).toBe(200)
+      await cluster.run(cluster.members.change(addWest(1)), LIMIT_MS)
+      expect(await keysOn(cluster, 1, 'key')).toBe(FACTOR * 50)
       const lines = cluster.contactPoints.flatMap((_, index) => cluster.machine(index).logLines())
       expect(lines.filter((line) => /cannot be|not answer/.test(JSON.stringify(line)))).toEqual([])
     })
