@@ -26,7 +26,7 @@ interface Mark {
   readonly partition: number
 }
 
-/** A tick looks for at most this many marks, so that many idle keyspaces cost little. */
+/** A tick looks for this many marks. On a node whose cells have not changed it looks for one. */
 const MARKS_PER_TICK = 8
 
 export function isLeaseMethod(method: string): method is LeaseMethod {
@@ -37,13 +37,16 @@ export function isLeaseMethod(method: string): method is LeaseMethod {
  * Loads `LeaseService` when a client calls it, or when this node's store has `IN_USE_KEY`. That key
  * is written before the first lease of a keyspace, so its replicas in the home start keepers even
  * if all nodes have restarted and no holder is left, or the home has moved. Until then the cost is
- * a few lookups a second in memory.
+ * one lookup a second in memory for an idle node, however many keyspaces it has.
  */
 export class LeaseLoader implements ReadSink {
   private service: LeaseService | undefined
   private view: ClusterView | undefined
   /** The marks of which this node is a replica in the home, in the order of their turns. */
   private marks: Mark[] = []
+  /** How many marks have not been looked for since the cells or the map last changed. */
+  private unseen = 0
+  private cellsTaken = 0
   private reads = 0
 
   constructor(private readonly parts: LeaseLoaderParts) {}
@@ -72,7 +75,10 @@ export class LeaseLoader implements ReadSink {
     if (view === undefined || node.settings.readOnly || node.isStopping) return
     if (view !== this.view) this.follow(view)
     if (this.reads > 0) return
-    const due = this.marks.splice(0, MARKS_PER_TICK)
+    if (this.cellsTaken !== node.counters.cellsTaken) this.unseen = this.marks.length
+    this.cellsTaken = node.counters.cellsTaken
+    const due = this.marks.splice(0, this.unseen > 0 ? MARKS_PER_TICK : 1)
+    this.unseen = Math.max(0, this.unseen - due.length)
     this.marks.push(...due)
     for (const { keyspaceId, key, hash, partition } of due) {
       if (this.service?.hasKeeper(keyspaceId) === true) continue
@@ -104,6 +110,7 @@ export class LeaseLoader implements ReadSink {
     this.marks = [0, ...served.map(({ id }) => id)]
       .flatMap((id) => ownMark(view, id) ?? [])
       .sort((a, b) => turns.indexOf(a.keyspaceId) - turns.indexOf(b.keyspaceId))
+    this.unseen = this.marks.length
     this.service?.followMap()
   }
 
