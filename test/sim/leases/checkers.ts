@@ -21,7 +21,7 @@ export const CHECKERS = {
     runs.flatMap((run) => {
       if (run.cause !== 'lost') return []
       const near = within(faults, run.overMs - run.ttlMs - RECOVERY_MS, run.overMs)
-      const isExcused = near.some(({ reach }) => reach === run.program) || isOutage(near)
+      const isExcused = concerns(near, run.program) || isOutage(near)
       return isExcused ? [] : [`run ${run.id} was lost at ${run.overMs}: ${run.reason}`]
     }),
 
@@ -35,7 +35,7 @@ export const CHECKERS = {
       )
       const untilMs = Math.min(...later.map(({ writtenMs }) => writtenMs))
       const near = within(faults, run.overMs - run.ttlMs, untilMs)
-      if (!Number.isFinite(untilMs) || near.some(({ reach }) => reach === run.program)) return []
+      if (!Number.isFinite(untilMs) || concerns(near, run.program)) return []
       const during = scans.filter((s) => s.beganMs > run.writtenMs && s.beganMs < untilMs)
       const lacking = during.find(({ values }) => !values.has(lastingKey(run.program)))
       return lacking === undefined ? [] : [`run ${run.id} lacks its key at ${lacking.beganMs}`]
@@ -75,6 +75,10 @@ export function violationsOf(history: History): string[] {
 
 function within(faults: readonly Fault[], fromMs: number, toMs: number): Fault[] {
   return faults.filter((fault) => fault.toMs >= fromMs && fault.fromMs <= toMs)
+}
+
+function concerns(faults: readonly Fault[], program: number): boolean {
+  return faults.some(({ reach }) => [reach].flat().includes(program))
 }
 
 /** Two faults of single nodes in a row count too: the first node may not have recovered. */

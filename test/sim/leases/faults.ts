@@ -8,6 +8,8 @@ export interface Stage {
   readonly cluster: SimulatedCluster
   readonly programs: readonly Program[]
   readonly random: KeyedRandom
+  /** The home of the leases, if there are datacenters. */
+  readonly home: readonly string[]
 }
 
 /** A fault that has begun. */
@@ -100,10 +102,12 @@ export const FAULTS = {
     cluster.partition([[process.name], nodesOf(cluster)])
     return () => cluster.heal()
   }),
-  // Programs of both sides may lose their leases, since either may be the home.
-  'cut a datacenter off': ({ cluster, random }) => {
+  'cut a datacenter off': ({ cluster, programs, random, home }) => {
     cluster.cutDatacenter('west', (['both', 'in', 'out'] as const)[random.below(3)])
-    return { reach: 'outage', end: () => cluster.heal() }
+    const outside = programs.filter(({ place }) => !home.includes(place.datacenter!))
+    // Neither half of a home with two datacenters has a majority.
+    const reach = home.length > 1 ? 'outage' : outside.map(({ index }) => index)
+    return { reach, end: () => cluster.heal() }
   },
   'release during a write': ofProgram((program) => {
     program.isHasty = true

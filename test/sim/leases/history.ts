@@ -30,9 +30,9 @@ export interface Fault {
   readonly what: string
   /**
    * 'minor': a majority of every partition still works. 'outage': some may not. A number: the fault
-   * concerns that program only.
+   * concerns that program only. A list: it concerns these programs.
    */
-  readonly reach: 'minor' | 'outage' | number
+  readonly reach: 'minor' | 'outage' | number | readonly number[]
   readonly fromMs: number
   toMs: number
 }

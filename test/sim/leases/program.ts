@@ -21,7 +21,7 @@ export class Program {
     private readonly history: History,
     readonly index: number,
     readonly ttlMs: number,
-    private readonly place: Pick<ClientOptions, 'datacenter' | 'keyspace'> = {},
+    readonly place: Pick<ClientOptions, 'datacenter' | 'keyspace'> = {},
   ) {
     this.process = cluster.simulation.process(`program-${index}`)
     cluster.clientPorts(this.process.name, place.datacenter)

@@ -70,6 +70,7 @@ async function play(
     const { end } = FAULTS[OUTAGES[random.below(OUTAGES.length)]!]({
       cluster,
       programs: [],
+      home: [],
       random,
     })
     await simulation.sleep(random.below(4 * TTL_MS))

@@ -88,11 +88,13 @@ async function play(cluster: SimulatedCluster, plan: Plan, history: History): Pr
   const ports = cluster.clientPorts('observer', placeOf(1)?.datacenter)
   const observer = new CassioClient({ contactPoints, ports, ...placeOf(1) })
   await observer.connect()
-  const created = sites && (await observer.keyspaces.create(KEYSPACE, { home: sites.home }))
+  const settings = sites && { home: sites.home, timeoutMs: 30_000 }
+  const created = settings && (await observer.keyspaces.create(KEYSPACE, settings))
   const programs = plan.ttlsMs.map(
     (ttlMs, index) => new Program(cluster, history, index, ttlMs, placeOf(index)),
   )
-  const stage: Stage = { cluster, programs, random: new KeyedRandom(plan.seed, 'lease faults') }
+  const random = new KeyedRandom(plan.seed, 'lease faults')
+  const stage: Stage = { cluster, programs, random, home: sites?.home ?? [] }
   let isOver = false
   const observing = (async () => {
     while (!isOver) {
