@@ -115,7 +115,6 @@ export {
   parseConsistencyLevel,
   type RemovedMember,
   type RepairStatus,
-  type WatchConsistency,
   type ReplicaRow,
   type ReplicaVote,
   type RepositoryRecord,
@@ -149,6 +148,7 @@ export {
   type UserInfo,
   type UserLimits,
   type UsersAnswer,
+  type WatchConsistency,
   type Whoami,
 } from '@cassiopeia/protocol'
 export type { SqlLimits } from '@cassiopeia/sql'

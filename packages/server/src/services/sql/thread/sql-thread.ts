@@ -3,8 +3,8 @@ import type { SqlEvent, SqlResumeParams, SqlTableEvent } from '@cassiopeia/proto
 import { SqlEngine, type SqlSubscription } from '@cassiopeia/sql'
 import { ENCODINGS } from './encodings'
 import {
-  type Delivery,
   type Answered,
+  type Delivery,
   type FromView,
   Outbox,
   type RequestMethod,
