@@ -1,6 +1,7 @@
 import type { MoveProgress } from '@cassiopeia/protocol'
 import type { Finding } from './own-problems'
 import type { PartitionStates } from './partition-states'
+import type { SilentDatacenters } from './silent-datacenters'
 
 /** A member as another node sees it. */
 export interface SeenMember {
@@ -18,10 +19,7 @@ export interface ClusterState {
   readonly epoch: number
   /** The data that was lost with the voters that `--recover` has removed; undefined if none was. */
   readonly loss?: { readonly message: string; readonly advice: string } | undefined
-  /** If no node of some datacentres with replicas answers: their names, and the way to go on. */
-  readonly silence?:
-    | { readonly datacenters: readonly string[]; readonly command: string }
-    | undefined
+  readonly silence?: SilentDatacenters | undefined
   /** null if no data has to move. */
   readonly move: Pick<MoveProgress, 'waiting'> | null
 }
@@ -32,7 +30,7 @@ export function findClusterProblems(state: ClusterState): readonly Finding[] {
   const silent = members.filter(({ isAlive }) => !isAlive)
   return [
     ...noQuorum(state, silent),
-    ...silent.map(silence),
+    ...silent.map((member) => nodeDown(member, state.silence)),
     ...differentVersions(members),
     ...(move?.waiting ?? []).map(({ node, replicas, reason }): Finding => {
       return {
@@ -46,7 +44,7 @@ export function findClusterProblems(state: ClusterState): readonly Finding[] {
 }
 
 function noQuorum(
-  { partitions, epoch, loss, silence: far }: ClusterState,
+  { partitions, epoch, loss, silence }: ClusterState,
   silent: readonly SeenMember[],
 ): Finding[] {
   const { unavailable, ...others } = partitions
@@ -59,12 +57,9 @@ function noQuorum(
     const message = `${what} since lost nodes were removed: ${loss.message}`
     return [{ kind: 'no-quorum', node: '', message, advice: loss.advice }]
   }
-  if (far !== undefined) {
-    const message = `${what}: no node in ${far.datacenters.join(', ')} answers`
-    const advice =
-      'Start these nodes again, or restore the link to them. If they are lost for good, make ' +
-      `sure that they are stopped, and type: ${far.command}`
-    return [{ kind: 'no-quorum', node: '', message, advice }]
+  if (silence?.blocksQuorum) {
+    const message = `${what}: no node in ${silence.names.join(', ')} answers`
+    return [{ kind: 'no-quorum', node: '', message, advice: adviceOn(silence) }]
   }
   return [
     {
@@ -80,16 +75,28 @@ function noQuorum(
   ]
 }
 
-function silence({ address, isConnected }: SeenMember): Finding {
+function adviceOn({ names, command }: SilentDatacenters): string {
+  return (
+    `Start the nodes of ${names.join(', ')} again, or restore the link to them. If they are lost ` +
+    `for good, make sure that they are stopped, and type: ${command}`
+  )
+}
+
+function nodeDown({ address, isConnected }: SeenMember, silence?: SilentDatacenters): Finding {
+  // The only node of a datacenter that the others can do without is replaced like any other.
+  const isWithAll =
+    silence?.addresses.includes(address) === true &&
+    (silence.blocksQuorum || silence.addresses.length > 1)
   return {
     kind: 'node-down',
     node: address,
     message: isConnected
       ? 'it is connected and does not answer: the process hangs, or the network loses what it sends'
       : 'it does not answer',
-    advice:
-      `Start it again. If its data is lost, start an empty node and type: ` +
-      `cassio members --replace ${address}=NEW`,
+    advice: isWithAll
+      ? adviceOn(silence)
+      : `Start it again. If its data is lost, start an empty node and type: ` +
+        `cassio members --replace ${address}=NEW`,
   }
 }
 

@@ -11,13 +11,13 @@ import type { Stamper } from '../../base/clock/stamper'
 import { VERSION } from '../../base/common/version'
 import type { NodeTls } from '../../base/transport/node-tls'
 import type { GossipCore } from '../gossip/gossip-core'
-import { acceptLossCommand, describeLosses, lostCommand, pastLossesOf } from '../members/losses'
-import type { ClusterView } from '../topology/cluster-view'
+import { acceptLossCommand, describeLosses, pastLossesOf } from '../members/losses'
 import type { Membership } from '../topology/membership'
 import { findBackupProblems } from './backup-health'
 import { type ClusterState, findClusterProblems } from './cluster-problems'
 import { type Finding, findOwnProblems, findTlsProblems } from './own-problems'
 import type { PartitionWatch } from './partition-states'
+import { silentDatacenters } from './silent-datacenters'
 
 /** The limits for the refused joins that are reported, whose texts come from callers. */
 const JOINS_MAX = 256
@@ -87,7 +87,7 @@ export class NodeHealth {
     const partitions = this.parts.partitions.statesOf(view)
     const { epoch } = view.map
     const loss = partitions.unavailable === 0 ? undefined : this.lossOf(view.map)
-    const silence = partitions.unavailable === 0 ? undefined : silenceOf(view)
+    const silence = silentDatacenters(view)
     const state = { members, partitions, epoch, loss, silence, move: this.parts.move() }
     const ofBackups = findBackupProblems(view.map.backups, stamper.reading.wallMs)
     this.cluster.update(
@@ -207,13 +207,4 @@ export class ProblemWatch {
     const seconds = Math.round((nowMs - noticedMs) / 1_000)
     this.logger.info('problem solved', { problem: kind, ...(node && { node }), seconds })
   }
-}
-
-function silenceOf(view: ClusterView): ClusterState['silence'] {
-  const { map, everyone } = view
-  const live = everyone.filter((seat) => view.isLive(seat)).map((seat) => view.datacenterOf(seat))
-  const names = (map.tables ?? []).map(({ datacenter }) => datacenter)
-  const datacenters = names.filter((name) => !live.includes(name))
-  if (datacenters.length === 0 || datacenters.length === names.length) return undefined
-  return { datacenters, command: lostCommand(map, datacenters) }
 }

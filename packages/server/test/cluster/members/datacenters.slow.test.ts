@@ -56,7 +56,9 @@ describe('members by datacenter', () => {
       cluster.kill(first!)
       await cluster.advance(20_000)
       const { problems } = await cluster.run(client.status(cluster.contactPoints[5]))
-      expect(problems![0]!.advice).toContain('cassio members --lost east --home west --accept-loss')
+      expect(problems!.map(({ advice }) => advice.split('type: ')[1])).toEqual(
+        Array(4).fill('cassio members --lost east --home west --accept-loss'),
+      )
       expect((await failure(ask({ lost: ['esat'] }))).message).toContain('Datacenters: east, west')
       const unaccepted = await failure(ask({ ...LOST, acceptLoss: false }))
       expect(unaccepted.message).toMatch(/nothing has arrived from east for 2[01]s/)
@@ -117,6 +119,22 @@ describe('members by datacenter', () => {
       await cluster.advance(3_000)
       const refusal = await failure(cluster.run(cluster.members.ask('change', LOST)))
       expect(refusal.message).toContain('most other members must answer')
+    })
+  })
+
+  it('a datacenter is silent, and the home lacks a quorum: the advice tells the two apart', async () => {
+    await withCluster({ datacenters: { east: 2, west: 2 }, seed: 1, node }, async (cluster) => {
+      for (const index of [1, 2, 3]) cluster.kill(index)
+      await cluster.advance(5_000)
+      const problems = cluster.node(0).reports.status().problems!
+      const optionFor = (node: string) =>
+        /--\w+/.exec(problems.find((each) => each.node === node)!.advice)![0]
+      expect(['', ...cluster.contactPoints.slice(1)].map(optionFor)).toEqual([
+        '--recover',
+        '--replace',
+        '--lost',
+        '--lost',
+      ])
     })
   })
 

@@ -1,0 +1,38 @@
+import { ConsistencyLevel, replicaBits } from '@cassiopeia/protocol'
+import { lostCommand } from '../members/losses'
+import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
+
+/** The datacenters with replicas of which no node answers. */
+export interface SilentDatacenters {
+  readonly names: readonly string[]
+  /** The addresses of their members. */
+  readonly addresses: readonly string[]
+  /** Whether some partition lacks a quorum, and would have one with them. */
+  readonly blocksQuorum: boolean
+  /** The command that gives them up. */
+  readonly command: string
+}
+
+/** @returns undefined if there are none, or if no datacenter with replicas answers. */
+export function silentDatacenters(view: ClusterView): SilentDatacenters | undefined {
+  const { map, everyone } = view
+  if (map.tables === undefined) return undefined
+  const live = everyone.filter((seat) => view.isLive(seat)).map((seat) => view.datacenterOf(seat))
+  const names = map.tables
+    .map(({ datacenter }) => datacenter)
+    .filter((name) => !live.includes(name))
+  if (names.length === 0 || names.length === map.tables.length) return undefined
+  const seats = everyone.filter((seat) => names.includes(view.datacenterOf(seat)!))
+  const isBlocked = (row: Row) => {
+    const { present } = quorumOf(row, ConsistencyLevel.QUORUM)
+    const answering = view.liveAmong(row.readReplicas)
+    const silent = replicaBits(row.readReplicas, (seat) => seats.includes(seat))
+    return !present.isMet(answering) && present.isMet(answering | silent)
+  }
+  return {
+    names,
+    addresses: seats.map((seat) => view.addressOf(seat)),
+    blocksQuorum: view.allRows.some(isBlocked),
+    command: lostCommand(map, names),
+  }
+}
