@@ -62,9 +62,12 @@ export function adviseOnMembers({ members, replicationFactor, scheme }: NodeStat
   const advice: string[] = []
   const newcomers: string[] = []
   const newDatacenters = new Map<string, number>()
+  // Without a scheme, several names among the holders are only labels.
+  const named = new Set(holders.map(({ datacenter }) => datacenter))
+  const isNew = (name: string) => !named.has(name) && (scheme !== undefined || named.size === 1)
   for (const { address, datacenter } of [...joined].sort(byAddress)) {
     const former = holders.find((each) => each.address === address)
-    if (former === undefined && !holders.some((each) => each.datacenter === datacenter)) {
+    if (former === undefined && isNew(datacenter)) {
       newDatacenters.set(datacenter, (newDatacenters.get(datacenter) ?? 0) + 1)
     } else if (former === undefined) newcomers.push(address)
     else {

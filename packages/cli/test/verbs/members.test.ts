@@ -112,6 +112,15 @@ describe('verbs: members', () => {
     expect((await run('members', { client })).notes).toEqual([
       'nodes without data: move some to them with: cassio members --add 127.0.0.1:9001',
     ])
+    const zoned = (datacenter: string) => [
+      member(0),
+      member(2, { datacenter }),
+      member(1, { ...joined, datacenter: 'c' }),
+    ]
+    client.seen = nodeStatus({ members: zoned(member(0).datacenter) })
+    expect((await run('members', { client })).notes[0]).toContain('--add c --rf c=1')
+    client.seen = nodeStatus({ members: zoned('b') })
+    expect((await run('members', { client })).notes[0]).toContain('--add 127.0.0.1:9001')
     const wiped = member(4, { role: 'joined', address: member(0).address })
     client.seen = nodeStatus({ members: [member(0, { state: 'suspected' }), wiped] })
     expect((await run('members', { client })).notes).toEqual([
