@@ -40,7 +40,7 @@ export interface FormerMember {
 
 /** The cluster as the leader of its voters reports it. */
 export interface ClusterNow {
-  readonly map: Pick<ClusterMap, 'clusterId' | 'epoch' | 'members' | 'placement'>
+  readonly map: Pick<ClusterMap, 'clusterId' | 'epoch' | 'members' | 'placement' | 'tables'>
   readonly isMoving: boolean
 }
 
@@ -63,7 +63,8 @@ export function judgeDeparture(own: FormerMember, { map, isMoving }: ClusterNow)
       'partitions, because most of their replicas have left the cluster'
     return { do: 'refuse', reason }
   }
-  if (isMoving || placementTableOf(map.placement).memberIds.includes(own.nodeId)) {
+  const tables = (map.tables ?? [map]).map(({ placement }) => placementTableOf(placement))
+  if (isMoving || tables.some(({ memberIds }) => memberIds.includes(own.nodeId))) {
     return { do: 'wait', reason: 'the cluster has not rebuilt the replicas of this node yet' }
   }
   return { do: 'erase' }

@@ -90,11 +90,14 @@ export class Joining implements PeerLinkOwner {
   /** The cluster map, and this node's address as the others see it. */
   async find(): Promise<{ readonly map: ClusterMap; readonly host: string }> {
     // Other callers get only the members of one datacenter.
-    const params: MapParams = { knowsDatacenters: true }
-    const read = (given: unknown, link: PeerLink) =>
-      asMapBytes(given instanceof Uint8Array ? given : (given as FullMapAnswer | null)?.map, link)
+    const params: MapParams = { knowsDatacenters: true, datacenters: [this.settings.datacenter] }
+    const read = (given: unknown, link: PeerLink) => {
+      const full = (given instanceof Uint8Array ? { map: given } : given) as FullMapAnswer | null
+      return { bytes: asMapBytes(full?.map, link), tables: full?.tables }
+    }
     const { answer, link } = await this.ask('map', params, read)
-    return { map: decodeClusterMap(answer), host: link.localHost }
+    const { bytes, tables } = answer
+    return { map: { ...decodeClusterMap(bytes), ...(tables && { tables }) }, host: link.localHost }
   }
 
   /** Makes this node a member. @returns the cluster map that contains it. */

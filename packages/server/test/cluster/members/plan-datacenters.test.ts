@@ -226,6 +226,14 @@ describe('plan: a lost datacenter', () => {
       { map: now, isMoving: false },
     ).do
 
+  it('--recover has removed its nodes: they keep their data until the loss is accepted', () => {
+    const westHome = settle(begin(two, { home: ['west'] }))
+    const members = westHome.members.filter(({ datacenter }) => datacenter === 'west')
+    expect(verdict(westHome, applyChange(westHome, { epoch: westHome.epoch, members }))).toBe(
+      'wait',
+    )
+  })
+
   it('the loss is not accepted: the refusal says since when, and to stop its nodes', () => {
     expect(() => plan(two, { ...requested, acceptLoss: false }, EAST)).toThrow(
       /nothing has arrived from east for 1m 30s.*nodes are stopped.*--accept-loss/,
