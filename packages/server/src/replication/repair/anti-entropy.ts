@@ -163,6 +163,9 @@ export class AntiEntropy {
         return (partition) => this.isFullDue(partition, cutoffMs)
       },
       onProven: (partition) => this.tried.delete(partition),
+      onOverdue: (partition) => {
+        if (parts.options.antiEntropy) this.markDirty(partition)
+      },
     })
     this.batchSize = parts.limits.sessionPartitions
     this.setBack = new ClockSetBack(parts.state.verifiedMs.reduce((a, b) => Math.max(a, b), 0))

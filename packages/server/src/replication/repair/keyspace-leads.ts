@@ -2,15 +2,20 @@ import type { Clock } from '@cassiopeia/env'
 import { keyspaceNumber } from '@cassiopeia/protocol'
 import { activeHolds } from '../../cluster/members/tombstone-holds'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import type { Leadership, LedPartition } from '../../cluster/topology/leadership'
+import {
+  type Leadership,
+  type LedPartition,
+  leadingMember,
+} from '../../cluster/topology/leadership'
 import type { RepairState } from './repair-state'
+import type { Unproven } from './unproven-partitions'
 
 /** A partition that is written is noticed within this time, or a part of a shorter interval. */
 const NOTICE_MS = 5_000
 /** Partitions whose full comparison is due are searched this often, or more in short intervals. */
 const SEARCH_MS = 3_600_000
 const INTERVAL_SHARE = 1 / 4
-/** A replica leads a comparison itself if the usual leader has not within this many intervals. */
+/** A replica reminds the leader of a partition that was not compared in this many intervals. */
 const PATIENCE = 1.5
 
 export interface KeyspaceLeadsParts {
@@ -22,12 +27,17 @@ export interface KeyspaceLeadsParts {
   readonly fullDue: () => (partition: number) => boolean
   /** Called for a partition that needs no comparison until it is written again. */
   readonly onProven: (partition: number) => void
+  /** Called for a partition of which its leader must be reminded. */
+  readonly onOverdue: (partition: number) => void
 }
 
 /**
  * Chooses the partitions of keyspaces other than 0 whose comparisons this node leads: those of its
- * `UnprovenPartitions` of which it is the first live replica, or that have waited too long. The
- * first replica may have missed the only write to a partition, and then does not know of it.
+ * `UnprovenPartitions` of which it is the first live replica. That replica may have missed the only
+ * write to a partition, so the others remind it of partitions that have waited too long.
+ *
+ * Rejected: that they lead the comparison themselves. After a long outage all replicas would do so
+ * at the same time, and each would copy the missing cells.
  *
  * While backups hold tombstones, idle partitions are compared too. An increment begins at the
  * oldest proof of its keyspace, and an idle partition would keep that proof old for ever.
@@ -118,14 +128,12 @@ export class KeyspaceLeads {
   }
 
   private choose(leadership: Leadership): readonly LedPartition[] {
-    const { state, clock, intervalMs, onProven } = this.parts
+    const { state, clock, onProven } = this.parts
     const { unproven, cutoffs } = state
     if (unproven.entries.size === 0) return []
     const { view } = leadership
     const wallMs = clock.wallMs()
     const isFullDue = this.parts.fullDue()
-    const usual: number[] = []
-    const overdue: number[] = []
     for (const [partition, entry] of unproven.entries) {
       const isProven =
         !this.backedUp.has(Math.floor(partition / cutoffs.blockSize)) &&
@@ -139,9 +147,23 @@ export class KeyspaceLeads {
       }
       // The clock may have been set back.
       if (entry.sinceMs === 0 || entry.sinceMs > wallMs) entry.sinceMs = wallMs
-      if (wallMs - this.sinceMsOf(partition) > intervalMs * PATIENCE) overdue.push(partition)
-      else usual.push(partition)
+      this.remindIfOverdue(view, partition, entry, wallMs)
     }
-    return [...leadership.among(usual), ...leadership.among(overdue, true)]
+    return leadership.among([...unproven.entries.keys()])
+  }
+
+  private remindIfOverdue(
+    view: ClusterView,
+    partition: number,
+    entry: Unproven,
+    wallMs: number,
+  ): void {
+    const { intervalMs, onOverdue } = this.parts
+    const isOld = (sinceMs: number) => Math.abs(wallMs - sinceMs) > intervalMs * PATIENCE
+    if (!isOld(this.sinceMsOf(partition)) || view.rowOf(partition).move !== undefined) return
+    const leader = leadingMember(view, partition)
+    if (entry.reminded?.leader === leader && !isOld(entry.reminded.atMs)) return
+    entry.reminded = { leader, atMs: wallMs }
+    if (leader !== view.ownIndex) onOverdue(partition)
   }
 }

@@ -4,6 +4,8 @@ export interface Unproven {
   newestMs: number
   /** When anti-entropy first saw the need, by the wall clock; 0 until then. */
   sinceMs: number
+  /** The seat of the leader that was last reminded of it, and when, by the wall clock. */
+  reminded?: { readonly leader: number; readonly atMs: number }
 }
 
 /**
@@ -11,8 +13,8 @@ export interface Unproven {
  * proven. Only these are compared, so a keyspace costs no repair while it is not written.
  *
  * Replicas that differ are still found: a cell that one of them lacks is unproven at the others,
- * and each replica leads the comparison itself if the usual leader does not. The set is only in
- * memory. After a start, it has all partitions with cells.
+ * which remind the leader. The set is only in memory. After a start, it has all partitions with
+ * cells.
  */
 export class UnprovenPartitions {
   readonly entries = new Map<number, Unproven>()

@@ -28,3 +28,23 @@ it('repair: keyspaces: compares what was written, also if its leader has missed 
   expect(await run(client.repair())).toMatchObject({ verified: 2 * BLOCK, failures: [] })
   await close()
 })
+
+it('repair: keyspaces: a replica returns after intervals: it gets each cell once', async () => {
+  const options = { repairIntervalMs: INTERVAL_MS, repairLagMs: 200, hintBytesMax: 0 }
+  const { cluster, client, run, create, stored, close } = await startWorld(3, options)
+  const key = await create('shop')
+  cluster.kill(0)
+  await cluster.advance(2_000)
+  const keys = Array.from({ length: 12 }, (_, i) => key(`k${i}`))
+  await run(client.setMany(keys.map((each) => [each, 1] as const)))
+  await cluster.advance(3 * INTERVAL_MS)
+  const leads = [1, 2].map((i) => cluster.node(i).reports.status().repair.leads)
+  expect(leads[0]! + leads[1]!).toBe(BLOCK + keys.length)
+
+  await run(cluster.restart(0))
+  await cluster.advance(INTERVAL_MS)
+  expect(await stored(0, 1)).toHaveLength(keys.length)
+  const copied = [0, 1, 2].map((i) => cluster.node(i).context.counters.cellsRepaired)
+  expect(copied.reduce((sum, each) => sum + each)).toBe(keys.length)
+  await close()
+})
