@@ -178,6 +178,8 @@ function freeNumber(map: ClusterMap): number {
   for (let number = 1; number < max; number += 1) {
     if (keyspaceAt(map, number) === undefined) return number
   }
+  if (max === 1)
+    throw refusal(`a cluster with ${map.partitionBits} partition bits has no keyspaces`)
   const dropped = map.keyspaces!.find(({ isDropped }) => isDropped)?.name
   throw refusal(
     `the cluster has ${max} keyspaces, the limit; dropped ones count until they are purged`,

@@ -16,7 +16,7 @@ import { RackSpread } from './rack-spread'
 import { afterMove, atRest, isForDamage, leadsToGoal, replicasOf, type SiteOf } from './row-moves'
 
 export interface RebalancerOptions {
-  /** At most this many rows move at a time. */
+  /** At most this many rows move at a time, unless several keyspaces move. */
   readonly rowsMovingMax?: number
   /**
    * A move that has been blocked for this long goes back a stage, and is given up after twice this
@@ -39,6 +39,12 @@ export const ROWS_MOVING_MAX = 1_024
 
 /** At most this many rows begin to move in one change, which keeps changes small. */
 const OPENED_MAX = 256
+
+/**
+ * Each change costs every node time for all misplaced rows. So the two limits above grow with the
+ * number of keyspaces that these rows fill, up to this factor.
+ */
+const SCALE_MAX = 8
 
 /**
  * Decides how the replicas of all partitions get to the nodes where the placement has them. Each
@@ -112,10 +118,12 @@ export class Rebalancer {
     this.hasNewReports = false
     this.misplaced.follow(map)
     this.forgetReports(map)
+    if (isReport && this.awaitsReports) return undefined
     const nodes = new NodeLiveness(map, facts)
     const rows = this.advance(map, nodes)
-    rows.push(...this.mend(nodes))
-    rows.push(...this.open(nodes, rows))
+    const scale = Math.min(SCALE_MAX, Math.ceil(map.rows.size / 2 ** map.partitionBits))
+    rows.push(...this.mend(nodes, scale))
+    rows.push(...this.open(nodes, rows, scale))
     if (rows.length === 0) return this.finish(map, facts)
     checkRows(rows, nodes.siteOf)
     if (isReport && rows.length < this.misplaced.moving.size * REPORTED_MIN) return undefined
@@ -125,6 +133,13 @@ export class Rebalancer {
   /** Forgets all reports. Nodes repeat them to a new leader, and in each new term. */
   reset(): void {
     this.reports.clear()
+  }
+
+  /** Whether the moving rows are too many to examine after each report, and few are reported. */
+  private get awaitsReports(): boolean {
+    const { size } = this.misplaced.moving
+    const reported = [...this.reports.values()].reduce((sum, each) => sum + each.size, 0)
+    return size > this.rowsMovingMax && reported < size * REPORTED_MIN
   }
 
   private advance(map: ClusterMap, nodes: NodeLiveness): ChangedRow[] {
@@ -161,10 +176,10 @@ export class Rebalancer {
   }
 
   /** Corrects rows that need no move, or have lost too many holders for one. */
-  private mend(nodes: NodeLiveness): ChangedRow[] {
+  private mend(nodes: NodeLiveness, scale: number): ChangedRow[] {
     const rows: ChangedRow[] = []
     for (const [partition, difference] of this.misplaced.mending) {
-      if (rows.length >= this.rowsMovingMax) break
+      if (rows.length >= scale * this.rowsMovingMax) break
       const next = difference.isLost ? remainsOf(difference, nodes) : difference.corrected
       if (next !== undefined) rows.push([partition, next])
     }
@@ -172,16 +187,17 @@ export class Rebalancer {
   }
 
   /** Begins to move rows, many in one change, because every node receives each change. */
-  private open(nodes: NodeLiveness, changed: readonly ChangedRow[]): ChangedRow[] {
+  private open(nodes: NodeLiveness, changed: readonly ChangedRow[], scale: number): ChangedRow[] {
     const { moving, waiting } = this.misplaced
     const settled = changed.filter(([partition, { move }]) => !move && moving.has(partition)).length
-    const free = this.rowsMovingMax - moving.size + settled
+    const [movingMax, openedMax] = [scale * this.rowsMovingMax, scale * OPENED_MAX]
+    const free = movingMax - moving.size + settled
     if (waiting.size === 0 || free <= 0) return []
     // A quarter of the slots is kept for rows that lack a replica, however long the others take.
-    const quarter = Math.floor(this.rowsMovingMax / 4)
+    const quarter = Math.floor(movingMax / 4)
     const moves = this.queues.pick(this.misplaced, nodes, {
-      rows: Math.min(free, OPENED_MAX),
-      wholeRows: free < 2 * quarter ? 0 : Math.min(free - quarter, OPENED_MAX),
+      rows: Math.min(free, openedMax),
+      wholeRows: free < 2 * quarter ? 0 : Math.min(free - quarter, openedMax),
     })
     return [...moves].map(([partition, move]) => [
       partition,

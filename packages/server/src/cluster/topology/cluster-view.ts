@@ -88,8 +88,8 @@ export class ClusterView {
   private readonly seatsByAddress: ReadonlyMap<string | undefined, number>
   /** The rows of keyspace 0, as far as they have been needed. */
   private readonly rows: (Row | undefined)[]
-  /** The same for the other keyspaces, by their numbers. */
-  private readonly blocks: (Row | undefined)[][] = []
+  /** The same for all keyspaces, by their numbers. */
+  private readonly blocks: ((Row | undefined)[] | undefined)[]
   private groups: readonly (readonly number[])[] | undefined
   private readonly sharedRows = new Map<string, Row>()
   private readonly sharedQuorums = new Map<string, Row['quorums']>()
@@ -148,19 +148,23 @@ export class ClusterView {
     this.isAlone = map.seats.length === 1
     this.suspected = previous?.suspected ?? []
     while (this.suspected.length < map.seats.length) this.suspected.push(false)
-    this.rows = previous?.rowsFor(map) ?? new Array(this.table.partitionCount).fill(undefined)
+    this.blocks = previous?.blocksFor(this) ?? []
+    this.rows = this.blocks[0] ?? new Array(this.table.partitionCount).fill(undefined)
+    this.blocks[0] = this.rows
   }
 
-  /** The rows that are the same in a later map; undefined if none can be reused. */
-  private rowsFor(map: ClusterMap): (Row | undefined)[] | undefined {
-    const { map: own, rows } = this
+  /** The rows that are the same in a later view, by the numbers of their keyspaces. */
+  private blocksFor({ map, goal }: ClusterView): ClusterView['blocks'] {
+    const { map: own } = this
+    const isSameGrid = own.clusterId === map.clusterId && own.partitionBits === map.partitionBits
     // With another placement, the same holders may be in another order.
-    const hasSameGoal =
-      own.clusterId === map.clusterId && isSameBlockGoal(own, map) && hasSameTables(own, map)
-    if (!hasSameGoal || own.partitionBits !== map.partitionBits) return undefined
-    return rows.map((row, partition) =>
-      own.versions[partition] === map.versions[partition] ? row : undefined,
-    )
+    if (!isSameGrid || !hasSameTables(own, map)) return []
+    return this.blocks.map((rows, number) => {
+      if (!isSameBlockGoal(this.goal.blockAt(number), goal.blockAt(number))) return undefined
+      const first = number * this.table.partitionCount
+      const isSame = (at: number) => own.versions[first + at] === map.versions[first + at]
+      return rows?.map((row, at) => (isSame(at) ? row : undefined))
+    })
   }
 
   /**

@@ -1,12 +1,15 @@
 import { type ClusterMap, KEYSPACES_MAX, keyspaceNumber } from '@cassiopeia/protocol'
 import { type GoalRows, isSameBlockGoal } from './goal-rows'
 
-/** A store has at most 2 to this power of partitions. */
-const STORE_PARTITION_BITS = 24
+/**
+ * The limit for the partitions of all keyspaces together. A change of members may give each a row
+ * of about 20 bytes in the map, which must fit into one message.
+ */
+const PARTITIONS_MAX = 2 ** 19
 
-/** The most keyspaces, with keyspace 0. They are fewer only with 19 or 20 partition bits. */
+/** The most keyspaces, with keyspace 0. They are fewer only with more than 13 partition bits. */
 export function keyspacesMaxOf(partitionBits: number): number {
-  return Math.min(KEYSPACES_MAX, 2 ** (STORE_PARTITION_BITS - partitionBits))
+  return Math.max(1, Math.min(KEYSPACES_MAX, PARTITIONS_MAX / 2 ** partitionBits))
 }
 
 /** The numbers of the blocks of partitions that keyspaces use, beginning with 0. */

@@ -50,9 +50,13 @@ export class RowCopier {
       this.finish(skipped)
       return 'more'
     }
-    const source = waiting.map((task) => sourceOf(view, task)).find((seat) => seat >= 0)
-    if (source === undefined) return 'later'
-    const batch = waiting.filter((task) => sourceOf(view, task) === source).slice(0, this.batchMax)
+    const first = waiting.find((task) => sourceOf(view, task) >= 0)
+    if (first === undefined) return 'later'
+    const source = sourceOf(view, first)
+    const batch: RowTask[] = []
+    for (const task of waiting) {
+      if (sourceOf(view, task) === source && batch.push(task) === this.batchMax) break
+    }
     for (const task of batch) this.taken.add(task)
     try {
       await this.copy(source, batch)

@@ -6,6 +6,7 @@ import {
 } from '@cassiopeia/protocol'
 import { editKeyspaces } from '../../../src/cluster/members/edit-keyspaces'
 import { parseKeyspaceEdit } from '../../../src/cluster/members/keyspace-forms'
+import { keyspacesMaxOf } from '../../../src/cluster/topology/keyspace-blocks'
 import { applyChange } from '../../../src/cluster/topology/map-change'
 import { withCluster } from '../../node/support'
 
@@ -30,6 +31,12 @@ it('keyspaces: 64 exist: the next needs a purge, gets a new id, and the map stay
   expect(() => edited(map, { action: 'create', name: 'more' })).toThrow('64 keyspaces')
   map = edited(edited(map, { action: 'purge', name: 'k7' }), { action: 'create', name: 'more' })
   expect(map.keyspaces![6]).toMatchObject({ name: 'more', id: 64 * 256 + 7 })
+})
+
+it('keyspaces: many partition bits: fewer fit, so that a map in which all move can be sent', () => {
+  expect([12, 13, 14, 18, 20].map(keyspacesMaxOf)).toEqual([64, 64, 32, 2, 1])
+  const wide = { ...founded, partitionBits: 19 }
+  expect(() => edited(wide, { action: 'create', name: 'a' })).toThrow('has no keyspaces')
 })
 
 it('keyspaces: an edit is repeated after its answer was lost: it succeeds and changes nothing', () => {

@@ -89,7 +89,8 @@ export class RebalancerWorld implements RebalancerFacts {
     if (crowded !== undefined) throw new Error(crowded)
     if (change.members !== undefined) this.checkLeavers()
     const moving = [...this.map.rows.values()].filter(({ move }) => move !== undefined).length
-    if (moving > this.rowsMovingMax) throw new Error(`${moving} rows move at a time`)
+    const blocks = 1 + (this.map.keyspaces?.length ?? 0)
+    if (moving > blocks * this.rowsMovingMax) throw new Error(`${moving} rows move at a time`)
     return change
   }
 
