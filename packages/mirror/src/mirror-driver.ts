@@ -40,6 +40,7 @@ const FINAL: ReadonlySet<unknown> = new Set([
   'CASSIO_INVALID',
   'CASSIO_REFUSED',
   'CASSIO_NO_KEYSPACE',
+  'CASSIO_CONFIG',
 ])
 const FINAL_TRIES = 5
 const READS_IN_FLIGHT_MAX = 100

@@ -137,8 +137,8 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
 
   /**
    * Why the mirror has ended: CASSIO_FORBIDDEN or CASSIO_UNAUTHORIZED if it may not read its keys,
-   * CASSIO_NO_KEYSPACE, CASSIO_REFUSED beyond `bytesMax`, CASSIO_CLOSED or CASSIO_ABORTED if you
-   * have ended it.
+   * CASSIO_NO_KEYSPACE, CASSIO_CONFIG if the client's datacenter is missing or unknown,
+   * CASSIO_REFUSED beyond `bytesMax`, CASSIO_CLOSED or CASSIO_ABORTED if you have ended it.
    */
   get error(): CassioError | undefined {
     return this.cells.error as CassioError | undefined

@@ -12,7 +12,6 @@ import { type CellStore, type ReadSink, Visit } from '@cassiopeia/storage'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { usedBlocks } from '../../cluster/topology/keyspace-blocks'
 import { leadingMember } from '../../cluster/topology/leadership'
-
 import { UpcomingExpiries, type UpcomingExpiry } from './upcoming-expiries'
 
 export interface ExpiryWatchPorts {

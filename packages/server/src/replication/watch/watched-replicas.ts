@@ -40,7 +40,7 @@ export function partitionsOfFilter(
 }
 
 /** The datacenters whose replicas acknowledge writes at a level, as `levelGroups` chooses them. */
-export function groupOf(scheme: Scheme, level: WatchLevel, own: string): Scheme {
+function groupOf(scheme: Scheme, level: WatchLevel, own: string): Scheme {
   const local = scheme.find(({ datacenter }) => datacenter === own)
   const isLocal = level === ConsistencyLevel.LOCAL_QUORUM && local?.isHome === false
   return isLocal ? [local] : scheme.filter(({ isHome }) => isHome)
@@ -65,9 +65,14 @@ interface Groups {
 /** Many feeds have the same partitions and level. */
 const SHARED = new WeakMap<ClusterView, Map<string, WatchedReplicas>>()
 
+/** `isWitnessed` remembers its result for this many sets of members. */
+const VERDICTS_MAX = 64
+
 /** The replicas of some partitions at one level, by one cluster map. */
 export class WatchedReplicas {
   private known: Groups | undefined
+  /** Each feed asks several times a second, and a keyspace may have thousands of rows. */
+  private verdicts: Map<string, boolean> | undefined
 
   private constructor(
     readonly view: ClusterView,
@@ -118,10 +123,17 @@ export class WatchedReplicas {
   /** Whether every acknowledged write is known to at least one of these members. */
   isWitnessed(isKnown: (id: string) => boolean): boolean {
     const { view, level } = this
-    return this.rows.every((row) => {
-      const known = replicaBits(row.targets, (seat) => isKnown(view.memberAt(seat)?.id ?? ''))
-      return quorumOf(row, level).present.isWitnessed(known)
-    })
+    const isKnownAt = (seat: number) => isKnown(view.memberAt(seat)?.id ?? '')
+    const hasWitness = (row: Row) =>
+      quorumOf(row, level).present.isWitnessed(replicaBits(row.targets, isKnownAt))
+    if (this.isSingle) return hasWitness(this.row)
+    this.verdicts ??= new Map()
+    const { verdicts } = this
+    const name = view.map.seats.map((_, seat) => Number(isKnownAt(seat))).join('')
+    const verdict = verdicts.get(name) ?? this.rows.every(hasWitness)
+    if (verdicts.size === VERDICTS_MAX) verdicts.clear()
+    verdicts.set(name, verdict)
+    return verdict
   }
 
   /** Whether writes that were acknowledged by an earlier map may be missing in these replicas. */

@@ -1,4 +1,5 @@
-import type { CassioClient, ClientOptions, Watch, WatchOptions } from '@cassiopeia/client'
+import { CassioClient, type ClientOptions, type Watch, type WatchOptions } from '@cassiopeia/client'
+import { ReplicaQuorum } from '@cassiopeia/protocol'
 import type { SimulatedCluster, SimulatedClusterOptions } from '../../../src'
 import { ChangeJournal } from '../../../src/replication/watch/change-journal'
 import { connectClient, failure, withCluster } from '../../node/support'
@@ -158,6 +159,51 @@ describe('watches in datacenters', () => {
     )
   })
 
+  test('the home is lost: QUORUM has a gap, and its mirror goes back to what has survived', async () => {
+    await withSites({ datacenters: { east: 1, west: 1 } }, async (sites) => {
+      const { cluster, east, west, sleep } = sites
+      const outside = await connectClient(cluster, { ports: cluster.clientPorts('outside') })
+      await cluster.run(async () => {
+        const followers = [
+          await Follower.of(outside),
+          await Follower.of(outside, { key: 'k' }),
+          await Follower.of(west, LOCAL),
+        ]
+        const mirror = outside.mirror('')
+        await east.set('k', 1)
+        await sleep(500)
+        cluster.cutDatacenter('west')
+        await east.set('k', 2)
+        await east.set('lost', 2)
+        await sleep(500)
+        expect(mirror.size).toBe(2)
+        cluster.kill(cluster.nodesIn('east')[0]!)
+        await sleep(4_000)
+        const change = { lost: ['east'], home: ['west'], acceptLoss: true }
+        await west.members({ action: 'change', change })
+        await sleep(15_000)
+        await west.set('z', 3)
+        await sleep(500)
+        expect(followers.map(({ events }) => events.join(' '))).toEqual([
+          'k=1 k=2 lost=2 gap z=3',
+          'k=1 k=2 gap',
+          'k=1 z=3',
+        ])
+        expect(Object.fromEntries(mirror)).toEqual({ k: 1, z: 3 })
+      })
+    })
+  })
+
+  test('idle watches of prefixes: they do not go through the rows of the map', async () => {
+    await withSites({ datacenters: { east: 2, west: 1 } }, async ({ cluster, east }) => {
+      await cluster.run(Promise.all(['a', 'b'].map((prefix) => Follower.of(east, { prefix }))))
+      await cluster.advance(3_000)
+      const isWitnessed = jest.spyOn(ReplicaQuorum.prototype, 'isWitnessed')
+      await cluster.advance(3_000)
+      expect(isWitnessed.mock.calls.length).toBe(0)
+    })
+  })
+
   test('a cursor in another datacenter: QUORUM continues, LOCAL_QUORUM has a gap', async () => {
     await withSites({}, async ({ cluster, east, clientIn, sleep }) => {
       const roaming = await clientIn('west', { failover: ['east'] })
@@ -216,10 +262,19 @@ describe('watches in datacenters', () => {
       const { cluster, east, west, sleep } = sites
       const weak = await sites.clientIn('west', { consistency: 'ONE' })
       const unplaced = await connectClient(cluster)
+      const mistyped = new CassioClient({
+        contactPoints: cluster.contactPoints,
+        ports: cluster.clientPorts('mistyped'),
+        datacenter: 'wets',
+      })
       expect(() => west.watch({ consistency: 'ONE' as never })).toThrow('QUORUM or LOCAL_QUORUM')
       expect(() => west.mirror('', { ...LOCAL, from: '127.0.0.1:1' })).toThrow('not both')
       await cluster.run(async () => {
         expect((await failure(unplaced.watch(LOCAL).started)).code).toBe('CASSIO_CONFIG')
+        for (const client of [unplaced, mistyped]) {
+          const ended = Promise.race([client.mirror('', LOCAL).ready, sleep(5_000)])
+          expect((await failure(ended)).message).toContain('east, west')
+        }
         await east.keyspaces.create('near', { level: 'LOCAL_ONE' })
         const mirrors = [weak.mirror(''), weak.keyspace('near').mirror('')]
         await Promise.all(mirrors.map(({ ready }) => ready))

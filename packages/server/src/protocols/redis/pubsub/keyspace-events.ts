@@ -70,8 +70,8 @@ export function checkChannel(channel: Buffer, keyspace: ClientKeyspace): void {
 
 /**
  * Keyspace notifications. While this node has subscribers, it follows all changes in the
- * keyspaces that they have named. A change is reported as `set` or `del`, whichever command has made it, and a key that
- * expires as `expired`.
+ * keyspaces that they have named. A change is reported as `set` or `del`, whichever command has
+ * made it, and a key that expires as `expired`.
  */
 export class KeyspaceEvents {
   /** By the id of the keyspace. */
