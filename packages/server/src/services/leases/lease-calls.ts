@@ -73,6 +73,8 @@ export interface SharedParts {
 export class LeaseCalls {
   /** Whether the keyspace is known to have had a lease. */
   isInUse = false
+  /** The epoch at which `IN_USE_KEY` was last found. A later map may have given up its replicas. */
+  private markedEpoch: number | undefined
 
   constructor(
     private readonly node: NodeContext,
@@ -158,7 +160,10 @@ export class LeaseCalls {
     const { keyService, view } = this.node
     const { QUORUM } = ConsistencyLevel
     const key = this.store.whole(IN_USE_KEY)
-    this.isInUse ||= (await keyService.read(key, QUORUM, deadlineMs)) !== undefined
+    const isMarked =
+      this.markedEpoch === view.map.epoch ||
+      (await keyService.read(key, QUORUM, deadlineMs)) !== undefined
+    this.isInUse ||= isMarked
     const unsupported = view.everyone.filter((seat) => {
       const knows = view.hasBaseline || seat === view.ownIndex || view.peers[seat]?.knowsLeases
       return knows === false || (knows === undefined && !this.isInUse)
@@ -169,9 +174,9 @@ export class LeaseCalls {
       const advice = 'Upgrade and start them, or remove them: cassio members --remove ADDRESS'
       throw new CassioError('CASSIO_REFUSED', message, { advice })
     }
-    if (this.isInUse) return
-    await keyService.write(key, bytesValue(Buffer.alloc(0)), QUORUM, deadlineMs)
+    if (!isMarked) await keyService.write(key, bytesValue(Buffer.alloc(0)), QUORUM, deadlineMs)
     this.isInUse = true
+    this.markedEpoch = view.map.epoch
   }
 
   private async heartbeat(
