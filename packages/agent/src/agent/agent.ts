@@ -114,6 +114,9 @@ export function agentProblems(options: AgentOptions): string[] {
   }
   if (!DOMAIN.test(dnsDomain)) problems.push('dns-domain must be a domain in lower case')
   if (relay && from) problems.push('a relay follows the cluster: give relay or from, not both')
+  if (from && (options.keyspace ?? DEFAULT_KEYSPACE) !== DEFAULT_KEYSPACE) {
+    problems.push('an agent in a keyspace follows the cluster: give keyspace or from, not both')
+  }
   const isGuarded = relay?.token !== undefined && relay.tls !== undefined
   if (relay && !isGuarded && (!isLoopbackHost(relay.listen.host) || relay.token || relay.tls)) {
     problems.push(

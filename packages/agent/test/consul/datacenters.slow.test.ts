@@ -23,6 +23,8 @@ test("agent: a keyspace in each datacenter: Consul's clients see both, also duri
     const [east, west] = [await start('h1', 'east'), await start('h2', 'west')]
     const resolve = async (name: string) =>
       dnsResult(await cluster.run(Promise.resolve(west.askDns(dnsQuery(name, A)))))
+    const relayed = { keyspace: 'west', from: { addresses: ['h1:8502'] } }
+    await expect(west.agent(relayed)).rejects.toThrow('give keyspace or from, not both')
     await pass(4_000)
     expect((await west.ask('GET /v1/catalog/datacenters')).json).toEqual([
       'west',
