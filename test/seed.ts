@@ -29,6 +29,9 @@ const FACTOR = IS_EXHAUSTIVE ? 1 : Number(AMOUNT_TEXT)
  */
 export const HAS_USUAL_SEEDS: boolean = GIVEN_SEED === undefined && FACTOR >= 1
 
+/** Whether more seeds than usual, or certain ones, are asked for. Costly tests run only then. */
+export const IS_SEARCH: boolean = GIVEN_SEED !== undefined || FACTOR > 1
+
 /**
  * Returns the seed of a test that tries other input in each run. In CI it follows from the
  * sources, so that each change tries other input and a repeated run tries the same.

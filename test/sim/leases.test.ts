@@ -1,4 +1,4 @@
-import { seeds } from '../seed'
+import { IS_SEARCH, seeds } from '../seed'
 import { CHECKERS, violationsOf } from './leases/checkers'
 import { PLANTED_BUGS, planOf } from './leases/planted-bugs'
 import { drawPlan, runLeaseWorld } from './leases/world'
@@ -16,6 +16,15 @@ describe('leases: programs, nodes, links, clocks and disks fail', () => {
       expect(violationsOf(history)).toEqual([])
     },
     120_000,
+  )
+
+  const costly = IS_SEARCH ? test : test.skip
+  costly.each(seeds(1))(
+    'leases: two datacenters, a keyspace: seed %d: all promises hold',
+    async (seed) => {
+      expect(violationsOf(await runLeaseWorld(drawPlan(seed, true)))).toEqual([])
+    },
+    600_000,
   )
 
   test.each(Object.entries(PLANTED_BUGS))(

@@ -1,4 +1,5 @@
-import { amount, seeds } from '../seed'
+import { amount, IS_SEARCH, seeds } from '../seed'
+import { drawSites } from './follower-sites'
 import { runMirrorWorld } from './mirrors/mirror-world'
 import { runModelWorld } from './mirrors/model-world'
 import { FEED_BUGS, MIRROR_BUGS } from './mirrors/planted'
@@ -30,6 +31,17 @@ describe('simulation: mirrors', () => {
     expect([replay(seed), harms, faults]).toEqual([replay(seed), harms, []])
     expect([acknowledged > 50, checks > 1_000]).toEqual([true, true])
   })
+
+  const costly = IS_SEARCH ? test : test.skip
+  costly.each(seeds(1))(
+    'mirrors: two datacenters with faults: seed %i',
+    async (seed) => {
+      const { faults, harms, checks } = await runMirrorWorld(seed, drawSites(seed))
+      expect([replay(seed), harms, faults]).toEqual([replay(seed), harms, []])
+      expect(checks).toBeGreaterThan(1_000)
+    },
+    600_000,
+  )
 
   test.each(MIRROR_BUGS)('mirrors: planted bug: %s: found', async (_name, plant) => {
     expect(await isFound(plant, MODEL_SEEDS_MAX, runModelWorld)).toBe(true)

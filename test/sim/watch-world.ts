@@ -1,12 +1,16 @@
-import { CassioClient, type WatchEvent } from '@cassiopeia/client'
+import type { CassioClient, WatchEvent, WatchOptions } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { clientOf, cutLink, DATACENTERS, type Sites } from './follower-sites'
 
 const KEYS = 6
 const WRITERS = 4
 const WATCHERS = 2
 const LIFE_MS = 40_000
 const SETTLE_MS = 20_000
+const KEYSPACE = 'run'
+/** With datacenters, the keys with an even number have this hash tag. */
+const TAGGED = 'k{even}'
 
 /** A write of one value that no other write has; deletions are not told apart, and have none. */
 interface Written {
@@ -18,12 +22,14 @@ interface Written {
   readonly stamp: string | undefined
 }
 
+type Filter = { readonly key: string } | { readonly prefix: string }
+
 export interface WatchWorld {
   readonly writes: readonly Written[]
   /** The events of each watcher, and when they came. */
   readonly told: readonly (readonly (readonly [ms: number, event: WatchEvent])[])[]
-  /** The key of each watcher. Undefined for one that watches them all. */
-  readonly keys: readonly (string | undefined)[]
+  /** The keys of each watcher. */
+  readonly filters: readonly Filter[]
   /** Whether each watcher may get gaps. It must not while one node at a time is away. */
   readonly mayHaveGaps: readonly boolean[]
 }
@@ -35,30 +41,37 @@ export interface Moves {
   readonly isHard: boolean
 }
 
-/** Writers and watchers of a few keys, while nodes crash, are cut off and stand still. */
-export async function runWatchWorld(seed: number, moves?: Moves): Promise<WatchWorld> {
+/**
+ * Writers and watchers of a few keys, while nodes crash, are cut off and stand still.
+ * @param sites With them the keys are in a keyspace with hash tags, and the link is cut too.
+ */
+export async function runWatchWorld(
+  seed: number,
+  moves?: Moves,
+  sites?: Sites,
+): Promise<WatchWorld> {
   const random = new KeyedRandom(seed, 'watch world')
   const nodes = 3 + random.below(3) + (moves?.replicationFactor === 3 ? 1 : 0)
   const isHard = moves?.isHard ?? random.chance(0.3)
   const node = moves ? { replicationFactor: moves.replicationFactor, partitionBits: 10 } : {}
-  const cluster = await startCluster({ nodes, node, simulated: true, seed: `watch ${seed}` })
-  const keys = [
-    ...Array.from({ length: WATCHERS }, () => undefined),
-    ...Array.from({ length: moves ? KEYS : 0 }, (_, i) => `k${i}`),
+  const layout = sites
+    ? { datacenters: DATACENTERS, latencyMs: sites.latencyMs, node: { partitionBits: 10 } }
+    : { nodes, node }
+  const cluster = await startCluster({ ...layout, simulated: true, seed: `watch ${seed}` })
+  const keyAt = (i: number) => `${sites && i % 2 === 0 ? TAGGED : 'k'}${i}`
+  const filters: Filter[] = [
+    ...Array.from({ length: WATCHERS }, () => ({ prefix: 'k' })),
+    ...Array.from({ length: moves ? KEYS : 0 }, (_, i) => ({ key: keyAt(i) })),
+    ...(sites ? [{ prefix: TAGGED }, { prefix: TAGGED }, { key: 'k1' }, { key: 'k3' }] : []),
   ]
-  const isResumed = (watcher: number) => moves !== undefined && watcher % 2 === 1
+  const isResumed = (watcher: number) => (moves ?? sites) !== undefined && watcher % 2 === 1
   const { simulation } = cluster
   const writes: Written[] = []
   const told: [number, WatchEvent][][] = []
-  const clients: CassioClient[] = []
   let isOver = false
 
-  const connect = async (name: string) => {
-    const client = new CassioClient({
-      contactPoints: cluster.contactPoints,
-      ports: cluster.clientPorts(name),
-    })
-    clients.push(client)
+  const connect = async (name: string, index: number) => {
+    const client = clientOf(cluster, name, sites, index, sites && { keyspace: KEYSPACE })
     await client.connect()
     return client
   }
@@ -77,28 +90,36 @@ export async function runWatchWorld(seed: number, moves?: Moves): Promise<WatchW
 
   try {
     await cluster.run(async () => {
-      for (const [i, key] of keys.entries()) {
-        const client = await connect(`watcher-${i}`)
+      const admin = sites && (await connect('admin', 0))
+      await admin?.keyspaces.create(KEYSPACE, { hashTags: true, timeoutMs: 30_000 })
+      for (const [i, filter] of filters.entries()) {
+        const client = await connect(`watcher-${i}`, i + seed)
         const events: [number, WatchEvent][] = []
         told.push(events)
         const resumes = isResumed(i) ? new KeyedRandom(seed, 'resumes', `${i}`) : undefined
-        await follow(client, key, (event) => events.push([simulation.nowMs, event]), resumes)
+        const options = { ...filter, consistency: sites?.level, timeoutMs: 120_000 }
+        await follow(client, options, (event) => events.push([simulation.nowMs, event]), resumes)
       }
       const writers = Array.from({ length: WRITERS }, async (_, i) => {
         const draws = new KeyedRandom(seed, 'writer', String(i))
-        const client = await connect(`writer-${i}`)
+        const client = await connect(`writer-${i}`, i)
         for (let n = 0; !isOver; n += 1) {
           const value = draws.chance(0.1) ? undefined : `${i}:${n}`
-          await write(client, `k${draws.below(KEYS)}`, value)
-          await pause(`writer-${i}`, draws.below(200))
+          await write(client, keyAt(draws.below(KEYS)), value)
+          await pause(`writer-${i}`, draws.below(sites ? 800 : 200))
         }
       })
       const untilMs = simulation.nowMs + LIFE_MS
       const rest = (ms: number) => pause('nemesis', ms)
       if (moves !== undefined) await changeMembers(cluster, moves, random, rest)
+      if (sites?.movesHome) {
+        await rest(3_000)
+        await admin!.keyspaces.change(KEYSPACE, { home: ['west'], timeoutMs: 30_000 })
+      }
       while (moves === undefined && simulation.nowMs < untilMs) {
         await rest(500 + random.below(3_000))
-        await harm(cluster, isHard ? 2 : 1, random, rest)
+        if (sites && random.chance(0.5)) await cutLink(cluster, random, rest)
+        else await harm(cluster, isHard ? 2 : 1, random, rest)
       }
       isOver = true
       await Promise.all(writers)
@@ -109,22 +130,26 @@ export async function runWatchWorld(seed: number, moves?: Moves): Promise<WatchW
   }
   // A new node may hold data before a watch of a prefix has reached it. A cursor from before a move
   // does not cover the key's only replica after it.
-  const isExposed = (key: string | undefined, i: number) =>
-    moves !== undefined && (key === undefined || (moves.replicationFactor === 1 && isResumed(i)))
-  return { writes, told, keys, mayHaveGaps: keys.map((key, i) => isHard || isExposed(key, i)) }
+  const isExposed = (filter: Filter, i: number) =>
+    moves !== undefined && ('prefix' in filter || (moves.replicationFactor === 1 && isResumed(i)))
+  const mayHaveGaps = filters.map((filter, i) => isHard || isExposed(filter, i))
+  return { writes, told, filters, mayHaveGaps }
+}
+
+function matches(filter: Filter, key: string): boolean {
+  return 'key' in filter ? key === filter.key : key.startsWith(filter.prefix)
 }
 
 /**
- * Watches a key, or all, in the background. Resolves when the watch has begun.
+ * Watches in the background. Resolves when the watch has begun.
  * @param resumes Decides when the watch is ended, and continued from its cursor through any node.
  */
 async function follow(
   client: CassioClient,
-  key: string | undefined,
+  options: WatchOptions & Filter,
   onEvent: (event: WatchEvent) => void,
   resumes?: KeyedRandom,
 ): Promise<void> {
-  const options = { ...(key === undefined ? { prefix: 'k' } : { key }), timeoutMs: 120_000 }
   let watch = client.watch(options)
   await watch.started
   /** The latest stamp of each key, now and when the watch was last continued. */
@@ -139,7 +164,7 @@ async function follow(
         latest.set(event.key, sortableStamp(event.stamp))
       }
       onEvent(event)
-      if (!resumes?.chance(key === undefined ? 0.02 : 0.2)) continue
+      if (!resumes?.chance('key' in options ? 0.2 : 0.02)) continue
       await watch.return()
       repeated = new Map(latest)
       watch = client.watch({ ...options, from: event.cursor })
@@ -238,7 +263,7 @@ async function harm(
 }
 
 /** What a watcher must not do. @returns what is wrong, in words; nothing when all is well. */
-export function faultsOf({ writes, told, keys, mayHaveGaps }: WatchWorld): string[] {
+export function faultsOf({ writes, told, filters, mayHaveGaps }: WatchWorld): string[] {
   const faults: string[] = []
   const byValue = new Map(writes.map((write) => [write.value, write]))
   for (const [watcher, events] of told.entries()) {
@@ -258,7 +283,7 @@ export function faultsOf({ writes, told, keys, mayHaveGaps }: WatchWorld): strin
       if (sortable <= (last.get(key) ?? '')) {
         faults.push(`watcher ${watcher}: ${key} went from ${last.get(key)} to ${sortable}`)
       }
-      if (key !== (keys[watcher] ?? key)) faults.push(`watcher ${watcher}: ${key} is not its key`)
+      if (!matches(filters[watcher]!, key)) faults.push(`watcher ${watcher}: ${key} is not its key`)
       last.set(key, sortable)
       seen.add(`${key} ${stamp}`)
       if (event.type === 'set' && byValue.get(event.value as string)?.key !== key) {
@@ -268,7 +293,7 @@ export function faultsOf({ writes, told, keys, mayHaveGaps }: WatchWorld): strin
     for (const write of writes) {
       const { key, stamp, beginMs, endMs } = write
       if (endMs === undefined || seen.has(`${key} ${stamp}`)) continue
-      if (key !== (keys[watcher] ?? key)) continue
+      if (!matches(filters[watcher]!, key)) continue
       if (gaps.some((ms) => ms >= beginMs)) continue
       // Only a write that was under way at the same time may have taken its place.
       const isOverlapped = writes.some(

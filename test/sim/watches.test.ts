@@ -1,7 +1,8 @@
 import { ChangeVotes } from '../../packages/server/src/replication/watch/change-votes'
 import { FeedScope } from '../../packages/server/src/replication/watch/feed-scope'
 import { Watches } from '../../packages/server/src/replication/watch/watches'
-import { replayCommand, seeds } from '../seed'
+import { IS_SEARCH, replayCommand, seeds } from '../seed'
+import { drawSites } from './follower-sites'
 import { replace } from './planted/planted-bug'
 import { faultsOf, runWatchWorld } from './watch-world'
 
@@ -29,6 +30,18 @@ describe('watches: nodes crash, are cut off and pause', () => {
       }
     },
     7_200_000,
+  )
+
+  const costly = IS_SEARCH ? test : test.skip
+  costly.each(seeds(1))(
+    'watches: two datacenters, a keyspace with hash tags: seed %d',
+    async (seed) => {
+      const world = await runWatchWorld(seed, undefined, drawSites(seed))
+      expect(world.told.every((events) => events.length > 5)).toBe(true)
+      const replay = replayCommand(seed)
+      expect([replay, faultsOf(world).slice(0, 5)]).toEqual([replay, []])
+    },
+    600_000,
   )
 
   test('watches: planted bug: a watch of one key stays with its first replicas: found', async () => {

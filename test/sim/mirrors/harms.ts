@@ -1,5 +1,6 @@
 import { type KeyedRandom, sleep, type Timers } from '@cassiopeia/env'
 import type { SimulatedCluster } from '@cassiopeia/server'
+import { cutLink, type Sites } from '../follower-sites'
 import type { Ledger } from './ledger'
 import type { Follower } from './mirror-world'
 
@@ -10,6 +11,7 @@ interface World {
   readonly ledger: Ledger
   readonly random: KeyedRandom
   readonly timers: Timers
+  readonly sites: Sites | undefined
   startRelay(name: string): Promise<void>
 }
 
@@ -23,9 +25,11 @@ export class Harms {
   constructor(private readonly world: World) {}
 
   async next(): Promise<void> {
-    const { cluster, random, timers } = this.world
+    const { cluster, random, timers, sites } = this.world
     const harms = Object.entries(this.harms)
-    const [name, harm] = harms[random.below(harms.length)]!
+    const cut = () => cutLink(cluster, random, (ms) => sleep(timers, ms))
+    const [name, harm] =
+      sites && random.chance(0.35) ? ['the link is cut', cut] : harms[random.below(harms.length)]!
     this.done.push(`${Math.round(cluster.simulation.nowMs)} ${name}`)
     await harm()
     await sleep(timers, random.below(4_000))
@@ -111,9 +115,10 @@ export class Harms {
         each.stallUntilMs = cluster.simulation.nowMs + random.below(15_000)
     },
     'the members change': async () => {
-      const { cluster, random } = this.world
-      if (this.hasChangedMembers) return
+      const { cluster, random, sites } = this.world
+      if (this.hasChangedMembers || sites?.movesHome) return
       this.hasChangedMembers = true
+      if (sites) return void (await cluster.add({ datacenter: 'west' }))
       const nodes = this.some(Infinity)
       if (nodes.length > 3 && random.chance(0.5)) await cluster.drain(nodes[0]!)
       else await cluster.add()

@@ -1,6 +1,7 @@
-import { CassioClient, type Mirror, type MirrorOptions } from '@cassiopeia/client'
+import type { Mirror, MirrorOptions } from '@cassiopeia/client'
 import { KeyedRandom, sleep } from '@cassiopeia/env'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { clientOf, DATACENTERS, type Sites } from '../follower-sites'
 import { Harms } from './harms'
 import { type Copy, Ledger } from './ledger'
 import { serveRelay } from './relay'
@@ -36,6 +37,8 @@ export class Follower {
     readonly name: string,
     private readonly options: MirrorOptions,
     private readonly ledger: Ledger,
+    private readonly sites: Sites | undefined,
+    private readonly index: number,
   ) {
     this.start()
   }
@@ -46,8 +49,8 @@ export class Follower {
 
   start(): void {
     const { cluster, name } = this
+    const client = clientOf(cluster, name, this.sites, this.index)
     const ports = cluster.clientPorts(name)
-    const client = new CassioClient({ contactPoints: [...cluster.contactPoints], ports })
     const mirror = client.mirror<string>(PREFIX, { rescanMs: RESCAN_MS, ...this.options })
     const replayed = new Map<string, string>()
     this.mirror = mirror
@@ -79,11 +82,12 @@ export class Follower {
  * 3. After a repair and its next scan, each equals a new scan, and so does the replay of its
  *    changes.
  */
-export async function runMirrorWorld(seed: number): Promise<MirrorResult> {
+export async function runMirrorWorld(seed: number, sites?: Sites): Promise<MirrorResult> {
   const random = new KeyedRandom(seed, 'mirror world')
   const nodes = 3 + random.below(2)
-  const node = { partitionBits: 10 }
-  const cluster = await startCluster({ nodes, simulated: true, seed: `mirror ${seed}`, node })
+  const node = { partitionBits: 10, ...(sites && { defaultLevel: sites.level }) }
+  const size = sites ? { datacenters: DATACENTERS, latencyMs: sites.latencyMs } : { nodes }
+  const cluster = await startCluster({ ...size, simulated: true, seed: `mirror ${seed}`, node })
   const { simulation } = cluster
   const { timers, clock } = cluster.clientPorts('judge')
   const ledger = new Ledger(
@@ -92,16 +96,17 @@ export async function runMirrorWorld(seed: number): Promise<MirrorResult> {
     () => simulation.nowMs,
     () => clock.wallMs(),
   )
-  const connect = async (name: string) => {
-    const ports = cluster.clientPorts(name)
-    const client = new CassioClient({ contactPoints: cluster.contactPoints, ports })
+  const connect = async (name: string, index = 0) => {
+    const client = clientOf(cluster, name, sites, index)
     await client.connect()
     return client
   }
   let harms: Harms | undefined
 
   await cluster.run(async () => {
-    const writers = await Promise.all(Array.from({ length: WRITERS }, (_, i) => connect(`w${i}`)))
+    const writers = await Promise.all(
+      Array.from({ length: WRITERS }, (_, i) => connect(`w${i}`, i)),
+    )
     let isWriting = true
     const writing = writers.map(async (client) => {
       while (isWriting) {
@@ -110,7 +115,8 @@ export async function runMirrorWorld(seed: number): Promise<MirrorResult> {
       }
     })
     await sleep(timers, 2_000)
-    const from = [...cluster.contactPoints]
+    const isNear = (node: number) => sites === undefined || cluster.nodesIn('west').includes(node)
+    const from = cluster.contactPoints.filter((_, node) => isNear(node))
     const relays = ['relay0', 'relay1']
     const startRelay = (name: string) => serveRelay(cluster.clientPorts(name), name, from, PREFIX)
     await Promise.all(relays.map(startRelay))
@@ -119,7 +125,7 @@ export async function runMirrorWorld(seed: number): Promise<MirrorResult> {
       saved: { file: FILE },
       streamed: { from },
       relayed: { from: relays.map((name) => `${name}:80`) },
-    }).map(([name, options]) => new Follower(cluster, name, options, ledger))
+    }).map(([name, options], i) => new Follower(cluster, name, options, ledger, sites, i))
     let isChecking = true
     const checking = (async () => {
       for (; isChecking; await sleep(timers, CHECK_MS)) {
@@ -131,7 +137,8 @@ export async function runMirrorWorld(seed: number): Promise<MirrorResult> {
       }
     })()
 
-    harms = new Harms({ cluster, followers, relays, startRelay, ledger, random, timers })
+    harms = new Harms({ cluster, followers, relays, startRelay, ledger, random, timers, sites })
+    if (sites?.movesHome) await cluster.members.begin({ home: ['west'] })
     const untilMs = simulation.nowMs + LIFE_MS
     while (simulation.nowMs < untilMs && ledger.faults.length === 0) await harms.next()
     isWriting = false
