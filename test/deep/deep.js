@@ -23,6 +23,8 @@ const HELP = `Searches for bugs for a given time. See docs/internals/testing.md.
   datacenters, datacenters-members, datacenters-atomic, datacenters-transactions,
   datacenters-protocols
              the same with datacenters and keyspaces
+  fuzz-native, fuzz-resp, fuzz-http, fuzz-tokens, fuzz-disk, fuzz-dns, fuzz-backups
+             a parser gets valid input with random changes
   seeds      the other random tests, with new seeds
 
 Each stage gets a share of the time, and is stopped when that is over. --jobs defaults to the number

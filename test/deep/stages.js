@@ -65,6 +65,21 @@ const seeds = {
   },
 }
 
+/** Runs the tests of one parser with new seeds until its time is over. */
+function fuzz(name, ...files) {
+  return {
+    ...JEST_LINES,
+    name: `fuzz-${name}`,
+    weight: 1,
+    *commands() {
+      for (;;) {
+        const env = { CASSIO_TEST_SEED: `${randomInt(SEED_MAX)}`, CASSIO_TEST_AMOUNT: '10' }
+        yield { args: jestArgs(files, 1), env }
+      }
+    },
+  }
+}
+
 function simulation(name, ...flags) {
   return {
     name,
@@ -117,6 +132,14 @@ const STAGES = [
   ),
   ...[[], ['--members'], ['--atomic'], ['--transactions'], ['--protocols']].map((flags) =>
     simulation(['datacenters', ...flags].join('').replace('--', '-'), '--datacenters', ...flags),
+  ),
+  ...['native', 'resp', 'http', 'tokens', 'disk'].map((name) =>
+    fuzz(name, `test/fuzz/${name}.test.ts`),
+  ),
+  fuzz('dns', 'packages/agent/test/dns/resolve.test.ts'),
+  fuzz(
+    'backups',
+    ...['parsers', 'verify'].map((name) => `packages/backup/test/repository/${name}.test.ts`),
   ),
   seeds,
 ]
