@@ -241,3 +241,13 @@ test(
   },
   TIMEOUT_MS,
 )
+
+test(
+  'benchmarks: soak, small: every program is served, and finds its data right',
+  () => {
+    const { periods, wrong } = JSON.parse(run('bench/soak.js', '--small', '--json'))
+    expect(Object.keys(periods[0].rows).filter((name) => name.startsWith('p99'))).toHaveLength(5)
+    expect(wrong).toEqual([])
+  },
+  TIMEOUT_MS,
+)
