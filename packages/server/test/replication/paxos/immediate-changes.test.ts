@@ -42,10 +42,10 @@ test('immediate changes: others arrive while the store writes: each gets its own
 test('immediate changes: the disk stalls: a timeout with an unknown outcome, applied once', async () => {
   await withCounter(async (cluster, redis) => {
     const { faults } = cluster.machine(0).disk
-    faults.slowFactor = 30_000
+    faults.slowFactor = 300_000
     const answer = await cluster.run(redis.ask('INCR', 'n'))
     faults.clear()
-    await cluster.advance(300_000)
+    await cluster.advance(1_000_000)
     expect(errorText(answer)).toMatch(/^ERR CASSIO_TIMEOUT .*may have been applied$/)
     expect(await cluster.run(redis.ask('INCR', 'n'))).toBe(3)
   })
