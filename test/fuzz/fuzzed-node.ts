@@ -1,6 +1,6 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
-import type { NodeOptions, SimulatedCluster } from '@cassiopeia/server'
+import type { NodeOptions, SimulatedCluster } from '../../packages/server/src'
 import { connectClient, withCluster } from '../../packages/server/test/node/support'
 import { Mutator } from './mutator'
 
