@@ -47,3 +47,8 @@ test('formats: backup, version 1: a manifest with keyspaces has their settings',
     { name: 'shop', id: 321, replicationFactor: 3, scheme, ttlMs: 60_000, isWhole: false },
   ])
 })
+
+test('formats: backup, version 1: a manifest of one keyspace names it', () => {
+  const bytes = readFileSync(join(__dirname, 'backup-1-only.bin'))
+  expect(decodeManifest(bytes, 'manifest').only).toBe('shop')
+})

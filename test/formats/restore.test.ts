@@ -19,3 +19,10 @@ test('formats: backups, a restore and a restored user in the cluster map: are re
     after: '1:dXNlci83',
   })
 })
+
+test('formats: the position of a restore into keyspaces: is read', () => {
+  expect(parsePosition('["0123456789abcdef",false,0,null,"fedcba9876543210",[2]]')).toMatchObject({
+    after: undefined,
+    keyspaces: { ids: 'fedcba9876543210', created: [2] },
+  })
+})

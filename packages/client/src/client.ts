@@ -86,6 +86,8 @@ class Sibling {
   constructor(
     readonly origin: CassioClient,
     readonly keyspace: string,
+    /** If given, its calls fail once the name has another id. */
+    readonly id?: number,
   ) {}
 }
 
@@ -142,7 +144,8 @@ export class CassioClient {
     const root = origin?.caller.root ?? rootCaller(parseOptions(options))
     const keyspace = (origin ? options : root.settings).keyspace ?? DEFAULT_KEYSPACE
     this.session = root.session
-    this.caller = keyspace === DEFAULT_KEYSPACE ? root : keyspaceCaller(root, keyspace)
+    const id = origin && (options as Sibling).id
+    this.caller = keyspace === DEFAULT_KEYSPACE ? root : keyspaceCaller(root, keyspace, id)
     this.settings = this.caller.settings
     const { timeoutMs } = this.settings
     root.tracing?.instrument(this)
@@ -847,7 +850,7 @@ export class CassioClient {
         return caller.call(method, params, -1, options, { target, isOnce: true })
       },
       ending: session.ending,
-      client: this as CassioClient,
+      clientIn: (name: string, id?: number) => new CassioClient(new Sibling(this, name, id)),
       fileStore: (signal?: AbortSignal) => this.files.store(signal),
       get valueBytesMax(): number {
         return session.valueBytesMax
@@ -901,10 +904,10 @@ function rootCaller(settings: ClientSettings): Caller {
 }
 
 /** Programs without keyspaces do not load this code. */
-function keyspaceCaller(root: Caller, name: string): Caller {
+function keyspaceCaller(root: Caller, name: string, id: number | undefined): Caller {
   const loaded =
     require('./keyspaces/keyspace-caller') as typeof import('./keyspaces/keyspace-caller')
-  return new loaded.KeyspaceCaller(root, name)
+  return new loaded.KeyspaceCaller(root, name, id !== undefined, id)
 }
 
 function scanCallerOf(caller: Caller): ScanCaller {

@@ -39,7 +39,7 @@ export class KeyspaceClient extends PrefixedClient {
     await this.caller.findKeyspace(options, true)
   }
 
-  /** @internal */
+  /** Its calls on keys go to the keyspace, as those of an import must. @internal */
   get control(): CassioClient['control'] {
     return this.inner.control
   }

@@ -58,6 +58,8 @@ export interface Moment {
   readonly access?: Buffer | undefined
   /** The keyspaces besides keyspace 0 that were not dropped, by number. */
   readonly keyspaces?: readonly SavedKeyspace[] | undefined
+  /** The name of the only keyspace that was read. Absent if all were, with keyspace 0. */
+  readonly only?: string | undefined
 }
 
 /** A keyspace with its settings at the moment of a cut. */

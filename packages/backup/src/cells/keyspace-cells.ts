@@ -2,15 +2,18 @@ import {
   CELL_HEADER_BYTES,
   cellKeyLength,
   cellSize,
+  cellValue,
+  isTombstone,
   keyspaceIdOfKey,
   keyspaceNumber,
 } from '@cassiopeia/protocol'
 import { PageBuilder, partitionOfCell } from './cell-pages'
-import type { CellPage, CellSource } from './cell-source'
+import type { CellPage, CellSource, Moment } from './cell-source'
+import { loadDecoders } from './decoders'
 
 /** Selects cells by their keyspace. Numbers are reused, so a partition does not identify it. */
 
-export function keyspaceIdOfCell(cells: Buffer, at: number): number {
+function keyspaceIdOfCell(cells: Buffer, at: number): number {
   const from = at + CELL_HEADER_BYTES
   return keyspaceIdOfKey(cells, from, from + cellKeyLength(cells, at))
 }
@@ -28,17 +31,40 @@ export async function* pagesIn(
     const isWanted = (at: number) => ids.has(keyspaceIdOfCell(cells, at))
     let at = page.lastPartition >>> partitionBits === 0 && ids.has(0) ? cells.length : 0
     while (at < cells.length && isWanted(at)) at += cellSize(cells, at)
-    if (at === cells.length) {
-      yield page
-      continue
-    }
-    const kept = new PageBuilder()
-    for (at = 0; at < cells.length; at += cellSize(cells, at)) {
-      if (isWanted(at))
-        kept.add({ cells, at, partition: partitionOfCell(cells, at, partitionBits) })
-    }
-    if (kept.bytes > 0) yield kept.take()
+    yield* at === cells.length ? [page] : selected(cells, isWanted, partitionBits)
   }
+}
+
+/**
+ * Returns the records of the transactions that write a keyspace. A lock there without such a record
+ * keeps its old value. An earlier version of a record does no harm: it names another transaction.
+ */
+export async function* recordsFor(
+  id: number,
+  pages: AsyncIterable<CellPage>,
+  partitionBits: number,
+): AsyncGenerator<CellPage> {
+  for await (const { cells } of pages) {
+    const isWanted = (at: number) =>
+      !isTombstone(cells, at) &&
+      loadDecoders()
+        .transactionRecord({ value: { bytes: cellValue(cells, at) } })
+        .writes.some(({ key }) => keyspaceIdOfKey(key) === id)
+    yield* selected(cells, isWanted, partitionBits)
+  }
+}
+
+/** Copies some cells into one page; into none if no cell is wanted. */
+function selected(
+  cells: Buffer,
+  isWanted: (at: number) => boolean,
+  partitionBits: number,
+): CellPage[] {
+  const kept = new PageBuilder()
+  for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
+    if (isWanted(at)) kept.add({ cells, at, partition: partitionOfCell(cells, at, partitionBits) })
+  }
+  return kept.bytes > 0 ? [kept.take()] : []
 }
 
 /** Returns the cells of one keyspace, with the records of all. */
@@ -59,10 +85,12 @@ export function keyspaceCells(source: CellSource, id: number): CellSource {
 
 /** Returns the share of a source's partitions that lie below this one, from 0 to 1. */
 export function shareBelow(
-  { partitionBits, keyspaces = [] }: CellSource,
+  { partitionBits, keyspaces = [], only }: CellSource & Pick<Moment, 'only'>,
   partition: number,
 ): number {
+  const within = (partition / 2 ** partitionBits) % 1
+  if (only !== undefined) return within
   const number = partition >>> partitionBits
   const earlier = keyspaces.filter(({ id }) => keyspaceNumber(id) <= number).length
-  return (earlier + ((partition / 2 ** partitionBits) % 1)) / (keyspaces.length + 1)
+  return (earlier + within) / (keyspaces.length + 1)
 }

@@ -1,4 +1,4 @@
-import type { CallOptions, CassioClient, KeyspaceClient } from '@cassiopeia/client'
+import type { CallOptions, CassioClient } from '@cassiopeia/client'
 import type { FileStore } from '@cassiopeia/files'
 import type { ControlMethod } from '@cassiopeia/protocol'
 
@@ -16,8 +16,11 @@ export interface Control {
     options: CallOptions,
     address?: string,
   ): Promise<Result>
-  /** The client with all its methods, also behind a `KeyspaceClient`. */
-  readonly client: CassioClient
+  /**
+   * Returns a client with all methods for a keyspace, on the same connections.
+   * @param id If given, its calls fail with CASSIO_NO_KEYSPACE once the name has another id.
+   */
+  clientIn(name: string, id?: number): CassioClient
   /** Fires when the client is disconnected. */
   readonly ending: AbortSignal
   /** The size of a value that all connected nodes accept. */
@@ -26,6 +29,6 @@ export interface Control {
   fileStore(signal?: AbortSignal): FileStore
 }
 
-export function controlOf(client: CassioClient | KeyspaceClient): Control {
+export function controlOf(client: CassioClient): Control {
   return (client as unknown as { readonly control: Control }).control
 }

@@ -19,6 +19,8 @@ export interface Cut extends CellSource, Moment {
    * process. Failed attempts, and nodes that ended their holds themselves, are not included.
    */
   readonly heldMs: number
+  /** Whether most voters were away. They may have created keyspaces that the cut lacks. */
+  readonly lacksVoters?: boolean | undefined
   /** Ends the pins. It may be called twice, and never rejects. */
   close(): Promise<void>
 }
@@ -26,6 +28,10 @@ export interface Cut extends CellSource, Moment {
 export interface CutOptions {
   /** The `next` of the previous point, to get an increment. */
   readonly since?: Buffer | undefined
+  /** The keyspaces that the previous point has. All cells of the others are read. */
+  readonly continued?: readonly Pick<SavedKeyspace, 'id'>[] | undefined
+  /** Reads only the keyspace with this name, and no users. */
+  readonly only?: string | undefined
   /**
    * The address of the repository for whose next increment the cluster keeps its tombstones. An
    * export needs none.

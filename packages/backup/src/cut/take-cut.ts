@@ -5,12 +5,13 @@ import {
   type CutAnswer,
   decodeReadGroups,
   type ErrorCode,
+  keyspaceByName,
   keyspaceNumber,
   PIN_IDLE_MS,
   type ReadGroup,
 } from '@cassiopeia/protocol'
 import type { CellPage, CellSource, CellsOptions, SavedKeyspace } from '../cells/cell-source'
-import { pagesIn } from '../cells/keyspace-cells'
+import { pagesIn, recordsFor } from '../cells/keyspace-cells'
 import { type Control, controlOf } from '../common/control'
 import type { Cut, CutOptions } from './cut'
 import { CutReader } from './cut-reader'
@@ -42,18 +43,20 @@ export type CutPorts = Pick<Ports, 'timers' | 'random'>
  *
  * @throws CassioError CASSIO_UNAVAILABLE if no attempt had a quorum of each partition's replicas;
  *   CASSIO_FORBIDDEN without the grant `backup`; CASSIO_REFUSED below feature level 4;
- *   CASSIO_ABORTED.
+ *   CASSIO_NO_KEYSPACE; CASSIO_ABORTED.
  */
 export async function takeCut(
   client: CassioClient,
   ports: CutPorts,
-  { since, keepsTombstonesFor: to, signal }: CutOptions = {},
+  options: CutOptions = {},
 ): Promise<Cut> {
+  const { since, keepsTombstonesFor: to, signal } = options
+  const params = { since, to, readsKeyspaces: true }
   const calls = new CutCalls(controlOf(client), ports, signal)
   try {
     for (let attempt = 1; ; attempt += 1) {
       try {
-        return new PinnedCut(await calls.call('cut', { since, to }, CUT_TIMEOUT_MS), calls)
+        return new PinnedCut(await calls.call('cut', params, CUT_TIMEOUT_MS), calls, options)
       } catch (error) {
         const { code, message } = error as CassioError
         if (code === 'CASSIO_INVALID' && message.startsWith('there is no method')) throw tooEarly()
@@ -131,12 +134,15 @@ class PinnedCut implements Cut {
   readonly takenAtMs: number
   readonly access: Buffer | undefined
   readonly keyspaces: readonly SavedKeyspace[]
+  readonly only: string | undefined
+  readonly lacksVoters: boolean
   readonly isIncrement: boolean
   readonly fullBecause: string | undefined
   readonly next: Buffer
   readonly heldMs: number
   readonly whole: CellSource
   private readonly wanted: CellSource
+  private readonly onlyId: number | undefined
   private readonly id: string
   private readonly reader: CutReader
   private keeping: Timer | undefined
@@ -145,6 +151,7 @@ class PinnedCut implements Cut {
   constructor(
     answer: CutAnswer,
     private readonly calls: CutCalls,
+    { only, continued }: CutOptions,
   ) {
     const { id } = answer
     this.id = id
@@ -152,12 +159,24 @@ class PinnedCut implements Cut {
     this.partitionBits = answer.partitionBits
     this.featureLevel = answer.featureLevel
     this.takenAtMs = answer.takenAtMs
-    this.access = answer.access
+    this.access = only === undefined ? answer.access : undefined
+    this.only = only
+    this.lacksVoters = answer.lacksVoters === true
     const { keyspaces = [] } = answer
-    const serving = keyspaces.filter(({ keyspace }) => !keyspace.isDropped)
-    this.keyspaces = serving.map(({ keyspace, aboveMs }) => ({ ...keyspace, isWhole: aboveMs < 0 }))
+    const known = { keyspaces: keyspaces.map(({ keyspace }) => keyspace) }
+    this.onlyId = only === undefined ? undefined : (keyspaceByName(known, only)?.id ?? 0)
+    const isRead = (block: Pick<Block, 'id'>) => block.id === (this.onlyId ?? block.id)
+    const isContinued = (block: Pick<Block, 'id'>) =>
+      continued?.some((each) => each.id === block.id) !== false
+    const others = keyspaces
+      .filter(({ keyspace }) => !keyspace.isDropped && isRead(keyspace))
+      .map(({ keyspace, aboveMs }) => ({ keyspace, aboveMs: isContinued(keyspace) ? aboveMs : -1 }))
+    this.keyspaces = others.map(({ keyspace, aboveMs }) => ({ ...keyspace, isWhole: aboveMs < 0 }))
     const first = { id: 0, aboveMs: answer.aboveMs }
-    const cells = [first, ...serving.map(({ keyspace, aboveMs }) => ({ id: keyspace.id, aboveMs }))]
+    const cells = [
+      ...[first].filter(isRead),
+      ...others.map(({ keyspace, aboveMs }) => ({ id: keyspace.id, aboveMs })),
+    ]
     // A lock may depend on a record in a dropped keyspace. Records are few, so all are read.
     const records = [first, ...keyspaces.map(({ keyspace }) => ({ id: keyspace.id, aboveMs: -1 }))]
     const whole = (blocks: Block[]) => blocks.map((block) => ({ ...block, aboveMs: -1 }))
@@ -190,10 +209,12 @@ class PinnedCut implements Cut {
   }
 
   private sourceOf(records: readonly Block[], cells: readonly Block[]): CellSource {
+    const { partitionBits, keyspaces, onlyId } = this
+    const all = () => this.read(records, true, {})
     return {
-      partitionBits: this.partitionBits,
-      keyspaces: this.keyspaces,
-      records: () => this.read(records, true, {}),
+      partitionBits,
+      keyspaces,
+      records: onlyId === undefined ? all : () => recordsFor(onlyId, all(), partitionBits),
       cells: (options = {}) => this.read(cells, false, options),
     }
   }

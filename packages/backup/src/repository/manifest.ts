@@ -45,6 +45,7 @@ const FIELDS: Readonly<Record<Exclude<keyof Manifest, 'packs'>, Check>> = Object
   featureLevel: isCount,
   access: (value) => value === undefined || isBytes(value),
   keyspaces: (value) => value === undefined || isSavedKeyspaces(value),
+  only: (value) => value === undefined || isText(value),
   parent: (value) => value === undefined || isText(value),
   partitionBits: (value) => isCount(value) && (value as number) <= 20,
   next: isBytes,

@@ -32,7 +32,8 @@ export async function openPoint(
     for (const file of files.values()) checkSegments(cluster, file, sizes)
   }
   const manifests = path.map(({ manifest }) => manifest)
-  const { clusterId, takenAtMs, featureLevel, access, partitionBits, keyspaces } = manifests.at(-1)!
+  const last = manifests.at(-1)!
+  const { clusterId, takenAtMs, featureLevel, access, partitionBits, keyspaces, only } = last
   const firsts = (keyspaces ?? []).map(({ id }) => ({ id, at: lastWhole(id, manifests, name) }))
   const sources = path.map((point, i) => {
     const ids = firsts.filter(({ at }) => at <= i).map(({ id }) => id)
@@ -42,7 +43,8 @@ export async function openPoint(
   const fileOf = (upload: Buffer) => files.get(upload.toString('hex'))
   const hasFile = (upload: Buffer) => (fileOf(upload)?.segments.length ?? 0) > 0
   return {
-    ...{ name, clusterId, takenAtMs, featureLevel, access, partitionBits, keyspaces, hasFile },
+    ...{ name, clusterId, takenAtMs, featureLevel, access, partitionBits, keyspaces, only },
+    hasFile,
     bytes: manifests.reduce((sum, { cellBytes, fileBytes }) => sum + cellBytes + fileBytes, 0),
     fileBytes: manifests.reduce((sum, { fileBytes }) => sum + fileBytes, 0),
     valueBytesMax: manifests.reduce((most, each) => Math.max(most, each.valueBytesMax), 0),

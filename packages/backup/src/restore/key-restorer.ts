@@ -15,9 +15,9 @@ interface Comparison {
 }
 
 /**
- * Restores single keys of one keyspace. A key that is as in the point is not written again, so it keeps its stamp
- * and wakes no watch. With `onlyMissing` the write itself has the condition: the read before it
- * only saves a round of Paxos.
+ * Restores single keys of one keyspace. A key that is as in the point is not written again, so it
+ * keeps its stamp and wakes no watch. With `onlyMissing` the write itself has the condition: the
+ * read before it only saves a round of Paxos.
  */
 export class KeyRestorer {
   /** The options of a write without expiry. They keep a keyspace's time to live from applying. */

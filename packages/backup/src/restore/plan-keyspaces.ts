@@ -35,7 +35,9 @@ export interface Route {
  * @returns undefined for the default keyspace.
  * @throws CassioError CASSIO_NO_KEYSPACE, which lists the point's keyspaces.
  */
-export function savedKeyspace({ keyspaces = [] }: Moment, name: string): Keyspace | undefined {
+export function savedKeyspace(point: Moment, name: string): Keyspace | undefined {
+  const { keyspaces = [], only = name } = point
+  if (only !== name) throw hasOnly(only)
   const found = keyspaces.find((each) => each.name === name)
   if (found !== undefined || name === DEFAULT_KEYSPACE) return found
   const names = [DEFAULT_KEYSPACE, ...keyspaces.map((each) => each.name)].join(', ')
@@ -46,10 +48,19 @@ export function savedKeyspace({ keyspaces = [] }: Moment, name: string): Keyspac
 
 /** @throws as `savedKeyspace`. */
 export function routesOf(point: Moment, { keyspace, as }: KeyspaceChoice): Route[] {
-  if (keyspace !== undefined)
+  if (keyspace !== undefined) {
     return [{ saved: savedKeyspace(point, keyspace), name: as ?? keyspace }]
+  }
+  if (point.only !== undefined) throw hasOnly(point.only)
   const others = (point.keyspaces ?? []).map((saved) => ({ saved, name: saved.name }))
   return [{ saved: undefined, name: DEFAULT_KEYSPACE }, ...others]
+}
+
+function hasOnly(name: string): CassioError {
+  const advice = `To restore that one, give --keyspace ${name}.`
+  return new CassioError('CASSIO_NO_KEYSPACE', `the point has only the keyspace ${name}`, {
+    advice,
+  })
 }
 
 /**

@@ -15,6 +15,16 @@ import type { Target } from './target'
 /** The state from which a later run continues a restore. */
 export interface Position extends Checkpoint, Pick<Mode, 'isBlind'> {
   readonly restoreId: string
+  /** Absent if only the default keyspace is written. */
+  readonly keyspaces?: KeyspacesMark | undefined
+}
+
+/** The keyspaces into which a run writes. */
+export interface KeyspacesMark {
+  /** A hash of their ids. The position does not hold for others with the same names. */
+  readonly ids: string
+  /** The numbers, in the point, of those that the restore has created. */
+  readonly created: readonly number[]
 }
 
 export interface Progress {
@@ -23,17 +33,20 @@ export interface Progress {
   readonly done: number
 }
 
-export function formatPosition({ restoreId, isBlind, after, fileBytes }: Position): string {
-  return JSON.stringify([restoreId, isBlind, fileBytes, ...(after === undefined ? [] : [after])])
+export function formatPosition(position: Position): string {
+  const { restoreId, isBlind, fileBytes, after = null, keyspaces } = position
+  const rest = keyspaces ? [after, keyspaces.ids, keyspaces.created] : after === null ? [] : [after]
+  return JSON.stringify([restoreId, isBlind, fileBytes, ...rest])
 }
 
 /** @throws CassioError CASSIO_REFUSED. */
 export function parsePosition(text: string): Position {
   try {
-    const [restoreId, isBlind, fileBytes, after] = JSON.parse(text)
-    const types = [restoreId, isBlind, fileBytes, after ?? ''].map((each) => typeof each)
-    if (types.join() === 'string,boolean,number,string') {
-      return { restoreId, isBlind, fileBytes, after }
+    const [restoreId, isBlind, fileBytes, after, ids, created = []] = JSON.parse(text)
+    const types = [restoreId, isBlind, fileBytes, after ?? '', ids ?? ''].map((each) => typeof each)
+    if (types.join() === 'string,boolean,number,string,string' && Array.isArray(created)) {
+      const keyspaces = ids && { ids, created }
+      return { restoreId, isBlind, fileBytes, after: after ?? undefined, keyspaces }
     }
   } catch {
     // The error below says what to do.

@@ -106,11 +106,7 @@ export async function restore(
   source: RestoreSource,
   options: RestoreOptions,
 ): Promise<RestoreResult> {
-  const target = new Target(
-    controlOf(client.keyspace(DEFAULT_KEYSPACE)).client,
-    options.ports,
-    options,
-  )
+  const target = new Target(controlOf(client).clientIn(DEFAULT_KEYSPACE), options.ports, options)
   try {
     return await new RestoreRun(target, source, options).run()
   } catch (error) {
@@ -187,12 +183,12 @@ class RestoreRun {
       replicas: options.replicas,
       skipsFences: options.skipsFences === true,
       keepsSettings: prefix.length > 0 || onlyMissing,
-      isContinued: record !== undefined,
+      created: earlier?.keyspaces?.created ?? [],
     })
     checkKeyspaceGrants(caller, keyspaces, prefix)
-    // A cluster that was emptied since, or lacks a keyspace, has lost what the earlier run wrote.
-    const isIntact = hasKeys && keyspaces.missing.length === 0
-    const resumed = isIntact && start.do === 'continue' ? earlier : undefined
+    // The earlier run's writes are lost if the cluster was emptied, or has other keyspaces now.
+    const continues = start.do === 'continue' && earlier?.keyspaces?.ids === keyspaces.mark?.ids
+    const resumed = continues && hasKeys ? earlier : undefined
     options.onPoint?.(point, resumed && record?.done)
     const { users, tls } = accessOf(point)
     const withUsers = only === undefined && options.skipsUsers !== true && users.length > 0
@@ -201,7 +197,7 @@ class RestoreRun {
 
     const position = resumed ?? {
       restoreId: earlier?.restoreId ?? this.id,
-      isBlind: !hasData || (start.do === 'continue' && earlier?.isBlind === true),
+      isBlind: !hasData || (continues && earlier?.isBlind === true),
       after: undefined,
       fileBytes: 0,
     }
@@ -234,7 +230,8 @@ class RestoreRun {
     const [{ fences }] = [...keyspaces.all.values()] as [Destination]
     await target.retried(async () => fences?.passTime(point.takenAtMs))
     await keyspaces.create()
-    const pass = new RestorePass(parts, { isDry: false, isBlind, onlyMissing })
+    const marked = { ...parts, start: { ...position, keyspaces: keyspaces.mark } }
+    const pass = new RestorePass(marked, { isDry: false, isBlind, onlyMissing })
     const write = async () => {
       options.onPass?.('write', pass)
       await keyspaces.liftQuotas()
@@ -266,7 +263,7 @@ class RestoreRun {
     const readable = others.filter(({ id }) => permissions.inKeyspace(id).mayRead(this.prefix))
     for (const name of [DEFAULT_KEYSPACE, ...readable.map((each) => each.name)]) {
       if (name !== (only?.as ?? name)) continue
-      const client = target.clientIn(name)
+      const client = target.control.clientIn(name)
       const isSpared = await target.spareKeys(permissions.isRoot, client)
       for await (const key of target.keys(NO_PREFIX, client)) if (!isSpared(key)) return true
     }

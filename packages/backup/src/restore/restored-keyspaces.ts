@@ -6,21 +6,25 @@ import {
   featureLevelOf,
   type KeyspaceInfo,
   type KeyspaceSettings,
+  keyspaceNumber,
+  sha256Hex,
 } from '@cassiopeia/protocol'
 import { FenceWriter } from '../contents/fence-writer'
 import type { Counts } from './changes'
 import { creationOf, type Replicas, type Route } from './plan-keyspaces'
+import type { KeyspacesMark } from './restore-record'
 import type { Target } from './target'
 
 /** The keyspace of the cluster into which one of the point is restored. */
 export interface Destination extends Route {
+  /** It never follows the name to another keyspace. */
   readonly client: CassioClient
   /** Undefined if the fences are left out. */
   readonly fences: FenceWriter | undefined
   /** The keyspace as the run has found it; undefined if the run creates it. */
   readonly found: Pick<KeyspaceInfo, 'id' | 'level' | 'ttlMs' | 'quotaBytes'> | undefined
   /** Undefined until it exists. */
-  id: number | undefined
+  readonly id: number | undefined
 }
 
 export interface KeyspaceTerms {
@@ -28,10 +32,11 @@ export interface KeyspaceTerms {
   readonly skipsFences: boolean
   /** Whether keyspaces that exist keep their settings, as in a restore of some keys. */
   readonly keepsSettings: boolean
-  /** Whether an earlier run may have created keyspaces, which then lack their quotas. */
-  readonly isContinued: boolean
+  /** See `KeyspacesMark`. Those that an earlier run has created still lack their quotas. */
+  readonly created: readonly number[]
 }
 
+const HASH_DIGITS = 16
 const DEFAULT_INFO = Object.freeze({ id: 0, level: null, ttlMs: null, quotaBytes: null })
 
 /**
@@ -41,12 +46,11 @@ const DEFAULT_INFO = Object.freeze({ id: 0, level: null, ttlMs: null, quotaBytes
  * 2. `liftQuotas` does the same for the others, since a quota would refuse restored keys.
  * 3. After the keys, `finish` sets level, time to live and quota as the point has them.
  *
- * The replicas and hash tags of a keyspace that exists never change. No step needs state from an
- * earlier run, so the run may be killed between any two.
+ * The replicas and hash tags of a keyspace that exists never change. Each step may be repeated.
  */
 export class RestoredKeyspaces {
   /** By the ids in the point. */
-  readonly all: ReadonlyMap<number, Destination>
+  readonly all: Map<number, Destination> = new Map()
 
   /** @param serving The cluster's keyspaces. @throws as `creationOf`. */
   constructor(
@@ -55,15 +59,12 @@ export class RestoredKeyspaces {
     serving: readonly KeyspaceInfo[],
     private readonly terms: KeyspaceTerms,
   ) {
-    const destinations = routes.map((route): Destination => {
+    for (const route of routes) {
       const { name } = route
-      const client = target.clientIn(name)
-      const fences = terms.skipsFences ? undefined : new FenceWriter(client, target.pause)
       const found =
         name === DEFAULT_KEYSPACE ? DEFAULT_INFO : serving.find((each) => each.name === name)
-      return { ...route, client, fences, found, id: found?.id }
-    })
-    this.all = new Map(destinations.map((each) => [each.saved?.id ?? 0, each]))
+      this.bind({ ...route, found }, found?.id)
+    }
     for (const each of this.missing) this.creationOf(each)
   }
 
@@ -72,8 +73,15 @@ export class RestoredKeyspaces {
     return [...this.all.values()].filter(({ found }) => found === undefined)
   }
 
+  get mark(): KeyspacesMark | undefined {
+    const { others } = this
+    if (others.length === 0) return undefined
+    const ids = sha256Hex(others.map(({ id }) => id).join()).slice(0, HASH_DIGITS)
+    return { ids, created: others.filter((each) => this.isCreated(each)).map(savedNumber) }
+  }
+
   get counts(): Counts {
-    const others = [...this.all.values()].filter(({ id }) => id !== 0)
+    const { others } = this
     const added = this.missing.length
     const changed = others.filter((each) => each.found && this.differs(each)).length
     return { added, changed, deleted: 0, unchanged: others.length - added - changed }
@@ -90,11 +98,12 @@ export class RestoredKeyspaces {
     const { signal } = target.request
     for (const each of this.missing) {
       const options = { ...this.creationOf(each), signal }
-      each.id = await target.retried(async () => {
+      const id = await target.retried(async () => {
         // An attempt whose answer was lost may have created it.
         const known = (await servingKeyspaces(target)).find(({ name }) => name === each.name)
         return (known ?? (await target.client.keyspaces.create(each.name, options)).keyspace!).id
       })
+      this.bind(each, id)
     }
   }
 
@@ -104,33 +113,47 @@ export class RestoredKeyspaces {
 
   /** @throws CassioError CASSIO_NO_KEYSPACE if a keyspace was replaced, and has lost keys. */
   async finish(): Promise<void> {
-    const others = [...this.all.values()].filter(({ id }) => id !== 0)
+    const { others } = this
     if (others.length === 0) return
     const serving = await this.target.retried(() => servingKeyspaces(this.target))
     for (const each of others) {
       const now = serving.find(({ id }) => id === each.id)
       if (now?.name !== each.name) {
         const message = `the keyspace ${each.name} was dropped during the restore`
-        const advice = 'Begin again after: cassio restore --cancel'
+        const advice = 'Repeat the command to restore it again.'
         throw new CassioError('CASSIO_NO_KEYSPACE', message, { advice })
       }
       if (this.differs(each, now)) await this.change(each.name, this.settingsOf(each)!)
     }
   }
 
+  private bind(route: Route & Pick<Destination, 'found'>, id: number | undefined): void {
+    const { target, terms } = this
+    const client = target.control.clientIn(route.name, id)
+    const fences = terms.skipsFences ? undefined : new FenceWriter(client, target.pause)
+    this.all.set(route.saved?.id ?? 0, { ...route, client, fences, id })
+  }
+
+  /** All but the cluster's default keyspace, which has no settings. */
+  private get others(): Destination[] {
+    return [...this.all.values()].filter(({ id }) => id !== 0)
+  }
+
   private get withQuota(): Destination[] {
-    const hasQuota = (each: Destination) => each.found?.quotaBytes && this.settingsOf(each)
-    return this.terms.keepsSettings ? [] : [...this.all.values()].filter(hasQuota)
+    return this.others.filter((each) => each.found?.quotaBytes && this.settingsOf(each))
+  }
+
+  private isCreated(destination: Destination): boolean {
+    return destination.found === undefined || this.terms.created.includes(savedNumber(destination))
   }
 
   /** The settings that a keyspace is to have afterwards; undefined if it keeps its own. */
-  private settingsOf({ saved, found }: Destination) {
-    if (found?.id === 0) return undefined
-    const { level = null, ttlMs = null, quotaBytes = null } = saved ?? {}
-    if (found === undefined) return { level, ttlMs, quotaBytes }
-    if (!this.terms.keepsSettings) return saved && { level, ttlMs, quotaBytes }
-    const lacksQuota = this.terms.isContinued && found.quotaBytes === null
-    return lacksQuota ? { level: found.level, ttlMs: found.ttlMs, quotaBytes } : undefined
+  private settingsOf(destination: Destination) {
+    const { saved } = destination
+    const isKept = this.terms.keepsSettings && !this.isCreated(destination)
+    if (saved === undefined || isKept) return undefined
+    const { level = null, ttlMs = null, quotaBytes = null } = saved
+    return { level, ttlMs, quotaBytes }
   }
 
   private differs(destination: Destination, now = destination.found!): boolean {
@@ -147,6 +170,10 @@ export class RestoredKeyspaces {
     const options = { ...settings, signal: request.signal }
     await this.target.retried(() => client.keyspaces.change(name, options))
   }
+}
+
+function savedNumber({ saved }: Route): number {
+  return keyspaceNumber(saved?.id ?? 0)
 }
 
 /** The cluster's keyspaces that are not dropped, without the default one. Makes one attempt. */

@@ -51,11 +51,6 @@ export class Target {
 
   readonly pause = (ms: number): Promise<void> => sleep(this.ports.timers, ms)
 
-  /** Returns a client for the keys of a keyspace. */
-  clientIn(keyspace: string): CassioClient {
-    return controlOf(this.client.keyspace(keyspace)).client
-  }
-
   retried<Result>(call: () => Promise<Result>): Promise<Result> {
     // The time that was spent on the repository, or on a question, does not count as failure.
     this.retryPolicy.succeeded()
@@ -70,7 +65,11 @@ export class Target {
 
   /** Returns the error for the user: calls that `end` has aborted only follow from its reason. */
   failure(error: unknown): unknown {
-    return this.ending.signal.reason ?? error
+    const failure = this.ending.signal.reason ?? error
+    const isAway = failure instanceof CassioError && failure.code === 'CASSIO_UNAVAILABLE'
+    if (!isAway || this.request.consistency === 'QUORUM') return failure
+    const advice = 'A restore needs every datacenter. Start the nodes named, or add --home-only.'
+    return new CassioError(failure.code, failure.message, { advice, causes: failure.causes })
   }
 
   /** @throws CassioError CASSIO_ABORTED. */

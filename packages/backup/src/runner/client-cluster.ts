@@ -17,8 +17,9 @@ export class ClientCluster implements LiveCluster {
     private readonly ports: Ports,
   ) {}
 
-  async connect(): Promise<string> {
+  async connect(keyspace?: string): Promise<string> {
     await this.client.connect()
+    if (keyspace !== undefined) await this.client.keyspace(keyspace).check()
     // The client's map may be that of a lost cluster, until its next refresh.
     const { clusterId } = await this.client.status()
     if (clusterId !== '') return clusterId

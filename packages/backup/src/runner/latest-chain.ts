@@ -1,4 +1,5 @@
 import { formatTime } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
 import { addFiles, Chain, filesOf, type Point } from '../repository/chain'
 import { isDamage } from '../repository/errors'
 import type { Repository } from '../repository/repository'
@@ -23,6 +24,8 @@ export interface BaseOptions {
   readonly nowMs: number
   readonly isFull: boolean
   readonly leavesFilesInPlace: boolean
+  /** See `Moment`. */
+  readonly only?: string | undefined
 }
 
 /**
@@ -33,16 +36,19 @@ export class LatestChain {
   private chain: Chain | undefined
   private files: { readonly upTo: string; readonly all: Map<string, SavedFile> } | undefined
 
-  /** @throws WrongKey, unless `isFull` is set; as the bucket does. */
+  /** @throws WrongKey, unless `isFull` is set; as `checkSameKeyspaces` and the bucket do. */
   async find(repository: Repository, cluster: string, options: BaseOptions): Promise<Base> {
     const chains = await repository.chains(cluster)
     const chainNumber = (chains.at(-1)?.number ?? 0) + 1
-    if (options.isFull) return { chainNumber, path: 'it was asked for' }
+    const asked = options.isFull ? { chainNumber, path: 'it was asked for' } : undefined
     for (const { name } of chains.reverse()) {
       const chain = await Chain.load(repository, name, this.chain)
       const latest = chain.listing.points.at(-1)
       if (latest === undefined) continue
       this.chain = chain
+      const point = chain.point(latest.name)
+      if ('manifest' in point) checkSameKeyspaces(point.manifest.only, options.only)
+      if (asked !== undefined) return asked
       const base = { chainNumber, latestAtMs: latest.takenAtMs }
       try {
         const path = chain.pathTo(latest.name)
@@ -52,7 +58,7 @@ export class LatestChain {
         return { ...base, path: error.message }
       }
     }
-    return { chainNumber, path: 'it is the first of this cluster at this address' }
+    return asked ?? { chainNumber, path: 'it is the first of this cluster at this address' }
   }
 
   /** The large files of these points. */
@@ -64,6 +70,18 @@ export class LatestChain {
     this.files = path.length === 0 ? undefined : { upTo: path.at(-1)!.name, all }
     return all
   }
+}
+
+/**
+ * Retention deletes a chain once a later one replaces it, so all chains have the same keyspaces.
+ * @throws CassioError CASSIO_CONFIG.
+ */
+function checkSameKeyspaces(saved: string | undefined, wanted: string | undefined): void {
+  if (saved === wanted) return
+  const what = saved === undefined ? 'all keyspaces' : `only the keyspace ${saved}`
+  const option = saved === undefined ? 'leave out --keyspace' : `give --keyspace ${saved}`
+  const advice = `Choose another address, or ${option}.`
+  throw new CassioError('CASSIO_CONFIG', `the backups at this address have ${what}`, { advice })
 }
 
 /** Pure. */

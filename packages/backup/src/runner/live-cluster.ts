@@ -3,8 +3,12 @@ import type { ReportedBackup } from '../state/backup-state'
 
 /** The runner's port to the cluster that it backs up. */
 export interface LiveCluster {
-  /** Connects, unless that has succeeded before. @returns the cluster's id. */
-  connect(): Promise<string>
+  /**
+   * Connects, unless that has succeeded before.
+   * @returns the cluster's id.
+   * @throws CassioError CASSIO_NO_KEYSPACE if the cluster lacks the given keyspace.
+   */
+  connect(keyspace?: string): Promise<string>
   /** Takes the lock of a repository. @returns undefined while another runner has it. */
   tryLock(address: string): Promise<RunLock | undefined>
   /** Whether a full restore has begun, and not ended. */

@@ -120,11 +120,11 @@ export class PointWriter {
 
   /** Makes the point exist. If it rejects, the point may exist all the same, and is complete. */
   async saveManifest(parent: string | undefined): Promise<Manifest> {
-    const { clusterId, takenAtMs, featureLevel, access, partitionBits, next } = this.cut
+    const { clusterId, takenAtMs, featureLevel, access, partitionBits, next, only } = this.cut
     const { cellCount, cellBytes, valueBytesMax } = this.survey
     const files = this.files.filter(({ segments }) => segments.length > 0)
     const manifest: Manifest = {
-      ...{ clusterId, takenAtMs, featureLevel, access, partitionBits, next, parent },
+      ...{ clusterId, takenAtMs, featureLevel, access, partitionBits, next, parent, only },
       ...(this.cut.keyspaces?.length && { keyspaces: this.cut.keyspaces }),
       ...{ cellCount, cellBytes, valueBytesMax },
       fileCount: files.length,

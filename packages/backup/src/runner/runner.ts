@@ -41,6 +41,8 @@ const CLEAN_UP_MS = 5_000
 export type RunnerPorts = Pick<Ports, 'clock' | 'timers'>
 
 export interface RunnerOptions extends PointWriterOptions {
+  /** Saves only the keyspace with this name, and no users. */
+  readonly only?: string | undefined
   /** Points remain for at least this time before the newest one. Default: for ever. */
   readonly keepMs?: number | undefined
   /** The interval of the schedule, if there is one. */
@@ -65,6 +67,8 @@ export interface SavedBackup {
   readonly packBytes: number
   readonly copiedFileBytes: number
   readonly leftOut: LeftOut
+  /** See `Cut`. */
+  readonly lacksVoters: boolean
   /** How far the cluster's clock was ahead of this machine's at the cut. */
   readonly clockAheadMs: number
   readonly heldMs: number
@@ -103,20 +107,22 @@ export class Runner {
   /**
    * Saves one point. One call may run at a time.
    * @throws CassioError CASSIO_REFUSED during a full restore, or if another runner has taken over;
-   *   CASSIO_LOCKED; CASSIO_CONFIG for a wrong key; CASSIO_ABORTED; as the cluster and the bucket do.
+   *   CASSIO_LOCKED; CASSIO_CONFIG for a wrong key, or an address with other keyspaces;
+   *   CASSIO_ABORTED; as the cluster and the bucket do.
    */
   backUp(options?: Omit<RunOptions, 'unlessWithinMs'>): Promise<SavedBackup>
   backUp(options: RunOptions): Promise<SavedBackup | RecentPoint>
   async backUp(options: RunOptions = {}): Promise<SavedBackup | RecentPoint> {
     const { isFull = false, unlessWithinMs = 0, signal: stop } = options
-    const clusterId = await this.cluster.connect()
+    const { only } = this.options
+    const clusterId = await this.cluster.connect(only)
     const lock = await this.takeLock(stop)
     try {
       return await withAny([stop, lock.signal], async (signal) => {
         const repository = this.repository.until(signal)
         const nowMs = this.ports.clock.wallMs()
         const leavesFilesInPlace = this.options.leavesFilesInPlace === true
-        const terms = { nowMs, isFull, leavesFilesInPlace }
+        const terms = { nowMs, isFull, leavesFilesInPlace, only }
         const base = await this.latest.find(repository, clusterId, terms)
         await this.announce()
         const recentAtMs = base.latestAtMs ?? -Infinity
@@ -176,9 +182,11 @@ export class Runner {
     const segmentsBefore =
       reason === undefined ? undefined : await repository.listSegments(clusterId)
     await this.refuseWhileRestoring()
-    const since = path.at(-1)?.manifest.next
+    const previous = path.at(-1)?.manifest
     const cut = await this.cluster.takeCut({
-      since,
+      since: previous?.next,
+      continued: previous?.keyspaces ?? [],
+      only: this.options.only,
       keepsTombstonesFor: repository.address,
       signal,
     })
@@ -207,6 +215,7 @@ export class Runner {
       packBytes: packBytesOf(manifest),
       clockAheadMs: cut.takenAtMs - cutAtMs,
       heldMs: cut.heldMs,
+      lacksVoters: cut.lacksVoters === true,
       elapsedMs: this.ports.clock.monotonicMs() - startMs,
     }
   }

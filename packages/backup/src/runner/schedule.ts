@@ -16,6 +16,7 @@ const MISTAKES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'CASSIO_BUCKET_REFUSED',
   'CASSIO_CONFIG',
   'CASSIO_FORBIDDEN',
+  'CASSIO_NO_KEYSPACE',
   'CASSIO_TLS_REQUIRED',
   'CASSIO_UNAUTHORIZED',
 ])
@@ -35,7 +36,7 @@ export interface Schedule {
  * Saves a point at each interval, until `signal` fires. A run that takes longer is followed by the
  * next one without a pause. Several runners on one repository take one point between them.
  *
- * @throws CassioError for a wrong key, login or address, if no run has succeeded yet.
+ * @throws CassioError for a wrong key, login, address or keyspace, if no run has succeeded yet.
  */
 export async function runSchedule(
   runner: Runner,

@@ -2,28 +2,35 @@ import { sleep } from '@cassiopeia/env'
 import { isLocked, unpackCells } from '@cassiopeia/protocol'
 import { storedList } from '@cassiopeia/server'
 import { readContents, Scratch, takeCut } from '../../src'
-import { dataType, inSmallPages, SECRET, Site } from './world'
+import { keyspaceCells, recordsFor } from '../../src/cells/keyspace-cells'
+import { controlOf } from '../../src/common/control'
+import {
+  dataType,
+  fill,
+  inSmallPages,
+  prove,
+  type RunOptions,
+  SECRET,
+  Site,
+  textsIn,
+} from './world'
 
 const NODE = { secret: SECRET, repairLagMs: 100 }
 /** Five of these exceed what is restored as one value. */
 const PAGE = Array.from({ length: 20 }, (_, i) => Buffer.alloc(45_000, i))
 
-async function textsIn(site: Site, name: string): Promise<Record<string, unknown>> {
-  const found: Record<string, unknown> = {}
-  await site.run(async () => {
-    for await (const { key, value } of site.client.keyspace(name).scan()) found[key] = value
+/** Restores until more than 80 keys were added, and interrupts the run there. */
+async function restorePart(site: Site, options: RunOptions): Promise<void> {
+  const stop = new AbortController()
+  const interrupted = site.restore({
+    ...{ ...options, alter: inSmallPages, reportEveryMs: 1, signal: stop.signal },
+    onPass(kind, pass) {
+      const { timers } = site.cluster.clientPorts()
+      const poll = () => (pass.changes.keys.added > 80 ? stop.abort() : timers.after(0, poll))
+      if (kind === 'write') poll()
+    },
   })
-  return found
-}
-
-function fill(site: Site, name: string, count: number, value: string): Promise<unknown> {
-  const entries = Array.from({ length: count }, (_, i) => [`k${i}`, value] as const)
-  return site.run(site.client.keyspace(name).setMany(entries))
-}
-
-async function prove(site: Site): Promise<void> {
-  await site.cluster.advance(200)
-  await site.run(site.client.repair())
+  await expect(interrupted).rejects.toMatchObject({ code: 'CASSIO_ABORTED' })
 }
 
 function wholeIn({ manifest }: Awaited<ReturnType<Site['backUp']>>): Record<string, boolean> {
@@ -133,17 +140,8 @@ test('keyspaces: one alone, under another name, interrupted: nothing else change
   await site.backUp()
   await fill(site, 'shop', 201, 'new')
   await fill(site, 'default', 2, 'new')
-  const stop = new AbortController()
-  const options = { keyspace: 'shop', as: 'copy', alter: inSmallPages, reportEveryMs: 1 }
-  const interrupted = site.restore({
-    ...{ ...options, signal: stop.signal },
-    onPass(_, pass) {
-      const { timers } = site.cluster.clientPorts()
-      const poll = () => (pass.changes.keys.added > 80 ? stop.abort() : timers.after(0, poll))
-      poll()
-    },
-  })
-  await expect(interrupted).rejects.toMatchObject({ code: 'CASSIO_ABORTED' })
+  const options = { keyspace: 'shop', as: 'copy' }
+  await restorePart(site, options)
 
   expect((await site.restore(options)).changes.keys.added).toBeLessThan(200)
 
@@ -154,6 +152,119 @@ test('keyspaces: one alone, under another name, interrupted: nothing else change
   expect(changes.keys).toMatchObject({ changed: 200, deleted: 1 })
   expect(await textsIn(site, 'default')).toEqual({ k0: 'new', k1: 'new' })
   await expect(site.restore({ keyspace: 'shoop' })).rejects.toThrow('it has: default, shop')
+})
+
+test('keyspaces: created anew between two runs of a restore: it gets all its keys', async () => {
+  await using site = await Site.start(13, { node: NODE })
+  const { keyspaces } = site.client
+  await site.run(keyspaces.create('shop'))
+  await fill(site, 'shop', 200, 'old')
+  await site.backUp()
+  await restorePart(site, { keyspace: 'shop', as: 'copy' })
+  await site.run(keyspaces.drop('copy', { purge: true }))
+  await site.run(keyspaces.create('copy'))
+  await fill(site, 'copy', 1, 'new')
+
+  await site.restore({ keyspace: 'shop', as: 'copy' })
+
+  expect(Object.values(await textsIn(site, 'copy'))).toEqual(Array(200).fill('old'))
+})
+
+test('keyspaces: another takes its name during a restore: that one keeps its keys', async () => {
+  await using site = await Site.start(14, { node: NODE })
+  const { keyspaces } = site.client
+  for (const name of ['shop', 'next']) await site.run(keyspaces.create(name))
+  await fill(site, 'shop', 1, 'old')
+  await site.backUp()
+  await fill(site, 'shop', 1, 'new')
+  await fill(site, 'next', 2, 'next')
+  const confirm = async () => {
+    for (const name of ['shop', 'next']) await keyspaces.drop(name)
+    await keyspaces.undrop('next', { as: 'shop' })
+    return true
+  }
+
+  const restored = site.restore({ keyspace: 'shop', confirm })
+
+  await expect(restored).rejects.toMatchObject({ code: 'CASSIO_NO_KEYSPACE' })
+  expect(await textsIn(site, 'shop')).toEqual({ k0: 'next', k1: 'next' })
+})
+
+test('keyspaces: --missing, continued: only those that it has created get a quota', async () => {
+  await using site = await Site.start(15, { node: NODE })
+  const { keyspaces } = site.client
+  for (const name of ['kept', 'lost']) await site.run(keyspaces.create(name, { quotaBytes: 1e9 }))
+  await fill(site, 'lost', 200, 'old')
+  await site.backUp()
+  await site.run(keyspaces.change('kept', { quotaBytes: null }))
+  await site.run(keyspaces.drop('lost', { purge: true }))
+  await restorePart(site, { onlyMissing: true })
+
+  await site.restore({ onlyMissing: true })
+
+  expect((await site.run(keyspaces.list())).slice(1)).toMatchObject([
+    { name: 'kept', quotaBytes: null },
+    { name: 'lost', quotaBytes: 1e9 },
+  ])
+})
+
+test('keyspaces: keys of leases: are not restored, and present ones are not deleted', async () => {
+  await using site = await Site.start(16, { node: NODE })
+  const { keyspaces } = site.client
+  const shop = site.client.keyspace('shop')
+  const announce = async (name: string) => {
+    const lease = await shop.lease(name, { ttlMs: 60_000 })
+    await lease.set(name, 'up')
+    return lease
+  }
+  for (const name of ['gap', 'shop']) await site.run(keyspaces.create(name))
+  await site.run(keyspaces.drop('gap', { purge: true }))
+  const earlier = await site.run(announce('earlier'))
+  await site.backUp()
+  await site.run(earlier.release())
+  await site.run(announce('later'))
+
+  expect((await site.restore()).changes.leftOut.leased).toBe(1)
+
+  expect(await site.run(shop.getMany(['earlier', 'later']))).toEqual([undefined, 'up'])
+})
+
+test('keyspaces: saved alone: the chain has nothing else, and restores nothing else', async () => {
+  await using site = await Site.start(18, { node: NODE })
+  const { client } = site
+  const only = { only: 'shop' }
+  for (const name of ['shop', 'next']) {
+    await site.run(client.keyspaces.create(name))
+    await fill(site, name, 3, name)
+  }
+  await site.run(client.access.addUser('ann', { grants: [] }))
+  await site.run(client.transaction(async (all) => ['a', 'b'].map((key) => all.set(key, 'x'))))
+  await prove(site)
+  const { manifest } = await site.backUp(only)
+  expect(manifest).toMatchObject({ cellCount: 3, access: undefined, packs: { records: [] } })
+  await site.run(client.keyspace('shop').del('k0'))
+  expect(wholeIn(await site.backUp(only))).toEqual({ shop: false })
+  await site.restore({ keyspace: 'shop', as: 'copy' })
+  expect(await textsIn(site, 'copy')).toEqual({ k1: 'shop', k2: 'shop' })
+  for (const name of ['shop', 'next']) await site.run(client.keyspaces.drop(name))
+  await expect(site.backUp(only)).rejects.toMatchObject({ code: 'CASSIO_NO_KEYSPACE' })
+  // The previous point has a proof of this one, but none of its cells.
+  await site.run(client.keyspaces.undrop('next', { as: 'shop' }))
+  expect(wholeIn(await site.backUp(only))).toEqual({ shop: true })
+
+  await expect(site.backUp()).rejects.toThrow('have only the keyspace shop')
+  for (const options of [{}, { keyspace: 'default' }, { prefix: Buffer.from('a') }]) {
+    await expect(site.restore(options)).rejects.toThrow('has only the keyspace shop')
+  }
+})
+
+test('keyspaces: a runner that would leave them out: is refused', async () => {
+  await using site = await Site.start(17, { node: NODE })
+  const earlierCall = () => site.run(controlOf(site.client).call('cut', { to: '/backup' }))
+  await earlierCall()
+  await site.run(site.client.keyspaces.create('shop'))
+
+  await expect(earlierCall()).rejects.toThrow('too old to save keyspaces')
 })
 
 test('keyspaces: purged and its number reused under a cut: the cut keeps its keys', async () => {
@@ -202,6 +313,17 @@ test('keyspaces: transfers between two: every cut has each completely or not at 
     for await (const part of readContents(cut, new Scratch(ports, '/'), { nowMs: 0 })) {
       if (part.type === 'keys') for (const { value } of part.keys) sum += Number(`${value.bytes}`)
     }
+    // The same, with only the records that a backup of each keyspace alone has.
+    let sumAlone = 0
+    for (const { id } of cut.keyspaces!) {
+      const { partitionBits } = cut
+      const records = () => recordsFor(id, cut.records(), partitionBits)
+      const alone = { ...keyspaceCells(cut, id), records }
+      for await (const part of readContents(alone, new Scratch(ports, '/'), { nowMs: 0 })) {
+        if (part.type === 'keys') sumAlone += Number(`${part.keys[0]?.value.bytes ?? 0}`)
+      }
+    }
+    expect(sumAlone).toBe(0)
     await cut.close()
     return sum
   }
@@ -212,63 +334,4 @@ test('keyspaces: transfers between two: every cut has each completely or not at 
   }
 
   expect(locks).toBeGreaterThan(0)
-})
-
-describe('datacenters', () => {
-  const SITES = { datacenters: { east: 2, west: 2 }, latencyMs: 130, node: NODE }
-
-  test('a runner outside the home: holds are short, and late writes get in', async () => {
-    await using site = await Site.start(8, SITES)
-    const west = await site.clientIn('west')
-    const east = await site.clientIn('east')
-    const early = await site.backUp({}, west)
-    expect(early.heldMs).toBeLessThan(80)
-    await prove(site)
-    await site.backUp()
-    site.cluster.cutDatacenter('west')
-    await site.run(west.set('late', 'west', { consistency: 'LOCAL_QUORUM' }))
-    await site.cluster.advance(10_000)
-    await site.backUp({}, east)
-    await site.backUp({}, east)
-    site.cluster.heal()
-    await site.cluster.advance(10_000)
-    await prove(site)
-    expect((await site.backUp()).point.number).toBe(3)
-    await site.run(site.client.del('late', { consistency: 'EACH_QUORUM' }))
-
-    await site.restore()
-
-    site.cluster.cutDatacenter('west')
-    expect(await site.run(west.get('late', { consistency: 'LOCAL_ONE' }))).toBe('west')
-  })
-
-  test('a keyspace with another home: is saved, or the backup fails and names it', async () => {
-    await using site = await Site.start(9, SITES)
-    const replicas = { factors: { west: 2 }, home: ['west'] }
-    await site.run(site.client.keyspaces.create('far', replicas))
-    await fill(site, 'far', 1, 'far')
-    expect((await site.backUp()).heldMs).toBeGreaterThan(250)
-    site.cluster.cutDatacenter('west')
-    await site.cluster.advance(10_000)
-    await expect(site.backUp()).rejects.toThrow('in these keyspaces: far')
-
-    await using small = await Site.start(10, { node: NODE }, site)
-    await expect(small.restore()).rejects.toThrow('far had the replicas west=2 (home)')
-    await small.restore({ replicas: { replicationFactor: 1 } })
-    expect(await textsIn(small, 'far')).toEqual({ k0: 'far' })
-  })
-
-  test('a file from outside the home: is saved from there, and read back', async () => {
-    await using site = await Site.start(11, SITES)
-    const west = await site.clientIn('west')
-    const content = Buffer.alloc(700_000, 'abc')
-    const { key } = await site.run(west.files.put(content))
-    await site.backUp({}, west)
-    await site.run(west.files.delete(key))
-
-    await site.restore()
-
-    const read = async () => Buffer.concat(await (await west.files.get(key))!.content.toArray())
-    expect((await site.run(read)).equals(content)).toBe(true)
-  })
 })

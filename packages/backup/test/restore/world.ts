@@ -149,3 +149,21 @@ export function inSmallPages(point: SavedPoint): SavedPoint {
 export function dataType(bytes: Buffer): StoredValue {
   return new StoredValue('dataType', bytes)
 }
+
+export async function textsIn(site: Site, name: string): Promise<Record<string, unknown>> {
+  const found: Record<string, unknown> = {}
+  await site.run(async () => {
+    for await (const { key, value } of site.client.keyspace(name).scan()) found[key] = value
+  })
+  return found
+}
+
+export function fill(site: Site, name: string, count: number, value: string): Promise<unknown> {
+  const entries = Array.from({ length: count }, (_, i) => [`k${i}`, value] as const)
+  return site.run(site.client.keyspace(name).setMany(entries))
+}
+
+export async function prove(site: Site): Promise<void> {
+  await site.cluster.advance(200)
+  await site.run(site.client.repair())
+}

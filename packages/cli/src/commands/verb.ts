@@ -58,6 +58,8 @@ export async function runVerbCommand(
   const host = {
     client,
     connected,
+    // Verbs on keys have it in their option.
+    keyspace: verb.takesKeyspace ? undefined : io.environment.CASSIO_KEYSPACE || undefined,
     style: io.outputStyle,
     environment: io.environment,
     progress: new ProgressLine(io.errors, () => performance.now()),

@@ -14,6 +14,7 @@ export const backup: Verb = {
       value: 'DURATION',
       summary: 'delete what is not needed to go back this far from the newest point',
     },
+    { name: 'keyspace', value: 'NAME', summary: 'only this keyspace, at an address of its own' },
     { name: 'full', summary: 'begin a new chain with a full backup' },
     { name: 'files-in-place', summary: 'do not copy files that the nodes keep in a bucket' },
     { name: 'stop', summary: 'save nothing, and tell the cluster to expect no more backups there' },
@@ -21,10 +22,11 @@ export const backup: Verb = {
   examples: [
     'backup s3://acme/db --key-file backup.key --every 5m --keep 14d',
     'backup /backup/db --unencrypted',
+    'backup s3://acme/shop --key-file backup.key --keyspace shop',
   ],
   notes:
     'ADDRESS is s3://BUCKET/PREFIX or a directory; AWS_ variables name the server and the ' +
-    'credentials. A point has all keyspaces that are not dropped. ' +
+    'credentials. Without --keyspace, a point has all keyspaces that are not dropped. ' +
     'Once a day it saves everything, and otherwise only changes. With --every it goes ' +
     'on after failures, and ends with exit code 0 at SIGTERM. The exit code is 1 if the point ' +
     'lacks a file that is damaged in the cluster.',

@@ -71,6 +71,7 @@ export async function runVerb(
         return client
       },
       keyspace,
+      hostKeyspace: host.keyspace,
       input,
       request,
       style: host.style,

@@ -88,6 +88,8 @@ export interface VerbCall {
   readonly client: VerbClient
   /** The keyspace of the client's calls on keys. Undefined for the default one. */
   readonly keyspace?: string | undefined
+  /** The keyspace of the shell or of CASSIO_KEYSPACE, also if the verb does not use it. */
+  readonly hostKeyspace?: string | undefined
   readonly input: VerbInput
   readonly request: RequestOptions
   readonly style: Style

@@ -10,13 +10,12 @@ import { cellsWithoutKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests
 
 /** Sends requests about the keys of one keyspace. Its users see the keys without the keyspace. */
 export class KeyspaceCaller extends Caller {
-  /** The id of the first request that has succeeded, if it is pinned. */
-  private pinnedId: number | undefined
-
+  /** @param pinnedId The only id that it uses. Default: that of the first request that succeeds. */
   constructor(
     private readonly base: Caller,
     private readonly name: string,
     private readonly isPinned = false,
+    private pinnedId?: number,
   ) {
     const { readLevelGiven, writeLevelGiven } = base.settings
     const readLevel = readLevelGiven ?? KEYSPACE_LEVEL

@@ -28,6 +28,8 @@ export interface CutParams {
   readonly since?: Buffer | undefined
   /** The repository for whose next increment the cluster keeps its tombstones. */
   readonly to?: string | undefined
+  /** Says that the client reads `CutAnswer.keyspaces`. Its backup would lack them otherwise. */
+  readonly readsKeyspaces?: boolean | undefined
 }
 
 export interface CutAnswer {
@@ -51,6 +53,8 @@ export interface CutAnswer {
   readonly next: Buffer
   /** The other keyspaces by number, also dropped ones. Absent if there are none. */
   readonly keyspaces?: readonly CutKeyspace[]
+  /** Set if most voters have not answered. They may have created keyspaces that the cut lacks. */
+  readonly lacksVoters?: true
 }
 
 /** A keyspace of a cut. Of a dropped one only the records of transactions are needed. */

@@ -1,7 +1,7 @@
-import { type Cut, readKeys, type Scratch, savedKeyspace } from '@cassiopeia/backup'
+import { type Cut, readKeys, type Scratch } from '@cassiopeia/backup'
 import type { StoredValue } from '@cassiopeia/client'
 import type { RetryPolicy } from '@cassiopeia/env'
-import { type CassioError, DEFAULT_KEYSPACE } from '@cassiopeia/protocol'
+import { type CassioError, DEFAULT_KEYSPACE, keyspaceByName } from '@cassiopeia/protocol'
 import type { TransferClient, TransferRequest } from '../common/client'
 import { endsKey, keyBytes, type StoredEntry } from '../formats/lines'
 import { collectionLines } from './collection-lines'
@@ -95,7 +95,7 @@ export class ClusterSource implements ExportSource {
     const { prefix, cutter, keyspace = DEFAULT_KEYSPACE } = this.options
     const parts = readKeys(cut, (cutter as Exclude<Cutter, string>).scratch, {
       nowMs: cut.takenAtMs,
-      keyspaceId: savedKeyspace(cut, keyspace)?.id,
+      keyspaceId: keyspaceByName(cut, keyspace)?.id,
       prefix: prefix === undefined ? undefined : keyBytes(prefix),
       afterKey: after === undefined ? undefined : Buffer.from(after, 'base64'),
     })
@@ -106,7 +106,10 @@ export class ClusterSource implements ExportSource {
 
   private async *scanBatches(after: string | undefined): AsyncGenerator<ExportBatch, void> {
     const { client, retryPolicy } = this
-    const { request, prefix } = this.options
+    const { prefix, keyspace } = this.options
+    // A keyspace's own level may be too low to find all keys.
+    const level = keyspace !== undefined && { consistency: 'QUORUM' as const }
+    const request = { ...level, ...this.options.request }
     const partitions = 2 ** client.clusterMap().partitionBits
     const batchOf = (entry: StoredEntry): ExportBatch => ({
       entries: [entry],

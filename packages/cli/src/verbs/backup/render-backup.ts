@@ -23,7 +23,8 @@ export function renderBackup(backup: SavedBackup): string {
     )
   }
   if (manifest.inPlaceCount > 0) parts.push(`${counted(manifest.inPlaceCount, 'file')} in place`)
-  if (manifest.keyspaces) parts.push(counted(manifest.keyspaces.length + 1, 'keyspace'))
+  if (manifest.only !== undefined) parts.push(`only the keyspace ${manifest.only}`)
+  else if (manifest.keyspaces) parts.push(counted(manifest.keyspaces.length + 1, 'keyspace'))
   const time = formatDuration(elapsedMs)
   const lines = [`${formatTime(point.takenAtMs)} saved ${kind} in ${time}: ${parts.join(', ')}`]
   if (fullBecause !== undefined) lines.push(`  why full: ${fullBecause}`)
@@ -44,6 +45,12 @@ export function warningsOf(backup: SavedBackup): string[] {
     warnings.push(
       `the point needs the nodes' bucket for ${files} that a client deleted during the backup; ` +
         'the content stays there for --files-keep',
+    )
+  }
+  if (backup.lacksVoters && backup.manifest.only === undefined) {
+    warnings.push(
+      'most voters have not answered; the point lacks any keyspace that they have created ' +
+        'while they were cut off',
     )
   }
   if (Math.abs(clockAheadMs) >= CLOCK_WARNING_MS) {
@@ -95,5 +102,6 @@ export function pointToJson(point: CheckedPoint): object {
 
 /** The names of a point's keyspaces; undefined if its manifest cannot be read. */
 export function keyspacesOf({ manifest }: CheckedPoint): string[] | undefined {
+  if (manifest?.only !== undefined) return [manifest.only]
   return manifest && [DEFAULT_KEYSPACE, ...(manifest.keyspaces ?? []).map(({ name }) => name)]
 }

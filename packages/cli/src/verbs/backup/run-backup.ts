@@ -26,6 +26,8 @@ export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
   const everyMs = durationOf(call, 'every', EVERY_MS_MIN)
   const keepMs = input.durationMs('keep')
   const isFull = input.flag('full')
+  const only = input.text('keyspace')
+  if (only === '') throw invalid('--keyspace needs a name')
   const ports = backupPorts()
   const repository = openRepository(call, ports)
   const client = call.client as CassioClient
@@ -37,7 +39,7 @@ export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
     )
   }
   const runner = new Runner(new ClientCluster(client, ports), repository, ports, {
-    ...{ everyMs, keepMs },
+    ...{ everyMs, keepMs, only },
     leavesFilesInPlace: input.flag('files-in-place'),
     onProgress: progressOf(call),
     onWait: () => note(`waiting for another backup to ${repository.address}`),
@@ -70,7 +72,8 @@ export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
 }
 
 async function stop(call: VerbCall, address: string): Promise<VerbOutcome> {
-  const other = ['every', 'keep', 'full', 'files-in-place'].find((name) => call.input.flag(name))
+  const others = ['every', 'keep', 'keyspace', 'full', 'files-in-place']
+  const other = others.find((name) => call.input.flag(name))
   if (other !== undefined) throw invalid(`--stop and --${other} exclude each other`)
   await stopBackups((await call.connect()) as CassioClient, address)
   await call.print(`the cluster expects no more backups to ${address}`, { stopped: address })

@@ -12,7 +12,7 @@ import {
 } from '@cassiopeia/backup'
 import type { CassioClient } from '@cassiopeia/client'
 import { formatTime, type Ports, processClock } from '@cassiopeia/env'
-import { parseFactors } from '@cassiopeia/protocol'
+import { DEFAULT_KEYSPACE, parseFactors } from '@cassiopeia/protocol'
 import { ProgressMeter } from '@cassiopeia/transfer'
 import { renderTransfer } from '../../output/transfer'
 import { formatBytes, formatDuration } from '../../output/units'
@@ -50,6 +50,7 @@ export async function runRestore(call: VerbCall): Promise<VerbOutcome> {
   checkOptions(input)
   const ports = backupPorts()
   if (input.flag('cancel')) return cancel(call, ports)
+  checkKeyspaceIsNamed(call)
   const atMs = input.parsed('at', (text) => parseMoment(text, ports.clock.wallMs()))
   const repository = openRepository(call, ports)
   const scratch = new Scratch(ports, tmpdir())
@@ -106,6 +107,15 @@ function checkOptions(input: VerbInput): void {
   }
 }
 
+/** A user who works in one keyspace would not expect changes in others, and the reverse. */
+function checkKeyspaceIsNamed({ input, hostKeyspace = DEFAULT_KEYSPACE }: VerbCall): void {
+  if (hostKeyspace === DEFAULT_KEYSPACE || input.flag('keyspace')) return
+  throw invalid(
+    `a restore does not take its keyspace, ${hostKeyspace}, from the shell or CASSIO_KEYSPACE`,
+    `Add --keyspace ${hostKeyspace}. To restore all keyspaces, change to the default one first.`,
+  )
+}
+
 function optionsOf(
   call: VerbCall,
   ports: Ports,
@@ -129,6 +139,9 @@ function optionsOf(
     ignoresSpace: input.flag('ignore-space'),
     onPoint(point, done) {
       if (input.flag('json')) return
+      if (prefix !== undefined && !input.flag('keyspace') && point.keyspaces !== undefined) {
+        note('--prefix concerns the default keyspace. For another one, add --keyspace NAME.')
+      }
       const which = renderPoint(point, ports.clock.wallMs())
       note(
         done === undefined
@@ -191,17 +204,15 @@ async function printResult(
     return 'missing'
   }
   const isDone = outcome === 'restored'
+  const mayHaveUsers = (point.access ?? point.only) !== undefined
   const size = formatBytes(changes.bytes)
   const last = isDone
     ? `restored ${size} in ${formatDuration(elapsedMs)}`
     : `${size} would be written`
   await print(`${renderChanges(changes, isDone)}\n${last}`, json)
   for (const remark of remarksOn(changes.leftOut)) note(remark)
-  if (isDone && input.flag('keyspace') && changes.keyspaces.added > 0 && point.access) {
+  if (isDone && input.flag('keyspace') && changes.keyspaces.added > 0 && mayHaveUsers) {
     note('The keyspace is new, so no user has a grant in it: cassio grant --keyspace')
-  }
-  if (input.flag('prefix') && !input.flag('keyspace') && point.keyspaces !== undefined) {
-    note('--prefix concerns the default keyspace. For another one, add --keyspace NAME.')
   }
   if (isDone && requiredTls && !input.flag('prefix') && !input.flag('keyspace')) {
     note('The cluster of the backup required TLS. A restore does not set that: cassio tls require')

@@ -75,6 +75,19 @@ describe('cassio restore', () => {
     expect((await on(fresh, `import ${file} --keyspace brief --verify`)).out).toContain('all equal')
   })
 
+  test('CASSIO_KEYSPACE: a backup has all keyspaces, and a restore needs --keyspace', async () => {
+    const [all, one] = [join(old.directory, 'all'), join(old.directory, 'one')]
+    const inShop = (line: string) => old.run(line, { ...variables, CASSIO_KEYSPACE: 'shop' })
+    expect((await inShop(`backup ${all}`)).out).toContain('2 keyspaces')
+    expect((await inShop(`backup ${all} --keyspace shop --full`)).err).toContain('all keyspaces')
+    expect((await inShop(`backup ${one} --keyspace shoop --every 1m`)).err).toContain('shop')
+    expect((await inShop(`backup ${one} --keyspace shop`)).out).toContain('only the keyspace shop')
+    expect((await inShop(`backups ${one}`)).out).toContain('from here on: shop\n')
+
+    expect((await inShop(`restore ${all} --prefix user/ --yes`)).err).toContain('--keyspace shop')
+    expect((await inShop(`restore ${one} --keyspace shop`)).out).toContain('1 unchanged')
+  })
+
   test.each([
     [['restore', address, '--as', 'x'], /--as needs --keyspace/],
     [['restore', address, '--keyspace', ''], /--keyspace needs a name/],

@@ -2,6 +2,7 @@ import type { Timers } from '@cassiopeia/env'
 import { CassioError, type Keyspace, type NodeCause, type ReadGroup } from '@cassiopeia/protocol'
 import { type ClusterView, downCause } from '../../cluster/topology/cluster-view'
 import type { Membership } from '../../cluster/topology/membership'
+import { votersOf } from '../../cluster/topology/voters'
 import { type CutPeer, type Held, type Prepared, QUICK_STEP_MS, SLOW_STEP_MS } from './cut-peer'
 import { oldestProof, oldestProofIn, partitionsOf } from './cut-proofs'
 import { countingSeats, type HeldEpochs, heldGroupsOf, readGroupsOf } from './cut-quorum'
@@ -47,6 +48,8 @@ export interface ValidCut extends HeldBlock {
   readonly nodes: ReadonlyMap<number, HeldNode>
   /** The other keyspaces, also dropped ones: their records may decide about locks elsewhere. */
   readonly keyspaces: readonly (HeldBlock & { readonly keyspace: Keyspace })[]
+  /** See `CutAnswer`. Only with datacenters can most voters be away while all homes answer. */
+  readonly lacksVoters: boolean
 }
 
 /**
@@ -106,7 +109,11 @@ export class CutAttempt {
       groups: this.judge(keyspace.id, [view, before], nodes),
       provenMs: oldestProofIn(keyspace.id, before, prepared),
     }))
-    return { takenAtMs, nodes, groups, provenMs: oldestProof(prepared, groups.length), keyspaces }
+    const provenMs = oldestProof(prepared, groups.length)
+    const voters = votersOf(before.map)
+    const answered = voters.filter((voter) => prepared.has(before.seatOf(voter)))
+    const lacksVoters = before.hasDatacenters && 2 * answered.length <= voters.length
+    return { takenAtMs, nodes, groups, provenMs, keyspaces, lacksVoters }
   }
 
   private async prepare(to: string | undefined): Promise<ReadonlyMap<number, Prepared>> {

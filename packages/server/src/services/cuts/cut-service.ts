@@ -85,6 +85,13 @@ export class CutService {
   private audit(params: CutParams, login: Login): Promise<CutAnswer> {
     const { since, to } = checked(params)
     this.parts.membership.features.require(FeatureLevel.cuts, 'backups')
+    const hasKeyspaces = this.view.map.keyspaces?.some(({ isDropped }) => !isDropped)
+    if (to !== undefined && hasKeyspaces && params.readsKeyspaces !== true) {
+      const advice = "Run the backup with the nodes' version of cassio."
+      throw new CassioError('CASSIO_REFUSED', 'this cassio is too old to save keyspaces', {
+        advice,
+      })
+    }
     const what = to === undefined ? 'cut' : `cut for ${JSON.stringify(to)}`
     return audited(login, what, this.cut({ since, to }))
   }
@@ -169,6 +176,7 @@ export class CutService {
       ...(plan.fullBecause !== undefined && { fullBecause: plan.fullBecause }),
       next: encodeBase(plan.next),
       ...(keyspaces.length > 0 && { keyspaces }),
+      ...(cut.lacksVoters && { lacksVoters: true }),
     }
   }
 
