@@ -54,8 +54,8 @@ export class ContentsWriter {
   ) {
     const { target, point, keyspaces, restoreId } = parts
     for (const [id, destination] of keyspaces.all) {
-      // A keyspace that does not exist yet cannot be read.
-      const isBlind = mode.isBlind || destination.id === undefined
+      // A keyspace that this run creates has nothing to compare.
+      const isBlind = mode.isBlind || destination.found === undefined
       this.keys.set(id, new KeyRestorer(target, destination, { ...mode, isBlind }))
     }
     this.files = new FileRestorer(target, point, mode, restoreId, (bytes) => {
