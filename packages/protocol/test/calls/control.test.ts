@@ -64,6 +64,8 @@ describe('control', () => {
       'damaged',
       'fenced',
       'promised',
+      'hides',
+      'lost',
     ])
   })
 })

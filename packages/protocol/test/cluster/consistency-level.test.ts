@@ -10,11 +10,11 @@ import {
 
 describe('consistency level', () => {
   it.each([
-    [1, [1, 2, 3, 1, 1]],
-    [2, [1, 2, 3, 2, 2]],
-    [3, [1, 2, 3, 2, 3]],
-    [4, [1, 2, 3, 3, 4]],
-    [5, [1, 2, 3, 3, 5]],
+    [1, [1, 2, 3, 1, 1, 1, 1, 1]],
+    [2, [1, 2, 3, 2, 2, 1, 2, 2]],
+    [3, [1, 2, 3, 2, 3, 1, 2, 2]],
+    [4, [1, 2, 3, 3, 4, 1, 3, 3]],
+    [5, [1, 2, 3, 3, 5, 1, 3, 3]],
   ])('consistency level: replicas required (RF=%d): %j', (replicationFactor, expected) => {
     const codes = CONSISTENCY_LEVELS.map((name) => ConsistencyLevel[name])
     expect(codes.map((code) => requiredReplicas(code, replicationFactor))).toEqual(expected)
@@ -26,7 +26,7 @@ describe('consistency level', () => {
       expect(parseConsistencyLevel(name.toLowerCase())).toBe(name)
       expect(consistencyName(ConsistencyLevel[name])).toBe(name)
     }
-    for (const code of [0, 6, 255, Number.NaN]) expect(isConsistencyCode(code)).toBe(false)
+    for (const code of [0, 9, 255, Number.NaN]) expect(isConsistencyCode(code)).toBe(false)
     for (const text of ['', 'MOST', 'toString', 'QUORUM ']) {
       expect(() => parseConsistencyLevel(text)).toThrow(/levels: ONE, TWO, THREE, QUORUM, ALL/)
     }

@@ -34,7 +34,8 @@ describe('node', () => {
   test('node: all disks are down to the reserve: values are refused, removals are not', async () => {
     const { cluster, client } = await started({ diskReserveBytes: 8 * MIB })
     const keys = ['a', 'b', 'c', 'd']
-    await cluster.run(Promise.all(keys.map((key) => client.set(key, 'value'))))
+    const level = { consistency: 'ALL' } as const
+    await cluster.run(Promise.all(keys.map((key) => client.set(key, 'value', level))))
     leaveFree(cluster, 7 * MIB)
     await restartAll(cluster)
     const refused = { code: 'CASSIO_DISK_FULL', applied: 'none' }
@@ -43,7 +44,6 @@ describe('node', () => {
     )
     await cluster.run(client.del('a'))
     await cluster.run(client.del('b', { consistency: 'ALL' }))
-    const level = { consistency: 'ALL' } as const
     expect(await cluster.run(client.getMany(keys, level))).toEqual([
       undefined,
       undefined,

@@ -55,7 +55,8 @@ describe('node', () => {
       ])
       disk.faults.slowFactor = 1
       cluster.skewClock(1, -60_000)
-      await cluster.advance(70_000)
+      // The last slow write must end first, and is then remembered for a minute.
+      await cluster.advance(150_000)
       expect(await problemsAt(cluster, 0)).toEqual([])
       await cluster.run(client.disconnect())
     })

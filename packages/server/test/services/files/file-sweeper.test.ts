@@ -9,7 +9,8 @@ const HOUR_MS = 60 * MINUTE_MS
 function sweeperOf(ownIndex: number, live: readonly number[], hour = 0, isReadOnly = false) {
   const told: string[] = []
   let failure: Error | undefined
-  const view = { ownIndex, everyone: [0, 1, 2], isLive: (seat: number) => live.includes(seat) }
+  const isLive = (seat: number) => live.includes(seat)
+  const view = { ownIndex, everyone: [0, 1, 2], isLive, map: {}, datacenterOf: () => 'dc1' }
   const sweeper = new FileSweeper(
     {
       isReadOnly,
