@@ -192,7 +192,7 @@ export class KeyLocks {
   private async end(key: Buffer, noticed: Noticed, recordKey: Buffer): Promise<void> {
     const { serial, time } = this.parts
     const { transaction } = noticed
-    // The record has gone with its keyspace, and nothing shows that it was committed.
+    // The record has gone with its keyspace, so the transaction has written to no other one.
     if (serial.isPurged(recordKey)) return this.unlock(key, transaction, undefined)
     const untilMs = time.refresh() + ATTEMPT_MS
     const renewals = renewalsOf(decodeRecord(await serial.read(recordKey, untilMs)), transaction)

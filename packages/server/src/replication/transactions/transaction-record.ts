@@ -20,8 +20,8 @@ import type { Effect, KeyState } from '../paxos/advance'
  * the transaction is barred. The first of these writes counts.
  *
  * A record serves one transaction after the other. It is used again once all keys have the values
- * of the transaction before. It lies in the keyspace that the transaction writes first, so that a
- * transaction within one keyspace needs only that one's home.
+ * of the transaction before. A transaction within one keyspace has its record there, so that it
+ * needs only that one's home. Others have it in keyspace 0.
  *
  * The value is MessagePack: [barred, transaction, [[key, value] …], renewal]. A value is null for a
  * delete, and otherwise [bytes, kind, expiry]. The renewal is optional: [transaction, count]. Nodes

@@ -150,7 +150,7 @@ export class TwoPhaseCommit {
     view: TransactionView,
     deadlineMs: number,
   ): Promise<HeldKeys> {
-    const held = await this.begin(keys.values().next().value, deadlineMs)
+    const held = await this.begin(recordKeyspaceFor([...keys.values()]), deadlineMs)
     const lock = { transaction: held.transaction, recordKey: held.slot.key }
     const { onStep } = held.renewal
     const take = <Found>(key: Buffer, locked: Promise<Found>): Promise<Found> => {
@@ -212,8 +212,14 @@ export class TwoPhaseCommit {
           : undefined
       }
     }
-    const held = before ?? (await this.begin(written[0]!.key, deadlineMs))
+    const keyspaceId = recordKeyspaceFor(written.map(({ key }) => key))
+    const held = before ?? (await this.begin(keyspaceId, deadlineMs))
     const { slots, slot, transaction, keys, renewal } = held
+    if (written.length > 0 && ![0, keyspaceId].includes(keyspaceIdOfKey(slot.key))) {
+      // Keys of another keyspace were found after the locks were taken. A later attempt knows them.
+      await this.giveUp(held)
+      return undefined
+    }
     invariant(this.running.has(transaction), 'a transaction is committed before it has ended')
     const isFree = ({ key }: SeenKey) => !keys.has(nameOf(key))
     const toCheck = read.filter(isFree)
@@ -243,9 +249,9 @@ export class TwoPhaseCommit {
     return isDone ? { applied: this.finish(held, writes) } : undefined
   }
 
-  /** @param first The record lies in the keyspace of this key. */
-  private async begin(first: Buffer | undefined, deadlineMs: number): Promise<HeldKeys> {
-    const slots = this.slotsOf(first)
+  /** @param keyspaceId That of the record. */
+  private async begin(keyspaceId: number, deadlineMs: number): Promise<HeldKeys> {
+    const slots = this.slotsOf(keyspaceId)
     const slot = await slots.take(deadlineMs)
     const transaction = this.newName()
     invariant(!this.running.has(transaction), 'no two transactions have the same name')
@@ -256,8 +262,7 @@ export class TwoPhaseCommit {
   }
 
   /** @throws CassioError CASSIO_NO_KEYSPACE. */
-  private slotsOf(key: Buffer | undefined): RecordSlots {
-    const keyspaceId = key === undefined ? 0 : keyspaceIdOfKey(key)
+  private slotsOf(keyspaceId: number): RecordSlots {
     const known = this.slots.get(keyspaceId)
     if (known !== undefined) return known
     if (!this.serial.hasKeyspace(keyspaceId)) {
@@ -417,6 +422,15 @@ export class TwoPhaseCommit {
     }
     return stampText(name, 0)
   }
+}
+
+/**
+ * Returns the keyspace for the record of a transaction on these keys. If they lie in several, it is
+ * keyspace 0: any other may be purged while the rest still has locks, and needs the record.
+ */
+function recordKeyspaceFor(keys: readonly Buffer[]): number {
+  const id = keys.length === 0 ? 0 : keyspaceIdOfKey(keys[0]!)
+  return id === 0 || keys.every((key) => keyspaceIdOfKey(key) === id) ? id : 0
 }
 
 /** Waits for all, even if one fails. @throws KeyFailure. */
