@@ -62,10 +62,10 @@ export const HOME_BUGS: readonly PlantedBug[] = [
   },
   {
     rig: 'tests',
-    name: 'an old header from outside the home is read with the elements of the home',
+    name: 'the elements of a header that is not proven are read outside the home',
     suites: HOME,
-    tests: 'deleted in the home',
-    plant: () => replaceGetter(ElementSession, 'needsHome', () => () => false),
+    tests: 'large collection',
+    plant: () => replaceGetter(ElementSession, 'needsProof', () => () => false),
   },
   {
     rig: 'tests',

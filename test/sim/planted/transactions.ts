@@ -103,7 +103,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
         'deliver',
         (tell) =>
           function (this: ReadCoordinator, ...given: unknown[]) {
-            tell.apply(this, [...given.slice(0, -1), true])
+            tell.apply(this, given.with(7, true))
           },
       ),
   },

@@ -274,7 +274,7 @@ export class NodeCalls {
       deadlineMs,
       (method, given) => this.answerPeer(from, method, given, deadlineMs),
       (keys) =>
-        keys.some((key) => serial.isContended(key)) ? serial.meetingNodeFor(keys) : undefined,
+        keys.some((key) => serial.isContended(key)) ? serial.meetingNodeFor({ keys }) : undefined,
     )
   }
 

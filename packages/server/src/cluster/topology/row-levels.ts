@@ -43,6 +43,14 @@ export function avoidsHome(row: Row, level: ConsistencyCode): boolean {
   return (quorumOf(row, level).present.replicas & home) === 0
 }
 
+/**
+ * Whether a read may return the value that a transaction is about to replace. It may below a
+ * quorum, and outside the home, where most keys show no lock anyway.
+ */
+export function mayPassLocks(row: Row, level: ConsistencyCode): boolean {
+  return isWeak(row, level) || (row.scheme !== undefined && avoidsHome(row, level))
+}
+
 /** Whether a level counts some replica outside the home. */
 export function leavesHome(row: Row, level: ConsistencyCode): boolean {
   const home = quorumOf(row, ConsistencyLevel.QUORUM).joint.replicas

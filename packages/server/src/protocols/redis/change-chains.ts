@@ -137,8 +137,8 @@ export class ChangeChains {
   }
 
   private runSingle(key: Buffer, { number, spec, operation }: Link): void {
-    const { gateway, writer } = this.session
-    gateway.keyService.update(key, operation, spec.update).then(
+    const { gateway, writer, level } = this.session
+    gateway.keyService.update(key, operation, { level, ...spec.update }).then(
       (reply) => {
         gateway.waiters.wake(key)
         writer.answerInTurns(number, reply)

@@ -18,6 +18,8 @@ export const NO_KEY = Number.NaN
 export interface Caller extends Pick<RespSession, 'gateway' | 'version' | 'isReadOnly' | 'login'> {
   /** The client's level, unless the client is another node's. */
   readonly level?: ConsistencyCode
+  /** Its keyspace, likewise. */
+  readonly keyspace?: { readonly id: number }
   /** Counts the subscribers of a channel at the client's node, if that is another one. */
   readonly subscribersOf?: (channel: Buffer) => number
 }

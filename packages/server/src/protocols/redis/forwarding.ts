@@ -73,7 +73,7 @@ export function forward(
   deadlineMs: number,
   keys: readonly Buffer[],
 ): Promise<readonly Reply[] | undefined> | undefined {
-  const { gateway, version, login, level } = caller
+  const { gateway, version, login, level, keyspace } = caller
   if (!commands.every((words) => words !== undefined)) return undefined
   const channels = commands.some(mayPublish) ? gateway.channels.counts(CHANNELS_MAX) : undefined
   const named = [...watched, ...(channels ?? [])].map(([name]) => name)
@@ -84,7 +84,7 @@ export function forward(
   const withoutLogin: ForwardedCommands = { commands, watched, version, origin }
   const params = login.isUnchecked ? withoutLogin : { ...withoutLogin, login: login.forwarded() }
   return gateway.others
-    .askMeetingNode('resp', params, { keys, level, deadlineMs }, bytes)
+    .askMeetingNode('resp', params, { keys, keyspaceId: keyspace?.id, level, deadlineMs }, bytes)
     ?.then((given) => {
       const { replies, messages, changed } = parseAnswer(given, commands.length)
       for (const key of changed) gateway.waiters.wake(key)

@@ -44,7 +44,7 @@ export class OtherNodes {
     const { home } = serial
     const { keys, deadlineMs } = visit
     const leader = home?.leaderFor(keys)
-    const node = this.passesOn ? (leader ?? serial.meetingNodeFor(keys)) : undefined
+    const node = this.passesOn ? (leader ?? serial.meetingNodeFor(visit)) : undefined
     // Nodes of an earlier release lack some commands, functions for scripts, and clients'
     // transactions.
     if (node?.knowsGroups !== true) return undefined
@@ -52,7 +52,7 @@ export class OtherNodes {
     const leftMs = deadlineMs - this.nowMs()
     if (leftMs < 1) return undefined
     const answer =
-      home !== undefined && (leader !== undefined || home.isAnyAway(keys))
+      home !== undefined && (leader !== undefined || home.isAnyAway(visit))
         ? home.visit(visit, (luggage) =>
             home.send(node, { ...luggage, method, params }, bytes, deadlineMs),
           )

@@ -197,6 +197,7 @@ export class Transaction {
     const replies = await session.gateway.keyService.transact(operation, known, {
       elsewhere: forwarder,
       level: session.level,
+      keyspaceId: session.keyspace.id,
     })
     if (replies === undefined) return NO_ARRAY
     invariant(replies.length === this.queue.length, 'each queued command has a reply')

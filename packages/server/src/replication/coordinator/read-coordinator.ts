@@ -23,7 +23,7 @@ import type { ReadSink } from '@cassiopeia/storage'
 import { usesShortcut } from '../../base/common/shortcuts'
 import { Outcome, Verb } from '../../base/telemetry/request-times'
 import { quorumOf } from '../../cluster/topology/cluster-view'
-import { isWeak, remoteReplicasOf } from '../../cluster/topology/row-levels'
+import { isWeak, mayPassLocks, remoteReplicasOf } from '../../cluster/topology/row-levels'
 import { readOrShed } from '../replica/read-or-shed'
 import { sendRead } from '../replica/replica-channel'
 import { type Coordination, replicaCause, shortfall } from './coordination'
@@ -50,12 +50,12 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   private reader = BACKGROUND
   private readerDeadlineMs = 0
   private readerLevel: ConsistencyCode = ConsistencyLevel.ONE
-  private readerIsWeak = false
+  private readerPassesLocks = false
   private readonly atHand: ReadSink = {
     onRead: (token, cell, at) => {
-      const { reader, readerDeadlineMs: untilMs, readerLevel: level, readerIsWeak } = this
+      const { reader, readerDeadlineMs: untilMs, readerLevel: level, readerPassesLocks } = this
       const { nowMs } = this.shared.ports.time
-      this.deliver(reader, token, cell, at, untilMs, nowMs, level, readerIsWeak)
+      this.deliver(reader, token, cell, at, untilMs, nowMs, level, readerPassesLocks)
     },
     onReadFailed: () => {},
   }
@@ -102,7 +102,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
       this.reader = requester
       this.readerDeadlineMs = deadlineMs
       this.readerLevel = level
-      this.readerIsWeak = isWeakRead
+      this.readerPassesLocks = mayPassLocks(row, level)
       if (shared.store.readNow(key, from, to, partition, hash, this.atHand, token)) {
         shared.counters.reads += 1
         if (isWeakRead) this.maybeRepairInBackground(deadlineMs, key, from, to, partition, hash)
@@ -376,14 +376,11 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     const at = cell === undefined ? 0 : core.winningCellAt
     this.shared.judge(read, Outcome.ok)
     this.end(read)
-    const isWeakRead = isWeak(row, level)
-    this.deliver(requester, token, cell, at, deadlineMs, startedMs, level, isWeakRead, distanceMs)
+    const passesLocks = mayPassLocks(row, level)
+    this.deliver(requester, token, cell, at, deadlineMs, startedMs, level, passesLocks, distanceMs)
   }
 
-  /**
-   * @param isWeakRead The level is below a quorum. Such a read may return the value that a
-   * transaction is about to replace.
-   */
+  /** @param passesLocks See `mayPassLocks`. */
   private deliver(
     requester: Requester,
     token: number,
@@ -392,12 +389,12 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     deadlineMs: number,
     startedMs: number,
     level: ConsistencyCode,
-    isWeakRead: boolean,
+    passesLocks: boolean,
     distanceMs = 0,
   ): void {
     const { shared } = this
     const isOfSerial = cell !== undefined && isSerial(cell, at)
-    if (isOfSerial && isLocked(cell, at) && !isWeakRead) {
+    if (isOfSerial && isLocked(cell, at) && !passesLocks) {
       invariant(shared.serial !== undefined, 'a locked key is read atomically')
       shared.counters.serialReads += 1
       const key = Buffer.from(cellKey(cell, at))

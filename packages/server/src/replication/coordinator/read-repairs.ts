@@ -16,7 +16,7 @@ import { writeRefusal, writtenOutcome } from '../replica/local-replica'
 import { sendRepair } from '../replica/replica-channel'
 import type { Coordination } from './coordination'
 import { ReadOperation, serialOf, slotOf, ticketOf } from './operation'
-import type { ReadStep } from './read-core'
+import { isIn, type ReadStep } from './read-core'
 import { chooseRepaired } from './read-replicas'
 
 /** The calls by which read repair continues a read. `ReadCoordinator` implements them. */
@@ -87,7 +87,7 @@ export class ReadRepairs implements WriteSink {
     const { core, members } = read
     invariant(core.isRepairing && core.pending === 0, 'a repair begins with no replica asked')
     // The cell may be undecided, and must then not leave the home.
-    if (spansHome(read) && isSerial(core.winningCell!, core.winningCellAt)) {
+    if (mayLeaveHome(read) && isSerial(core.winningCell!, core.winningCellAt)) {
       this.reads.finishAsSerial(read)
       return
     }
@@ -158,10 +158,11 @@ export class ReadRepairs implements WriteSink {
   }
 }
 
-/** Whether replicas of the home vote in a read, and its repairs may go to others. */
-function spansHome({ view, row, level, quorum }: ReadOperation): boolean {
-  if (!view.hasDatacenters || avoidsHome(row, level)) return false
-  return (quorum.joint.replicas & ~quorumOf(row, ConsistencyLevel.QUORUM).joint.replicas) !== 0
+/** Whether a read's winner has come from the home, and its repairs may go to other replicas. */
+function mayLeaveHome({ view, row, quorum, core }: ReadOperation): boolean {
+  if (!view.hasDatacenters) return false
+  const home = quorumOf(row, ConsistencyLevel.QUORUM).joint.replicas
+  return isIn(home, core.winner) && (quorum.joint.replicas & ~home) !== 0
 }
 
 /** Returns the read that made a request to this node's own store; undefined if it has ended. */

@@ -182,8 +182,8 @@ export class WriteCoordinator implements WriteSink {
   /**
    * Like `put`, for a write whose earlier attempt may have taken effect. An atomic operation may
    * have been done on top of that attempt, so this write is done as one, too: see `Task.isPlain`.
-   * Other levels than the home's majority promise less, and use `put`. So LOCAL_QUORUM outside the
-   * home needs no other datacenter.
+   * LOCAL_QUORUM outside the home must not need another datacenter for that, so it does so only if
+   * its replicas show such an operation. Levels that are no quorum promise less, and use `put`.
    *
    * @param name The write's name, the same in each attempt.
    */
@@ -199,18 +199,33 @@ export class WriteCoordinator implements WriteSink {
     name: StampText,
   ): void {
     const { shared } = this
-    const row = shared.view!.rowOf(partition)
-    if (
-      !isMajority(row, level) ||
-      shared.serial?.hasEarlierMember !== false ||
-      this.keyspaceRefusal(cell, at)
-    ) {
-      this.put(requester, token, level, deadlineMs, cell, at, partition, hash)
-    } else if (shared.admits(requester, token, cellSize(cell, at), Verb.write, level)) {
-      shared.counters.writes += 1
-      const write = this.open(requester, token, level, deadlineMs, cell, at, partition, hash)
-      this.finishAsSerial(write, name)
+    const { serial } = shared
+    const go = (isAtomic: boolean, bytes: Buffer, from: number): void => {
+      if (!isAtomic) this.put(requester, token, level, deadlineMs, bytes, from, partition, hash)
+      else if (shared.admits(requester, token, cellSize(bytes, from), Verb.write, level)) {
+        shared.counters.writes += 1
+        const write = this.open(requester, token, level, deadlineMs, bytes, from, partition, hash)
+        this.finishAsSerial(write, name)
+      }
     }
+    const { LOCAL_QUORUM, EACH_QUORUM } = ConsistencyLevel
+    if (serial?.hasEarlierMember !== false || this.keyspaceRefusal(cell, at)) go(false, cell, at)
+    else if (level === EACH_QUORUM || isMajority(shared.view!.rowOf(partition), level)) {
+      go(true, cell, at)
+    } else if (level === LOCAL_QUORUM && serial.home !== undefined) {
+      const own = Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
+      void serial.home.hasAtomicChange(cellKey(own, 0), name, deadlineMs).then((isAtomic) => {
+        if (shared.ports.time.refresh() < deadlineMs) return go(isAtomic, own, 0)
+        const message = 'the replicas have not answered in time'
+        shared.refuse(
+          requester,
+          token,
+          Verb.write,
+          level,
+          new CassioError('CASSIO_TIMEOUT', message),
+        )
+      })
+    } else go(false, cell, at)
   }
 
   private keyspaceRefusal(cell: Buffer, at: number): CassioError | undefined {

@@ -15,8 +15,6 @@ export interface CellSource {
   readonly level: ConsistencyCode
   /** This node's replica. Undefined if it has none, or if guesses are switched off. */
   readonly own: OwnCells | undefined
-  /** Whether this node is outside the partition's home. */
-  readonly isAway?: boolean
   /** Whether the level is met by this node's replica alone. */
   readonly isOwnEnough: () => boolean
   /** Called with each cell that a result depends on, tombstones included. */

@@ -34,6 +34,8 @@ export interface Remembered {
 export interface SessionHost extends ScanPorts {
   sourceOf(generation: Generation, level: ConsistencyCode): CellSource
   remembered(key: Buffer, header: Header): Remembered
+  /** See `proven-header.ts`. */
+  isProven(key: Buffer, header: Header): Promise<boolean>
   /** Returns a generation that has no cells, in the partition of a key. */
   newGeneration(key: Buffer, moment: string): Generation
   /** The time for the stamps of changes. */
@@ -44,7 +46,7 @@ export interface SessionHost extends ScanPorts {
  * 'change': the session belongs to a round or a transaction. These check afterwards that their
  * headers are still current. So it does no harm if a cell is newer than a header.
  *
- * A level: the session belongs to a read. At QUORUM it notices newer cells: see `isOutdated`.
+ * A level: the session belongs to a read. At a quorum it notices newer cells: see `isOutdated`.
  */
 export type SessionMode = 'change' | ConsistencyCode
 
@@ -103,9 +105,14 @@ export class ElementSession {
     return state === undefined || !(state.scans.isWanted || state.readers.some(hasGuessed))
   }
 
-  /** Whether `confirm` would read from a home that this node is not part of. */
-  get needsHome(): boolean {
-    return !this.isConfirmed && this.state!.readers.some(({ source }) => source.isAway === true)
+  /** Whether `confirm` would read a quorum outside the home. That counts only if `areProven`. */
+  get needsProof(): boolean {
+    return !this.isConfirmed && this.state!.outside.length > 0
+  }
+
+  async areProven(): Promise<boolean> {
+    const proofs = this.use().outside.map(([key, header]) => this.host.isProven(key, header))
+    return (await Promise.all(proofs)).every((isProven) => isProven)
   }
 
   /**
@@ -240,7 +247,8 @@ export class ElementSession {
         ? host.remembered(key, header)
         : { written, known: undefined, mustRenew: false }
     let cells = host.sourceOf(generation, mode === 'change' ? ConsistencyLevel.QUORUM : mode)
-    if (mode === ConsistencyLevel.QUORUM) {
+    if (cells.level === ConsistencyLevel.LOCAL_QUORUM) state.outside.push([key, header])
+    if (mode === ConsistencyLevel.QUORUM || mode === ConsistencyLevel.LOCAL_QUORUM) {
       // An element that the header does not list was last changed up to `written` (rule 4).
       const onCell = (cell: Buffer) => {
         if (stampText(cell, CELL_STAMP_AT) <= written) return
@@ -283,6 +291,8 @@ class SessionState {
   readonly decoded = new Map<Buffer, Header>()
   readonly sources = new Map<string, Source>()
   readonly readers: ElementReader[] = []
+  /** The collections that are read at LOCAL_QUORUM outside their home. */
+  readonly outside: [key: Buffer, header: Header][] = []
   readonly created = new Set<string>()
   nowMs: number | undefined
 

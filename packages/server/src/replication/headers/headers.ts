@@ -72,7 +72,7 @@ export type RunOperation = (
 ) => Promise<unknown>
 
 export interface HeadersParts {
-  readonly store: Pick<CellStore, 'readNow' | 'readRangeNow'>
+  readonly store: Pick<CellStore, 'read' | 'readNow' | 'readRangeNow'>
   readonly local: Pick<LocalReplica, 'closed' | 'cutoffs'>
   readonly stamper: Pick<Stamper, 'refusal' | 'hybridMs' | 'clock'>
   readonly view: () => ClusterView
@@ -211,16 +211,26 @@ export class Headers implements SessionHost {
     this.writer.close()
   }
 
-  sourceOf(generation: Generation, level: ConsistencyCode): CellSource {
+  /** @param wanted In the home, LOCAL_QUORUM becomes QUORUM. */
+  sourceOf(generation: Generation, wanted: ConsistencyCode): CellSource {
+    const { QUORUM, LOCAL_QUORUM } = ConsistencyLevel
     const partition = this.partitionOf(generation)
+    const level = wanted === LOCAL_QUORUM && this.isHome(partition) ? QUORUM : wanted
     const isOwnEnough = () =>
-      level === ConsistencyLevel.QUORUM ? this.isAlone(partition) : this.holds(partition)
+      level === QUORUM || level === LOCAL_QUORUM ? this.isAlone(partition) : this.holds(partition)
     const own = this.guesses && this.holds(partition) ? this.own : undefined
     const { partitions, memory } = this
     const onLoaded = () => memory.recount(generation)
-    const view = this.parts.view()
-    const isAway = !isHomeIn(view.rowOf(partition).scheme, view.ownDatacenter)
-    return { generation, partition, partitions, level, own, isAway, isOwnEnough, onLoaded }
+    return { generation, partition, partitions, level, own, isOwnEnough, onLoaded }
+  }
+
+  async isProven(key: Buffer, header: Header): Promise<boolean> {
+    const { store, local, view } = this.parts
+    const partition = this.partitionOf(header.fields.generation)
+    const isTogether = partition === partitionOfKey(key, view().table.partitionBits)
+    if (!isTogether || !this.holds(partition)) return false
+    const { isProven } = require('./proven-header') as typeof import('./proven-header')
+    return isProven(store, { key, header, partition, provenMs: local.cutoffs.provenOf(partition) })
   }
 
   remembered(key: Buffer, header: Header): Remembered {
@@ -287,6 +297,11 @@ export class Headers implements SessionHost {
   private partitionOf({ token, keyspaceId }: Generation): number {
     const { partitionBits } = this.parts.view().table
     return (keyspaceNumber(keyspaceId) << partitionBits) + partitionOfToken(token, partitionBits)
+  }
+
+  private isHome(partition: number): boolean {
+    const view = this.parts.view()
+    return isHomeIn(view.rowOf(partition).scheme, view.ownDatacenter)
   }
 
   private isAlone(partition: number): boolean {

@@ -13,6 +13,8 @@ export interface Luggage {
   readonly keys: readonly Buffer[]
   /** Whether the answer must have the decided cells (rule 2). */
   readonly wantsCells: boolean
+  /** The epoch of the map by which the node has looked for plain cells. */
+  readonly epoch: number
 }
 
 /** The call 'at-home'. Without `method` it only brings plain cells. */
@@ -30,17 +32,20 @@ export interface HomeAnswer<Result = unknown> {
   readonly left: readonly Buffer[]
   /** The highest version of the keys' rows in the home's map. */
   readonly version: number
+  /** That version is above the luggage's epoch, so this call has done nothing. */
+  readonly isMapOld?: boolean
 }
 
 const METHODS: ReadonlySet<unknown> = new Set([undefined, 'serial', 'transaction', 'resp'])
 
 /** @throws CassioError CASSIO_INVALID. */
 export function parseHomeCall(params: unknown): HomeCall {
-  const { plain, keys, wantsCells, method } = fieldsOf<HomeCall>(params)
+  const { plain, keys, wantsCells, epoch, method } = fieldsOf<HomeCall>(params)
   const isValid =
     isListOf(plain, (cell) => isCell(cell) && !isSerial(cell as Buffer, 0)) &&
     isListOf(keys, isKey) &&
     typeof wantsCells === 'boolean' &&
+    Number.isSafeInteger(epoch) &&
     METHODS.has(method)
   if (isValid) return params as HomeCall
   throw new CassioError('CASSIO_INVALID', 'the call to the home is malformed')

@@ -1,4 +1,4 @@
-import { sleep, type Timers } from '@cassiopeia/env'
+import { forEachLimited, sleep, type Timers } from '@cassiopeia/env'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CassioError,
@@ -8,7 +8,9 @@ import {
   cellKey,
   errorToWire,
   isHomeIn,
+  keyspaceNumber,
   type ReplicaQuorum,
+  type Scheme,
   type StampText,
   stampText,
   versionOf,
@@ -116,6 +118,8 @@ export interface HomeElectors {
 /** An atomic operation, as far as the rules concern it. */
 export interface Visit<Result> {
   readonly keys: readonly Buffer[]
+  /** The keyspace in which a script without declared keys runs. By default 0. */
+  readonly keyspaceId?: number | undefined
   /** The client's level for plain requests. LOCAL_QUORUM if it is unknown. */
   readonly level?: ConsistencyCode | undefined
   /** A plain request has become this operation, and keeps the promises of any level. */
@@ -127,6 +131,9 @@ export interface Visit<Result> {
   readonly changedBy?: ((result: Result) => Iterable<Buffer>) | undefined
 }
 
+/** Says whose home an operation needs. */
+export type Place = Pick<Visit<unknown>, 'keys' | 'keyspaceId'>
+
 /** Cells beyond this size travel in calls of their own, so that each message fits into a frame. */
 const CELL_BYTES_MAX = 1024 * 1024
 /** At most this many plain cells are taken to the home by rule 3 at a time. */
@@ -137,6 +144,8 @@ const RESCUES_MAX = 1_024
  */
 const VISITS_MAX = 4_096
 const SENT_BYTES_MAX = 32 * 1024 * 1024
+/** Rule 2 fetches this many cells of an operation at a time, if the answer has not brought them. */
+const FETCHES_MAX = 16
 const RESCUE_MS = 5_000
 const MAP_POLL_MS = 10
 
@@ -197,17 +206,23 @@ export class Home {
     return !isHomeIn(this.rowOf(key).scheme, this.parts.view().ownDatacenter)
   }
 
-  /** Like `isAway`. A script without declared keys is judged by keyspace 0. */
-  isAnyAway(keys: readonly Buffer[]): boolean {
-    const { map, ownDatacenter } = this.parts.view()
-    return keys.length === 0
-      ? !isHomeIn(map.scheme, ownDatacenter)
-      : keys.some((key) => this.isAway(key))
+  /** Like `isAway`. A script without declared keys is judged by its keyspace. */
+  isAnyAway(place: Place): boolean {
+    return place.keys.length === 0
+      ? !isHomeIn(this.schemeOf(place), this.parts.view().ownDatacenter)
+      : place.keys.some((key) => this.isAway(key))
   }
 
   /** Whether none of the keys is at home in this node's datacenter. */
-  areAllAway(keys: readonly Buffer[]): boolean {
-    return this.isAnyAway(keys) && keys.every((key) => this.isAway(key))
+  areAllAway(place: Place): boolean {
+    return this.isAnyAway(place) && place.keys.every((key) => this.isAway(key))
+  }
+
+  /** Returns the scheme of the lowest key; without keys, one of the keyspace. */
+  schemeOf({ keys, keyspaceId = 0 }: Place): Scheme | undefined {
+    if (keys.length > 0) return this.rowOf(lowestOf(keys)).scheme
+    const view = this.parts.view()
+    return view.rowOf(keyspaceNumber(keyspaceId) << view.table.partitionBits).scheme
   }
 
   /** Whether the home of a key has several datacenters. */
@@ -222,8 +237,8 @@ export class Home {
    */
   leaderFor(keys: readonly Buffer[]): PeerLink | undefined {
     if (keys.length === 0) return undefined
-    const lowest = keys.reduce((low, key) => (key.compare(low) < 0 ? key : low))
-    const isFar = this.isWide(lowest) || this.areAllAway(keys)
+    const lowest = lowestOf(keys)
+    const isFar = this.isWide(lowest) || this.areAllAway({ keys })
     return isFar ? this.parts.serial.leaderOf(lowest) : undefined
   }
 
@@ -254,19 +269,32 @@ export class Home {
     return outsideQuorumOf(this.parts.view(), this.rowOf(key), level) !== undefined
   }
 
+  /** See `OutsideReplicas`. Never rejects. */
+  hasAtomicChange(key: Buffer, since: StampText, deadlineMs: number): Promise<boolean> {
+    return this.outside.hasAtomicChange(key, since, deadlineMs)
+  }
+
   /** Runs an operation whose rounds this node coordinates. @throws its errors; CassioError. */
   run<Result>(visit: Visit<Result>, work: () => Promise<Result>): Promise<Result> {
-    const { keys } = visit
+    const { keys, changedBy, deadlineMs } = visit
     const level = levelOf(visit)
-    // A script without declared keys may change any key.
-    const isOutside =
-      keys.length === 0 ? this.isAnyAway(keys) : keys.some((key) => this.reachesOutside(key, level))
-    return isOutside ? this.visit(visit, (luggage) => this.carryOut(luggage, visit, work)) : work()
+    if (!reachesOutside(level)) return work()
+    const isOutside = (key: Buffer) => this.reachesOutside(key, level)
+    if (keys.some(isOutside)) {
+      return this.visit(visit, (luggage) => this.carryOut(luggage, visit, work))
+    }
+    // Rule 2 also holds for undeclared keys, and if this datacenter has begun to count meanwhile.
+    return work().then(async (result) => {
+      const outside = [...keys, ...(changedBy?.(result) ?? [])].filter(isOutside)
+      if (outside.length > 0) await this.storeDecided(outside, level, deadlineMs).catch(inDoubt)
+      return result
+    })
   }
 
   /**
    * Applies rules 1 and 2 around an operation.
-   * @param travel Has the operation carried out, by `send` or `carryOut`.
+   * @param travel Has the operation carried out, by `send` or `carryOut`. It is called again if the
+   *   answer says `isMapOld`.
    * @throws its errors; CassioError.
    */
   async visit<Result>(
@@ -278,13 +306,16 @@ export class Home {
     if (this.visits >= VISITS_MAX) throw overloaded(isRepeat)
     this.visits += 1
     try {
-      const found = await Promise.all(
-        keys.map((key) => this.outside.newestPlain(key, level, deadlineMs)),
-      ).catch((error) => (isRepeat === true ? inDoubt(error) : Promise.reject(error)))
-      const plain = found.filter((cell) => cell !== undefined)
-      const answer = await travel({ plain, keys, wantsCells: reachesOutside(level) })
-      await this.storeOutside(answer, level, deadlineMs).catch(inDoubt)
-      return answer.result
+      for (let mayBeDone = isRepeat === true; ; mayBeDone = true) {
+        const { epoch } = this.parts.view().map
+        const found = await Promise.all(
+          keys.map((key) => this.outside.newestPlain(key, level, deadlineMs)),
+        ).catch((error) => (mayBeDone ? inDoubt(error) : Promise.reject(error)))
+        const plain = found.filter((cell) => cell !== undefined)
+        const answer = await travel({ plain, keys, epoch, wantsCells: reachesOutside(level) })
+        await this.storeOutside(answer, level, deadlineMs).catch(inDoubt)
+        if (answer.isMapOld !== true) return answer.result
+      }
     } finally {
       this.visits -= 1
     }
@@ -316,10 +347,15 @@ export class Home {
 
   /** Runs an operation between the home's parts of rules 1 and 2. */
   async carryOut<Result>(
-    { plain, keys, wantsCells }: Luggage,
+    { plain, keys, wantsCells, epoch }: Luggage,
     { deadlineMs, isRepeat, changedBy }: Omit<Visit<Result>, 'keys'>,
     work: () => Promise<Result>,
   ): Promise<HomeAnswer<Result>> {
+    // By a later map, the client's datacenter may count, and have writes that were not read.
+    if (wantsCells && this.versionOf(keys) > epoch) {
+      const version = this.versionOf(keys)
+      return { result: null as Result, cells: [], left: [], version, isMapOld: true }
+    }
     await Promise.all(plain.map((cell) => this.applyPlain(cell, deadlineMs))).catch((error) => {
       // The outcome of an earlier write says nothing about this operation.
       const applied = isRepeat === true ? 'unknown' : 'none'
@@ -333,7 +369,7 @@ export class Home {
       ...seen.map(({ key, isSeen, cell }) => (isSeen ? cell : this.decidedCell(key, deadlineMs))),
       ...more.map((key) => this.decidedCell(key, deadlineMs)),
     ]).catch(inDoubt)
-    const version = [...keys, ...more].reduce((at, key) => Math.max(at, this.rowOf(key).version), 0)
+    const version = this.versionOf([...keys, ...more])
     return { result, cells: cells.filter((cell) => cell !== undefined), left: [], version }
   }
 
@@ -415,10 +451,16 @@ export class Home {
       await sleep(timers, MAP_POLL_MS)
     }
     await Promise.all(answer.cells.map((cell) => this.outside.store(cell, level, deadlineMs)))
-    for (const key of answer.left) {
+    await this.storeDecided(answer.left, level, deadlineMs)
+  }
+
+  /** Fetches decided cells from the home, and stores them at a level. */
+  private async storeDecided(keys: readonly Buffer[], level: ConsistencyCode, deadlineMs: number) {
+    const [error] = await forEachLimited(keys.values(), FETCHES_MAX, async (key) => {
       const cell = await this.decidedCell(key, deadlineMs)
       if (cell !== undefined) await this.outside.store(cell, level, deadlineMs)
-    }
+    })
+    if (error !== undefined) throw error
   }
 
   /** The second half of rule 3. If it fails, the next hint or comparison meets the cell again. */
@@ -443,6 +485,10 @@ export class Home {
     return parseHomeAnswer(await calls.call(node, 'at-home', call, leftMs))
   }
 
+  private versionOf(keys: readonly Buffer[]): number {
+    return keys.reduce((highest, key) => Math.max(highest, this.rowOf(key).version), 0)
+  }
+
   private rowOf(key: Buffer): Row {
     const view = this.parts.view()
     return view.rowOf(partitionOfKey(key, view.table.partitionBits))
@@ -459,6 +505,10 @@ function levelOf({ level, isPlain }: Pick<Visit<unknown>, 'level' | 'isPlain'>):
   return isPlain === true || level === LOCAL_QUORUM || level === LOCAL_ONE ? level : QUORUM
 }
 
+function lowestOf(keys: readonly Buffer[]): Buffer {
+  return keys.reduce((low, key) => (key.compare(low) < 0 ? key : low))
+}
+
 function isRepeatIn({ params }: HomeCall): boolean {
   return (params as { readonly isRepeat?: unknown } | undefined)?.isRepeat === true
 }
@@ -469,7 +519,7 @@ function overloaded(isRepeat: boolean | undefined): CassioError {
 }
 
 function onlyPlain(cell: Buffer): HomeCall {
-  return { plain: [cell], keys: [], wantsCells: false }
+  return { plain: [cell], keys: [], wantsCells: false, epoch: 0 }
 }
 
 /** Returns the cells that fit into a number of bytes, and the others. */

@@ -4,9 +4,11 @@ import {
   CassioError,
   CELL_STAMP_AT,
   type ConsistencyCode,
+  ConsistencyLevel,
   cellKey,
   isSerial,
   type NodeCause,
+  type StampText,
   stampText,
   versionOf,
 } from '@cassiopeia/protocol'
@@ -56,6 +58,16 @@ export class OutsideReplicas {
     const message = 'too few of the replicas outside the home have answered for this level'
     const advice = 'At QUORUM, atomic operations need only the home.'
     throw new CassioError('CASSIO_UNAVAILABLE', message, { causes, advice })
+  }
+
+  /** Whether a local quorum shows an atomic cell whose last change is not before a stamp. */
+  async hasAtomicChange(key: Buffer, since: StampText, deadlineMs: number): Promise<boolean> {
+    let isFound = false
+    await this.askUntilMet(key, ConsistencyLevel.LOCAL_QUORUM, deadlineMs, async (peer, look) => {
+      const { cell } = await peer.look(look)
+      isFound ||= cell !== undefined && isSerial(cell, 0) && versionOf(cell, 0) >= since
+    })
+    return isFound
   }
 
   /**

@@ -17,7 +17,7 @@ const READS_MAX = 4
 
 export interface PlainGuardParts {
   readonly store: Pick<CellStore, 'read' | 'readNow' | 'isPending' | 'settled'>
-  /** Whether this node's datacenter acknowledges writes of a partition without the home. */
+  /** See `CellGuard`. */
   readonly covers: (partition: number) => boolean
   /** Gets a copy of each plain cell that has kept an atomic one out. */
   readonly onKept: (plain: Buffer) => void
@@ -30,14 +30,18 @@ export class PlainGuard implements CellGuard {
 
   constructor(private readonly parts: PlainGuardParts) {}
 
+  covers(partition: number): boolean {
+    return this.parts.covers(partition)
+  }
+
   judge(cell: Buffer, at: number, partition: number, hash: number): 'free' | 'hides' | 'unknown' {
-    const { store, covers } = this.parts
+    const { store } = this.parts
     if (!isSerial(cell, at)) {
       const reading = this.reading.get(hash)
       if (reading !== undefined) reading.arrivals += 1
       return 'free'
     }
-    if (!covers(partition)) return 'free'
+    if (!this.covers(partition)) return 'free'
     if (store.isPending(hash)) return 'unknown'
     let verdict: ReturnType<CellGuard['judge']> = 'unknown'
     const sink: ReadSink = {

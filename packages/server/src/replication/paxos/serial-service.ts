@@ -35,7 +35,7 @@ import { type KeyState, keyStateOf, type Task } from './advance'
 import { awaitReplicas } from './await-replicas'
 import { ContendedKeys } from './contended-keys'
 import { electorateOf } from './electorate'
-import type { Home, Visit } from './home'
+import type { Home, Place, Visit } from './home'
 import type { HomeAnswer, Luggage } from './home-call'
 import { ImmediateChanges } from './immediate-changes'
 import { KnownCells } from './known-cells'
@@ -643,10 +643,10 @@ export class SerialService {
    * Returns the node that carries out changes of contended keys for all nodes. Undefined if it is
    * this one. It lies in the home of the lowest key.
    */
-  meetingNodeFor(keys: readonly Buffer[]): PeerLink | undefined {
+  meetingNodeFor(place: Place): PeerLink | undefined {
     const { view } = this
     if (view === undefined) return undefined
-    const scheme = this.home && keys.length > 0 ? this.schemeOf(keys) : view.map.scheme
+    const scheme = this.home?.schemeOf(place)
     const first = view.peers.findIndex(
       (peer, seat) =>
         isHomeIn(scheme, view.datacenterOf(seat)) &&
@@ -654,11 +654,6 @@ export class SerialService {
           (view.isLive(seat) && peer?.isSerial === true && this.hasRightClock(peer))),
     )
     return first < 0 || first === view.ownIndex ? undefined : view.peers[first]
-  }
-
-  private schemeOf(keys: readonly Buffer[]) {
-    const lowest = keys.reduce((low, key) => (key.compare(low) < 0 ? key : low))
-    return this.view!.rowOf(this.partitionOf(lowest)).scheme
   }
 
   /** A node whose clock is wrong carries out no operations, not even for other nodes. */

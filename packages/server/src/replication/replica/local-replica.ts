@@ -33,6 +33,8 @@ const UNWATCHED: WriteObserver = Object.freeze({
 
 /** Keeps out atomic cells that would hide a plain one: see `paxos/plain-guard.ts`. */
 export interface CellGuard {
+  /** Whether this node's datacenter acknowledges writes of a partition without the home. */
+  covers(partition: number): boolean
   /** Gets every cell before the store does. 'unknown' if the key cannot be read in this turn. */
   judge(cell: Buffer, at: number, partition: number, hash: number): 'free' | 'hides' | 'unknown'
   /** Reads the key first. The verdict holds only during the call of `onVerdict`. */
@@ -216,7 +218,11 @@ export class LocalReplica {
 
   private promiseAbout(hash: number, cell: Buffer, at: number): OpenPromise | undefined {
     const { promises } = this
-    return promises.size > 0 ? promises.about(hash, cell, at) : undefined
+    const promise = promises.size > 0 ? promises.about(hash, cell, at) : undefined
+    if (promise === undefined || this.guard?.covers(promise.partition) !== true) return promise
+    // No round counts on this replica. A lock that came with a cell must not stop local writes.
+    promises.lift(promise)
+    return undefined
   }
 
   private give(

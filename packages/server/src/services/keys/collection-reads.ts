@@ -21,17 +21,18 @@ export interface ElementRead<Result> {
  * Runs a function that reads large collections. ONE reads one replica, so elements may be old or
  * missing. Higher levels read at QUORUM, since no more replicas are sure to have the cells.
  *
- * So only the home has all elements that fit a header. A header that was read at LOCAL_QUORUM
- * outside it counts as outdated as soon as an element is needed that it does not list. It may be of
- * any age, and the home may have begun to remove its generation.
+ * A header that was read at LOCAL_QUORUM outside the home may be of any age, and cells may be on
+ * their way. Unless it is proven (`proven-header.ts`), it counts as outdated as soon as an element
+ * is needed that it does not list.
  * @throws the errors of `run`; CassioError like all reads.
  */
 export async function readElements<Result>(
   headers: Headers,
   { level, deadlineMs, freshUntilMs, run }: ElementRead<Result>,
 ): Promise<Result | typeof OUTDATED> {
-  const isOne = level === ConsistencyLevel.ONE || level === ConsistencyLevel.LOCAL_ONE
-  const elements = headers.begin(isOne ? level : ConsistencyLevel.QUORUM)
+  const { ONE, LOCAL_ONE, LOCAL_QUORUM, QUORUM } = ConsistencyLevel
+  const isOne = level === ONE || level === LOCAL_ONE
+  const elements = headers.begin(isOne || level === LOCAL_QUORUM ? level : QUORUM)
   for (;;) {
     let outcome: { result: Result } | { error: unknown }
     try {
@@ -39,8 +40,10 @@ export async function readElements<Result>(
     } catch (error) {
       outcome = { error }
     }
-    if (level === ConsistencyLevel.LOCAL_QUORUM && elements.needsHome) return OUTDATED
+    const { needsProof } = elements
+    if (needsProof && !(await elements.areProven())) return OUTDATED
     const isRight = elements.isConfirmed || (await elements.confirm(deadlineMs))
+    if (needsProof && !(await elements.areProven())) return OUTDATED
     const nowMs = headers.time.refresh()
     if (elements.isOutdated || (elements.isUsed && nowMs > freshUntilMs)) return OUTDATED
     if (isRight && 'result' in outcome) return outcome.result
@@ -54,4 +57,12 @@ export async function readElements<Result>(
       throw new CassioError('CASSIO_TIMEOUT', 'the elements were not read in time')
     }
   }
+}
+
+/** Explains why a read at a LOCAL level has needed more than its datacenter. */
+export function homeError(error: CassioError): CassioError {
+  if (error.code !== 'CASSIO_UNAVAILABLE' && error.code !== 'CASSIO_TIMEOUT') return error
+  const why = 'a large collection is read in the home, unless repair has proven it on this node'
+  const advice = 'LOCAL_ONE reads the elements that one replica has. They may be old.'
+  return new CassioError(error.code, `${why}: ${error.message}`, { causes: error.causes, advice })
 }

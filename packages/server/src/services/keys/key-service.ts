@@ -17,6 +17,7 @@ import {
   FeatureLevel,
   featureLevelOf,
   HEADER_KIND,
+  isLocalLevel,
   isSerial,
   keyHash,
   NO_STAMP,
@@ -52,7 +53,7 @@ import type { TransactionView } from '../../replication/transactions/transaction
 import { AwayTransactions } from './away-transactions'
 import { inSequence, RESULT_BYTES_MAX } from './change-sequence'
 import type { CollectionForms } from './collection-form'
-import { OUTDATED, readElements } from './collection-reads'
+import { homeError, OUTDATED, readElements } from './collection-reads'
 import { type FoundValue, foundIn, foundWith, type KeyOperation, versionIn } from './key-operation'
 import { NextValues } from './next-values'
 import { RequestBudget } from './request-budget'
@@ -73,6 +74,8 @@ export interface UpdateOptions {
 export interface TransactOptions<Reply> extends TransactionOptions<Reply> {
   /** See `UpdateOptions`. */
   readonly level?: ConsistencyCode | undefined
+  /** See `Visit`. */
+  readonly keyspaceId?: number
   readonly deadlineMs?: number
 }
 
@@ -216,24 +219,34 @@ export class KeyService {
       if (borrowed?.kind !== HEADER_KIND) return answer(borrowed)
       const known = recall?.(borrowed)
       if (known !== undefined) return counted(known)
-      return this.readLarge(key, level, borrowed, answer, deadlineMs)
+      const own = Buffer.from(key)
+      return this.namingHome([own], level, this.readLarge(own, level, borrowed, answer, deadlineMs))
     }
     return this.values.hold(
       () => this.find(key, level, answerOrRead, deadlineMs) as Promise<Result>,
     )
   }
 
+  /** If a local read of large collections fails for lack of the home, its error says so. */
+  namingHome<Result>(
+    keys: readonly Buffer[],
+    level: ConsistencyCode,
+    read: Promise<Result>,
+  ): Promise<Result> {
+    const isAway = isLocalLevel(level) && keys.some((key) => this.isAway(key))
+    return isAway ? read.catch((error) => Promise.reject(homeError(error))) : read
+  }
+
   /** Runs a function on a large collection, which may change while its elements are read. */
   private async readLarge<Result>(
-    key: Buffer,
+    own: Buffer,
     level: ConsistencyCode,
     borrowed: FoundValue,
     use: (found: FoundValue | undefined) => Result,
     deadlineMs = this.deadlineMs(),
   ): Promise<Result> {
-    const own = Buffer.from(key)
     let found = copyOf(borrowed)
-    // The first attempt outside the home ends as soon as it needs an element.
+    // Outside the home the first attempt is local, and most often in vain.
     const isAway = level === LOCAL_QUORUM && this.isAway(own)
     const attemptsMax = READ_ATTEMPTS_MAX + Number(isAway)
     for (let attempts = 1; found?.kind === HEADER_KIND; attempts += 1) {
@@ -536,19 +549,19 @@ export class KeyService {
     options: TransactionOptions<Reply> & Omit<Visit<Reply>, 'keys'>,
   ): Promise<Reply> {
     const { coordinator, transactions } = this.owner
-    const { line, elsewhere, deadlineMs } = options
+    const { line, elsewhere, deadlineMs, keyspaceId } = options
     const home = coordinator.shared.serial?.home
-    const hasLeader = home?.leaderFor(keys) !== undefined
-    if (home === undefined || !(hasLeader || home.isAnyAway(keys) || this.away.has(line))) {
-      return transactions.run(program, keys, deadlineMs, options)
-    }
+    if (home === undefined) return transactions.run(program, keys, deadlineMs, options)
+    const place = { keys, keyspaceId }
+    const hasLeader = home.leaderFor(keys) !== undefined
     const forward = (untilMs: number) =>
-      hasLeader || home.areAllAway(keys) ? elsewhere?.(untilMs, keys) : undefined
+      hasLeader || home.areAllAway(place) ? elsewhere?.(untilMs, keys) : undefined
     const runHere = (untilMs: number) =>
       home.run({ ...options, keys, deadlineMs: untilMs }, () =>
         transactions.run(program, keys, untilMs, options),
       )
-    return this.away.run({ line, deadlineMs, forward, runHere })
+    const isAway = hasLeader || home.isAnyAway(place) || this.away.has(line)
+    return isAway ? this.away.run({ line, deadlineMs, forward, runHere }) : runHere(deadlineMs)
   }
 
   /** A text that changes whenever the key's value does. @throws CassioError. */

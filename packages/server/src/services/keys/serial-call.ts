@@ -83,12 +83,13 @@ export function runFromOutside(
 ): Promise<SerialAnswer> {
   const home = serial.home!
   const { key, isRepeat } = params
+  let next = params
   return home.visit({ ...client, keys: [key], isRepeat }, async (luggage) => {
     const leader = serial.leaderOf(key)
-    const answer = leader && (await serial.forwardHome(leader, params, luggage, client.deadlineMs))
-    const own = leader === undefined ? params : { ...params, isRepeat: true }
-    const visit = { ...client, isRepeat: own.isRepeat }
-    return answer ?? home.carryOut(luggage, visit, () => runHere(own))
+    const answer = leader && (await serial.forwardHome(leader, next, luggage, client.deadlineMs))
+    if (leader !== undefined) next = { ...params, isRepeat: true }
+    const visit = { ...client, isRepeat: next.isRepeat }
+    return answer ?? home.carryOut(luggage, visit, () => runHere(next))
   })
 }
 

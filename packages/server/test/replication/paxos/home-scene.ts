@@ -1,6 +1,6 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { partitionOfKey } from '@cassiopeia/placement'
-import { isSerial, ReplicaOutcome } from '@cassiopeia/protocol'
+import { cellKey, isSerial, ReplicaOutcome } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
 import type { LocalReplica } from '../../../src/replication/replica/local-replica'
 import { connectClient, withCluster } from '../../node/support'
@@ -77,6 +77,13 @@ export function loseDecided(cluster: SimulatedCluster): void {
   cluster.contactPoints.forEach((_, node) => {
     partsOf(cluster, node).serial.home.spreader.add = () => {}
   })
+}
+
+/** Gives a decided cell to one replica. */
+export function acceptIn(cluster: SimulatedCluster, node: number, cell: Buffer): Promise<unknown> {
+  const { map, table } = cluster.node(node).context.view
+  const partition = partitionOfKey(cellKey(cell, 0), table.partitionBits)
+  return partsOf(cluster, node).serial.own.accept({ epoch: map.epoch, partition, cell })
 }
 
 /** Returns the cell that each of these nodes has of a key. */

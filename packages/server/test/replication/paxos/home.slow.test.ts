@@ -1,9 +1,12 @@
+import type { CassioError } from '@cassiopeia/protocol'
+import { ClientSession } from '../../../src/protocols/native/client-session'
+import type { HomeCall } from '../../../src/replication/paxos/home-call'
 import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
 import { ask, type Question } from '../../protocols/http/http-client'
 import { errorText, type RespClient } from '../../protocols/redis/resp-client'
 import { numbered } from '../../services/collections/support'
 import { partsOf } from '../transactions/internals'
-import { cellsIn, loseDecided, losePlain, withScene } from './home-scene'
+import { acceptIn, cellsIn, loseDecided, losePlain, withScene } from './home-scene'
 
 afterEach(() => jest.restoreAllMocks())
 
@@ -112,6 +115,53 @@ test('home: rule 3: a refused condition in the home does not undo a local write'
   })
 })
 
+test('home: rule 1: the map of the forwarding node is old: it must look again', async () => {
+  await withScene(async (scene, cluster) => {
+    const west = await scene.redis('west')
+    losePlain(cluster, 'east')
+    await west('SET', 'n', 5)
+    // By that map the datacenter does not count yet, so the node reads no replica.
+    const { home } = partsOf(cluster, 3).serial
+    const send = home.send.bind(home)
+    const withOldMap = (node: unknown, call: unknown, ...rest: unknown[]) =>
+      send(node, { ...(call as HomeCall), plain: [], epoch: -1 }, ...rest)
+    const sending = jest.spyOn(home, 'send').mockImplementationOnce(withOldMap)
+    expect(await west('INCR', 'n')).toBe(6)
+
+    await west('SET', 'n', 7)
+    sending.mockImplementationOnce(withOldMap)
+    const counted = ask(cluster, 'POST', '/v1/counters/n', { node: 3 })
+    expect((await cluster.run(counted)).status).toBe(200)
+    expect(await west('GET', 'n')).toBe('8')
+    expect(sending).toHaveBeenCalledTimes(4)
+  })
+})
+
+test('home: replicas outside have a locked cell, or differ: they serve in a cut', async () => {
+  await withScene(async (scene, cluster) => {
+    const [east, west] = [await scene.redis('east'), await scene.redis('west')]
+    const store = (node: number, cell: Buffer | undefined) =>
+      cluster.run(acceptIn(cluster, node, cell!))
+    loseDecided(cluster)
+    for (const key of ['locked', 'counter']) await east('INCR', key)
+    const { serial, time } = partsOf(cluster, 0)
+    const lock = { transaction: serial.newToken(), recordKey: Buffer.from('record') }
+    const locking = () => ({ lock, result: null })
+    await cluster.run(serial.run(Buffer.from('locked'), locking, time.refresh() + 1_000))
+    // Rule 2 stores such a cell if one round has carried out an operation and taken a lock.
+    const [locked] = await cellsIn(cluster, 'locked', [0])
+    for (const node of cluster.nodesIn('west')) await store(node, locked)
+    await cluster.advance(50)
+    await store(3, (await cellsIn(cluster, 'counter', [0]))[0])
+
+    cluster.cutDatacenter('west')
+    expect(await west('GET', 'locked')).toBe('1')
+    expect(await west('SET', 'locked', 2)).toBe('OK')
+    await west('CASSIO.CONSISTENCY', 'TWO')
+    expect(await west('GET', 'counter')).toBe('1')
+  })
+})
+
 test('home: a cell that only a minority has taken: no read carries it outside', async () => {
   await withScene(async (scene, cluster) => {
     const east = await scene.redis('east')
@@ -148,6 +198,59 @@ test('home: a large collection outside: reads fit their header', async () => {
     expect(await west('RPUSH', 'list', 'last')).toBe(301)
     expect(await scene.trips(() => west('LLEN', 'list'))).toEqual([301, 0])
     expect(await west('LRANGE', 'list', 0, -1)).toEqual([...items, 'last'])
+    cluster.cutDatacenter('west')
+    for (const words of [
+      ['LINDEX', 'list', 7],
+      ['SORT_RO', 'list', 'ALPHA'],
+    ]) {
+      expect(errorText(await west(...words))).toMatch(/large collection .* in the home/)
+    }
+  })
+})
+
+test('home: a large collection that repair has proven: read outside, also in a cut', async () => {
+  await withScene(
+    async (scene, cluster) => {
+      const [east, west] = [await scene.redis('east'), await scene.redis('west')]
+      const items = numbered(300).map((item) => item.padEnd(50))
+      for (const key of ['rests', 'changes']) await east('RPUSH', key, ...items)
+      await cluster.advance(2_000)
+      const sdk = await scene.sdk('east')
+      await cluster.run(sdk.repair(), 600_000)
+      await cluster.run(sdk.disconnect())
+      expect(await scene.trips(() => west('LRANGE', 'rests', 0, -1))).toEqual([items, 0])
+
+      // A header arrives without its cells.
+      losePlain(cluster, 'west')
+      await east('LSET', 'changes', 0, 'x'.repeat(9_000))
+      await cluster.advance(500)
+      cluster.cutDatacenter('west')
+      expect(await west('SORT_RO', 'rests', 'BY', 'nosort')).toEqual(items)
+      expect(errorText(await west('LINDEX', 'changes', 0))).toMatch(/large collection/)
+    },
+    { node: { repairLagMs: 1_000 } },
+  )
+})
+
+test('home: a repeated local write: undoes no atomic operation, and else needs no home', async () => {
+  await withScene(async (scene, cluster) => {
+    const [sdk, west] = [await scene.sdk('west'), await scene.redis('west')]
+    const loseAnswer = () =>
+      jest.spyOn(ClientSession.prototype, 'onWritten').mockImplementationOnce(() => {})
+    await cluster.run(sdk.get('n'))
+    loseAnswer()
+    const setting = sdk.set('n', 5).catch((error: CassioError) => error.applied)
+    await cluster.advance(20)
+    expect(await west('INCR', 'n')).toBe(6)
+    expect(await cluster.run(setting)).toBe('unknown')
+    expect(await west('GET', 'n')).toBe('6')
+
+    await cluster.advance(2_000)
+    cluster.cutDatacenter('west')
+    loseAnswer()
+    await cluster.run(sdk.set('n', 7))
+    expect(await west('GET', 'n')).toBe('7')
+    await cluster.run(sdk.disconnect())
   })
 })
 
@@ -160,6 +263,10 @@ test('home: the other datacenter is down: only its own clients are refused', asy
     expect(errorText(await west('INCR', 'a'))).toMatch(/CASSIO_UNAVAILABLE/)
     await west('CASSIO.CONSISTENCY', 'QUORUM')
     expect(await west('INCR', 'a')).toBe(2)
+    await west('RPUSH', 'list', 'x', 'y')
+    expect(await west('COPY', 'list', 'copy')).toBe(1)
+    expect(await west('BLPOP', 'list', 1)).toEqual(['list', 'x'])
+    expect(await west('BLMOVE', 'list', 'copy', 'LEFT', 'LEFT', 1)).toBe('y')
     await cluster.run(cluster.restart(4))
     await cluster.advance(5_000)
     const cells = await cellsIn(cluster, 'a', [0, 4])

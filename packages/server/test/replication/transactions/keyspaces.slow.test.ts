@@ -1,6 +1,9 @@
+import { keyspacePrefix, ValueKind } from '@cassiopeia/protocol'
+import type { TransactionView } from '../../../src/replication/transactions/transaction-view'
 import { TwoPhaseCommit } from '../../../src/replication/transactions/two-phase-commit'
 import type { RespClient } from '../../protocols/redis/resp-client'
-import { withScene } from '../paxos/home-scene'
+import { loseDecided, withScene } from '../paxos/home-scene'
+import { partsOf } from './internals'
 
 afterEach(() => jest.restoreAllMocks())
 
@@ -25,26 +28,56 @@ test('transactions: keyspaces with different homes: each needs only the homes of
     const answers = (await cluster.run(Promise.all([both(east), both(west)]))) as number[][]
     expect(answers.map(([first, , second]) => first! - second!)).toEqual([10, 10])
 
+    // A script without declared keys, on a node in the home of keyspace 0.
+    loseDecided(cluster)
+    await cluster.run(east.ask('SELECT', 1))
+    await cluster.run(east.ask('EVAL', "redis.call('SET', 'undeclared', 1)", 0))
+    expect(await cluster.run(east.ask('GET', 'undeclared'))).toBe('1')
+    await cluster.run(east.ask('SELECT', 0))
+    await cluster.run(multi(east, 'INCR a', 'SELECT 1', "EVAL redis.call('INCR','undeclared') 0"))
+    expect(await cluster.run(east.ask('GET', 'undeclared'))).toBe('2')
+
     cluster.cutDatacenter('west')
     await cluster.run(west.ask('SELECT', 1))
+    const script = () => west.ask('EVAL', "return redis.call('INCR', 'undeclared')", 0)
+    expect(await scene.trips(script)).toEqual([3, 0])
     expect(await scene.trips(() => multi(west, 'INCR a', 'INCR b'))).toEqual([[5, 1], 0])
   })
 })
 
-test("transactions: a lock outlives its record's keyspace: it is removed", async () => {
-  await withScene(async (scene, cluster) => {
-    const sdk = await scene.sdk('east')
-    await cluster.run(sdk.keyspaces.create('brief', { factors: { east: 3 } }))
-    await cluster.advance(1_000)
-    const stuck = jest
-      .spyOn(TwoPhaseCommit.prototype as unknown as { decide(): unknown }, 'decide')
-      .mockReturnValue(new Promise(() => {}))
-    const client = await scene.dial('east')
-    void multi(client, 'SELECT 1', 'INCR a', 'SELECT 0', 'INCR a').catch(() => {})
-    await cluster.advance(200)
-    expect(stuck).toHaveBeenCalledTimes(1)
-    await cluster.run(sdk.keyspaces.drop('brief', { purge: true }))
-    await cluster.run(sdk.disconnect())
-    expect(await (await scene.redis('east', 1))('INCR', 'a')).toBe(1)
-  })
+test('transactions: their node is stuck and a keyspace is purged: the other keeps each commit', async () => {
+  await withScene(
+    async (scene, cluster) => {
+      const sdk = await scene.sdk('east')
+      await cluster.run(sdk.keyspaces.create('brief', { factors: { east: 2 } }))
+      await cluster.advance(200)
+      const { id } = cluster.node(0).context.view.map.keyspaces![0]!
+      const { transactions, time } = partsOf(cluster, 0)
+      const commits = TwoPhaseCommit.prototype as unknown as Record<string, () => unknown>
+      const value = { bytes: Buffer.from('10'), kind: ValueKind.bytes, expiryMs: 0 }
+      const stick = async (name: string, step: string, locksFirst: boolean, knownKeys: number) => {
+        const stuck = jest.spyOn(commits, step).mockReturnValue(new Promise(() => {}))
+        const keys = [Buffer.concat([keyspacePrefix(id), Buffer.from(name)]), Buffer.from(name)]
+        const program = (view: TransactionView) => keys.map((key) => view.change(key, value))
+        const known = keys.slice(0, knownKeys)
+        transactions.run(program, known, time.refresh() + 5_000, { locksFirst }).catch(() => {})
+        await cluster.advance(200)
+        expect(stuck).toHaveBeenCalledTimes(1)
+        stuck.mockRestore()
+      }
+      await stick('undecided', 'decide', false, 2)
+      await stick('committed', 'finish', false, 2)
+      await stick('locked first', 'finish', true, 2)
+      await stick('found late', 'finish', true, 1)
+      await cluster.run(sdk.keyspaces.drop('brief', { purge: true }))
+      await cluster.run(sdk.disconnect())
+      await cluster.simulation.runUntil(() => !partsOf(cluster, 1).serial.hasKeyspace(id), 5_000)
+      const counts = []
+      for (const name of ['undecided', 'committed', 'locked first', 'found late']) {
+        counts.push(await (await scene.redis('east', 1))('INCR', name))
+      }
+      expect(counts).toEqual([1, 11, 11, 11])
+    },
+    { datacenters: { east: 2, west: 1 } },
+  )
 })

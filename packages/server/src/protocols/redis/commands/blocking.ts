@@ -6,7 +6,7 @@ import {
   withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { INPUT_FREE_BYTES } from '../../../base/transport/input-budget'
-import type { FoundValue } from '../../../services/keys/key-operation'
+import type { FoundValue, KeyOperation } from '../../../services/keys/key-operation'
 import { argument, KEY, many } from '../arguments/command-arguments'
 import { parseScore } from '../arguments/data-arguments'
 import type { CommandSpec } from '../command'
@@ -191,7 +191,8 @@ function moving(
         // If the client disconnects during the move, nothing is lost: the element is in the other
         // list.
         const moveUnlessGone: MultiKeyOperation = (at) => (isGone() ? null : move(at))
-        return (await session.gateway.keyService.transact(moveUnlessGone, keys)) ?? undefined
+        const { gateway, level } = session
+        return (await gateway.keyService.transact(moveUnlessGone, keys, { level })) ?? undefined
       })
     },
   }
@@ -218,10 +219,12 @@ async function takeFrom(
   const { keyService, waiters, repeatedLines } = session.gateway
   const operation = take()
   let expiryMs = 0
-  const taken = (await keyService.update(key, (found, changed) => {
+  const takeUnlessGone: KeyOperation<Reply> = (found, changed) => {
     expiryMs = found?.expiryMs ?? 0
     return isGone() ? { reply: null } : operation(found, changed)
-  })) as readonly Reply[] | null
+  }
+  const { level } = session
+  const taken = (await keyService.update(key, takeUnlessGone, { level })) as readonly Reply[] | null
   if (taken === null) return undefined
   if (!isGone()) {
     const answer = [withoutKeyspace(key), ...taken]
@@ -230,13 +233,14 @@ async function takeFrom(
     if (rest !== undefined) return rest
   }
   const restore = putBack(taken)
+  const restoreWithExpiry: KeyOperation<Reply> = (found, changed) => {
+    const effect = restore(found, changed)
+    // The key was deleted with its last element, and so was its expiry time.
+    if (found !== undefined || !effect.next) return effect
+    return { ...effect, next: { ...effect.next, expiryMs } }
+  }
   try {
-    await keyService.update(key, (found, changed) => {
-      const effect = restore(found, changed)
-      // The key was deleted with its last element, and so was its expiry time.
-      if (found !== undefined || !effect.next) return effect
-      return { ...effect, next: { ...effect.next, expiryMs } }
-    })
+    await keyService.update(key, restoreWithExpiry, { level })
     waiters.wake(key)
   } catch (error) {
     const event = 'an element may be lost: its client has gone, and it could not be put back'

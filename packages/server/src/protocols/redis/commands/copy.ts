@@ -88,9 +88,10 @@ async function copy(session: RespSession, args: Buffer[]): Promise<Reply> {
   const { keyService, node } = session.gateway
   const order = orderOf(args)
   const keys = [order.from, order.to]
+  const { level } = session
   try {
     const elsewhere = forwarderFor(session, COPY_COMMAND, args)
-    return await keyService.transact(copying(session, order, 'page'), keys, { elsewhere })
+    return await keyService.transact(copying(session, order, 'page'), keys, { elsewhere, level })
   } catch (error) {
     if (!isTooLarge(error) || !keyService.hasLargeCollections) throw error
   }
@@ -99,7 +100,7 @@ async function copy(session: RespSession, args: Buffer[]): Promise<Reply> {
     isWanted: () => !session.closed,
   })
   if (isCopied !== undefined) return Number(isCopied)
-  return keyService.transact(copying(session, order, 'whole'), keys).catch((error) => {
+  return keyService.transact(copying(session, order, 'whole'), keys, { level }).catch((error) => {
     if (!(error instanceof load().CopyLimitError)) throw error
     const message = 'the source has changed during each attempt to copy it; pause its writers'
     throw new CassioError('CASSIO_REFUSED', message)

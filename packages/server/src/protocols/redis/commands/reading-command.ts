@@ -117,9 +117,12 @@ export async function readAndRun(
       budget.take(found?.bytes.length ?? 0)
       keys.load(key, found)
     })
-    const reply = await keyService.readElements(session.level, undefined, run)
+    const { level } = session
+    const reply = await keyService.readElements(level, undefined, run)
     // A transaction can keep the changes of a large collection waiting.
-    if (reply === OUTDATED) return keyService.transact(operation, known)
+    if (reply === OUTDATED) {
+      return keyService.namingHome(known, level, keyService.transact(operation, known, { level }))
+    }
     if (keys.missing.size === 0) return reply
   }
 }

@@ -147,6 +147,7 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
       return session.gateway.keyService.transact(operation, parseWords(args).keys, {
         line: session,
         level: session.level,
+        keyspaceId: session.keyspace.id,
         elsewhere: (deadlineMs, keys) => pass(deadlineMs, keys)?.catch(checkAnswered),
         supplyFor: (error) => answerFor(session, answers, error),
       })

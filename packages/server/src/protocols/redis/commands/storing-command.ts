@@ -51,7 +51,7 @@ export function storingCommand<Cursor>(
       }
       const elsewhere = forwarderFor(session, command, args)
       return keyService
-        .transact(short, [request.to, ...request.sources], { elsewhere })
+        .transact(short, [request.to, ...request.sources], { elsewhere, level: session.level })
         .catch((error: CassioError) => {
           if (error.code !== 'CASSIO_VALUE_TOO_LARGE' || !keyService.hasLargeCollections)
             throw error

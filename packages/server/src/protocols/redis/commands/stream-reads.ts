@@ -213,6 +213,7 @@ function deliver(
     const operation = deliverOperation(session, request, attempt)
     return keyService.transact((at) => (isGone() ? NO_ARRAY : operation(at)), keys, {
       elsewhere: forwarder,
+      level: session.level,
     })
   }
   const key = keys[0]!
@@ -222,7 +223,8 @@ function deliver(
     const { reply, ...effect } = operation(found, changed)
     return { ...effect, reply: reply ? answer([[key, reply]], session.version) : NO_ARRAY }
   }
-  const here = () => keyService.update(key, runUnlessGone, { mayBeIdle: true })
+  const here = () =>
+    keyService.update(key, runUnlessGone, { mayBeIdle: true, level: session.level })
   return changeKey(session, key, forwarder, here)
 }
 
