@@ -100,6 +100,7 @@ export class MemoryCollections {
       time: { refresh: () => 0 },
       turns: new ScanTurns(),
       shortScanElements: options.shortScanElements ?? SHORT_SCAN_ELEMENTS,
+      isProven: async () => false,
       stampTimeMs: () => 1_000,
       newGeneration: () => new Generation(0, String(this.serial++).padStart(16, '0')),
       remembered: (_, { fields }) => ({
