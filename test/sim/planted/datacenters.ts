@@ -1,7 +1,7 @@
 import { DatacenterRouting } from '../../../packages/client/src/datacenters/datacenter-routing'
+import { SimDisk } from '../../../packages/env/src/sim/sim-disk'
 import { ConsistencyLevel, type RowQuorum, rowQuorum } from '../../../packages/protocol/src'
 import { ClusterView, type Row } from '../../../packages/server/src/cluster/topology/cluster-view'
-import { Membership } from '../../../packages/server/src/cluster/topology/membership'
 import { RemoteWrites } from '../../../packages/server/src/replication/coordinator/remote-writes'
 import { layoutOf } from '../datacenters/layout'
 import type { Plan } from '../plan'
@@ -106,9 +106,19 @@ export const DATACENTER_BUGS: readonly PlantedBug[] = [
   {
     // Most hints of a run have expired when its lost datacenter returns.
     rig: 'tests',
-    name: 'a lost home returns with its data',
+    name: 'a lost home returns with the writes in its hints',
     suites: ['test/sim/scenarios/lost-datacenter'],
-    plant: () => replace(Membership, 'admit', () => () => {}),
+    plant: () =>
+      replace(
+        SimDisk,
+        'list',
+        (list) =>
+          async function (this: SimDisk, folder: string) {
+            const isErasing =
+              folder === '/data/hints' && (await this.list('/data')).includes('left')
+            return isErasing ? [] : list.call(this, folder)
+          },
+      ),
   },
   {
     rig: 'tests',

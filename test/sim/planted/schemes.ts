@@ -1,5 +1,11 @@
-import { CELL_HEADER_BYTES, CELL_STAMP_AT, type ReplicaRow } from '../../../packages/protocol/src'
+import {
+  CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
+  type ReplicaRow,
+  type RowQuorum,
+} from '../../../packages/protocol/src'
 import { Handover } from '../../../packages/server/src/cluster/members/handover'
+import { majoritiesOf } from '../../../packages/server/src/cluster/members/row-moves'
 import { SchemeSteps } from '../../../packages/server/src/cluster/members/scheme-steps'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { all, type PlantedBug, replace, replaceGetter } from './planted-bug'
@@ -11,6 +17,20 @@ const MODEL = {
 
 /** Only the replicas that the rule needs take part. */
 const noneDesired = () => replaceGetter(Handover, 'desired', () => () => 0)
+
+/** Any participants are enough for the moves that pass a test. */
+function withoutNeeds(isSpared: (home: RowQuorum, changes: readonly RowQuorum[]) => boolean) {
+  return replaceGetter(
+    Handover,
+    'desired',
+    () =>
+      function (this: Handover) {
+        const home = majoritiesOf(Reflect.get(this, 'row'), Reflect.get(this, 'siteOf'))
+        if (isSpared(home, this.changes)) Reflect.set(this, 'needs', [])
+        return 0
+      },
+  )
+}
 
 /** Bugs in how rows change their scheme. Hints and repair hide most of them from clusters. */
 export const SCHEME_BUGS: readonly PlantedBug[] = [
@@ -31,6 +51,19 @@ export const SCHEME_BUGS: readonly PlantedBug[] = [
         noneDesired(),
         replace(Handover, 'needHeirs', () => () => {}),
         replace(Handover, 'needAll', () => () => {}),
+      ),
+  },
+  {
+    ...MODEL,
+    name: 'a change of the scheme considers only QUORUM',
+    plant: () => withoutNeeds(({ present, next }) => present.replicas === next.replicas),
+  },
+  {
+    ...MODEL,
+    name: 'clients change to a group that others use already, without a comparison',
+    plant: () =>
+      withoutNeeds(({ present }, changes) =>
+        changes.every(({ next }) => next.replicas === present.replicas),
       ),
   },
   {

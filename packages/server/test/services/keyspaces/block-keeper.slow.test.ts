@@ -18,13 +18,19 @@ it('blocks: a node was down while a number was reused: keeps no cell, hint or pr
   cluster.kill(2)
   await cluster.advance(3_000)
   await run(client.set(old('hinted'), 1))
+  await cluster.advance(1_000)
+  const holder = [0, 1].find((node) => cluster.node(node).reports.load().hintBytes > 0)!
   const { pending } = await run(client.keyspaces.drop('old', { purge: true }))
   expect(pending).toEqual([cluster.contactPoints[2]])
   const next = await create('next')
   await run(client.set(next('b'), 2))
 
-  await run(cluster.restart(2))
-  await cluster.advance(8_000)
+  // The hint arrives when the block is open for the next keyspace.
+  cluster.kill(holder)
+  for (const node of [2, holder]) {
+    await run(cluster.restart(node))
+    await cluster.advance(4_000)
+  }
   expect(await stored(2, 1)).toEqual([next('b')])
   expect(provenAt(2)).toHaveLength(1)
   for (const node of [0, 1, 2]) expect(cluster.node(node).reports.load().hintBytes).toBe(0)
