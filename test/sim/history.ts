@@ -83,6 +83,8 @@ export interface ReplicaState {
   readonly stamp: string | null
   /** Sums up all bytes of the cell. */
   readonly digest: number
+  /** Sums up the key's last change, with its stamp. A round that changes nothing keeps it. */
+  readonly changeDigest?: number
   /** Milliseconds of stamps up to which all replicas have agreed: it may lack tombstones as old. See `Proofs`. */
   readonly provenMs: number
 }

@@ -6,11 +6,13 @@ import {
   DEFAULT_KEYSPACE,
   formatStamp,
   isExpired,
+  isSerial,
   isTombstone,
   keyHash,
   keyspaceByName,
   keyspacePrefix,
   type NodeStatus,
+  withoutRecord,
 } from '@cassiopeia/protocol'
 import type { Node, SimulatedCluster } from '@cassiopeia/server'
 import { nodeName } from './faults'
@@ -113,11 +115,13 @@ function readCell(
       }
       const isDead = isTombstone(cell, at)
       const isOver = isExpired(cell, at, node.wallMs())
+      const bytes = cell.subarray(at, at + cellSize(cell, at))
       state = {
         ...state,
         state: isDead ? 'tombstone' : isOver ? 'expired' : 'value',
         stamp: orderOf(formatStamp(cell, at + CELL_STAMP_AT)),
-        digest: crc32(cell.subarray(at, at + cellSize(cell, at))),
+        digest: crc32(bytes),
+        changeDigest: crc32(isSerial(cell, at) ? withoutRecord(cell, at) : bytes),
       }
     },
     onReadFailed(): void {},

@@ -113,6 +113,19 @@ describe('checkers: datacenters', () => {
     expect(rules(losing(TWO, { datacenter: 'west' }))).toEqual([])
   })
 
+  test('checkers: a last read has been hedged: replicas may differ by a round, but not by a change', () => {
+    function rules(stage: 'alone' | 'read', changes: number[]): string[] {
+      const history = made(TWO).final(changes.map((_, replica) => ['tombstone', 5 + replica]))
+      const final = history.finalVotes[0]!
+      const votes = final.votes.map((vote, at) => ({ ...vote, changeDigest: changes[at] }))
+      history.finalVotes[0] = { ...final, stage, votes }
+      return rulesBroken(checkFinal, history)
+    }
+    expect(rules('read', [1, 1])).toEqual([])
+    expect(rules('read', [1, 2])).toEqual(['convergence'])
+    expect(rules('alone', [1, 1])).toEqual(['convergence'])
+  })
+
   test.each([
     [TWO, 'LOCAL_QUORUM west', true],
     [TWO, 'LOCAL_ONE west', true],

@@ -22,7 +22,9 @@ export function checkFinal(history: History): Violation[] {
       (record) =>
         isAcknowledged(record) && promises.isKept(record) && record.completeOrder < votes.order,
     )
-    return new FinalKey(votes, seen, new Ends(records, history)).check()
+    // A read across datacenters may be a round, and its hedge a second one that outlasts it.
+    const mayBeRewritten = votes.stage === 'read' && history.plan.sites !== undefined
+    return new FinalKey(votes, seen, new Ends(records, history)).check(mayBeRewritten)
   })
   return [...violations, ...checkNodes(history)]
 }
@@ -31,6 +33,11 @@ export function checkFinal(history: History): Violation[] {
 export function isConverged(votes: readonly ReplicaState[]): boolean {
   const newest = newestOf(votes)
   return newest === undefined || votes.every((vote) => isEqual(vote, newest))
+}
+
+function haveOneChange(votes: readonly ReplicaState[]): boolean {
+  const { changeDigest } = votes[0]!
+  return changeDigest !== undefined && votes.every((vote) => vote.changeDigest === changeDigest)
 }
 
 function newestOf(votes: readonly ReplicaState[]): ReplicaState | undefined {
@@ -71,9 +78,11 @@ class FinalKey {
     private readonly ends: Ends,
   ) {}
 
-  check(): Violation[] {
+  check(mayBeRewritten: boolean): Violation[] {
     const { votes } = this.final
-    if (!isConverged(votes)) this.report('convergence', `replicas differ: ${inWords(votes)}`)
+    if (!isConverged(votes) && !(mayBeRewritten && haveOneChange(votes))) {
+      this.report('convergence', `replicas differ: ${inWords(votes)}`)
+    }
     const floor = newestWrite(this.seen)
     const del = newestWrite(this.seen.filter(({ verb }) => verb === 'del'))
     for (const vote of votes) {
