@@ -18,10 +18,10 @@ const HELP = `Searches for bugs for a given time. See docs/internals/testing.md.
   consul     Consul's client for Go holds its locks while a node is killed
   kubernetes the Helm chart, with Kubernetes' API server and controllers
   planted    each planted bug must be found
-  simulate, members, atomic, transactions, protocols
+  simulate, members, atomic, transactions, protocols, everything
              simulated clusters of each kind, with new seeds
   datacenters, datacenters-members, datacenters-atomic, datacenters-transactions,
-  datacenters-protocols
+  datacenters-protocols, datacenters-everything
              the same with datacenters and keyspaces
   fuzz-native, fuzz-resp, fuzz-http, fuzz-tokens, fuzz-disk, fuzz-dns, fuzz-backups
              a parser gets valid input with random changes

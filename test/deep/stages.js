@@ -9,6 +9,8 @@ const SEED_MAX = 1_000_000_000
 const SIMULATE_SHARE = 0.8
 /** Few files get a new seed together, so that a short stage still samples all parts. */
 const FILES_PER_JOB = 3
+/** The kinds of simulated runs that have a flag. */
+const KINDS = ['members', 'atomic', 'transactions', 'protocols', 'everything']
 
 /**
  * A stage has a `name`, a `weight` that gives it its share of the time, and a generator
@@ -127,12 +129,9 @@ const STAGES = [
   kubernetes,
   planted,
   simulation('simulate'),
-  ...['members', 'atomic', 'transactions', 'protocols'].map((kind) =>
-    simulation(kind, `--${kind}`),
-  ),
-  ...[[], ['--members'], ['--atomic'], ['--transactions'], ['--protocols']].map((flags) =>
-    simulation(['datacenters', ...flags].join('').replace('--', '-'), '--datacenters', ...flags),
-  ),
+  ...KINDS.map((kind) => simulation(kind, `--${kind}`)),
+  simulation('datacenters', '--datacenters'),
+  ...KINDS.map((kind) => simulation(`datacenters-${kind}`, '--datacenters', `--${kind}`)),
   ...['native', 'resp', 'http', 'tokens', 'disk'].map((name) =>
     fuzz(name, `test/fuzz/${name}.test.ts`),
   ),

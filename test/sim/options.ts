@@ -2,6 +2,7 @@ import { parseArgs } from 'node:util'
 import {
   ATOMIC_SEEDS,
   DATACENTER_SEEDS,
+  EVERYTHING_SEEDS,
   MEMBER_SEEDS,
   PROTOCOL_SEEDS,
   TRANSACTION_SEEDS,
@@ -57,6 +58,7 @@ Which runs
   --protocols      runs with clients of Redis, HTTP and the SDK, likewise from ${PROTOCOL_SEEDS} on
   --workload NAME  of those, only the seeds with this workload:
                    ${Object.keys(WORKLOADS).join(', ')}
+  --everything     runs with all of these and all workloads at once, from ${EVERYTHING_SEEDS} on
   --datacenters    runs of any of these kinds with two or three datacenters, and keyspaces:
                    ${DATACENTER_SEEDS} is added to their seeds
   --nodes N        of these seeds, only those whose clusters begin with N nodes, 1 to 7
@@ -139,6 +141,7 @@ function parse(argv: readonly string[]) {
         atomic: { type: 'boolean' },
         transactions: { type: 'boolean' },
         protocols: { type: 'boolean' },
+        everything: { type: 'boolean' },
         datacenters: { type: 'boolean' },
         workload: { type: 'string' },
         nodes: { type: 'string' },
@@ -161,7 +164,8 @@ function parse(argv: readonly string[]) {
 
 /** Where seeds of a kind begin. */
 function firstSeedOf(values: ReturnType<typeof parse>): number {
-  const { protocols, workload, transactions, atomic, members } = values
+  const { everything, protocols, workload, transactions, atomic, members } = values
+  if (everything === true) return EVERYTHING_SEEDS
   if (protocols === true || workload !== undefined) return PROTOCOL_SEEDS
   if (transactions === true) return TRANSACTION_SEEDS
   return atomic === true ? ATOMIC_SEEDS : members === true ? MEMBER_SEEDS : 0

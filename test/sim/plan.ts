@@ -3,12 +3,13 @@ import type { ConsistencyLevel } from '@cassiopeia/protocol'
 import { type AtomicVerb, withAtomicCalls } from './atomic/draw-atomic'
 import { type Condition, withLevels } from './datacenters/draw-calls'
 import { makeDatacenterPlan } from './datacenters/draw-datacenters'
-import { factorIn, layoutOf, type PlannedSites } from './datacenters/layout'
+import type { PlannedSites } from './datacenters/layout'
 import { drawFaults, NODES_NEEDED } from './draw-faults'
 import { drawOperations } from './draw-operations'
 import { drawClientOptions, drawNodeOptions } from './draw-options'
 import { FAULT_KINDS, type FaultKind, type PlannedFault, POWER_KINDS } from './faults'
 import { makeMembersPlan } from './members/draw-members'
+import { withEverything } from './protocols/draw-everything'
 import { type PlannedWorkloads, withProtocols } from './protocols/draw-protocols'
 import { type PlannedTransaction, withTransactions } from './transactions/draw-transactions'
 
@@ -150,6 +151,9 @@ export const TRANSACTION_SEEDS: number = 30_000_000_000
 /** Seeds from here on are of runs with clients of all protocols; in every fifth, members change. */
 export const PROTOCOL_SEEDS: number = 40_000_000_000
 
+/** Seeds from here on are of runs with all of these at once; in most of them members change. */
+export const EVERYTHING_SEEDS: number = 50_000_000_000
+
 /** Added to a seed of any kind, this gives a run of that kind with datacenters and keyspaces. */
 export const DATACENTER_SEEDS: number = 100_000_000_000
 
@@ -167,6 +171,7 @@ export function hasWorkload({ workloads }: Plan, name: string): boolean {
 
 function makePlanOfKind(seed: number): Plan {
   if (seed >= DATACENTER_SEEDS) return makePlanWithDatacenters(seed)
+  if (seed >= EVERYTHING_SEEDS) return withEverything(makeBasePlan(seed, seed % 4 > 0))
   if (seed >= PROTOCOL_SEEDS) {
     return withProtocols(makeBasePlan(seed, seed % 5 === 4))
   }
@@ -179,12 +184,15 @@ function makePlanOfKind(seed: number): Plan {
 
 function makePlanWithDatacenters(seed: number): Plan {
   const kind = seed - DATACENTER_SEEDS
+  if (kind >= EVERYTHING_SEEDS) {
+    return withEverything(withLevels(makeDatacenterPlan(seed, { hasChanges: seed % 4 > 0 })))
+  }
   if (kind < ATOMIC_SEEDS) {
-    const plan = makeDatacenterPlan(seed, { hasChanges: kind >= MEMBER_SEEDS, mayLoseData: true })
-    return withLevels(plan, factorIn(layoutOf(plan.sites!)))
+    const hasChanges = kind >= MEMBER_SEEDS
+    return withLevels(makeDatacenterPlan(seed, { hasChanges, loss: 'loseSite' }))
   }
   const hasChanges = kind >= PROTOCOL_SEEDS ? seed % 5 === 4 : seed % 2 === 1
-  const plan = makeDatacenterPlan(seed, { hasChanges, mayLoseData: false })
+  const plan = makeDatacenterPlan(seed, { hasChanges, loss: 'loseSpareSite' })
   if (kind >= PROTOCOL_SEEDS) return withProtocols(plan)
   return kind >= TRANSACTION_SEEDS ? withTransactions(plan) : withAtomicCalls(plan)
 }

@@ -1,5 +1,6 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import type { Level, Plan, PlannedOperation } from '../plan'
+import { factorIn, layoutOf } from './layout'
 
 /** An atomic call that is judged by its stamps, together with the plain calls on its key. */
 export type Condition = 'ifAbsent' | 'ifPresent' | 'ifSame'
@@ -17,11 +18,9 @@ const MIXES: readonly (readonly Level[])[] = [
 const MIXED_SHARE = 0.5
 const CONDITIONS: readonly Condition[] = ['ifAbsent', 'ifAbsent', 'ifPresent', 'ifSame']
 
-/**
- * Gives the planned calls levels of a cluster with datacenters, and makes some of them atomic.
- * @param replicas The number of replicas of a key: no level may ask for more.
- */
-export function withLevels(plan: Plan, replicas: number): Plan {
+/** Gives the planned calls levels of a cluster with datacenters, and makes some of them atomic. */
+export function withLevels(plan: Plan): Plan {
+  const replicas = factorIn(layoutOf(plan.sites!))
   const random = new KeyedRandom(plan.seed, 'plan:levels')
   const levels = MIXES[random.below(MIXES.length)]!.filter(
     (level) => (level !== 'TWO' || replicas >= 2) && (level !== 'THREE' || replicas >= 3),

@@ -20,8 +20,8 @@ type Change = MemberKind | SiteChange
 export interface DatacenterNeeds {
   /** Whether members, factors or the home change. */
   readonly hasChanges: boolean
-  /** Whether the checkers of the run know what a lost datacenter takes with it. */
-  readonly mayLoseData: boolean
+  /** The loss of a datacenter that the checkers of the run can judge, if any. */
+  readonly loss?: 'loseSite' | 'loseSpareSite'
 }
 
 const NAMES = ['east', 'west', 'north'] as const
@@ -43,11 +43,12 @@ const HINDRANCES: readonly Change[] = ['lateMap', 'lateMap', 'cancel', 'leaderKi
 /** A run with datacenters, in which all calls are plain ones at the levels of one datacenter. */
 export function makeDatacenterPlan(seed: number, needs: DatacenterNeeds): Plan {
   const random = new KeyedRandom(seed, 'plan:shape')
-  const hasLoss = needs.hasChanges && random.chance(LOSS_SHARE)
+  const hasLoss = needs.hasChanges && needs.loss !== undefined && random.chance(LOSS_SHARE)
   const hasSpare = !hasLoss && random.chance(needs.hasChanges ? 0.5 : 0.1)
   const sites = drawSites(new KeyedRandom(seed, 'plan:sites'), hasSpare, hasLoss)
   const chaosMs = Math.round(random.between(...CHAOS_MS))
-  const changes = needs.hasChanges ? drawChanges(seed, sites, chaosMs, hasLoss, needs) : []
+  const loss = hasLoss ? needs.loss : undefined
+  const changes = needs.hasChanges ? drawChanges(seed, sites, chaosMs, loss) : []
   const { ofSites, others } = drawKinds(random, needs.hasChanges)
   const kinds = [...new Set([...changes.map(({ kind }) => kind), ...ofSites, ...others])]
   const people = { nodes: datacentersOfNodes(sites).length, clients: sites.clients.length }
@@ -130,8 +131,7 @@ function drawChanges(
   seed: number,
   sites: PlannedSites,
   chaosMs: number,
-  hasLoss: boolean,
-  { mayLoseData }: DatacenterNeeds,
+  loss: Change | undefined,
 ): PlannedFault[] {
   const random = new KeyedRandom(seed, 'plan:members')
   const pick = (kinds: readonly Change[]) => kinds[random.below(kinds.length)]!
@@ -145,7 +145,7 @@ function drawChanges(
       draws: Array.from({ length: 4 }, () => random.unit()),
     },
   })
-  if (hasLoss) return [plan(mayLoseData ? 'loseSite' : 'loseSpareSite', 0.2, 0.5)]
+  if (loss !== undefined) return [plan(loss, 0.2, 0.5)]
   const moving: readonly Change[] = [
     ...SITE_CHANGES,
     ...NODE_CHANGES,

@@ -2,7 +2,7 @@ import { KeyedRandom } from '@cassiopeia/env'
 import type { PlannedSites } from '../datacenters/layout'
 import type { FaultKind } from '../faults'
 import type { Plan } from '../plan'
-import { BYTE_FAULTS } from './scene'
+import { BYTE_FAULTS, IN_DEFAULT_KEYSPACE } from './scene'
 import { DATACENTER_WORKLOADS, WORKLOADS } from './workloads'
 
 /** The workloads of a run. Each draws the rest from the plan's seed. */
@@ -18,7 +18,7 @@ export interface PlannedWorkloads {
  * Faults that these runs leave out, except those of backups. The other workloads use Redis and HTTP
  * throughout, judge expiry by the world's time, and expect every key to be readable.
  */
-const LEFT_OUT: readonly FaultKind[] = [
+export const LEFT_OUT: readonly FaultKind[] = [
   ...BYTE_FAULTS,
   ...(['jump', 'strobe', 'unset', 'rot', 'diskFull', 'farClocks'] as const),
 ]
@@ -33,9 +33,8 @@ const BACKUP_SHARE = 0.08
 /** In them, proofs move on several times. */
 const BACKUP_REPAIR = { antiEntropy: true, repairIntervalMs: 2_000, repairLagMs: 300 }
 /** The shares of the runs with datacenters that have these workloads, and no other. */
-const KEYSPACES_SHARE = 0.25
-const TRAFFIC_SHARE = 0.04
-const SMALL_COLLECTION_BYTES = 24
+const LONE_SHARES = { keyspaces: 0.25, traffic: 0.04, neighbours: 0.15 }
+export const SMALL_COLLECTION_BYTES = 24
 const WORKERS = [2, 6] as const
 const PAUSE_MS = { min: 10, max: 200 }
 const CHAOS_MS_MAX = 8_000
@@ -61,24 +60,17 @@ export function withProtocols(plan: Plan): Plan {
   const isLarge = random.chance(LARGE_SHARE) || names.includes('collections') || hasBackups
   const smallCollectionBytesMax = random.below(2) * SMALL_COLLECTION_BYTES
   const isKept = (kind: FaultKind) => !isCalm && (hasBackups || !LEFT_OUT.includes(kind))
-  const chaosMs = Math.min(plan.chaosMs, CHAOS_MS_MAX)
-  const { staysDead, ...rest } = plan
+  const { staysDead, ...rest } = forWorkloads(plan, isKept)
   return {
     ...rest,
     ...(isCalm || staysDead === undefined ? {} : { staysDead }),
     mood: isCalm ? 'calm' : plan.mood,
-    kinds: plan.kinds.filter(isKept),
-    faults: plan.faults.filter(({ kind, atMs }) => isKept(kind) && atMs <= chaosMs),
     buggify: plan.buggify && !isCalm,
     // With lowered thresholds, writes are sent again as hints.
     ...(alone === 'traffic' && { isTuned: false }),
     ...(plan.sites && { sites: sitesFor(names, plan.sites) }),
-    chaosMs,
-    quietMs: 0,
     node: {
-      ...plan.node,
-      memtableBytes: 256 * 1024,
-      memoryBytesMax: 16 * MIB,
+      ...rest.node,
       ...(hasBackups && BACKUP_REPAIR),
       ...(alone === 'traffic' && { repairIntervalMs: 600_000, repairLagMs: 10_000 }),
       ...(isLarge && { smallCollectionBytesMax }),
@@ -92,17 +84,33 @@ export function withProtocols(plan: Plan): Plan {
   }
 }
 
+/** Shortens a plan, leaves some of its faults out, and gives its nodes room for workloads. */
+export function forWorkloads(plan: Plan, isKept: (kind: FaultKind) => boolean): Plan {
+  const chaosMs = Math.min(plan.chaosMs, CHAOS_MS_MAX)
+  return {
+    ...plan,
+    kinds: plan.kinds.filter(isKept),
+    faults: plan.faults.filter(({ kind, atMs }) => isKept(kind) && atMs <= chaosMs),
+    chaosMs,
+    quietMs: 0,
+    node: { ...plan.node, memtableBytes: 256 * 1024, memoryBytesMax: 16 * MIB },
+  }
+}
+
 /** Draws whether a run has one of the workloads that need it for themselves. */
 function drawLoneWorkload({ seed, sites }: Plan): string | undefined {
   if (new KeyedRandom(seed, 'plan:backups').chance(BACKUP_SHARE)) return 'backups'
   if (sites === undefined || sites.hasNoScheme) return undefined
-  const draw = new KeyedRandom(seed, 'plan:lone').unit()
-  if (draw < KEYSPACES_SHARE) return 'keyspaces'
-  return draw < KEYSPACES_SHARE + TRAFFIC_SHARE ? 'traffic' : undefined
+  let draw = new KeyedRandom(seed, 'plan:lone').unit()
+  for (const [name, share] of Object.entries(LONE_SHARES)) {
+    if (draw < share) return name
+    draw -= share
+  }
+  return undefined
 }
 
-/** SQL tables exist only in the default keyspace, and one workload creates its own keyspaces. */
+/** Where the default keyspace is used, it is the only one: the operator spares only its home. */
 function sitesFor(names: readonly string[], sites: PlannedSites): PlannedSites {
   const { keyspace: _, ...rest } = sites
-  return names.includes('tables') || names.includes('keyspaces') ? rest : sites
+  return names.some((name) => IN_DEFAULT_KEYSPACE.includes(name)) ? rest : sites
 }

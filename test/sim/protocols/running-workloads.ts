@@ -28,9 +28,8 @@ export class RunningWorkloads {
   }
 
   async finish(): Promise<void> {
-    for (const { scene, workload } of this.all) {
-      await workload.finish()
-      await scene.close()
-    }
+    await Promise.all(
+      this.all.map(({ scene, workload }) => workload.finish().then(() => scene.close())),
+    )
   }
 }

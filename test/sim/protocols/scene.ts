@@ -1,7 +1,6 @@
-import type { CassioClient, ClientOptions } from '@cassiopeia/client'
+import { CassioClient, type ClientOptions } from '@cassiopeia/client'
 import { KeyedRandom, type Ports } from '@cassiopeia/env'
 import { RUN_KEYSPACE } from '../datacenters/layout'
-import { newClient } from '../datacenters/new-client'
 import { clientName, type FaultKind } from '../faults'
 import { type HttpAnswer, type HttpCall, httpCall } from '../files/http-call'
 import type { History } from '../history'
@@ -31,6 +30,9 @@ export interface Workload {
 
 /** Redis and HTTP rely on TCP to deliver bytes intact and in order, which these faults do not. */
 export const BYTE_FAULTS: readonly FaultKind[] = ['lose', 'duplicate', 'reorder', 'corrupt']
+
+/** SQL tables exist only in the default keyspace, and one workload creates its own keyspaces. */
+export const IN_DEFAULT_KEYSPACE: readonly string[] = ['tables', 'keyspaces']
 
 const FAILURE_PAUSE_MS = 50
 const PERSIST_TRIES = 60
@@ -66,8 +68,9 @@ export class Scene {
     return this.plan.mood === 'calm'
   }
 
-  /** The keyspace that all clients use, unless it is the default one. */
+  /** The keyspace that the workload's clients use, unless it is the default one. */
   get keyspace(): string | undefined {
+    if (IN_DEFAULT_KEYSPACE.includes(this.name)) return undefined
     return this.plan.sites?.keyspace && RUN_KEYSPACE
   }
 
@@ -83,8 +86,13 @@ export class Scene {
   async sdk(node: number, options: Partial<ClientOptions> = {}): Promise<CassioClient> {
     const all = this.world.cluster.contactPoints
     const contactPoints = all.map((_, index) => all[(node + index) % all.length]!)
-    const given = { contactPoints, ports: this.portsOf(node), ...options }
-    const client = newClient(given, this.plan.sites, this.datacenterOf(node))
+    const place = { datacenter: this.datacenterOf(node), keyspace: this.keyspace }
+    const client = new CassioClient({
+      contactPoints,
+      ports: this.portsOf(node),
+      ...place,
+      ...options,
+    })
     this.sdks.push(client)
     await this.persist(() => client.connect())
     return client
@@ -187,6 +195,11 @@ export class Scene {
   /** The datacenter of a worker's machine, in a run that has several. */
   datacenterOf(index: number): string | undefined {
     return this.plan.sites?.clients[index % this.plan.operations.length]
+  }
+
+  /** Whether a datacenter was lost or drained, so that its clients' local writes may be missed. */
+  isGone(datacenter: string): boolean {
+    return this.history.loss?.datacenter === datacenter || !this.world.hasNodesIn(datacenter)
   }
 
   /** The nodes that a worker's Redis and HTTP clients use: those of its datacenter, if any are left. */

@@ -6,6 +6,7 @@ import { followers } from './followers'
 import { keyspaces } from './keyspaces'
 import { locks } from './locks'
 import { messages } from './messages'
+import { neighbours } from './neighbours'
 import { outages } from './outages'
 import { pipelines } from './pipelines'
 import { queues } from './queues'
@@ -33,8 +34,9 @@ export const WORKLOADS: Readonly<Record<string, (scene: Scene) => Workload>> = O
   collections,
   backups,
   keyspaces,
+  neighbours,
   traffic,
 })
 
 /** The workloads that only runs with datacenters have. */
-export const DATACENTER_WORKLOADS: readonly string[] = ['keyspaces', 'traffic']
+export const DATACENTER_WORKLOADS: readonly string[] = ['keyspaces', 'neighbours', 'traffic']
