@@ -117,7 +117,7 @@ describe('checkers: datacenters', () => {
     function rules(stage: 'alone' | 'read', changes: number[]): string[] {
       const history = made(TWO).final(changes.map((_, replica) => ['tombstone', 5 + replica]))
       const final = history.finalVotes[0]!
-      const votes = final.votes.map((vote, at) => ({ ...vote, changeDigest: changes[at] }))
+      const votes = final.votes.map((vote, at) => ({ ...vote, changeDigest: changes[at]! }))
       history.finalVotes[0] = { ...final, stage, votes }
       return rulesBroken(checkFinal, history)
     }

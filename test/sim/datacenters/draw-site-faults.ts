@@ -10,6 +10,9 @@ import {
 } from '../faults'
 import { datacentersOfNodes, type PlannedSites } from './layout'
 
+/** The share of the runs with cuts in which single nodes are cut off as well, and how often. */
+const NODE_CUTS = { share: 0.6, everyMs: 700 }
+
 /** Draws the faults of one kind that hit a whole datacenter, or the links between datacenters. */
 export function drawSiteFaults(
   seed: number,
@@ -77,6 +80,17 @@ export function drawSiteFaults(
     }
   }
 
+  /** The writes of one node cross the link late, so its neighbours' rounds overtake them. */
+  function cutNode(): PlannedFault {
+    const node = random.below(ofNodes.length)
+    const far = [...ofNodes.keys()].filter((other) => ofNodes[other] !== ofNodes[node])
+    const pairs = far.map((other): Direction => [nodeName(node), nodeName(other)])
+    const [atMs, forMs] = [random.below(chaosMs), Math.round(random.between(200, 1_200))]
+    return { kind, atMs, forMs, action: { type: 'cuts', pairs } }
+  }
+
   if (names.length < 2) return []
-  return Array.from({ length: kind === 'farClocks' ? 1 : 1 + random.below(3) }, draw).flat()
+  const faults = Array.from({ length: kind === 'farClocks' ? 1 : 1 + random.below(3) }, draw).flat()
+  if (kind !== 'siteCut' || !random.chance(NODE_CUTS.share)) return faults
+  return [...faults, ...Array.from({ length: Math.ceil(chaosMs / NODE_CUTS.everyMs) }, cutNode)]
 }

@@ -12,6 +12,9 @@ const ROUTING = ['packages/client/test/datacenters/datacenter-routing']
 const MISSED = [...LOST, 'session-reads', 'stamps-rise', 'monotonic-writes']
 
 const isMixed = ({ operations }: Plan) => operations.flat().some(({ condition }) => condition)
+const isMostlyLocal = ({ operations }: Plan) =>
+  operations.flat().filter(({ level }) => level === 'LOCAL_QUORUM').length >
+  operations.flat().length * 0.6
 const homeOf = ({ sites }: Plan) => layoutOf(sites!).home
 const hasOutside = (plan: Plan) =>
   Object.keys(layoutOf(plan.sites!).factors).length > homeOf(plan).length
@@ -36,7 +39,7 @@ function seenByClients(rule: 1 | 2 | 3): ClusterBug {
     name: `plain and atomic calls from outside the home go without rule ${rule}`,
     hasDatacenters: true,
     needs: rule === 2 ? [] : ['siteCut'],
-    fits: (plan) => isMixed(plan) && hasOutside(plan),
+    fits: (plan) => isMixed(plan) && hasOutside(plan) && isMostlyLocal(plan),
     seedsMax: 60,
     rules: MISSED,
     plant: withoutRule[rule],

@@ -16,7 +16,7 @@ const NEVER = { ifStamp: '1-0-0000000000000000' }
 interface Clients {
   readonly sdk: CassioClient
   /** The client of the keyspace in which `far` is. */
-  readonly other: CassioClient
+  readonly other: Pick<CassioClient, 'get' | 'set'>
   /** Sends commands at the level, and returns the last answer. */
   redis(...commands: Command[]): Promise<Answer>
 }
@@ -24,7 +24,7 @@ interface Clients {
 /** A key, and what it must hold. */
 interface Text {
   readonly key: string
-  value?: string
+  value?: string | undefined
 }
 
 /** Keys that one worker alone changes. */
