@@ -4,14 +4,13 @@ import {
   type MapChange,
   type MoveReport,
   type ReplicaRow,
-  type RowMove,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import { sitesOf } from '../topology/cluster-view'
 import { GoalRows } from '../topology/goal-rows'
-import { type SiteOf, withFactor } from './row-moves'
+import { atRest, isSchemeMove, type SiteOf, withFactor } from './row-moves'
 
-/** At most this many partitions at a time lack a replica because of damage. */
+/** At most this many rebuilds begin at a time. They wait while as many rows are misplaced. */
 const ROWS_MAX = 64
 
 /**
@@ -25,6 +24,9 @@ const ROWS_MAX = 64
  *
  * A rebuild begins only if the partition has all its other replicas, and all of them answer. With a
  * scheme this concerns the replica's own group: the home, or its datacenter.
+ *
+ * Other moves end first, because they can do without a damaged replica. A change of the scheme may
+ * need just that one, so it is interrupted.
  */
 export class DamagedReplicas {
   /**
@@ -40,44 +42,65 @@ export class DamagedReplicas {
 
   /** @param isLive Whether the node with this seat answers. */
   next(map: ClusterMap, isLive: (seat: number) => boolean): MapChange | undefined {
-    if (this.reports.size === 0 || map.rows.size >= ROWS_MAX) return undefined
+    if (this.reports.size === 0) return undefined
     const placed = new GoalRows(map, map.seats)
     const siteOf = sitesOf(map).of
     const rows: [number, ReplicaRow][] = []
     for (const [partition, { seat, version }] of this.reports) {
       if (rows.length >= ROWS_MAX) break
+      const present = map.rows.get(partition)
+      if (map.rows.size >= ROWS_MAX && !isSchemeMove(present?.move)) continue
       // The node reports the damage again if nothing can be done now.
       this.reports.delete(partition)
-      // A row that lacks a replica must not lose another one, which may have the only copy of some
-      // write.
-      if (map.versions[partition] !== version || map.rows.has(partition)) continue
-      const row = placed.rowOf(partition)
-      const move = withoutReplica(row, seat, siteOf, isLive)
-      if (move !== undefined) rows.push([partition, { ...row, move }])
+      if (map.versions[partition] !== version) continue
+      const goal = placed.rowOf(partition)
+      if (present !== undefined && !mayInterrupt(present, goal, seat, siteOf, isLive)) continue
+      const row = withoutReplica(atRest(present ?? goal), seat, siteOf, isLive)
+      if (row !== undefined) rows.push([partition, row])
     }
     return rows.length === 0 ? undefined : { epoch: map.epoch, rows }
   }
 }
 
-/** The move that takes a damaged replica out; undefined if its group cannot do without it now. */
+/**
+ * Whether a misplaced row may give its damaged replica up. One that lacks a replica must not lose
+ * another, which may have the only copy of some write.
+ */
+function mayInterrupt(
+  { holders, scheme = [], move }: ReplicaRow,
+  goal: ReplicaRow,
+  damaged: number,
+  siteOf: SiteOf,
+  isLive: (seat: number) => boolean,
+): boolean {
+  const counts = (seat: number) => scheme.some(({ datacenter }) => datacenter === siteOf(seat))
+  const isWhole = goal.holders.filter(counts).every((seat) => holders.includes(seat))
+  return isSchemeMove(move) && isWhole && goal.holders.includes(damaged) && holders.every(isLive)
+}
+
+/** The row as it gives a damaged replica up; undefined if its group cannot do without it now. */
 function withoutReplica(
-  { holders, scheme }: ReplicaRow,
+  row: ReplicaRow,
   leaver: number,
   siteOf: SiteOf,
   isLive: (seat: number) => boolean,
-): RowMove | undefined {
+): ReplicaRow | undefined {
+  const { holders, scheme } = row
   const shareOf = (seat: number) => scheme?.find(({ datacenter }) => datacenter === siteOf(seat))
   const own = shareOf(leaver)
   const others = holders.filter((seat) => seat !== leaver)
+  if (others.length === holders.length) return undefined
+  // A replica that does not count is in no group.
+  if (scheme !== undefined && own === undefined) return { ...row, holders: others }
   const group = others.filter((seat) =>
-    own?.isHome ? shareOf(seat)!.isHome : shareOf(seat) === own,
+    own?.isHome ? shareOf(seat)?.isHome : shareOf(seat) === own,
   )
-  if (group.length === 0 || others.length === holders.length || !group.every(isLive)) return
+  if (group.length === 0 || !group.every(isLive)) return undefined
   const move = { stage: 'joining', joiner: -1, leaver, factor: others.length } as const
-  if (scheme === undefined) return move
+  if (scheme === undefined) return { ...row, move }
   const staying = others.filter((seat) => shareOf(seat) === own).length
   const next = withFactor(scheme, own!.datacenter, staying)
-  return { ...move, factor: homeFactor(next), scheme: next }
+  return { ...row, move: { ...move, factor: homeFactor(next), scheme: next } }
 }
 
 /** Partitions that are still damaged after this time are reported again. */

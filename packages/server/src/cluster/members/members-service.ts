@@ -47,6 +47,7 @@ import { checkDatacenter, parseRequest } from './plan-input'
 import { type InquiryParts, inquire } from './plan-inquiry'
 import { Rebalancer, ROWS_MOVING_MAX } from './rebalancer'
 import { VoterRecovery } from './recovery'
+import { isSchemeMove } from './row-moves'
 import { successorOf, Takeover } from './takeover'
 import { activeHolds, editHolds, type HoldEdit } from './tombstone-holds'
 
@@ -185,8 +186,8 @@ export class MembersService {
     const { view } = membership
     const own = partitions.filter((partition) => {
       const row = view?.rowOf(partition)
-      if (row === undefined || row.move !== undefined || row.holders.length < 2) return false
-      return row.holders.includes(view!.ownIndex)
+      if (row === undefined || (row.move !== undefined && !isSchemeMove(row.move))) return false
+      return row.holders.length > 1 && row.holders.includes(view!.ownIndex)
     })
     if (own.length === 0) return
     const hasChanged = own.join() !== this.damagedPartitions

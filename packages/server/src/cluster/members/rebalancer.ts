@@ -13,7 +13,15 @@ import { loadSchemeSteps, type MisplacedRow, MisplacedRows } from './misplaced-r
 import { MoveQueues } from './move-queues'
 import { NodeLiveness, type RebalancerFacts } from './node-liveness'
 import { RackSpread } from './rack-spread'
-import { afterMove, atRest, isForDamage, leadsToGoal, replicasOf, type SiteOf } from './row-moves'
+import {
+  afterMove,
+  atRest,
+  isForDamage,
+  isSchemeMove,
+  leadsToGoal,
+  replicasOf,
+  type SiteOf,
+} from './row-moves'
 
 export interface RebalancerOptions {
   /** At most this many rows move at a time, unless several keyspaces move. */
@@ -245,7 +253,7 @@ export class Rebalancer {
 function isWanted(misplaced: MisplacedRow, nodes: NodeLiveness): boolean {
   const { row, steps } = misplaced
   const { joiner, leaver } = row.move!
-  if (joiner < 0 && leaver < 0) return steps?.isSchemeMoveDue === true
+  if (isSchemeMove(row.move)) return steps?.isSchemeMoveDue === true
   const part = steps === undefined ? misplaced : steps.movingPart
   if (part === undefined || !leadsToGoal(part)) return false
   return isForDamage(part) || new RackSpread(part, nodes.racks).allows(joiner, leaver)

@@ -16,6 +16,11 @@ export function nextHolders({ holders, move }: ReplicaRow): readonly number[] {
   return move.joiner < 0 ? staying : [...staying, move.joiner]
 }
 
+/** Whether a move changes only the scheme, and no replica. */
+export function isSchemeMove(move: RowMove | undefined): boolean {
+  return move !== undefined && move.joiner < 0 && move.leaver < 0
+}
+
 /** The row without its move. */
 export function atRest({ holders, factor, scheme }: ReplicaRow): ReplicaRow {
   return { holders, factor, ...(scheme && { scheme }) }

@@ -15,7 +15,10 @@ export class DirtyPartitions {
     this.waiting.add(partition)
   }
 
-  /** Marks all partitions, when it is unknown which of them lack data. */
+  /**
+   * Marks all partitions of keyspace 0, when it is unknown which lack data. In other keyspaces, the
+   * replicas that have the missing cells find them: see `UnprovenPartitions`.
+   */
   addAll(): void {
     this.all = true
   }

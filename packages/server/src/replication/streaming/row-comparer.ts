@@ -1,5 +1,6 @@
 import { tuningOf } from '@cassiopeia/env'
 import { invariant, STAMP_MS_MAX } from '@cassiopeia/protocol'
+import { isSchemeMove } from '../../cluster/members/row-moves'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Participant } from '../repair/repair-calls'
 import { RepairSession } from '../repair/repair-session'
@@ -72,8 +73,7 @@ export class RowComparer {
       if (this.taken.has(task)) continue
       const others = leadsMove(view, task.row) ? this.othersOf(view, task) : undefined
       if (others === undefined) continue
-      const { joiner, leaver } = task.row.move!
-      const isAcross = (joiner < 0 && leaver < 0) || others.some((seat) => view.isRemote(seat))
+      const isAcross = isSchemeMove(task.row.move) || others.some((seat) => view.isRemote(seat))
       isRemote ??= isAcross
       if (isAcross === isRemote) batch.set(task, others)
     }

@@ -117,6 +117,21 @@ describe('rows that move between datacenters', () => {
     })
   })
 
+  it('the home moves, and replicas turn out to be damaged: they are refilled, and it ends', async () => {
+    const datacenters = { east: 2, west: 2 }
+    await withCluster({ datacenters, seed: 5, node }, async (cluster) => {
+      await cluster.run(cluster.members.begin({ home: ['west'] }))
+      const damaged = [0, 1, 2, 3].map((index) => pretendDamage(cluster, index, 10 * index))
+      const misplaced = () => cluster.node(0).context.view.map.rows.size
+      for (let seconds = 0; seconds < 40; seconds += 1) {
+        await cluster.advance(1_000)
+        if (misplaced() === 0) break
+      }
+      expect(misplaced()).toBe(0)
+      expect(damaged.flatMap((each) => [...each])).toEqual([])
+    })
+  })
+
   it('the home is lost: the next one has the writes of all survivors', async () => {
     const options = { ...node, hintBytesMax: 0, antiEntropy: false }
     const datacenters = { east: 1, north: 1, west: 3 }
@@ -143,6 +158,24 @@ describe('rows that move between datacenters', () => {
     })
   })
 })
+
+/** Lets a node's store report ten partitions as damaged, each until it is dropped. */
+function pretendDamage(cluster: SimulatedCluster, index: number, first: number): Set<number> {
+  const { store, damage } = insideOf(cluster, index).parts
+  const damaged = new Set(Array.from({ length: 10 }, (_, i) => first + i))
+  const [digestPage, drop] = [store.digestPage.bind(store), store.drop.bind(store)]
+  store.damagedPartitions = async () => [...damaged]
+  store.digestPage = async (request) => ({
+    ...(await digestPage(request)),
+    damaged: request.partitions.filter((partition) => damaged.has(partition)),
+  })
+  store.drop = (partitions) => {
+    for (const partition of partitions) damaged.delete(partition)
+    return drop(partitions)
+  }
+  damage.note()
+  return damaged
+}
 
 const CUT_WRITES = 20
 
