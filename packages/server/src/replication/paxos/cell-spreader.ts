@@ -1,6 +1,8 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 import {
   cellKey,
+  cellKind,
+  HEADER_KIND,
   isLocked,
   MALFORMED_COMMAND,
   replicaBits,
@@ -24,7 +26,9 @@ import type { PaxosAcceptor, SerialAccept } from './serial-peer'
  * cell that they hold is decided, and a local read may return it. A cell that reached them earlier
  * could be the lock of a `SETNX` that has failed.
  *
- * 1. A cell waits for `holdMs`, and the next one of its key replaces it.
+ * 1. A cell waits for `holdMs`, and the next one of its key replaces it. The header of a large
+ *    collection does not wait, or the cells of its changes would overtake it. If the home were
+ *    lost then, they would not fit the last header that has arrived.
  * 2. It is sent to one replica of each datacenter, which passes it on to the others there.
  * 3. Replicas that miss it get a hint.
  *
@@ -90,6 +94,7 @@ export class CellSpreader implements SpreadPeer {
     this.waiting.set(name, { partition, cell, parent: isSame ? earlier.parent : parent })
     const { heldCalls, holdMs } = this.parts.tuning
     if (this.closed || this.waiting.size > heldCalls || this.bytes > BYTES_MAX) this.sendAll()
+    else if (cellKind(cell, 0) === HEADER_KIND) this.sendNow([name])
     else this.timer ??= this.parts.timers.after(holdMs, () => this.sendAll())
   }
 
@@ -123,17 +128,22 @@ export class CellSpreader implements SpreadPeer {
   private sendAll(): void {
     this.timer?.cancel()
     this.timer = undefined
+    this.sendNow([...this.waiting.keys()])
+  }
+
+  private sendNow(names: readonly string[]): void {
     // The calls compute their deadlines from this time.
     this.parts.time.refresh()
     const view = this.parts.view()
-    for (const each of this.waiting.values()) {
+    for (const name of names) {
+      const each = this.waiting.get(name)!
+      this.waiting.delete(name)
+      this.bytes -= each.cell.length
       const call = { ...each, epoch: view.map.epoch }
       for (const seats of this.outsideOf(view, each.partition).values()) {
         void this.send(view, seats, call)
       }
     }
-    this.waiting.clear()
-    this.bytes = 0
   }
 
   private async send(view: ClusterView, seats: readonly number[], call: SerialAccept) {

@@ -797,6 +797,11 @@ export class SerialService {
     const nowMs = ports.clock.monotonicMs()
     for (const promise of local.promises.all()) {
       if (this.finishing >= FINISHED_MAX) return
+      if (this.isPurged(promise.key)) {
+        // It was made after its block had passed to another keyspace. No cell can ever lift it.
+        local.promises.lift(promise)
+        continue
+      }
       const sinceMs = this.triedMs.get(promise) ?? promise.madeMs
       if (nowMs - sinceMs < this.patienceMs(view, promise)) continue
       this.triedMs.set(promise, nowMs)

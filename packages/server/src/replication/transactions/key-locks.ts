@@ -133,13 +133,13 @@ export class KeyLocks {
       if (value === undefined || lock.isOverwritten) return { lock: null, result: undefined }
       return { next: value, lock: null, result: undefined }
     }
-    while (!this.closed) {
+    while (!this.closed && !this.parts.serial.isPurged(key)) {
       try {
         const untilMs = this.parts.time.refresh() + ATTEMPT_MS
         await this.parts.serial.run(key, operation, untilMs, OPTIONS)
         return
       } catch {
-        if (value === undefined || this.parts.serial.isPurged(key)) return
+        if (value === undefined) return
         await sleep(this.parts.timers, REST_MS)
       }
     }

@@ -228,7 +228,7 @@ test('home: a large collection that repair has proven: read outside, also in a c
       expect(await west('SORT_RO', 'rests', 'BY', 'nosort')).toEqual(items)
       expect(errorText(await west('LINDEX', 'changes', 0))).toMatch(/large collection/)
     },
-    { node: { repairLagMs: 1_000 } },
+    { datacenters: { east: 1, west: 2 }, node: { repairLagMs: 1_000 } },
   )
 })
 

@@ -65,11 +65,12 @@ test('transactions: their node is stuck and a keyspace is purged: the other keep
         expect(stuck).toHaveBeenCalledTimes(1)
         stuck.mockRestore()
       }
-      await stick('undecided', 'decide', false, 2)
       await stick('committed', 'finish', false, 2)
+      await stick('undecided', 'decide', false, 2)
       await stick('locked first', 'finish', true, 2)
       await stick('found late', 'finish', true, 1)
       await cluster.run(sdk.keyspaces.drop('brief', { purge: true }))
+      await cluster.run(sdk.keyspaces.create('heir', { factors: { east: 2 } }))
       await cluster.run(sdk.disconnect())
       await cluster.simulation.runUntil(() => !partsOf(cluster, 1).serial.hasKeyspace(id), 5_000)
       const counts = []
@@ -77,6 +78,21 @@ test('transactions: their node is stuck and a keyspace is purged: the other keep
         counts.push(await (await scene.redis('east', 1))('INCR', name))
       }
       expect(counts).toEqual([1, 11, 11, 11])
+
+      // The records still name keys of the purged keyspace, whose number is in use again.
+      await cluster.run(cluster.restart(0))
+      await cluster.advance(2_000)
+      const east = await scene.dial('east')
+      expect(await cluster.run(multi(east, 'INCR a', 'INCR b'))).toEqual([1, 1])
+      const { serial, local } = partsOf(cluster, 1)
+      const foreign = () => [...local.promises.all()].filter(({ key }) => serial.isPurged(key))
+      expect(foreign()).toEqual([])
+      const late = Buffer.concat([keyspacePrefix(id), Buffer.from('late')])
+      serial.run(late, () => ({ result: null }), cluster.node(1).nowMs() + 100).catch(() => {})
+      await cluster.advance(200)
+      expect(foreign()).toHaveLength(1)
+      await cluster.advance(6_000)
+      expect(foreign()).toEqual([])
     },
     { datacenters: { east: 2, west: 1 } },
   )
