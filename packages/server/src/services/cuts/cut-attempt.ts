@@ -1,6 +1,6 @@
 import type { Timers } from '@cassiopeia/env'
 import { CassioError, type Keyspace, type NodeCause, type ReadGroup } from '@cassiopeia/protocol'
-import { type ClusterView, downCause } from '../../cluster/topology/cluster-view'
+import { type ClusterView, downCause, type Row } from '../../cluster/topology/cluster-view'
 import type { Membership } from '../../cluster/topology/membership'
 import { votersOf } from '../../cluster/topology/voters'
 import { type CutPeer, type Held, type Prepared, QUICK_STEP_MS, SLOW_STEP_MS } from './cut-peer'
@@ -150,18 +150,26 @@ export class CutAttempt {
     return new Map(await this.step(seats, release, RELEASE_GRACE_MS, QUICK_STEP_MS))
   }
 
-  /** @returns the groups of a keyspace's partitions. */
+  /** @returns the groups of a keyspace's partitions. Those with the same rows share them. */
   private judge(
     keyspaceId: number,
-    views: readonly ClusterView[],
+    views: readonly [now: ClusterView, before: ClusterView],
     nodes: ReadonlyMap<number, HeldNode>,
   ): ReadGroup[][] {
+    const judged = new Map<Row, { readonly before: Row; readonly groups: ReadGroup[] }>()
     return partitionsOf(this.view, keyspaceId).map((partition) => {
+      const now = views[0].rowOf(partition)
+      const before = views[1].rowOf(partition)
+      const known = judged.get(now)
+      if (known?.before === before) return known.groups
       const rows = views.map((view) => ({ row: view.rowOf(partition), epoch: view.map.epoch }))
       const groups = heldGroupsOf(rows, nodes)
-      if (groups !== undefined) return groups
-      const what = this.isEnough(nodes) ? 'had the same cluster map' : 'were held together'
-      throw this.tooFew(what, nodes)
+      if (groups === undefined) {
+        const what = this.isEnough(nodes) ? 'had the same cluster map' : 'were held together'
+        throw this.tooFew(what, nodes)
+      }
+      judged.set(now, { before, groups })
+      return groups
     })
   }
 

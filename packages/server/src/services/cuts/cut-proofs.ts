@@ -57,5 +57,7 @@ export function oldestProofIn(
 
 export function partitionsOf({ table }: ClusterView, keyspaceId: number): number[] {
   const first = keyspaceNumber(keyspaceId) * table.partitionCount
-  return Array.from({ length: table.partitionCount }, (_, position) => first + position)
+  const partitions: number[] = []
+  for (let at = first; at < first + table.partitionCount; at += 1) partitions.push(at)
+  return partitions
 }
