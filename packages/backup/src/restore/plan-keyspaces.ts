@@ -31,6 +31,14 @@ export interface Route {
   readonly name: string
 }
 
+/** The keyspaces into which a run writes. */
+export interface KeyspacesMark {
+  /** A hash of their ids. The position does not hold for others with the same names. */
+  readonly ids: string
+  /** The numbers, in the point, of those that the restore has created. */
+  readonly created: readonly number[]
+}
+
 /**
  * @returns undefined for the default keyspace.
  * @throws CassioError CASSIO_NO_KEYSPACE, which lists the point's keyspaces.

@@ -10,6 +10,7 @@ import {
 import { REPORT } from '../state/backup-state'
 import type { Mode } from './changes'
 import type { Checkpoint } from './contents-writer'
+import type { KeyspacesMark } from './plan-keyspaces'
 import type { Target } from './target'
 
 /** The state from which a later run continues a restore. */
@@ -17,14 +18,6 @@ export interface Position extends Checkpoint, Pick<Mode, 'isBlind'> {
   readonly restoreId: string
   /** Absent if only the default keyspace is written. */
   readonly keyspaces?: KeyspacesMark | undefined
-}
-
-/** The keyspaces into which a run writes. */
-export interface KeyspacesMark {
-  /** A hash of their ids. The position does not hold for others with the same names. */
-  readonly ids: string
-  /** The numbers, in the point, of those that the restore has created. */
-  readonly created: readonly number[]
 }
 
 export interface Progress {

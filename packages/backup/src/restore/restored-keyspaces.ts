@@ -11,8 +11,7 @@ import {
 } from '@cassiopeia/protocol'
 import { FenceWriter } from '../contents/fence-writer'
 import type { Counts } from './changes'
-import { creationOf, type Replicas, type Route } from './plan-keyspaces'
-import type { KeyspacesMark } from './restore-record'
+import { creationOf, type KeyspacesMark, type Replicas, type Route } from './plan-keyspaces'
 import type { Target } from './target'
 
 /** The keyspace of the cluster into which one of the point is restored. */

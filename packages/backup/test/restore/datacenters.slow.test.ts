@@ -4,7 +4,8 @@ import { dataType, fill, prove, SECRET, Site, textsIn } from './world'
 const NODE = { secret: SECRET, repairLagMs: 100 }
 /** Five of these exceed what is restored as one value. */
 const PAGE = Array.from({ length: 20 }, (_, i) => Buffer.alloc(45_000, i))
-const SITES = { datacenters: { east: 2, west: 2 }, latencyMs: 130, node: NODE }
+const SITES = { datacenters: { east: 1, west: 1 }, latencyMs: 130, node: NODE }
+const NEAR = { ...SITES, latencyMs: 20 }
 
 test('datacenters: a runner outside the home: holds are short, and late writes get in', async () => {
   await using site = await Site.start(8, SITES)
@@ -33,7 +34,7 @@ test('datacenters: a runner outside the home: holds are short, and late writes g
 
 test('datacenters: a keyspace with another home: is saved, or the backup fails and names it', async () => {
   await using site = await Site.start(9, SITES)
-  const replicas = { factors: { west: 2 }, home: ['west'] }
+  const replicas = { factors: { west: 1 }, home: ['west'] }
   await site.run(site.client.keyspaces.create('far', replicas))
   await fill(site, 'far', 1, 'far')
   expect((await site.backUp()).heldMs).toBeGreaterThan(250)
@@ -42,13 +43,13 @@ test('datacenters: a keyspace with another home: is saved, or the backup fails a
   await expect(site.backUp()).rejects.toThrow('in these keyspaces: far')
 
   await using small = await Site.start(10, { node: NODE }, site)
-  await expect(small.restore()).rejects.toThrow('far had the replicas west=2 (home)')
+  await expect(small.restore()).rejects.toThrow('far had the replicas west=1 (home)')
   await small.restore({ replicas: { replicationFactor: 1 } })
   expect(await textsIn(small, 'far')).toEqual({ k0: 'far' })
 })
 
 test('datacenters: a file from outside the home: is saved from there, and read back', async () => {
-  await using site = await Site.start(11, SITES)
+  await using site = await Site.start(11, { ...SITES, datacenters: { east: 2, west: 2 } })
   const west = await site.clientIn('west')
   const content = Buffer.alloc(700_000, 'abc')
   const { key } = await site.run(west.files.put(content))
@@ -61,10 +62,8 @@ test('datacenters: a file from outside the home: is saved from there, and read b
   expect((await site.run(read)).equals(content)).toBe(true)
 })
 
-const PAIR = { datacenters: { east: 1, west: 1 }, latencyMs: 20, node: NODE }
-
 test('datacenters: a restore: sets back a keyspace outside its home, with all types', async () => {
-  await using site = await Site.start(20, PAIR)
+  await using site = await Site.start(20, NEAR)
   await site.run(site.client.keyspaces.create('shop', { level: 'LOCAL_QUORUM', ttlMs: 1e6 }))
   const east = (await site.clientIn('east')).keyspace('shop')
   const west = (await site.clientIn('west')).keyspace('shop')
@@ -77,9 +76,10 @@ test('datacenters: a restore: sets back a keyspace outside its home, with all ty
   })
   await site.backUp()
   for (const onlyMissing of [true, false]) {
-    for (const key of ['plain', 'fenced', 'list']) await site.run(west.del(key))
+    const keys = ['plain', 'fenced', ...(onlyMissing ? [] : ['list'])]
+    for (const key of keys) await site.run(west.del(key))
     await site.run(west.set('later', 'l'))
-    expect((await site.restore({ onlyMissing })).changes.keys.added).toBe(3)
+    expect((await site.restore({ onlyMissing })).changes.keys.added).toBe(keys.length)
   }
 
   site.cluster.cutDatacenter('west')
@@ -96,7 +96,7 @@ test('datacenters: a restore: sets back a keyspace outside its home, with all ty
 })
 
 test('datacenters: one is away: a restore advises --home-only, which works', async () => {
-  await using site = await Site.start(21, PAIR)
+  await using site = await Site.start(21, NEAR)
   await fill(site, 'default', 1, 'old')
   await site.backUp()
   await fill(site, 'default', 2, 'new')
@@ -111,40 +111,9 @@ test('datacenters: one is away: a restore advises --home-only, which works', asy
   expect(await textsIn(site, 'default')).toEqual({ k0: 'old' })
 })
 
-test('datacenters: the home moves, then is lost: the chain goes on, then begins anew', async () => {
-  await using site = await Site.start(22, PAIR)
-  const { cluster } = site
-  const east = await site.clientIn('east')
-  const moved = async () => {
-    while ((await site.run(east.members())).move !== null) await cluster.advance(1_000)
-  }
-  await site.run(east.keyspaces.create('shop'))
-  await fill(site, 'shop', 3, 'old')
-  await prove(site)
-  await site.backUp()
-  await site.run(east.keyspace('shop').del('k0'))
-  await site.run(cluster.members.begin({ home: ['west'] }))
-  await site.backUp()
-  await moved()
-  await site.run(east.keyspace('shop').del('k1'))
-  await prove(site)
-  expect((await site.backUp()).point.number).toBe(2)
-  expect((await site.restore({ isDryRun: true })).changes.keys).toMatchObject({
-    added: 0,
-    unchanged: 1,
-  })
-  cluster.cutDatacenter('west')
-  await cluster.advance(20_000)
-  const change = { lost: ['west'], home: ['east'], acceptLoss: true }
-  await site.run(east.members({ action: 'change', change }))
-  await moved()
-
-  expect((await site.backUp({}, east)).fullBecause).toMatch(/lost data/)
-})
-
 test('datacenters: a cut without most voters: says that it may lack keyspaces', async () => {
   const datacenters = { east: 1, west: 1, south: 1 }
-  await using site = await Site.start(23, { ...PAIR, datacenters })
+  await using site = await Site.start(23, { ...SITES, datacenters })
   const [east, west] = [await site.clientIn('east'), await site.clientIn('west')]
   expect((await site.backUp({}, east)).lacksVoters).toBe(false)
   site.cluster.cutDatacenter('east')

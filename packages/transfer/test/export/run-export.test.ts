@@ -119,6 +119,15 @@ describe('export', () => {
       expect([lines.keys, takeCut.mock.calls.length]).toEqual([KEYS.toSorted(), 1])
     }))
 
+  test("export: a scan of a keyspace: is at QUORUM, and not at the keyspace's level", async () => {
+    const lines = new Lines()
+    const scan = jest.fn(client.scan)
+    const options = { ...lines.options, cutter: 'no grant', request: {}, clock }
+    const inShop = { ...options, header: { ...header, keyspace: 'shop' } }
+    await runExport({ ...client, scan } as TransferClient, lines, inShop)
+    expect(scan.mock.calls).toMatchObject([[{ consistency: 'QUORUM' }]])
+  })
+
   test('export: resumed with a new cut: each key once, and not of one moment', () =>
     withScratch(async (scratch) => {
       const lines = new Lines()
