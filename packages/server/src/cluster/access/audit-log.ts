@@ -1,5 +1,10 @@
 import type { Clock } from '@cassiopeia/env'
-import { type AuditEntry, PrefixSet } from '@cassiopeia/protocol'
+import {
+  type AuditEntry,
+  isKeyspaceKey,
+  KEYSPACE_PREFIX_BYTES,
+  PrefixSet,
+} from '@cassiopeia/protocol'
 import type { AuditFile } from './audit-file'
 import { hostOf } from './authorization'
 
@@ -44,6 +49,12 @@ export class AuditLog {
   ) {
     this.prefixes = new PrefixSet(options.prefixes.map((prefix) => Buffer.from(prefix)))
     this.windowStartMs = clock.monotonicMs()
+  }
+
+  /** Whether uses of the key in these bytes are recorded. The prefixes apply in every keyspace. */
+  coversKey(bytes: Uint8Array, from: number, to: number): boolean {
+    const start = isKeyspaceKey(bytes, from, to) ? from + KEYSPACE_PREFIX_BYTES : from
+    return this.prefixes.has(bytes, start, to)
   }
 
   /** Whether there is a file. Without one, only refusals are recorded. */

@@ -24,7 +24,7 @@ import { grantFor, isMet, type KeyNeed, type Need } from './needs/need'
 import type { UserQuota } from './user-quotas'
 
 export interface LoginOwner {
-  readonly audit: Pick<AuditLog, 'note' | 'prefixes'>
+  readonly audit: Pick<AuditLog, 'note' | 'prefixes' | 'coversKey'>
   keyspaceName?(id: number): string | undefined
   /** Keeps the login's permissions current. @returns a function that ends this. */
   follow(login: Login, onChange: () => void): () => void
@@ -127,9 +127,7 @@ export class Login {
       (need === 'write' || permissions.mayRead(bytes, from, to)) &&
       (need === 'read' || permissions.mayWrite(bytes, from, to))
     if (!isAllowed) throw this.refuse(need, what, bytes.subarray(from, to))
-    // The audit log's prefixes apply in every keyspace.
-    const start = isKeyspaceKey(bytes, from, to) ? from + KEYSPACE_PREFIX_BYTES : from
-    if (!owner.audit.prefixes.has(bytes, start, to)) return
+    if (!owner.audit.coversKey(bytes, from, to)) return
     this.note(need === 'read' ? 'read' : 'write', what, this.describe(bytes.subarray(from, to)))
   }
 

@@ -156,7 +156,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     if (login.isUnchecked) return true
     const { permissions, quota } = login
     if (quota?.limits.requestsPerSecond !== undefined) return false
-    if (this.gateway.node.access.audit.prefixes.has(source, from, to)) return false
+    if (this.gateway.node.access.audit.coversKey(source, from, to)) return false
     if (name === 'get') return permissions.mayRead(source, from, to)
     return permissions.mayWrite(source, from, to)
   }

@@ -1,6 +1,7 @@
 import { FILE_KEY_PREFIX, type TokenAnswer } from '@cassiopeia/protocol'
 import { OtherNodes } from '../../../../src/protocols/redis/other-nodes'
 import { partsOf } from '../../../replication/transactions/internals'
+import { createKeyspaces } from '../../keyspace-support'
 import { encodeRequest } from '../resp-client'
 import { NO_CHANNELS, NO_COMMAND, NO_KEYS, withRedisUsers } from './support'
 
@@ -211,11 +212,19 @@ describe('resp permissions: keys that a request does not name plainly', () => {
         await root.expect(['SET pay/1 5', 'OK'], ['SET other 5', 'OK'])
         await ryan.expect(['GET pay/1', '5'], ['GET other', '5'])
         await ryan.ask(['EVAL', "return redis.call('incr', 'pay/2')", '0'])
-        const lines = noted.mock.calls.map(([e]) => `${e.user} ${e.event} ${e.what} ${e.key}`)
+        await createKeyspaces(cluster, 'shop')
+        await root.expect(['SELECT shop', 'OK'], ['SET pay/3 5', 'OK'], ['GET pay/3', '5'])
+        await root.expect(['MSET other 5 pay/4 5', 'OK'], ['GET other', '5'])
+        const lines = noted.mock.calls.flatMap(([{ user, event, what, key }]) =>
+          key === undefined ? [] : `${user} ${event} ${what} ${key}`,
+        )
         expect([...new Set(lines)]).toEqual([
           'default write SET pay/1',
           'ryan read GET pay/1',
           'ryan write INCR pay/2',
+          'default write SET pay/3',
+          'default read GET pay/3',
+          'default write MSET pay/4',
         ])
       },
       { node: { auditLog: '/data/audit', auditPrefixes: ['pay/'] } },
