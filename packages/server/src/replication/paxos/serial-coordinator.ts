@@ -57,6 +57,8 @@ export interface SerialCoordinatorParts {
   readonly headers?: Headers
   /** Called when another node changes a key at the same time. */
   readonly onRefused?: (key: Buffer) => void
+  /** Whether a key's keyspace is gone for good. */
+  readonly isPurged?: (key: Buffer) => boolean
   /** Called each time that an operation has to wait for a transaction. */
   readonly onLocked?: (key: Buffer, lock: KeyLock) => void
   /** Called with the cell of each round that is decided, and of each look that has agreed. */
@@ -275,6 +277,9 @@ export class SerialCoordinator {
     const { key, name } = queue
     // The next ballot may have been promised before the clock went wrong.
     if (stamper.servingRefusal !== undefined) throw stamper.servingRefusal
+    // Its partition has no replicas, or those of the next keyspace, which would refuse each round.
+    if (this.parts.isPurged?.(key))
+      throw new CassioError('CASSIO_NO_KEYSPACE', 'the keyspace was purged')
     const trace = tracing && new (tracedRounds().RoundTrace)(tracing, queue.waiting)
     const replicas = this.parts.electorate(partition, trace?.span)
     const last = this.lastCells.take(name, replicas.version)

@@ -169,6 +169,7 @@ export class SerialService {
       ports,
     })
     this.coordinator = new SerialCoordinator({
+      isPurged: (key) => this.isPurged(key),
       headers: this.headers,
       electorate: (partition, span) => this.electorate(partition, span),
       tracing: parts.tracing,

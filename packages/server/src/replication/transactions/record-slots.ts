@@ -31,7 +31,7 @@ export interface RecordSlot {
 }
 
 export interface RecordSlotsParts {
-  readonly serial: Pick<SerialService, 'run' | 'read' | 'isReachable'>
+  readonly serial: Pick<SerialService, 'hasKeyspace' | 'run' | 'read' | 'isReachable'>
   readonly nodeId: string
   readonly keyspaceId: number
   readonly timers: Timers
@@ -57,7 +57,7 @@ export class RecordSlots {
 
   constructor(private readonly parts: RecordSlotsParts) {}
 
-  /** @throws CassioError if no record becomes free in time. */
+  /** @throws CassioError if no record becomes free in time, or the keyspace is purged. */
   take(deadlineMs: number): Promise<RecordSlot> {
     const at = this.free.findIndex(({ key }) => this.parts.serial.isReachable(key))
     if (at >= 0) return Promise.resolve(lent(this.free.splice(at, 1)[0]!))
@@ -65,7 +65,8 @@ export class RecordSlots {
       const waiter: Waiter = { timer: undefined, resolve }
       this.waiting.push(waiter)
       const poll = () => {
-        if (this.parts.time.refresh() < deadlineMs) {
+        const isPurged = !this.parts.serial.hasKeyspace(this.parts.keyspaceId)
+        if (!isPurged && this.parts.time.refresh() < deadlineMs) {
           this.open()
           waiter.timer = this.parts.timers.after(OPEN_EVERY_MS, poll)
           return
@@ -73,7 +74,8 @@ export class RecordSlots {
         invariant(this.waiting.includes(waiter), 'a transaction that has a record waits no longer')
         this.waiting.splice(this.waiting.indexOf(waiter), 1)
         const message = 'no transaction record of this node can be written'
-        reject(new CassioError('CASSIO_TIMEOUT', message))
+        if (isPurged) reject(new CassioError('CASSIO_NO_KEYSPACE', 'the keyspace was purged'))
+        else reject(new CassioError('CASSIO_TIMEOUT', message))
       }
       poll()
     })
