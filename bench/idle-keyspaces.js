@@ -1,19 +1,33 @@
-// Measures what keyspaces cost an idle cluster, in processor time.
-//
-//   node bench/idle-keyspaces.js [MINUTES]
-//   node bench/idle-keyspaces.js real KEYSPACES [SECONDS]
-//
-// Two simulated clusters of three nodes take turns for that long (default 20: two intervals of
-// repair). One has 63 keyspaces, each with keys, and every other one with a quota. The simulator
-// leaves out the cost of sockets, which is the same for both, so their ratio is an upper bound.
-// With `real`, one cluster runs in this process, with sockets and disks. Run it with 0 and with 63.
-
+/**
+ * What 63 keyspaces cost an idle cluster of three nodes, in processor time. Each keyspace has keys,
+ * and every other one has a quota.
+ *
+ *   npm run bench -- idle-keyspaces [--minutes 20] [--out bench/results/idle-keyspaces] [--json]
+ *   npm run bench -- idle-keyspaces --real 63 [--seconds 30]
+ *
+ * Two simulated clusters take turns, one without keyspaces and one with them. The default time has
+ * two intervals of repair. The simulator leaves out the cost of sockets, which is the same for
+ * both, so their ratio is an upper bound.
+ *
+ * With --real, one cluster with that many keyspaces runs in this process, with sockets and disks.
+ * Compare it with --real 0.
+ */
+const { tmpdir } = require('node:os')
 const { setTimeout: sleep } = require('node:timers/promises')
 const { CassioClient } = require('@cassiopeia/client')
 const { startCluster } = require('@cassiopeia/server')
+const { describeMachine } = require('./common/machine')
+const { table } = require('./common/markdown')
+const { fail, machineLine, printReport, readFlags } = require('./common/report')
 
-const IDLE_MS = Number(process.argv[2] ?? 20) * 60_000
-const TURN_MS = 10_000
+const flags = readFlags({
+  minutes: { type: 'string', default: '20' },
+  real: { type: 'string' },
+  seconds: { type: 'string', default: '30' },
+})
+
+const IDLE_MS = Number(flags.minutes) * 60_000
+const TURN_MS = 2_000
 const SETTLE_MS = 40_000
 const NODES = 3
 const KEYS = 10
@@ -45,12 +59,13 @@ async function start(keyspaces) {
   return { keyspaces, cluster, client, idleMs: 0 }
 }
 
-async function report({ keyspaces, cluster, client, idleMs }) {
+/** Measures changes of keyspaces, and closes the cluster. */
+async function finish({ keyspaces, cluster, client, idleMs }) {
   const timed = async (work) => {
     const all = async () => {
       for (let i = 0; i < CHANGES; i += 1) await cluster.run(work(i))
     }
-    return ((await cpuMs(all)) / CHANGES).toFixed(1)
+    return (await cpuMs(all)) / CHANGES
   }
   const name = keyspaces === 0 ? 'brief' : 'k30'
   if (keyspaces === 0) await cluster.run(client.keyspaces.create(name))
@@ -59,16 +74,23 @@ async function report({ keyspaces, cluster, client, idleMs }) {
     await client.keyspaces.drop(name, { purge: true })
     await client.keyspaces.create(name)
   })
-  const perSecond = ((idleMs * 1_000) / IDLE_MS).toFixed(3)
-  console.log(
-    `${keyspaces} keyspaces, for each node: ${perSecond} ms in an idle second, ` +
-      `${changeMs} ms for a change, ${cycleMs} ms to purge and create one`,
-  )
   await cluster.run(client.disconnect())
   await cluster.close()
+  return { keyspaces, secondMs: (idleMs * 1_000) / IDLE_MS, changeMs, cycleMs }
 }
 
-async function measureReal(keyspaces, seconds = 30) {
+async function measureSimulated() {
+  const sides = [await start(0), await start(63)]
+  for (let turn = 0; turn * TURN_MS < IDLE_MS; turn += 1) {
+    // The second one may pay for the garbage of the first, so the order alternates.
+    for (const side of turn % 2 === 0 ? sides : sides.toReversed()) {
+      side.idleMs += await cpuMs(() => side.cluster.advance(TURN_MS))
+    }
+  }
+  return [await finish(sides[0]), await finish(sides[1])]
+}
+
+async function measureReal(keyspaces, seconds) {
   const cluster = await startCluster({ nodes: NODES })
   const client = new CassioClient({ contactPoints: cluster.contactPoints })
   await client.connect()
@@ -76,18 +98,43 @@ async function measureReal(keyspaces, seconds = 30) {
   await client.disconnect()
   await sleep(seconds * 500)
   const ms = await cpuMs(() => sleep(seconds * 1_000))
-  console.log(`${keyspaces} keyspaces: ${(ms / seconds).toFixed(2)} ms in an idle second of a node`)
   await cluster.close()
+  return [{ keyspaces, secondMs: ms / seconds }]
+}
+
+function markdownOf(machine, results) {
+  const ms = (value, digits) => (value === undefined ? '' : `${value.toFixed(digits)} ms`)
+  const rows = results.map(({ keyspaces, secondMs, changeMs, cycleMs }) => [
+    String(keyspaces),
+    ms(secondMs, 3),
+    ms(changeMs, 1),
+    ms(cycleMs, 1),
+  ])
+  const [none, many] = results
+  const kind =
+    many === undefined
+      ? 'Real nodes.'
+      : `Simulated nodes, ${flags.minutes} minutes. The keyspaces add ` +
+        `${((many.secondMs / none.secondMs - 1) * 100).toFixed(1)} % to an idle second.`
+  return `# Idle keyspaces
+
+Processor time for each of ${NODES} nodes. \`npm run bench -- idle-keyspaces\` repeats it.
+
+${machineLine(machine)}
+
+${table(['keyspaces', 'an idle second', 'a change', 'to purge and create one'], rows)}
+
+${kind}
+`
 }
 
 async function main() {
-  const [mode, ...numbers] = process.argv.slice(2)
-  if (mode === 'real') return measureReal(...numbers.map(Number))
-  const sides = [await start(0), await start(63)]
-  for (let passedMs = 0; passedMs < IDLE_MS; passedMs += TURN_MS) {
-    for (const side of sides) side.idleMs += await cpuMs(() => side.cluster.advance(TURN_MS))
-  }
-  for (const side of sides) await report(side)
+  const machine = describeMachine(tmpdir())
+  const results =
+    flags.real === undefined
+      ? await measureSimulated()
+      : await measureReal(Number(flags.real), Number(flags.seconds))
+  printReport(flags, markdownOf(machine, results), { machine, results })
 }
 
-void main()
+main().catch(fail)

@@ -26,6 +26,7 @@ const BENCHMARKS = {
   hosts: { about: 'the cost of 1,000 services and 300 followers' },
   http: { about: "keys and watches over HTTP, beside etcd's gateway" },
   idle: { about: 'the cost of an idle node, beside Redis' },
+  'idle-keyspaces': { about: 'what 63 idle keyspaces add to the processor time of a node' },
   'large-node': { about: 'a node with 20 GB: its start, memory, cold reads and repair' },
   'many-nodes': { about: 'founding, idle traffic and failure detection of up to 200 nodes' },
   members: { about: 'adding and replacing a node under load' },

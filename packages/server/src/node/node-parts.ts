@@ -235,6 +235,7 @@ async function openParts(
   const heldTombstones = new HeldTombstones()
   const proof: TombstoneProof = {
     proofs: () => heldTombstones.limit(repairState.proofs()),
+    provesAny: () => !heldTombstones.holdsAll && repairState.hasProofs,
     passedMs: () => journal?.expiries?.removableUntilMs(passedMs()) ?? passedMs(),
     beforePurge: (times) => purges.beforePurge(times),
   }

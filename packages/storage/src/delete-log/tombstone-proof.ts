@@ -22,6 +22,8 @@ export interface TombstoneProof {
    * each attempt to purge. The returned bytes must not change afterwards.
    */
   proofs(): 'all' | 'none' | Uint8Array
+  /** Whether `proofs` would prove anything. It spares the store a copy of them for each decision. */
+  provesAny?(): boolean
   /**
    * A time that has certainly passed, in milliseconds since the Unix epoch. Merges treat values that
    * had expired by then as tombstones. Default: the wall clock.

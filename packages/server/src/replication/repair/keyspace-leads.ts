@@ -120,9 +120,10 @@ export class KeyspaceLeads {
   }
 
   private addFullDue(): void {
-    const { cutoffs, unproven } = this.parts.state
+    const { state } = this.parts
+    const { cutoffs, unproven } = state
     const isFullDue = this.parts.fullDue()
-    for (let partition = cutoffs.blockSize; partition < cutoffs.partitions; partition += 1) {
+    for (const partition of state.recordedInKeyspaces()) {
       if (cutoffs.provenOf(partition) > 0 && isFullDue(partition)) unproven.add(partition)
     }
   }

@@ -1,5 +1,5 @@
 import type { Disk } from '@cassiopeia/env'
-import { CassioError, invariant } from '@cassiopeia/protocol'
+import { CassioError, copyBytes, invariant, STAMP_BYTES, stampMs } from '@cassiopeia/protocol'
 import { readRecord, writeRecord } from '@cassiopeia/storage'
 import { copiedInto, type RepairCutoffs } from '../replica/repair-cutoffs'
 import { UnprovenPartitions } from './unproven-partitions'
@@ -38,7 +38,7 @@ export class RepairState {
   /** By block; undefined while a block has nothing to record. */
   private readonly rows: (RepairRows | undefined)[] = []
   /** The result of `proofs`, as of the last record that was written. */
-  private kept: Uint8Array
+  private kept: Buffer
   private saving: Promise<void> | undefined
   private next: Promise<void> | undefined
 
@@ -63,7 +63,7 @@ export class RepairState {
     const mayHaveKeyspaces = cutoffs.partitionsMax > cutoffs.blockSize
     const later = mayHaveKeyspaces ? await readRecord(disk, path + KEYSPACES_SUFFIX) : undefined
     if (later !== undefined) state.decode(later)
-    cutoffs.hasKeyspaceChanges = false
+    state.updateChangedRows()
     state.kept = cutoffs.proofs()
     return state
   }
@@ -76,6 +76,18 @@ export class RepairState {
    */
   proofs(): Uint8Array {
     return Buffer.from(this.kept)
+  }
+
+  /** Whether `proofs` has any. */
+  get hasProofs(): boolean {
+    const { kept } = this
+    for (let at = 0; at < kept.length; at += STAMP_BYTES) if (stampMs(kept, at) > 0) return true
+    return false
+  }
+
+  /** The partitions of keyspaces other than 0 that had anything to record at the last `save`. */
+  recordedInKeyspaces(): number[] {
+    return this.rows.slice(1).flatMap((rows) => rows?.usedPartitions() ?? [])
   }
 
   /** Like `RepairCutoffs.cover`, for all that is recorded. */
@@ -211,53 +223,66 @@ export class RepairState {
 
   private async write(): Promise<void> {
     const { cutoffs, disk, path } = this
-    const { blockSize, partitions, hasKeyspaceChanges } = cutoffs
-    cutoffs.hasKeyspaceChanges = false
-    const proofs = cutoffs.proofs(hasKeyspaceChanges ? partitions : blockSize)
-    const later = hasKeyspaceChanges ? this.encode(1, partitions / blockSize) : undefined
+    const { blockSize, partitions } = cutoffs
+    for (let partition = 0; partition < blockSize; partition += 1) this.updateRow(partition)
+    const changed = this.updateChangedRows()
+    const [proofs, laterProofs] = [cutoffs.proofs(blockSize), cutoffs.proofsOf(changed)]
+    const later = changed.length > 0 ? this.encode(1, partitions / blockSize) : undefined
     try {
       await writeRecord(disk, path, this.encode(0, 1))
       if (later !== undefined) await writeRecord(disk, path + KEYSPACES_SUFFIX, later)
     } catch (error) {
-      cutoffs.hasKeyspaceChanges ||= hasKeyspaceChanges
+      for (const partition of changed) cutoffs.noteChange(partition)
       throw error
     }
     await this.settled().then(
       () => {
-        if (proofs.length < this.kept.length) this.kept.set(proofs)
-        else this.kept = proofs
+        this.kept.set(proofs)
+        this.keepLater(changed, laterProofs)
       },
       // A store that has failed purges nothing.
       () => {},
     )
   }
 
+  /** @param proofs Those of these partitions, which lie in keyspaces other than 0. */
+  private keepLater(partitions: readonly number[], proofs: Buffer): void {
+    const bytes = this.cutoffs.partitions * STAMP_BYTES
+    if (this.kept.length < bytes) this.kept = Buffer.concat([this.kept], bytes)
+    partitions.forEach((partition, i) => {
+      const from = i * STAMP_BYTES
+      copyBytes(proofs, from, from + STAMP_BYTES, this.kept, partition * STAMP_BYTES)
+    })
+  }
+
   /** The record of the blocks from `from` to below `to`. */
   private encode(from: number, to: number): Buffer {
     const count = Buffer.alloc(COUNT_BYTES)
     const parts: Buffer[] = [count]
-    for (let block = from; block < to; block += 1) this.rowsOf(block)?.addTo(parts)
+    for (let block = from; block < to; block += 1) this.rows[block]?.addTo(parts)
     const bytes = parts.reduce((sum, { length }) => sum + length, 0)
     count.writeUInt32BE((bytes - COUNT_BYTES) / ROW_BYTES)
     return Buffer.concat(parts, bytes)
   }
 
-  /** The current rows of a block; undefined if it has never had anything to record. */
-  private rowsOf(block: number): RepairRows | undefined {
-    const { cutoffs, verifiedMs, flags } = this
-    const first = block * cutoffs.blockSize
-    let rows = this.rows[block]
-    for (let partition = first; partition < first + cutoffs.blockSize; partition += 1) {
-      const repairCutoffMs = cutoffs.cutoffOf(partition)
-      const isBlank = repairCutoffMs === 0 && flags[partition] === 0 && verifiedMs[partition] === 0
-      if (isBlank && rows?.has(partition) !== true) continue
-      rows ??= new RepairRows(cutoffs.blockSize, first)
-      const provenMs = cutoffs.provenOf(partition)
-      invariant(provenMs <= repairCutoffMs, 'a proof is stored with its repair cutoff')
-      rows.set(partition, repairCutoffMs, provenMs, verifiedMs[partition]!, flags[partition]!)
-    }
-    this.rows[block] = rows
-    return rows
+  /** Updates the rows of keyspaces other than 0. @returns the partitions that have changed. */
+  private updateChangedRows(): number[] {
+    const changed = [...this.cutoffs.changed]
+    this.cutoffs.changed.clear()
+    for (const partition of changed) this.updateRow(partition)
+    return changed
+  }
+
+  private updateRow(partition: number): void {
+    const { cutoffs, verifiedMs, flags, rows } = this
+    const block = Math.floor(partition / cutoffs.blockSize)
+    const repairCutoffMs = cutoffs.cutoffOf(partition)
+    const isBlank = repairCutoffMs === 0 && flags[partition] === 0 && verifiedMs[partition] === 0
+    if (isBlank && rows[block] === undefined) return
+    rows[block] ??= new RepairRows(cutoffs.blockSize, block * cutoffs.blockSize)
+    const provenMs = cutoffs.provenOf(partition)
+    invariant(provenMs <= repairCutoffMs, 'a proof is stored with its repair cutoff')
+    rows[block].set(partition, repairCutoffMs, provenMs, verifiedMs[partition]!, flags[partition]!)
   }
 
   private decode(bytes: Buffer): void {
@@ -271,7 +296,7 @@ export class RepairState {
       cutoffs.raise(partition, bytes.readUIntBE(at + 4, 6))
       cutoffs.prove(partition, bytes.readUIntBE(at + 10, 6))
       this.verifiedMs[partition] = bytes.readUIntBE(at + 16, 6)
-      this.flags[partition] = bytes[at + 22]!
+      this.setFlags(partition, bytes[at + 22]!)
     }
   }
 
@@ -298,15 +323,18 @@ export class RepairRows {
   private readonly bytes: Buffer
   private readonly fields: Float64Array
   private readonly flags: Uint8Array
+  /** 1 for each row that contains anything. A further 0 ends the last run. */
+  private readonly used: Buffer
 
   /** @param first The first of these partitions. */
   constructor(
-    private readonly partitions: number,
+    partitions: number,
     private readonly first = 0,
   ) {
     this.bytes = Buffer.alloc(partitions * ROW_BYTES)
     this.fields = new Float64Array(partitions * FIELDS)
     this.flags = new Uint8Array(partitions)
+    this.used = Buffer.alloc(partitions + 1)
     for (let row = 0; row < partitions; row += 1) {
       this.bytes.writeUInt32BE(first + row, row * ROW_BYTES)
     }
@@ -328,6 +356,7 @@ export class RepairRows {
     fields[first + 1] = provenMs
     fields[first + 2] = verifiedMs
     this.flags[row] = flags
+    this.used[row] = Number(repairCutoffMs > 0 || verifiedMs > 0 || flags !== 0)
     let at = row * ROW_BYTES + 4
     at = bytes.writeUIntBE(repairCutoffMs, at, 6)
     at = bytes.writeUIntBE(provenMs, at, 6)
@@ -335,21 +364,22 @@ export class RepairRows {
     bytes.writeUInt8(flags, at)
   }
 
-  /** Adds the bytes of all rows that contain anything. */
-  addTo(parts: Buffer[]): void {
-    const end = this.first + this.partitions
-    for (let partition = this.first; partition < end; partition += 1) {
-      if (!this.has(partition)) continue
-      const from = (partition - this.first) * ROW_BYTES
-      while (partition < end && this.has(partition)) partition += 1
-      parts.push(this.bytes.subarray(from, (partition - this.first) * ROW_BYTES))
+  usedPartitions(): number[] {
+    const { used, first } = this
+    const partitions: number[] = []
+    for (let row = used.indexOf(1); row >= 0; row = used.indexOf(1, row + 1)) {
+      partitions.push(first + row)
     }
+    return partitions
   }
 
-  /** Whether a partition's row contains anything. */
-  has(partition: number): boolean {
-    const row = partition - this.first
-    const { fields, flags } = this
-    return fields[row * FIELDS]! > 0 || fields[row * FIELDS + 2]! > 0 || flags[row]! !== 0
+  /** Adds the bytes of all rows that contain anything. */
+  addTo(parts: Buffer[]): void {
+    const { used } = this
+    for (let from = used.indexOf(1); from >= 0; ) {
+      const to = used.indexOf(0, from)
+      parts.push(this.bytes.subarray(from * ROW_BYTES, to * ROW_BYTES))
+      from = used.indexOf(1, to)
+    }
   }
 }

@@ -25,6 +25,10 @@ export class HeldTombstones {
     return this.limitMs > before
   }
 
+  get holdsAll(): boolean {
+    return (this.limitMs ?? 0) === 0
+  }
+
   /** @param proofs As `TombstoneProof` returns them. They are changed in place. */
   limit(proofs: Uint8Array): Uint8Array | 'none' {
     const { limitMs = 0 } = this

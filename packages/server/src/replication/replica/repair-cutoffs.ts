@@ -1,4 +1,5 @@
 import {
+  copyBytes,
   invariant,
   STAMP_BYTES,
   STAMP_COUNTER_MAX,
@@ -44,8 +45,8 @@ export class RepairCutoffs {
   arrivals: Uint32Array
   /** The highest repair cutoff that any partition has had. */
   highestMs = 0
-  /** Set when a limit changes in a keyspace other than 0. `RepairState` clears it. */
-  hasKeyspaceChanges = false
+  /** The partitions of keyspaces other than 0 whose limits have changed. `RepairState` clears it. */
+  readonly changed = new Set<number>()
   /** The partitions of one keyspace. */
   readonly blockSize: number
   private repairCutoffMs: Float64Array
@@ -145,12 +146,22 @@ export class RepairCutoffs {
   }
 
   noteChange(partition: number): void {
-    if (partition >= this.blockSize) this.hasKeyspaceChanges = true
+    if (partition >= this.blockSize) this.changed.add(partition)
   }
 
   /** Returns the stamps up to which tombstones are proven, 16 bytes for each partition from 0. */
-  proofs(partitions: number = this.partitions): Uint8Array {
+  proofs(partitions: number = this.partitions): Buffer {
     return Buffer.from(this.proofStamps.subarray(0, partitions * STAMP_BYTES))
+  }
+
+  /** Like `proofs`, for these partitions. */
+  proofsOf(partitions: readonly number[]): Buffer {
+    const stamps = Buffer.allocUnsafe(partitions.length * STAMP_BYTES)
+    partitions.forEach((partition, i) => {
+      const from = partition * STAMP_BYTES
+      copyBytes(this.proofStamps, from, from + STAMP_BYTES, stamps, i * STAMP_BYTES)
+    })
+    return stamps
   }
 }
 

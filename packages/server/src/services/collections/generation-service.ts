@@ -47,6 +47,8 @@ export class GenerationService {
   /** The partitions that may have first cells. Before the first search, the store may have more. */
   private readonly populated = new Set<number>()
   private hasListed = false
+  /** The number of partitions in the first map. Later ones have no cells from before the start. */
+  private partitionsAtStart: number | undefined
   /** The number of cells that had arrived in each partition that a search found settled. */
   private readonly settledAt = new Map<number, number>()
   private sweeper: GenerationSweeper | undefined
@@ -69,6 +71,7 @@ export class GenerationService {
     const { settings, stamper, onFailed } = this.parts
     const view = this.parts.view()
     if (view === undefined || this.closed) return
+    this.partitionsAtStart ??= view.partitionCount
     if (featureLevelOf(view.map) < FeatureLevel.largeCollections) return
     if (this.known.hasExpiring) this.known.expire(stamper.passedMs)
     // A write is noticed before a quorum has it, so its generation is checked one tick later.
@@ -99,7 +102,7 @@ export class GenerationService {
   }
 
   private async search(view: ClusterView): Promise<void> {
-    if (!this.hasListed) await this.listPartitions(view)
+    if (!this.hasListed) await this.listPartitions()
     if (this.populated.size === 0) return
     let failure: unknown
     const populated = [...this.populated].sort((a, b) => a - b)
@@ -129,8 +132,8 @@ export class GenerationService {
   }
 
   /** Finds the partitions with generations from before the start, by one seek in each. */
-  private async listPartitions(view: ClusterView): Promise<void> {
-    const partitions = Array.from(view.map.versions, (_, partition) => partition)
+  private async listPartitions(): Promise<void> {
+    const partitions = Array.from({ length: this.partitionsAtStart! }, (_, partition) => partition)
     const range = { partitions, ...COLOCATED_KEYS, withoutValues: true }
     await this.parts.store.scanRange(range, (_cell, _at, partition) => {
       this.populated.add(partition)

@@ -48,6 +48,8 @@ export interface BlockKeeperParts {
 export class BlockKeeper implements KeyspaceCells {
   /** By number: how many cells have arrived. */
   readonly arrivals: number[] = []
+  /** Their sum. */
+  allArrivals = 0
   /** The ids by number, in the record and in the map. */
   private recorded: ReadonlyMap<number, number>
   private wanted: ReadonlyMap<number, number>
@@ -107,6 +109,7 @@ export class BlockKeeper implements KeyspaceCells {
     const number = Math.floor(partition / this.blockSize)
     invariant(this.open[number] !== undefined, 'a block is recorded before it gets cells')
     this.arrivals[number] = (this.arrivals[number] ?? 0) + 1
+    this.allArrivals += 1
     this.parts.state.unproven.add(partition, stampMs(cell, at + CELL_STAMP_AT))
   }
 

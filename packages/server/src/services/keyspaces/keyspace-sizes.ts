@@ -43,10 +43,12 @@ export class KeyspaceSizes {
   private members = 1
   /** The sums of the gossiped shares, if a request has needed them in this second. */
   private reported: ReadonlyMap<number, number> | undefined
-  /** By id: the count of cells at the last sample, unless `replicas` has changed since. */
+  /** By id: the count of cells at the last sample, unless `seen` has changed since. */
   private readonly sampled = new Map<number, number>()
-  /** The epoch and the live members. */
-  private replicas = ''
+  /** The view, and by seat which members were live. They decide on this node's partitions. */
+  private seen: { readonly view: ClusterView; readonly live: readonly boolean[] } | undefined
+  /** No sample is due until the count of all cells changes, or until this time of the wall clock. */
+  private exact: { readonly arrivals: number; readonly untilMs: number } | undefined
   private working: Promise<unknown> | undefined
   private listing: Promise<KeyspaceBytes> | undefined
   private restUntilMs = 0
@@ -78,18 +80,35 @@ export class KeyspaceSizes {
     }
     this.reported = undefined
     if (this.working !== undefined || nowMs < this.restUntilMs) return
-    const view = this.parts.view()
-    const replicas = `${view.map.epoch} ${view.everyone.filter((seat) => view.isLive(seat))}`
-    if (replicas !== this.replicas) this.sampled.clear()
-    this.replicas = replicas
     const wallMs = ports.clock.wallMs()
+    if (this.hasOtherPartitions()) this.sampled.clear()
+    else if (this.exact?.arrivals === keeper.allArrivals && wallMs < this.exact.untilMs) return
+    this.sampleDue(wallMs)
+  }
+
+  /** Whether this node may measure other partitions than at the last call. */
+  private hasOtherPartitions(): boolean {
+    const view = this.parts.view()
+    const { seen } = this
+    const isSame = (isLive: boolean, seat: number) => view.isLive(seat) === isLive
+    if (seen?.view === view && seen.live.every(isSame)) return false
+    this.seen = { view, live: view.map.seats.map((_, seat) => view.isLive(seat)) }
+    return true
+  }
+
+  private sampleDue(wallMs: number): void {
+    const { keeper } = this.parts
     const due: number[] = []
+    let untilMs = Number.POSITIVE_INFINITY
     for (const { id } of this.limited) {
       const arrivals = keeper.arrivals[keyspaceNumber(id)] ?? 0
-      if (this.sampled.get(id) === arrivals && this.meterOf(id).exactUntilMs > wallMs) continue
+      const { exactUntilMs } = this.meterOf(id)
+      untilMs = Math.min(untilMs, exactUntilMs)
+      if (this.sampled.get(id) === arrivals && exactUntilMs > wallMs) continue
       this.sampled.set(id, arrivals)
       due.push(id)
     }
+    this.exact = { arrivals: keeper.allArrivals, untilMs }
     if (due.length > 0) void this.work(due)
   }
 
@@ -144,14 +163,14 @@ export class KeyspaceSizes {
   /** Takes one sample of each keyspace. Never rejects. */
   private work(ids: readonly number[]): Promise<unknown> {
     const { keeper, ports, view } = this.parts
+    this.exact = undefined
     const sampleAll = async () => {
       const beganMs = ports.clock.monotonicMs()
       for (const id of ids) {
+        if (!keeper.isOpen(id)) continue
+        const meter = this.meterOf(id)
         // A damaged partition is rebuilt by others. The earlier estimate stays meanwhile.
-        if (keeper.isOpen(id))
-          await this.meterOf(id)
-            .sample(view())
-            .catch(() => {})
+        await meter.sample(view()).catch(() => {})
       }
       this.updateGossiped()
       const restMs = (ports.clock.monotonicMs() - beganMs) * REST_FACTOR

@@ -1,4 +1,5 @@
 import { KeyedRandom, Simulation } from '@cassiopeia/env'
+import { STAMP_BYTES } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../../../test/seed'
 import { RepairState } from '../../../src/replication/repair/repair-state'
 import { RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
@@ -16,34 +17,47 @@ function contentOf({ cutoffs, verifiedMs, ...state }: RepairState) {
   ])
 }
 
-test('repair state: after any changes: a restart finds what was saved last', async () => {
-  const random = new KeyedRandom(SEED, 'repair state')
-  const simulation = new Simulation({ seed: SEED })
-  const { disk } = simulation.process('node').ports
-  const open = () => RepairState.open(disk, '/repair', new RepairCutoffs(PARTITIONS))
-  await simulation.run(async () => {
-    let state = await open()
-    for (let round = 0; round < 200; round += 1) {
-      const partition = random.below(PARTITIONS)
-      const ms = 1 + random.below(1_000)
-      const changes = [
-        () => state.verify(partition, ms, ms + 1),
-        () => state.cutoffs.raise(partition, ms),
-        () => state.markDirty(partition),
-        () => state.markClean(partition),
-        () => state.join(partition, ms),
-        () => state.leave(partition),
-      ]
-      changes[random.below(changes.length)]!()
-      if (random.below(3) > 0) continue
-      await state.save()
-      const reopened = await open()
-      expect([SEED, contentOf(reopened)]).toEqual([SEED, contentOf(state)])
-      expect([SEED, reopened.proofs()]).toEqual([SEED, state.proofs()])
-      if (random.below(4) === 0) state = reopened
+test.each([1, 4])(
+  'repair state: %d blocks change: a restart finds what was saved',
+  async (blocks) => {
+    const random = new KeyedRandom(SEED, 'repair state')
+    const simulation = new Simulation({ seed: SEED })
+    const { disk } = simulation.process('node').ports
+    const size = PARTITIONS / blocks
+    const open = async () => {
+      const cutoffs = new RepairCutoffs(size, PARTITIONS)
+      const state = await RepairState.open(disk, '/repair', cutoffs)
+      state.cover(PARTITIONS)
+      return state
     }
-  })
-})
+    // Proofs of further blocks may be left out while there are none.
+    const proofsOf = (state: RepairState) =>
+      Buffer.concat([state.proofs()], PARTITIONS * STAMP_BYTES)
+    await simulation.run(async () => {
+      let state = await open()
+      for (let round = 0; round < 200; round += 1) {
+        const partition = random.below(PARTITIONS)
+        const ms = 1 + random.below(1_000)
+        const changes = [
+          () => state.verify(partition, ms, ms + 1),
+          () => state.cutoffs.raise(partition, ms),
+          () => state.markDirty(partition),
+          () => state.markClean(partition),
+          () => state.join(partition, ms),
+          () => state.leave(partition),
+          () => partition >= size && ms < 300 && state.reset(Math.floor(partition / size)),
+        ]
+        changes[random.below(changes.length)]!()
+        if (random.below(3) > 0) continue
+        await state.save()
+        const reopened = await open()
+        expect([SEED, contentOf(reopened)]).toEqual([SEED, contentOf(state)])
+        expect([SEED, proofsOf(reopened)]).toEqual([SEED, proofsOf(state)])
+        if (random.below(4) === 0) state = reopened
+      }
+    })
+  },
+)
 
 test('repair state: a cell is on its way into the store: a new proof allows no purge before it is there', async () => {
   const simulation = new Simulation({ seed: 1 })

@@ -70,7 +70,7 @@ export function nextCompaction(
     ),
     deletes,
     nowMs: passedMs(parts),
-    proofsPossible: mayProve(settings.proof.proofs()),
+    proofsPossible: settings.proof.provesAny?.() ?? mayProve(settings.proof.proofs()),
     needsSpace: space.full,
     isQuiet: isQuiet && settings.compressBottomRun,
     writesFormat2: writesFormat2(tables.state),
