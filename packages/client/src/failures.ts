@@ -110,12 +110,8 @@ export function unroutableError(
     const { lossError } = target
     return lossError && operation.failureFrom(lossError)
   }
-  if (refusal !== undefined) {
-    for (const { node, code, message } of causes) {
-      operation.note(node, new CassioError(code, message))
-    }
-    return operation.failureFrom(refusal)
-  }
+  // The operation does not keep these causes: it may go on, and the nodes may connect meanwhile.
+  if (refusal !== undefined) return operation.failureFrom(refusal, refusal.message, causes)
   // A connection that is closing still counts as ready in `ready`, but a new one will follow.
   if (!ready.some(({ isReady }) => isReady)) return undefined
   const message = 'the send buffers of all nodes are full (sendBufferBytesMax)'

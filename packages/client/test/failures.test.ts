@@ -1,5 +1,6 @@
-import { CassioError, type ErrorCode } from '@cassiopeia/protocol'
-import type { Operation } from '../src/dispatch/operation'
+import { CassioError, type ErrorCode, MessageType } from '@cassiopeia/protocol'
+import { AnswerShape } from '../src/dispatch/answers'
+import { Operation } from '../src/dispatch/operation'
 import { explainUnsupported, unroutableError } from '../src/failures'
 
 const operation = {
@@ -22,6 +23,19 @@ test.each([
     expect(unroutableError(operation, poolOf(...states))?.code).toBe(code)
   },
 )
+
+test('dispatcher: a call goes on after all nodes have refused: it forgets those that were connecting', () => {
+  const body = { type: MessageType.GET, bytes: Buffer.from('a') }
+  const get = new Operation(body, 0, 1, AnswerShape.cell, 0, 1_000, undefined, {} as never)
+  get.refusal = new CassioError('CASSIO_UNAVAILABLE', 'too few replicas')
+  const connecting = {
+    node: 'b:9000',
+    code: 'CASSIO_CONNECTION',
+    message: 'no answer yet',
+  } as const
+  expect(unroutableError(get, { ...poolOf(), causes: [connecting] })?.causes).toEqual([connecting])
+  expect(unroutableError(get, poolOf())?.causes).toEqual([])
+})
 
 test.each([
   ['there is no method "touch"', true],

@@ -56,7 +56,7 @@ export async function runKeyspace(call: VerbCall): Promise<VerbOutcome> {
     }
     case 'undrop': {
       const answer = await keyspaces.undrop(name, { ...request, as: input.text('as') })
-      return report(call, `restored ${answer.keyspace!.name}`, answer)
+      return report(call, `restored ${input.text('as') ?? name}`, answer)
     }
     case 'purge':
       return report(call, `purged ${name}`, await keyspaces.purge(name, request))

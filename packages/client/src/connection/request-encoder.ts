@@ -28,7 +28,8 @@ export function encodeRequest(writer: FrameWriter, attempt: Attempt, deadline: n
   if (body.type === MessageType.CALL) {
     const isKnown = connection.knowsDatacenters || !hasLevelParam(body)
     const params = isKnown ? body.params : earlierParams(body.params)
-    writer.write(body.type, encodeCall(id, deadline, body.method, params))
+    const mapEpoch = operation.namesKeyspace ? epoch : undefined
+    writer.write(body.type, encodeCall(id, deadline, body.method, params, mapEpoch))
     return
   }
   const at = writer.begin(body.type, Request.rest + body.bytes.length)

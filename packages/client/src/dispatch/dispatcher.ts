@@ -495,7 +495,7 @@ export class Dispatcher implements PoolOwner {
     const isRenewable = error.code === 'CASSIO_UNAUTHORIZED' && this.pool.login.isRenewable
     const usual = lacksReplicas(error) ? 'askAnother' : actionAfter(error.code, operation.isOnce)
     // The node's map or the client's is old. A transaction has looked its ids up itself.
-    const lacksKeyspace = error.code === 'CASSIO_NO_KEYSPACE' && operation.mayNameKeyspace
+    const lacksKeyspace = error.code === 'CASSIO_NO_KEYSPACE' && operation.namesKeyspace
     const retry = lacksKeyspace && operation.binding === undefined ? 'askAnother' : usual
     const action = isRenewable || (lacksKeyspace && operation.binding) ? 'pause' : retry
     const isUnknown = operation.hasOneAttempt && error.applied === 'unknown'

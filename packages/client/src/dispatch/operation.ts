@@ -4,6 +4,7 @@ import {
   cellKey,
   type ErrorDetails,
   invariant,
+  isKeyspaceKey,
   type Keyspace,
   MessageType,
   type NodeCause,
@@ -265,11 +266,15 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     return this.body.type === MessageType.CALL && this.body.isOnce === true
   }
 
-  /** Whether it has keys that may be those of a keyspace. */
-  get mayNameKeyspace(): boolean {
+  /** Whether it has the id of a keyspace. Transactions have looked theirs up without a binding. */
+  get namesKeyspace(): boolean {
     const { body } = this
     if (this.binding !== undefined) return true
-    return body.type === MessageType.CALL && ['serial', 'transaction'].includes(body.method)
+    if (body.type !== MessageType.CALL) return false
+    if (body.method === 'serial') return hasKeyspaceKey(body.params)
+    if (body.method !== 'transaction') return false
+    const { reads, writes } = (body.params ?? {}) as Readonly<Record<string, unknown>>
+    return [reads, writes].some((list) => Array.isArray(list) && list.some(hasKeyspaceKey))
   }
 
   get isMapCall(): boolean {
@@ -385,7 +390,11 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     details: ErrorDetails = {},
     cause?: unknown,
   ): CassioError {
-    const causes = [...(this.causes ?? []), ...(details.causes ?? [])].slice(0, CAUSES_MAX)
+    const noted = this.causes ?? []
+    const further = details.causes?.filter(
+      (each) => !noted.some((known) => isSameCause(known, each)),
+    )
+    const causes = [...noted, ...(further ?? [])].slice(0, CAUSES_MAX)
     const applied = details.applied === 'unknown' ? 'unknown' : this.outcome
     return new CassioError(
       code,
@@ -396,12 +405,17 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   }
 
   /** A node's error, with what the operation knows added. */
-  failureFrom(error: CassioError, message = error.message): CassioError {
+  failureFrom(
+    error: CassioError,
+    message = error.message,
+    causes: readonly NodeCause[] = [],
+  ): CassioError {
     const { code, received, required, stamp, applied, isFinal, advice, constraint, rowsMax } = error
     const details = {
       applied,
       isFinal,
       advice,
+      causes,
       ...(received === undefined ? {} : { received }),
       ...(required === undefined ? {} : { required }),
       ...(stamp === undefined ? {} : { stamp }),
@@ -414,12 +428,18 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
 
   private addCause(cause: NodeCause): void {
     this.causes ??= []
-    // Nodes word the loss of the same connection differently, so one such cause for each node is
-    // enough.
-    const isSame = ({ node, code, message }: NodeCause) =>
-      node === cause.node &&
-      (message === cause.message || (code === 'CASSIO_CONNECTION' && code === cause.code))
-    if (this.causes.some(isSame)) return
+    if (this.causes.some((known) => isSameCause(known, cause))) return
     if (this.causes.length < CAUSES_MAX) this.causes.push(cause)
   }
+}
+
+/** Nodes word the loss of a connection differently, so one such cause for each node is enough. */
+function isSameCause({ node, code, message }: NodeCause, other: NodeCause): boolean {
+  if (node !== other.node) return false
+  return message === other.message || (code === 'CASSIO_CONNECTION' && code === other.code)
+}
+
+function hasKeyspaceKey(params: unknown): boolean {
+  const key = (params as { readonly key?: unknown } | null | undefined)?.key
+  return key instanceof Uint8Array && isKeyspaceKey(key)
 }

@@ -533,13 +533,16 @@ export const Call = Object.freeze({ id: 0, deadline: 4, rest: 12 })
 /** RESULT and FAULT: u32 id, MessagePack. */
 export const Reply = Object.freeze({ id: 0, rest: 4 })
 
+/** @param epoch That of the client's map, if the call has the id of a keyspace. */
 export function encodeCall(
   id: number,
   deadline: number,
   method: ControlMethod,
   params: unknown,
+  epoch?: number,
 ): Buffer {
-  const body = pack({ method, params: params ?? null })
+  const call = { method, params: params ?? null }
+  const body = pack(epoch === undefined ? call : { ...call, epoch })
   const bytes = Buffer.allocUnsafe(Call.rest + body.length)
   bytes.writeUInt32BE(id, Call.id)
   bytes.writeDoubleBE(deadline, Call.deadline)
@@ -548,12 +551,13 @@ export function encodeCall(
 }
 
 /** @throws RangeError when `body` is not a call. */
-export function decodeCall(body: Buffer): { method: string; params: unknown } {
-  const call = unpack(body.subarray(Call.rest)) as { method?: unknown; params?: unknown } | null
+export function decodeCall(body: Buffer): { method: string; params: unknown; epoch?: number } {
+  const call = unpack(body.subarray(Call.rest)) as Readonly<Record<string, unknown>> | null
   if (typeof call !== 'object' || call === null || typeof call.method !== 'string') {
     throw new RangeError('not a call')
   }
-  return { method: call.method, params: call.params }
+  const { method, params, epoch } = call
+  return typeof epoch === 'number' ? { method, params, epoch } : { method, params }
 }
 
 /** The body of a RESULT. */

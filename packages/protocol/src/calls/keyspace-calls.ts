@@ -6,7 +6,7 @@ import type { ConsistencyLevel } from '../cluster/consistency-level'
  * | method         | params            | result                                             |
  * | -------------- | ----------------- | -------------------------------------------------- |
  * | keyspaces      | `KeyspacesParams` | `KeyspaceList` for 'list', else `KeyspaceAnswer`   |
- * | keyspace-edit  | `KeyspaceEdit`    | `{ epoch, keyspace }`; to the leader of the voters |
+ * | keyspace-edit  | `edit`, `editId`  | `{ epoch, keyspace }`; to the leader of the voters |
  * | has-keyspaces  | `{ epoch }`       | whether the node serves that map's; node to node   |
  * | keyspace-sizes | none              | `KeyspaceBytes`; node to node                      |
  */

@@ -24,6 +24,8 @@ export interface Keyspace {
   readonly quotaBytes?: number
   /** Set when requests are refused, and the data waits to be restored or purged. */
   readonly isDropped?: true
+  /** The epoch in which it was last restored under another name. */
+  readonly renamedEpoch?: number
 }
 
 interface WithKeyspaces {
@@ -72,13 +74,14 @@ export function isKeyspaceList(value: unknown): value is Keyspace[] {
 
 function isKeyspace(given: Keyspace | null): boolean {
   if (typeof given?.name !== 'string' || !isKeyspaceId(given.id)) return false
-  const { replicationFactor, scheme, level, ttlMs, quotaBytes, isDropped } = given
+  const { replicationFactor, scheme, level, ttlMs, quotaBytes, isDropped, renamedEpoch } = given
   return (
     isPositive(replicationFactor) &&
     (scheme === undefined || (isScheme(scheme) && homeFactor(scheme) === replicationFactor)) &&
     (level === undefined || CONSISTENCY_LEVELS.includes(level)) &&
     (ttlMs === undefined || isPositive(ttlMs)) &&
     (quotaBytes === undefined || isPositive(quotaBytes)) &&
+    (renamedEpoch === undefined || isPositive(renamedEpoch)) &&
     (isDropped === undefined || isDropped === true)
   )
 }

@@ -26,9 +26,20 @@ export function editOnce(
   edit: AccessEdit<HashedPassword> & EditId,
   context: EditContext,
 ): EditResult | undefined {
-  const earlier = before?.edits ?? []
-  if (earlier.some((id) => id.equals(edit.editId))) return undefined
+  if (hasEdit(before, edit)) return undefined
   const { access, changed } = editAccess(before ?? NO_USERS, edit, context)
   if (before === undefined && changed === 0) return undefined
-  return { access: { ...access, edits: [...earlier, edit.editId].slice(-EDITS_KEPT) }, changed }
+  return { access: { ...access, edits: withEdit(before, edit).edits }, changed }
+}
+
+export function hasEdit(access: ClusterAccess | undefined, { editId }: EditId): boolean {
+  return access?.edits?.some((id) => id.equals(editId)) === true
+}
+
+/** Records an edit. Those of keyspaces are in the same list as those of users. */
+export function withEdit(
+  access: ClusterAccess | undefined,
+  { editId }: EditId,
+): ClusterAccess & { readonly edits: readonly Buffer[] } {
+  return { ...(access ?? NO_USERS), edits: [...(access?.edits ?? []), editId].slice(-EDITS_KEPT) }
 }

@@ -2,7 +2,6 @@ import {
   CassioError,
   type ClusterMap,
   DEFAULT_KEYSPACE,
-  hasHashTags,
   homeOf,
   isSameScheme,
   KEYSPACE_COUNT_MAX,
@@ -15,8 +14,10 @@ import {
   keyspaceNumber,
   type MapChange,
 } from '@cassiopeia/protocol'
+import { hasEdit, withEdit } from '../access/edit-once'
 import { isSameBlockGoal } from '../topology/goal-rows'
 import { keyspacesMaxOf } from '../topology/keyspace-blocks'
+import type { KeyspaceEditCall } from './leader-calls'
 import { changedScheme, replicasOf } from './plan-schemes'
 import { targetChange, targetOf } from './plan-target'
 
@@ -37,46 +38,56 @@ export interface EditedKeyspaces {
 type Replicas = Pick<Keyspace, 'replicationFactor' | 'scheme'>
 
 /**
- * @param isRepeat An earlier attempt may have been carried out.
- * @throws CassioError CASSIO_NO_KEYSPACE, CASSIO_REFUSED.
+ * Applies an edit unless that was done before, by the rule of `access/edit-once.ts`. Otherwise the
+ * second attempt of a purge could hit a keyspace that has been created with the name since.
+ * @throws as `editKeyspaces`.
  */
-export function editKeyspaces(
-  map: ClusterMap,
-  edit: KeyspaceEdit,
-  isRepeat = false,
-): EditedKeyspaces {
+export function editKeyspacesOnce(map: ClusterMap, call: KeyspaceEditCall): EditedKeyspaces {
+  if (hasEdit(map.access, call)) return { change: undefined, id: editedBefore(map, call.edit)?.id }
+  const { change, id } = editKeyspaces(map, call.edit)
+  // Only a repetition has another attempt, which could change something later.
+  if (change === undefined && call.isRepeat !== true) return { change, id }
+  return { change: { epoch: map.epoch, ...change, access: withEdit(map.access, call) }, id }
+}
+
+/** The keyspace that is most likely the one of an earlier edit, for the answer. */
+function editedBefore({ keyspaces = [] }: ClusterMap, edit: KeyspaceEdit): Keyspace | undefined {
+  if (edit.action === 'purge' || (edit.action === 'drop' && edit.purge)) return undefined
+  const name = (edit.action === 'undrop' && edit.as) || edit.name
+  const named = keyspaces.filter((each) => each.name === name)
+  const isDrop = edit.action === 'drop'
+  return latest(named.filter(({ isDropped = false }) => isDropped === isDrop)) ?? latest(named)
+}
+
+/** @throws CassioError CASSIO_NO_KEYSPACE, CASSIO_REFUSED. */
+export function editKeyspaces(map: ClusterMap, edit: KeyspaceEdit): EditedKeyspaces {
   const { name } = edit
   if (name === DEFAULT_KEYSPACE) {
     const message = `the keyspace ${name} always exists, and has no settings of its own`
     throw refusal(message, 'Its replicas are changed by: cassio members --rf')
   }
   const { keyspaces = [] } = map
-  const serving = keyspaces.find((each) => each.name === name && !each.isDropped)
   const dropped = keyspaces.filter((each) => each.name === name && each.isDropped)
-  const done = (keyspace?: Keyspace) => ({ change: undefined, id: keyspace?.id })
   switch (edit.action) {
     case 'create':
-      return isRepeat && serving && isAsCreated(map, serving, edit)
-        ? done(serving)
-        : create(map, edit)
+      return create(map, edit)
     case 'change':
       return change(map, keyspaceByName(map, name)!, edit)
     case 'drop': {
-      if (isRepeat && serving === undefined) return done(edit.purge ? undefined : latest(dropped))
       const keyspace = keyspaceByName(map, name)!
       return edit.purge ? purge(map, [keyspace]) : replace(map, { ...keyspace, isDropped: true })
     }
     case 'undrop': {
       const { as = name } = edit
-      const taken = keyspaces.find((each) => each.name === as && !each.isDropped)
-      if (isRepeat && taken !== undefined && dropped.length === 0) return done(taken)
       const { isDropped: _, ...keyspace } = latest(dropped) ?? refuseNotDropped(map, edit)
       checkFree(map, as, `Give it another name: cassio keyspace ${name} --undrop --as NAME`)
-      return replace(map, { ...keyspace, name: as })
+      return replace(
+        map,
+        as === name ? keyspace : { ...keyspace, name: as, renamedEpoch: map.epoch + 1 },
+      )
     }
     case 'purge':
-      if (dropped.length > 0) return purge(map, dropped)
-      return isRepeat ? done() : refuseNotDropped(map, edit)
+      return dropped.length > 0 ? purge(map, dropped) : refuseNotDropped(map, edit)
   }
 }
 
@@ -157,15 +168,6 @@ function withDefaults(
   const given = Object.entries({ level, ttlMs, quotaBytes }).filter(([, to]) => to !== undefined)
   const fields = Object.entries({ ...keyspace, ...Object.fromEntries(given) })
   return Object.fromEntries(fields.filter(([, value]) => value !== null)) as unknown as Keyspace
-}
-
-function isAsCreated(
-  map: ClusterMap,
-  known: Keyspace,
-  edit: KeyspaceEdit & { action: 'create' },
-): boolean {
-  const wanted = withDefaults({ name: known.name, id: known.id, ...newReplicas(map, edit) }, edit)
-  return isSame(known, wanted) && hasHashTags(known.id) === (edit.hashTags === true)
 }
 
 function isSame(a: Keyspace, b: Keyspace): boolean {

@@ -36,7 +36,7 @@ export interface Leader {
   'move-damage'(call: MoveReport): Promise<null>
 }
 
-export interface KeyspaceEditCall {
+export interface KeyspaceEditCall extends EditId {
   readonly edit: KeyspaceEdit
   readonly isRepeat?: boolean
 }

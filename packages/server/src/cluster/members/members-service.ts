@@ -58,6 +58,14 @@ const RETRY_MS = 300
 const HOPS_MAX = 2
 /** A change that conflicts with another one is computed again, at most this many times. */
 const ATTEMPTS = 20
+/** A refusal of these calls is certain, even if an earlier attempt got no answer. */
+const REPEATABLE: ReadonlySet<LeaderMethod> = new Set([
+  'access',
+  'keyspace-edit',
+  'backup-report',
+  'restore-report',
+  'tombstone-hold',
+])
 /** On a low disk, tombstones for backups may take this share of the free space. */
 const HELD_SHARE_MAX = 1 / 8
 
@@ -152,10 +160,7 @@ export class MembersService {
     const { hops = 0, by = from } = forwarded ?? {}
     const { isRepeat = false, action } = (params ?? {}) as Partial<MembersParams>
     const passed: Passed = { from: by, hops, isUnclear: isRepeat }
-    const isRepeatable = ['access', 'backup-report', 'restore-report', 'tombstone-hold'].includes(
-      method,
-    )
-    const mayChange = !isRepeatable && action !== 'plan' && action !== 'progress'
+    const mayChange = !REPEATABLE.has(method) && action !== 'plan' && action !== 'progress'
     for (;;) {
       try {
         return await this.toLeader(method, params, passed)
@@ -326,11 +331,11 @@ export class MembersService {
     const { membership, logger } = this.parts
     membership.features.require(FeatureLevel.keyspaces, 'keyspaces')
     const forms = require('./keyspace-forms') as typeof import('./keyspace-forms')
-    const { editKeyspaces } = require('./edit-keyspaces') as typeof import('./edit-keyspaces')
+    const { editKeyspacesOnce } = require('./edit-keyspaces') as typeof import('./edit-keyspaces')
     const edit = forms.parseKeyspaceEdit(call?.edit)
     let id: number | undefined
     const map = await this.change((current) => {
-      const edited = editKeyspaces(current, edit, call.isRepeat)
+      const edited = editKeyspacesOnce(current, { ...call, edit })
       id = edited.id
       return edited.change
     })
@@ -455,7 +460,9 @@ export class MembersService {
         const changed = await authority.propose(
           map.voters.length > 0 ? change : { ...change, voters },
         )
-        if ((change.access ?? change.backups) === undefined) this.goalEpoch = changed.epoch
+        const isOfGoal =
+          change.keyspaces !== undefined || (change.access ?? change.backups) === undefined
+        if (isOfGoal) this.goalEpoch = changed.epoch
         return changed
       } catch (error) {
         if ((error as CassioError).code !== 'CASSIO_STALE_MAP' || attempt >= ATTEMPTS) throw error

@@ -30,6 +30,7 @@ import {
   isConsistencyCode,
   isTombstone,
   keyHash,
+  keyspaceIdOfKey,
   MessageType,
   NotFound,
   nameOfRepeat,
@@ -63,6 +64,7 @@ import type { FoundValue } from '../../services/keys/key-operation'
 import type { NodeContext } from '../../services/keys/node-context'
 import { readOnlyError } from '../../services/keys/read-only'
 import { answerCall } from './answer-call'
+import { keyspaceIdsOfCall } from './call-keyspaces'
 import { chunkRequester } from './chunk-requester'
 import { decodedBytes } from './decoded-bytes'
 import { putWithStamp } from './given-stamps'
@@ -290,7 +292,7 @@ export class ClientSession implements LinkOwner, Requester {
     const keyAt = from + Request.rest
     const fault = sizeFault(to - keyAt)
     if (fault !== undefined) this.refuseWith(id, fault)
-    else if (this.permits(id, 'read', buffer, keyAt, to)) {
+    else if (this.permits('read', buffer, from, keyAt, to)) {
       const { coordinator } = this.node
       const hash = keyHash(buffer, keyAt, to)
       const partition = this.partitionOf(buffer, keyAt, to, hash)
@@ -307,19 +309,29 @@ export class ClientSession implements LinkOwner, Requester {
 
   /** @returns whether the caller may access the key in these bytes. Otherwise it is refused. */
   private permits(
-    id: number,
     need: 'read' | 'write',
     buffer: Buffer,
+    requestAt: number,
     from: number,
     to: number,
   ): boolean {
     try {
+      if (buffer[from] === HIDDEN_FIRST_BYTE) {
+        const epoch = readUint32(buffer, requestAt + Request.epoch)
+        const refusal = this.renameRefusalOf([keyspaceIdOfKey(buffer, from, to)], epoch)
+        if (refusal !== undefined) throw refusal
+      }
       this.login.checkKey(need, need === 'read' ? 'get' : 'put', buffer, from, to)
       return true
     } catch (error) {
-      this.refuseWith(id, error as CassioError)
+      this.refuseWith(readUint32(buffer, requestAt + Request.id), error as CassioError)
       return false
     }
+  }
+
+  private renameRefusalOf(ids: readonly number[], epoch: number): CassioError | undefined {
+    const { keyspaces } = this.node.coordinator.shared
+    return ids.map((id) => keyspaces.renameRefusalOf(id, epoch)).find((refusal) => refusal)
   }
 
   /** Answers a GET that has found a large collection. */
@@ -378,7 +390,7 @@ export class ClientSession implements LinkOwner, Requester {
       return
     }
     const keyAt = sourceAt + CELL_HEADER_BYTES
-    if (!this.permits(id, 'write', buffer, keyAt, keyAt + keyLength)) return
+    if (!this.permits('write', buffer, from, keyAt, keyAt + keyLength)) return
     const hash = keyHash(buffer, keyAt, keyAt + keyLength)
     const partition = this.partitionOf(buffer, keyAt, keyAt + keyLength, hash)
     const { writes } = this.node.coordinator
@@ -526,7 +538,7 @@ export class ClientSession implements LinkOwner, Requester {
     const { link } = this
     let takenBytes = 0
     try {
-      const { method, params } = decodeCall(body)
+      const { method, params, epoch } = decodeCall(body)
       link.traces?.onCall(id, method, params)
       // A page's size is unknown until it is read.
       const isScan = method === 'scan' || method === 'scan-by-key'
@@ -539,7 +551,7 @@ export class ClientSession implements LinkOwner, Requester {
       link.heldBytes += bytes
       const deadlineMs = this.deadlineOf(body, Call.deadline)
       if (method === 'touch' && this.node.settings.readOnly) await this.untilPeersDiscovered()
-      let result = this.callInTurn(method, params, deadlineMs).finally(() => {
+      let result = this.callInTurn(method, params, deadlineMs, epoch).finally(() => {
         link.heldBytes -= bytes
       })
       if (isScan && !this.knowsDataTypes) result = result.then(withKnownKinds)
@@ -566,8 +578,15 @@ export class ClientSession implements LinkOwner, Requester {
     return bytes
   }
 
-  private callInTurn(method: string, params: unknown, deadlineMs: number): Promise<unknown> {
-    const refusal = this.login.quota?.admitRequest(this.login, !isUnrefused(method, params))
+  private callInTurn(
+    method: string,
+    params: unknown,
+    deadlineMs: number,
+    epoch: number | undefined,
+  ): Promise<unknown> {
+    const refusal =
+      this.login.quota?.admitRequest(this.login, !isUnrefused(method, params)) ??
+      (epoch === undefined ? undefined : this.renameRefusalOf(keyspaceIdsOfCall(params), epoch))
     if (refusal !== undefined) return Promise.reject(refusal)
     const call = () => this.node.call(method, params, deadlineMs, this.login)
     if (this.gate.isOpen || !GATED_METHODS.has(method)) return call()

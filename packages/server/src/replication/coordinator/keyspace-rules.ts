@@ -54,6 +54,17 @@ export class KeyspaceRules {
     return noKeyspaceError(this.map, given)
   }
 
+  /**
+   * Refuses a client whose map is older than the keyspace's name. It has found the id by the former
+   * name, which may now be that of another keyspace.
+   * @param epoch That of the client's map; 0 if it has none.
+   */
+  renameRefusalOf(id: number, epoch: number): CassioError | undefined {
+    const { renamedEpoch = 0 } = this.byId(id) ?? {}
+    if (epoch === 0 || epoch >= renamedEpoch) return undefined
+    return noKeyspaceError(this.map, `with the id ${id} and its former name`)
+  }
+
   /** @throws CassioError `refusalOf`. */
   check(key: Uint8Array): void {
     const refusal = this.refusalOf(key)
@@ -80,6 +91,11 @@ export class KeyspaceRules {
   ): void {
     if (!next || this.ofUserKey(key, 0, key.length)?.quotaBytes === undefined) return
     if (found !== undefined && contentBytesOf(next) <= contentBytesOf(found)) return
+    this.checkQuota(key)
+  }
+
+  /** @throws CassioError `quotaRefusalOf`. */
+  checkQuota(key: Uint8Array): void {
     const refusal = this.quotaRefusalOf(key)
     if (refusal !== undefined) throw refusal
   }

@@ -31,15 +31,17 @@ export async function answerStage(
   if (node.settings.readOnly) throw readOnlyError()
   node.features.require(FeatureLevel.largeCollections, 'collections above 4 MiB')
   if (!isValid(params)) throw new CassioError('CASSIO_INVALID', 'the request is malformed')
+  const { keyspaces } = node.coordinator.shared
   const staging = new Staging(node, key, params.id)
   if (params.do === 'discard') return staging.discard().then(() => ({}))
   if (params.do === 'append') {
     checkPage(params.page)
+    // The pages go to a hidden key, to which no quota applies.
+    keyspaces.checkQuota(key)
     const id = await staging.append(params.number, params.page, deadlineMs)
     return { generation: Buffer.from(id, 'latin1') }
   }
   const { pages, generation, expiresAtMs, ttlMs, unlessNewerThan } = params
-  const { keyspaces } = node.coordinator.shared
   const wantedMs = keyspaces.givenExpiryOf(key, { expiryMs: expiresAtMs, ttlMs }, node.wallMs())
   const commit = (keys: AtomicKeys): StageAnswer => {
     const [found, changed] = keys.update(key, (...state) => ({ reply: state }))

@@ -1,6 +1,7 @@
 import type { Ports } from '@cassiopeia/env'
 import {
   type ClusterMap,
+  EDIT_ID_BYTES,
   FeatureLevel,
   type KeyspaceAnswer,
   type KeyspaceInfo,
@@ -66,12 +67,13 @@ export class KeyspaceService {
     deadlineMs: number,
     login: Login,
   ): Promise<KeyspaceList | KeyspaceAnswer> {
-    const { membership, members } = this.parts
+    const { membership, members, ports } = this.parts
     const given = params as KeyspacesParams | null
     if (given?.action === 'list') return this.list(given.sizes === true)
     const edit = parseKeyspaceEdit(params)
     membership.features.require(FeatureLevel.keyspaces, 'keyspaces')
-    const deciding = members.answer('keyspace-edit', { edit }, '', deadlineMs)
+    const editId = ports.random.bytes(EDIT_ID_BYTES)
+    const deciding = members.answer('keyspace-edit', { edit, editId }, '', deadlineMs)
     const decided = await audited(login, `keyspace ${JSON.stringify(edit)}`, deciding)
     const { epoch, keyspace } = decided as Omit<KeyspaceAnswer, 'pending'>
     return { epoch, keyspace, pending: await this.membersWithout(epoch) }

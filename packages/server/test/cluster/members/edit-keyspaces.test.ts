@@ -4,7 +4,7 @@ import {
   encodeClusterMap,
   type KeyspaceEdit,
 } from '@cassiopeia/protocol'
-import { editKeyspaces } from '../../../src/cluster/members/edit-keyspaces'
+import { editKeyspaces, editKeyspacesOnce } from '../../../src/cluster/members/edit-keyspaces'
 import { parseKeyspaceEdit } from '../../../src/cluster/members/keyspace-forms'
 import { keyspacesMaxOf } from '../../../src/cluster/topology/keyspace-blocks'
 import { applyChange } from '../../../src/cluster/topology/map-change'
@@ -41,6 +41,7 @@ it('keyspaces: many partition bits: fewer fit, so that a map in which all move c
 
 it('keyspaces: an edit is repeated after its answer was lost: it succeeds and changes nothing', () => {
   let map = founded
+  const calls = []
   for (const edit of [
     { action: 'create', name: 'a', ttlMs: 5 },
     { action: 'change', name: 'a', ttlMs: null },
@@ -49,8 +50,13 @@ it('keyspaces: an edit is repeated after its answer was lost: it succeeds and ch
     { action: 'drop', name: 'b' },
     { action: 'purge', name: 'b' },
   ] as const) {
-    map = edited(map, edit)
-    expect(editKeyspaces(map, edit, true).change).toBeUndefined()
+    const call = { edit, editId: Buffer.alloc(8, map.epoch) }
+    const { change, id } = editKeyspacesOnce(map, call)
+    map = applyChange(map, change!)
+    expect(editKeyspacesOnce(map, call)).toEqual({ change: undefined, id })
+    calls.push(call)
+    // An attempt may also arrive after later edits.
+    for (const late of calls) expect(editKeyspacesOnce(map, late).change).toBeUndefined()
   }
 })
 

@@ -1,4 +1,5 @@
 import {
+  CassioError,
   cellKey,
   FILE_KEY_PREFIX,
   inKeyspace,
@@ -8,7 +9,8 @@ import {
   unpackCells,
 } from '@cassiopeia/protocol'
 import { PeerCalls } from '../../../src/base/transport/peer-calls'
-import { collect } from '../../node/support'
+import { storedList } from '../../../src/protocols/redis/data-types/stored-form'
+import { collect, connectClient } from '../../node/support'
 import { BLOCK, startWorld, type World } from './support'
 
 let world: World
@@ -82,6 +84,74 @@ it('keyspaces: dropped: refuses, frees its name, and returns with its data', asy
   for (const node of [0, 1, 2]) expect(await stored(node, number)).toEqual([])
   expect((await run(keyspaces.create('new'))).keyspace).toMatchObject({ number })
   await expect(run(client.get(first('a')))).rejects.toMatchObject(NO_KEYSPACE)
+})
+
+it('keyspaces: the answer to a purge is lost: its repetition spares the next one of the name', async () => {
+  const { cluster, client, run, create } = world
+  const nodes = [0, 1, 2].map((index) => cluster.node(index))
+  await create('suite')
+  const { call } = PeerCalls.prototype
+  let isLost = false
+  const calls = jest.spyOn(PeerCalls.prototype, 'call')
+  calls.mockImplementation(async function (this: PeerCalls, ...args) {
+    const answer = await call.apply(this, args)
+    if (args[1] !== 'keyspace-edit' || isLost) return answer
+    isLost = true
+    await client.keyspaces.create('suite')
+    await client.keyspace('suite').set('a', 1)
+    throw new CassioError('CASSIO_CONNECTION', 'the link has closed')
+  })
+  // The leader forwards nothing, so the keyspace is created again for the next node.
+  for (const node of nodes) {
+    const purge = { action: 'drop', name: 'suite', purge: true }
+    await run(node.onClientCall('keyspaces', purge, node.nowMs() + 10_000))
+    if (isLost) break
+    await create('suite')
+  }
+  calls.mockRestore()
+  expect(await run(client.keyspace('suite').get('a'))).toBe(1)
+})
+
+it('keyspaces: restored under another name: clients with an old map do not follow it', async () => {
+  const { cluster, client, run } = world
+  const { keyspaces } = client
+  type Keys = ReturnType<typeof client.keyspace>
+  const uses: ((keys: Keys) => Promise<unknown>)[] = [
+    (keys) => keys.set('put', 1),
+    async (keys) => expect(await keys.get('kept')).toBeUndefined(),
+    (keys) => keys.increment('count'),
+    (keys) => keys.transaction((tx) => tx.set('written', 1)),
+    async (keys) => expect(await keys.transaction((tx) => tx.get('kept'))).toBeUndefined(),
+    async (keys) => expect(await keys.deletePrefix('kept')).toEqual({ deleted: 0 }),
+    async (keys) => (await keys.lease('lease')).set('leased', 1),
+  ]
+  await run(keyspaces.create('live'))
+  await run(client.keyspace('live').set('kept', 1))
+  const idle: (typeof client)[] = []
+  for (const _ of uses) idle.push(await connectClient(cluster))
+  await run(keyspaces.drop('live'))
+  await run(keyspaces.create('live'))
+  await run(keyspaces.undrop('live', { as: 'archive' }))
+  for (const [i, use] of uses.entries()) await run(use(idle[i]!.keyspace('live')))
+  const keysOf = (name: string) => run(collect(client.keyspace(name).keys({ order: 'key' })))
+  expect(await keysOf('archive')).toEqual(['kept'])
+  expect(await keysOf('live')).toEqual(['count', 'leased', 'put', 'written'])
+  await run(Promise.all(idle.map((each) => each.disconnect())))
+})
+
+it('keyspaces: above its quota: takes no page of a large collection', async () => {
+  const { cluster, client, run, create } = world
+  const key = (await create('full', { quotaBytes: 1 }))('a')
+  await run(client.set(key, 'more than one byte'))
+  await cluster.advance(6_000)
+  const node = cluster.node(0)
+  const page = storedList([Buffer.from('item')])
+  const params = { do: 'append', key, id: Buffer.of(1), number: 0, page }
+  await expect(run(node.onClientCall('stage', params, node.nowMs() + 1_000))).rejects.toMatchObject(
+    {
+      code: 'CASSIO_QUOTA',
+    },
+  )
 })
 
 it('keyspaces: the factor changes while it serves: its data moves, and no other', async () => {
