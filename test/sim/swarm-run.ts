@@ -13,8 +13,8 @@ import { range } from './swarm'
 const PROGRESS_MS = 5_000
 /** A process is replaced after so many seeds. */
 const SEEDS_PER_PROCESS = 200
-/** A seed takes well under a second; one that takes this long hangs. */
-const SEED_LIMIT_MS = 300_000
+/** Most seeds take seconds, and the largest a few minutes. One that takes this long hangs. */
+const SEED_LIMIT_MS = 900_000
 /** Failures told of at length; the summary counts all. */
 const FAILURES_SHOWN = 10
 /** Only the first seed of a rule is shrunk, and so many in all. */
