@@ -28,6 +28,7 @@ import {
   takeSeatHeartbeat,
   usesSeat,
 } from './seat-heartbeat'
+import { UnchangedShares } from './unchanged-shares'
 
 /** With at most this many peers, every heartbeat goes to all of them. */
 const REPORTED_PEERS_MAX = 8
@@ -138,6 +139,7 @@ export class GossipService {
   private usesSeats = false
   /** The number of heartbeats with seat counters, and when the last one was sent. */
   private beats = 0
+  private readonly shares = new UnchangedShares()
   private beatMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly parts: GossipServiceParts) {
@@ -202,6 +204,7 @@ export class GossipService {
     const { core, membership } = this.parts
     const down = this.unusedSeats().slice(0, RELAYED_STATES_MAX)
     const theirs = down.flatMap((seat) => core.stateOf(membership.view!.map.seats[seat]!) ?? [])
+    this.shares.forget()
     return [core.renew(this.recentLoad()), ...theirs]
   }
 
@@ -316,7 +319,9 @@ export class GossipService {
     this.beats += 1
     this.counters.beat()
     const own = this.parts.core.renew(this.recentLoad())
-    return this.seatHeartbeat(this.beats % BEATS_TO_STATE === 0 ? [own] : undefined)
+    if (this.beats % BEATS_TO_STATE !== 0) return this.seatHeartbeat(undefined)
+    if (!this.spreadsLoads) this.shares.forget()
+    return this.seatHeartbeat([this.shares.omitFrom(own)])
   }
 
   private seatHeartbeat(states: readonly EndpointState[] | undefined): SeatHeartbeat {

@@ -1,6 +1,7 @@
 import { type EndpointState, parseStates } from './endpoint-state'
 import type { GossipCore } from './gossip-core'
 import { type SeatCounters, seatsIn } from './seat-counters'
+import { withKnownShares } from './unchanged-shares'
 
 /** A heartbeat from `FeatureLevel.seatGossip` on. It has no answer. */
 export interface SeatHeartbeat {
@@ -33,7 +34,9 @@ export function takeSeatHeartbeat(
   heartbeat: Required<SeatHeartbeat>,
   nowMs: number,
 ): void {
-  for (const state of heartbeat.states) core.learn(state, nowMs)
+  for (const state of heartbeat.states) {
+    core.learn(withKnownShares(state, core.stateOf(state.id)), nowMs)
+  }
   let senderBeats = 0
   counters.merge(heartbeat.counters, (id, beats) => {
     if (id === senderId) senderBeats = beats
