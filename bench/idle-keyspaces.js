@@ -2,12 +2,14 @@
  * What 63 keyspaces cost an idle cluster of three nodes, in processor time. Each keyspace has keys,
  * and every other one has a quota.
  *
- *   npm run bench -- idle-keyspaces [--minutes 20] [--out bench/results/idle-keyspaces] [--json]
+ *   npm run bench -- idle-keyspaces [--minutes 20] [--settle-seconds 40]
+ *     [--out bench/results/idle-keyspaces] [--json]
  *   npm run bench -- idle-keyspaces --real 63 [--seconds 30]
  *
  * Two simulated clusters take turns, one without keyspaces and one with them. The default time has
  * two intervals of repair. The simulator leaves out the cost of sockets, which is the same for
- * both, so their ratio is an upper bound.
+ * both, so their ratio is an upper bound. The keys are compared once, within 15 minutes of their
+ * writes: a longer time to settle leaves that out.
  *
  * With --real, one cluster with that many keyspaces runs in this process, with sockets and disks.
  * Compare it with --real 0.
@@ -22,13 +24,14 @@ const { fail, machineLine, printReport, readFlags } = require('./common/report')
 
 const flags = readFlags({
   minutes: { type: 'string', default: '20' },
+  'settle-seconds': { type: 'string', default: '40' },
   real: { type: 'string' },
   seconds: { type: 'string', default: '30' },
 })
 
 const IDLE_MS = Number(flags.minutes) * 60_000
 const TURN_MS = 2_000
-const SETTLE_MS = 40_000
+const SETTLE_MS = Number(flags['settle-seconds']) * 1_000
 const NODES = 3
 const KEYS = 10
 const CHANGES = 5

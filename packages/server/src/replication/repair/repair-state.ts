@@ -335,9 +335,6 @@ export class RepairRows {
     this.fields = new Float64Array(partitions * FIELDS)
     this.flags = new Uint8Array(partitions)
     this.used = Buffer.alloc(partitions + 1)
-    for (let row = 0; row < partitions; row += 1) {
-      this.bytes.writeUInt32BE(first + row, row * ROW_BYTES)
-    }
   }
 
   set(
@@ -357,7 +354,7 @@ export class RepairRows {
     fields[first + 2] = verifiedMs
     this.flags[row] = flags
     this.used[row] = Number(repairCutoffMs > 0 || verifiedMs > 0 || flags !== 0)
-    let at = row * ROW_BYTES + 4
+    let at = bytes.writeUInt32BE(partition, row * ROW_BYTES)
     at = bytes.writeUIntBE(repairCutoffMs, at, 6)
     at = bytes.writeUIntBE(provenMs, at, 6)
     at = bytes.writeUIntBE(verifiedMs, at, 6)
