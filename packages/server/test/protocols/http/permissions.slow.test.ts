@@ -92,7 +92,8 @@ describe('http: permissions', () => {
       await storeForeign(send)
       expect(await sweepAll()).toEqual(before)
       const open = NAMES.filter((name) => ROUTE_NEEDS[name] === 'anyone')
-      const refused = NAMES.filter((name) => ![...open, 'GET /v1/placement'].includes(name))
+      const byLogin = ['GET /v1/placement', 'GET /v1/keyspaces']
+      const refused = NAMES.filter((name) => ![...open, ...byLogin].includes(name))
       expect(namesWith(before[0]!, 403)).toEqual(refused)
       for (const name of refused) expect(jsonOf(before[0]![name]!).code).toBe('CASSIO_FORBIDDEN')
       expect(namesWith(await sweep(send, {}), 401)).toEqual(
@@ -121,7 +122,8 @@ describe('http: permissions', () => {
   test('http: all routes, with cassio1 tokens: keep their old rights, and get none over users', async () => {
     await withUsers({ other: [] }, async (send, cluster) => {
       const untilMs = cluster.machine(0).ports.clock.wallMs() + 3_600_000
-      const isNew = (name: string) => /users|tokens|refusals|(POST|DELETE) .*repair/.test(name)
+      const isNew = (name: string) =>
+        /users|tokens|refusals|^(?!GET).*(repair|keyspaces)/.test(name)
       const writer = await sweep(send, bearer(makeToken(SECRET, 'write', untilMs)))
       expect(namesWith(writer, 403)).toEqual(NAMES.filter(isNew))
       const reader = await sweep(send, bearer(makeToken(SECRET, 'read', untilMs)))
