@@ -97,7 +97,7 @@ test('a node that starts again while another one is away: transactions on its ow
     const [far] = keysHeldBy(client, b, 1) as [string]
     const viaA = partsOf(cluster, 0).transactions
     // The other node dies once the transaction has been decided on, and then this one.
-    const { slots } = viaA.commits
+    const slots = viaA.commits.slotsOf(0)
     const decide = slots.decide.bind(slots)
     slots.decide = async (...args: unknown[]) => {
       const isDone = await decide(...args)
@@ -165,7 +165,7 @@ function around(
   before: () => Promise<unknown>,
   after: () => void = () => {},
 ): void {
-  const { slots } = parts.transactions.commits
+  const slots = parts.transactions.commits.slotsOf(0)
   const decide = slots.decide.bind(slots)
   slots.decide = async (...args: unknown[]) => {
     await before()
