@@ -171,19 +171,23 @@ describe('atomic operations', () => {
     }
   })
 
-  it('plain calls and SERIAL reads of a key under all kinds of writes: none fails', async () => {
+  it('plain calls and SERIAL reads of a key under all kinds of writes: no read fails, and hardly a write', async () => {
     await withCluster({ nodes: 3, seed: 23 }, async (cluster) => {
       const clients = await connectThree(cluster)
       const repeat = async (call: () => Promise<unknown>) => {
         for (let i = 0; i < 60; i += 1) await call()
       }
+      const failures: unknown[] = []
       const calls = clients.flatMap((client) => [
         repeat(() => client.get('k')),
         repeat(() => client.get('k', { consistency: 'SERIAL' })),
-        repeat(() => client.set('k', 1)),
+        repeat(() => client.set('k', 1).catch(({ message }) => failures.push(message))),
         repeat(() => client.set('k', 2, { ifPresent: true }).catch(() => {})),
       ])
       await cluster.run(Promise.all(calls))
+      // About one in a thousand must not run again: see `Task.isPlain`.
+      expect(failures.length).toBeLessThanOrEqual(1)
+      for (const message of failures) expect(message).toMatch(/no longer known/)
       await cluster.run(Promise.all(clients.map((client) => client.disconnect())))
     })
   })
