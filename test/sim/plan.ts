@@ -3,11 +3,11 @@ import type { ConsistencyLevel } from '@cassiopeia/protocol'
 import { type AtomicVerb, withAtomicCalls } from './atomic/draw-atomic'
 import { type Condition, withLevels } from './datacenters/draw-calls'
 import { makeDatacenterPlan } from './datacenters/draw-datacenters'
-import { layoutOf, type PlannedSites } from './datacenters/layout'
+import type { PlannedSites } from './datacenters/layout'
 import { drawFaults, NODES_NEEDED } from './draw-faults'
 import { drawOperations } from './draw-operations'
 import { drawClientOptions, drawNodeOptions } from './draw-options'
-import { FAULT_KINDS, type FaultKind, HOME_KINDS, type PlannedFault, POWER_KINDS } from './faults'
+import { FAULT_KINDS, type FaultKind, type PlannedFault, POWER_KINDS } from './faults'
 import { makeMembersPlan } from './members/draw-members'
 import { withEverything } from './protocols/draw-everything'
 import { type PlannedWorkloads, withProtocols } from './protocols/draw-protocols'
@@ -159,23 +159,10 @@ export const DATACENTER_SEEDS: number = 100_000_000_000
 
 /** The share of runs in which thresholds and shortcuts are drawn. */
 const TUNED_SHARE = 0.7
-/** From this latency on, a round for each of 120 accounts takes seconds. */
-const FAR_MS = 15
 
 export function makePlan(seed: number): Plan {
   const isTuned = new KeyedRandom(seed, 'plan:tuning').chance(TUNED_SHARE)
-  const plan = makePlanOfKind(seed)
-  return { isTuned: isTuned && !locksFarAway(plan), ...plan }
-}
-
-/**
- * Whether the bank's audits may have to lock their keys across a long link. With lowered thresholds
- * they lock one after the other, which takes longer than any call may.
- */
-function locksFarAway(plan: Plan): boolean {
-  const { sites, kinds } = plan
-  if (sites === undefined || sites.latencyMs < FAR_MS || !hasWorkload(plan, 'bank')) return false
-  return layoutOf(sites).home.length > 1 || HOME_KINDS.some((kind) => kinds.includes(kind))
+  return { isTuned, ...makePlanOfKind(seed) }
 }
 
 export function hasWorkload({ workloads }: Plan, name: string): boolean {
