@@ -72,11 +72,13 @@ type RoundEnd = 'done' | 'refused' | HeldLock
 /**
  * A round that was refused, or found a lock, is repeated after a random time. Its upper limit
  * begins with the first value, and doubles each time up to the second, or up to `REST_TRIPS`
- * round trips if these cross datacenters: a round has two.
+ * round trips if these cross datacenters: a round has two. After a refusal it goes on up to
+ * `REFUSED_TRIPS`, which leaves time for the rounds of several other nodes.
  */
 const REST_MS_MIN = 1
 const REST_MS_MAX = 64
 const REST_TRIPS = 4
+const REFUSED_TRIPS = 16
 /** The stamp of a backdated operation is at most this much older than the operation. */
 const BACKDATED_MS_MAX = 1_000
 
@@ -211,9 +213,11 @@ export class SerialCoordinator {
         } else {
           // The backoff is long enough for a round of another node.
           const tookMs = this.parts.time.refresh() - beganMs
-          const restMsMax = Math.max(REST_MS_MAX, REST_TRIPS * queue.tripMs)
+          const trips = end === 'refused' ? REFUSED_TRIPS : REST_TRIPS
+          const restMsMax = Math.max(REST_MS_MAX, trips * queue.tripMs)
           if (end === 'refused') restMs = Math.max(restMs, Math.min(restMsMax, tookMs * 2))
           else this.parts.onLocked?.(queue.key, end)
+          restMs = Math.min(restMsMax, restMs)
           await this.rest(queue, this.parts.random.unit() * restMs, end !== 'refused')
           restMs = Math.min(restMsMax, restMs * 2)
         }
