@@ -27,7 +27,7 @@ describe('permissions of calls', () => {
         reads: [{ key, stamp: NAME, isThere: false }],
         writes: [],
         command: { do: 'get' },
-        ...{ token: NAME, id: NAME, answered: 0, waitMs: 0, level: 'ONE', keysOnly: false },
+        ...{ token: NAME, id: NAME, answered: 0, waitMs: 0, level: 'QUORUM', keysOnly: false },
         ...{ partition: 0, limit: 1, do: 'remove-users', names: ['ryan'], user: 'anna', ttlMs: 9 },
       }
       // Calls of leases name a lease, not a key: see `leases/permissions.test.ts`.

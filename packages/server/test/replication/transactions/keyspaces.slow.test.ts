@@ -88,8 +88,11 @@ test('transactions: their node is stuck and a keyspace is purged: the other keep
       const foreign = () => [...local.promises.all()].filter(({ key }) => serial.isPurged(key))
       expect(foreign()).toEqual([])
       const late = Buffer.concat([keyspacePrefix(id), Buffer.from('late')])
+      // A coordinator that has not heard of the purge begins a round.
+      const unaware = jest.spyOn(serial, 'isPurged').mockReturnValue(false)
       serial.run(late, () => ({ result: null }), cluster.node(1).nowMs() + 100).catch(() => {})
       await cluster.advance(200)
+      unaware.mockRestore()
       expect(foreign()).toHaveLength(1)
       await cluster.advance(6_000)
       expect(foreign()).toEqual([])
