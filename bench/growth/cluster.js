@@ -1,7 +1,7 @@
 const { balance, PlacementTable } = require('../../packages/placement/dist')
 const { encodeClusterMap } = require('../../packages/protocol/dist')
 const { Rebalancer } = require('../../packages/server/dist/cluster/members/rebalancer')
-const { workerOf } = require('../../packages/server/dist/cluster/members/row-moves')
+const { workerOf } = require('../../packages/server/dist/cluster/members/handover')
 const { planChange } = require('../../packages/server/dist/cluster/members/plan')
 const { foundCluster } = require('../../packages/server/dist/cluster/topology/found-cluster')
 const { encodeFounder } = require('../../packages/server/dist/cluster/topology/founding-core')
