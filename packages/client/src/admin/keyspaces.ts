@@ -78,7 +78,7 @@ export class ClientKeyspaces {
    * Creates an empty keyspace. A name has 1 to 48 letters, digits, '_' and '-', and begins with a
    * letter.
    * @example
-   * await client.keyspaces.create('sessions', { ttlMs: 1_800_000, quotaBytes: 2 ** 30 })
+   * await client.keyspaces.create('logins', { ttlMs: 1_800_000, quotaBytes: 2 ** 30 })
    */
   create(name: string, options: CreateKeyspaceOptions = {}): Promise<KeyspaceAnswer> {
     return this.edit({ action: 'create', name }, options)
