@@ -12,9 +12,9 @@ const LOAD_MS = 4_000
 const TIMEOUT_MS = 120_000
 /**
  * These cases do not hold for every seed: see docs/operating/overload.md. For some, writes fall to
- * 40 % of the maximum in the first seconds, and the slowest refusal over HTTP takes 2.2 s.
+ * half of the maximum in the first seconds, and the slowest refusal over HTTP takes 2.2 s.
  */
-const SEEDS: Record<string, number> = { 'writes of the SDK 10': 3, 'HTTP 10': 3 }
+const SEEDS: Record<string, number> = { 'writes of the SDK 10': 6, 'HTTP 10': 3 }
 
 const DOORS: Record<string, (cluster: SimulatedCluster) => Door | Promise<Door>> = {
   'writes of the SDK': (cluster) => sdkDoor(cluster, (client, key) => client.set(key, VALUE)),
