@@ -54,7 +54,11 @@ describe('gossip and resting links under faults', () => {
   test.each(GOSSIP_WORLD_BUGS)('gossip: planted: $name: found by $rule', async (bug) => {
     const takeOut = bug.plant()
     try {
-      await expect(run(1, () => [{ ...FAULTS, rise }[bug.fault]])).rejects.toThrow(`${bug.rule}:`)
+      // The node that a fault hits may be one whose links hide the bug.
+      const search = async () => {
+        for (const seed of [1, 3, 5]) await run(seed, () => [{ ...FAULTS, rise }[bug.fault]])
+      }
+      await expect(search()).rejects.toThrow(`${bug.rule}:`)
     } finally {
       takeOut()
     }

@@ -172,7 +172,8 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     kind: 'atomic',
     needs: [],
     seedsMax: 10,
-    rules: RULES,
+    // A round asserts its majority before it does any harm.
+    rules: [...RULES, 'invariant'],
     plant: () =>
       replaceGetter(
         Tally,
