@@ -338,7 +338,7 @@ export class NodeCalls {
     if (method.startsWith('cut-')) {
       return this.loadCuts().answerPeer(method, params) ?? unknownMethod(method)
     }
-    if (isLeaderMethod(method)) return members.answer(method, params, from, 0)
+    if (isLeaderMethod(method)) return members.answer(method, params, from, deadlineMs)
     if (LEVEL_PEERS.has(method)) return LEVEL_PEERS.answer(members.level, method, params)
     if (SURVEY_PEERS.has(method)) return SURVEY_PEERS.answer(members.survey, method, params)
     if (method === 'serial-many') {

@@ -9,6 +9,8 @@ import { type EditContext, type EditResult, editAccess, type HashedPassword } fr
  * its revocation was confirmed. So the map keeps the ids of the latest edits. An answer is given
  * only for a map that has the edit's id, and every later attempt finds the id there.
  *
+ * An edit without an answer has no id there. The leader proposes it only until its deadline.
+ *
  * An edit that changes nothing is recorded too, since its other attempt could change something
  * later. The exception is a map without `access`, which nodes of earlier releases can still read.
  */

@@ -66,6 +66,11 @@ const REPEATABLE: ReadonlySet<LeaderMethod> = new Set([
   'restore-report',
   'tombstone-hold',
 ])
+/**
+ * The leader proposes these changes only until their caller's deadline. After that the caller may
+ * have made the opposite change: a late grant would undo a confirmed revocation.
+ */
+const TIMELY: ReadonlySet<LeaderMethod> = new Set(['access', 'keyspace-edit', 'members'])
 /** On a low disk, tombstones for backups may take this share of the free space. */
 const HELD_SHARE_MAX = 1 / 8
 
@@ -90,6 +95,8 @@ export interface MembersServiceParts {
 interface Passed {
   readonly from: string
   readonly hops: number
+  /** Set for the methods of `TIMELY`. */
+  readonly deadlineMs?: number
   /**
    * The connection to a leader broke before its answer arrived, so the change may have been made.
    */
@@ -159,7 +166,8 @@ export class MembersService {
     const forwarded = (from === '' ? undefined : params) as { hops?: number; by?: string } | null
     const { hops = 0, by = from } = forwarded ?? {}
     const { isRepeat = false, action } = (params ?? {}) as Partial<MembersParams>
-    const passed: Passed = { from: by, hops, isUnclear: isRepeat }
+    const timely = TIMELY.has(method) && { deadlineMs }
+    const passed: Passed = { from: by, hops, isUnclear: isRepeat, ...timely }
     const mayChange = !REPEATABLE.has(method) && action !== 'plan' && action !== 'progress'
     for (;;) {
       try {
@@ -229,25 +237,34 @@ export class MembersService {
   }
 
   private async toLeader(method: LeaderMethod, params: unknown, passed: Passed): Promise<unknown> {
-    const { membership, calls, identity } = this.parts
+    const { membership, identity, time } = this.parts
     const { view, changes } = membership
     if (view === undefined) throw membership.notFormed()
     // The leader first checks whether the change has been made already.
     const given = passed.isUnclear ? { ...(params as object), isRepeat: true } : params
-    if (changes.authority.isLeader) return LEADER.answer(this.leaderFor(passed.from), method, given)
+    if (changes.authority.isLeader) return LEADER.answer(this.leaderFor(passed), method, given)
     const successor = method === 'members' ? successorOf(view, lostIn(view.map, given)) : undefined
     if (successor === view.ownIndex) return this.giveUp(view, given as MembersParams)
     if (passed.hops >= HOPS_MAX) throw this.withoutLeader(view)
     const leader = successor === undefined ? changes.authority.leader : view.map.seats[successor]
     const candidates = leader === undefined ? votersOf(view.map) : [leader]
     const call = { ...(given as object), hops: passed.hops + 1, by: passed.from }
+    const { deadlineMs = Number.POSITIVE_INFINITY } = passed
+    const calls: Pick<PeerCalls, 'call'> = {
+      call: (peer, name, body, timeoutMs) => {
+        const leftMs = Math.max(0, deadlineMs - time.refresh())
+        return this.parts.calls.call(peer, name, body, Math.min(timeoutMs, leftMs))
+      },
+    }
     for (const id of candidates) {
       const peer = membership.peerOf(id)
       if (id === identity.nodeId || peer?.isUsable !== true) continue
       try {
         return await LEADER.remote(calls, peer)[method](call as never)
       } catch (error) {
-        const { code, applied } = error as CassioError
+        const { code, message, applied } = error as CassioError
+        // The leader may have proposed the change in time.
+        if (code === 'CASSIO_TIMEOUT') throw new CassioError(code, message, { applied: 'unknown' })
         const mayTryNext = code === 'CASSIO_UNAVAILABLE' || code === 'CASSIO_CONNECTION'
         if (!mayTryNext) throw error
         passed.isUnclear ||= code === 'CASSIO_CONNECTION' || applied === 'unknown'
@@ -274,12 +291,12 @@ export class MembersService {
   }
 
   /** This node as the leader, for a call of the node `from`. */
-  private leaderFor(from: string): Leader {
+  private leaderFor({ from, deadlineMs }: Passed): Leader {
     return {
-      members: (call) => this.members(call),
+      members: (call) => this.members(call, deadlineMs),
       join: (call) => this.join(call),
-      access: (call) => this.access(call),
-      'keyspace-edit': (call) => this.editKeyspaces(call),
+      access: (call) => this.access(call, deadlineMs),
+      'keyspace-edit': (call) => this.editKeyspaces(call, deadlineMs),
       'backup-report': async (call) => {
         return { epoch: (await this.editBackups(withBackupReport, call)).epoch }
       },
@@ -314,7 +331,10 @@ export class MembersService {
     return encodeClusterMap(map)
   }
 
-  private async access(edit: AccessEdit<HashedPassword> & EditId): Promise<EditDecision> {
+  private async access(
+    edit: AccessEdit<HashedPassword> & EditId,
+    deadlineMs?: number,
+  ): Promise<EditDecision> {
     let changed = 0
     const { epoch } = await this.change((map, view) => {
       const context = { epoch: map.epoch + 1, passedMs: this.parts.stamper.passedMs }
@@ -323,11 +343,14 @@ export class MembersService {
       if (edited === undefined) return undefined
       if (map.access === undefined) checkAllReadAccess(map, view)
       return { epoch: map.epoch, access: edited.access }
-    })
+    }, deadlineMs)
     return { epoch, changed }
   }
 
-  private async editKeyspaces(call: KeyspaceEditCall): ReturnType<Leader['keyspace-edit']> {
+  private async editKeyspaces(
+    call: KeyspaceEditCall,
+    deadlineMs?: number,
+  ): ReturnType<Leader['keyspace-edit']> {
     const { membership, logger } = this.parts
     membership.features.require(FeatureLevel.keyspaces, 'keyspaces')
     const forms = require('./keyspace-forms') as typeof import('./keyspace-forms')
@@ -338,7 +361,7 @@ export class MembersService {
       const edited = editKeyspacesOnce(current, { ...call, edit })
       id = edited.id
       return edited.change
-    })
+    }, deadlineMs)
     logger.info('keyspace change', { epoch: map.epoch, action: edit.action, name: edit.name })
     void this.rebalance()
     const keyspace = forms.describeKeyspaces(map).find((each) => each.id === id) ?? null
@@ -391,7 +414,7 @@ export class MembersService {
       })
   }
 
-  private async members(params: MembersParams): Promise<MembersAnswer> {
+  private async members(params: MembersParams, deadlineMs?: number): Promise<MembersAnswer> {
     const { watch } = this
     const { authority } = this.parts.membership.changes
     const { action, wish: requested = {}, epoch, isRepeat = false } = params
@@ -417,7 +440,7 @@ export class MembersService {
       const planned = planChange(current, requested, inquiry!.facts)
       plan = planned.plan
       return planned.change
-    })
+    }, deadlineMs)
     const lost = (plan as MembersAnswer['plan'])?.lost
     this.parts.logger.info('members change', {
       epoch: changed.epoch,
@@ -445,14 +468,19 @@ export class MembersService {
    */
   private async change(
     make: (map: ClusterMap, view: ClusterView) => MapChange | undefined,
+    deadlineMs = Number.POSITIVE_INFINITY,
   ): Promise<ClusterMap> {
-    const { membership } = this.parts
+    const { membership, time } = this.parts
     const { authority } = membership.changes
     for (let attempt = 1; ; attempt += 1) {
       const map = authority.map!
       const change = make(map, membership.view!)
       if (change === undefined) return map
       if (map.epoch === 1) this.refuseEarlierVersions()
+      if (time.refresh() >= deadlineMs) {
+        const message = 'the time was up before the voters could decide on the change'
+        throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
+      }
       try {
         // The voters of the first map are computed from its members. Other members would give other
         // voters, so from this change on the map names them.

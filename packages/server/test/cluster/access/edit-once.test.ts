@@ -1,6 +1,8 @@
 import { CassioClient } from '@cassiopeia/client'
 import type { ClusterAccess, UsersAnswer } from '@cassiopeia/protocol'
 import { EDITS_KEPT, editOnce } from '../../../src/cluster/access/edit-once'
+import { failure } from '../../node/support'
+import type { Internal } from '../../replication/transactions/internals'
 import { grant, SECRET, withAccess } from './support'
 
 describe('access: an edit arrives twice', () => {
@@ -29,6 +31,28 @@ describe('access: an edit arrives twice', () => {
       expect(await world.call('access', copy)).toMatchObject({ changed: 0 })
       const { users } = await world.call<UsersAnswer>('users', null)
       expect(users).toMatchObject([{ name: 'ann', grants: [] }])
+    }),
+  )
+
+  test.each([
+    ['access', { do: 'remove-users', names: ['ann'] }],
+    ['keyspaces', { action: 'create', name: 'late' }],
+    ['members', { action: 'change', wish: { replicationFactor: 2 } }],
+  ])('%s: the leader is paused until the deadline has passed: nothing changes', (method, edit) =>
+    withAccess(async (world, cluster) => {
+      await world.add('ann')
+      const leader = [0, 1, 2].findIndex(
+        (index) => (cluster.node(index) as Internal).membership.changes.authority.isLeader,
+      )
+      const node = cluster.node((leader + 1) % 3)
+      const { epoch } = node
+      cluster.pause(leader)
+      const answer = failure(node.onClientCall(method, edit, node.nowMs() + 400))
+      await cluster.advance(600)
+      cluster.resume(leader)
+      await cluster.advance(3_000)
+      expect(node.epoch).toBe(epoch)
+      expect(await answer).toMatchObject({ code: 'CASSIO_TIMEOUT', applied: 'unknown' })
     }),
   )
 
