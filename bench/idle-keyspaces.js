@@ -1,5 +1,5 @@
 /**
- * What 63 keyspaces cost an idle cluster of three nodes, in processor time. Each keyspace has keys,
+ * The processor time that 63 keyspaces add to three idle nodes. Each keyspace has keys,
  * and every other one has a quota.
  *
  *   npm run bench -- idle-keyspaces [--minutes 20] [--settle-seconds 40]

@@ -69,7 +69,7 @@ export function replicasOf({ scheme, replicationFactor, members }: NodeStatus): 
   return String(Math.min(replicationFactor, Math.max(1, members.length)))
 }
 
-/** What a datacenter can serve without the others, and the class of its mark. Pure. */
+/** Returns what a datacenter can serve without the others, and the class of its mark. Pure. */
 export function serviceOf({ partitions }: DatacenterStatus): { state: string; text: string } {
   const { whole, degraded, unavailable } = partitions
   const served = whole + degraded

@@ -94,7 +94,7 @@ export class Machines {
     return index
   }
 
-  /** What was a founder is to join from now on. @param rejoins It erases its data by itself. */
+  /** Makes a former founder join from now on. @param rejoins It erases its data by itself. */
   joinAgain(index: number, seeds: readonly string[], rejoins = false): void {
     if (rejoins) this.rejoining.add(index)
     this.seeds.set(index, seeds)

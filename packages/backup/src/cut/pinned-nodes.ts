@@ -26,7 +26,7 @@ export class PinnedNodes {
   }
 
   /**
-   * As few nodes as will do. They take turns, but those in other datacenters come later, and those
+   * The fewest nodes needed. They take turns, but those in other datacenters come later, and those
    * that have failed last.
    * @throws CassioError CASSIO_UNAVAILABLE if too many were given up.
    */

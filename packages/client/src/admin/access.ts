@@ -36,7 +36,7 @@ export interface GrantRequest {
   readonly kind: GrantKind
   /** Required for 'read', 'write', 'write-only' and 'channels'. '' covers everything. */
   readonly prefix?: Key | undefined
-  /** For 'read', 'write' and 'write-only': the keyspace of the keys. Default: 'default'. */
+  /** The keyspace of a 'read', 'write' or 'write-only' grant. Default: 'default'. */
   readonly keyspace?: string | undefined
 }
 

@@ -10,7 +10,7 @@ import {
 } from '@cassiopeia/protocol'
 import { type Attempt, hasLevelParam } from '../dispatch/operation'
 
-/** What the levels of datacenters mean to a node of an earlier release, which has only one. */
+/** The levels that replace those of datacenters on a node of an earlier release. */
 const EARLIER_LEVELS: Readonly<Record<string, ConsistencyLevel | undefined>> = Object.freeze({
   LOCAL_ONE: 'ONE',
   LOCAL_QUORUM: 'QUORUM',

@@ -48,7 +48,7 @@ export function isSameScheme(a: Scheme | undefined, b: Scheme | undefined): bool
   })
 }
 
-/** For example 'east=3 (home), west=3'. */
+/** Returns a text such as 'east=3 (home), west=3'. */
 export function describeScheme(scheme: Scheme): string {
   return scheme
     .map(({ datacenter, factor, isHome }) => `${datacenter}=${factor}${isHome ? ' (home)' : ''}`)

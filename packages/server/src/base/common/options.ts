@@ -79,7 +79,7 @@ export interface NodeOptions {
    * once the cluster exists.
    */
   readonly replicas?: string | undefined
-  /** For trials on one machine: delays messages to and from other datacenters. Default 0. */
+  /** Delays messages to and from other datacenters, for trials on one machine. Default 0. */
   readonly addedLatencyMs?: number | undefined
   /** The datacenters that form the home, as in 'east,west'. Default: the first in `replicas`. */
   readonly home?: string | undefined

@@ -16,7 +16,7 @@ import {
 
 /** Converts between keyspaces in the cluster map and in calls. Pure. */
 
-/** As long as Cassandra's names. One that begins with a letter cannot be taken for a number. */
+/** Cassandra's limit. A name begins with a letter, so it cannot be taken for a number. */
 const NAME = /^[A-Za-z][\w-]{0,47}$/
 
 interface Field {

@@ -47,7 +47,7 @@ export interface CommandSpec {
   /** For commands that read keys whose names they compute: the prefixes of these keys. */
   readonly prefixesIn?: (args: readonly Buffer[]) => readonly Buffer[]
   /**
-   * For commands that need more than whole keys to work in a keyspace: see `whole-keys.ts`. The
+   * Set if a command needs more than whole keys to work in a keyspace: see `whole-keys.ts`. The
    * result must say everything, because it may run later or on another node.
    * @param args Their keys are whole already.
    */

@@ -12,7 +12,7 @@ import { type HintSender, HintState, type HintsInFlight, PendingHint } from './h
 export const WINDOW_HINTS_MAX = 256
 /** The most bytes of cells in the window, unless a single cell is larger. */
 export const WINDOW_BYTES_MAX = 1024 * 1024
-/** For another datacenter the window is this many times larger, because answers take longer. */
+/** The window for another datacenter is this many times larger, because answers take longer. */
 const REMOTE_WINDOW_FACTOR = 4
 /** A hint without an answer is sent again after this time. */
 const ANSWER_TIMEOUT_MS = 5_000

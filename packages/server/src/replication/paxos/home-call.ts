@@ -5,7 +5,7 @@ import { isCell, isKey } from './serial-calls'
 /** The calls that a node outside the home forwards whole. */
 export type ForwardedMethod = 'serial' | 'transaction' | 'resp'
 
-/** What travels to the home with an operation. */
+/** The data that travels to the home with an operation. */
 export interface Luggage {
   /** The home applies these cells first (rule 1). */
   readonly plain: readonly Buffer[]

@@ -156,7 +156,7 @@ export class Home {
   readonly spreader: CellSpreader
   readonly decided = new DecidedCells()
   private readonly outside: OutsideReplicas
-  /** For rounds across datacenters. Their calls wait longer than the majority usually takes. */
+  /** Serves rounds across datacenters, whose calls wait longer than a majority usually takes. */
   private readonly farSpares: SpareReplicas
   private readonly farTuning: PaxosTuning & { holdMs: number }
   /** The keys that rule 3 is taking to the home, as latin1. */

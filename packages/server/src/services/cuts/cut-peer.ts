@@ -29,7 +29,7 @@ export interface Prepared {
   readonly proofs: Buffer
   /** The epoch of the node's map. Nodes without keyspaces in their code do not send it. */
   readonly epoch?: number
-  /** For each other keyspace, the lowest proven limit of the partitions that the node holds. */
+  /** The lowest proven limit of the partitions that the node holds, for each other keyspace. */
   readonly keyspaces?: readonly (readonly [id: number, provenMs: number])[]
 }
 

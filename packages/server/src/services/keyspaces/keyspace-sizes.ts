@@ -14,7 +14,7 @@ import { SizeMeter, type SizeMeterParts } from './size-meter'
 
 /** After measuring, a node rests this many times as long. */
 const REST_FACTOR = 20
-/** For a list of sizes, a node measures for about this long. */
+/** A node spends about this long on measuring for a list of sizes. */
 const LIST_MS = 300
 /** Small shares are not gossiped. Together they are at most this part of the quota. */
 const NEGLECTED_SHARE = 0.001

@@ -74,7 +74,7 @@ export async function fill(root: Caller, prefix: string, types = 'shlezx'): Prom
   for (const line of wanted) await root.ask(withKeys(line.split(' '), () => prefix))
 }
 
-/** What the replicas hold of all keys with a prefix, with their stamps. */
+/** Returns the replicas' cells of all keys with a prefix, with their stamps. */
 export async function versionsOf(root: Caller, prefix: string): Promise<Answer[]> {
   const found: Answer[] = []
   for (const key of ((await root.ask(`KEYS ${prefix}*`)) as string[]).sort()) {
