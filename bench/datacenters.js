@@ -77,7 +77,9 @@ class Sites {
   spawn(side, words) {
     const [command, ...args] = [...this.link.through(side), process.execPath, ...words]
     const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] })
-    process.once('exit', () => child.kill('SIGKILL'))
+    const kill = () => child.kill('SIGKILL')
+    process.once('exit', kill)
+    child.once('exit', () => process.off('exit', kill))
     const output = Promise.all([child.stdout.toArray(), once(child, 'close')]).then(
       ([chunks, [code]]) => {
         if (code !== 0) throw new Error(`${words[0]} has ended with ${code}`)
