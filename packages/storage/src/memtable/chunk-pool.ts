@@ -62,6 +62,14 @@ export class ChunkPool {
     if (loans !== undefined) this.used.set(memory, loans - 1)
   }
 
+  /** Leaves at least `bytes` of free memory to the garbage collector, or all that is free. */
+  drop(bytes: number): void {
+    const keptBytes = this.bytes - bytes
+    for (const list of this.free.values()) {
+      while (this.bytes > keptBytes && list.length > 0) this.bytes -= list.pop()!.byteLength
+    }
+  }
+
   /** Releases memory. It may not be read afterwards, unless it was lent. */
   give(memory: ArrayBuffer): void {
     const bytes = memory.byteLength

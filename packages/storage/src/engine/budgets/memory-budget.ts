@@ -84,6 +84,9 @@ export class MemoryBudget {
     const pooled = pool.bytesOutside(this.memtableBytes) + Math.max(0, growth - pool.bytes)
     const held = this.cells.takenBytes + staged + this.memtableBytes + pooled
     cache.resize(cacheBytes(settings, held))
+    // The cache keeps the indexes that are in use. If they do not fit, the pool gives way.
+    const used = this.cells.takenBytes + this.staging.bytes + this.memtableBytes + cache.bytes
+    pool.drop(used + pool.bytes - settings.memoryBytesMax * (1 - WORKER_SHARE))
     this.sharedBytes = this.memtableBytes
   }
 
