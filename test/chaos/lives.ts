@@ -47,10 +47,6 @@ export class Lives {
     return this.nodes.map((_, index) => index).filter((index) => !this.gone.has(index))
   }
 
-  get allServe(): boolean {
-    return this.alive.every((index) => this.nodes[index]!.isServing)
-  }
-
   /** Who is meant by the number of a founder: itself, and once members have changed any of those that there are. */
   standIn(founder: number, founders: number): number {
     const { alive, nodes } = this

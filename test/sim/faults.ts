@@ -1,4 +1,4 @@
-import { type LinkOptions, linkDefaults } from '@cassiopeia/env'
+import type { LinkOptions } from '@cassiopeia/env'
 
 /** Kinds of faults that a run may have; each seed switches its own set on. `draw-faults.ts` draws them. */
 export const FAULT_KINDS = Object.freeze([
@@ -173,9 +173,3 @@ export const POWER_KINDS: readonly FaultKind[] = [
   'siteDown',
   'forwarderCrash',
 ]
-
-/** How the links are when no fault is laid on them, for the options that one has changed. */
-export function linksAtRest(options: Partial<LinkOptions>): Partial<LinkOptions> {
-  const names = Object.keys(options) as (keyof LinkOptions)[]
-  return Object.fromEntries(names.map((name) => [name, linkDefaults[name]]))
-}

@@ -1,5 +1,4 @@
 import { type Entry, type ScanEntry, StoredValue, type WriteReceipt } from '@cassiopeia/client'
-import type { RetryClock } from '@cassiopeia/env'
 import type {
   StoredRequest,
   TransferClient,
@@ -93,15 +92,6 @@ export class MemoryClient implements TransferClient {
     this.current -= 1
     const failure = this.failures.shift()
     if (failure !== undefined) throw failure
-  }
-}
-
-/** Pauses take no time, but the clock goes on by them. */
-export class FakeTimes implements RetryClock {
-  ms = 0
-  nowMs = () => this.ms
-  pause = async (ms: number) => {
-    this.ms += ms
   }
 }
 
