@@ -13,12 +13,14 @@ import { code, linkTo, page, prose, table } from './markdown'
 const GROUPS: readonly (readonly [title: string, names: RegExp])[] = [
   [
     'The node and its cluster',
-    /^(listen|members|join|found|recover|data|advert|replication|partition|rack|weight|readOnly)/,
+    /^(listen|members|(re)?join|found|recover|dataD|advert|replicat|partit|weight|readOnly|feat)/,
   ],
+  ['Datacenters and racks', /^(datacenter|rack|replicas|home|remote|defaultLevel|addedLatency)/],
   ['Memory', /^(totalMemory|nodesOnMachine|memoryBytes)/],
   ['Secrets, TLS and audit', /^(secret|tls|audit)/],
   ['Logs', /^(log|slowRequest|traces)/],
   ['Storage', /^(sync|segment|valueFile|mem|rewrite|inline|readInPlace|compress|disk)/],
+  ['Files and collections', /^(files|smallCollection)/],
   ['Hints, repair and moves', /^(hint|antiEntropy|repair|readRepair|move|hedge)/],
   ['Clocks and peers', /clock|^(reserveAhead|gossip|phi|ping|silence|backoff)/i],
   ['Clients', /valueBytes|^(connection|operation|output|answer|handshake|frame|resp|http|sql)/i],
