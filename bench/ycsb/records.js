@@ -1,7 +1,7 @@
 /**
  * YCSB's records, and loaders for them. A record is a hash `userN` with ten fields of 100 printable
  * characters, as the Redis binding writes it. The binding's own loader also adds each key to one
- * sorted set, which only workload E reads, and which would pass our limit for a collection.
+ * sorted set, which only workload E reads.
  */
 const { Redis } = require('ioredis')
 const { CassioClient, StoredValue } = require('../../packages/client')
