@@ -5,6 +5,7 @@ import { LogWriter } from './commit-log/writer'
 import { DiskSpaceMonitor, mergeHeadroomOf } from './engine/budgets/disk-space'
 import { cacheBytes } from './engine/budgets/memory-budget'
 import type { StorePorts } from './engine/engine-parts'
+import { PartitionRule } from './engine/partition-rule'
 import { StoreEngine } from './engine/store-engine'
 import { FileCache } from './engine/versions/file-cache'
 import { TableSet } from './engine/versions/table-set'
@@ -93,7 +94,8 @@ async function openLocked(
   })
   try {
     const pool = new ChunkPool(settings.memtableBytes)
-    const replayer = new Replayer(settings, pool)
+    const rule = new PartitionRule(settings, () => featureLevelOf(manifest.state))
+    const replayer = new Replayer({ ...settings, partitionOf: rule.partitionOf }, pool)
     const isKept = (segment: number) => tables.values.isUsed(segmentFile(segment))
     const replay = new LogReplay(logDirectory, manifest.state.logFirst, ports, replayer, isKept)
     const { sealed, report } = await replay.run()
@@ -118,7 +120,7 @@ async function openLocked(
     space.mergeHeadroom = () => mergeHeadroomOf(tables.state)
     await space.measure()
     engine = new StoreEngine(
-      { settings, ports, lock, tables, cache, space, memtables, pool, recovered },
+      { settings, ports, lock, tables, cache, space, memtables, pool, recovered, rule },
       log,
     )
     return engine

@@ -121,6 +121,8 @@ export interface StoreOptions {
    * `bytes[from..to)`, which is valid during the call only. Default: partition 0 for all keys.
    */
   readonly partitionOf?: PartitionOf | undefined
+  /** Replaces `partitionOf` for the cells in the log below feature level 3. Default: the same. */
+  readonly earlierPartitionOf?: PartitionOf | undefined
   /**
    * Chooses the beginnings of keys by which scans for a prefix skip partitions, from feature level
    * 2 on. Each table stores its rules, so they may change at any time. Default: all keys are text;
@@ -262,6 +264,11 @@ export const STORE_OPTIONS: OptionTable<StoreOptions> = Object.freeze({
     optional: true,
     doc: "Maps a key's hash to its partition; by default all keys are in partition 0.",
   },
+  earlierPartitionOf: {
+    type: 'function',
+    optional: true,
+    doc: 'Replaces partitionOf for the cells in the log below feature level 3.',
+  },
   beginnings: {
     type: 'object',
     optional: true,
@@ -304,6 +311,7 @@ export function parseStoreOptions(options: StoreOptions): StoreSettings {
     ),
     partitionsMax: Math.max(settings.partitions, settings.partitionsMax),
     partitionOf: settings.partitionOf ?? (() => 0),
+    earlierPartitionOf: settings.earlierPartitionOf ?? settings.partitionOf ?? (() => 0),
     beginnings: settings.beginnings ?? (settings.partitions > 1 ? TEXT_KEYS : []),
     proof: settings.proof ?? PROVEN_ALONE,
     onFatal: settings.onFatal ?? (() => {}),

@@ -1,5 +1,5 @@
 import { type Logger, nodePortsWithHttp, type Ports, tuningOf } from '@cassiopeia/env'
-import { partitionOfKeyAt } from '@cassiopeia/placement'
+import { partitionOf, partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   type CassioError,
   COLOCATED_KEY_PREFIX,
@@ -56,6 +56,7 @@ import { restoreLocks } from '../replication/replica/locked-keys'
 import { PromiseLog } from '../replication/replica/promise-log'
 import { PurgeRecord } from '../replication/replica/purge-record'
 import { RepairCutoffs } from '../replication/replica/repair-cutoffs'
+import { ReservedKeys } from '../replication/replica/reserved-keys'
 import { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import { ChangeJournal } from '../replication/watch/change-journal'
 import { readBlockRecord } from '../services/keyspaces/block-record'
@@ -275,6 +276,7 @@ async function openParts(
     const log = await PromiseLog.open(disk, path, local.promises, isSynced, inline, tuningOf(ports))
     await restoreLocks(store, local.promises)
     local.purges = purges
+    local.reserved = new ReservedKeys(store, settings.partitionBits)
     local.keep = (promise) => log.keep(promise)
     const calls = new PeerCalls(ports.timers, time)
     const serial = new SerialService({
@@ -387,6 +389,7 @@ export function openNodeStore(
       partitionsMax: partitionsMaxOf(settings),
       partitionOf: (hash, bytes, from, to) =>
         partitionOfKeyAt(bytes, from, to, hash, settings.partitionBits),
+      earlierPartitionOf: (hash) => partitionOf(hash, settings.partitionBits),
       beginnings: BEGINNINGS,
       proof,
       ...hooks,

@@ -5,6 +5,7 @@ import type { RecoveryReport } from '../store'
 import type { BlockCache } from '../table/block-cache'
 import type { DiskSpaceMonitor } from './budgets/disk-space'
 import type { MemtableWithLog } from './memtable-with-log'
+import type { PartitionRule } from './partition-rule'
 import type { TableSet } from './versions/table-set'
 
 export type StorePorts = Pick<Ports, 'disk' | 'timers' | 'clock' | 'logger' | 'workers' | 'usage'>
@@ -22,4 +23,5 @@ export interface EngineParts {
   /** The memory of memtables. */
   readonly pool: ChunkPool
   readonly recovered: RecoveryReport
+  readonly rule: PartitionRule
 }

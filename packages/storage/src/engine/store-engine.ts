@@ -123,7 +123,7 @@ export class StoreEngine implements CellStore {
       onFailed: this.fail,
     })
     this.rewriter = new MemtableRewriter({
-      settings,
+      settings: { ...settings, partitionOf: parts.rule.partitionOf },
       timers,
       clock,
       memtables,
@@ -418,6 +418,7 @@ export class StoreEngine implements CellStore {
       }
       if (this.failure !== undefined) throw this.failure
       const before = this.featureLevel
+      if (this.parts.rule.needsFlushFor(level)) await this.flush()
       await this.parts.tables.raiseFeatureLevel(level)
       // Tables of an earlier format may be worth rewriting now, also those that were tried.
       if (level > before) this.compactor.proofsMoved()

@@ -17,6 +17,7 @@ import type { Counters } from '../../base/common/counters'
 import { copyOfStamp, keepsOut, type OpenPromise, Promises } from './promises'
 import type { PurgeRecord } from './purge-record'
 import { CutoffVerdict, type RepairCutoffs } from './repair-cutoffs'
+import type { ReservedKeys } from './reserved-keys'
 
 /** Observes writes for the watches in `watch/`. */
 export interface WriteObserver {
@@ -82,6 +83,7 @@ export class LocalReplica {
   /** Partitions that this node joins, and that are not ready for writes yet. */
   readonly closed = new Set<number>()
   keyspaces: KeyspaceCells = NO_KEYSPACES
+  reserved: ReservedKeys | undefined
   /** Makes a promise durable. */
   keep: (promise: OpenPromise) => Promise<void> = async () => {}
   /**
@@ -163,6 +165,7 @@ export class LocalReplica {
     const { cutoffs, closed } = this
     const foreign = this.keyspaceRefusal(cell, at, partition)
     if (foreign !== undefined) return foreign
+    if (this.reserved?.isMisplaced(cell, at, partition, hash)) return ReplicaOutcome.invalid
     if (closed.size > 0 && closed.has(partition)) return ReplicaOutcome.overloaded
     const verdict = cutoffs.verdictOn(partition, mode, cell, at + CELL_STAMP_AT)
     if (verdict === CutoffVerdict.refused) {
@@ -240,6 +243,10 @@ export class LocalReplica {
     this.cutoffs.arrivals[partition]! += 1
     if (partition >= this.cutoffs.blockSize) this.keyspaces.onCell(cell, at, partition)
     this.counters.cellsTaken += 1
+    if (this.reserved?.isLeftover(cell, at, partition)) {
+      this.store.write(cell, at, partition, hash, this.reserved.flushing(sink), token)
+      return
+    }
     this.onCell(cell, at, partition, hash)
     let receiver = sink
     if (isLocked(cell, at)) receiver = this.locking(promise, cell, at, partition, hash, sink)

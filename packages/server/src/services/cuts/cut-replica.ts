@@ -109,7 +109,8 @@ export class CutReplica implements CutPeer {
     }
     if (pin.ended !== undefined) throw pinEnded(pin.ended.message)
     const bytesMax = Math.min(call.bytesMax, this.pageBytes)
-    return readPinnedPage(pin, { ...call, bytesMax }, this.skippedMax)
+    const { partitionBits } = this.parts.membership.view!.table
+    return readPinnedPage(pin, { ...call, bytesMax }, this.skippedMax, partitionBits)
   }
 
   async keep({ id, isEnd }: CutKeepParams): Promise<null> {

@@ -17,6 +17,7 @@ import {
 } from '@cassiopeia/protocol'
 import { type ScanRange, type StorePin, Visit } from '@cassiopeia/storage'
 import { encodeEnds } from '../../replication/replica/page-reader'
+import { isLeftover } from '../../replication/replica/reserved-keys'
 
 /** A page ends after it has left out this many cells, so that an increment's pages come in time. */
 export const SKIPPED_CELLS_MAX = 200_000
@@ -30,6 +31,7 @@ export async function readPinnedPage(
   pin: StorePin,
   call: CutPageParams,
   skippedMax: number,
+  partitionBits: number,
 ): Promise<PackedPage> {
   const { aboveMs, bytesMax } = call
   const cells = new CellPacker(MANY_CELLS, bytesMax)
@@ -39,7 +41,9 @@ export async function readPinnedPage(
   let skipped = 0
   await pin.scanRange(rangeOf(call), aboveMs, (cell, at, partition) => {
     const isOwn = cell[at + CELL_HEADER_BYTES] === OWN_KEY_BYTE
-    if (stampMs(cell, at + CELL_STAMP_AT) <= aboveMs || (isOwn && !wantsOwn(call, cell, at))) {
+    const isUnwanted =
+      isOwn && (!wantsOwn(call, cell, at) || isLeftover(cell, at, partition, partitionBits))
+    if (isUnwanted || stampMs(cell, at + CELL_STAMP_AT) <= aboveMs) {
       skipped += 1
       if (skipped < skippedMax) return Visit.next
       until = { partition, afterKey: Buffer.from(cellKey(cell, at)) }

@@ -1,0 +1,69 @@
+import { partitionOf, partitionOfKeyAt } from '@cassiopeia/placement'
+import {
+  type CassioError,
+  CELL_HEADER_BYTES,
+  cellKeyLength,
+  cellSize,
+  FeatureLevel,
+  isColocatedKey,
+  keyHash,
+} from '@cassiopeia/protocol'
+import type { CellStore, WriteSink } from '@cassiopeia/storage'
+
+/**
+ * Releases up to 0.3.0 store any key, and hash it to its partition. That includes the keys that now
+ * name a keyspace or a partition. Such a **leftover** stays in its hashed partition. Repair and
+ * moves copy it; scans, watches and backups leave it out. The store's look-ups rely on a key having
+ * one partition, so a read of exactly this key, in a keyspace with its id, may still find it.
+ *
+ * Only tables store partitions. The store's `PartitionRule` covers the leftovers in a release's
+ * log, and a later copy is flushed before it is acknowledged.
+ */
+
+const RESERVED_BYTE = 0xff
+
+/** Whether a cell lies in another partition than its key has today. */
+export function isLeftover(cell: Buffer, at: number, partition: number, bits: number): boolean {
+  const from = at + CELL_HEADER_BYTES
+  // Releases have no partitions beyond those of keyspace 0.
+  if (cell[from] !== RESERVED_BYTE || partition >>> bits !== 0) return false
+  const to = from + cellKeyLength(cell, at)
+  const hash = isColocatedKey(cell, from, to) ? 0 : keyHash(cell, from, to)
+  return partitionOfKeyAt(cell, from, to, hash, bits) !== partition
+}
+
+/** Keeps leftovers in their partitions when cells enter a replica. */
+export class ReservedKeys {
+  constructor(
+    private readonly store: Pick<CellStore, 'featureLevel' | 'flush'>,
+    private readonly partitionBits: number,
+  ) {}
+
+  /** Whether a release coordinates this write, and has another partition for its key. */
+  isMisplaced(cell: Buffer, at: number, partition: number, hash: number): boolean {
+    const from = at + CELL_HEADER_BYTES
+    return (
+      isColocatedKey(cell, from, from + cellKeyLength(cell, at)) &&
+      this.store.featureLevel < FeatureLevel.colocatedKeys &&
+      partitionOf(hash, this.partitionBits) !== partition
+    )
+  }
+
+  isLeftover(cell: Buffer, at: number, partition: number): boolean {
+    return isLeftover(cell, at, partition, this.partitionBits)
+  }
+
+  /** Returns a sink that calls `sink` once the written cell is in a table. */
+  flushing(sink: WriteSink): WriteSink {
+    return {
+      onWritten: (token, newest, at) => {
+        const copy = newest && Buffer.from(newest.subarray(at, at + cellSize(newest, at)))
+        this.store.flush().then(
+          () => sink.onWritten(token, copy, 0),
+          (error: CassioError) => sink.onWriteFailed(token, error),
+        )
+      },
+      onWriteFailed: (token, error) => sink.onWriteFailed(token, error),
+    }
+  }
+}

@@ -1,0 +1,35 @@
+import { FeatureLevel } from '@cassiopeia/protocol'
+import type { PartitionOf } from '../memtable/key-bytes'
+import type { StoreSettings } from '../options'
+
+/**
+ * Computes the partitions of cells that come from the log, which stores none. The rule has changed
+ * with feature level 3, and a cell must stay in the partition in which it was written. So the
+ * earlier rule applies below that level, and the cells on which the rules differ must be in tables
+ * before the level rises.
+ */
+export class PartitionRule {
+  private hasDiffered = false
+
+  constructor(
+    private readonly rules: Pick<StoreSettings, 'partitionOf' | 'earlierPartitionOf'>,
+    private readonly featureLevel: () => number,
+  ) {}
+
+  readonly partitionOf: PartitionOf = (hash, bytes, from, to) => {
+    const partition = this.rules.partitionOf(hash, bytes, from, to)
+    if (!isEarly(this.featureLevel())) return partition
+    const earlier = this.rules.earlierPartitionOf(hash, bytes, from, to)
+    if (earlier !== partition) this.hasDiffered = true
+    return earlier
+  }
+
+  /** Whether the log may have a cell that a replay at this level would put elsewhere. */
+  needsFlushFor(level: number): boolean {
+    return this.hasDiffered && isEarly(this.featureLevel()) && !isEarly(level)
+  }
+}
+
+function isEarly(level: number): boolean {
+  return level < FeatureLevel.colocatedKeys
+}
