@@ -96,6 +96,8 @@ export type ControlMethod =
   | 'serial-look'
   | 'serial-many'
   | 'serial-spread'
+  | 'serial-turn'
+  | 'serial-turn-end'
   | 'at-home'
   | 'sweep-keys'
   | 'lease-at-home'

@@ -320,6 +320,8 @@ export class NodeCalls {
     if (method === 'serial') return this.serial(params, deadlineMs, false)
     if (method === 'transaction') return this.transaction(params, deadlineMs, false)
     if (method === 'at-home') return this.atHome(from, params, deadlineMs)
+    const ofTurns = serial.home?.turns.answer(method, params)
+    if (ofTurns !== undefined) return ofTurns
     if (method === 'pass-time') return loadPassTime().passOwnTime(this.parts, params)
     if (method === 'states') return this.parts.gossip.states()
     if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches.journals, method, params)

@@ -47,6 +47,7 @@ import { SERIAL_PEERS } from './serial-calls'
 import type { SerialPeer } from './serial-peer'
 import { SpareReplicas } from './spare-replicas'
 import { TripTimes } from './trip-times'
+import { Turns } from './turns'
 
 /**
  * Atomic operations in a cluster with datacenters. Only the home takes part in rounds
@@ -82,6 +83,8 @@ interface Rounds {
     deadlineMs: number,
   ): Promise<{ readonly cell: Buffer | undefined } | undefined>
   leaderOf(key: Buffer): PeerLink | undefined
+  meetingNodeFor(place: Place): PeerLink | undefined
+  newToken(): StampText
 }
 
 export interface HomeParts {
@@ -152,6 +155,7 @@ const MAP_POLL_MS = 10
 /** See the top of this file. */
 export class Home {
   readonly trips: TripTimes
+  readonly turns: Turns
   readonly guard: PlainGuard
   readonly spreader: CellSpreader
   readonly decided = new DecidedCells()
@@ -173,6 +177,15 @@ export class Home {
     const acceptorAt = ({ ownIndex, peers }: ClusterView, seat: number) =>
       seat === ownIndex ? own : SERIAL_PEERS.remote(calls, peers[seat])
     this.trips = calls
+    this.turns = new Turns({
+      isWide: (key) => this.isWide(key),
+      giverFor: (keys) => parts.serial.meetingNodeFor({ keys }),
+      newId: () => parts.serial.newToken(),
+      tripMs: () => calls.longestMs(view()),
+      calls: parts.calls,
+      timers,
+      time,
+    })
     this.farTuning = { ...tuning }
     this.farSpares = new SpareReplicas({ timers, time, known: parts.known, tuning: this.farTuning })
     this.spreader = new CellSpreader({ view, acceptorAt, calls, hints, timers, time, tuning })
@@ -413,6 +426,7 @@ export class Home {
 
   close(): void {
     this.closed = true
+    this.turns.close()
     this.farSpares.close()
     this.spreader.close()
   }

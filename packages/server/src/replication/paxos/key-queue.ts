@@ -36,10 +36,16 @@ export function mayBeDone(job: Pick<Job, 'mayBeDone' | 'isUndone'>): boolean {
   return job.mayBeDone && job.isUndone?.() !== true
 }
 
+function endsTransaction({ task }: Job): boolean {
+  return task.seesLocks === true && task.comesBack !== true
+}
+
 /** The waiting operations on one key. A round takes many of them together. */
 export class KeyQueue {
   /** Called when an operation arrives that need not wait for locks. */
   onUrgent = () => {}
+  /** Ends the wait for a turn. */
+  skipTurn = () => {}
   /** The elements of the last round, if it was refused. See `ElementSession`. */
   refusedElements: ElementSession | undefined
   /** See `Electorate.tripMs`, for the last round. */
@@ -57,6 +63,11 @@ export class KeyQueue {
     return this.jobs.some(({ task, isOver }) => task.seesLocks === true && !isOver)
   }
 
+  /** Whether any of the operations ends a transaction: it sees locks, and takes none. */
+  get endsTransaction(): boolean {
+    return this.jobs.some((job) => endsTransaction(job) && !job.isOver)
+  }
+
   get waiting(): readonly Job[] {
     return this.jobs
   }
@@ -72,6 +83,7 @@ export class KeyQueue {
       this.jobs.unshift(job)
       this.onUrgent()
     } else this.jobs.push(job)
+    if (endsTransaction(job)) this.skipTurn()
   }
 
   take(count: number): readonly Job[] {

@@ -32,6 +32,7 @@ import {
 import { late, Work } from './round-work'
 import type { SoleReplica } from './sole-replica'
 import { runSoleRound, type SoleRoundPorts } from './sole-round'
+import type { Turn, Turns } from './turns'
 
 export interface SerialCoordinatorParts {
   /**
@@ -55,6 +56,8 @@ export interface SerialCoordinatorParts {
   readonly isPromised?: (key: Buffer, hash: number, ballot: Buffer) => boolean
   /** Without it, operations cannot open large collections. */
   readonly headers?: Headers
+  /** Returns undefined as long as the cluster has no datacenters. */
+  readonly turns?: () => Turns | undefined
   /** Called when another node changes a key at the same time. */
   readonly onRefused?: (key: Buffer) => void
   /** Whether a key's keyspace is gone for good. */
@@ -99,6 +102,8 @@ export class SerialCoordinator {
   private readonly histories = new Histories()
   private readonly busy: BusyKeys
   private readonly queues = new Map<string, KeyQueue>()
+  /** The names of the keys on which a transaction of this node has the turn. */
+  private readonly sharedTurns = new Set<string>()
   private closed = false
 
   constructor(private readonly parts: SerialCoordinatorParts) {
@@ -150,6 +155,20 @@ export class SerialCoordinator {
     const name = key.toString('latin1')
     if (queues.has(name) || lastCells.has(name)) return true
     return histories.get(name) !== undefined || headers?.whenShort(name) !== undefined
+  }
+
+  /**
+   * Lets rounds on these keys use a transaction's turn. Its reads would otherwise wait for it.
+   * @returns a function that ends this.
+   */
+  shareTurn(names: readonly string[]): () => void {
+    for (const name of names) {
+      this.sharedTurns.add(name)
+      this.queues.get(name)?.skipTurn()
+    }
+    return () => {
+      for (const name of names) this.sharedTurns.delete(name)
+    }
   }
 
   /** The number of keys with operations in progress. */
@@ -204,8 +223,16 @@ export class SerialCoordinator {
         const backlog = queue.isUrgent ? undefined : this.parts.headers?.whenShort(name)
         if (backlog !== undefined) await backlog
         const isHeld = typeof end === 'object' && (await this.isStillLocked(queue, partition, end))
+        const turn = isHeld ? undefined : this.askForTurn(queue)
+        if (turn !== undefined && !(await this.awaitTurn(queue, turn))) continue
         const beganMs = this.parts.time.refresh()
-        if (!isHeld) end = await this.round(queue, partition)
+        try {
+          if (!isHeld) end = await this.round(queue, partition)
+        } finally {
+          turn?.end()
+        }
+        // The wait for a turn replaces the backoff.
+        if (end === 'refused' && turn === undefined && this.needsTurn(queue)) continue
         if (end === 'done') {
           // If another node has competed for the key, it gets a turn, too.
           if (restMs > REST_MS_MIN) await this.rest(queue, this.parts.random.unit() * restMs, false)
@@ -227,6 +254,28 @@ export class SerialCoordinator {
     }
     invariant(this.queues.get(name) === queue, 'a key has one round at a time')
     this.queues.delete(name)
+  }
+
+  private needsTurn(queue: KeyQueue): boolean {
+    if (this.parts.turns?.()?.isContended(queue.key) !== true) return false
+    return !queue.endsTransaction && !this.sharedTurns.has(queue.name)
+  }
+
+  private askForTurn(queue: KeyQueue): Turn | undefined {
+    if (!this.needsTurn(queue)) return undefined
+    const endMs = queue.waiting.reduce((ms, { deadlineMs }) => Math.max(ms, deadlineMs), 0)
+    return this.parts.turns!()!.ask([queue.key], endMs - this.parts.time.refresh())
+  }
+
+  /** @returns whether a round may begin. Otherwise the turn has been ended. */
+  private async awaitTurn(queue: KeyQueue, turn: Turn): Promise<boolean> {
+    const hasBegun = await new Promise<boolean>((resolve) => {
+      queue.skipTurn = () => resolve(true)
+      void turn.begun.then(resolve)
+    })
+    if (hasBegun && !queue.isEmpty && !this.closed) return true
+    turn.end()
+    return false
   }
 
   /**

@@ -182,6 +182,7 @@ export class SerialService {
       soleReplica: (partition) => this.soleReplica(partition),
       isPromised: (key, hash, ballot) =>
         local.promises.of(hash, key)?.ballot.equals(ballot) === true,
+      turns: () => this.home?.turns,
       onRefused: (key) => this.noteContended(key),
       onLocked: (key, lock) => this.onLocked(key, lock),
       onDecided: (key, cell) => this.home?.decided.onDecided(key, cell),
@@ -633,6 +634,12 @@ export class SerialService {
   /** Notes that other nodes have changed a key at the same time. */
   noteContended(key: Buffer): void {
     this.contended.note(keyHash(key, 0, key.length), this.parts.time.nowMs)
+    this.home?.turns.noteContended(key)
+  }
+
+  /** See `SerialCoordinator.shareTurn`. */
+  shareTurn(names: readonly string[]): () => void {
+    return this.coordinator.shareTurn(names)
   }
 
   isContended(key: Buffer): boolean {

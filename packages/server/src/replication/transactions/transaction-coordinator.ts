@@ -55,6 +55,8 @@ const REST_MS_MIN = 1
 const REST_MS_MAX = 64
 /** A commit takes four rounds, and each of them two round trips. */
 const ATTEMPT_TRIPS = 8
+/** An attempt that no other node disturbs takes about this many round trips. */
+const TURN_TRIPS = 6
 /**
  * After this time no further transaction begins, because the node serves nothing else meanwhile.
  */
@@ -210,7 +212,10 @@ export class TransactionCoordinator {
       if (batch.jobs.length === 0 || this.closed) break
       const beganMs = this.ports.time.nowMs
       try {
-        if (await this.attempt(batch, attempts)) {
+        const hasTurns = this.serial.home !== undefined
+        if (
+          await (hasTurns ? this.attemptInTurn(batch, attempts) : this.attempt(batch, attempts))
+        ) {
           // If other nodes have competed for the keys, they get a turn, too.
           if (attempts > 0) await sleep(this.ports.timers, this.ports.random.unit() * restMs)
           break
@@ -259,6 +264,27 @@ export class TransactionCoordinator {
       if (isKey && !job.keys.has(nameOf(error.key))) continue
       const applied = job.mayBeDone && reported !== 'none' ? 'unknown' : 'none'
       job.reject(new CassioError(code ?? 'CASSIO_FAILED', message, { causes, applied }))
+    }
+  }
+
+  /** Like `attempt`, but first waits for this node's turn if it needs one: see `turns.ts`. */
+  private async attemptInTurn(batch: Batch<Job>, attempts: number): Promise<boolean> {
+    const { serial, ports } = this
+    const keys = keysOf(batch)
+    // A turn that comes too late for the attempt would be lost to all nodes.
+    const leftMs = endOf(batch) - ports.time.nowMs
+    const waitMs = Math.max(leftMs / 2, leftMs - TURN_TRIPS * serial.longestTripMs)
+    const turn = serial.home!.turns.ask(keys.values(), waitMs)
+    if (turn === undefined) return this.attempt(batch, attempts)
+    const hasBegun = await turn.begun
+    const unshare = hasBegun && !this.closed ? serial.shareTurn([...keys.keys()]) : undefined
+    try {
+      if (unshare !== undefined) return await this.attempt(batch, attempts)
+      for (const job of batch.jobs) job.reject(this.closed ? closed(job) : late(job))
+      return true
+    } finally {
+      unshare?.()
+      turn.end()
     }
   }
 

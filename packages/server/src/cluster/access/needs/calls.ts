@@ -90,6 +90,8 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'serial-look': 'peer',
   'serial-many': 'peer',
   'serial-spread': 'peer',
+  'serial-turn': 'peer',
+  'serial-turn-end': 'peer',
   'at-home': 'peer',
   'sweep-keys': 'peer',
   'lease-at-home': 'peer',

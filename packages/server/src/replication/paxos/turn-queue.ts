@@ -1,0 +1,96 @@
+import type { Timer, Timers } from '@cassiopeia/env'
+
+/** A request for a turn. */
+export interface TurnCall {
+  /** Unique among all nodes. */
+  readonly id: string
+  /** The hashes of the keys. */
+  readonly hashes: readonly number[]
+  /** The request is dropped if its turn has not come by then. */
+  readonly waitMs: number
+  /** The turn ends by itself after this time, in case its node is lost. */
+  readonly holdMs: number
+}
+
+/** 'free': the turn has begun without a wait. 'waited': after one. 'busy': it has not come. */
+export type TurnAnswer = 'free' | 'waited' | 'busy'
+
+export interface TurnPeer {
+  take(call: TurnCall): Promise<TurnAnswer>
+  /** Ends a turn, or withdraws the request for it. */
+  end(call: Pick<TurnCall, 'id'>): Promise<unknown>
+}
+
+interface Entry {
+  readonly call: TurnCall
+  readonly hashes: ReadonlySet<number>
+  readonly answer: (answer: TurnAnswer) => void
+  timer: Timer
+  hasBegun: boolean
+}
+
+/** Beyond this many requests, callers go on without a turn. */
+const ENTRIES_MAX = 4_096
+
+/**
+ * Gives out the turns of `turns.ts`. A request is granted once no earlier one shares a key with it.
+ * It gets all its keys together, so requests never wait for each other in a circle.
+ */
+export class TurnQueue implements TurnPeer {
+  private readonly entries = new Map<string, Entry>()
+  /** The requests for each hash. The oldest is first. */
+  private readonly lines = new Map<number, Entry[]>()
+
+  constructor(private readonly timers: Timers) {}
+
+  async take(call: TurnCall): Promise<TurnAnswer> {
+    if (this.entries.size >= ENTRIES_MAX || this.entries.has(call.id)) return 'free'
+    return new Promise((answer) => {
+      const timer = this.timers.after(call.waitMs, () => this.remove(call.id))
+      const entry = { call, hashes: new Set(call.hashes), answer, timer, hasBegun: false }
+      this.entries.set(call.id, entry)
+      for (const hash of entry.hashes)
+        this.lines.set(hash, [...(this.lines.get(hash) ?? []), entry])
+      this.beginIfFirst(entry, 'free')
+    })
+  }
+
+  async end({ id }: Pick<TurnCall, 'id'>): Promise<null> {
+    this.remove(id)
+    return null
+  }
+
+  /** Lets all callers go on. */
+  close(): void {
+    for (const { timer, answer } of this.entries.values()) {
+      timer.cancel()
+      answer('free')
+    }
+    this.entries.clear()
+    this.lines.clear()
+  }
+
+  private beginIfFirst(entry: Entry, answer: TurnAnswer): void {
+    if (entry.hasBegun) return
+    for (const hash of entry.hashes) if (this.lines.get(hash)![0] !== entry) return
+    entry.hasBegun = true
+    entry.timer.cancel()
+    entry.timer = this.timers.after(entry.call.holdMs, () => this.remove(entry.call.id))
+    entry.answer(answer)
+  }
+
+  private remove(id: string): void {
+    const entry = this.entries.get(id)
+    if (entry === undefined) return
+    this.entries.delete(id)
+    entry.timer.cancel()
+    if (!entry.hasBegun) entry.answer('busy')
+    const next = new Set<Entry>()
+    for (const hash of entry.hashes) {
+      const line = this.lines.get(hash)!.filter((other) => other !== entry)
+      if (line.length === 0) this.lines.delete(hash)
+      else next.add(this.lines.set(hash, line).get(hash)![0]!)
+    }
+    for (const first of next) this.beginIfFirst(first, 'waited')
+  }
+}
