@@ -1,4 +1,4 @@
-import { once } from 'node:events'
+import { getMaxListeners, once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { nodeHttpClient } from '../src'
@@ -33,4 +33,10 @@ test('http client: a body that is too large, stalls or breaks off: rejects with 
   await expect(send('/breaks')).rejects.toMatchObject({ code: 'ECONNRESET' })
   const signal = AbortSignal.timeout(20)
   await expect(send('/stalls', { signal })).rejects.toMatchObject({ name: 'TimeoutError' })
+})
+
+test('http client: many requests share a signal: Node has no reason to warn of a leak', async () => {
+  const { signal } = new AbortController()
+  await Promise.all(Array.from({ length: 11 }, () => send('/moved', { signal })))
+  expect(getMaxListeners(signal)).toBeGreaterThan(11)
 })

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events'
 import type { Agent } from 'node:http'
 import type { HttpClient, HttpClientRequest, HttpClientResponse } from '../http-client'
 
@@ -49,6 +50,8 @@ function exchange(
     () => failWith('ETIMEDOUT', `no complete answer in ${Math.round(timeoutMs)} ms`),
     timeoutMs,
   )
+  // All requests of a backup share one signal, and Node warns of a leak above ten listeners.
+  if (signal !== undefined) setMaxListeners(Number.POSITIVE_INFINITY, signal)
   signal?.addEventListener('abort', abort)
   outgoing.on('error', fail)
   outgoing.on('response', (incoming) => {
