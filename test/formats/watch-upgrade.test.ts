@@ -45,13 +45,17 @@ test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber 
     cleanup.add(() => redis.disconnect())
     return redis
   }
-  const watch = client.watch({ key: 'k' })
-  await watch.started
+  const watchOf = async (key: string) => {
+    const watch = client.watch({ key })
+    await watch.started
+    return { key, watch }
+  }
+  const early = await watchOf('early')
   const [subscriber, publisher] = [redisAt(current), redisAt(first)]
   const messages = on(subscriber, 'message')
   await subscriber.subscribe('news')
-  const check = async (value: string, mayHaveGap = false) => {
-    const set = () => client.set('k', value, { consistency: 'ALL' })
+  const check = async ({ key, watch }: typeof early, value: string, mayHaveGap = false) => {
+    const set = () => client.set(key, value, { consistency: 'ALL' })
     await set()
     const cursor = await untilSet(watch, value, mayHaveGap ? set : undefined)
     expect(await publisher.publish('news', value)).toBe(1)
@@ -59,19 +63,24 @@ test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber 
     return cursor
   }
 
-  await check('beside the release')
-  for (const node of [first, second]) {
-    await exchangeProgram(cluster, node, CASSIO)
-    // Journals are in memory, and the second restart loses the second of three within seconds.
-    await check(`after ${node.address}`, node === second)
-  }
-  const from = await check('before or after the rise')
+  await check(early, 'beside the release')
+  await exchangeProgram(cluster, first, CASSIO)
+  await check(early, 'after the first restart')
+  // Journals are in memory, and this restart loses the second of three within seconds. The gap for
+  // that comes with the node's first answer, which may follow any number of later changes.
+  await exchangeProgram(cluster, second, CASSIO)
+  await check(early, 'after the second restart', true)
+
+  // This watch has seen no restart, so it must have no gap.
+  const late = await watchOf('late')
+  const from = await check(late, 'before or after the rise')
   await until(
     'the level has risen',
     async () => (await client.status()).featureLevel === FEATURE_LEVEL_MAX,
   )
-  await check('at the latest level')
-  await untilSet(client.watch({ key: 'k', from }), 'at the latest level')
+  await check(early, 'at the latest level', true)
+  await check(late, 'at the latest level')
+  await untilSet(client.watch({ key: 'late', from }), 'at the latest level')
 }, 120_000)
 
 /** Reads a watch up to a value. Earlier values may come twice; a gap may only with `onGap`. */
