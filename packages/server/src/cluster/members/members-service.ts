@@ -244,7 +244,7 @@ export class MembersService {
     const given = passed.isUnclear ? { ...(params as object), isRepeat: true } : params
     if (changes.authority.isLeader) return LEADER.answer(this.leaderFor(passed), method, given)
     const successor = method === 'members' ? successorOf(view, lostIn(view.map, given)) : undefined
-    if (successor === view.ownIndex) return this.giveUp(view, given as MembersParams)
+    if (successor === view.ownIndex) return this.giveUp(view, given as MembersParams, passed)
     if (passed.hops >= HOPS_MAX) throw this.withoutLeader(view)
     const leader = successor === undefined ? changes.authority.leader : view.map.seats[successor]
     const candidates = leader === undefined ? votersOf(view.map) : [leader]
@@ -453,13 +453,26 @@ export class MembersService {
   }
 
   /** Plans or makes a change with `lost` without a leader, whose voters are lost too. */
-  private async giveUp(view: ClusterView, { action, wish }: MembersParams): Promise<MembersAnswer> {
+  private async giveUp(
+    view: ClusterView,
+    { action, wish }: MembersParams,
+    { deadlineMs }: Passed,
+  ): Promise<MembersAnswer> {
     const { facts, answers } = await inquire(this.parts, this.survey, wish!)
     const planned = loadPlanner().planChange(view.map, wish!, facts)
     const lost = wish!.lost!
     this.takeover.check(view, lost, answers)
-    const map = action === 'change' ? await this.takeover.commit(view, lost, planned) : view.map
+    const checkTime = () => this.checkDeadline(deadlineMs)
+    const map =
+      action === 'change' ? await this.takeover.commit(view, lost, planned, checkTime) : view.map
     return { epoch: map.epoch, plan: planned.plan, move: this.watch.progressOf(map) }
+  }
+
+  /** See `TIMELY`. @throws CassioError CASSIO_TIMEOUT. */
+  private checkDeadline(deadlineMs = Number.POSITIVE_INFINITY): void {
+    if (this.parts.time.refresh() < deadlineMs) return
+    const message = 'the time was up before the voters could decide on the change'
+    throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
   }
 
   /**
@@ -468,19 +481,16 @@ export class MembersService {
    */
   private async change(
     make: (map: ClusterMap, view: ClusterView) => MapChange | undefined,
-    deadlineMs = Number.POSITIVE_INFINITY,
+    deadlineMs?: number,
   ): Promise<ClusterMap> {
-    const { membership, time } = this.parts
+    const { membership } = this.parts
     const { authority } = membership.changes
     for (let attempt = 1; ; attempt += 1) {
       const map = authority.map!
       const change = make(map, membership.view!)
       if (change === undefined) return map
       if (map.epoch === 1) this.refuseEarlierVersions()
-      if (time.refresh() >= deadlineMs) {
-        const message = 'the time was up before the voters could decide on the change'
-        throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
-      }
+      this.checkDeadline(deadlineMs)
       try {
         // The voters of the first map are computed from its members. Other members would give other
         // voters, so from this change on the map names them.

@@ -89,11 +89,15 @@ export class Takeover {
     }
   }
 
-  /** @param view The one that was checked, and for whose map the change was planned. */
+  /**
+   * @param view The one that was checked, and for whose map the change was planned.
+   * @param checkTime Throws if the caller has stopped waiting.
+   */
   async commit(
     view: ClusterView,
     lost: readonly string[],
     { change, plan }: PlannedChange,
+    checkTime: () => void,
   ): Promise<ClusterMap> {
     const { membership, level, survey, logger } = this.parts
     const candidacy = { seat: view.ownIndex, epoch: view.map.epoch }
@@ -103,6 +107,7 @@ export class Takeover {
       const featureLevel = await level.levelToRecover(view)
       this.check(view, lost, await survey.askAll(view, candidacy))
       if (membership.latest !== view.map) throw busy('the cluster map has just changed')
+      checkTime()
       const voters = [view.map.seats[view.ownIndex]!]
       const next = applyChange(view.map, { ...change, voters, featureLevel })
       const { epoch, keyspacesCreated } = next

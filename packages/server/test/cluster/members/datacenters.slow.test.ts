@@ -113,6 +113,24 @@ describe('members by datacenter', () => {
     })
   })
 
+  it('a survivor is paused until the deadline has passed: the successor does not take over', async () => {
+    await withCluster({ datacenters: { east: 2, west: 3 }, seed: 1, node }, async (cluster) => {
+      for (const index of cluster.nodesIn('east')) cluster.kill(index)
+      await cluster.advance(5_000)
+      const seatOf = (index: number) => cluster.node(index).context.view.ownIndex
+      const [successor, other] = cluster.nodesIn('west').sort((a, b) => seatOf(a) - seatOf(b))
+      const asked = cluster.node(successor!)
+      cluster.pause(other!)
+      const params = { action: 'change', wish: LOST }
+      const answer = failure(asked.onClientCall('members', params, asked.nowMs() + 100))
+      await cluster.advance(200)
+      cluster.resume(other!)
+      await cluster.advance(3_000)
+      expect(await answer).toMatchObject({ code: 'CASSIO_TIMEOUT' })
+      expect(mapOf(cluster, successor!).epoch).toBeLessThan(1_000)
+    })
+  })
+
   it('most survivors are down too: no node takes over', async () => {
     await withCluster({ datacenters: { east: 3, west: 3 }, seed: 1, node }, async (cluster) => {
       for (const index of [0, 1, 2, 3, 4]) cluster.kill(index)
