@@ -28,9 +28,9 @@ export class Proofs {
     this.joinedMs.set(node, joined)
     const joins = (partition: number) => joined.set(partition, this.provenMs.get(partition) ?? 0)
     const join = state.join.bind(state)
-    state.join = (partition, cutoffMs) => {
+    state.join = (partition, ...rest) => {
       joins(partition)
-      join(partition, cutoffMs)
+      join(partition, ...rest)
     }
     const prove = cutoffs.prove.bind(cutoffs)
     cutoffs.prove = (partition, ms) => {

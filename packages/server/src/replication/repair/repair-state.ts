@@ -7,6 +7,7 @@ import { UnprovenPartitions } from './unproven-partitions'
 const DIRTY = 1
 const JOINED = 2
 const FULL_DUE = 4
+const FILLING = 8
 const KEYSPACES_SUFFIX = '-keyspaces'
 
 /**
@@ -20,6 +21,8 @@ const KEYSPACES_SUFFIX = '-keyspaces'
  *      u8   bits: 1, dirty: data is known to be missing on some replica
  *                 2, joined: this node has emptied its replica, and accepts writes since
  *                 4, full: its next comparison must be full. Releases up to 0.3.0 ignore this bit
+ *                 8, filling: the field before holds no time, but the version of the row under which
+ *                    this node has joined. Only rows with a scheme have it
  *
  * Keyspaces other than 0 have their rows in a second record, `repair-keyspaces`. It may be 63 times
  * as large, and is written only when they change.
@@ -35,6 +38,8 @@ export class RepairState {
   private flags: Uint8Array
   /** The partitions that were doubted after their last comparison began. */
   private readonly doubted = new Set<number>()
+  /** See `fillVersionOf`. */
+  private readonly fillVersions = new Map<number, number>()
   /** By block; undefined while a block has nothing to record. */
   private readonly rows: (RepairRows | undefined)[] = []
   /** The result of `proofs`, as of the last record that was written. */
@@ -108,6 +113,7 @@ export class RepairState {
     for (let partition = from; partition < to; partition += 1) {
       cutoffs.reset(partition)
       this.doubted.delete(partition)
+      this.fillVersions.delete(partition)
       this.unproven.delete(partition)
     }
     this.verifiedMs.fill(0, from, to)
@@ -170,11 +176,18 @@ export class RepairState {
     return (this.flags[partition]! & JOINED) !== 0
   }
 
+  /** The `fillVersion` of `join`, until the replicas are first found equal. */
+  fillVersionOf(partition: number): number | undefined {
+    return this.fillVersions.get(partition)
+  }
+
   /**
    * @param repairCutoffMs The repair cutoff of another replica. That repair cutoff does not rise
    *   again until this node is a replica too.
+   * @param fillVersion The row's version, if the copy alone may make this node a holder.
    */
-  join(partition: number, repairCutoffMs: number): void {
+  join(partition: number, repairCutoffMs: number, fillVersion?: number): void {
+    if (fillVersion !== undefined) this.fillVersions.set(partition, fillVersion)
     this.cutoffs.raise(partition, repairCutoffMs)
     this.setFlags(partition, JOINED)
   }
@@ -182,6 +195,7 @@ export class RepairState {
   /** Forgets all agreements, because this node deletes its data of the partition. */
   leave(partition: number): void {
     this.cutoffs.forget(partition)
+    this.fillVersions.delete(partition)
     this.verifiedMs[partition] = 0
     this.flags[partition] = 0
   }
@@ -191,6 +205,7 @@ export class RepairState {
    */
   verify(partition: number, cutoffMs: number, wallMs: number, isFull = true): boolean {
     this.verifiedMs[partition] = wallMs
+    this.fillVersions.delete(partition)
     if (isFull && !this.doubted.has(partition)) this.flags[partition]! &= ~FULL_DUE
     this.markClean(partition)
     return this.cutoffs.prove(partition, cutoffMs)
@@ -282,7 +297,15 @@ export class RepairState {
     rows[block] ??= new RepairRows(cutoffs.blockSize, block * cutoffs.blockSize)
     const provenMs = cutoffs.provenOf(partition)
     invariant(provenMs <= repairCutoffMs, 'a proof is stored with its repair cutoff')
-    rows[block].set(partition, repairCutoffMs, provenMs, verifiedMs[partition]!, flags[partition]!)
+    const fillVersion = this.fillVersions.get(partition)
+    const bits = flags[partition]! | (fillVersion === undefined ? 0 : FILLING)
+    rows[block].set(
+      partition,
+      repairCutoffMs,
+      provenMs,
+      fillVersion ?? verifiedMs[partition]!,
+      bits,
+    )
   }
 
   private decode(bytes: Buffer): void {
@@ -295,8 +318,10 @@ export class RepairState {
       this.cover(partition + 1)
       cutoffs.raise(partition, bytes.readUIntBE(at + 4, 6))
       cutoffs.prove(partition, bytes.readUIntBE(at + 10, 6))
-      this.verifiedMs[partition] = bytes.readUIntBE(at + 16, 6)
-      this.setFlags(partition, bytes[at + 22]!)
+      const [timeOrVersion, bits] = [bytes.readUIntBE(at + 16, 6), bytes[at + 22]!]
+      if ((bits & FILLING) === 0) this.verifiedMs[partition] = timeOrVersion
+      else this.fillVersions.set(partition, timeOrVersion)
+      this.setFlags(partition, bits & ~FILLING)
     }
   }
 

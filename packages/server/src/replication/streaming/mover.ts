@@ -64,8 +64,11 @@ export class Mover {
   constructor(private readonly ports: MoverPorts) {
     const { local, state, clock, timers, bytesPerSecondMax, operations } = ports
     const isBusy = () => isBusyWith(operations())
-    const hasJoined = (partition: number) => state.hasJoined(partition)
-    this.rows = new MovingRows({ closed: local.closed, hasJoined })
+    this.rows = new MovingRows({
+      closed: local.closed,
+      hasJoined: (partition) => state.hasJoined(partition),
+      fillVersionOf: (partition) => state.fillVersionOf(partition),
+    })
     this.pace = new Pace(bytesPerSecondMax, isBusy, clock, timers)
     const wake = (): void => this.wake()
     const opener = new RowOpener(this.rows, ports, wake)

@@ -33,6 +33,8 @@ export interface LocalPartitions {
   readonly closed: Set<number>
   /** See `RepairState.hasJoined`. */
   hasJoined(partition: number): boolean
+  /** See `RepairState.fillVersionOf`. */
+  fillVersionOf(partition: number): number | undefined
 }
 
 /** The rows that need work from this node while replicas move. */
@@ -134,10 +136,15 @@ export class MovingRows {
   private workFor(own: number, partition: number, row: Row): RowWork | undefined {
     const { holders, move } = row
     if (move !== undefined && move.joiner === own) {
-      if (move.stage === 'copying') return 'open'
+      const { local } = this
+      if (move.stage === 'copying') {
+        // After a restart, an earlier report may already have made this node a holder.
+        const isOpen =
+          local.fillVersionOf(partition) === row.version && !local.closed.has(partition)
+        return isOpen ? 'copy' : 'open'
+      }
       // The partition was opened in the copying stage, and must not be emptied again, unless
       // opening it was interrupted.
-      const { local } = this
       return local.hasJoined(partition) && !local.closed.has(partition) ? 'compare' : 'open'
     }
     if (!holders.includes(own)) return 'empty'

@@ -74,7 +74,10 @@ export class RowOpener {
       local.purges?.onJoined(partition, repairCutoffMs)
     if (cutoffs.size > 0) await local.purges?.save()
     const ready = tasks.filter((task) => cutoffs.has(task) && this.rows.isCurrent(task))
-    for (const task of ready) state.join(task.partition, cutoffs.get(task)!)
+    for (const task of ready) {
+      const { scheme, version } = task.row
+      state.join(task.partition, cutoffs.get(task)!, scheme === undefined ? undefined : version)
+    }
     await state.save()
     let opened = 0
     for (const task of ready) {

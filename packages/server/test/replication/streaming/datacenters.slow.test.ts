@@ -1,10 +1,10 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { sleep } from '@cassiopeia/env'
-import { describeScheme, type MembersRequest } from '@cassiopeia/protocol'
+import { describeScheme, type MembersRequest, type MoveReport } from '@cassiopeia/protocol'
 import { amount, IS_EXHAUSTIVE } from '../../../../../test/seed'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, withCluster } from '../../node/support'
-import { contentsOf, insideOf } from './contents'
+import { contentsOf, insideOf, partitionOfKey } from './contents'
 
 const node = { partitionBits: 10, datacenter: 'east' }
 /** Each further replica moves all rows once more, on more nodes. */
@@ -96,6 +96,43 @@ describe('rows that move between datacenters', () => {
       expect(await keysOn(cluster, 1, 'key')).toBe(FACTOR * 50)
       const lines = cluster.contactPoints.flatMap((_, index) => cluster.machine(index).logLines())
       expect(lines.filter((line) => /cannot be|not answer/.test(JSON.stringify(line)))).toEqual([])
+    })
+  })
+
+  it('a node is killed as it reports its copy: it restarts with the old map, and keeps the copy', async () => {
+    const options = { ...node, replicationFactor: 1 }
+    await withCluster({ nodes: 1, latencyMs: 40, seed: 2, node: options }, async (cluster) => {
+      await beforeWest(cluster, 200, 10, 1)
+      const { mover } = insideOf(cluster, 1).services
+      const { onReport } = mover
+      // The leader waits for many reports, so they are held back and sent as one.
+      let held: MoveReport | undefined
+      mover.onReport = async (report) => {
+        held = report
+      }
+      await cluster.run(cluster.members.begin(addWest(1)))
+      await cluster.advance(5_000)
+      onReport(held!).catch(() => {})
+      const { partitions } = held!
+      const keysIn = async (index: number) =>
+        [...(await cluster.run(contentsOf(cluster, index))).keys()]
+          .filter((key) => partitions.includes(partitionOfKey(key)))
+          .sort()
+      await cluster.advance(60)
+      cluster.kill(1)
+      await cluster.advance(1_000)
+      expect(cluster.node(0).context.view.rowOf(partitions[0]!).holders).toHaveLength(2)
+
+      // The cut keeps comparisons from restoring anything.
+      cluster.cutDatacenter('west')
+      await cluster.run(cluster.restart(1))
+      await cluster.advance(1_000)
+      const expected = await keysIn(0)
+      expect(expected).not.toEqual([])
+      expect(await keysIn(1)).toEqual(expected)
+      cluster.heal()
+      while (await cluster.run(cluster.members.isMoving())) await cluster.advance(1_000)
+      expect(await keysOn(cluster, 1, 'key')).toBe(200)
     })
   })
 
