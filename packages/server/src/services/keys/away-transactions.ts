@@ -6,7 +6,8 @@ export interface AwayTransaction<Reply> {
   readonly deadlineMs: number
   /** Returns undefined, or rejects with `NotForwarded`, if this node must run it. */
   readonly forward: (deadlineMs: number) => Promise<Reply> | undefined
-  readonly runHere: (deadlineMs: number) => Promise<Reply>
+  /** After `isDeclined`, forwarding it again would only cost the same time again. */
+  readonly runHere: (deadlineMs: number, isDeclined?: boolean) => Promise<Reply>
 }
 
 /**
@@ -56,6 +57,7 @@ async function begin<Reply>({ forward, runHere }: AwayTransaction<Reply>, deadli
     if (forwarded !== undefined) return await forwarded
   } catch (error) {
     if (!(error instanceof NotForwarded)) throw error
+    return runHere(deadlineMs, true)
   }
   return runHere(deadlineMs)
 }

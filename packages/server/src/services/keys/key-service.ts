@@ -556,9 +556,14 @@ export class KeyService {
     const hasLeader = home.leaderFor(keys) !== undefined
     const forward = (untilMs: number) =>
       hasLeader || home.areAllAway(place) ? elsewhere?.(untilMs, keys) : undefined
-    const runHere = (untilMs: number) =>
+    const runHere = (untilMs: number, isDeclined = false) =>
       home.run({ ...options, keys, deadlineMs: untilMs }, () =>
-        transactions.run(program, keys, untilMs, options),
+        transactions.run(
+          program,
+          keys,
+          untilMs,
+          isDeclined ? { ...options, elsewhere: undefined } : options,
+        ),
       )
     const isAway = hasLeader || home.isAnyAway(place) || this.away.has(line)
     return isAway ? this.away.run({ line, deadlineMs, forward, runHere }) : runHere(deadlineMs)

@@ -1,5 +1,6 @@
 import { ValueKind } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../../../test/seed'
+import { OtherNodes } from '../../../src/protocols/redis/other-nodes'
 import type { KeyState } from '../../../src/replication/paxos/advance'
 import { KeyLocks } from '../../../src/replication/transactions/key-locks'
 import type { RespClient } from '../../protocols/redis/resp-client'
@@ -58,6 +59,25 @@ test(`wide home: rounds of three datacenters collide: all are decided (seed ${SE
     )
     expect(new Set(lengths.flat()).size).toBe(30)
   }, WIDE)
+})
+
+test('wide home: the leader declines a transaction on a contended key: it is not asked again', async () => {
+  const plan = { ...WIDE, seed: 1, tuning: { 'redis.passed-answer-bytes': 64 } }
+  await withScene(async (scene, cluster) => {
+    const value = 'long'.repeat(100)
+    const asked = jest.spyOn(OtherNodes.prototype, 'askMeetingNode')
+    const counts: number[] = []
+    for (const name of NAMES) {
+      const client = await scene.dial(name)
+      await cluster.run(client.ask('SET', 'a', value))
+      partsOf(cluster, cluster.nodesIn(name)[0]!).serial.noteContended(Buffer.from('a'))
+      asked.mockClear()
+      const script = "return redis.call('GET', KEYS[1])"
+      expect(await cluster.run(client.ask('EVAL', script, 1, 'a'))).toBe(value)
+      counts.push(asked.mock.results.filter((result) => result.value !== undefined).length)
+    }
+    expect(Math.max(...counts)).toBe(1)
+  }, plan)
 })
 
 test('wide home: a commit takes longer than a second: its locks are not cancelled', async () => {
