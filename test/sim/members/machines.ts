@@ -11,6 +11,14 @@ import { SimulatedCluster as Source } from '../../../packages/server/src/testing
 import { datacentersOfNodes, type PlannedSites } from '../datacenters/layout'
 import type { Plan } from '../plan'
 
+/**
+ * With lower values, some transactions cannot end within their 5 s even when nothing else runs, in a
+ * home whose datacenters are 130 ms apart. Each window of locks takes two round trips, and the bank
+ * has up to 120 accounts. A read that locks first takes up to 3 s, and runs twice if the leader
+ * declines its answer as too large.
+ */
+const LONG_LINK_MINIMUMS = { 'transactions.lock-window': 64, 'transactions.hasty-attempts': 1 }
+
 /** As far as the rig looks into a cluster, to start nodes otherwise than it does. */
 interface ClusterInside {
   readonly options: Partial<NodeOptions>
@@ -26,7 +34,8 @@ interface ClusterInside {
 export function startFounders(plan: Plan): Promise<SimulatedCluster> {
   const { nodes, seed, sites } = plan
   const node = plan.mood === 'members' || sites ? foundingOptions(plan) : plan.node
-  const tuning = plan.isTuned === true ? 'drawn' : undefined
+  const drawn = plan.sites === undefined ? 'drawn' : { drawnAtLeast: LONG_LINK_MINIMUMS }
+  const tuning = plan.isTuned === true ? drawn : undefined
   if (sites === undefined) return startCluster({ simulated: true, nodes, seed, node, tuning })
   // `startCluster` would copy the options, and give all nodes the same rack.
   const layout = { options: node, datacenters: datacentersOfNodes(sites).slice(0, nodes) }

@@ -2,10 +2,12 @@ import type { Tuning } from '../tuning'
 import { KeyedRandom, type Seed } from './keyed-random'
 
 /**
- * 'drawn': the seed decides. Otherwise the values of some thresholds, and `false` for the shortcuts
- * that are off.
+ * 'drawn': the seed decides. `drawnAtLeast`: the same, with higher minimums for some thresholds.
+ * Otherwise the values of some thresholds, and `false` for the shortcuts that are off.
  */
-export type TuningChoice = 'drawn' | Readonly<Record<string, number | false>>
+export type TuningChoice = 'drawn' | { readonly drawnAtLeast: Minimums } | GivenTuning
+type Minimums = Readonly<Record<string, number>>
+type GivenTuning = Readonly<Record<string, number | false>>
 
 /** The share of worlds in which a threshold is lowered, and of those, set to its minimum. */
 const LOWERED_SHARE = 0.5
@@ -18,16 +20,26 @@ const MIXED_SHARE = 0.15
 export class SimTuning {
   /** The thresholds that were changed and the shortcuts that were off somewhere, by name. */
   readonly changed = new Map<string, number | false>()
+  /** Undefined if the seed decides. */
+  private readonly given: GivenTuning | undefined
+  private readonly minimums: Minimums = {}
 
   constructor(
     private readonly seed: Seed,
-    private readonly choice: TuningChoice,
-  ) {}
+    choice: TuningChoice,
+  ) {
+    if (choice === 'drawn') return
+    if (typeof choice.drawnAtLeast === 'object') this.minimums = choice.drawnAtLeast
+    else this.given = choice as GivenTuning
+  }
 
   of(process: string): Tuning {
     return {
       threshold: (name, usual, min) => {
-        const value = this.threshold(name, usual, min)
+        const value = Math.max(
+          this.threshold(name, usual, min),
+          this.minimums[name] ?? Number.NEGATIVE_INFINITY,
+        )
         if (value !== usual) this.changed.set(name, value)
         return value
       },
@@ -40,8 +52,8 @@ export class SimTuning {
   }
 
   private threshold(name: string, usual: number, min: number): number {
-    if (this.choice !== 'drawn') {
-      const given = this.choice[name]
+    if (this.given !== undefined) {
+      const given = this.given[name]
       return typeof given === 'number' ? given : usual
     }
     const random = new KeyedRandom(this.seed, 'threshold', name)
@@ -52,7 +64,7 @@ export class SimTuning {
   }
 
   private uses(shortcut: string, process: string): boolean {
-    if (this.choice !== 'drawn') return this.choice[shortcut] !== false
+    if (this.given !== undefined) return this.given[shortcut] !== false
     const draw = new KeyedRandom(this.seed, 'shortcut', shortcut).unit()
     if (draw < OFF_SHARE) return false
     if (draw >= OFF_SHARE + MIXED_SHARE) return true
