@@ -47,6 +47,7 @@ import {
   parsePeerFilter,
   prefixesOf,
 } from './filter'
+import { JournalPages } from './journal-pages'
 import { type RecordedChange, Recorder } from './recorder'
 import { isChangesCursor } from './watch-calls'
 
@@ -91,6 +92,7 @@ export class ChangeJournal {
   /** How many followed prefixes have each of these lengths. */
   private readonly lengthCounts = new Map<number, number>()
   private readonly byPrefix = new Map<string, Recorder[]>()
+  private readonly pages = new JournalPages()
   private namesBytes = 0
   private bytes = 0
   /** The recorder of each recorded change, beginning with the oldest change. */
@@ -245,7 +247,9 @@ export class ChangeJournal {
     })
   }
 
-  private add(recorders: readonly Recorder[], change: RecordedChange): void {
+  private add(recorders: readonly Recorder[], { cell, marks, round }: RecordedChange): void {
+    const { pages } = this
+    const change = { cell: pages.keep(cell), marks, round: round && pages.keep(round) }
     for (const recorder of recorders) {
       recorder.add(change)
       this.order.push(recorder)

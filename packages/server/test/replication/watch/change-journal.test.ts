@@ -24,6 +24,24 @@ describe('change journal', () => {
     expect({ isWatched, order, bytes }).toEqual({ isWatched: false, order: [], bytes: 0 })
   })
 
+  test('change journal: rare small changes on a busy node: they hold little more than their size', async () => {
+    const { clock, timers, random } = new Simulation({ seed: 'pool' }).process('node').ports
+    const journal = new ChangeJournal(timers, new LoopTime(clock), random)
+    const add = jest.spyOn(journal.recorderFor(filter), 'add')
+    let bytes = 0
+    for (let i = 1; i <= 1_000; i += 1) {
+      const cell = cellOf('k', 'x'.repeat(i % 100), `${i}-0-0000000000000001`)
+      journal.noting(WriteMode.write, cell, 0, sink).onWritten(0, undefined, 0)
+      expect(add.mock.lastCall![0].cell).toEqual(cell)
+      bytes += cell.length
+      // Other requests use up the rest of Node's pool.
+      for (let other = 0; other < 8; other += 1) Buffer.allocUnsafe(Buffer.poolSize / 8)
+    }
+    const held = new Set(add.mock.calls.map(([{ cell }]) => cell.buffer))
+    expect([...held].reduce((sum, each) => sum + each.byteLength, 0)).toBeLessThan(2 * bytes)
+    journal.close()
+  })
+
   test('change journal: asked after it was closed: refuses, and starts no timer', async () => {
     const { clock, timers, random } = new Simulation({ seed: 'closed' }).process('node').ports
     const after = jest.spyOn(timers, 'after')
