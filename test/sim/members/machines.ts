@@ -12,10 +12,10 @@ import { datacentersOfNodes, type PlannedSites } from '../datacenters/layout'
 import type { Plan } from '../plan'
 
 /**
- * With lower values, some transactions cannot end within their 5 s even when nothing else runs, in a
- * home whose datacenters are 130 ms apart. Each window of locks takes two round trips, and the bank
- * has up to 120 accounts. A read that locks first takes up to 3 s, and runs twice if the leader
- * declines its answer as too large.
+ * With lower values, some transactions cannot end within their 5 s even when nothing else runs, in
+ * a home whose datacenters are 130 ms apart. Each window of locks takes two round trips, and the
+ * bank has up to 120 accounts. A read that locks first takes up to 3 s, and runs twice if the
+ * leader declines its answer as too large.
  */
 const LONG_LINK_MINIMUMS = { 'transactions.lock-window': 64, 'transactions.hasty-attempts': 1 }
 

@@ -21,8 +21,8 @@ const KEYSPACES_SUFFIX = '-keyspaces'
  *      u8   bits: 1, dirty: data is known to be missing on some replica
  *                 2, joined: this node has emptied its replica, and accepts writes since
  *                 4, full: its next comparison must be full. Releases up to 0.3.0 ignore this bit
- *                 8, filling: the field before holds no time, but the version of the row under which
- *                    this node has joined. Only rows with a scheme have it
+ *                 8, filling: the field before holds no time, but the version of the row under
+ *                    which this node has joined. Only rows with a scheme have it
  *
  * Keyspaces other than 0 have their rows in a second record, `repair-keyspaces`. It may be 63 times
  * as large, and is written only when they change.

@@ -3,6 +3,7 @@ import { sleep } from '@cassiopeia/env'
 import { describeScheme, type MembersRequest, type MoveReport } from '@cassiopeia/protocol'
 import { amount, IS_EXHAUSTIVE } from '../../../../../test/seed'
 import type { SimulatedCluster } from '../../../src'
+import { isMoving } from '../../../src/cluster/members/move-watch'
 import { connectClient, withCluster } from '../../node/support'
 import { contentsOf, insideOf, partitionOfKey } from './contents'
 
@@ -131,7 +132,7 @@ describe('rows that move between datacenters', () => {
       expect(expected).not.toEqual([])
       expect(await keysIn(1)).toEqual(expected)
       cluster.heal()
-      while (await cluster.run(cluster.members.isMoving())) await cluster.advance(1_000)
+      while (isMoving(cluster.node(0).context.view.map)) await cluster.advance(1_000)
       expect(await keysOn(cluster, 1, 'key')).toBe(200)
     })
   })
