@@ -125,6 +125,11 @@ export class SiteOperator extends Operator {
     for (const { id } of inside()) this.leaving.add(id)
     const isDraining = () => inside().every(({ phase }) => phase === 'draining')
     await this.wish({ drain: [name], factors }, isDraining)
+    // The drain also removes the nodes that have joined while the request was under way.
+    for (const node of this.parts.cluster.nodesIn(name)) {
+      const id = this.ids[node]
+      if (id !== undefined) this.leaving.add(id)
+    }
   }
 
   /**
