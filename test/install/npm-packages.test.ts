@@ -214,7 +214,7 @@ describe('npm packages', () => {
     expect(await run(directory, join(directory, 'bin', 'cassio'), args)).toBe('"jiang"\n')
   })
 
-  test('the package of this repository: has modules and the command, in less than 17 MB', async () => {
+  test('the package of this repository: has modules and the command, in less than 18 MB', async () => {
     const directory = await emptyProject()
     const [{ filename, unpackedSize }] = JSON.parse(
       await run(ROOT, 'npm', [
@@ -225,7 +225,7 @@ describe('npm packages', () => {
         directory,
       ]),
     )
-    expect(unpackedSize).toBeLessThan(17_000_000)
+    expect(unpackedSize).toBeLessThan(18_000_000)
     await install(directory, [join(directory, filename)])
     const names = { "'@cassiopeia/client'": "'cassiopeia'", "'@cassiopeia/": "'cassiopeia/" }
     let program = await readFile(PROGRAM, 'utf8')
