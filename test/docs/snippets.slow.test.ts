@@ -75,8 +75,9 @@ describe('pages: on a cluster', () => {
     cleanup.add(() => process.chdir(before))
   })
 
-  test.each(those('ts'))('%s: does what it says', (_, snippet) =>
-    runProgram(snippet, client, place),
+  // With a shared port, `fetch` could use a connection that the program before has just closed.
+  test.each(those('ts'))('%s: does what it says', async (_, snippet) =>
+    runProgram(snippet, client, { ...place, freePort: await freePorts(1) }),
   )
   test.each(scriptsHere())('%s: no command fails', (_, snippet) => scripts.run(snippet))
 })
