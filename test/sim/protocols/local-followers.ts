@@ -77,7 +77,11 @@ export class LocalFollowers {
 
   /** In the end every mirror has the writes of all datacenters. */
   async finish(): Promise<void> {
-    const { scene, followers, writes } = this
+    const { scene, writes } = this
+    // Without `failover`, a client at a LOCAL level stays with its datacenter when that is removed.
+    const followers = this.followers.filter(
+      ({ datacenter }) => datacenter === undefined || !scene.isGone(datacenter),
+    )
     const all = followers.flatMap(({ watch, mirror }) => [watch, mirror])
     await untilCurrent(scene, 'a local follower', () => Math.max(...all.map((it) => it.staleMs)))
     this.checkBounds()
@@ -86,7 +90,8 @@ export class LocalFollowers {
     while (missing() !== undefined && scene.nowMs < untilMs) await scene.sleep(1_000)
     const lost = missing()
     if (lost !== undefined) scene.wrong('copy-differs', `${lost.key} has not reached all mirrors`)
-    await Promise.all(followers.flatMap(({ watch, mirror }) => [watch.return(), mirror.close()]))
+    const ends = this.followers.flatMap(({ watch, mirror }) => [watch.return(), mirror.close()])
+    await Promise.all(ends)
   }
 
   private async follow(client: CassioClient, datacenter: string | undefined): Promise<void> {

@@ -1,4 +1,4 @@
-import type { ClusterMap, ClusterMember, ReplicaRow } from '@cassiopeia/protocol'
+import { type ClusterMap, type ClusterMember, keyspaceAt, type ReplicaRow } from '@cassiopeia/protocol'
 import { isLost, nextHolders } from '../../../src/cluster/members/row-moves'
 import { sitesOf } from '../../../src/cluster/topology/cluster-view'
 import { GoalRows } from '../../../src/cluster/topology/goal-rows'
@@ -25,6 +25,9 @@ export function crowdedRack(before: ClusterMap, after: ClusterMap): string | und
     // A row that has lost most of its holders keeps all that are left, wherever they are.
     const isMended = isLost(old, (seat) => racks[seat] === undefined, sitesOf(before).of)
     if (after.versions[partition] !== after.epoch || isMended) continue
+    // The rows of a purged keyspace vanish, and do not reach their goal.
+    const block = partition >>> before.partitionBits
+    if (keyspaceAt(after, block)?.id !== keyspaceAt(before, block)?.id) continue
     const wanted = goal.rowOf(partition).holders
     const row: ReplicaRow = after.rows.get(partition) ?? goal.rowOf(partition)
     const next = nextHolders(row)
