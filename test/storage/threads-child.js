@@ -90,6 +90,9 @@ const MODES = {
   /** Does nothing for a while, once the background has come to rest. */
   idle: async (store) => {
     await load(store, 20_000)
+    // The counters do not show a merge that is still running.
+    await store.flush()
+    await store.compact()
     await untilAtRest(store)
     const all = allSeconds()
     await pause(2_000)
