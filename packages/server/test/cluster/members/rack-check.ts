@@ -1,4 +1,9 @@
-import { type ClusterMap, type ClusterMember, keyspaceAt, type ReplicaRow } from '@cassiopeia/protocol'
+import {
+  type ClusterMap,
+  type ClusterMember,
+  keyspaceAt,
+  type ReplicaRow,
+} from '@cassiopeia/protocol'
 import { isLost, nextHolders } from '../../../src/cluster/members/row-moves'
 import { sitesOf } from '../../../src/cluster/topology/cluster-view'
 import { GoalRows } from '../../../src/cluster/topology/goal-rows'
