@@ -121,7 +121,8 @@ export class DatacenterRouting implements Locality {
     const needsAll = level === ConsistencyLevel.ALL || level === ConsistencyLevel.EACH_QUORUM
     const isCutOff = near === undefined && operation.isShortOfReplicas && !needsAll
     const isDown = pool.near.length === 0 && !pool.isDiallingNear
-    if (isCutOff || isDown || this.policy.isSilent) this.reachOut()
+    const hasWrongClocks = near === undefined && operation.refusal?.code === 'CASSIO_STAMP_AHEAD'
+    if (isCutOff || isDown || hasWrongClocks || this.policy.isSilent) this.reachOut()
     const best = chooseNode([], pool.ready, operation, turn, nowMs)
     return best?.isResponsive(nowMs) ? best : (near ?? best)
   }

@@ -89,19 +89,23 @@ test.each(['pause', 'kill'] as const)(
   },
 )
 
-test('datacenters: its own refuses for lack of replicas: QUORUM goes elsewhere, LOCAL never', async () => {
+const causes = [{ node: 'n1:9000', code: 'CASSIO_CONNECTION', message: 'down' }] as const
+
+test.each([
+  new CassioError('CASSIO_UNAVAILABLE', 'too few replicas', { causes }),
+  new CassioError('CASSIO_STAMP_AHEAD', 'its clocks are not confirmed'),
+])('datacenters: its own refuses, $message: QUORUM goes elsewhere, LOCAL never', async (error) => {
   const { world, client, takeAsked, nodesOf } = await threeSites({ datacenter: 'west' })
-  const causes = [{ node: 'n1:9000', code: 'CASSIO_CONNECTION', message: 'down' }] as const
   for (const node of nodesOf('west')) {
     node.script = (request) => {
       if (request.type === MessageType.CALL) return false
-      request.fault(new CassioError('CASSIO_UNAVAILABLE', 'too few', { causes }))
+      request.fault(error)
       return true
     }
   }
   await world.run(client.set('key', 1))
   takeAsked()
-  expect((await world.failure(client.set('key', 1, LOCAL))).code).toBe('CASSIO_UNAVAILABLE')
+  expect((await world.failure(client.set('key', 1, LOCAL))).code).toBe(error.code)
   expect(takeAsked()).toEqual(['west'])
 })
 
