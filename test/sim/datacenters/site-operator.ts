@@ -28,7 +28,14 @@ export class SiteOperator extends Operator {
   /** Starts the spare datacenter, and creates the clients' keyspace. */
   async prepare(): Promise<void> {
     const { spare, keyspace } = this.sites
-    await Promise.all(Array.from({ length: spare?.nodes ?? 0 }, () => this.newcomer(spare!.name)))
+    const nodes = await Promise.all(
+      Array.from({ length: spare?.nodes ?? 0 }, () => this.newcomer(spare!.name)),
+    )
+    // Like the founders, these nodes get clients only when they report that they are ready.
+    const { cluster } = this.parts
+    const isReady = (node: number) =>
+      cluster.isRunning(node) && cluster.node(node).unreadiness('ONE') === undefined
+    await this.until(() => nodes.every(isReady))
     if (keyspace === undefined) return
     const factors = this.withZeros(keyspace.factors)
     await this.edit({ action: 'create', name: RUN_KEYSPACE, factors, home: keyspace.home })
@@ -122,9 +129,15 @@ export class SiteOperator extends Operator {
     const factors = { [name]: 0 }
     if (this.sites.keyspace !== undefined) await this.changeLayout({ factors })
     const inside = () => this.map.members.filter(({ datacenter }) => datacenter === name)
-    for (const { id } of inside()) this.leaving.add(id)
+    const added = inside().filter(({ id }) => !this.leaving.has(id))
+    for (const { id } of added) this.leaving.add(id)
     const isDraining = () => inside().every(({ phase }) => phase === 'draining')
-    await this.wish({ drain: [name], factors }, isDraining)
+    const isAccepted = await this.wish({ drain: [name], factors }, isDraining)
+    // After the faults have ended, a request without an answer is not repeated, and may have won.
+    if (!isAccepted && !this.healed && !inside().some(({ phase }) => phase === 'draining')) {
+      for (const { id } of added) this.leaving.delete(id)
+      return
+    }
     // The drain also removes the nodes that have joined while the request was under way.
     for (const node of this.parts.cluster.nodesIn(name)) {
       const id = this.ids[node]
