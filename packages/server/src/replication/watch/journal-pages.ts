@@ -3,8 +3,8 @@ const PAGE_BYTES = 16 * 1024
 const SHARED_BYTES_MAX = PAGE_BYTES / 8
 
 /**
- * The memory of recorded changes. A small buffer from Node's pool keeps 8 KiB alive, so a journal
- * of them could hold fifty times its limit. Changes are dropped in the order in which they came, so
+ * The memory of recorded changes. A small buffer from Node's pool keeps 8 KiB alive, which would
+ * let a journal hold fifty times its limit. Changes are dropped in the order in which they came, so
  * pages that only they share become garbage one after the other.
  */
 export class JournalPages {
