@@ -3,10 +3,17 @@ import { OutsideReplicas } from '../../../packages/server/src/replication/paxos/
 import { PlainGuard } from '../../../packages/server/src/replication/paxos/plain-guard'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { TripTimes } from '../../../packages/server/src/replication/paxos/trip-times'
+import { TurnQueue } from '../../../packages/server/src/replication/paxos/turn-queue'
+import { TransactionCoordinator } from '../../../packages/server/src/replication/transactions/transaction-coordinator'
+import {
+  type AwayTransaction,
+  AwayTransactions,
+} from '../../../packages/server/src/services/keys/away-transactions'
 import { type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const HOME = ['packages/server/test/replication/paxos/home']
 const WIDE_HOME = ['packages/server/test/replication/paxos/wide-home']
+const TURNS = ['packages/server/test/replication/paxos/turns']
 
 /** The three rules of `paxos/home.ts`, each left out. */
 export const withoutRule: Readonly<Record<1 | 2 | 3, PlantedBug['plant']>> = {
@@ -72,5 +79,34 @@ export const HOME_BUGS: readonly PlantedBug[] = [
     name: 'rounds across datacenters wait as long as those in one',
     suites: WIDE_HOME,
     plant: () => replace(TripTimes, 'tripMs', () => () => 0),
+  },
+  {
+    rig: 'tests',
+    name: 'a turn on contended keys is never given back',
+    suites: TURNS,
+    tests: 'many commit',
+    plant: () => replace(TurnQueue, 'end', () => async () => null),
+  },
+  {
+    rig: 'tests',
+    name: 'a turn on contended keys is kept while its transaction waits for another',
+    suites: TURNS,
+    tests: 'declares',
+    plant: () => replace(TransactionCoordinator, 'needsOtherTurn', () => () => false),
+  },
+  {
+    rig: 'tests',
+    name: 'a transaction that the leader has declined is forwarded again',
+    suites: WIDE_HOME,
+    tests: 'the leader declines',
+    plant: () =>
+      replace(
+        AwayTransactions,
+        'run',
+        (run) =>
+          function (this: AwayTransactions, away: AwayTransaction<unknown>) {
+            return run.call(this, { ...away, runHere: (untilMs: number) => away.runHere(untilMs) })
+          },
+      ),
   },
 ]

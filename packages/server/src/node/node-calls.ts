@@ -320,7 +320,7 @@ export class NodeCalls {
     if (method === 'serial') return this.serial(params, deadlineMs, false)
     if (method === 'transaction') return this.transaction(params, deadlineMs, false)
     if (method === 'at-home') return this.atHome(from, params, deadlineMs)
-    const ofTurns = serial.home?.turns.answer(method, params)
+    const ofTurns = serial.home?.turns.answer(from, method, params)
     if (ofTurns !== undefined) return ofTurns
     if (method === 'pass-time') return loadPassTime().passOwnTime(this.parts, params)
     if (method === 'states') return this.parts.gossip.states()

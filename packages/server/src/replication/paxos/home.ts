@@ -180,6 +180,7 @@ export class Home {
     this.turns = new Turns({
       isWide: (key) => this.isWide(key),
       giverFor: (keys) => parts.serial.meetingNodeFor({ keys }),
+      isLive: (nodeId) => view().isLive(view().seatOf(nodeId)),
       newId: () => parts.serial.newToken(),
       tripMs: () => calls.longestMs(view()),
       calls: parts.calls,

@@ -171,6 +171,12 @@ export class SerialCoordinator {
     }
   }
 
+  /** Whether a round on this key would have to wait for a turn, unless it unlocks. */
+  lacksTurn(key: Buffer): boolean {
+    if (this.parts.turns?.()?.isContended(key) !== true) return false
+    return !this.sharedTurns.has(key.toString('latin1'))
+  }
+
   /** The number of keys with operations in progress. */
   get size(): number {
     return this.queues.size
@@ -257,8 +263,7 @@ export class SerialCoordinator {
   }
 
   private needsTurn(queue: KeyQueue): boolean {
-    if (this.parts.turns?.()?.isContended(queue.key) !== true) return false
-    return !queue.endsTransaction && !this.sharedTurns.has(queue.name)
+    return this.lacksTurn(queue.key) && !queue.endsTransaction
   }
 
   private askForTurn(queue: KeyQueue): Turn | undefined {

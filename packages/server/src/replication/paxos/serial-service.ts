@@ -642,6 +642,11 @@ export class SerialService {
     return this.coordinator.shareTurn(names)
   }
 
+  /** See `SerialCoordinator.lacksTurn`. */
+  lacksTurn(key: Buffer): boolean {
+    return this.coordinator.lacksTurn(key)
+  }
+
   isContended(key: Buffer): boolean {
     const { nowMs } = this.parts.time
     return this.contended.hasAny(nowMs) && this.contended.has(keyHash(key, 0, key.length), nowMs)

@@ -23,6 +23,7 @@ export interface TurnPeer {
 
 interface Entry {
   readonly call: TurnCall
+  readonly isLost: () => boolean
   readonly hashes: ReadonlySet<number>
   readonly answer: (answer: TurnAnswer) => void
   timer: Timer
@@ -43,11 +44,15 @@ export class TurnQueue implements TurnPeer {
 
   constructor(private readonly timers: Timers) {}
 
-  async take(call: TurnCall): Promise<TurnAnswer> {
+  /**
+   * @param isLost Whether the caller's node is lost. Its turn then ends as soon as it begins.
+   *   Otherwise each request of a lost datacenter would delay all others for `holdMs`.
+   */
+  async take(call: TurnCall, isLost = () => false): Promise<TurnAnswer> {
     if (this.entries.size >= ENTRIES_MAX || this.entries.has(call.id)) return 'free'
     return new Promise((answer) => {
       const timer = this.timers.after(call.waitMs, () => this.remove(call.id))
-      const entry = { call, hashes: new Set(call.hashes), answer, timer, hasBegun: false }
+      const entry = { call, isLost, hashes: new Set(call.hashes), answer, timer, hasBegun: false }
       this.entries.set(call.id, entry)
       for (const hash of entry.hashes)
         this.lines.set(hash, [...(this.lines.get(hash) ?? []), entry])
@@ -75,7 +80,8 @@ export class TurnQueue implements TurnPeer {
     for (const hash of entry.hashes) if (this.lines.get(hash)![0] !== entry) return
     entry.hasBegun = true
     entry.timer.cancel()
-    entry.timer = this.timers.after(entry.call.holdMs, () => this.remove(entry.call.id))
+    const holdMs = entry.isLost() ? 0 : entry.call.holdMs
+    entry.timer = this.timers.after(holdMs, () => this.remove(entry.call.id))
     entry.answer(answer)
   }
 

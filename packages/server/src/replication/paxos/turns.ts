@@ -3,7 +3,7 @@ import { keyHash } from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { PeerLink } from '../../base/transport/peer-link'
 import { PeerInterface } from '../../cluster/topology/peer-interface'
-import { type TurnPeer, TurnQueue } from './turn-queue'
+import { type TurnAnswer, type TurnPeer, TurnQueue } from './turn-queue'
 
 /**
  * Orders the nodes that contend for keys in a home of several datacenters. There, any later prepare
@@ -15,9 +15,14 @@ import { type TurnPeer, TurnQueue } from './turn-queue'
  *    on one. The first live node of the home gives turns in the order of the requests.
  * 3. The node ends its turn after the attempt or the round. Rounds that unlock never wait for a
  *    turn, because the node that has the turn may be waiting for them.
+ * 4. An attempt that finds further contended keys begins again, with one turn for all its keys.
+ *
+ * An attempt that began before the first conflict has no turn. It may hold one lock while it waits
+ * for a turn on the next key, behind a node that waits for that lock. That node's turn then runs
+ * out. To let such attempts lock without turns made first collisions take about twice as long.
  *
  * This cannot affect safety: a turn only delays rounds, and no replica knows of it. If two nodes
- * give turns, or none answers, rounds collide and back off as they do without turns.
+ * give turns, or none can be reached, rounds collide and back off as they do without turns.
  *
  * Rejected: a longer backoff, which also delays the unlocks. To forward everything to the leader:
  * many transactions are functions of their node, and cannot travel.
@@ -58,6 +63,7 @@ export interface TurnsParts {
   readonly isWide: (key: Buffer) => boolean
   /** Returns the node that gives the turns for these keys. Undefined if it is this one. */
   readonly giverFor: (keys: readonly Buffer[]) => PeerLink | undefined
+  readonly isLive: (nodeId: string) => boolean
   readonly newId: () => string
   readonly tripMs: () => number
   readonly calls: Pick<PeerCalls, 'call'>
@@ -84,8 +90,13 @@ export class Turns {
   }
 
   /** Serves another node's call. @returns undefined if the method is not about turns. */
-  answer(method: string, params: unknown): Promise<unknown> | undefined {
-    return TURN_PEERS.answer(this.queue, method, params)
+  answer(from: string, method: string, params: unknown): Promise<unknown> | undefined {
+    if (!TURN_PEERS.has(method)) return undefined
+    const own: TurnPeer = {
+      take: (call) => this.queue.take(call, () => !this.parts.isLive(from)),
+      end: (call) => this.queue.end(call),
+    }
+    return TURN_PEERS.answer(own, method, params)
   }
 
   close(): void {
@@ -98,7 +109,9 @@ export class Turns {
 
   isContended(key: Buffer): boolean {
     if (this.untilMs.size === 0) return false
-    return (this.untilMs.get(hashOf(key)) ?? 0) > this.parts.time.nowMs
+    const { time, isWide } = this.parts
+    // The home may have shrunk, and waits for turns would keep its keys contended.
+    return (this.untilMs.get(hashOf(key)) ?? 0) > time.nowMs && isWide(key)
   }
 
   /** Asks for a turn on the keys that are contended. @returns undefined if none is. */
@@ -107,23 +120,35 @@ export class Turns {
     const all = [...keys].filter((key) => this.isContended(key))
     if (all.length === 0) return undefined
     const contended = all.sort(Buffer.compare).slice(0, KEYS_MAX)
-    const link = giverFor(contended)
-    const giver = link === undefined ? this.queue : TURN_PEERS.remote(calls, link)
-    const call = {
-      id: newId(),
-      hashes: contended.map(hashOf),
-      waitMs: Math.min(TIME_MS_MAX, Math.max(1, waitMs)),
-      holdMs: Math.max(HOLD_MS_MIN, HOLD_TRIPS * tripMs()),
+    const id = newId()
+    const hashes = contended.map(hashOf)
+    const holdMs = Math.max(HOLD_MS_MIN, HOLD_TRIPS * tripMs())
+    const untilMs = time.refresh() + waitMs
+    let link = giverFor(contended)
+    let isEnded = false
+    const giver = () => (link === undefined ? this.queue : TURN_PEERS.remote(calls, link))
+    const take = () => {
+      const leftMs = Math.min(TIME_MS_MAX, Math.max(1, untilMs - time.nowMs))
+      return giver().take({ id, hashes, waitMs: leftMs, holdMs })
     }
-    time.refresh()
-    const begun = giver.take(call).then(
-      (answer) => {
-        if (answer !== 'free') for (const hash of call.hashes) this.note(hash)
-        return answer !== 'busy'
-      },
-      () => true,
-    )
-    return { begun, end: () => void giver.end({ id: call.id }).catch(() => {}) }
+    // Without this, all nodes that waited for a lost giver would begin together, and collide.
+    const takeFromNext = (error: Error) => {
+      const next = giverFor(contended)
+      if (isEnded || next === link || time.refresh() >= untilMs) throw error
+      link = next
+      return take()
+    }
+    const onAnswer = (answer: TurnAnswer) => {
+      if (answer !== 'free') for (const hash of hashes) this.note(hash)
+      return answer !== 'busy'
+    }
+    const end = () => {
+      isEnded = true
+      const ended = giver().end({ id })
+      ended.catch(() => {})
+    }
+    const answer = take().catch(takeFromNext)
+    return { begun: answer.then(onAnswer, () => true), end }
   }
 
   private note(hash: number): void {

@@ -425,6 +425,11 @@ export class TransactionCoordinator {
         await new Promise<void>((resolve) => this.ports.timers.soon(resolve))
       }
       this.leaveRest(batch, run)
+      if (this.needsOtherTurn(run)) {
+        this.batches.putBack(batch.jobs)
+        batch.jobs = []
+        return []
+      }
       const elements = view.elements!
       if (run.isSpoiled) await this.load(keysOf(batch), view, endOf(batch))
       else if (elements.isConfirmed || (await elements.confirm(endOf(batch), onPage))) {
@@ -432,6 +437,15 @@ export class TransactionCoordinator {
       }
       view.reset()
     }
+  }
+
+  /**
+   * Whether the transactions have found contended keys that their turn does not cover. They must
+   * begin again then, with one turn for all keys. Otherwise they would keep a turn or a lock while
+   * they wait behind another node, which may be waiting for that.
+   */
+  private needsOtherTurn({ missing }: Run): boolean {
+    return missing.some((key) => this.serial.lacksTurn(key))
   }
 
   /**
@@ -504,8 +518,10 @@ export class TransactionCoordinator {
    */
   private readerFor(batch: Batch<Job>, wallMs: number): LocalRead {
     return (key, name) => {
-      if (this.serial.isContended(key) || !this.batches.claim(batch, name)) return undefined
-      return this.serial.readAtHand(key, wallMs)
+      const { serial } = this
+      if (serial.isContended(key) || serial.lacksTurn(key)) return undefined
+      if (!this.batches.claim(batch, name)) return undefined
+      return serial.readAtHand(key, wallMs)
     }
   }
 
