@@ -8,6 +8,8 @@ import { Handover } from '../../../packages/server/src/cluster/members/handover'
 import { majoritiesOf } from '../../../packages/server/src/cluster/members/row-moves'
 import { SchemeSteps } from '../../../packages/server/src/cluster/members/scheme-steps'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
+import { RepairState } from '../../../packages/server/src/replication/repair/repair-state'
+import { MovingRows } from '../../../packages/server/src/replication/streaming/moving-rows'
 import { all, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const MODEL = {
@@ -119,5 +121,27 @@ export const SCHEME_BUGS: readonly PlantedBug[] = [
         stamp.copy(header, CELL_STAMP_AT)
         return header
       }),
+  },
+  {
+    rig: 'tests',
+    name: 'a node that restarts during a fill empties the copy that it has reported',
+    suites: ['packages/server/test/replication/streaming/datacenters'],
+    tests: 'killed as it reports',
+    plant: () => replace(RepairState, 'fillVersionOf', () => () => undefined),
+  },
+  {
+    rig: 'tests',
+    name: 'a node that restarts during a fill keeps the copy of an earlier move',
+    suites: ['packages/server/test/replication/streaming/moving-rows'],
+    plant: () =>
+      replace(
+        MovingRows,
+        'workFor',
+        (workFor) =>
+          function (this: MovingRows, own: number, partition: number, row: { version: number }) {
+            const version = Reflect.get(this, 'local').fillVersionOf(partition) ?? row.version
+            return workFor.call(this, own, partition, { ...row, version })
+          },
+      ),
   },
 ]

@@ -39,8 +39,8 @@ const LATER_MS = 1_000
  *
  * Invariants:
  *
- * - Only the repair cutoff, and whether a partition has been opened, are stored. All other work can
- *   be interrupted at any time, and begins again.
+ * - Only the repair cutoff, whether a partition has been opened, and with a scheme under which
+ *   version, are stored. All other work can be interrupted at any time, and begins again.
  * - A partition that has been opened is not emptied again during the move, because this node's
  *   acknowledgements may have counted.
  *

@@ -8,11 +8,13 @@ const PARTITIONS = 40
 const SEED = String(chooseSeed())
 
 /** All that is kept, and what follows from it. */
-function contentOf({ cutoffs, verifiedMs, ...state }: RepairState) {
+function contentOf(state: RepairState) {
+  const { cutoffs, verifiedMs } = state
   return Array.from({ length: PARTITIONS }, (_, partition) => [
     cutoffs.cutoffOf(partition),
     cutoffs.provenOf(partition),
     verifiedMs[partition],
+    state.fillVersionOf(partition),
     (state as unknown as { flags: Uint8Array }).flags[partition],
   ])
 }
@@ -45,6 +47,10 @@ test.each([1, 4])(
           () => state.markClean(partition),
           () => state.join(partition, ms),
           () => state.leave(partition),
+          () => {
+            state.leave(partition)
+            state.join(partition, ms, round + 1)
+          },
           () => partition >= size && ms < 300 && state.reset(Math.floor(partition / size)),
         ]
         changes[random.below(changes.length)]!()
