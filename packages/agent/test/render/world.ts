@@ -13,7 +13,8 @@ import { type FileSettings, readFileSettings } from '../../src/render/settings'
 import { Template } from '../../src/render/template'
 
 export const FILE = '/etc/web.conf'
-const TEMPLATE = '{{ keys["config/mode"] }}:{% for s in services.web %} {{ s.host }}{% endfor %}'
+export const TEMPLATE =
+  '{{ keys["config/mode"] }}:{% for s in services.web %} {{ s.host }}{% endfor %}'
 
 /** How long a program works with a text that has the word "poison". */
 const POISON_MS = 300
