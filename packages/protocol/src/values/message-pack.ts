@@ -10,6 +10,13 @@ export const ELEMENTS_MAX = 1_000_000
 /** How deeply arrays and maps may nest. */
 export const DEPTH_MAX = 64
 
+/** A message is copied out of a buffer above both this size and this multiple of its own. */
+const SHARED_BYTES_MAX = 64 * 1024
+const SHARED_TIMES_MAX = 16
+/** After this many copies in a row, the packer gets a buffer of its first size again. */
+const COPIES_MAX = 1_000
+const FIRST_BUFFER_BYTES = 8 * 1024
+
 /** The decoder reads texts of up to this size without a TextDecoder. */
 const SHORT_TEXT_BYTES = 64
 /** The types of texts whose length takes one byte, and four. */
@@ -30,14 +37,24 @@ const packr = new Packr({
   mapsAsObjects: true,
   copyBuffers: true,
 })
+let copiesInRow = 0
 
 /**
  * Encodes plain data: a message, or what `storableForm` makes of a user's value.
- * @returns a new buffer.
+ * @returns bytes that the caller may keep. They hold at most 64 KiB alive, or 16 times their size.
  * @throws RangeError when the value is cyclic.
  */
 export function pack(value: unknown): Buffer {
-  return packr.pack(value)
+  // The packer returns parts of its buffer, which grows to four times the largest message.
+  const packed = packr.pack(value)
+  const heldBytesMax = Math.max(SHARED_BYTES_MAX, SHARED_TIMES_MAX * packed.length)
+  if (packed.buffer.byteLength <= heldBytesMax) {
+    copiesInRow = 0
+    return packed
+  }
+  copiesInRow += 1
+  if (copiesInRow >= COPIES_MAX) packr.useBuffer(Buffer.allocUnsafeSlow(FIRST_BUFFER_BYTES))
+  return Buffer.from(packed)
 }
 
 /**

@@ -20,7 +20,7 @@ export interface LastCell {
  * additional request to all replicas.
  */
 const CELL_BYTES_MAX = 5 * 1024 * 1024
-/** A small cell is a part of Node's pool, and may keep 8 KiB of it, so their number is limited. */
+/** An entry takes several hundred bytes besides its cell, so their number is limited too. */
 const CELLS_MAX = 8_192
 
 /** The last cells of keys that this node will write again, up to `bytesMax`. */
@@ -52,7 +52,7 @@ export class LastCells {
     invariant(!this.cells.has(name), 'a round has taken the promised ballot before it')
     invariant(isLater(last.next, 0, last.cell, CELL_STAMP_AT), 'the next ballot follows the cell')
     if (last.cell.length > CELL_BYTES_MAX) return
-    this.cells.set(name, last)
+    this.cells.set(name, compacted(last))
     this.bytes += last.cell.length
     for (const oldest of this.cells.keys()) {
       if (this.bytes <= this.bytesMax && this.cells.size <= CELLS_MAX) break
@@ -68,4 +68,14 @@ export class LastCells {
     invariant(this.bytes > 0 === this.cells.size > 0, 'the bytes are those of the last cells')
     return last
   }
+}
+
+/** Copies a cell that would keep a much larger buffer alive, such as a part of Node's pool. */
+function compacted(last: LastCell): LastCell {
+  const { cell, next, version } = last
+  if (cell.buffer.byteLength <= 2 * cell.length) return last
+  const own = Buffer.allocUnsafeSlow(cell.length + next.length)
+  own.set(cell)
+  own.set(next, cell.length)
+  return { cell: own.subarray(0, cell.length), next: own.subarray(cell.length), version }
 }
