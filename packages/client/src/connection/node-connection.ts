@@ -448,6 +448,8 @@ export class NodeConnection implements NodeHealth {
     this.reader.maxPayloadBytes = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES
     this.remoteClock.observe(monotonicMs, this.receivedMs)
     this.observeHybrid(hybridMs, this.openedMs)
+    // The handshake took at least one round trip, so a first PING that is held up does not count.
+    this.lastPingMs = this.receivedMs - this.openedMs
     this.owner.onReady(this, welcome)
     this.ping()
   }
