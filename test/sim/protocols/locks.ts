@@ -40,6 +40,12 @@ export function locks(scene: Scene): Workload {
     return scene.sdk(worker, { ports })
   }
 
+  /** Without leaders nothing is forwarded, and each phase of a round may cross the long link. */
+  function arrivesInTime(worker: number): boolean {
+    const hasLeaders = scene.world.simulation.tuning.changed.get('paxos.leaders') !== false
+    return hasLeaders || scene.datacenterOf(worker) === undefined
+  }
+
   function judge(turn: Turn): void {
     const last = turns.at(-1)
     if (last === undefined) return
@@ -50,7 +56,7 @@ export function locks(scene: Scene): Workload {
       scene.wrong('fence-order', `the fence ${turn.fence} follows ${last.fence}`)
     }
     const later = turns.filter(({ calledMs }) => calledMs > turn.calledMs + ARRIVAL_MS)
-    if (!scene.isCalm || later.length === 0) return
+    if (!scene.isCalm || later.length === 0 || !arrivesInTime(turn.worker)) return
     scene.wrong('lock-order', `${turn.worker} has waited for ${later.length} later callers`)
   }
 
