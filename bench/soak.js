@@ -52,10 +52,13 @@ async function drive(program, record, signal) {
 }
 
 async function sampleUsage(nodes, samples) {
+  const cpuOf = (usages) => sum(usages.map(({ cpuMicros }) => cpuMicros)) / 1_000
   for (let i = 0; i < SAMPLES; i += 1) {
+    const [beforeMs, cpuBeforeMs] = [performance.now(), cpuOf(nodes.map((node) => node.usage()))]
     await sleep(periodMs / 2 / SAMPLES)
     const usages = nodes.map((node) => node.usage())
     samples.push({
+      cpuPercent: (100 * (cpuOf(usages) - cpuBeforeMs)) / (performance.now() - beforeMs),
       nodeMiB: Math.max(...usages.map(({ residentBytes }) => residentBytes)) / MIB,
       openFiles: Math.max(...usages.map(({ openFiles }) => openFiles)),
       diskMiB: sum(nodes.flatMap((node) => node.files().map(({ bytes }) => bytes))) / MIB,
@@ -112,6 +115,7 @@ function figuresOf({ samples, calls }) {
     'open files of a node, at most': medianOf('openFiles'),
     'disk of all nodes, MiB': medianOf('diskMiB'),
     'memory of the programs, MiB': medianOf('clientMiB'),
+    'processor time of all nodes, % of a core': medianOf('cpuPercent'),
     ...Object.fromEntries(Object.entries(calls).map(p99)),
     'failed calls': sum(Object.values(errors)),
   }
@@ -127,7 +131,7 @@ function markdownOf({ machine, periods, wrong }) {
   )
   const parts = [
     '# Soak',
-    `\`npm run bench -- soak\`. ${machineLine(machine)}. Memory, files and disk are medians within a period.`,
+    `\`npm run bench -- soak\`. ${machineLine(machine)}. Memory, files, disk and processor time are medians within a period.`,
     table(head, Object.keys(periods[0].rows).map(row)),
     errors.join('\n'),
     wrong.length === 0 ? 'At the end the data of all programs was right.' : wrong.join('\n'),
