@@ -15,9 +15,14 @@ import type { Plan } from '../plan'
  * With lower values, some transactions cannot end within their 5 s even when nothing else runs, in
  * a home whose datacenters are 130 ms apart. Each window of locks takes two round trips, and the
  * bank has up to 120 accounts. A read that locks first takes up to 3 s, and runs twice if the
- * leader declines its answer as too large.
+ * leader declines its answer as too large. A replica that takes a promise for abandoned within one
+ * round trip overtakes every round from outside the home.
  */
-const LONG_LINK_MINIMUMS = { 'transactions.lock-window': 64, 'transactions.hasty-attempts': 1 }
+const LONG_LINK_MINIMUMS = {
+  'transactions.lock-window': 64,
+  'transactions.hasty-attempts': 1,
+  'paxos.promise-age-ms': 600,
+}
 
 /** As far as the rig looks into a cluster, to start nodes otherwise than it does. */
 interface ClusterInside {
