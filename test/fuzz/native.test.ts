@@ -135,6 +135,26 @@ async function sendMutants(node: FuzzedNode, request: Message): Promise<void> {
   wire.destroy()
 }
 
+/** Random changes seldom replace all parameters, so every method gets that once. */
+async function sendWithoutParams(node: FuzzedNode, requests: Message[]): Promise<void> {
+  const calls = requests.filter(({ type }) => type === MessageType.CALL)
+  const wire = await WireClient.connect(node.cluster.simulation, node.address, { secret: SECRET })
+  let id = 0
+  for (const method of new Set(calls.map(({ body }) => decodeCall(body).method))) {
+    for (const params of [null, undefined, 7]) {
+      id += 1
+      const head = Buffer.alloc(Call.rest)
+      head.writeUInt32BE(id, Call.id)
+      head.writeDoubleBE(wire.deadline(500), Call.deadline)
+      wire.raw.length = 0
+      wire.send(MessageType.CALL, Buffer.concat([head, pack({ method, params })]))
+      await wire.answer(id, 1_000).catch(() => {})
+      node.judge(() => `${method} with ${params}`, wire.text)
+    }
+  }
+  wire.destroy()
+}
+
 testSeeds('fuzz: native requests: no accident, and the node goes on', 1, (seed) =>
   fuzzNode(seed, { secret: SECRET }, async (node) => {
     const { cluster } = node
@@ -150,6 +170,7 @@ testSeeds('fuzz: native requests: no accident, and the node goes on', 1, (seed) 
     await cluster.run(client.disconnect())
     const requests = sent.filter(({ type }) => REQUESTS.includes(type))
     expect(requests.length).toBeGreaterThan(STEPS.length)
+    await sendWithoutParams(node, requests)
     for (const request of requests) await sendMutants(node, request)
   }),
 )

@@ -73,6 +73,7 @@ const REPEATABLE: ReadonlySet<LeaderMethod> = new Set([
 const TIMELY: ReadonlySet<LeaderMethod> = new Set(['access', 'keyspace-edit', 'members'])
 /** On a low disk, tombstones for backups may take this share of the free space. */
 const HELD_SHARE_MAX = 1 / 8
+const ACTIONS: readonly MembersParams['action'][] = ['plan', 'change', 'cancel', 'progress']
 
 export interface MembersServiceParts {
   readonly settings: NodeSettings
@@ -417,6 +418,9 @@ export class MembersService {
   private async members(params: MembersParams, deadlineMs?: number): Promise<MembersAnswer> {
     const { watch } = this
     const { authority } = this.parts.membership.changes
+    if (!ACTIONS.includes(params?.action)) {
+      throw new CassioError('CASSIO_INVALID', `the action must be one of ${ACTIONS.join(', ')}`)
+    }
     const { action, wish: requested = {}, epoch, isRepeat = false } = params
     const isPlanned = action !== 'progress' && action !== 'cancel'
     const inquiry = isPlanned ? await inquire(this.parts, this.survey, requested) : undefined
