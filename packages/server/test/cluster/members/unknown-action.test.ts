@@ -8,7 +8,7 @@ test('members: a mistyped action: refused, and nothing changes', async () => {
       code: 'CASSIO_INVALID',
       message: expect.stringContaining('plan, change, cancel, progress'),
     })
-    expect((await cluster.run(client.members())).move).toBeUndefined()
+    expect((await cluster.run(client.members())).move).toBeNull()
     await cluster.run(client.disconnect())
   })
 })
