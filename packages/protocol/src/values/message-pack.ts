@@ -13,8 +13,7 @@ export const DEPTH_MAX = 64
 /** A message is copied out of a buffer above both this size and this multiple of its own. */
 const SHARED_BYTES_MAX = 64 * 1024
 const SHARED_TIMES_MAX = 16
-/** After this many copies in a row, the packer gets a buffer of its first size again. */
-const COPIES_MAX = 1_000
+/** The size of the packer's buffer before it has grown. */
 const FIRST_BUFFER_BYTES = 8 * 1024
 
 /** The decoder reads texts of up to this size without a TextDecoder. */
@@ -37,7 +36,6 @@ const packr = new Packr({
   mapsAsObjects: true,
   copyBuffers: true,
 })
-let copiesInRow = 0
 
 /**
  * Encodes plain data: a message, or what `storableForm` makes of a user's value.
@@ -48,12 +46,9 @@ export function pack(value: unknown): Buffer {
   // The packer returns parts of its buffer, which grows to four times the largest message.
   const packed = packr.pack(value)
   const heldBytesMax = Math.max(SHARED_BYTES_MAX, SHARED_TIMES_MAX * packed.length)
-  if (packed.buffer.byteLength <= heldBytesMax) {
-    copiesInRow = 0
-    return packed
-  }
-  copiesInRow += 1
-  if (copiesInRow >= COPIES_MAX) packr.useBuffer(Buffer.allocUnsafeSlow(FIRST_BUFFER_BYTES))
+  if (packed.buffer.byteLength <= heldBytesMax) return packed
+  // The packer has begun another large buffer for a small message, and would do so for ever.
+  if (packed.byteOffset === 0) packr.useBuffer(Buffer.allocUnsafeSlow(FIRST_BUFFER_BYTES))
   return Buffer.from(packed)
 }
 

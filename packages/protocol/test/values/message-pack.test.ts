@@ -11,6 +11,6 @@ test('pack: after a large message: a small one keeps little memory alive', () =>
 
 test('pack: many small messages after a large one: each keeps its bytes', () => {
   pack(Buffer.alloc(1024 * 1024))
-  const values = Array.from({ length: 3_000 }, (_, at) => ({ at, text: 'x'.repeat(at % 50) }))
+  const values = Array.from({ length: 10_000 }, (_, at) => ({ at, text: 'x'.repeat(at % 1_000) }))
   expect(values.map(pack).map((bytes) => unpack(bytes))).toEqual(values)
 })
