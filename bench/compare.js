@@ -32,8 +32,8 @@ async function main() {
   }
   const { samples, systems, missing, failures } = await runner.run()
   const groups = summarize(samples)
-  // Where the results lie says nothing of them, but names a directory of this machine.
-  const { out: _, ...told } = settings
+  // Paths say nothing of the results, and are the machine's own.
+  const { out: _out, checkout: _checkout, ...told } = settings
   const results = { machine, settings: told, systems, missing, groups, failures }
   const json = `${JSON.stringify(results, null, 2)}\n`
   const markdown = render(results)

@@ -4,12 +4,14 @@
  * `increment(key)`, which counts whatever others do meanwhile, `take(key)`: it resolves once nobody else has the
  * lock of that name, with a function that gives it back, and `transfer(from, to)`, which moves one from a number to another.
  */
+const { join } = require('node:path')
+
 const WAIT_CONNECTIONS = 64
 const LOCK_SECONDS = 30
 const RETRY_MS_MAX = 64
 
-async function cassio(contactPoints, { consistency }) {
-  const { CassioClient } = require('../../packages/client')
+async function cassio(contactPoints, { consistency, checkout = join(__dirname, '../..') }) {
+  const { CassioClient } = require(join(checkout, 'packages/client'))
   // Calls at a fixed rate pile up when a node is late, and are to be counted, not refused.
   const limits = { timeoutMs: 30_000, maxInFlight: 100_000 }
   const client = new CassioClient({ contactPoints, consistency, ...limits })

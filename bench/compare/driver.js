@@ -19,8 +19,8 @@ let keys
 let values
 
 const HANDLERS = {
-  async connect({ name, addresses, consistency, keyPrefix, keys: count, valueBytes }) {
-    client = await clients[name](addresses, { consistency })
+  async connect({ name, addresses, consistency, checkout, keyPrefix, keys: count, valueBytes }) {
+    client = await clients[name](addresses, { consistency, checkout })
     keys = texts(count, (i) => `${keyPrefix}${storedKey(i)}`)
     // Text of one byte a character, as most systems give back text.
     const bytes = new Values(Math.ceil((valueBytes * 3) / 4))
@@ -81,6 +81,6 @@ async function answer({ type, ...task }) {
   }
 }
 
-// Whoever runs this is gone, or needs it no more.
+// The parent has ended, or needs this process no more.
 process.once('disconnect', () => process.exit(0))
 process.on('message', answer)

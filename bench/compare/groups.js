@@ -2,6 +2,8 @@
  * What is measured: groups of workloads, each with the systems that it compares, ours first. The
  * titles of workloads name rows of the tables.
  */
+const { withCheckout } = require('./systems')
+
 const KIB = 1_024
 const HALF_AND_HALF = 'half gets, half sets'
 const HALF_OF_PEAK = 'half gets, half sets, at half of peak'
@@ -228,7 +230,7 @@ const GROUPS = [
       await session.disconnect()
     },
   },
-]
+].map((group) => ({ ...group, systems: withCheckout(group.systems) }))
 
 async function pipelines(session) {
   await session.fillByRedisBenchmark(100)

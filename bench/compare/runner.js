@@ -75,7 +75,13 @@ class Runner {
     const { peer, nodes, options, client, warmUpMs = 0, once = false } = SYSTEMS[system]
     if (once && round > 0 && !group.everyRound) return
     const keys = Math.min(this.settings.keys, group.keysMax ?? Number.POSITIVE_INFINITY)
-    const settings = { ...this.settings, keys, warmUpMs: this.settings.small ? 0 : warmUpMs }
+    const checkout = peer === 'checkout' ? this.settings.checkout : undefined
+    const settings = {
+      ...this.settings,
+      keys,
+      checkout,
+      warmUpMs: this.settings.small ? 0 : warmUpMs,
+    }
     const directory = join(this.directory, 'data')
     const startedMs = performance.now()
     let running
@@ -83,7 +89,7 @@ class Runner {
     mkdirSync(directory)
     try {
       const cpus = settings.serverCpus
-      running = await PEERS[peer].start({ nodes, directory, cpus, ...options })
+      running = await PEERS[peer].start({ nodes, directory, cpus, checkout, ...options })
       this.systems[system] = { version: running.version, settings: running.settings }
       const report = (workload, figures) => {
         this.samples.push({ group: group.name, workload, system, round, figures })

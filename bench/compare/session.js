@@ -107,9 +107,17 @@ class Session {
     })
     const { keyPrefix, clientName: name } = this
     const { addresses } = this.running
-    const { warmUpMs } = this.settings
+    const { warmUpMs, checkout } = this.settings
     this.inFlight = inFlight
-    await this.ask('connect', { name, addresses, consistency, keyPrefix, keys, valueBytes })
+    await this.ask('connect', {
+      name,
+      addresses,
+      consistency,
+      checkout,
+      keyPrefix,
+      keys,
+      valueBytes,
+    })
     // A client that connects again finds what it needs.
     if (this.valueBytes === valueBytes) return
     await this.ask('fill', { inFlight })

@@ -1,11 +1,12 @@
+const { existsSync } = require('node:fs')
 const { tmpdir } = require('node:os')
-const { resolve } = require('node:path')
+const { join, resolve } = require('node:path')
 const { parseArgs } = require('node:util')
 const { GROUPS } = require('./groups')
 const { PEERS } = require('./systems')
 
 const GROUP_NAMES = GROUPS.map(({ name }) => name)
-const PEER_NAMES = Object.keys(PEERS)
+const PEER_NAMES = Object.keys(PEERS).filter((name) => name !== 'checkout')
 
 const HELP = `Cassiopeia beside Redis, etcd, Apache Cassandra, and what Node can do in memory.
 
@@ -17,6 +18,7 @@ const HELP = `Cassiopeia beside Redis, etcd, Apache Cassandra, and what Node can
                            ${GROUP_NAMES.slice(7).join(', ')}
   --systems PEERS          of: ${PEER_NAMES.join(', ')}; bench/peers/install.sh
                            installs them on Debian and Ubuntu; what is not here is left out
+  --checkout DIR           adds the nodes and the SDK of another version that was built there
   --rounds 3               rounds; figures are their medians. Systems take turns in each round, so
                            that a noisy minute hits them all
   --seconds 1.5            how long each workload is measured
@@ -37,6 +39,7 @@ hour. bench/README.md says how each figure is taken and where the systems differ
 const OPTIONS = {
   only: { type: 'string' },
   systems: { type: 'string' },
+  checkout: { type: 'string' },
   rounds: { type: 'string' },
   seconds: { type: 'string' },
   'soak-minutes': { type: 'string' },
@@ -85,10 +88,13 @@ function parseSettings(args) {
     if (value >= min && value < Number.POSITIVE_INFINITY) return value
     throw new Error(`--${flag} takes numbers from ${min} on, not '${flags[flag]}'`)
   }
+  const checkout = builtCheckout(flags.checkout)
+  const peers = choices('--systems', flags.systems, PEER_NAMES)
   return {
     ...sizes,
     groups: choices('--only', flags.only, GROUP_NAMES),
-    peers: choices('--systems', flags.systems, PEER_NAMES),
+    peers: checkout === undefined ? peers : [...peers, 'checkout'],
+    checkout,
     rounds: Math.round(number('rounds', sizes.rounds, 1)),
     measureMs: number('seconds', sizes.seconds, 0.01) * 1_000,
     soakMinutes: number('soak-minutes', sizes.soakMinutes, 0.01),
@@ -101,6 +107,12 @@ function parseSettings(args) {
     json: flags.json,
     small: flags.small,
   }
+}
+
+function builtCheckout(flag) {
+  if (flag === undefined) return undefined
+  if (existsSync(join(flag, 'packages/cli/dist'))) return resolve(flag)
+  throw new Error(`--checkout: '${flag}' has no build; run npm ci && npm run build there`)
 }
 
 function cpus(flag) {

@@ -2,12 +2,15 @@
  * What is compared: a peer, how many nodes of it, how they are set, and the client that a Node
  * program would use. The names are those of the tables.
  */
-const PEERS = Object.fromEntries(
-  ['cassio', 'redis', 'etcd', 'cassandra', 'ceiling'].map((name) => [
-    name,
-    require(`../peers/${name}`),
-  ]),
-)
+const PEERS = {
+  cassio: require('../peers/cassio'),
+  /** Another version of ours, from the folder that `--checkout` names. */
+  checkout: require('../peers/cassio'),
+  redis: require('../peers/redis'),
+  etcd: require('../peers/etcd'),
+  cassandra: require('../peers/cassandra'),
+  ceiling: require('../peers/ceiling'),
+}
 
 const SYSTEMS = {
   cassio: { peer: 'cassio', nodes: 1, options: { sync: 'periodic' }, client: 'cassio' },
@@ -38,4 +41,17 @@ const SYSTEMS = {
   'ceiling x3': { peer: 'ceiling', nodes: 3 },
 }
 
-module.exports = { PEERS, SYSTEMS }
+const checkoutOf = (name) => name.replace('cassio', 'checkout')
+
+for (const [name, system] of Object.entries(SYSTEMS)) {
+  if (system.peer === 'cassio') SYSTEMS[checkoutOf(name)] = { ...system, peer: 'checkout' }
+}
+
+/** Puts the other version behind each of our systems. */
+function withCheckout(names) {
+  return names.flatMap((name) =>
+    SYSTEMS[name].peer === 'cassio' ? [name, checkoutOf(name)] : name,
+  )
+}
+
+module.exports = { PEERS, SYSTEMS, withCheckout }

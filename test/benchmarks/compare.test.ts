@@ -1,7 +1,12 @@
 import { execFileSync } from 'node:child_process'
-import { resolve } from 'node:path'
+import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { Cleanup } from '../integration/world'
 
 const TIMEOUT_MS = 300_000
+
+const cleanup = new Cleanup()
+afterEach(() => cleanup.run())
 
 /** The comparison runs over the build; here only to see that it runs, with the peers that are here. */
 function run(...args: string[]): string {
@@ -83,6 +88,30 @@ test(
     const output = run('--small', '--only', 'sdk-one', '--systems', 'cassio,ceiling')
     expect(output).toMatch(/\| calls a second: ours over \| +ceiling \|/)
     expect(output).toMatch(/\| calls a second +\| +cassio \| +ceiling \|/)
+  },
+  TIMEOUT_MS,
+)
+
+test(
+  'benchmarks: comparison: --checkout measures the nodes and the SDK of that folder',
+  async () => {
+    const checkout = await cleanup.directory()
+    const flags = ['--small', '--only', 'sdk-one', '--systems', 'cassio', '--checkout', checkout]
+    expect(() => run(...flags)).toThrow()
+
+    const packages = resolve(__dirname, '../../packages')
+    mkdirSync(join(checkout, 'packages/cli/dist'), { recursive: true })
+    symlinkSync(join(packages, 'cli/bin'), join(checkout, 'packages/cli/bin'))
+    writeFileSync(join(checkout, 'packages/cli/package.json'), '{ "version": "0.0.7" }')
+    writeFileSync(
+      join(checkout, 'packages/client.js'),
+      `require('node:fs').writeFileSync(__dirname + '/loaded', '')
+      module.exports = require(${JSON.stringify(join(packages, 'client'))})`,
+    )
+    const output = run(...flags)
+    expect(output).toContain('- checkout: 0.0.7')
+    expect(output).toMatch(/\| calls a second: ours over \| +checkout \|/)
+    expect(existsSync(join(checkout, 'packages/loaded'))).toBe(true)
   },
   TIMEOUT_MS,
 )
