@@ -10,20 +10,21 @@ const MEDIUM = Object.fromEntries(
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-test('released SDKs: large collections: values are as before, and lists go on', async () => {
-  const cluster = await startCluster({ nodes: 1 })
-  cleanup.add(() => cluster.close())
-  const { contactPoints } = cluster
-  const redis = new Redis(`redis://${contactPoints[0]}`)
-  cleanup.add(() => redis.disconnect())
-  await redis.hset('medium', MEDIUM)
-  for (let i = 0; i < 9; i += 1) await redis.hset('huge', i, 'x'.repeat(500_000))
-  const tooLarge = {
-    code: 'CASSIO_VALUE_TOO_LARGE',
-    message: expect.stringMatching(/hash of 9 fields/),
-  }
+test.each(RELEASES)(
+  'SDK of %s: large collections: values are as before, and lists go on',
+  async (release) => {
+    const cluster = await startCluster({ nodes: 1 })
+    cleanup.add(() => cluster.close())
+    const { contactPoints } = cluster
+    const redis = new Redis(`redis://${contactPoints[0]}`)
+    cleanup.add(() => redis.disconnect())
+    await redis.hset('medium', MEDIUM)
+    for (let i = 0; i < 9; i += 1) await redis.hset('huge', i, 'x'.repeat(500_000))
+    const tooLarge = {
+      code: 'CASSIO_VALUE_TOO_LARGE',
+      message: expect.stringMatching(/hash of 9 fields/),
+    }
 
-  for (const release of RELEASES) {
     const directory = await temporaryDirectory('released')
     cleanup.add(() => directory.remove())
     const { sdk } = await unpackReleased(directory.path, release)
@@ -39,18 +40,19 @@ test('released SDKs: large collections: values are as before, and lists go on', 
     for await (const { key, value } of client.scan()) values.set(key, value)
     expect([keys.sort(), [...values.keys()].sort()]).toEqual(Array(2).fill(['huge', 'medium']))
     expect(values.get('medium')).toEqual(medium)
-    if (release === '5c8dd95') continue
+    if (release === '5c8dd95') return
 
     expect(await client.get('medium', { consistency: 'SERIAL' })).toEqual(MEDIUM)
     expect((await client.set('medium', 1, { ifAbsent: true })).current?.value).toEqual(MEDIUM)
     await expect(client.update('huge', () => 1)).rejects.toMatchObject(tooLarge)
-    const watch = client.watch({ prefix: release === 'f8d857f6' ? '' : 'medium' })
+    const hasMirrors = release !== '641741d'
+    const watch = client.watch({ prefix: hasMirrors ? '' : 'medium' })
     await watch.started
     await redis.hset('medium', 'field 0', release)
     const { value: event } = await watch.next()
     expect(event).toMatchObject({ key: 'medium', value: { ...MEDIUM, 'field 0': release } })
     await redis.hset('medium', MEDIUM)
-    if (release !== 'f8d857f6') continue
+    if (!hasMirrors) return
 
     // A mirror reads a key that changes while it begins.
     const mirror = client.mirror<object>('')
@@ -63,5 +65,6 @@ test('released SDKs: large collections: values are as before, and lists go on', 
     await until('the mirror has the change', () => 'last' in mirror.get('medium')!)
     expect(mirror.getEntry('huge')).toMatchObject({ value: undefined, error: expect.anything() })
     for await (const each of watch) if (each.type === 'set' && each.key === 'huge') break
-  }
-}, 60_000)
+  },
+  60_000,
+)

@@ -13,10 +13,10 @@ afterEach(() => cleanup.run())
 const flags = ['--partition-bits', '10']
 type Three = [NodeProcess, NodeProcess, NodeProcess]
 
-async function untilLevel(client: CassioClient, { addresses }: Cluster): Promise<void> {
+async function untilLevel(client: CassioClient, { addresses }: Cluster, level: number) {
   for (const address of addresses) {
-    await until(`${address} has the latest level`, async () => {
-      return (await client.status(address)).featureLevel === FEATURE_LEVEL_MAX
+    await until(`${address} has level ${level}`, async () => {
+      return (await client.status(address)).featureLevel === level
     })
   }
 }
@@ -29,6 +29,8 @@ describe('processes: upgrade to the latest feature level', () => {
       const { cluster, released } = mixed
       const [first, second, third] = cluster.nodes as Three
       const client = await cluster.client()
+      const level = release === '9d8b6093' ? 1 : 0
+      if (level > 0) await untilLevel(client, cluster, level)
       const workloads = [new Workload('old'), new Workload('present')] as const
       workloads[0].run(await releasedCaller(mixed, cleanup), 1)
       workloads[1].run(client, 1)
@@ -42,16 +44,18 @@ describe('processes: upgrade to the latest feature level', () => {
       await exchangeProgram(cluster, first, CASSIO, callsGoOn)
       await exchangeProgram(cluster, second, CASSIO, callsGoOn)
       const { stdout } = await cassio(['status', '--contact', first.address], cleanup)
-      expect(stdout).toContain(`feature level 0, held back:\n  ${third.address} runs an earlier`)
+      expect(stdout).toContain(
+        `feature level ${level}, held back:\n  ${third.address} runs an earlier`,
+      )
       await exchangeProgram(cluster, third, CASSIO, callsGoOn)
-      await untilLevel(client, cluster)
+      await untilLevel(client, cluster, FEATURE_LEVEL_MAX)
 
       await exchangeProgram(cluster, third, CASSIO, async () => {
         third.program = released.program
         third.start()
         const { code, stderr } = await third.exited
         expect([code === 0, third.hasSaid('listening')]).toEqual([false, false])
-        expect(stderr).toMatch(/format 4.* a later version|version 4 is unknown/)
+        expect(stderr).toMatch(/format 4.* a later version|version 4 is unknown|supports only 1/)
       })
       await callsGoOn()
       const old = await releasedClient(mixed, cleanup)
@@ -67,7 +71,7 @@ describe('processes: upgrade to the latest feature level', () => {
       const join = ['--join', first.address, '--data', await cleanup.directory()]
       const newcomer = await cassio(['node', ...listen, ...join], cleanup, released)
       expect(newcomer.stdout + newcomer.stderr).toMatch(
-        new RegExp(`has feature level ${FEATURE_LEVEL_MAX}, .* only 0: upgrade it`),
+        new RegExp(`has feature level ${FEATURE_LEVEL_MAX}, .* only ${level}: upgrade it`),
       )
     },
   )

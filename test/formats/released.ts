@@ -3,8 +3,8 @@ import { dirname, join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import type * as sdk from '@cassiopeia/client'
 
-/** The commits that were released: 0.1.0, 0.1.1 and 0.2.0. */
-export const RELEASES = Object.freeze(['5c8dd95', '641741d', 'f8d857f6'] as const)
+/** The commits that were released: 0.1.0, 0.1.1, 0.2.0 and 0.3.0. */
+export const RELEASES = Object.freeze(['5c8dd95', '641741d', 'f8d857f6', '9d8b6093'] as const)
 export type Release = (typeof RELEASES)[number]
 
 /** A released version as users have it. */
