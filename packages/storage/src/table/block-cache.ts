@@ -19,6 +19,12 @@ export interface CacheOwner {
   readonly pinned: boolean
 }
 
+/** A table with an optional structure that is costly to build, such as a prefix filter. */
+export interface ExtraOwner {
+  /** Called when the structure no longer counts against the budget, and must be dropped. */
+  forgetExtra(): void
+}
+
 /** Entries are allocated in groups: the frames of one slab, or separate pieces of memory. */
 const GROUP_ENTRIES = 16
 const GROUP_SHIFT = 4
@@ -35,6 +41,8 @@ const SLABS_MIN = 16
 const CHANCES_MAX = 3
 /** Top indexes are never evicted while they take at most this share of the first budget. */
 const TOP_INDEX_SHARE = 1 / 4
+/** Prefix filters take at most this share of the current budget. */
+const EXTRAS_SHARE = 1 / 2
 const NO_MEMORY = Buffer.alloc(0)
 
 /**
@@ -96,6 +104,9 @@ export class BlockCache {
   /** Groups that may have free entries, by their use. */
   private readonly withFree: number[][] = [[], [], [], []]
   private hand = 0
+  /** Sizes of the extras, oldest first, and their sum. */
+  private readonly extras = new Map<ExtraOwner, number>()
+  private extraBytes = 0
 
   /**
    * @param bytesMax The budget.
@@ -125,6 +136,10 @@ export class BlockCache {
   /** Sets another budget, and evicts entries until the cache is within it. */
   resize(bytesMax: number): void {
     this.bytesMax = bytesMax
+    for (const owner of this.extras.keys()) {
+      if (this.hasRoomForExtra(0)) break
+      this.removeExtra(owner)
+    }
     this.evictFor(0)
   }
 
@@ -193,12 +208,33 @@ export class BlockCache {
     return entry
   }
 
+  hasRoomForExtra(bytes: number): boolean {
+    return this.extraBytes + bytes <= this.bytesMax * EXTRAS_SHARE
+  }
+
   /**
-   * Counts memory that cannot be evicted, such as a prefix filter. A negative number gives it back.
+   * Counts the owner's extra against the budget. Other entries do not evict it; a smaller budget
+   * may.
+   *
+   * @returns false if there is no room.
    */
-  addOverhead(bytes: number): void {
+  addExtra(owner: ExtraOwner, bytes: number): boolean {
+    invariant(!this.extras.has(owner), 'a table has at most one extra')
+    if (!this.hasRoomForExtra(bytes)) return false
+    this.extras.set(owner, bytes)
+    this.extraBytes += bytes
     this.indexBytes += bytes
     this.evictFor(0)
+    return true
+  }
+
+  removeExtra(owner: ExtraOwner): void {
+    const bytes = this.extras.get(owner)
+    if (bytes === undefined) return
+    this.extras.delete(owner)
+    this.extraBytes -= bytes
+    this.indexBytes -= bytes
+    owner.forgetExtra()
   }
 
   /** Frees an entry without a call of `onEvicted`. */

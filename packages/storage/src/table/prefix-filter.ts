@@ -19,6 +19,14 @@ const CELLS_MIN = 1_024
 /** Limits the filter to 2 MiB. With more cells than this it rules out fewer ranges. */
 const CELLS_MAX = 1024 * 1024
 
+function prefixesOf(cells: number): number {
+  return Math.min(CELLS_MAX, Math.max(CELLS_MIN, cells)) * PREFIXES_PER_KEY
+}
+
+export function prefixFilterBytes(cells: number): number {
+  return (prefixesOf(cells) * BITS_PER_PREFIX) / 8
+}
+
 /**
  * Tells whether a table may have keys in a range, so that scans can skip the table. Pure.
  *
@@ -34,9 +42,8 @@ export class PrefixFilter {
 
   /** @param cells The number of keys that will be added. */
   constructor(cells: number) {
-    const counted = Math.min(CELLS_MAX, Math.max(CELLS_MIN, cells))
-    this.filter = KeyFilter.sized(counted * PREFIXES_PER_KEY, BITS_PER_PREFIX)
-    this.bytes = (counted * PREFIXES_PER_KEY * BITS_PER_PREFIX) / 8
+    this.filter = KeyFilter.sized(prefixesOf(cells), BITS_PER_PREFIX)
+    this.bytes = prefixFilterBytes(cells)
   }
 
   /** Adds the key `bytes[from..to)`. */

@@ -10,7 +10,7 @@ import { BlockKind, pieceKind, type TableLayout } from './format'
 import { IndexPiece } from './index-piece'
 import { KeyLocator, locatedBlock, locatedCell, mixHash, NO_LOCATION } from './locator'
 import { comparePositions, type Position } from './position'
-import type { PrefixFilter } from './prefix-filter'
+import { type PrefixFilter, prefixFilterBytes } from './prefix-filter'
 import { TableCursor } from './table-cursor'
 import { type OpenedBlock, openFilter, openIndex, openTableFile, openTopIndex } from './table-file'
 import type { BlockIndex, TableIndex } from './table-index'
@@ -232,9 +232,18 @@ export class Table implements PieceSource {
     this.pieces.keepBlock(block, opened, false)
   }
 
+  hasRoomForPrefixFilter(): boolean {
+    return this.cache.hasRoomForExtra(prefixFilterBytes(this.info.cells))
+  }
+
+  /** Does nothing if the cache has no room for it. */
   keepPrefixFilter(prefixFilter: PrefixFilter): void {
-    this.prefixFilter = prefixFilter
-    this.cache.addOverhead(prefixFilter.bytes)
+    if (this.cache.addExtra(this, prefixFilter.bytes)) this.prefixFilter = prefixFilter
+  }
+
+  /** Only used by the cache. */
+  forgetExtra(): void {
+    this.prefixFilter = undefined
   }
 
   /** The file and checksum seed, with which blocks can be read without the cache. */
@@ -262,8 +271,7 @@ export class Table implements PieceSource {
     if (this.users > 0) return
     this.dropMeta()
     this.pieces.clear()
-    this.cache.addOverhead(-(this.prefixFilter?.bytes ?? 0))
-    this.prefixFilter = undefined
+    this.cache.removeExtra(this)
     const { file } = this
     this.file = undefined
     // The file was only read, so a failure to close it does not matter.

@@ -6,6 +6,7 @@ import { BlockCache } from '../../src/table/block-cache'
 import type { CellTimes } from '../../src/table/cell-times'
 import { isIndexPiece } from '../../src/table/index-piece'
 import { comparePositions } from '../../src/table/position'
+import { PrefixFilter } from '../../src/table/prefix-filter'
 import type { Table } from '../../src/table/table'
 import { TableCursor } from '../../src/table/table-cursor'
 import { openTableFile } from '../../src/table/table-file'
@@ -123,6 +124,25 @@ describe('sections', () => {
       const decoded = TopIndex.decode(Buffer.from(top.subarray(0, length)))
       expect(decoded !== undefined).toBe(length === top.length)
     }
+  })
+
+  test('cache: prefix filters: take at most half of the budget, also when it shrinks', async () => {
+    const disk = new MemoryDisk()
+    const entries = [entry(0, makeCell({ key: 'a', ms: 1 }))]
+    const cache = new BlockCache(20 * 1024, 512)
+    const tables: Table[] = []
+    for (let number = 1; number <= 12; number += 1) {
+      const { table } = await openTable(disk, await writeTable(disk, number, entries, SMALL), cache)
+      expect(table.hasRoomForPrefixFilter()).toBe(number <= 5)
+      table.keepPrefixFilter(new PrefixFilter(1))
+      tables.push(table)
+    }
+    const kept = () => tables.flatMap((table, i) => (table.prefixFilter ? [i] : []))
+    expect(kept()).toEqual([0, 1, 2, 3, 4])
+    cache.resize(8 * 1024)
+    expect([kept(), cache.bytes <= 8 * 1024]).toEqual([[3, 4], true])
+    for (const table of tables) table.release()
+    expect([kept(), cache.indexBytes]).toEqual([[], 0])
   })
 
   test('sections: top indexes: stay while they take a quarter of the budget, not beyond', async () => {

@@ -2,6 +2,7 @@ import type { StoreSettings } from '../../options'
 import type { EngineParts } from '../engine-parts'
 import type { StagingMemory } from '../flush/staging'
 import type { CellCache } from '../read/cell-cache'
+import { WAITING_MAX } from '../write/write-delay'
 
 /**
  * While a flush is late, memtables grow beyond their size. The cache is reduced each time they have
@@ -82,8 +83,12 @@ export class MemoryBudget {
     for (const { memoryBytes } of memtables) growth += Math.max(0, usual - memoryBytes)
     // Memtables grow into the pool's free memory before they allocate more.
     const pooled = pool.bytesOutside(this.memtableBytes) + Math.max(0, growth - pool.bytes)
-    const held = this.cells.takenBytes + staged + this.memtableBytes + pooled
-    cache.resize(cacheBytes(settings, held))
+    const forWrites = staged + this.memtableBytes + pooled
+    // When flushes are furthest behind, lookups need what little is left for filters and indexes.
+    const forCells = cellCacheBytes(settings)
+    const isShort = cacheBytes(settings, forWrites + forCells) < forCells
+    this.cells.setPaused(memtables.length > WAITING_MAX && isShort)
+    cache.resize(cacheBytes(settings, forWrites + this.cells.takenBytes))
     // The cache keeps the indexes that are in use. If they do not fit, the pool gives way.
     const used = this.cells.takenBytes + this.staging.bytes + this.memtableBytes + cache.bytes
     pool.drop(used + pool.bytes - settings.memoryBytesMax * (1 - WORKER_SHARE))

@@ -59,6 +59,7 @@ export class CellCache {
   private droppedTo = 0
   /** Current memory for cells and slots. */
   private size = 0
+  private isPaused = false
 
   /**
    * @param bytesMax The most memory for cells and slots. It is allocated as cells are added.
@@ -114,7 +115,13 @@ export class CellCache {
     // other.
     const wanted = Math.ceil(Math.max(bytes * 1.25, cells * 2 * USUAL_CELL_BYTES))
     const size = Math.min(this.bytesMax, wanted)
-    if (size > this.size) this.begin(size)
+    if (size > this.size && !this.isPaused) this.begin(size)
+  }
+
+  /** While it is paused, the cache is empty and has no memory. */
+  setPaused(isPaused: boolean): void {
+    this.isPaused = isPaused
+    if (isPaused && this.size > 0) this.allocate(0, 0)
   }
 
   /**
@@ -124,7 +131,7 @@ export class CellCache {
   add(hash: number, cell: Buffer, at: number): void {
     const size = cellSize(cell, at)
     if (!this.mayTake(cell, at, size)) return
-    if (this.asked.length === 0) this.begin(Math.min(this.bytesMax, BYTES_FIRST))
+    if (this.asked.length === 0 && !this.begin(Math.min(this.bytesMax, BYTES_FIRST))) return
     const tag = hash >>> 0
     const asked = tag & (this.asked.length - 1)
     // While the ring has free space, no other cell is evicted.
@@ -133,7 +140,7 @@ export class CellCache {
       return
     }
     while (this.written + size > this.buffer.length && this.size < this.bytesMax) {
-      this.begin(Math.min(this.bytesMax, this.size * GROWTH))
+      if (!this.begin(Math.min(this.bytesMax, this.size * GROWTH))) return
     }
     this.put(tag, cell, at, size)
   }
@@ -157,7 +164,7 @@ export class CellCache {
 
   private mayTake(cell: Buffer, at: number, size: number): boolean {
     if ((cellFlags(cell, at) & (CellFlag.tombstone | CellFlag.expires)) !== 0) return false
-    return size <= this.bytesMax * CELL_SHARE_MAX
+    return !this.isPaused && size <= this.bytesMax * CELL_SHARE_MAX
   }
 
   private put(tag: number, cell: Buffer, at: number, size: number): void {
@@ -217,9 +224,16 @@ export class CellCache {
   /**
    * Empties the cache and gives it `bytes` of memory. It starts small, so that a store with few
    * reads uses little.
+   *
+   * @returns false if `onGrown` has paused the cache.
    */
-  private begin(bytes: number): void {
-    const slots = 2 ** Math.floor(Math.log2(Math.max(WAYS, bytes / USUAL_CELL_BYTES)))
+  private begin(bytes: number): boolean {
+    this.allocate(bytes, 2 ** Math.floor(Math.log2(Math.max(WAYS, bytes / USUAL_CELL_BYTES))))
+    this.onGrown()
+    return !this.isPaused
+  }
+
+  private allocate(bytes: number, slots: number): void {
     this.size = bytes
     this.written = 0
     this.dropped = undefined
@@ -227,6 +241,5 @@ export class CellCache {
     this.addresses = new Float64Array(slots)
     this.asked = new Uint32Array(slots)
     this.buffer = Buffer.allocUnsafeSlow(Math.max(1, bytes - this.slotBytes))
-    this.onGrown()
   }
 }

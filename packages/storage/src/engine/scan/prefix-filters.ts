@@ -50,6 +50,9 @@ export class PrefixFilters {
     const scans = (this.scans.get(table) ?? 0) + 1
     this.scans.set(table, scans)
     if (this.isMaking || scans * CELLS_PER_SCAN < table.info.cells) return
+    if (!table.hasRoomForPrefixFilter()) return
+    // If the cache drops the filter, scans must pay for the next one again.
+    this.scans.delete(table)
     this.isMaking = true
     void this.make(table).finally(() => {
       this.isMaking = false
