@@ -43,7 +43,8 @@ async function drive(program, record, signal) {
     }
     const call = program.call(n).then(
       () => record().latenciesMs.push(performance.now() - dueMs),
-      (error) => record().errors.push(error.code ?? error.message),
+      (error) =>
+        record().errors.push(error.stderr?.split('\n')[0] || (error.code ?? error.message)),
     )
     inFlight.add(call)
     void call.then(() => inFlight.delete(call))
