@@ -13,6 +13,9 @@ const FINAL_CODES: ReadonlySet<ErrorCode> = new Set(['CASSIO_REFUSED', 'CASSIO_C
 /** This many partitions in a row are read from the same nodes, which saves them seeks. */
 const SAME_NODES_PARTITIONS = 16
 
+/** Too few nodes still have the pins of a cut. A new cut may succeed. */
+export class LostCut extends CassioError {}
+
 /** The nodes of a cut, and which of them are read for a partition. Pure. */
 export class PinnedNodes {
   private readonly failures: number[]
@@ -28,7 +31,7 @@ export class PinnedNodes {
   /**
    * The fewest nodes needed. They take turns, but those in other datacenters come later, and those
    * that have failed last.
-   * @throws CassioError CASSIO_UNAVAILABLE if too many were given up.
+   * @throws LostCut CASSIO_UNAVAILABLE if too many were given up.
    */
   choose(partition: number): number[] {
     const { failures } = this
@@ -63,10 +66,10 @@ export class PinnedNodes {
     return this.failures[node] === FAILURES_MAX ? 0 : before
   }
 
-  private tooFew(): CassioError {
+  private tooFew(): LostCut {
     const causes = [...this.causes.values()]
     const reasons = causes.map(({ node, message }) => `${node}: ${message}`).join('; ')
     const message = `the cut cannot be read: too few replicas are left (${reasons})`
-    return new CassioError('CASSIO_UNAVAILABLE', message, { causes, advice: 'Try again.' })
+    return new LostCut('CASSIO_UNAVAILABLE', message, { causes, advice: 'Try again.' })
   }
 }

@@ -30,13 +30,13 @@ export class ClientCluster implements LiveCluster {
    * The lock is a lease, which no restore brings back. Taking a lease displaces its holder. So of
    * two runners that find it free at the same time, the later one goes on.
    */
-  async tryLock(address: string): Promise<RunLock | undefined> {
+  async tryLock(address: string, stop?: AbortSignal): Promise<RunLock | undefined> {
     const { client } = this
     const name = BACKUP_LEASE_PREFIX + sha256Hex(address).slice(0, 16)
     const holder = async () =>
       (await client.leases({ prefix: name })).find(({ state }) => state === 'held')
-    if ((await holder()) !== undefined) return undefined
-    const lease = await client.lease(name, { ttlMs: LOCK_TTL_MS })
+    if ((await this.patiently(holder, stop)) !== undefined) return undefined
+    const lease = await this.patiently(() => client.lease(name, { ttlMs: LOCK_TTL_MS }), stop)
     return {
       signal: lease.signal,
       isHeld: async () => (await this.patiently(holder))?.fence === lease.fence,
@@ -64,9 +64,10 @@ export class ClientCluster implements LiveCluster {
     return reportBackup(this.client, backup)
   }
 
-  /** One failed read must not undo a backup of hours. */
-  private patiently<Result>(read: () => Promise<Result>): Promise<Result> {
+  /** One failed call must not cost a backup. */
+  private patiently<Result>(call: () => Promise<Result>, stop?: AbortSignal): Promise<Result> {
     const { clock, timers } = this.ports
-    return withRetries({ wallMs: () => clock.wallMs(), pause: (ms) => sleep(timers, ms) }, read)
+    const time = { wallMs: () => clock.wallMs(), pause: (ms: number) => sleep(timers, ms) }
+    return withRetries(time, call, () => !stop?.aborted)
   }
 }

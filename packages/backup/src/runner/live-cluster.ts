@@ -10,7 +10,7 @@ export interface LiveCluster {
    */
   connect(keyspace?: string): Promise<string>
   /** Takes the lock of a repository. @returns undefined while another runner has it. */
-  tryLock(address: string): Promise<RunLock | undefined>
+  tryLock(address: string, stop?: AbortSignal): Promise<RunLock | undefined>
   /** Whether a full restore has begun, and not ended. */
   isRestoring(): Promise<boolean>
   takeCut(options: CutOptions): Promise<Cut>

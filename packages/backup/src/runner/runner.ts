@@ -1,6 +1,7 @@
 import type { Ports } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import type { Cut } from '../cut/cut'
+import { LostCut } from '../cut/pinned-nodes'
 import { Chain, forEach, type Point } from '../repository/chain'
 import { isDamage } from '../repository/errors'
 import { type Manifest, packBytesOf } from '../repository/manifest'
@@ -24,7 +25,7 @@ import { type LeftOut, PointWriter, type PointWriterOptions } from './point-writ
  * 1. Take the repository's lock in the cluster.
  * 2. Find the chain to continue (`latest-chain`), and take a cut.
  * 3. Write its cells into packs, copy the large files that the chain lacks (`point-writer`), and
- *    end its pins. Every object is read back.
+ *    end its pins. Every object is read back. If too many pins are lost, go back to step 2.
  * 4. Confirm the lock, and write the manifest. Only now does the point exist.
  * 5. Report the point to the cluster. After a full backup, delete what has expired.
  *
@@ -35,6 +36,11 @@ import { type LeftOut, PointWriter, type PointWriterOptions } from './point-writ
 const LOCK_POLL_MS = 2_000
 /** Runs that cron starts must not pile up behind one that hangs. */
 const LOCK_WAIT_MS_MAX = 3_600_000
+/**
+ * A run takes at most this many cuts. One restart can end a cut, because a busy node may have
+ * answered too late to be part of it.
+ */
+const CUTS_MAX = 3
 /** How long a failed run tries to delete its packs. */
 const CLEAN_UP_MS = 5_000
 
@@ -117,8 +123,8 @@ export class Runner {
     const { only } = this.options
     const clusterId = await this.cluster.connect(only)
     const lock = await this.takeLock(stop)
-    try {
-      return await withAny([stop, lock.signal], async (signal) => {
+    const attempt = () =>
+      withAny([stop, lock.signal], async (signal) => {
         const repository = this.repository.until(signal)
         const nowMs = this.ports.clock.wallMs()
         const leavesFilesInPlace = this.options.leavesFilesInPlace === true
@@ -130,6 +136,8 @@ export class Runner {
         if (isRecent && recentAtMs !== this.ownAtMs) return { recentAtMs }
         return this.save({ repository, lock, base, signal }, clusterId)
       })
+    try {
+      return await repeatedIfCutIsLost(attempt)
     } catch (error) {
       if (stop?.aborted) throw interrupted()
       throw lock.signal.aborted ? lockLost() : error
@@ -162,7 +170,7 @@ export class Runner {
 
   private async takeLock(stop: AbortSignal | undefined): Promise<RunLock> {
     for (let attempt = 0; !stop?.aborted; attempt++) {
-      const lock = await this.cluster.tryLock(this.repository.address)
+      const lock = await this.cluster.tryLock(this.repository.address, stop)
       if (lock !== undefined) return lock
       if (attempt === 0) this.options.onWait?.()
       if (attempt * LOCK_POLL_MS >= LOCK_WAIT_MS_MAX) {
@@ -292,6 +300,16 @@ export class Runner {
       // Retention deletes them later.
     } finally {
       timer.cancel()
+    }
+  }
+}
+
+async function repeatedIfCutIsLost<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  for (let cuts = 1; ; cuts += 1) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (!(error instanceof LostCut) || cuts === CUTS_MAX) throw error
     }
   }
 }
