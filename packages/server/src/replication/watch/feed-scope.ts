@@ -26,15 +26,22 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  * 4. *A node that joins a key's replicas begins a new journal of the key* (`hasJoined`). One from
  *    an earlier time as a replica would lack the writes in between, without a sign.
  *
+ * Rule 2 also applies to a feed that follows all members. Otherwise a newcomer could show a later
+ * version first, or a former holder could leave the cluster with changes that it has not shown.
+ * Such a feed's cursor does not say what has moved. So after it has continued from one, any row may
+ * have former holders until enough members have shown their journals (`movedAfterEpoch`).
+ *
  * With datacenters, a feed follows only those that acknowledge writes at its level
  * (`WatchedReplicas`). These change when the home moves, or this node's datacenter begins or ceases
- * to count. Then rules 2 and 3 apply to a feed of a prefix, too.
+ * to count. Then rule 3 applies to a feed of a prefix, too.
  */
 
 /** The replicas that acknowledged writes before a move. */
 interface FormerHolders {
   readonly ids: readonly string[]
   readonly isWitnessed: CoversWrites
+  /** Set if only some of many partitions have moved: those whose rows are newer than this. */
+  readonly epoch?: number
   /** When the feed learned that the key has other holders. */
   untilMs: number
   isDrained: boolean
@@ -44,6 +51,8 @@ interface FormerHolders {
 const DRAIN_MS_MAX = 15_000
 /** They are followed for at least this long, because rule 6 of `KeyVersions` may need them. */
 const LINGER_MS = 5_000
+/** A row with this version has never moved. */
+const FIRST_EPOCH = 1
 
 /** See the top of this file. */
 export class FeedScope {
@@ -57,21 +66,24 @@ export class FeedScope {
   private joiner: { readonly seat: number; readonly epoch: number } | undefined
   /** The members that the cursor lists from which the feed continues, until it has a view. */
   private resumed: readonly string[] | undefined
+  /** Whether that cursor is of all members, and too few of them have shown their journals yet. */
+  private isCatchingUp = false
 
   constructor(
     private readonly filter: KeyFilter,
     from: WatchCursor | undefined,
     private readonly level: WatchLevel = ConsistencyLevel.QUORUM,
   ) {
-    if (from?.scope !== 'key') return
-    if ('key' in filter) this.kind = 'key'
+    if (from === undefined) return
+    if (from.scope !== 'key') this.isCatchingUp = true
+    else if ('key' in filter) this.kind = 'key'
     this.resumed = [...from.nodes.keys()]
   }
 
   /** Which members the feed's cursor lists. While datacenters change, it must name each. */
   get cursorScope(): WatchCursor['scope'] {
     if (this.kind !== 'all') return this.kind
-    return this.replicas!.isSettled && this.undrained.length === 0 ? 'all' : 'key'
+    return this.replicas!.isSettled && this.replaced.length === 0 ? 'all' : 'key'
   }
 
   /** Whether the feed must notice when other members begin to acknowledge its writes. */
@@ -87,7 +99,9 @@ export class FeedScope {
     if (featureLevelOf(view.map) >= FeatureLevel.sharedPolls) {
       this.kind = replicas.isSingle ? 'key' : 'all'
     }
-    const former = this.isNarrow ? this.formerHolders(before) : undefined
+    // A cursor of all members names former holders if the feature level has narrowed the feed.
+    if (this.isCatchingUp ? this.kind !== 'key' : !this.isNarrow) this.resumed = undefined
+    const former = this.formerHolders(before)
     if (former !== undefined) this.former.push({ ...former, untilMs: nowMs, isDrained: false })
     const seat = this.kind === 'key' ? (replicas.row.move?.joiner ?? -1) : -1
     if (seat >= 0) this.joiner = { seat, epoch: view.map.epoch }
@@ -134,7 +148,18 @@ export class FeedScope {
   isNewcomer(id: string): boolean {
     // Among many partitions, a member may be a former holder of one and a newcomer to another.
     const isNew = ({ ids }: FormerHolders) => this.kind === 'all' || !ids.includes(id)
-    return this.undrained.some(isNew)
+    return this.replaced.some(isNew)
+  }
+
+  /**
+   * Every member counts as a newcomer to the rows that are newer than the returned epoch.
+   * @param hasShown Whether a member has shown its journal up to the feed's start.
+   * @returns undefined if there are no such rows.
+   */
+  movedAfterEpoch(hasShown: (id: string) => boolean): number | undefined {
+    this.isCatchingUp &&= !this.coversWrites(hasShown)
+    if (this.isCatchingUp) return FIRST_EPOCH
+    return this.former.find(({ epoch, isDrained }) => epoch !== undefined && !isDrained)?.epoch
   }
 
   /** Rule 3. @param epoch That of the member's map. */
@@ -156,11 +181,7 @@ export class FeedScope {
 
   /** The same for the writes that the present holders acknowledge. */
   coversNewWrites(isKnown: (id: string) => boolean): boolean {
-    const { replicas } = this
-    if (replicas === undefined) return false
-    const { view } = replicas
-    if (view.everyone.every((seat) => isKnown(view.memberAt(seat)!.id))) return true
-    return replicas.isWitnessed(isKnown)
+    return this.replicas?.coversWrites(isKnown) ?? false
   }
 
   private get view(): ClusterView | undefined {
@@ -171,6 +192,11 @@ export class FeedScope {
     return this.former.filter(({ isDrained }) => !isDrained)
   }
 
+  /** The undrained holders that concern all the feed's keys. */
+  private get replaced(): FormerHolders[] {
+    return this.undrained.filter(({ epoch }) => epoch === undefined)
+  }
+
   private isUndrained(id: string): boolean {
     return this.undrained.some(({ ids }) => ids.includes(id))
   }
@@ -178,7 +204,7 @@ export class FeedScope {
   /** The holders of an earlier view, or those in the cursor, if the keys have others now. */
   private formerHolders(
     before: WatchedReplicas | undefined,
-  ): Pick<FormerHolders, 'ids' | 'isWitnessed'> | undefined {
+  ): Pick<FormerHolders, 'ids' | 'isWitnessed' | 'epoch'> | undefined {
     const { resumed } = this
     const replicas = this.replicas!
     if (resumed !== undefined) {
@@ -188,8 +214,12 @@ export class FeedScope {
       const { factor } = replicas
       return { ids: resumed, isWitnessed: (isKnown) => hasWitness(resumed, factor, isKnown) }
     }
-    if (before === undefined || !replicas.hasReplaced(before)) return undefined
-    const ids = before.holders.map((seat) => before.view.map.seats[seat]!)
+    if (before === undefined) return undefined
+    const hasReplaced = replicas.hasReplaced(before)
+    if (!hasReplaced && (before.isSingle || !replicas.hasMovedSince(before.view))) return undefined
+    const { seats, epoch } = before.view.map
+    const ids = before.holders.map((seat) => seats[seat]!)
+    if (!hasReplaced) return { ids, epoch, isWitnessed: (isKnown) => before.coversWrites(isKnown) }
     if (!before.isSingle) return { ids, isWitnessed: (isKnown) => before.isWitnessed(isKnown) }
     const { factor } = before
     return { ids, isWitnessed: (isKnown) => hasWitness(ids, factor, isKnown) }

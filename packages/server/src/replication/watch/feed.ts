@@ -18,7 +18,7 @@ import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { ChangeVotes, type KeyQuestion, type UncertainChange } from './change-votes'
 import { isSameJournal, UNANSWERED, type WatchCursor } from './cursor'
 import { decodeChanges, hasCopies } from './decode-changes'
-import { FeedScope } from './feed-scope'
+import { FeedScope, rowOfKey } from './feed-scope'
 import type { KeyFilter } from './filter'
 import { Freshness, JournalLosses } from './freshness'
 import type { Change, Question } from './key-versions'
@@ -136,6 +136,8 @@ export class Feed {
   /** The number of keys that are being read for a verdict. */
   private asking = 0
   private doubts = 0
+  /** Whether a change of a moved row came since the last tick. It waits for idle members too. */
+  private hasMovedChanges = false
   /** Whether a gap for copies from another datacenter is due, and when the last one was. */
   private readonly copies = { isDue: false, reportedMs: NEVER }
 
@@ -410,9 +412,14 @@ export class Feed {
     const ready: Change[] = []
     const isNewcomer = this.scope.isNewcomer(id)
     const view = this.ports.view()!
+    const epoch = this.scope.movedAfterEpoch(
+      (each) => (this.members.get(each)?.coveredMs ?? NEVER) > NEVER,
+    )
     this.copies.isDue ||= hasCopies(view, id, answer, this.level)
     for (const [shown, replicas] of decodeChanges(view, id, answer, this.level)) {
-      const change = isNewcomer ? { ...shown, isHolder: false } : shown
+      const hasMoved = epoch !== undefined && rowOfKey(view, cellKey(shown.cell, 0)).version > epoch
+      this.hasMovedChanges ||= hasMoved
+      const change = isNewcomer || hasMoved ? { ...shown, isHolder: false } : shown
       for (const each of this.votes.add(change, replicas, nowMs)) ready.push(each)
     }
     this.report(ready)
@@ -495,6 +502,8 @@ export class Feed {
     this.drain()
     this.reportCopies(nowMs)
     this.complete(nowMs)
+    if (this.hasMovedChanges && this.votes.isWaiting) this.hurry(nowMs)
+    this.hasMovedChanges = false
     this.askVerdicts()
     this.start()
     this.settle()

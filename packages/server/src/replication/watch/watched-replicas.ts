@@ -73,6 +73,8 @@ export class WatchedReplicas {
   private known: Groups | undefined
   /** Each feed asks several times a second, and a keyspace may have thousands of rows. */
   private verdicts: Map<string, boolean> | undefined
+  /** The last result of `hasMovedSince`, which each feed needs. */
+  private moves: { readonly epoch: number; readonly hasMoved: boolean } | undefined
 
   private constructor(
     readonly view: ClusterView,
@@ -134,6 +136,26 @@ export class WatchedReplicas {
     if (verdicts.size === VERDICTS_MAX) verdicts.clear()
     verdicts.set(name, verdict)
     return verdict
+  }
+
+  /** Like `isWitnessed`, but all members together suffice even if rows have lost replicas. */
+  coversWrites(isKnown: (id: string) => boolean): boolean {
+    const { view } = this
+    if (view.everyone.every((seat) => isKnown(view.memberAt(seat)!.id))) return true
+    return this.isWitnessed(isKnown)
+  }
+
+  /** Whether a partition of the block had other holders, or another factor, by an earlier map. */
+  hasMovedSince(before: ClusterView): boolean {
+    const { view, first } = this
+    const { epoch } = before.map
+    if (this.moves?.epoch === epoch) return this.moves.hasMoved
+    const describe = ({ factor, holders }: Row) => `${factor} of ${holders}`
+    const differs = (at: number) => describe(before.rowOf(at)) !== describe(view.rowOf(at))
+    const versions = view.map.versions.subarray(first, first + view.table.partitionCount)
+    const hasMoved = versions.some((version, at) => version > epoch && differs(first + at))
+    this.moves = { epoch, hasMoved }
+    return hasMoved
   }
 
   /** Whether writes that were acknowledged by an earlier map may be missing in these replicas. */

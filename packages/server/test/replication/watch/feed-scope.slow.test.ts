@@ -1,6 +1,12 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { partitionOf } from '@cassiopeia/placement'
-import { cellValue, KEY_BYTES_MAX, keyHash, type PollAnswer } from '@cassiopeia/protocol'
+import {
+  type ClusterMap,
+  cellValue,
+  FEATURE_LEVEL_MAX,
+  KEY_BYTES_MAX,
+  keyHash,
+} from '@cassiopeia/protocol'
 import { replace } from '../../../../../test/sim/planted/planted-bug'
 import type { SimulatedCluster } from '../../../src'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
@@ -24,6 +30,7 @@ class Scene {
     readonly cluster: SimulatedCluster,
     readonly client: CassioClient,
     readonly key: string,
+    private readonly isPrefix: boolean,
   ) {}
 
   get replicas(): number[] {
@@ -35,9 +42,9 @@ class Scene {
   async watch(node: number, from?: string): Promise<void> {
     const { watches } = this.cluster.node(node)
     const cursor = from === undefined ? undefined : decodeCursor(from)
-    const watcher = await this.cluster.run(
-      watches.open({ key: Buffer.from(this.key) }, { from: cursor }),
-    )
+    const key = Buffer.from(this.key)
+    const filter = this.isPrefix ? { prefix: key } : { key }
+    const watcher = await this.cluster.run(watches.open(filter, { from: cursor }))
     const take = () => {
       if (watcher.isClosed) return
       const { events, cursor } = watcher.take()
@@ -73,13 +80,15 @@ class Scene {
   delayPolls(node: number): () => void {
     const { journals } = this.cluster.node(node).watches
     const poll = journals.poll.bind(journals)
+    const changes = journals.changes.bind(journals)
     let release!: () => void
     const released = new Promise<void>((resolve) => {
       release = resolve
     })
-    const delayed = async (answer: Promise<PollAnswer>) =>
+    const delayed = async <Answer>(answer: Promise<Answer>) =>
       (await Promise.all([answer, released]))[0]
     jest.spyOn(journals, 'poll').mockImplementation((params) => delayed(poll(params)))
+    jest.spyOn(journals, 'changes').mockImplementation((params) => delayed(changes(params)))
     return release
   }
 }
@@ -88,12 +97,17 @@ class Scene {
 async function play(
   replicationFactor: number,
   body: (scene: Scene) => Promise<void>,
+  { isPrefix = false, featureLevelMax = FEATURE_LEVEL_MAX } = {},
 ): Promise<string[]> {
-  const options = { nodes: replicationFactor + 2, node: { replicationFactor, partitionBits: 10 } }
+  const node = { replicationFactor, partitionBits: 10, featureLevelMax }
+  const options = { nodes: replicationFactor + 2, node }
   let events: string[] = []
   await withCluster({ ...options, seed: 'feed scope' }, async (cluster) => {
     const client = await connectClient(cluster)
-    const scenes = Array.from({ length: 100 }, (_, i) => new Scene(cluster, client, `key ${i}`))
+    const scenes = Array.from(
+      { length: 100 },
+      (_, i) => new Scene(cluster, client, `key ${i}`, isPrefix),
+    )
     const scene = scenes.find(({ replicas }) => !replicas.includes(0))!
     await scene.watch(0)
     await body(scene)
@@ -216,5 +230,74 @@ describe('watch of one key', () => {
     } finally {
       takeOut()
     }
+  })
+})
+
+describe.each([
+  ['watch of a prefix', { isPrefix: true }],
+  ['watch of one key at feature level 1', { featureLevelMax: 1 }],
+])('%s', (name, terms) => {
+  test(`${name}: the former replica is late, also after a cursor: no change is skipped`, async () => {
+    const all = ['first', 'before', 'after']
+    const body = async (scene: Scene) => {
+      const { cluster, cursor } = scene
+      const [former] = scene.replicas as [number]
+      let release = scene.delayPolls(former)
+      await scene.set('first')
+      await scene.set('before')
+      await scene.move()
+      await scene.set('after')
+      await cluster.advance(300)
+      release()
+      await cluster.advance(1_000)
+      expect(scene.events).toEqual(all)
+
+      scene.stop()
+      jest.restoreAllMocks()
+      release = scene.delayPolls(former)
+      cluster.node(0).timers.after(100, release)
+      await scene.watch(0, cursor)
+    }
+    expect(await play(1, body, terms)).toEqual([...all, ...all])
+  })
+
+  test.each([
+    ['has shown all: no gap', false, ['before', 'after']],
+    ['has not shown a change: a gap', true, ['gap', 'after']],
+  ])(`${name}: the only replica leaves the cluster, and %s`, async (_, isLate, expected) => {
+    const body = async (scene: Scene) => {
+      if (isLate) scene.delayPolls(scene.replicas[0]!)
+      await scene.cluster.advance(2_100)
+      await scene.set('before')
+      await scene.cluster.run(scene.cluster.drain(scene.replicas[0]!))
+      await scene.set('after')
+    }
+    expect(await play(1, body, terms)).toEqual(expected)
+  })
+})
+
+describe('watch of one key: it moves, and then the feature level rises', () => {
+  const key = Buffer.from('k')
+  const map = { ...makeMap('abc', 1), featureLevel: 1 }
+  const viewOf = (each: ClusterMap) => new ClusterView(each, map.seats[0]!, new Map())
+  const [former] = rowOfKey(viewOf(map), key).holders as [number]
+  const row = { holders: [(former + 1) % 3], factor: 1 }
+  const rows = [[partitionOf(keyHash(key, 0, key.length), BITS), row] as const]
+  const moved = applyChange(map, { epoch: map.epoch, rows })
+  const raised = applyChange(moved, { epoch: moved.epoch, featureLevel: 2 })
+
+  test('a running feed: the former holder is drained', () => {
+    const scope = new FeedScope({ key }, undefined)
+    for (const each of [map, moved, raised]) scope.setView(viewOf(each), each.epoch)
+    expect(scope.ids).toContain(map.seats[former])
+    expect(scope.coversWrites((id) => id !== map.seats[former])).toBe(false)
+  })
+
+  test('a cursor from before: the former holder is drained', () => {
+    const nodes = new Map(map.seats.map((id) => [id, { journal: '12345678', number: 0 }]))
+    const scope = new FeedScope({ key }, { sinceMs: 0, nodes })
+    scope.setView(viewOf(raised), 0)
+    expect(scope.ids).toContain(map.seats[former])
+    expect(scope.coversWrites((id) => id !== map.seats[former])).toBe(false)
   })
 })
