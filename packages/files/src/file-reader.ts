@@ -1,4 +1,4 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, errorToWire } from '@cassiopeia/protocol'
 import { chunkKey } from './file-keys'
 import type { FileStore, ReadScope } from './file-store'
 import { HashListReader } from './hash-lists'
@@ -16,6 +16,22 @@ const READ_SCOPES: readonly ReadScope[] = ['one', 'most', 'all']
 
 /** The chunk no longer exists. The file may be deleted, too. */
 class ChunkLost extends Error {}
+
+/**
+ * A majority lacks a part, so it was deleted or lost, but a replica that did not answer may still
+ * have it. The error has the code and text of the read that asked this replica.
+ */
+class MajorityLacksPart extends CassioError {
+  constructor(failure: CassioError) {
+    super(failure.code, failure.message, errorToWire(failure), { cause: failure })
+  }
+}
+
+/** Whether a read has failed because the file needs a new upload, as far as a majority knows. */
+export function isDamagedFile(error: unknown): boolean {
+  if (error instanceof MajorityLacksPart) return true
+  return error instanceof CassioError && error.code === 'CASSIO_CORRUPT'
+}
 
 /** Reads the content of files. Each chunk is checked against its hash before it is returned. */
 export class FileReader {
@@ -58,14 +74,15 @@ export class FileReader {
         }
         return
       } catch (error) {
-        if (!(error instanceof ChunkLost)) throw error
+        if (!(error instanceof ChunkLost || error instanceof MajorityLacksPart)) throw error
         // The same file may have been uploaded again: it has new chunks, and the old ones are
         // deleted.
         const found = await this.find()
         if (found === undefined) {
           throw new CassioError('CASSIO_REFUSED', 'the file was deleted while it was read')
         }
-        if (found.upload.equals(upload)) throw lost(error.message)
+        if (found.upload.equals(upload))
+          throw error instanceof ChunkLost ? lost(error.message) : error
         this.record = found
         this.lists = this.listsOf(found)
       }
@@ -108,11 +125,12 @@ export class FileReader {
   /**
    * Asks one replica, then a majority, then all, until the right bytes are found. Reads of several
    * replicas also repair those that lack the part.
-   * @throws ChunkLost.
+   * @throws ChunkLost; MajorityLacksPart.
    */
   private async readPart(key: Buffer, hash: Buffer): Promise<Buffer> {
     let failure: unknown
     let isDamaged = false
+    let isMissing = false
     for (const scope of READ_SCOPES) {
       let found: Buffer | undefined
       try {
@@ -124,6 +142,7 @@ export class FileReader {
         failure = error
         continue
       }
+      if (scope === 'most') isMissing = found === undefined
       if (found === undefined) continue
       if (this.isIntact(found, hash)) {
         // A replica with a damaged copy takes it for the current version, so a new version is
@@ -135,6 +154,7 @@ export class FileReader {
     }
     if (isDamaged) throw lost('its hash is wrong')
     // Replicas that did not answer may have it.
+    if (isMissing && failure instanceof CassioError) throw new MajorityLacksPart(failure)
     if (failure !== undefined) throw failure
     throw new ChunkLost('no replica has it')
   }

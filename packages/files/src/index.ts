@@ -34,7 +34,7 @@ export {
   readUploadId,
   retiredKey,
 } from './file-keys'
-export { FileReader } from './file-reader'
+export { FileReader, isDamagedFile } from './file-reader'
 export type { Decide, FileStore, FoundRecord, ReadScope, RecordChange } from './file-store'
 export { FileWriter } from './file-writer'
 export { checkTerms, Files, type FoundFile, type SweepResult } from './files'

@@ -1,6 +1,13 @@
 import { createHash } from 'node:crypto'
 import { CassioError } from '@cassiopeia/protocol'
-import { Files, type FileWriter, type FoundFile, readFileName, readUploadId } from '../src'
+import {
+  chunkKey,
+  Files,
+  type FileWriter,
+  type FoundFile,
+  readFileName,
+  readUploadId,
+} from '../src'
 import { MemoryStore } from './memory-store'
 
 const ID = readUploadId('0123456789abcdef0123456789abcdef')
@@ -410,4 +417,22 @@ test('files: the same file under the same id, after its record has expired: stay
   const file = await upload()
   expect(file.record.references).toBe(2)
   expect(hashOf(await readAll(files, file))).toBe(hashOf(bytes))
+})
+
+test('files: a replica is down: a read follows a new upload, and notices a delete', async () => {
+  const store = new MemoryStore()
+  const files = new Files(store)
+  const bytes = content(20_000)
+  const file = await put(files, bytes)
+  store.onCall = (_what, _key, scope) => {
+    if (scope === 'all') throw new CassioError('CASSIO_UNAVAILABLE', '2 of 3 replicas are live')
+  }
+  store.values.delete(chunkKey(file.record.upload, 1).toString('latin1'))
+  expect(await codeOf(readAll(files, file))).toBe('CASSIO_UNAVAILABLE')
+  await put(files, bytes)
+  expect(hashOf(await readAll(files, file))).toBe(hashOf(bytes))
+  const name = readFileName(hashOf(bytes))
+  await files.remove(name)
+  await files.remove(name)
+  expect(await codeOf(readAll(files, file))).toBe('CASSIO_REFUSED')
 })
