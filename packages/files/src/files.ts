@@ -1,7 +1,10 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, sha256Hex } from '@cassiopeia/protocol'
+import { decodeCopy } from './bucket/copy-record'
 import { type Removal, removalOf } from './commit'
 import {
   aliasKey,
+  chunkKey,
+  copyKey,
   FILES_PREFIX,
   type FileName,
   fileKey,
@@ -42,6 +45,8 @@ export interface SweepResult {
  * still be working on it.
  */
 const REMOVAL_MS = 600_000
+/** One chosen id serves this many stored files, at most one a day. Each costs a put three calls. */
+const DERIVED_IDS_MAX = 1_024
 
 /**
  * Files of any size, named by the SHA-256 of their bytes. They are stored in the cluster's keys, so
@@ -94,6 +99,38 @@ export class Files {
     return from === 'start'
       ? FileWriter.again(store, uploads, id, record)
       : FileWriter.behind(store, uploads, id, record)
+  }
+
+  /**
+   * Continues the upload with an id that the caller has chosen, from its start, or begins it.
+   *
+   * An upload's record expires after a day, but its file keeps the chunks under that id. A new
+   * upload would overwrite them, and delete them if it is abandoned. So it gets the hash of the id
+   * instead, where a repeated call finds it again.
+   *
+   * @returns the file's SHA-256 if the upload has already ended.
+   */
+  async resumeOrBegin(chosen: Buffer, terms: Partial<UploadTerms>): Promise<FileWriter | Buffer> {
+    let id = chosen
+    for (let count = 0; count < DERIVED_IDS_MAX; count += 1) {
+      // In the other order, the chunks of an upload that begins in between would pass for a file.
+      const isTaken = await withRetries(this.store, () => this.hasContent(id))
+      const resumed = await this.resume(id, 'start')
+      if (resumed !== undefined) return resumed
+      if (!isTaken) return this.writer(terms, id)
+      id = Buffer.from(sha256Hex(id), 'hex').subarray(0, ID_BYTES)
+    }
+    const message = `${DERIVED_IDS_MAX} files were uploaded under this upload name`
+    throw new CassioError('CASSIO_REFUSED', message, { advice: 'Give each upload its own name.' })
+  }
+
+  /** Reads the copy's record first, because uploads must work while the bucket is down. */
+  private async hasContent(id: Buffer): Promise<boolean> {
+    const { store } = this
+    const copy = await store.read(copyKey(id), 'most')
+    const file = copy && (await this.find({ hash: 'sha256', digest: decodeCopy(copy).sha256 }))
+    if (file?.record.upload.equals(id)) return true
+    return (await store.read(chunkKey(id, 0), 'most')) !== undefined
   }
 
   /** Does not retry: the caller has sent nothing yet that would be lost. @throws CassioError. */

@@ -128,11 +128,9 @@ export class ClientFiles {
   ): Promise<FileInfo> {
     const { signal } = store
     const files = new Files(store)
-    const resumed = id && (await files.resume(id, 'start'))
-    if (resumed !== undefined && !(resumed instanceof FileWriter)) {
-      return this.verifyRepeatedUpload(files, resumed, parts)
-    }
-    const writer = resumed ?? files.writer({ name, type }, id)
+    const terms = { name, type }
+    const writer = id === undefined ? files.writer(terms) : await files.resumeOrBegin(id, terms)
+    if (!(writer instanceof FileWriter)) return this.verifyRepeatedUpload(files, writer, parts)
     try {
       if (id !== undefined) await writer.open()
       for await (const part of parts) {
