@@ -44,7 +44,7 @@ import { CellKey, collectionPart } from './saved-key'
  * | cell | pass 1 | pass 2 |
  * | --- | --- | --- |
  * | a header | deferred by its generation | one more pass over the source finds all elements |
- * | a key with a fence | deferred by its key | left out if a lease's session has that fence |
+ * | a key with a fence | deferred by its key | left out if a lease's session has written it |
  * | a lease's record | its fences are kept | |
  * | a file's record, lists and copy | deferred by their upload | left out without a record |
  * | any other key of the cluster itself | left out | |
@@ -137,7 +137,7 @@ class ContentsReader {
     if (isExpired(cells, at, nowMs)) {
       if (leftOut !== undefined) leftOut.expired += 1
     } else if (cellKind(cells, at) === HEADER_KIND) this.defer(orderOfHeader(cells, at), cells, at)
-    else if (ownFenceOf(cells, at) !== undefined) this.defer(cellKey(cells, at), cells, at)
+    else if (hasFence(cells, at)) this.defer(cellKey(cells, at), cells, at)
     else return true
     return false
   }
@@ -191,10 +191,10 @@ class ContentsReader {
         } else if (this.isLeased(cell)) continue
         else if (cellKind(cell, 0) === HEADER_KIND) {
           yield* flush()
-          yield* collectionPart(cell, placeOf(at), generations, this.scratch)
+          yield* collectionPart(cell, placeOf(at), generations, this.scratch, this.sessions)
         } else {
           if (files.length > 0) yield* flush()
-          keys.push(new CellKey(cell, 0))
+          keys.push(new CellKey(cell, 0, this.sessions))
         }
         lastAt = at
       }
@@ -209,6 +209,10 @@ class ContentsReader {
     if (isLeased && leftOut !== undefined) leftOut.leased += 1
     return isLeased
   }
+}
+
+function hasFence(cells: Buffer, at: number): boolean {
+  return isSerial(cells, at) && serialStateOf(cells, at).fence !== NEVER
 }
 
 /** Returns the fence with which a value was written, unless it has none or has inherited it. */

@@ -22,6 +22,17 @@ import { SavedCollection } from './saved-collection'
 
 const KINDS = Object.keys(ValueKind) as StoredKind[]
 
+/** The fences of the sessions of leases, in hexadecimal. */
+type Sessions = ReadonlySet<string>
+
+/**
+ * A value may have inherited a session's fence. Written with that fence, it would belong to the
+ * session, and end with it. The odd number below it is no session's, and refuses all earlier ones.
+ */
+function fenceToWrite(fence: string, sessions: Sessions | undefined): bigint {
+  return BigInt(`0x${fence}`) - (sessions?.has(fence) ? 1n : 0n)
+}
+
 /** A cell that is not locked, and has a value. */
 class CellFacts implements KeyFacts {
   readonly key: Buffer
@@ -31,13 +42,13 @@ class CellFacts implements KeyFacts {
   readonly #cells: Buffer
   readonly #at: number
 
-  constructor(cells: Buffer, at: number) {
+  constructor(cells: Buffer, at: number, sessions?: Sessions) {
     const key = cellKey(cells, at)
     this.keyspaceId = keyspaceIdOfKey(key)
     this.key = this.keyspaceId === 0 ? key : key.subarray(KEYSPACE_PREFIX_BYTES)
     this.expiresAtMs = cellExpiryMs(cells, at) || undefined
     const fence = isSerial(cells, at) ? serialStateOf(cells, at).fence : NEVER
-    this.fence = fence === NEVER ? undefined : BigInt(`0x${fence}`)
+    this.fence = fence === NEVER ? undefined : fenceToWrite(fence, sessions)
     this.#cells = cells
     this.#at = at
   }
@@ -54,8 +65,8 @@ class CellFacts implements KeyFacts {
 export class CellKey extends CellFacts implements SavedKey {
   readonly value: StoredValue
 
-  constructor(cells: Buffer, at: number) {
-    super(cells, at)
+  constructor(cells: Buffer, at: number, sessions?: Sessions) {
+    super(cells, at, sessions)
     this.value = new StoredValue(KINDS[cellKind(cells, at)]!, cellValue(cells, at))
   }
 }
@@ -66,8 +77,9 @@ export async function* collectionPart(
   place: Pick<CollectionPart, 'position' | 'share'>,
   generations: GenerationCursor,
   scratch: Scratch,
+  sessions?: Sessions,
 ): AsyncGenerator<CollectionPart, void> {
-  const { key, keyspaceId, expiresAtMs, fence, stamp } = new CellFacts(cell, 0)
+  const { key, keyspaceId, expiresAtMs, fence, stamp } = new CellFacts(cell, 0, sessions)
   const collection = new SavedCollection(cellKey(cell, 0), cellValue(cell, 0), generations, scratch)
   const { count, bytes } = collection
   try {

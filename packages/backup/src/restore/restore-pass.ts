@@ -77,26 +77,24 @@ export class RestorePass {
     const { target, prefix, isRoot, keyspaces, withFiles } = this.parts
     for (const { client, found } of keyspaces.all.values()) {
       if (found === undefined) continue
-      const isSpared = await target.spareKeys(isRoot, client)
-      const keys = names.others(target.keys(prefix, client), found.id)
-      await this.deleteAll('keys', keys, isSpared, (key) => client.del(key, target.request))
+      const others = names.others(target.keys(prefix, client), found.id)
+      const keys = target.withoutSpared(others, isRoot, client)
+      await this.deleteAll('keys', keys, (key) => client.del(key, target.request))
     }
     if (!withFiles) return
     const remove = (key: Buffer) => this.writer.files.remove(key.subarray(FILES_PREFIX.length))
-    await this.deleteAll('files', names.others(target.keys(FILES_PREFIX)), () => false, remove)
+    await this.deleteAll('files', names.others(target.keys(FILES_PREFIX)), remove)
   }
 
   private async deleteAll(
     what: 'keys' | 'files',
     keys: AsyncIterable<Buffer>,
-    isSpared: (key: Buffer) => boolean,
     remove: (key: Buffer) => Promise<unknown>,
   ): Promise<void> {
     const callsMax = what === 'files' ? FILE_REMOVALS_MAX : undefined
     const inFlight = new InFlightCalls(this.parts.target.retryPolicy, callsMax)
     const counts = this.changes[what]
     for await (const key of keys) {
-      if (isSpared(key)) continue
       counts.deleted += 1
       if (this.mode.isDry) continue
       await inFlight.untilMayStart('')

@@ -264,8 +264,8 @@ class RestoreRun {
     for (const name of [DEFAULT_KEYSPACE, ...readable.map((each) => each.name)]) {
       if (name !== (only?.as ?? name)) continue
       const client = target.control.clientIn(name)
-      const isSpared = await target.spareKeys(permissions.isRoot, client)
-      for await (const key of target.keys(NO_PREFIX, client)) if (!isSpared(key)) return true
+      const keys = target.keys(NO_PREFIX, client)
+      for await (const _ of target.withoutSpared(keys, permissions.isRoot, client)) return true
     }
     return false
   }

@@ -15,6 +15,8 @@ import { retried } from '../copy/retried'
 export type RestorePorts = Pick<Ports, 'clock' | 'timers' | 'random'>
 
 const LEASE_RECORDS = Buffer.concat([LEASE_KEY_PREFIX, Buffer.from('r')])
+/** The leases are read once for this many keys, or for as many as they list, to bound that cost. */
+const BATCH_KEYS_MIN = 10_000
 
 export interface TargetOptions extends CallOptions {
   /** Does not wait for datacenters outside the home. */
@@ -109,24 +111,42 @@ export class Target {
   }
 
   /**
-   * Returns a test for the keys that a restore never deletes, and that do not count as data: the
-   * cluster's own, and those of leases. Only the root user can read which keys leases have.
+   * Leaves out the keys that a restore never deletes, and that do not count as data: the cluster's
+   * own, and those of leases. Only the root user can read which keys leases have.
+   *
+   * A lease lists a key before it writes it. So the lists are read after each batch of keys: an
+   * earlier read would miss the programs that have started during the scan.
    */
-  async spareKeys(isRoot: boolean, client = this.client): Promise<(key: Buffer) => boolean> {
-    const { request } = this
+  async *withoutSpared(
+    keys: AsyncIterable<Buffer>,
+    isRoot: boolean,
+    client: CassioClient,
+  ): AsyncGenerator<Buffer, void> {
+    let leased = new Set<string>()
+    const batch: string[] = []
+    const takeBatch = async () => {
+      if (isRoot) leased = await this.retried(() => this.leasedKeys(client))
+      const names = batch.splice(0).filter((name) => !leased.has(name))
+      return names.map((name) => Buffer.from(name, 'latin1'))
+    }
+    for await (const key of keys) {
+      if (OWN_KEY_PREFIX.equals(key.subarray(0, OWN_KEY_PREFIX.length))) continue
+      batch.push(key.toString('latin1'))
+      if (batch.length >= Math.max(BATCH_KEYS_MIN, leased.size)) yield* await takeBatch()
+    }
+    if (batch.length > 0) yield* await takeBatch()
+  }
+
+  /** The keys that leases list, as latin1. */
+  private async leasedKeys(client: CassioClient): Promise<Set<string>> {
     const leased = new Set<string>()
-    const readLeases = async () => {
-      const options = { ...request, prefix: LEASE_RECORDS, keyEncoding: 'buffer' } as const
-      for await (const { value } of client.scan<Buffer>(options)) {
-        const { leaseRecord, leaseKeys } = loadDecoders()
-        for (const key of leaseRecord(value).flatMap(leaseKeys)) {
-          leased.add(withoutKeyspace(key).toString('latin1'))
-        }
+    const options = { ...this.request, prefix: LEASE_RECORDS, keyEncoding: 'buffer' } as const
+    for await (const { value } of client.scan<Buffer>(options)) {
+      const { leaseRecord, leaseKeys } = loadDecoders()
+      for (const key of leaseRecord(value).flatMap(leaseKeys)) {
+        leased.add(withoutKeyspace(key).toString('latin1'))
       }
     }
-    if (isRoot) await this.retried(readLeases)
-    return (key) =>
-      OWN_KEY_PREFIX.equals(key.subarray(0, OWN_KEY_PREFIX.length)) ||
-      leased.has(key.toString('latin1'))
+    return leased
   }
 }

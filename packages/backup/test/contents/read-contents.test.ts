@@ -174,7 +174,7 @@ describe('contents', () => {
   test('contents: leases, uploads and files: only complete files and keys that stay', async () => {
     const leftOut = { expired: 0, leased: 0 }
     expect(await texts(ownCells, { leftOut })).toEqual([
-      ...['inherited v 160', 'large first1 second1 copy1', 'locked v 162', 'medium', 'small'],
+      ...['inherited v 159', 'large first1 second1 copy1', 'locked v 162', 'medium', 'small'],
     ])
     expect(leftOut).toEqual({ expired: 1, leased: 1 })
     expect(await texts(ownCells, { prefix: bytes('l') })).toEqual(['locked v 162'])
