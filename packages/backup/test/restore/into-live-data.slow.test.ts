@@ -91,3 +91,34 @@ describe('restore: what the cluster has', () => {
     expect(Number.parseInt(stamp, 10) - nowMs).toBeLessThan(10_000)
   })
 })
+
+test('restore: an open view and a mirror: follow it back over a table that was replaced', async () => {
+  await using site = await Site.start('open view', {})
+  const { client } = site
+  const { sql } = client
+  const users = 'CREATE TABLE users (id INTEGER PRIMARY KEY, mail TEXT UNIQUE);'
+  const codes = (type: string) => `CREATE TABLE codes (id INTEGER PRIMARY KEY, code ${type})`
+  const mirror = client.mirror('key/')
+  const read = async () => [
+    await sql.query('SELECT * FROM users ORDER BY id'),
+    await sql.query('SELECT * FROM codes ORDER BY id'),
+  ]
+  const saved = await site.run(async () => {
+    await client.set('key/1', 'saved')
+    await sql.applySchema(users + codes('TEXT'))
+    await sql.write("INSERT INTO users VALUES (1, 'a'), (2, 'b')")
+    await sql.write("INSERT INTO codes VALUES (1, '007'), (2, '1.0'), (3, '08')")
+    return read()
+  })
+  await site.backUp()
+  await site.run(async () => {
+    await client.setMany(KEYS.map((key) => [key, 'later']))
+    await sql.applySchema(users, { drop: true })
+    await sql.applySchema(users + codes('INTEGER'))
+    await sql.write("REPLACE INTO users VALUES (1, 'b'), (3, 'a')")
+  })
+  await site.restore()
+  await site.cluster.advance(2_000)
+  expect(await site.run(read)).toEqual(saved)
+  expect([mirror.size, mirror.get('key/1')]).toEqual([1, 'saved'])
+})
