@@ -29,7 +29,7 @@ import { checkStatement, keyTablesOf, limitOf, timeoutOf } from './statements/re
 import { budgetOf, type Deadline, type Statements } from './statements/statements'
 import { ViewManager, type ViewRequirement } from './view-manager'
 import { applyChange, planChange } from './writes/schema-changes'
-import { formatSeen, parseAfter } from './writes/seen'
+import { formatSeen, parseAfter, showsWrite } from './writes/seen'
 import { Writer } from './writes/writer'
 
 /** A write of more statements is refused. */
@@ -96,6 +96,17 @@ export class SqlEngine {
     if (statements !== undefined) return this.run(statements, params, requirement, access)
     const advice = 'Wait for `ready()`, then try again.'
     throw new CassioError('CASSIO_UNAVAILABLE', 'the view is being filled', { advice })
+  }
+
+  /**
+   * Returns the writes of `after` that only the view's freshness could prove, each as a list of its
+   * keys. The list is empty if the token names none that the caller may read.
+   */
+  async unproven(terms: SqlTerms, access?: SqlAccess): Promise<string[][]> {
+    const { deadline, after } = this.requirementOf(terms, access)
+    return this.manager.whenReady({ tables: [], deadline }, ({ view }) =>
+      after.filter((seen) => !showsWrite(view, seen)).map(({ keys }) => keys.map(([name]) => name)),
+    )
   }
 
   /** Resolves when the view has the write. A partitioned view resolves at the deadline. */

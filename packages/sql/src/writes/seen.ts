@@ -78,8 +78,12 @@ export function parseAfter(after: SqlTerms['after'], access: SqlAccess | undefin
  *   that was written and deleted before the view saw it, the view has the write when it is current
  *   up to then.
  */
-export function hasSeen(view: View, { writeId, keys }: SeenToken, askedMs: number): boolean {
-  if (view.state.currentMs >= askedMs) return true
+export function hasSeen(view: View, seen: SeenToken, askedMs: number): boolean {
+  return view.state.currentMs >= askedMs || showsWrite(view, seen)
+}
+
+/** Whether the view's marks or stamps prove that it has a write. */
+export function showsWrite(view: View, { writeId, keys }: SeenToken): boolean {
   if (writeId !== '' && view.holdBack.hasReleased(writeId)) return true
   if (keys.length === 0) return writeId === ''
   return keys.every(([name, before]) => {

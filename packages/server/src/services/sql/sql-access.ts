@@ -7,7 +7,7 @@ import type { Login } from '../../cluster/access/login'
  */
 
 export const SQL_PREFIX = Buffer.from('sql/')
-const SCHEMA_KEY = Buffer.from('sql/.schema')
+export const SCHEMA_KEY = Buffer.from('sql/.schema')
 const SLASH = 0x2f
 const AT_SIGN = 0x40
 

@@ -10,6 +10,7 @@ import { countsOutside } from '../../replication/paxos/home-replicas'
 import { type WatchLevel, watchLevelFor } from '../../replication/watch/watched-replicas'
 import type { NodeContext } from '../keys/node-context'
 import { readOnlyError } from '../keys/read-only'
+import { fetchAwaited, hasAfter } from './awaited-writes'
 import { SqlFeeds } from './feeds'
 import { NodeView, type SqlListener, type SqlRequest, type SqlStream } from './node-view'
 import { checkReads, checkSchemaChange } from './sql-access'
@@ -37,6 +38,7 @@ const REQUEST_METHODS = {
  * - `node-view` is the node's side of that thread: requests, deadlines and subscriptions.
  *   `store-calls` reads and writes keys for it.
  * - `sql-access` checks permissions.
+ * - `awaited-writes` keeps the promise of `after` outside the home.
  * - `feeds` carries events to the SDK, and `unsent` limits what clients leave unread.
  *
  * Outside the home, a node with a LOCAL level answers queries from a view of its own datacenter.
@@ -97,7 +99,9 @@ export class SqlService {
     const isWrite = method === 'write' || method === 'applySchema'
     if (method === 'planSchema' || method === 'applySchema') checkSchemaChange(login, what)
     else checkReads(login, what, params)
-    if (!isWrite) return (await this.open().ask(method, request)).answer
+    // The SDK names each earlier write to a node only once, and that may be in a write.
+    const level = this.mayLack(request) ? await this.levelAfter(request) : undefined
+    if (!isWrite) return (await this.open(level).ask(method, request)).answer
     if (this.node.settings.readOnly) throw readOnlyError()
     this.writesInFlight += 1
     try {
@@ -117,7 +121,8 @@ export class SqlService {
   ): Promise<SqlStream | undefined> {
     checkReads(request.login, request.what, request.params)
     if (method === 'resume' && this.views.size === 0) return undefined
-    return this.open().follow(method, request, listener)
+    const level = this.mayLack(request) ? await this.levelAfter(request) : undefined
+    return this.open(level).follow(method, request, listener)
   }
 
   /** Makes a queue that counts against the node's limit. The caller must empty it in the end. */
@@ -144,6 +149,17 @@ export class SqlService {
     const { map, ownDatacenter } = node.view
     const isOutside = countsOutside(map.scheme, ownDatacenter)
     return isOutside ? watchLevelFor(node.keyspace.level) : ConsistencyLevel.QUORUM
+  }
+
+  /** Whether the request awaits writes that a current view for queries may still lack. */
+  private mayLack({ params }: SqlRequest): boolean {
+    return hasAfter(params) && this.node.epoch > 0 && this.readLevel !== ConsistencyLevel.QUORUM
+  }
+
+  /** Returns the level of a view that has the awaited writes once it is current. */
+  private async levelAfter(request: SqlRequest): Promise<WatchLevel> {
+    const areHere = await fetchAwaited(this.node, this.open(), request)
+    return areHere ? this.readLevel : ConsistencyLevel.QUORUM
   }
 
   /** How far the views with subscribers may be behind. */

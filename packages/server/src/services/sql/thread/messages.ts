@@ -18,7 +18,14 @@ export type EncodingName = 'packed' | 'json'
 /** An answer or event, ready to be sent. */
 export type Encoded = readonly Buffer[]
 
-export type RequestMethod = 'query' | 'write' | 'schema' | 'planSchema' | 'applySchema' | 'state'
+export type RequestMethod =
+  | 'query'
+  | 'write'
+  | 'schema'
+  | 'planSchema'
+  | 'applySchema'
+  | 'state'
+  | 'unproven'
 export type SubscribeMethod = 'subscribe' | 'resume' | 'followTable'
 
 export interface ViewRequest {
@@ -66,6 +73,8 @@ export interface Answered {
   readonly answer: Encoded
   /** The token of a write or a change of the schema. */
   readonly seen?: string | undefined
+  /** The result of `SqlEngine.unproven`. */
+  readonly unproven?: readonly (readonly string[])[]
 }
 
 export type FromView =

@@ -130,6 +130,9 @@ class ViewThread {
     if (method === 'query') return { answer: encoding.query(await engine.query(params, access)) }
     if (method === 'state') return { answer: encoding.other(engine.state(access)) }
     if (method === 'schema') return { answer: encoding.other(await engine.schema(access, params)) }
+    if (method === 'unproven') {
+      return { answer: [], unproven: await engine.unproven(params, access) }
+    }
     if (method !== 'write') {
       const plan = await engine[method](params, access)
       return { answer: encoding.other(plan), seen: plan.seen }
