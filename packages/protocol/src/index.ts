@@ -484,6 +484,7 @@ export { checkedText } from './text/check-text'
 export { ToUtf8 } from './text/to-utf8'
 export * from './values/collection-header'
 export { addToCounter, type CounterTerms } from './values/counter'
+export { isDeletedRow } from './values/deleted-row'
 export { exactNumber, InexactNumberError, readJson, writeJson } from './values/json-text'
 export {
   editLine,

@@ -7,6 +7,7 @@ import {
   cellValue,
   type DoneOperation,
   invariant,
+  isDeletedRow,
   isExpired,
   isLocked,
   isSerial,
@@ -344,7 +345,8 @@ function afterWrite(
   const fence = token ?? before.fence
   const keepsFence = token === undefined && fence !== NEVER && value !== undefined
   const isFenceInherited =
-    keepsFence && (before.value === undefined || before.isFenceInherited === true)
+    keepsFence &&
+    (before.value === undefined || isDeletedRow(before.value) || before.isFenceInherited === true)
   return { value, changed, fence, isFenceInherited, lock }
 }
 

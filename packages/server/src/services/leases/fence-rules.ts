@@ -1,4 +1,4 @@
-import type { Moment, StampText, StoredValue } from '@cassiopeia/protocol'
+import { isDeletedRow, type Moment, type StampText, type StoredValue } from '@cassiopeia/protocol'
 import type { Effect, KeyState } from '../../replication/paxos/advance'
 
 /**
@@ -50,7 +50,7 @@ export const FenceRules = {
     firstFence: Moment,
     isRewrite: boolean,
   ): boolean {
-    if (value === undefined) return false
+    if (value === undefined || isDeletedRow(value)) return false
     if (isFenceInherited) return isRewrite
     return !own.includes(fence) && (isRewrite || fence > firstFence)
   },
@@ -61,6 +61,7 @@ export const FenceRules = {
    * @param earlier The fences of this holder's sessions.
    */
   keptValue({ value, fence }: KeyState, earlier: readonly Moment[]): StoredValue | undefined {
+    if (value === undefined || isDeletedRow(value)) return undefined
     return earlier.includes(fence) ? value : undefined
   },
 
