@@ -132,6 +132,8 @@ export interface Visit<Result> {
   readonly isRepeat?: boolean | undefined
   /** Returns the keys that it has changed, which may be more than `keys`. */
   readonly changedBy?: ((result: Result) => Iterable<Buffer>) | undefined
+  /** Another node may run the rounds, so cells that this one sees meanwhile may be older. */
+  readonly mayRunElsewhere?: boolean
 }
 
 /** Says whose home an operation needs. */
@@ -362,7 +364,7 @@ export class Home {
   /** Runs an operation between the home's parts of rules 1 and 2. */
   async carryOut<Result>(
     { plain, keys, wantsCells, epoch }: Luggage,
-    { deadlineMs, isRepeat, changedBy }: Omit<Visit<Result>, 'keys'>,
+    { deadlineMs, isRepeat, changedBy, mayRunElsewhere = false }: Omit<Visit<Result>, 'keys'>,
     work: () => Promise<Result>,
   ): Promise<HomeAnswer<Result>> {
     // By a later map, the client's datacenter may count, and have writes that were not read.
@@ -380,7 +382,9 @@ export class Home {
     const changed = wantsCells ? [...(changedBy?.(result) ?? [])] : []
     const more = changed.filter((key) => !known.has(key.toString('latin1')))
     const cells = await Promise.all([
-      ...seen.map(({ key, isSeen, cell }) => (isSeen ? cell : this.decidedCell(key, deadlineMs))),
+      ...seen.map(({ key, isSeen, cell }) =>
+        isSeen && !mayRunElsewhere ? cell : this.decidedCell(key, deadlineMs),
+      ),
       ...more.map((key) => this.decidedCell(key, deadlineMs)),
     ]).catch(inDoubt)
     const version = this.versionOf([...keys, ...more])

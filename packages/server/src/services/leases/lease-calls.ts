@@ -2,6 +2,7 @@ import { type ConcurrencyLimit, forEachLimited, sleep, type Timers } from '@cass
 import {
   CassioError,
   ConsistencyLevel,
+  isLocalLevel,
   LEASE_CALL_MS_MAX,
   LEASE_KEYS_MAX,
   type LeaseMethod,
@@ -35,7 +36,7 @@ import {
   parseWriteParams,
   userOf,
 } from './lease-checks'
-import type { HomeCall, LeaseForwarder } from './lease-forwarder'
+import { type HomeCall, isAtHome, type LeaseForwarder } from './lease-forwarder'
 import type { LeaseLimit } from './lease-limit'
 import {
   decodeRecord,
@@ -56,7 +57,10 @@ import { bytesValue, type LeaseStore } from './lease-store'
 /** At most this many keys are written at a time by one call. */
 const WRITES_OF_ONE_CALL = 128
 const LISTED_MAX = 1_000
-/** A release brings this many deletes to its client's datacenter. The others follow later. */
+/**
+ * For this many keys, a release takes the plain writes of its client's datacenter to the home, and
+ * brings the deletes back. Those of the others travel by themselves.
+ */
 const RETURNED_KEYS_MAX = 1_000
 
 /** The parts that the calls of all keyspaces share. */
@@ -104,10 +108,13 @@ export class LeaseCalls {
       )
     if (method === 'lease-take') return inHome()
     // Clients at a LOCAL level must find the changes in their own datacenter afterwards.
-    const visit = { level: levelIn(params), deadlineMs: untilMs }
+    const visit = { level: levelIn(params), deadlineMs: untilMs, mayRunElsewhere: true }
     if (method === 'lease-release') {
       const changedBy = (deleted: unknown) => deleted as Buffer[]
-      await store.serial.runFor({ ...visit, keys: [recordKey], changedBy }, inHome)
+      // The home would delete a key whose plain write it has not got yet.
+      const isLocal = isLocalLevel(visit.level) && !isAtHome(node.view, recordKey)
+      const held = isLocal ? await this.firstKeysOf(parseSessionParams(params), untilMs) : []
+      await store.serial.runFor({ ...visit, keys: [recordKey, ...held], changedBy }, inHome)
       return null
     }
     const { writes, isRepeat } = parseWriteParams(params, node.settings.valueBytesMax)
@@ -285,6 +292,11 @@ export class LeaseCalls {
     const message = 'the lease has ended, but not all of its keys are deleted yet'
     const code = node.isStopping ? 'CASSIO_CLOSED' : 'CASSIO_TIMEOUT'
     throw new CassioError(code, message, { applied: 'unknown' })
+  }
+
+  private async firstKeysOf({ name, fence }: LeaseSessionParams, deadlineMs: number) {
+    const session = (await this.store.read(name, deadlineMs)).find((each) => each.fence === fence)
+    return session === undefined ? [] : keysOf(session).slice(0, RETURNED_KEYS_MAX)
   }
 
   private async list(

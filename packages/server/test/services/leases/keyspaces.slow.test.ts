@@ -1,6 +1,8 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { inKeyspace, LEASE_KEY_PREFIX, ValueKind } from '@cassiopeia/protocol'
 import { type SimulatedCluster, startCluster } from '../../../src'
+import { CellSpreader } from '../../../src/replication/paxos/cell-spreader'
+import type { SerialService } from '../../../src/replication/paxos/serial-service'
 import { failure } from '../../node/support'
 import { connect, keysIn, kill, leaderOf, metricOf } from './support'
 
@@ -20,6 +22,7 @@ const pass = (ms: number) => cluster.run(cluster.simulation.sleep(ms))
 const codeOf = async (call: Promise<unknown>) => (await failure(cluster.run(call))).code
 
 afterEach(() => cluster.close())
+afterEach(() => jest.restoreAllMocks())
 
 describe('leases: keyspaces', () => {
   test('leases: one name in two keyspaces: two leases, which end after a restart of all nodes', async () => {
@@ -204,5 +207,36 @@ describe('leases: datacenters', () => {
     kill(cluster, 'program')
     await pass(12_000)
     expect(await keysIn(cluster, admin)).toEqual([])
+  })
+
+  test('leases: a release overtakes a local set of its key: the value stays', async () => {
+    const unrepaired = { ...node, hintBytesMax: 0, antiEntropy: false }
+    await start({ datacenters: { east: 1, west: 1 }, latencyMs: 40, node: unrepaired }, 'east')
+    const west = await connect(cluster, 'w', { datacenter: 'west', consistency: 'LOCAL_QUORUM' })
+    const lease = await cluster.run(west.lease('a', { ttlMs: 120_000 }))
+    await cluster.run(lease.setMany(['kept', 'gone'].map((key) => [key, 'leased'])))
+    cluster.cutDatacenter('west')
+    await pass(15_000)
+    await cluster.run(west.set('kept', 'plain'))
+    cluster.heal()
+    await pass(6_000)
+    expect(await cluster.run(admin.get('kept'))).toBe('leased')
+    await cluster.run(lease.release())
+    expect([await keysIn(cluster, west), await keysIn(cluster, admin)]).toEqual([
+      ['kept'],
+      ['kept'],
+    ])
+  })
+
+  test('leases: the node looks at a key while the home writes it: local reads show the write', async () => {
+    await start({ datacenters: { east: 1, west: 1 }, latencyMs: 40 }, 'east')
+    const west = await connect(cluster, 'w', { datacenter: 'west', consistency: 'LOCAL_QUORUM' })
+    const lease = await cluster.run(west.lease('a'))
+    jest.spyOn(CellSpreader.prototype, 'add').mockImplementation(() => {})
+    const near = cluster.node(1)
+    const serial = near.coordinator.shared.serial as SerialService
+    const look = serial.lookUp(Buffer.from('k'), near.nowMs() + 2_000)
+    await cluster.run(Promise.all([look, lease.set('k', 1)]))
+    expect(await cluster.run(west.get('k'))).toBe(1)
   })
 })
