@@ -10,6 +10,7 @@ import {
 } from '@cassiopeia/protocol'
 import { audited } from '../../cluster/access/access-calls'
 import type { Login } from '../../cluster/access/login'
+import { isMet } from '../../cluster/access/needs/need'
 import { describeKeyspaces, parseKeyspaceEdit } from '../../cluster/members/keyspace-forms'
 import type { MembersService } from '../../cluster/members/members-service'
 import type { Membership } from '../../cluster/topology/membership'
@@ -69,7 +70,7 @@ export class KeyspaceService {
   ): Promise<KeyspaceList | KeyspaceAnswer> {
     const { membership, members, ports } = this.parts
     const given = params as KeyspacesParams | null
-    if (given?.action === 'list') return this.list(given.sizes === true)
+    if (given?.action === 'list') return this.list(given.sizes === true, login)
     const edit = parseKeyspaceEdit(params)
     membership.features.require(FeatureLevel.keyspaces, 'keyspaces')
     const editId = ports.random.bytes(EDIT_ID_BYTES)
@@ -100,11 +101,15 @@ export class KeyspaceService {
     return this.keeper.close()
   }
 
-  private async list(withSizes: boolean): Promise<KeyspaceList> {
+  /** A size may be exact, so it would show the writes of keys that the caller may not read. */
+  private async list(withSizes: boolean, login: Login): Promise<KeyspaceList> {
     const sizes = withSizes ? await this.sizes.ofAll() : undefined
     const { map } = this.parts.membership.view!
+    const { permissions } = login
+    const isShown = ({ id }: KeyspaceInfo) =>
+      permissions.has('metrics') || isMet('read-all', permissions.inKeyspace(id))
     const keyspaces = describeKeyspaces(map).map((each) =>
-      sizes === undefined ? each : { ...each, bytes: sizes.get(each.id) ?? 0 },
+      sizes === undefined || !isShown(each) ? each : { ...each, bytes: sizes.get(each.id) ?? 0 },
     )
     return { epoch: map.epoch, keyspaces }
   }

@@ -1,6 +1,7 @@
 import {
   cellKey,
   type HotKeysReport,
+  type KeyspaceList,
   type PackedScanPage,
   type ScanCursor,
   unpackCells,
@@ -119,6 +120,30 @@ describe('permissions of calls', () => {
         }
         expect(await hot()).toEqual(['a/1', 'b/1'])
         expect(await hot('ryan')).toEqual(['a/1'])
+      },
+      { nodes: 1 },
+    ))
+
+  it('keyspaces: a user without metrics: sees the sizes only of those that it may read whole', () =>
+    withAccess(
+      async (world) => {
+        for (const name of ['own', 'other'])
+          await world.call('keyspaces', { action: 'create', name })
+        const own = {
+          do: 'grant-in',
+          keyspace: 'own',
+          kind: 'read',
+          prefix: Buffer.alloc(0),
+        } as const
+        await world.add('ryan', grant('write', 'a/'), own)
+        await world.add('ann', grant('metrics'))
+        const measured = async (user: string) => {
+          const params = { action: 'list', sizes: true }
+          const list = await world.call<KeyspaceList>('keyspaces', params, await world.logIn(user))
+          return list.keyspaces.flatMap(({ name, bytes }) => (bytes === undefined ? [] : [name]))
+        }
+        expect(await measured('ryan')).toEqual(['own'])
+        expect(await measured('ann')).toHaveLength(3)
       },
       { nodes: 1 },
     ))
