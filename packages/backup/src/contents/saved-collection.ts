@@ -21,6 +21,9 @@ type Form = NonNullable<ReturnType<typeof DECODERS.formOf>>
 type Collection = Parameters<Form['page']>[0]
 type Header = ReturnType<typeof DECODERS.header>
 
+/** The cells are intact, but the cluster had lost some of a collection's. */
+export class DamagedCollection extends CassioError {}
+
 /**
  * Reads a large collection from its header and its cells, by the code with which nodes read it.
  * The changes that the header lists replace the cells of their elements, which may not have been
@@ -135,7 +138,7 @@ export class SavedCollection {
   private damaged(why: string, cause?: unknown): CassioError {
     const message = `the collection ${abbreviate(withoutKeyspace(this.key).toString())} cannot be read: ${why}`
     const advice = 'Use an earlier backup for this key. If the cluster has it, delete it there.'
-    return new CassioError('CASSIO_CORRUPT', message, { advice }, { cause })
+    return new DamagedCollection('CASSIO_CORRUPT', message, { advice }, { cause })
   }
 }
 

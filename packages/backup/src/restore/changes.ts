@@ -20,12 +20,14 @@ export interface Changes {
     leased: number
     /** Files whose content no longer exists. */
     files: number
+    /** Collections that had lost elements when they were saved. Their keys stay as they are. */
+    readonly collections: { readonly keyspace: string; readonly key: string }[]
   }
 }
 
 export function noChanges(): Changes {
   const none = (): Counts => ({ added: 0, changed: 0, deleted: 0, unchanged: 0 })
-  const leftOut = { expired: 0, leased: 0, files: 0 }
+  const leftOut = { expired: 0, leased: 0, files: 0, collections: [] }
   return { keys: none(), files: none(), users: none(), keyspaces: none(), bytes: 0, leftOut }
 }
 

@@ -1,5 +1,6 @@
 import type { StoredValue } from '@cassiopeia/client'
-import type { ContentPart, KeyFacts, SavedFile } from '../contents/contents'
+import type { CollectionPart, ContentPart, KeyFacts, SavedFile } from '../contents/contents'
+import { DamagedCollection } from '../contents/saved-collection'
 import { InFlightCalls } from '../copy/in-flight-calls'
 import type { SavedPoint } from '../repository/saved-point'
 import type { Change, Changes, Mode } from './changes'
@@ -100,9 +101,7 @@ export class ContentsWriter {
       }
     } else {
       await inFlight.untilMayStart('')
-      const whole = await part.whole()
-      if (whole !== undefined) this.startKey(part, whole)
-      else this.count('keys', await this.keys.get(part.keyspaceId)!.restorePages(part), part.bytes)
+      await this.takeCollection(part)
     }
     this.share = part.share
     const checkpoint = { after: part.position, fileBytes: this.takenFileBytes }
@@ -114,6 +113,19 @@ export class ContentsWriter {
   async finish(): Promise<void> {
     await this.inFlight.settled()
     this.share = 1
+  }
+
+  /** Every point since a loss has the damaged collection, so it must not stop the restore. */
+  private async takeCollection(part: CollectionPart): Promise<void> {
+    try {
+      const whole = await part.whole()
+      if (whole !== undefined) this.startKey(part, whole)
+      else this.count('keys', await this.keys.get(part.keyspaceId)!.restorePages(part), part.bytes)
+    } catch (error) {
+      if (!(error instanceof DamagedCollection)) throw error
+      const keyspace = this.parts.keyspaces.all.get(part.keyspaceId)!.name
+      this.changes.leftOut.collections.push({ keyspace, key: part.key.toString() })
+    }
   }
 
   private startKey(saved: KeyFacts, value: StoredValue): void {

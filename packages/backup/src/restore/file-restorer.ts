@@ -9,6 +9,7 @@ import {
   Files,
   fileKey,
   ID_BYTES,
+  isDamagedFile,
   linkFile,
   listKey,
   type RecordChange,
@@ -91,7 +92,7 @@ export class FileRestorer {
       }
       return true
     } catch (error) {
-      if ((error as CassioError).code === 'CASSIO_CORRUPT') return false
+      if (isDamagedFile(error)) return false
       throw error
     }
   }
@@ -122,11 +123,9 @@ export class FileRestorer {
     const { name, type } = isDamaged ? { name: '', type: '' } : record
     const digits = sha256Hex(`${this.restoreId} ${sha256.toString('hex')}`)
     const id = Buffer.from(digits, 'hex').subarray(0, ID_BYTES)
-    const resumed = await files.resume(id, 'start')
+    const resumed = await files.resumeOrBegin(id, { name, type, size })
     // An upload that has ended cannot be continued. Its file was deleted or damaged since.
-    const writer = Buffer.isBuffer(resumed)
-      ? files.writer({ name, type, size })
-      : (resumed ?? files.writer({ name, type, size }, id))
+    const writer = Buffer.isBuffer(resumed) ? files.writer({ name, type, size }) : resumed
     try {
       for await (const chunk of this.point.chunksOf(record.upload)) {
         await writer.write(chunk)

@@ -1,4 +1,5 @@
 import { ConcurrencyLimit } from '@cassiopeia/env'
+import { isDamagedFile } from '@cassiopeia/files'
 import { CassioError } from '@cassiopeia/protocol'
 import { isUnreadable } from '../repository/errors'
 import { COPY_ID_BYTES, parseSegmentName } from '../repository/names'
@@ -123,7 +124,7 @@ export class FileCopier {
       return bytes.length === end - start ? bytes : 'damaged'
     } catch (error) {
       if (!(error instanceof CassioError)) throw error
-      if (error.code === 'CASSIO_CORRUPT') return 'damaged'
+      if (isDamagedFile(error)) return 'damaged'
       if (error.code !== 'CASSIO_REFUSED') throw error
       // Other refusals have the same code as the deletion of a file that is being read.
       if ((await this.cluster.readFile(sha256, 0, 0)) !== undefined) throw error

@@ -45,7 +45,7 @@ export interface LeftOut {
   readonly damaged: string[]
 }
 
-/** The repository's present copies. It is only asked if the cut has large files. */
+/** The repository's present copies. */
 export interface EarlierFiles {
   /** The files that the earlier points of the chain name. */
   inChain(): Promise<ReadonlyMap<string, SavedFile>>
@@ -140,9 +140,10 @@ export class PointWriter {
   /** The files that the chain lacks, and those that it left in a bucket which they have left. */
   private async newFiles(earlier: EarlierFiles): Promise<FileContent[]> {
     const { survey } = this
-    if (survey.files.size + survey.copies.size === 0) return []
     const inChain = await earlier.inChain()
     const files = new Map<string, FileContent>()
+    // A damaged file may get its chunks back without a change of its record, as by repair.
+    for (const [upload, known] of inChain) if (!isSaved(known)) files.set(upload, known)
     for (const upload of survey.copies.keys()) {
       const known = inChain.get(upload)
       if (known?.isInPlace && !survey.isInBucket(known)) files.set(upload, known)

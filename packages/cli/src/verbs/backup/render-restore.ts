@@ -24,7 +24,7 @@ export function renderChanges(changes: Changes, isDone: boolean): string {
 }
 
 /** Sentences on what the point has, but the cluster does not get. */
-export function remarksOn({ expired, leased, files }: Changes['leftOut']): string[] {
+export function remarksOn({ expired, leased, files, collections }: Changes['leftOut']): string[] {
   const keys = [
     ...(expired > 0 ? [counted(expired, 'expired key')] : []),
     ...(leased > 0 ? [`${counted(leased, 'key')} of leases`] : []),
@@ -34,5 +34,10 @@ export function remarksOn({ expired, leased, files }: Changes['leftOut']): strin
     ...(files > 0
       ? [`Left out: ${counted(files, 'file')} whose content was damaged or gone.`]
       : []),
+    ...collections.map(
+      ({ keyspace, key }) =>
+        `Left out: the collection ${JSON.stringify(key)} in the keyspace ${keyspace}, which was ` +
+        'damaged when it was saved. An earlier point may have it: see --at and --prefix.',
+    ),
   ]
 }

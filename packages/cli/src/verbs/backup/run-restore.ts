@@ -217,7 +217,7 @@ async function printResult(
   if (isDone && requiredTls && !input.flag('prefix') && !input.flag('keyspace')) {
     note('The cluster of the backup required TLS. A restore does not set that: cassio tls require')
   }
-  return 'found'
+  return changes.leftOut.collections.length > 0 ? 'missing' : 'found'
 }
 
 async function cancel({ connect, print }: VerbCall, ports: Ports): Promise<VerbOutcome> {

@@ -1,0 +1,73 @@
+import { chunkKey, decodeFile, fileKey } from '@cassiopeia/files'
+import { COLOCATED_KEY_PREFIX } from '@cassiopeia/protocol'
+import { storedList } from '@cassiopeia/server'
+import type { SavedPoint } from '../../src'
+import { dataType, inSmallPages, prove, Site } from './world'
+
+test('backup: a file lacks a chunk, and a datacenter is away: it goes on, and a restore mends it', async () => {
+  const datacenters = { east: 1, west: 1 }
+  await using site = await Site.start(1, { datacenters, node: { valueBytesMax: 4_096 } })
+  const { client } = site
+  const { key } = await site.run(client.files.put(Buffer.alloc(10_000, 'chunks ')))
+  const expected = await site.contents()
+  site.cluster.kill(site.cluster.nodesIn('west')[0]!)
+  const record = await site.run(client.get<Buffer>(fileKey(Buffer.from(key, 'hex'))))
+  const chunk = chunkKey(decodeFile(record!).upload, 1)
+
+  await site.run(client.del(chunk))
+  expect((await site.backUp()).leftOut.damaged).toEqual([key])
+
+  await site.run(client.set(chunk, Buffer.alloc(10_000, 'chunks ').subarray(4_096, 8_192)))
+  await site.backUp()
+  await site.run(client.del(chunk))
+  await site.restore({ isHomeOnly: true })
+  expect(await site.contents()).toEqual(expected)
+})
+
+test('backup: a damaged file gets its chunk back: increments warn until then, and then save it', async () => {
+  await using site = await Site.start(2, { node: { valueBytesMax: 4_096, repairLagMs: 100 } })
+  const { client } = site
+  const content = Buffer.alloc(4_000, 'chunk ')
+  const { key } = await site.run(client.files.put(content))
+  const expected = await site.contents()
+  const record = await site.run(client.get<Buffer>(fileKey(Buffer.from(key, 'hex'))))
+  const chunk = chunkKey(decodeFile(record!).upload, 0)
+  await site.run(client.del(chunk))
+  await prove(site)
+  await site.backUp()
+  const warned = await site.backUp()
+  await site.run(client.set(chunk, content))
+  expect((await site.backUp()).point.number).toBe(2)
+  await site.run(client.files.delete(key))
+  await site.restore()
+  expect(await site.contents()).toEqual(expected)
+  expect(warned.leftOut.damaged).toEqual([key])
+})
+
+/** The point of a cluster that had lost the elements of its collections. */
+function withoutElements(point: SavedPoint): SavedPoint {
+  async function* cells(options?: Parameters<SavedPoint['cells']>[0]) {
+    for await (const page of inSmallPages(point).cells(options)) {
+      if (!page.cells.includes(COLOCATED_KEY_PREFIX)) yield page
+    }
+  }
+  return { ...point, cells }
+}
+
+test('restore: a collection was damaged when it was saved: it is named, and the rest returns', async () => {
+  await using site = await Site.start(3, { node: { smallCollectionBytesMax: 0 } })
+  const { client } = site
+  const { key } = await site.run(async () => {
+    const staged = client.stage('list')
+    await staged.append(dataType(storedList([Buffer.alloc(50_000), Buffer.alloc(50_000)])))
+    await staged.commit()
+    return client.files.put('file')
+  })
+  await site.backUp()
+  const expected = await site.contents()
+  await site.run(client.files.delete(key))
+  await site.run(client.set('later', 1))
+  const { changes } = await site.restore({ alter: withoutElements })
+  expect(changes.leftOut.collections).toEqual([{ keyspace: 'default', key: 'list' }])
+  expect(await site.contents()).toEqual(expected)
+})
