@@ -183,6 +183,14 @@ describe('contents', () => {
     ])
   })
 
+  test("contents: a locked insert over a lease's deleted row: does not belong to the lease", async () => {
+    const lock = lockOf(20, 0)
+    const mark = Buffer.from(`81a093c408${'00'.repeat(10)}`, 'hex')
+    const terms = { lock, fence: FENCE, kind: ValueKind.messagePack, expiryMs: 5_000 }
+    const cells = [ownCells[0]!, committed(lock, { row: 'new' }), serialCell('row', mark, terms)]
+    expect(await texts(cells)).toEqual(['row new 159'])
+  })
+
   test('contents: resumed behind any part: the rest, and nothing twice', async () => {
     const sets = Array.from({ length: 6 }, (_, i) => largeSet(i, ['a', `b${i}`]))
     const cells = [
