@@ -16,6 +16,18 @@ export interface WatchCursor {
   readonly scope?: 'all' | 'key' | undefined
   /** Only in a decoded cursor: members that it does not list are at the start of this journal. */
   readonly unlisted?: string
+  /** For the scope 'all', whose text cannot name every node that may leave later. */
+  readonly membership?: Membership | undefined
+  /** Only from `withWholeIds`: the number of listed nodes that are no longer members. */
+  readonly dropped?: number
+}
+
+/** The state of the cluster when a cursor was made. */
+export interface Membership {
+  /** The number of nodes that had ever left, and whose journals the feed no longer needed. */
+  readonly departed: number
+  /** The fewest replicas that acknowledged a write. */
+  readonly quorum: number
 }
 
 /** Stands for the position in the journal of a member that has not answered yet. */
@@ -34,6 +46,7 @@ export const UNANSWERED: ChangesCursor = Object.freeze({ journal: '00000000', nu
  *   key     the same with u8 3, for the scope 'key'.
  *   sparse  the same with u8 4, for the scope 'all', and with 4 bytes of a journal's name before
  *           the nodes. Nodes that are at the start of a journal with that name are left out.
+ *   counted a sparse one with u8 5, and with its `Membership` after that name: u32 and u8.
  *
  * The feed that first asks for a filter gives its journals on all members the same name. So a
  * sparse cursor lists only journals that have shown a change, or have begun at another time.
@@ -47,6 +60,8 @@ const LONG = 1
 const SHORT = 2
 const KEY = 3
 const SPARSE = 4
+const COUNTED = 5
+const MEMBERSHIP_BYTES = 5
 const ID_BYTES = 5
 const JOURNAL_BYTES = 4
 /**
@@ -64,12 +79,18 @@ export function encodeCursor(cursor: WatchCursor, areShortKnown: boolean): strin
   return text.length > LONG_CHARACTERS_MAX ? encodeShort(cursor) : text
 }
 
-function encodeShort({ sinceMs, nodes, scope }: WatchCursor): string {
+function encodeShort({ sinceMs, nodes, scope, membership }: WatchCursor): string {
   const head = Buffer.alloc(9)
   head[0] = scope === undefined ? SHORT : scope === 'key' ? KEY : SPARSE
   head.writeDoubleBE(sinceMs, 1)
   const unlisted = scope === 'all' ? commonestUnchanged(nodes.values()) : undefined
   const parts: Buffer[] = unlisted === undefined ? [head] : [head, Buffer.from(unlisted, 'hex')]
+  if (scope === 'all' && membership !== undefined) {
+    const counts = Buffer.alloc(MEMBERSHIP_BYTES)
+    counts.writeUInt8(membership.quorum, counts.writeUInt32BE(membership.departed))
+    parts.push(counts)
+    head[0] = COUNTED
+  }
   for (const [id, { journal, number }] of nodes) {
     if (number === 0 && unlisted !== undefined && journal.startsWith(unlisted)) continue
     parts.push(Buffer.from(id.replaceAll('-', ''), 'hex').subarray(0, ID_BYTES))
@@ -96,7 +117,7 @@ function commonestUnchanged(cursors: Iterable<ChangesCursor>): string {
 export function decodeCursor(text: string): WatchCursor {
   try {
     const bytes = Buffer.from(text, 'base64url')
-    return [SHORT, KEY, SPARSE].includes(bytes[0]!) ? decodeShort(bytes) : decodeLong(bytes)
+    return bytes[0]! >= SHORT && bytes[0]! <= COUNTED ? decodeShort(bytes) : decodeLong(bytes)
   } catch {
     throw new CassioError('CASSIO_INVALID', 'the given place does not come from a watch')
   }
@@ -121,7 +142,8 @@ function decodeLong(bytes: Buffer): WatchCursor {
 function decodeShort(bytes: Buffer): WatchCursor {
   const sinceMs = bytes.readDoubleBE(1)
   const nodes = new Map<string, ChangesCursor>()
-  const nodesAt = bytes[0] === SPARSE ? 9 + JOURNAL_BYTES : 9
+  const countsAt = bytes[0]! >= SPARSE ? 9 + JOURNAL_BYTES : 9
+  const nodesAt = bytes[0] === COUNTED ? countsAt + MEMBERSHIP_BYTES : countsAt
   for (let at = nodesAt; at < bytes.length; ) {
     const journalAt = at + ID_BYTES
     const numberAt = journalAt + JOURNAL_BYTES
@@ -141,7 +163,10 @@ function decodeShort(bytes: Buffer): WatchCursor {
   if (!Number.isFinite(sinceMs) || bytes.length < nodesAt) throw new RangeError('not a cursor')
   if (bytes[0] === SHORT) return { sinceMs, nodes }
   if (bytes[0] === KEY) return { sinceMs, nodes, scope: 'key' }
-  return { sinceMs, nodes, scope: 'all', unlisted: bytes.toString('hex', 9, nodesAt) }
+  const unlisted = bytes.toString('hex', 9, countsAt)
+  if (bytes[0] === SPARSE) return { sinceMs, nodes, scope: 'all', unlisted }
+  const membership = { departed: bytes.readUInt32BE(countsAt), quorum: bytes[countsAt + 4]! }
+  return { sinceMs, nodes, scope: 'all', unlisted, membership }
 }
 
 function sevenBitBytes(number: number): Buffer {
@@ -170,11 +195,13 @@ export function withWholeIds(cursor: WatchCursor, ids: readonly string[]): Watch
     for (const id of ids) nodes.set(id, UNANSWERED)
     for (const id of begun.values()) if (id) nodes.set(id, { journal: unlisted, number: 0 })
   }
+  let dropped = 0
   for (const [id, position] of cursor.nodes) {
     const whole = known.has(id) ? id : begun.get(id)
     if (whole !== undefined || cursor.scope === 'key') nodes.set(whole ?? id, position)
+    else dropped += 1
   }
-  return { ...rest, nodes }
+  return { ...rest, nodes, ...(dropped > 0 && { dropped }) }
 }
 
 /**

@@ -1,7 +1,7 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import { ConsistencyLevel, FeatureLevel, featureLevelOf, quorum } from '@cassiopeia/protocol'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
-import type { WatchCursor } from './cursor'
+import type { Membership, WatchCursor } from './cursor'
 import type { KeyFilter } from './filter'
 import type { CoversWrites } from './freshness'
 import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-replicas'
@@ -30,6 +30,7 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  * version first, or a former holder could leave the cluster with changes that it has not shown.
  * Such a feed's cursor does not say what has moved. So after it has continued from one, any row may
  * have former holders until enough members have shown their journals (`movedAfterEpoch`).
+ * Nodes that have left since that cursor have taken their journals along (`hasLostQuorum`).
  *
  * With datacenters, a feed follows only those that acknowledge writes at its level
  * (`WatchedReplicas`). These change when the home moves, or this node's datacenter begins or ceases
@@ -71,7 +72,7 @@ export class FeedScope {
 
   constructor(
     private readonly filter: KeyFilter,
-    from: WatchCursor | undefined,
+    private readonly from: WatchCursor | undefined,
     private readonly level: WatchLevel = ConsistencyLevel.QUORUM,
   ) {
     if (from === undefined) return
@@ -84,6 +85,30 @@ export class FeedScope {
   get cursorScope(): WatchCursor['scope'] {
     if (this.kind !== 'all') return this.kind
     return this.replicas!.isSettled && this.replaced.length === 0 ? 'all' : 'key'
+  }
+
+  /** Only after the first view. */
+  get membership(): Membership {
+    const { view, factor } = this.replicas!
+    const needed = this.undrained.flatMap(({ ids }) => ids.filter((id) => view.seatOf(id) < 0))
+    const { seats, members } = view.map
+    return {
+      departed: seats.length - members.length - new Set(needed).size,
+      quorum: quorum(factor),
+    }
+  }
+
+  /**
+   * Whether nodes have left since the cursor from which the feed continues, and a write may be in
+   * no other journal. The map no longer says which rows they held, so any quorum counts.
+   * @param unknown The number of members that are silent, or have lost changes.
+   */
+  hasLostQuorum(unknown: number): boolean {
+    if (this.from === undefined) return false
+    const now = this.membership
+    const { membership: before, dropped = 0 } = this.from
+    const left = before === undefined ? dropped : now.departed - before.departed
+    return left > 0 && left + unknown >= Math.min(now.quorum, (before ?? now).quorum)
   }
 
   /** Whether the feed must notice when other members begin to acknowledge its writes. */

@@ -445,6 +445,9 @@ export class Feed {
   private start(): void {
     if (this.isStarted || !this.isSeeing) return
     this.isStarted = true
+    const members = [...this.members.values()]
+    const unknown = members.filter(({ isAnswering, lostMs }) => !isAnswering || lostMs > NEVER)
+    if (this.scope.hasLostQuorum(unknown.length)) this.reportLoss('nodes have left the cluster')
     this.next = this.cursors()
     if (!this.isResumed) this.reporter.cursor = this.next
     this.votes.checkpoint()
@@ -573,7 +576,8 @@ export class Feed {
       const isListed = scope === undefined ? cursor !== undefined : this.scope.isNeeded(id)
       if (isListed) nodes.set(id, cursor ?? UNANSWERED)
     }
-    this.reached = { sinceMs: this.sinceMs, nodes, scope }
+    const membership = scope === 'all' ? this.scope.membership : undefined
+    this.reached = { sinceMs: this.sinceMs, nodes, scope, membership }
     return this.reached
   }
 

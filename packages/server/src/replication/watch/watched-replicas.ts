@@ -71,6 +71,7 @@ const VERDICTS_MAX = 64
 /** The replicas of some partitions at one level, by one cluster map. */
 export class WatchedReplicas {
   private known: Groups | undefined
+  private leastFactor: number | undefined
   /** Each feed asks several times a second, and a keyspace may have thousands of rows. */
   private verdicts: Map<string, boolean> | undefined
   /** The last result of `hasMovedSince`, which each feed needs. */
@@ -119,7 +120,9 @@ export class WatchedReplicas {
   /** The smallest group's size. */
   get factor(): number {
     const factorIn = (row: Row) => factorOf(this.view, row, this.level)
-    return this.rows.reduce((least, row) => Math.min(least, factorIn(row)), factorIn(this.row))
+    const lesser = (least: number, row: Row) => Math.min(least, factorIn(row))
+    this.leastFactor ??= this.rows.reduce(lesser, factorIn(this.row))
+    return this.leastFactor
   }
 
   /** Whether every acknowledged write is known to at least one of these members. */

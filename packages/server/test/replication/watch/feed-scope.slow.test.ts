@@ -24,7 +24,7 @@ afterEach(() => jest.restoreAllMocks())
 class Scene {
   readonly events: string[] = []
   cursor = ''
-  private watcher: Watcher | undefined
+  watcher: Watcher | undefined
 
   constructor(
     readonly cluster: SimulatedCluster,
@@ -274,6 +274,28 @@ describe.each([
     }
     expect(await play(1, body, terms)).toEqual(expected)
   })
+
+  test.each([
+    [1, 'gap'],
+    [3, 'missed'],
+  ])(
+    `${name}: one of %d replicas leaves after a cursor: the event is '%s'`,
+    async (factor, event) => {
+      const body = async (scene: Scene) => {
+        await scene.cluster.advance(2_100)
+        scene.stop()
+        await scene.set('missed')
+        await scene.cluster.run(scene.cluster.drain(scene.replicas[0]!))
+        await scene.watch(0, scene.cursor)
+        await scene.cluster.advance(5_000)
+        // The next cursor knows of the departure.
+        const next = scene.cluster.node(0).watches.textOf(scene.watcher!.take().cursor)
+        scene.stop()
+        await scene.watch(0, next)
+      }
+      expect(await play(factor, body, terms)).toEqual([event])
+    },
+  )
 })
 
 describe('watch of one key: it moves, and then the feature level rises', () => {
