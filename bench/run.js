@@ -56,6 +56,7 @@ const BENCHMARKS = {
   tls: { about: 'requests and connections with and without TLS' },
   transfer: { about: 'export and import' },
   values: { about: 'large values, in nodes and in the storage engine' },
+  versions: { about: 'processor time of a request, beside another version' },
   ycsb: { about: "YCSB's workloads A, B and C with more data than memory, beside Kvrocks" },
 }
 

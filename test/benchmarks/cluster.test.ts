@@ -251,3 +251,10 @@ test(
   },
   TIMEOUT_MS,
 )
+
+test('benchmarks: versions, small: each turn has a figure for both clusters', () => {
+  const flags = ['--small', '--nodes', '3', '--turns', '1', '--json']
+  const { rows } = JSON.parse(run('bench/versions.js', ...flags))
+  const turns = [[expect.any(Number), expect.any(Number)]]
+  expect(rows).toEqual(['sdk: set', 'sdk: get'].map((work) => ({ nodes: 3, work, turns })))
+})
