@@ -182,7 +182,7 @@ describe('watch of one key', () => {
       const filter = { prefix: Buffer.from(key) }
       const first = await cluster.run(watches.open(filter))
       const cursor = watches.textOf(first.take().cursor)
-      expect(cursor).toHaveLength(18)
+      expect(cursor).toHaveLength(24)
       await cluster.run(client.set(key, 'lost'))
       await cluster.run(cluster.restart(scene.replicas[0]!))
       const second = await cluster.run(watches.open(filter, { from: decodeCursor(cursor) }))
