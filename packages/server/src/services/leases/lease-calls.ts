@@ -58,8 +58,8 @@ import { bytesValue, type LeaseStore } from './lease-store'
 const WRITES_OF_ONE_CALL = 128
 const LISTED_MAX = 1_000
 /**
- * For this many keys, a release takes the plain writes of its client's datacenter to the home, and
- * brings the deletes back. Those of the others travel by themselves.
+ * Limits the keys whose plain writes a release takes from its client's datacenter to the home, and
+ * whose deletes it brings back. The other keys are replicated as usual.
  */
 const RETURNED_KEYS_MAX = 1_000
 

@@ -25,7 +25,7 @@ test('sql: `after` names a write that a local view lacks: it is seen, or the que
     const first = (await cluster.run(insert(east, 1))).seen
     expect(await count(first)).toBe(1)
 
-    // As after a cut, the link works but the cells are late.
+    // The link works but the cells are late, as after a cut.
     jest.spyOn(CellSpreader.prototype, 'add').mockImplementation(() => {})
     expect(await count(await write('INSERT INTO items (id) VALUES (2), (3)'))).toBe(3)
     expect(await count(await write('DELETE FROM items WHERE id = 3'))).toBe(2)
