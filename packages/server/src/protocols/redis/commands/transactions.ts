@@ -1,8 +1,10 @@
 import { KEY, many } from '../arguments/command-arguments'
+import { BLANK_VERSION, BlankKeys } from '../blank-keys'
 import type { CommandSpec } from '../command'
 import { forEach } from '../key-batch'
 import { refusal, wrongCount } from '../protocol/refusals'
-import { OK } from '../protocol/reply'
+import { NO_ARRAY, OK } from '../protocol/reply'
+import type { RespSession } from '../resp-session'
 import { aborted, notInMulti, Transaction } from '../transaction'
 import { WatchedKeys } from '../watched-keys'
 
@@ -43,6 +45,7 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
       }
       if (transaction.isAborted) throw aborted(' previous errors.')
       if (watched?.isIncomplete === true) throw aborted(' a WATCH that was refused.')
+      if (watched?.blank?.mayHaveChanged() === true) return NO_ARRAY
       return transaction.run(session, watched?.versions ?? NOTHING_WATCHED)
     },
   },
@@ -71,17 +74,7 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
     summary: 'Watches keys: the next EXEC does nothing if one of them has changed.',
     run: async (session, keys) => {
       if (session.transaction !== undefined) throw notInMulti('WATCH')
-      const { keyService } = session.gateway
-      session.watched ??= new WatchedKeys(session.account)
-      const { versions } = session.watched
-      const fresh = keys.filter((key) => !versions.has(key.toString('latin1')))
-      session.watched.reserve(fresh)
-      const stamps = await forEach(session, fresh, (key) =>
-        keyService.versionOf(key, session.level),
-      )
-      fresh.forEach((key, i) => {
-        versions.set(key.toString('latin1'), stamps[i]!)
-      })
+      await watch(session, keys)
       return OK
     },
   },
@@ -98,3 +91,29 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
     },
   },
 ]
+
+async function watch(session: RespSession, keys: readonly Buffer[]): Promise<void> {
+  const { keyService, node, timers } = session.gateway
+  session.watched ??= new WatchedKeys(session.account)
+  const { watched } = session
+  const fresh = keys.filter((key) => !watched.versions.has(key.toString('latin1')))
+  watched.reserve(fresh)
+  const versionOf = (key: Buffer) => keyService.versionOf(key, session.level)
+  const beganMs = node.nowMs()
+  const versions = await forEach(session, fresh, versionOf)
+  // The connection has closed, and nothing would cancel a new timer.
+  if (session.watched !== watched) return
+  for (const [i, key] of fresh.entries()) {
+    const name = key.toString('latin1')
+    watched.versions.set(name, versions[i]!)
+    if (versions[i] !== BLANK_VERSION) continue
+    watched.blank ??= new BlankKeys({
+      timers,
+      repairLagMs: node.settings.repairLagMs,
+      nowMs: () => node.nowMs(),
+      versionOf,
+      forEach: (names, run) => forEach(session, names, run),
+    })
+    watched.blank.add(name, beganMs)
+  }
+}
