@@ -16,7 +16,7 @@ export interface WatchCursor {
   readonly scope?: 'all' | 'key' | undefined
   /** Only in a decoded cursor: members that it does not list are at the start of this journal. */
   readonly unlisted?: string
-  /** For the scope 'all', whose text cannot name every node that may leave later. */
+  /** Lets a feed count the nodes that have left, because a sparse cursor does not name them all. */
   readonly membership?: Membership | undefined
   /** Only from `withWholeIds`: the number of listed nodes that are no longer members. */
   readonly dropped?: number

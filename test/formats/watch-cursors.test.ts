@@ -1,0 +1,36 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import {
+  decodeCursor,
+  encodeCursor,
+  withWholeIds,
+} from '../../packages/server/src/replication/watch/cursor'
+
+/** Clients keep cursors across upgrades. Never change these texts: a new form gets a new entry. */
+const TEXTS: Record<string, string> = JSON.parse(
+  readFileSync(join(__dirname, 'watch-cursors.json'), 'utf8'),
+)
+const NODES = [
+  ['00112233-4455-4677-8899-aabbccddeeff', 'a0a1a2a3a4a5a6a7', 300],
+  ['8899aabb-ccdd-4eff-8011-223344556677', 'b0b1b2b3b4b5b6b7', 0],
+] as const
+
+test.each([
+  ['long', {}],
+  ['short', {}],
+  ['key', { scope: 'key' }],
+  ['sparse', { scope: 'all' }],
+  ['counted', { scope: 'all', membership: { departed: 70_000, quorum: 2 } }],
+] as const)('formats: a %s watch cursor: is read and written unchanged', (form, fields) => {
+  const cursorWith = (journalDigits: number) => ({
+    sinceMs: 1_798_000_000_000.25,
+    nodes: new Map(
+      NODES.map(([id, name, number]) => [id, { journal: name.slice(0, journalDigits), number }]),
+    ),
+    ...fields,
+  })
+  const isShort = form !== 'long'
+  const ids = NODES.map(([id]) => id)
+  expect(encodeCursor(cursorWith(16), isShort)).toBe(TEXTS[form])
+  expect(withWholeIds(decodeCursor(TEXTS[form]!), ids)).toEqual(cursorWith(isShort ? 8 : 16))
+})
