@@ -40,6 +40,7 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
 /** The replicas that acknowledged writes before a move. */
 interface FormerHolders {
   readonly ids: readonly string[]
+  readonly factor: number
   readonly isWitnessed: CoversWrites
   /** Set if only some of many partitions have moved: those whose rows are newer than this. */
   readonly epoch?: number
@@ -94,21 +95,23 @@ export class FeedScope {
     const { seats, members } = view.map
     return {
       departed: seats.length - members.length - new Set(needed).size,
-      quorum: quorum(factor),
+      quorum: quorum(Math.min(factor, ...this.undrained.map((each) => each.factor))),
     }
   }
 
   /**
-   * Whether nodes have left since the cursor from which the feed continues, and a write may be in
-   * no other journal. The map no longer says which rows they held, so any quorum counts.
+   * Whether a write since the feed's first cursor may be in no journal that the feed can read. If
+   * nodes have left or the quorum has grown, the map no longer says which replicas could have
+   * acknowledged the write, so any quorum counts.
    * @param unknown The number of members that are silent, or have lost changes.
    */
   hasLostQuorum(unknown: number): boolean {
     if (this.from === undefined) return false
     const now = this.membership
     const { membership: before, dropped = 0 } = this.from
-    const left = before === undefined ? dropped : now.departed - before.departed
-    return left > 0 && left + unknown >= Math.min(now.quorum, (before ?? now).quorum)
+    const left = before === undefined ? dropped : Math.max(0, now.departed - before.departed)
+    const least = Math.min(now.quorum, (before ?? now).quorum)
+    return (left > 0 || least < quorum(this.replicas!.factor)) && left + unknown >= least
   }
 
   /** Whether the feed must notice when other members begin to acknowledge its writes. */
@@ -229,7 +232,7 @@ export class FeedScope {
   /** The holders of an earlier view, or those in the cursor, if the keys have others now. */
   private formerHolders(
     before: WatchedReplicas | undefined,
-  ): Pick<FormerHolders, 'ids' | 'isWitnessed' | 'epoch'> | undefined {
+  ): Omit<FormerHolders, 'untilMs' | 'isDrained'> | undefined {
     const { resumed } = this
     const replicas = this.replicas!
     if (resumed !== undefined) {
@@ -237,17 +240,25 @@ export class FeedScope {
       const isFollowed = (id: string) => replicas.seats.includes(replicas.view.seatOf(id))
       if (replicas.isSettled && resumed.every(isFollowed)) return undefined
       const { factor } = replicas
-      return { ids: resumed, isWitnessed: (isKnown) => hasWitness(resumed, factor, isKnown) }
+      return {
+        ids: resumed,
+        factor,
+        isWitnessed: (isKnown) => hasWitness(resumed, factor, isKnown),
+      }
     }
     if (before === undefined) return undefined
     const hasReplaced = replicas.hasReplaced(before)
     if (!hasReplaced && (before.isSingle || !replicas.hasMovedSince(before.view))) return undefined
     const { seats, epoch } = before.view.map
     const ids = before.holders.map((seat) => seats[seat]!)
-    if (!hasReplaced) return { ids, epoch, isWitnessed: (isKnown) => before.coversWrites(isKnown) }
-    if (!before.isSingle) return { ids, isWitnessed: (isKnown) => before.isWitnessed(isKnown) }
     const { factor } = before
-    return { ids, isWitnessed: (isKnown) => hasWitness(ids, factor, isKnown) }
+    if (!hasReplaced) {
+      return { ids, factor, epoch, isWitnessed: (isKnown) => before.coversWrites(isKnown) }
+    }
+    if (!before.isSingle) {
+      return { ids, factor, isWitnessed: (isKnown) => before.isWitnessed(isKnown) }
+    }
+    return { ids, factor, isWitnessed: (isKnown) => hasWitness(ids, factor, isKnown) }
   }
 
   private listIds(): void {

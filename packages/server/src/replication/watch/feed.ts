@@ -416,8 +416,11 @@ export class Feed {
       (each) => (this.members.get(each)?.coveredMs ?? NEVER) > NEVER,
     )
     this.copies.isDue ||= hasCopies(view, id, answer, this.level)
+    // Any row may have moved in a map that this node does not have yet.
+    const isAhead = (answer.epoch ?? 0) > view.map.epoch
     for (const [shown, replicas] of decodeChanges(view, id, answer, this.level)) {
-      const hasMoved = epoch !== undefined && rowOfKey(view, cellKey(shown.cell, 0)).version > epoch
+      const hasMoved =
+        isAhead || (epoch !== undefined && rowOfKey(view, cellKey(shown.cell, 0)).version > epoch)
       this.hasMovedChanges ||= hasMoved
       const change = isNewcomer || hasMoved ? { ...shown, isHolder: false } : shown
       for (const each of this.votes.add(change, replicas, nowMs)) ready.push(each)
@@ -447,7 +450,9 @@ export class Feed {
     this.isStarted = true
     const members = [...this.members.values()]
     const unknown = members.filter(({ isAnswering, lostMs }) => !isAnswering || lostMs > NEVER)
-    if (this.scope.hasLostQuorum(unknown.length)) this.reportLoss('nodes have left the cluster')
+    if (this.scope.hasLostQuorum(unknown.length)) {
+      this.reportLoss('nodes have left the cluster, or cannot show their changes')
+    }
     this.next = this.cursors()
     if (!this.isResumed) this.reporter.cursor = this.next
     this.votes.checkpoint()

@@ -148,7 +148,7 @@ export class WatchedReplicas {
     return this.isWitnessed(isKnown)
   }
 
-  /** Whether a partition of the block had other holders, or another factor, by an earlier map. */
+  /** Whether a partition of the block may have changed its holders or factor since a view. */
   hasMovedSince(before: ClusterView): boolean {
     const { view, first } = this
     const { epoch } = before.map
@@ -156,7 +156,10 @@ export class WatchedReplicas {
     const describe = ({ factor, holders }: Row) => `${factor} of ${holders}`
     const differs = (at: number) => describe(before.rowOf(at)) !== describe(view.rowOf(at))
     const versions = view.map.versions.subarray(first, first + view.table.partitionCount)
-    const hasMoved = versions.some((version, at) => version > epoch && differs(first + at))
+    // A row may have moved away and back in the maps between the two views.
+    const hasMoved = versions.some(
+      (version, at) => version > epoch + 1 || (version > epoch && differs(first + at)),
+    )
     this.moves = { epoch, hasMoved }
     return hasMoved
   }

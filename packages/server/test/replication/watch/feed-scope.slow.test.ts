@@ -13,6 +13,7 @@ import { ClusterView } from '../../../src/cluster/topology/cluster-view'
 import { applyChange } from '../../../src/cluster/topology/map-change'
 import { ChangeJournal } from '../../../src/replication/watch/change-journal'
 import { decodeCursor } from '../../../src/replication/watch/cursor'
+import type { Feed, FeedPorts } from '../../../src/replication/watch/feed'
 import { FeedScope, rowOfKey } from '../../../src/replication/watch/feed-scope'
 import type { Watcher } from '../../../src/replication/watch/watcher'
 import { BITS, makeMap } from '../../cluster/members/support'
@@ -74,6 +75,24 @@ class Scene {
     }))
     await this.cluster.run(this.cluster.members.change({ weights }))
     expect(this.replicas).toEqual([to])
+  }
+
+  async setFactor(replicationFactor: number): Promise<void> {
+    await this.cluster.run(this.cluster.members.change({ replicationFactor, acceptLoss: true }))
+  }
+
+  /** Hides new maps from node 0's feed. @returns a function that gives it the latest one. */
+  delayMaps(): () => void {
+    const { watches, context } = this.cluster.node(0)
+    const [feed] = Reflect.get(watches, 'feeds') as [Feed]
+    const spies = [
+      jest.spyOn(feed, 'setView').mockImplementation(() => {}),
+      jest.spyOn(Reflect.get(feed, 'ports') as FeedPorts, 'view').mockReturnValue(context.view),
+    ]
+    return () => {
+      for (const spy of spies) spy.mockRestore()
+      feed.setView(this.cluster.node(0).context.view)
+    }
   }
 
   /** Keeps a node's answers to polls back. @returns a function that lets them go. */
@@ -321,5 +340,63 @@ describe('watch of one key: it moves, and then the feature level rises', () => {
     scope.setView(viewOf(raised), 0)
     expect(scope.ids).toContain(map.seats[former])
     expect(scope.coversWrites((id) => id !== map.seats[former])).toBe(false)
+  })
+})
+
+describe('watch of a prefix: maps that the feed has not seen', () => {
+  const map = { ...makeMap('abc', 1), featureLevel: 2 }
+  const viewOf = (each: ClusterMap) => new ClusterView(each, map.seats[0]!, new Map())
+
+  test.each([
+    ['no journal is lost', false, 'missed'],
+    ['the first replica restarts', true, 'gap'],
+  ])('the factor rises after a cursor, and %s: the change or a gap', async (_, isLost, event) => {
+    const body = async (scene: Scene) => {
+      const [first] = scene.replicas as [number]
+      scene.stop()
+      await scene.set('missed')
+      await scene.setFactor(3)
+      if (isLost) await scene.cluster.run(scene.cluster.restart(first))
+      await scene.watch(0, scene.cursor)
+    }
+    expect(await play(1, body, { isPrefix: true })).toEqual([event])
+  })
+
+  test('the factor rises: cursors keep the lower quorum until its writes are seen', () => {
+    const row = { holders: [0, 1, 2], factor: 3 }
+    const rows = Array.from(map.versions, (_, partition) => [partition, row] as const)
+    const scope = new FeedScope({ prefix: Buffer.from('k') }, undefined)
+    scope.setView(viewOf(map), 0)
+    scope.setView(viewOf(applyChange(map, { epoch: map.epoch, rows })), 1)
+    expect(scope.membership.quorum).toBe(1)
+    scope.drain(1, 2)
+    expect(scope.membership.quorum).toBe(2)
+  })
+
+  test('a key moves away and back, and a change comes before the map: none is skipped', async () => {
+    const body = async (scene: Scene) => {
+      const [first] = scene.replicas as [number]
+      const releasePolls = scene.delayPolls(3 - first)
+      await scene.cluster.advance(2_100)
+      const releaseMaps = scene.delayMaps()
+      await scene.move()
+      await scene.set('elsewhere')
+      await scene.move(first)
+      await scene.set('back')
+      await scene.cluster.advance(300)
+      releaseMaps()
+      releasePolls()
+    }
+    expect(await play(1, body, { isPrefix: true })).toEqual(['elsewhere', 'back'])
+  })
+
+  test('a row moves away and back between two views: it counts as moved', () => {
+    const [first] = viewOf(map).rowOf(0).holders as [number]
+    const moveTo = (from: ClusterMap, seat: number) =>
+      applyChange(from, { epoch: from.epoch, rows: [[0, { holders: [seat], factor: 1 }]] })
+    const scope = new FeedScope({ prefix: Buffer.from('k') }, undefined)
+    scope.setView(viewOf(map), 0)
+    scope.setView(viewOf(moveTo(moveTo(map, (first + 1) % 3), first)), 1)
+    expect(scope.movedAfterEpoch(() => true)).toBe(map.epoch)
   })
 })
