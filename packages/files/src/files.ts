@@ -161,6 +161,8 @@ export class Files {
     const file = await this.find(name)
     if (file === undefined) return undefined
     try {
+      // If the removal of the chunks is cut off, a sweep must look for its upload record.
+      if (file.record.upload.length > 0) await this.uploads.announceUploads()
       return await this.removeReference(file)
     } catch (error) {
       // Deleting must work on a full disk, as it frees space.

@@ -229,7 +229,7 @@ export class Uploads {
    * Writes the key that announces uploads: without it a sweep does not look for them. A sweep
    * deletes the key when it is a day old and there are no uploads, so one write an hour is enough.
    */
-  private async announceUploads(): Promise<void> {
+  async announceUploads(): Promise<void> {
     const nowMs = this.store.wallMs()
     if (nowMs - this.announcedMs < ANNOUNCE_EVERY_MS) return
     const value = Buffer.alloc(6)

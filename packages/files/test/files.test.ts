@@ -306,6 +306,7 @@ describe('files', () => {
     expect((await again.finish()).record.size).toBe(100_001)
     await files.remove(readFileName(hashOf(content(100_001))))
     expect(kinds(store)).toBe('m')
+    store.nowMs += DAY_MS + 1
     expect(await files.sweep()).toEqual({ kept: 0, removed: 0 })
     expect(store.values.size).toBe(0)
   })
