@@ -1,6 +1,5 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
-  type CassioError,
   COLOCATED_KEY_PREFIX,
   cellBytes,
   cellKey,
@@ -13,7 +12,6 @@ import {
   isSerial,
   keyBeginsWith,
   keyHash,
-  LEASE_KEY_PREFIX,
   NEVER,
   OWN_KEY_PREFIX,
   serialStateOf,
@@ -22,7 +20,6 @@ import {
 import { partitionOfCell } from '../cells/cell-pages'
 import { CellSorter } from '../cells/cell-sorter'
 import type { CellPage, CellSource } from '../cells/cell-source'
-import { loadDecoders } from '../cells/decoders'
 import { keyspaceCells, shareBelow } from '../cells/keyspace-cells'
 import { LockResolver } from '../cells/lock-resolver'
 import type { Scratch } from '../cells/scratch'
@@ -32,6 +29,7 @@ import { hasPrefix, visitLiveCells } from './live-cells'
 import { formatPosition, lastKeyOf, offsetAfter, type Position, parsePosition } from './positions'
 import { orderOfFileCell, UploadJoin } from './saved-files'
 import { CellKey, collectionPart } from './saved-key'
+import { addSessions, LEASE_RECORDS } from './sessions'
 
 /**
  * Turns cells into what users have stored, in two passes.
@@ -63,8 +61,6 @@ export function readContents(
   const wanted = keyspaceId === undefined ? source : keyspaceCells(source, keyspaceId)
   return new ContentsReader(wanted, scratch, options).parts()
 }
-
-const LEASE_RECORDS = Buffer.concat([LEASE_KEY_PREFIX, Buffer.from('r')])
 
 class ContentsReader {
   private readonly after: Position | undefined
@@ -126,7 +122,7 @@ class ContentsReader {
     const { prefix, nowMs, leftOut, withoutFiles } = this.options
     if (hasPrefix(cells, at, OWN_KEY_PREFIX)) {
       if (keyBeginsWith(cells, at, COLOCATED_KEY_PREFIX)) this.elementBytes += cellSize(cells, at)
-      else if (hasPrefix(cells, at, LEASE_RECORDS)) this.addSessions(cellValue(cells, at))
+      else if (hasPrefix(cells, at, LEASE_RECORDS)) addSessions(this.sessions, cellValue(cells, at))
       else if (!prefix?.length && !withoutFiles && keyBeginsWith(cells, at, FILE_KEY_PREFIX)) {
         const order = orderOfFileCell(cells, at)
         if (order !== undefined) this.defer(order, cells, at)
@@ -140,15 +136,6 @@ class ContentsReader {
     else if (hasFence(cells, at)) this.defer(cellKey(cells, at), cells, at)
     else return true
     return false
-  }
-
-  private addSessions(record: Buffer): void {
-    try {
-      for (const { fence } of loadDecoders().leaseRecord(record)) this.sessions.add(fence)
-    } catch (error) {
-      // No keeper can end such a lease either, so its keys stay. That must not stop a restore.
-      if ((error as CassioError).code !== 'CASSIO_CORRUPT') throw error
-    }
   }
 
   private defer(order: Buffer, cells: Buffer, at: number): void {

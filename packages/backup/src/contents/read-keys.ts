@@ -6,7 +6,9 @@ import {
   HEADER_KIND,
   inKeyspace,
   isExpired,
+  isSerial,
   OWN_KEY_PREFIX,
+  serialStateOf,
 } from '@cassiopeia/protocol'
 import type { CellSource } from '../cells/cell-source'
 import { keyspaceCells, shareBelow } from '../cells/keyspace-cells'
@@ -17,6 +19,7 @@ import { GenerationCursor } from './generations'
 import { hasPrefix, visitLiveCells } from './live-cells'
 import { formatPosition, offsetAfter } from './positions'
 import { CellKey, collectionPart } from './saved-key'
+import { readSessions, type Sessions } from './sessions'
 
 export interface KeysOptions {
   /** Values that have expired by then are left out. */
@@ -32,7 +35,7 @@ export interface KeysOptions {
  * Returns the keys that a scan would return, in the same order, and with the keys of leases. It
  * needs one pass, but asks the source for each large collection separately. That is cheap for a
  * cut, whose nodes select the cells; for a saved point use `readContents`. Only a collection above
- * 16 MiB needs a scratch file.
+ * 16 MiB needs a scratch file. The leases are read when the first inherited fence is met.
  *
  * @throws CassioError as `readContents`.
  */
@@ -55,31 +58,45 @@ export async function* readKeys(
     position: formatPosition({ pass: 1, key }),
     share: shareBelow(source, partitionOfKey(key, partitionBits)),
   })
+  let sessions: Sessions | undefined
   try {
     for await (const page of source.cells({
       prefix: wholePrefix,
       fromPartition,
       withoutHidden: true,
     })) {
-      /** Runs of plain keys, and the cells with headers between them. */
+      /** Runs of plain keys, and the cells with headers or inherited fences between them. */
       const found: (SavedKey[] | Buffer)[] = []
       const cells = page.cells.subarray(offsetAfter(page, afterKey, partitionBits))
       await visitLiveCells(cells, locks, (cell, at) => {
         if (hasPrefix(cell, at, OWN_KEY_PREFIX) || isExpired(cell, at, nowMs)) return
         if (prefix !== undefined && !hasPrefix(cell, at, prefix)) return
         const last = found.at(-1)
-        if (cellKind(cell, at) === HEADER_KIND)
+        if (cellKind(cell, at) === HEADER_KIND || hasInheritedFence(cell, at))
           found.push(cell.subarray(at, at + cellSize(cell, at)))
         else if (Array.isArray(last)) last.push(new CellKey(cell, at))
         else found.push([new CellKey(cell, at)])
       })
       for (const each of found) {
-        if (Array.isArray(each))
+        if (Array.isArray(each)) {
           yield { type: 'keys', keys: each, ...placeOf(whole(each.at(-1)!.key)!) }
-        else yield* collectionPart(each, placeOf(cellKey(each, 0)), generations, scratch)
+          continue
+        }
+        const isInherited = hasInheritedFence(each, 0)
+        if (isInherited) sessions ??= await readSessions(source, keyspaceId, locks)
+        // The key of a session keeps its fence, so that it still ends with that session.
+        const avoided = isInherited ? sessions : undefined
+        const place = placeOf(cellKey(each, 0))
+        if (cellKind(each, 0) === HEADER_KIND) {
+          yield* collectionPart(each, place, generations, scratch, avoided)
+        } else yield { type: 'keys', keys: [new CellKey(each, 0, avoided)], ...place }
       }
     }
   } finally {
     await generations.close()
   }
+}
+
+function hasInheritedFence(cells: Buffer, at: number): boolean {
+  return isSerial(cells, at) && serialStateOf(cells, at).isFenceInherited === true
 }

@@ -19,11 +19,9 @@ import type { Scratch } from '../cells/scratch'
 import type { CollectionPart, KeyFacts, SavedKey } from './contents'
 import type { GenerationCursor } from './generations'
 import { SavedCollection } from './saved-collection'
+import type { Sessions } from './sessions'
 
 const KINDS = Object.keys(ValueKind) as StoredKind[]
-
-/** The fences of the sessions of leases, in hexadecimal. */
-type Sessions = ReadonlySet<string>
 
 /**
  * A value may have inherited a session's fence. Written with that fence, it would belong to the

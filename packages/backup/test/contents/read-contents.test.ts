@@ -179,7 +179,7 @@ describe('contents', () => {
     expect(leftOut).toEqual({ expired: 1, leased: 1 })
     expect(await texts(ownCells, { prefix: bytes('l') })).toEqual(['locked v 162'])
     expect(await texts(ownCells, {}, true)).toEqual([
-      ...['inherited v 160', 'leased v 160', 'locked v 162'],
+      ...['inherited v 159', 'leased v 160', 'locked v 162'],
     ])
   })
 
