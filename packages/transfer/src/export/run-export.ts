@@ -42,6 +42,8 @@ export interface PointExportOptions extends RunOptions {
   readonly keyspaceId?: number | undefined
   /** Values that have expired by then are left out. Default: the time of the point. */
   readonly nowMs?: number | undefined
+  /** Called for each collection that is left out as damaged. Default: the export fails. */
+  readonly onDamaged?: (key: Buffer) => void
 }
 
 export interface ExportTotals {
@@ -101,7 +103,7 @@ export function exportPoint(
   const prefix = options.prefix === undefined ? undefined : keyBytes(options.prefix)
   const batches = (after: string | undefined) => {
     const parts = readContents(point, scratch, { nowMs, keyspaceId, prefix, after })
-    return savedBatches(parts, ({ position }) => position)
+    return savedBatches(parts, ({ position }) => position, options.onDamaged)
   }
   const header = headerAt(options.header, point.takenAtMs)
   return new ExportRun({ isSnapshot: true, batches }, target, { ...options, header }).run()

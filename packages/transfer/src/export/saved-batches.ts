@@ -1,4 +1,4 @@
-import type { CollectionPart, ContentPart } from '@cassiopeia/backup'
+import { type CollectionPart, type ContentPart, DamagedCollection } from '@cassiopeia/backup'
 import type { StoredValue } from '@cassiopeia/client'
 import type { StoredEntry } from '../formats/lines'
 import type { ExportBatch } from './export-source'
@@ -6,18 +6,26 @@ import type { ExportBatch } from './export-source'
 /**
  * Returns the lines for the contents of a cut or a saved point. Files are left out.
  * @param positionOf Returns the position behind a part.
+ * @param onDamaged If given, a collection that cannot be read is reported to it and left out. Its
+ *   pages so far get no last one, so readers ignore them.
  */
 export async function* savedBatches<Part extends ContentPart>(
   parts: AsyncIterable<Part>,
   positionOf: (part: Part) => string,
+  onDamaged?: (key: Buffer) => void,
 ): AsyncGenerator<ExportBatch, void> {
   for await (const part of parts) {
     const after = () => positionOf(part)
     const share = () => part.share
     if (part.type === 'keys') yield { entries: part.keys, after, share }
     if (part.type !== 'collection') continue
-    for await (const entry of entriesOf(part)) {
-      yield { entries: [entry], after: entry.stamp === undefined ? undefined : after, share }
+    try {
+      for await (const entry of entriesOf(part)) {
+        yield { entries: [entry], after: entry.stamp === undefined ? undefined : after, share }
+      }
+    } catch (error) {
+      if (onDamaged === undefined || !(error instanceof DamagedCollection)) throw error
+      onDamaged(part.key)
     }
   }
 }

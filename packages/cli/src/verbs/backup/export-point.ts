@@ -16,6 +16,7 @@ import { formatBytes, formatDuration } from '../../output/units'
 import { noteOtherKeyspaces, streamTarget } from '../transfer/copy-keys'
 import { interrupted, meterOf } from '../transfer/progress'
 import type { VerbCall, VerbOutcome } from '../verb'
+import { type LeftOutCollection, remarkOnCollection } from './render-restore'
 
 /** `cassio restore ADDRESS --to FILE`: writes the keys of a point as an export. */
 export async function exportToFile(
@@ -36,23 +37,36 @@ export async function exportToFile(
     ...(typeof prefix === 'string' && { prefix }),
     stamps: false,
   }
+  const collections: LeftOutCollection[] = []
   const meter = meterOf(call)
   const { keys, bytes, complete } = await exportPoint(point, await openTarget(path, point, call), {
     ...{ header, prefix, scratch, signal: request.signal },
     keyspaceId: keyspace?.id,
     checkpoint: undefined,
     onProgress: (progress) => meter.update(progress),
+    onDamaged(key) {
+      collections.push({ keyspace: keyspace?.name ?? DEFAULT_KEYSPACE, key: key.toString() })
+    },
   })
   if (!complete) throw interrupted(call, undefined)
   const elapsedMs = Math.round(meter.elapsedMs)
   const file = path === '-' ? null : path
-  const json = { outcome: 'exported', point: point.name, exported: keys, bytes, elapsedMs, file }
+  const json = {
+    outcome: 'exported',
+    point: point.name,
+    exported: keys,
+    bytes,
+    elapsedMs,
+    file,
+    leftOut: { collections },
+  }
   const time = formatDuration(elapsedMs)
   const text = `exported ${renderKeys(keys)} (${formatBytes(bytes)}) in ${time}`
   if (file === null) note(text, json)
   else await print(text, json)
   noteOtherKeyspaces(call, point.keyspaces)
-  return 'found'
+  for (const collection of collections) note(remarkOnCollection(collection))
+  return collections.length > 0 ? 'missing' : 'found'
 }
 
 async function openTarget(path: string, point: SavedPoint, call: VerbCall): Promise<ExportTarget> {

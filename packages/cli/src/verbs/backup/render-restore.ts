@@ -34,10 +34,15 @@ export function remarksOn({ expired, leased, files, collections }: Changes['left
     ...(files > 0
       ? [`Left out: ${counted(files, 'file')} whose content was damaged or gone.`]
       : []),
-    ...collections.map(
-      ({ keyspace, key }) =>
-        `Left out: the collection ${JSON.stringify(key)} in the keyspace ${keyspace}, which was ` +
-        'damaged when it was saved. An earlier point may have it: see --at and --prefix.',
-    ),
+    ...collections.map(remarkOnCollection),
   ]
+}
+
+export type LeftOutCollection = Changes['leftOut']['collections'][number]
+
+export function remarkOnCollection({ keyspace, key }: LeftOutCollection): string {
+  return (
+    `Left out: the collection ${JSON.stringify(key)} in the keyspace ${keyspace}, which was ` +
+    'damaged when it was saved. An earlier point may have it: see --at and --prefix.'
+  )
 }
