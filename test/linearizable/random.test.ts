@@ -23,6 +23,13 @@ function withOneChanged(history: readonly KeyOperation[], random: KeyedRandom): 
   })
 }
 
+/** The same history with one read of a value that no operations can produce. */
+function withOneImpossible(history: readonly KeyOperation[], random: KeyedRandom): KeyOperation[] {
+  const reads = history.filter(({ verb, outcome }) => verb === 'read' && outcome === 'ok')
+  const changed = reads[random.below(reads.length)]
+  return history.map((each) => (each === changed ? { ...each, answer: 'never written' } : each))
+}
+
 test.each([
   ['SERIAL operations', 0],
   ['plain writes among them', 0.7],
@@ -63,7 +70,9 @@ test.each<[string, number, Partial<Shape>]>([
       const options = { stepsMax, mayPlainActAgain: shape.plain !== undefined }
       const { verdict, steps } = checkKey(history, options)
       expect([seed, steps, verdict]).toEqual([seed, steps, 'linearizable'])
-      const changed = checkKey(withOneChanged(history, random), options)
+      // Operations with unknown outcomes may explain a changed answer, as with seed 435282434.
+      const change = HAS_USUAL_SEEDS ? withOneChanged : withOneImpossible
+      const changed = checkKey(change(history, random), options)
       expect([seed, changed.verdict]).not.toEqual([seed, 'linearizable'])
     }
   },
