@@ -92,11 +92,10 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     plant: () => replace(KeyLocks, 'outcomeOf', () => async () => undefined),
   },
   {
+    // Two reads must fall between the writes of a transaction's keys, which 60 seeds did not show.
+    rig: 'tests',
     name: 'a plain read does not wait for a transaction',
-    kind: 'transactions',
-    needs: [],
-    seedsMax: 60,
-    rules: RULES,
+    suites: ['packages/server/test/replication/transactions/plain-reads'],
     plant: () =>
       replace(
         ReadCoordinator,
