@@ -57,13 +57,13 @@ function parse(args) {
 }
 
 function lineOf({ name, unit, passed, hasFailed, isComplete }) {
-  if (!hasFailed && !isComplete && passed === 0) return `${name.padEnd(14)}stopped without a result`
+  if (!hasFailed && !isComplete && passed === 0) return `${name.padEnd(13)} stopped without a result`
   const parts = [
     hasFailed ? 'FAILED' : 'no failure',
     ...(unit === undefined ? [] : [`${passed} ${unit}`]),
     isComplete ? 'finished' : 'stopped before its end',
   ]
-  return `${name.padEnd(14)}${parts.join(', ')}`
+  return `${name.padEnd(13)} ${parts.join(', ')}`
 }
 
 async function search({ stages, totalMs, jobs }) {
