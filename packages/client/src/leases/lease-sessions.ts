@@ -17,6 +17,12 @@ import type { LeaseWrite } from './lease-writes'
 
 export type SessionsSettings = Omit<HeldLeaseSettings, 'fence' | 'takenMs' | 'firstFence'>
 
+/**
+ * The shares of `ttlMs` that the first, second and third take may last without being repeated. The
+ * later ones leave one interval of heartbeats, because on a long link every take is slow.
+ */
+const TAKE_SHARES_MAX = [1 / 2, 2 / 3, 2 / 3]
+
 /** Starts the sessions of one lease. Their ids begin alike, so nodes know them as one holder's. */
 export class LeaseSessions {
   private holder = ''
@@ -39,7 +45,8 @@ export class LeaseSessions {
     // After a slow call, for example the one that connects, too little of `ttlMs` would be left. A
     // heartbeat may count from now on only if no keeper can have decided in between, so the name is
     // taken anew.
-    if (clock.monotonicMs() - takenMs > settings.ttlMs / 2) {
+    for (const share of TAKE_SHARES_MAX) {
+      if (clock.monotonicMs() - takenMs <= settings.ttlMs * share) break
       takenMs = clock.monotonicMs()
       fence = await this.sendTake(caller)
     }

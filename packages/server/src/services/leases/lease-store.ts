@@ -141,14 +141,17 @@ export class LeaseStore {
   /**
    * Notifies keepers that a record has changed. The operation is atomic, because a plain write from
    * a slower clock would leave the stamp as it is. If a key has no majority, the next one is used.
+   * Nodes begin with different keys, because competing rounds are slow over a long link.
    */
   async notify(deadlineMs: number): Promise<void> {
     const operation = () => ({ next: bytesValue(NOTHING), result: null })
-    for (const key of NOTICE_KEYS) {
+    const first = this.node.view.ownIndex % NOTICE_KEYS.length
+    const keys = [...NOTICE_KEYS.slice(first), ...NOTICE_KEYS.slice(0, first)]
+    for (const key of keys) {
       try {
         return await this.run(this.whole(key), operation, deadlineMs)
       } catch (error) {
-        if (key === NOTICE_KEYS.at(-1)) throw error
+        if (key === keys.at(-1)) throw error
       }
     }
   }
