@@ -57,7 +57,8 @@ function parse(args) {
 }
 
 function lineOf({ name, unit, passed, hasFailed, isComplete }) {
-  if (!hasFailed && !isComplete && passed === 0) return `${name.padEnd(13)} stopped without a result`
+  if (!hasFailed && !isComplete && passed === 0)
+    return `${name.padEnd(13)} stopped without a result`
   const parts = [
     hasFailed ? 'FAILED' : 'no failure',
     ...(unit === undefined ? [] : [`${passed} ${unit}`]),
