@@ -499,7 +499,7 @@ export class AntiEntropy {
       const outcomes = await new RepairSession(parts.own, plan, watch, parts.limits).run()
       const wasStopped = isStopped()
       for (const [i, outcome] of outcomes.entries()) {
-        if (!wasStopped || outcome.state !== 'blocked') this.note(batch[i]!, outcome)
+        if (!wasStopped || outcome.state !== 'blocked') this.note(batch[i]!, outcome, manual)
       }
     } finally {
       this.active = false
@@ -542,7 +542,15 @@ export class AntiEntropy {
     return { cutoffMs, judgedMs: isAhead ? Math.max(0, expiredMs - EXPIRY_MARGIN_MS) : undefined }
   }
 
-  private note({ partition, absent }: LedPartition, outcome: PartitionOutcome): void {
+  /**
+   * @param manual The user's repair for which the outcome counts. A session that began before that
+   *   repair does not count: its cutoff is too old, and it may not be full.
+   */
+  private note(
+    { partition, absent }: LedPartition,
+    outcome: PartitionOutcome,
+    manual: ManualRepair | undefined,
+  ): void {
     const { clock, counters, options, random, state } = this.parts
     const intervalMs = options.repairIntervalMs * (1 - JITTER * random.unit())
     const nowMs = clock.monotonicMs()
@@ -567,15 +575,13 @@ export class AntiEntropy {
     if (outcome.state === 'verified') counters.partitionsVerified += 1
     if (outcome.state === 'verified' && outcome.isPartial) counters.partitionsVerifiedPartially += 1
     if (outcome.state === 'compared') state.markClean(partition)
-    // The session may have begun before the user asked for a full comparison.
-    if (outcome.isPartial && this.manual.isFull) return
-    this.manual.done(partition, outcome.state === 'verified', blockers)
+    manual?.done(partition, outcome.state === 'verified', blockers)
   }
 
   private postpone(batch: readonly LedPartition[], error: Error): void {
     for (const led of batch) {
       const blockers = [{ node: this.parts.own.name, reason: error.message }]
-      this.note(led, { partition: led.partition, state: 'blocked', blockers })
+      this.note(led, { partition: led.partition, state: 'blocked', blockers }, this.manual)
     }
   }
 

@@ -1,0 +1,28 @@
+import { RepairSession } from '../../../src/replication/repair/repair-session'
+import { connectClient, withCluster } from '../../node/support'
+
+afterEach(() => jest.restoreAllMocks())
+
+test('repair: a session began before the user asked: its partitions are compared again', async () => {
+  const node = { partitionBits: 10, repairLagMs: 2_000 }
+  await withCluster({ nodes: 2, seed: 1, node }, async (cluster) => {
+    const { run } = RepairSession.prototype
+    const compared = { before: new Set<number>(), after: new Set<number>() }
+    let isAsked = false
+    jest.spyOn(RepairSession.prototype, 'run').mockImplementation(async function (
+      this: RepairSession,
+    ) {
+      const isEarly = !isAsked
+      const outcomes = await run.call(this)
+      for (const { partition } of outcomes) compared[isEarly ? 'before' : 'after'].add(partition)
+      if (isEarly) await cluster.simulation.sleep(15_000)
+      return outcomes
+    })
+    const client = await connectClient(cluster)
+    await cluster.advance(10_000)
+    expect(compared.before.size).toBeGreaterThan(0)
+    isAsked = true
+    await cluster.run(client.repair(), 600_000)
+    expect(compared.after.size).toBe(1_024)
+  })
+})
