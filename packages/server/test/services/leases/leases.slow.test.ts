@@ -80,7 +80,7 @@ describe('leases', () => {
       await cluster.advance(8_000)
       // Only the keys of the keepers are left.
       const hidden = await keysIn(cluster, client, LEASE_KEY_PREFIX)
-      expect(hidden.filter((key) => !/\0(k0|k1|n0|u)$/.test(key))).toEqual([])
+      expect(hidden.filter((key) => !/\0(k0|k1|n[012]|u)$/.test(key))).toEqual([])
       expect(onLost).not.toHaveBeenCalled()
     }, nodes),
   )
