@@ -20,7 +20,8 @@ test.each([
   ['short', {}],
   ['key', { scope: 'key' }],
   ['sparse', { scope: 'all' }],
-  ['counted', { scope: 'all', membership: { departed: 70_000, quorum: 2 } }],
+  ['counted', { scope: 'all', membership: { departed: 70_000, epoch: 1 } }],
+  ['dated', { scope: 'all', membership: { departed: 70_000, epoch: 66_000 } }],
 ] as const)('formats: a %s watch cursor: is read and written unchanged', (form, fields) => {
   const cursorWith = (journalDigits: number) => ({
     sinceMs: 1_798_000_000_000.25,
@@ -31,6 +32,7 @@ test.each([
   })
   const isShort = form !== 'long'
   const ids = NODES.map(([id]) => id)
-  expect(encodeCursor(cursorWith(16), isShort)).toBe(TEXTS[form])
+  // No node writes this form any more.
+  if (form !== 'counted') expect(encodeCursor(cursorWith(16), isShort)).toBe(TEXTS[form])
   expect(withWholeIds(decodeCursor(TEXTS[form]!), ids)).toEqual(cursorWith(isShort ? 8 : 16))
 })

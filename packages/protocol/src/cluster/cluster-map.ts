@@ -118,6 +118,8 @@ export interface ClusterMap {
    * partitions for each number of a keyspace, up to the highest in use.
    */
   readonly versions: Uint32Array
+  /** The last epoch in which a row got another factor or scheme. Recorded from level 2 on. */
+  readonly factorEpoch?: number
   /** The target before the current change; absent once all partitions have arrived. */
   readonly before?: TargetPlacement
   /** Absent until the first user is added, or TLS is required. */
@@ -254,6 +256,7 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
     rows: new Map(parseRows(map, partitionCountOf(founding), map.seats.length)),
     versions: parseVersions(map, 2 ** partitionBits, partitionCountOf(founding)),
     ...parseCreated(map),
+    ...parseFactorEpoch(map),
     ...(map.before === undefined
       ? {}
       : { before: parseTarget(map.before as Fields<TargetPlacement>) }),
@@ -400,6 +403,12 @@ function parseCreated({
   if (keyspacesCreated === undefined) return {}
   if (!isIntegerIn(keyspacesCreated, 0, EPOCH_MAX)) throw invalidField('keyspacesCreated')
   return { keyspacesCreated: keyspacesCreated as number }
+}
+
+function parseFactorEpoch({ factorEpoch }: Fields<ClusterMap>): Pick<ClusterMap, 'factorEpoch'> {
+  if (factorEpoch === undefined) return {}
+  if (!isIntegerIn(factorEpoch, 1, EPOCH_MAX)) throw invalidField('factorEpoch')
+  return { factorEpoch: factorEpoch as number }
 }
 
 function parseLevel(level: unknown): number {

@@ -29,6 +29,8 @@ export const FeatureLevel = Object.freeze({
   seatGossip: 2,
   /** One poll between two nodes serves all their watches. */
   sharedPolls: 2,
+  /** The map records when a factor last changed. */
+  factorEpoch: 2,
   /** A node announces its subscribers, and PUBLISH goes only to nodes that have some. */
   announcedSubscribers: 2,
   /** Keys may name their partition. Slices and mutations. */

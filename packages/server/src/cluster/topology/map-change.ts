@@ -3,6 +3,7 @@ import {
   type ClusterMember,
   FeatureLevel,
   featureLevelOf,
+  isSameScheme,
   keyspaceAt,
   type MapChange,
   partitionCountOf,
@@ -46,6 +47,8 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
   const backups = change.backups ?? map.backups
   const keyspacesCreated = change.keyspacesCreated ?? map.keyspacesCreated
   const featureLevel = Math.max(featureLevelOf(map), featureLevelOf(change))
+  const isRecorded = featureLevel >= FeatureLevel.factorEpoch
+  const factorEpoch = isRecorded && changesFactor(map, change) ? epoch : map.factorEpoch
   return {
     clusterId: map.clusterId,
     epoch,
@@ -60,6 +63,7 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
     removed,
     rows,
     versions,
+    ...(factorEpoch ? { factorEpoch } : {}),
     ...(before ? { before } : {}),
     ...(access ? { access } : {}),
     ...(files ? { files } : {}),
@@ -80,6 +84,19 @@ function goalAfter(map: ClusterMap, change: MapChange): Goal {
     ...(tables ? { tables } : {}),
     ...(keyspaces?.length ? { keyspaces } : {}),
   }
+}
+
+/** Whether a change gives a row another factor or scheme. A move that only plans one does not. */
+function changesFactor(map: ClusterMap, { rows = [] }: MapChange): boolean {
+  let placed: GoalRows | undefined
+  const placedRow = (partition: number): ReplicaRow => {
+    placed ??= new GoalRows(map, map.seats)
+    return placed.rowOf(partition)
+  }
+  return rows.some(([partition, { factor, scheme }]) => {
+    const before = map.rows.get(partition) ?? placedRow(partition)
+    return before.factor !== factor || !isSameScheme(before.scheme, scheme)
+  })
 }
 
 /** The present rows of the keyspaces that stay, as far as they may differ from a new goal. */

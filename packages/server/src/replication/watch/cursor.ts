@@ -16,7 +16,7 @@ export interface WatchCursor {
   readonly scope?: 'all' | 'key' | undefined
   /** Only in a decoded cursor: members that it does not list are at the start of this journal. */
   readonly unlisted?: string
-  /** Lets a feed count the nodes that have left, because a sparse cursor does not name them all. */
+  /** Lets a feed find out which nodes have left and whether rows have moved since. */
   readonly membership?: Membership | undefined
   /** Only from `withWholeIds`: the number of listed nodes that are no longer members. */
   readonly dropped?: number
@@ -26,9 +26,12 @@ export interface WatchCursor {
 export interface Membership {
   /** The number of nodes that had ever left, and whose journals the feed no longer needed. */
   readonly departed: number
-  /** The fewest replicas that acknowledged a write. */
-  readonly quorum: number
+  /** The oldest map whose replicas may have acknowledged a write that the feed had not seen. */
+  readonly epoch: number
 }
+
+/** A row with this version has never moved. */
+export const FIRST_EPOCH = 1
 
 /** Stands for the position in the journal of a member that has not answered yet. */
 export const UNANSWERED: ChangesCursor = Object.freeze({ journal: '00000000', number: 0 })
@@ -46,7 +49,8 @@ export const UNANSWERED: ChangesCursor = Object.freeze({ journal: '00000000', nu
  *   key     the same with u8 3, for the scope 'key'.
  *   sparse  the same with u8 4, for the scope 'all', and with 4 bytes of a journal's name before
  *           the nodes. Nodes that are at the start of a journal with that name are left out.
- *   counted a sparse one with u8 5, and with its `Membership` after that name: u32 and u8.
+ *   dated   a sparse one with u8 6, and with its `Membership` after that name: u32 and u32.
+ *   counted the same with u8 5, and an unused byte in place of the epoch. It is only read.
  *
  * The feed that first asks for a filter gives its journals on all members the same name. So a
  * sparse cursor lists only journals that have shown a change, or have begun at another time.
@@ -61,7 +65,8 @@ const SHORT = 2
 const KEY = 3
 const SPARSE = 4
 const COUNTED = 5
-const MEMBERSHIP_BYTES = 5
+const DATED = 6
+const MEMBERSHIP_BYTES: Readonly<Record<number, number>> = { [COUNTED]: 5, [DATED]: 8 }
 const ID_BYTES = 5
 const JOURNAL_BYTES = 4
 /**
@@ -86,10 +91,10 @@ function encodeShort({ sinceMs, nodes, scope, membership }: WatchCursor): string
   const unlisted = scope === 'all' ? commonestUnchanged(nodes.values()) : undefined
   const parts: Buffer[] = unlisted === undefined ? [head] : [head, Buffer.from(unlisted, 'hex')]
   if (scope === 'all' && membership !== undefined) {
-    const counts = Buffer.alloc(MEMBERSHIP_BYTES)
-    counts.writeUInt8(membership.quorum, counts.writeUInt32BE(membership.departed))
+    const counts = Buffer.alloc(MEMBERSHIP_BYTES[DATED]!)
+    counts.writeUInt32BE(membership.epoch, counts.writeUInt32BE(membership.departed))
     parts.push(counts)
-    head[0] = COUNTED
+    head[0] = DATED
   }
   for (const [id, { journal, number }] of nodes) {
     if (number === 0 && unlisted !== undefined && journal.startsWith(unlisted)) continue
@@ -117,7 +122,7 @@ function commonestUnchanged(cursors: Iterable<ChangesCursor>): string {
 export function decodeCursor(text: string): WatchCursor {
   try {
     const bytes = Buffer.from(text, 'base64url')
-    return bytes[0]! >= SHORT && bytes[0]! <= COUNTED ? decodeShort(bytes) : decodeLong(bytes)
+    return bytes[0]! >= SHORT && bytes[0]! <= DATED ? decodeShort(bytes) : decodeLong(bytes)
   } catch {
     throw new CassioError('CASSIO_INVALID', 'the given place does not come from a watch')
   }
@@ -143,7 +148,7 @@ function decodeShort(bytes: Buffer): WatchCursor {
   const sinceMs = bytes.readDoubleBE(1)
   const nodes = new Map<string, ChangesCursor>()
   const countsAt = bytes[0]! >= SPARSE ? 9 + JOURNAL_BYTES : 9
-  const nodesAt = bytes[0] === COUNTED ? countsAt + MEMBERSHIP_BYTES : countsAt
+  const nodesAt = countsAt + (MEMBERSHIP_BYTES[bytes[0]!] ?? 0)
   for (let at = nodesAt; at < bytes.length; ) {
     const journalAt = at + ID_BYTES
     const numberAt = journalAt + JOURNAL_BYTES
@@ -165,7 +170,8 @@ function decodeShort(bytes: Buffer): WatchCursor {
   if (bytes[0] === KEY) return { sinceMs, nodes, scope: 'key' }
   const unlisted = bytes.toString('hex', 9, countsAt)
   if (bytes[0] === SPARSE) return { sinceMs, nodes, scope: 'all', unlisted }
-  const membership = { departed: bytes.readUInt32BE(countsAt), quorum: bytes[countsAt + 4]! }
+  const epoch = bytes[0] === DATED ? bytes.readUInt32BE(countsAt + 4) : FIRST_EPOCH
+  const membership = { departed: bytes.readUInt32BE(countsAt), epoch }
   return { sinceMs, nodes, scope: 'all', unlisted, membership }
 }
 

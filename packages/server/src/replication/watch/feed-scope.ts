@@ -1,7 +1,7 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import { ConsistencyLevel, FeatureLevel, featureLevelOf, quorum } from '@cassiopeia/protocol'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
-import type { Membership, WatchCursor } from './cursor'
+import { FIRST_EPOCH, type Membership, type WatchCursor } from './cursor'
 import type { KeyFilter } from './filter'
 import type { CoversWrites } from './freshness'
 import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-replicas'
@@ -30,7 +30,7 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  * version first, or a former holder could leave the cluster with changes that it has not shown.
  * Such a feed's cursor does not say what has moved. So after it has continued from one, any row may
  * have former holders until enough members have shown their journals (`movedAfterEpoch`).
- * Nodes that have left since that cursor have taken their journals along (`hasLostQuorum`).
+ * The map does not say who those holders were, so any members count as such (`hasLostQuorum`).
  *
  * With datacenters, a feed follows only those that acknowledge writes at its level
  * (`WatchedReplicas`). These change when the home moves, or this node's datacenter begins or ceases
@@ -53,8 +53,6 @@ interface FormerHolders {
 const DRAIN_MS_MAX = 15_000
 /** They are followed for at least this long, because rule 6 of `KeyVersions` may need them. */
 const LINGER_MS = 5_000
-/** A row with this version has never moved. */
-const FIRST_EPOCH = 1
 
 /** See the top of this file. */
 export class FeedScope {
@@ -90,28 +88,33 @@ export class FeedScope {
 
   /** Only after the first view. */
   get membership(): Membership {
-    const { view, factor } = this.replicas!
+    const { view } = this.replicas!
     const needed = this.undrained.flatMap(({ ids }) => ids.filter((id) => view.seatOf(id) < 0))
-    const { seats, members } = view.map
+    const { seats, members, epoch } = view.map
     return {
       departed: seats.length - members.length - new Set(needed).size,
-      quorum: quorum(Math.min(factor, ...this.undrained.map((each) => each.factor))),
+      epoch: Math.min(epoch, ...this.undrained.map((each) => each.epoch ?? epoch)),
     }
   }
 
   /**
    * Whether a write since the feed's first cursor may be in no journal that the feed can read. If
-   * nodes have left or the quorum has grown, the map no longer says which replicas could have
-   * acknowledged the write, so any quorum counts.
+   * nodes have left or rows have moved, the map no longer says which replicas could have
+   * acknowledged the write, so any quorum of nodes counts. If a factor has changed, the size of
+   * that quorum is unknown too, and one node counts.
    * @param unknown The number of members that are silent, or have lost changes.
    */
   hasLostQuorum(unknown: number): boolean {
-    if (this.from === undefined) return false
-    const now = this.membership
+    // Such a cursor names the former holders.
+    if (this.from === undefined || this.from.scope === 'key') return false
+    const replicas = this.replicas!
     const { membership: before, dropped = 0 } = this.from
-    const left = before === undefined ? dropped : Math.max(0, now.departed - before.departed)
-    const least = Math.min(now.quorum, (before ?? now).quorum)
-    return (left > 0 || least < quorum(this.replicas!.factor)) && left + unknown >= least
+    const left = before ? Math.max(0, this.membership.departed - before.departed) : dropped
+    const epoch = before?.epoch ?? FIRST_EPOCH
+    if (left === 0 && !replicas.hasRowsAfter(epoch)) return false
+    const factor = Math.min(replicas.factor, ...this.undrained.map((each) => each.factor))
+    const { factorEpoch = FIRST_EPOCH } = replicas.view.map
+    return left + unknown >= (factorEpoch > epoch ? 1 : quorum(factor))
   }
 
   /** Whether the feed must notice when other members begin to acknowledge its writes. */

@@ -148,6 +148,13 @@ export class WatchedReplicas {
     return this.isWitnessed(isKnown)
   }
 
+  /** Whether one of the partitions has a row that is newer than an epoch. */
+  hasRowsAfter(epoch: number): boolean {
+    const { view, first } = this
+    const end = first + (this.isSingle ? 1 : view.table.partitionCount)
+    return view.map.versions.subarray(first, end).some((version) => version > epoch)
+  }
+
   /** Whether a partition of the block may have changed its holders or factor since a view. */
   hasMovedSince(before: ClusterView): boolean {
     const { view, first } = this

@@ -63,11 +63,11 @@ describe('watch: cursors', () => {
         const others = [UNANSWERED, { journal, number: 0 }, { ...unchanged, number }]
         nodes.set(id, random.chance(share) ? unchanged : others[random.below(3)]!)
       }
-      const membership = i % 2 ? { departed: random.below(70_000), quorum: i % 5 } : undefined
+      const membership = i % 2 ? { departed: random.below(70_000), epoch: i * 999 } : undefined
       const cursor = { sinceMs, nodes, scope: 'all', membership } as const
       const text = encodeCursor(cursor, true)
       const listed = [...nodes.values()].filter((each) => each !== unchanged).length
-      expect(text.length).toBeLessThanOrEqual(24 + 23 * listed)
+      expect(text.length).toBeLessThanOrEqual(28 + 23 * listed)
       expect(decodeCursor(text).membership).toEqual(membership)
       expect(shortened(withWholeIds(decodeCursor(text), [...nodes.keys()]))).toEqual(
         shortened(cursor),

@@ -201,7 +201,7 @@ describe('watch of one key', () => {
       const filter = { prefix: Buffer.from(key) }
       const first = await cluster.run(watches.open(filter))
       const cursor = watches.textOf(first.take().cursor)
-      expect(cursor).toHaveLength(24)
+      expect(cursor).toHaveLength(28)
       await cluster.run(client.set(key, 'lost'))
       await cluster.run(cluster.restart(scene.replicas[0]!))
       const second = await cluster.run(watches.open(filter, { from: decodeCursor(cursor) }))
@@ -362,15 +362,49 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
     expect(await play(1, body, { isPrefix: true })).toEqual([event])
   })
 
-  test('the factor rises: cursors keep the lower quorum until its writes are seen', () => {
+  test.each([
+    ['no journal is lost', false, 'missed'],
+    ['the only replica restarts', true, 'gap'],
+  ])('the factor falls and rises after a cursor, and %s', async (_, isLost, event) => {
+    const body = async (scene: Scene) => {
+      scene.stop()
+      await scene.setFactor(1)
+      const [only] = scene.replicas as [number]
+      await scene.set('missed')
+      await scene.setFactor(3)
+      if (isLost) await scene.cluster.run(scene.cluster.restart(only))
+      await scene.watch(0, scene.cursor)
+    }
+    expect(await play(3, body, { isPrefix: true })).toEqual([event])
+  })
+
+  test('rows move after a cursor: any two of five members count as a lost quorum', () => {
+    const five = { ...makeMap('abcde', 3), featureLevel: 2 }
+    const row = { holders: [0, 1, 2], factor: 3 }
+    const rows = Array.from(five.versions, (_, partition) => [partition, row] as const)
+    const moved = applyChange(five, { epoch: five.epoch, rows })
+    const lostAfter = (earlier: ClusterMap) => {
+      const filter = { prefix: Buffer.from('k') }
+      const first = new FeedScope(filter, undefined)
+      first.setView(viewOf(earlier), 0)
+      const { membership } = first
+      const next = new FeedScope(filter, { sinceMs: 0, nodes: new Map(), scope: 'all', membership })
+      next.setView(viewOf(moved), 0)
+      return [next.hasLostQuorum(1), next.hasLostQuorum(2)]
+    }
+    expect(lostAfter(five)).toEqual([false, true])
+    expect(lostAfter(moved)).toEqual([false, false])
+  })
+
+  test('the factor rises: cursors keep the earlier epoch until its writes are seen', () => {
     const row = { holders: [0, 1, 2], factor: 3 }
     const rows = Array.from(map.versions, (_, partition) => [partition, row] as const)
     const scope = new FeedScope({ prefix: Buffer.from('k') }, undefined)
     scope.setView(viewOf(map), 0)
     scope.setView(viewOf(applyChange(map, { epoch: map.epoch, rows })), 1)
-    expect(scope.membership.quorum).toBe(1)
+    expect(scope.membership.epoch).toBe(map.epoch)
     scope.drain(1, 2)
-    expect(scope.membership.quorum).toBe(2)
+    expect(scope.membership.epoch).toBe(map.epoch + 1)
   })
 
   test('a key moves away and back, and a change comes before the map: none is skipped', async () => {
