@@ -286,15 +286,20 @@ export function refusedBy(
   return { state: 'refused', above: [], causes: [{ node: 'this node', code, message }], isUndone }
 }
 
+/** Accepts or rejects a replica's cell. It must not throw. */
+export type CellTest = (cell: Buffer) => boolean
+
 /**
  * Reads a key without a round. If as many replicas as required have exactly the same cell, that one
  * is decided, and no newer one is.
+ * @param isEnough Cells that pass this test count as the same. The result may then be undecided.
  * @returns undefined if they do not agree.
  */
 export async function lookUp(
   key: Buffer,
   electorate: Electorate,
   { patience }: Pick<RoundPorts, 'patience'>,
+  isEnough?: CellTest,
 ): Promise<{ readonly cell: Buffer | undefined } | undefined> {
   const { epoch, partition, replicas, quorum, spares } = electorate
   const found = new Map<string, { readonly tally: Tally; readonly cell: Buffer | undefined }>()
@@ -313,7 +318,7 @@ export async function lookUp(
     }
     replicas.forEach(({ peer }, replica) => {
       peer.look({ epoch, partition, key }).then(({ cell }) => {
-        const name = cell === undefined ? '' : nameOf(cell)
+        const name = cell === undefined ? '' : isEnough?.(cell) ? 'enough' : nameOf(cell)
         const alike = found.get(name) ?? {
           tally: new Tally(quorum),
           cell,

@@ -22,6 +22,7 @@ import { type Job, KeyQueue, mayBeDone } from './key-queue'
 import { type LastCell, LastCells } from './last-cells'
 import { DEFAULT_TUNING, type PaxosTuning } from './paxos-tuning'
 import {
+  type CellTest,
   type Electorate,
   lookUp,
   type RoundPorts,
@@ -306,15 +307,16 @@ export class SerialCoordinator {
     key: Buffer,
     partition: number,
     deadlineMs = Number.POSITIVE_INFINITY,
+    isEnough?: CellTest,
   ): ReturnType<typeof lookUp> {
     const wrongClock = this.refusalFor({ isRepeat: false })
     if (wrongClock !== undefined) throw wrongClock
     const span = this.parts.tracing?.spanOf(key)?.child('lookup')
     const electorate = this.parts.electorate(partition, span)
-    const found = lookUp(key, electorate, this.roundPorts)
+    const found = lookUp(key, electorate, this.roundPorts, isEnough)
     void span?.endWith(found)
     const { onDecided } = this.parts
-    if (electorate.onDecided !== undefined) {
+    if (electorate.onDecided !== undefined && isEnough === undefined) {
       void found.then((agreed) => agreed && onDecided?.(key, agreed.cell))
     }
     if (deadlineMs === Number.POSITIVE_INFINITY) return found

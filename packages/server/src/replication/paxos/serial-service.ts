@@ -452,8 +452,36 @@ export class SerialService {
 
   /** Reads a key. If the replicas agree, this takes one request to each. @throws as `run`. */
   async read(key: Buffer, deadlineMs: number): Promise<KeyState> {
-    const agreed = await this.lookUp(key, deadlineMs)
-    if (agreed !== undefined) return agreed
+    return (await this.lookUp(key, deadlineMs)) ?? this.readByRound(key, deadlineMs)
+  }
+
+  /**
+   * Like `read`, but if the states of a majority pass a test, it returns one of them, although they
+   * differ. So it does not compete with changes that keep the test true.
+   *
+   * The caller may rely only on the test's result, and only if a test that has become false stays
+   * false. A decided state that fails it is then on a majority, or was replaced by later ones that
+   * fail too, so no majority passes. Not for keys that transactions lock.
+   */
+  async readWhile(
+    key: Buffer,
+    holds: (keyState: KeyState) => boolean,
+    deadlineMs: number,
+  ): Promise<KeyState> {
+    const stateOf = (cell?: Buffer) => keyStateOf(cell, this.parts.ports.clock.wallMs())
+    const isEnough = (cell: Buffer): boolean => {
+      try {
+        return holds(stateOf(cell))
+      } catch {
+        // The caller meets the error again if this state is the decided one.
+        return false
+      }
+    }
+    const found = await this.coordinator.lookUp(key, this.partitionOf(key), deadlineMs, isEnough)
+    return found === undefined ? this.readByRound(key, deadlineMs) : stateOf(found.cell)
+  }
+
+  private async readByRound(key: Buffer, deadlineMs: number): Promise<KeyState> {
     const operation = (keyState: KeyState) => ({ result: keyState })
     return (await this.run(key, operation, deadlineMs, { mayRepeat: true })) as KeyState
   }

@@ -193,7 +193,7 @@ export class LeaseCalls {
   ): Promise<null> {
     const { name, fence } = params
     await this.shared.heartbeats.join()
-    this.checkHeld(await this.store.read(name, deadlineMs), params, user)
+    this.checkHeld(await this.store.readWhileHeld(name, fence, deadlineMs), params, user)
     await this.store.writeHeartbeat(name, fence, deadlineMs)
     return null
   }

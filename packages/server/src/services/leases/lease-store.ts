@@ -23,6 +23,7 @@ import {
   decodeRecord,
   encodeRecord,
   heartbeatKeyOf,
+  heldSession,
   type LeaseRecord,
   NOTICE_KEYS,
   nameIn,
@@ -72,6 +73,16 @@ export class LeaseStore {
 
   async read(name: string, deadlineMs: number): Promise<LeaseRecord> {
     return decodeRecord((await this.serial.read(this.recordKey(name), deadlineMs)).value?.bytes)
+  }
+
+  /**
+   * Like `read`, but it does not wait for changes that leave a session held. Only the state and the
+   * user of that session are reliable in the result. A session that has ended is never held again.
+   */
+  async readWhileHeld(name: string, fence: Moment, deadlineMs: number): Promise<LeaseRecord> {
+    const recordIn = ({ value }: KeyState) => decodeRecord(value?.bytes)
+    const isHeld = (keyState: KeyState) => heldSession(recordIn(keyState))?.fence === fence
+    return recordIn(await this.serial.readWhile(this.recordKey(name), isHeld, deadlineMs))
   }
 
   /** Like `read`, but it never competes with a change. @returns undefined if replicas disagree. */
