@@ -31,6 +31,8 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  * Such a feed's cursor does not say what has moved. So after it has continued from one, any row may
  * have former holders until enough members have shown their journals (`movedAfterEpoch`).
  * The map does not say who those holders were, so any members count as such (`hasLostQuorum`).
+ * That check needs the members' map, so rule 3 applies until the feed has caught up. Until then its
+ * cursors keep the first one's `Membership`, so that a later feed repeats the check.
  *
  * With datacenters, a feed follows only those that acknowledge writes at its level
  * (`WatchedReplicas`). These change when the home moves, or this node's datacenter begins or ceases
@@ -71,7 +73,8 @@ export class FeedScope {
 
   constructor(
     private readonly filter: KeyFilter,
-    private readonly from: WatchCursor | undefined,
+    /** The cursor from which the feed continues, until `onCaughtUp`. */
+    private from: WatchCursor | undefined,
     private readonly level: WatchLevel = ConsistencyLevel.QUORUM,
   ) {
     if (from === undefined) return
@@ -88,6 +91,23 @@ export class FeedScope {
 
   /** Only after the first view. */
   get membership(): Membership {
+    const { from, presentMembership: present } = this
+    if (from === undefined) return present
+    const departed = Math.max(0, present.departed - (from.dropped ?? 0))
+    return from.membership ?? { departed, epoch: FIRST_EPOCH }
+  }
+
+  /** Whether the feed continues from a cursor, and `hasLostQuorum` may still become true. */
+  get isResuming(): boolean {
+    return this.from !== undefined
+  }
+
+  /** Call it when enough members have shown their journals, or the watchers got a gap instead. */
+  onCaughtUp(): void {
+    this.from = undefined
+  }
+
+  private get presentMembership(): Membership {
     const { view } = this.replicas!
     const needed = this.undrained.flatMap(({ ids }) => ids.filter((id) => view.seatOf(id) < 0))
     const { seats, members, epoch } = view.map
@@ -105,11 +125,12 @@ export class FeedScope {
    * @param unknown The number of members that are silent, or have lost changes.
    */
   hasLostQuorum(unknown: number): boolean {
-    // Such a cursor names the former holders.
-    if (this.from === undefined || this.from.scope === 'key') return false
+    if (this.from === undefined) return false
     const replicas = this.replicas!
+    // Such a cursor names the former holders. With many partitions, it does not say of which.
+    if (this.from.scope === 'key' && replicas.isSingle) return false
     const { membership: before, dropped = 0 } = this.from
-    const left = before ? Math.max(0, this.membership.departed - before.departed) : dropped
+    const left = before ? Math.max(0, this.presentMembership.departed - before.departed) : dropped
     const epoch = before?.epoch ?? FIRST_EPOCH
     if (left === 0 && !replicas.hasRowsAfter(epoch)) return false
     const factor = Math.min(replicas.factor, ...this.undrained.map((each) => each.factor))
@@ -195,7 +216,7 @@ export class FeedScope {
 
   /** Rule 3. @param epoch That of the member's map. */
   isAhead(epoch: number | undefined): boolean {
-    return this.isNarrow && epoch !== undefined && epoch > this.view!.map.epoch
+    return (this.isNarrow || this.isResuming) && epoch !== undefined && epoch > this.view!.map.epoch
   }
 
   /** Rule 1: whether a member was still joining when its map had this epoch. */

@@ -437,6 +437,7 @@ export class Feed {
     freshness.advanceByAll(this.members.keys())
     if (freshness.seenMs < wantedMs) freshness.advanceByQuorums(this.ports.nowMs(), wantedMs)
     this.drain()
+    this.checkResumption()
     this.settle()
     // A member that first answers after the start counts as one that has lost changes. So the start
     // waits for slow members, until the next `tick`.
@@ -448,15 +449,27 @@ export class Feed {
   private start(): void {
     if (this.isStarted || !this.isSeeing) return
     this.isStarted = true
-    const members = [...this.members.values()]
-    const unknown = members.filter(({ isAnswering, lostMs }) => !isAnswering || lostMs > NEVER)
-    if (this.scope.hasLostQuorum(unknown.length)) {
-      this.reportLoss('nodes have left the cluster, or cannot show their changes')
-    }
+    this.checkResumption()
     this.next = this.cursors()
     if (!this.isResumed) this.reporter.cursor = this.next
     this.votes.checkpoint()
     this.settleStart.resolve()
+  }
+
+  /**
+   * Reports a gap if a write since the first cursor may be lost. A long journal takes several
+   * answers, and its member can fail between them, so one check at the start is not enough.
+   */
+  private checkResumption(): void {
+    if (!this.isStarted || !this.scope.isResuming) return
+    const members = [...this.members.values()]
+    const unread = members.filter(({ coveredMs, lostMs }) => coveredMs === NEVER || lostMs > NEVER)
+    const unknown = unread.filter(({ isAnswering, lostMs }) => !isAnswering || lostMs > NEVER)
+    if (this.scope.hasLostQuorum(unknown.length)) {
+      this.reportLoss('nodes have left the cluster, or cannot show their changes')
+    } else if (this.scope.hasLostQuorum(unread.length)) return
+    this.scope.onCaughtUp()
+    this.reached = undefined
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { CassioClient } from '@cassiopeia/client'
+import { sleep } from '@cassiopeia/env'
 import { partitionOf } from '@cassiopeia/placement'
 import {
   type ClusterMap,
@@ -15,6 +16,7 @@ import { ChangeJournal } from '../../../src/replication/watch/change-journal'
 import { decodeCursor } from '../../../src/replication/watch/cursor'
 import type { Feed, FeedPorts } from '../../../src/replication/watch/feed'
 import { FeedScope, rowOfKey } from '../../../src/replication/watch/feed-scope'
+import { ANSWER_BYTES_MAX } from '../../../src/replication/watch/recorder'
 import type { Watcher } from '../../../src/replication/watch/watcher'
 import { BITS, makeMap } from '../../cluster/members/support'
 import { connectClient, withCluster } from '../../node/support'
@@ -376,6 +378,76 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
       await scene.watch(0, scene.cursor)
     }
     expect(await play(3, body, { isPrefix: true })).toEqual([event])
+  })
+
+  const portsOf = ({ cluster }: Scene) =>
+    Reflect.get(cluster.node(0).watches, 'feedPorts') as FeedPorts
+
+  test('a node with an old map continues a watch whose change is lost: a gap', async () => {
+    const body = async (scene: Scene) => {
+      const { cluster } = scene
+      const { context, watches } = cluster.node(0)
+      const old = context.view
+      scene.stop()
+      await scene.setFactor(1)
+      const [only] = scene.replicas as [number]
+      await scene.set('missed')
+      await scene.setFactor(3)
+      await cluster.run(cluster.restart(only))
+      const stale = jest.spyOn(portsOf(scene), 'view').mockReturnValue(old)
+      portsOf(scene).timers.after(600, () => {
+        stale.mockImplementation(() => context.view)
+        for (const feed of Reflect.get(watches, 'feeds') as Feed[]) feed.setView(context.view)
+      })
+      await scene.watch(0, scene.cursor)
+    }
+    expect(await play(3, body, { isPrefix: true })).toEqual(['gap'])
+  })
+
+  test.each([
+    ['the same feed', false],
+    ['a feed from its cursor', true],
+  ])('a former replica restarts after a part of its journal: %s has a gap', async (_, isNew) => {
+    const body = async (scene: Scene) => {
+      const { cluster } = scene
+      const [only] = scene.replicas as [number]
+      const [onlySeat] = rowOfKey(cluster.node(0).context.view, Buffer.from(scene.key)).holders
+      scene.stop()
+      for (let i = 0; i <= ANSWER_BYTES_MAX / 1_000; i += 1) await scene.set('x'.repeat(1_000))
+      await scene.set('missed')
+      await scene.setFactor(3)
+      const ports = portsOf(scene)
+      const { ask } = ports
+      let pages = 0
+      const slow = jest.spyOn(ports, 'ask').mockImplementation(async (seat, params) => {
+        if (seat === onlySeat && pages++ > 0) await sleep(ports.timers, 8_000)
+        return ask(seat, params)
+      })
+      await scene.watch(0, scene.cursor)
+      await cluster.advance(4_000)
+      expect(scene.events).not.toContain('gap')
+      const cursor = cluster.node(0).watches.textOf(scene.watcher!.take().cursor)
+      if (isNew) scene.stop()
+      slow.mockImplementation(ask)
+      await cluster.run(cluster.restart(only))
+      if (isNew) await scene.watch(0, cursor)
+    }
+    const events = await play(1, body, { isPrefix: true })
+    expect(events.filter((event) => !event.startsWith('x'))).toEqual(['gap'])
+  })
+
+  test('a cursor names each member, the factor rises and one restarts: a gap', async () => {
+    const body = async (scene: Scene) => {
+      const [first] = scene.replicas as [number]
+      // Cursors of a prefix have this form while datacenters change.
+      const cursor = { ...scene.watcher!.take().cursor, scope: 'key' } as const
+      scene.stop()
+      await scene.set('missed')
+      await scene.setFactor(3)
+      await scene.cluster.run(scene.cluster.restart(first))
+      await scene.watch(0, scene.cluster.node(0).watches.textOf(cursor))
+    }
+    expect(await play(1, body, { isPrefix: true })).toEqual(['gap'])
   })
 
   test('rows move after a cursor: any two of five members count as a lost quorum', () => {
