@@ -8,7 +8,7 @@ import { cellOf } from '../../node/wire-client'
 /** A cluster of one node, which holds everything. */
 const row = { holders: [0], targets: [0], factor: 1, quorums: [] }
 const view = {
-  map: { seats: ['a'], members: [{ id: 'a' }] },
+  map: { seats: ['a'], members: [{ id: 'a' }], versions: new Uint32Array(16).fill(1) },
   everyone: [0],
   memberAt: () => ({ id: 'a' }),
   seatOf: () => 0,
