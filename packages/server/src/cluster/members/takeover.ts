@@ -114,6 +114,8 @@ export class Takeover {
       const map: ClusterMap = {
         ...next,
         epoch: epoch + SKIPPED_EPOCHS,
+        // A watch's cursor may be from one of the skipped epochs, whose factors are unknown.
+        factorEpoch: epoch + SKIPPED_EPOCHS,
         ...(keyspacesCreated && { keyspacesCreated: keyspacesCreated + SKIPPED_KEYSPACES }),
       }
       await membership.changes.authority.recover(map)

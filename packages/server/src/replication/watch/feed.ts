@@ -590,13 +590,19 @@ export class Feed {
     if (this.reached !== undefined) return this.reached
     const { cursorScope: scope } = this.scope
     const nodes = new Map<string, ChangesCursor>()
-    for (const [id, { cursor }] of this.members) {
+    let hasOpenLoss = false
+    for (const [id, member] of this.members) {
+      // With the member's new position, the next feed would not know of its loss.
+      const isLost = this.freshness.hasOpenLoss(id)
+      hasOpenLoss ||= isLost
+      const cursor = isLost ? undefined : member.cursor
       const isListed = scope === undefined ? cursor !== undefined : this.scope.isNeeded(id)
       if (isListed) nodes.set(id, cursor ?? UNANSWERED)
     }
     const membership = scope === 'all' ? this.scope.membership : undefined
-    this.reached = { sinceMs: this.sinceMs, nodes, scope, membership }
-    return this.reached
+    const reached = { sinceMs: this.sinceMs, nodes, scope, membership }
+    if (!hasOpenLoss) this.reached = reached
+    return reached
   }
 
   /**

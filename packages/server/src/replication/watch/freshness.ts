@@ -75,6 +75,11 @@ export class Freshness {
     this.witnesses.delete(id)
   }
 
+  /** Whether a member has lost a span that neither the others have shown nor a gap stands for. */
+  hasOpenLoss(id: string): boolean {
+    return (this.witnesses.get(id)?.lostUntilMs ?? NEVER) > this.seenMs
+  }
+
   /** Whether a loss has kept `seenMs` from advancing for too long. */
   isStuck(nowMs: number): boolean {
     return [...this.witnesses.values()].some(

@@ -110,6 +110,7 @@ describe('members by datacenter', () => {
       expect(votingDatacenters(cluster, other!)).toEqual(['west', 'west', 'west'])
       // The lost voters may have created keyspaces, whose ids clients and tokens still have.
       expect(mapOf(cluster, other!).keyspacesCreated).toBeGreaterThan(1_000)
+      expect(mapOf(cluster, other!).factorEpoch).toBeGreaterThan(100_000)
     })
   })
 

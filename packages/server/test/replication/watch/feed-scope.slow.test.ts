@@ -506,3 +506,29 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
     expect(scope.movedAfterEpoch(() => true)).toBe(map.epoch)
   })
 })
+
+test.each([
+  ['one key', {}],
+  ['a prefix', { isPrefix: true }],
+  ['a prefix at feature level 1', { isPrefix: true, featureLevelMax: 1 }],
+])(
+  'watch of %s: a cursor lies between two restarts that lose a change: a gap',
+  async (_, terms) => {
+    const body = async (scene: Scene) => {
+      const { cluster } = scene
+      const [first, second] = scene.replicas as [number, number]
+      scene.delayPolls(first)
+      scene.delayPolls(second)
+      await cluster.advance(2_100)
+      await scene.set('missed')
+      await cluster.run(cluster.restart(first))
+      await cluster.advance(5_000)
+      const cursor = cluster.node(0).watches.textOf(scene.watcher!.take().cursor)
+      scene.stop()
+      expect(scene.events).toEqual([])
+      await cluster.run(cluster.restart(second))
+      await scene.watch(0, cursor)
+    }
+    expect(new Set(await play(2, body, terms))).toEqual(new Set(['gap']))
+  },
+)
