@@ -87,8 +87,12 @@ export async function findInClusters(
     if (runs === seedsMax) break
     runs += 1
     const rule = await ruleBrokenBy(bug, plan)
-    if (rule === undefined || !rules.includes(rule)) continue
+    if (rule === undefined) continue
     const where = `seed ${plan.seed}`
+    if (!rules.includes(rule)) {
+      note ||= `${where} breaks ${rule}, which is not among the bug's rules`
+      continue
+    }
     const without = (await runPlan(plan)).violations
     if (without.length === 0) return { name, found: true, runs, runsMax: seedsMax, where, by: rule }
     note = `${where} breaks ${without[0]!.rule} without the bug, too`

@@ -17,7 +17,7 @@ const SCENARIOS = { rig: 'tests', suites: [`${FOLDER}/partitions`] } as const
 const FAULTS = { rig: 'tests', suites: [`${FOLDER}/partition-faults`], seedsFactor: 3 } as const
 
 /** Lowers the quorum of one kind of operation. */
-function withSmallerQuorum(kind: typeof SliceOperation | typeof MutationOperation): () => void {
+export function withSmallerQuorum(kind: new () => Operation): () => void {
   return replace(
     Coordination,
     'placeReplicas',

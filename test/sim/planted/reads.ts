@@ -1,5 +1,7 @@
 import { CellFlag, type RowQuorum } from '../../../packages/protocol/src'
+import { ReadOperation } from '../../../packages/server/src/replication/coordinator/operation'
 import { ReadCore, ReadStep } from '../../../packages/server/src/replication/coordinator/read-core'
+import { withSmallerQuorum } from './partitions'
 import { type ClusterBug, LOST, replace } from './planted-bug'
 import { withOneLess } from './quorums'
 
@@ -9,10 +11,18 @@ const VOTE_FLAGS_AT = 16
 /** Bugs in reading, and in repairing what a read saw. */
 export const READ_BUGS: readonly ClusterBug[] = [
   {
-    name: 'a read is content with one vote less',
+    // The coordinator's assertion uses the same wrong quorum, so only the checkers can notice.
+    name: 'a read is given a smaller quorum',
     needs: [],
     seedsMax: 20,
     rules: LOST,
+    plant: () => withSmallerQuorum(ReadOperation),
+  },
+  {
+    name: 'a read is content with one vote less',
+    needs: [],
+    seedsMax: 20,
+    rules: ['invariant'],
     plant: () =>
       replace(
         ReadCore,
