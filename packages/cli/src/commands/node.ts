@@ -1,11 +1,5 @@
 import { type Stats, statSync } from 'node:fs'
-import {
-  collectWhenIdle,
-  keepHeapTight,
-  type LogFields,
-  type Logger,
-  nodePortsWithHttp,
-} from '@cassiopeia/env'
+import { type LogFields, type Logger, nodePortsWithHttp } from '@cassiopeia/env'
 import { CassioError, errorToWire } from '@cassiopeia/protocol'
 import { NODE_OPTION_TABLE, type Node, type NodeOptions, startNode } from '@cassiopeia/server'
 import { readVersion } from '../installation'
@@ -17,6 +11,7 @@ import { onStopSignal } from '../process/signals'
 import { addSettingsFile } from '../settings/read-settings'
 import { nodeFlags, parseNodeFlags } from './node-flags'
 import { type LogFlags, type NodeLog, openNodeLog } from './node-log'
+import { tuneMemory } from './node-memory'
 import { readNodeSecrets } from './secret'
 import { startExitCode } from './start-exit-code'
 
@@ -26,8 +21,6 @@ export interface NodeFlags extends LogFlags, Readonly<Record<string, string | un
 
 /** How often the log says that a start or a stop is still in progress. */
 const PROGRESS_LOG_EVERY_MS = 5_000
-/** With a lower total, the memory has no space for the garbage that V8 would allow. */
-const TIGHT_BYTES = 2 ** 30
 
 /**
  * Runs one node until a signal stops it. The log goes to standard error or to a file. Standard
@@ -80,7 +73,7 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
     node = await start(options, logger, stopping, removal)
     if (node === undefined) return ExitCode.ok
     void announce(io, log, { type: 'listening', nodeId: node.nodeId, address: node.address })
-    if (isFirst) tuneHeap(node)
+    if (isFirst) tuneMemory(node.context.settings.memory, io.environment, logger)
     // Rejected if the node is closed before the cluster has formed.
     node.formed.then(
       ({ clusterId, epoch }) => void announce(io, log, { type: 'formed', clusterId, epoch }),
@@ -112,11 +105,6 @@ async function start(
   // A start with much to recover may take long. Interrupting it loses nothing.
   const ends = [stopping.then(() => undefined), ...(options.rejoin ? [] : [removal.asFailure])]
   return logWhileRunning('still starting', logger, Promise.race([starting, ...ends]))
-}
-
-function tuneHeap(node: Node): void {
-  collectWhenIdle()
-  if (node.context.settings.totalMemoryBytes < TIGHT_BYTES) keepHeapTight()
 }
 
 /** Reports that the cluster has removed the node, which has then stopped by itself. */
