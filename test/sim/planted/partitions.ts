@@ -17,7 +17,7 @@ const SCENARIOS = { rig: 'tests', suites: [`${FOLDER}/partitions`] } as const
 const FAULTS = { rig: 'tests', suites: [`${FOLDER}/partition-faults`], seedsFactor: 3 } as const
 
 /** Lowers the quorum of one kind of operation. */
-export function withSmallerQuorum(kind: new () => Operation): () => void {
+export function withSmallerQuorum(kind: new (...args: never[]) => Operation): () => void {
   return replace(
     Coordination,
     'placeReplicas',
