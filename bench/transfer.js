@@ -131,8 +131,8 @@ async function cassio(args) {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   let output = ''
-  child.stdout.on('data', (chunk) => {
-    output += chunk
+  child.stdout.setEncoding('utf8').on('data', (text) => {
+    output += text
   })
   const [code] = await once(child, 'close')
   const totals = JSON.parse(output)

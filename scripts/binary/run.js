@@ -14,8 +14,8 @@ async function run(program, args, { signal, env }) {
   const child = spawn(program, args, { signal, env, shell, stdio: ['ignore', 'pipe', 'pipe'] })
   let said = ''
   for (const stream of [child.stdout, child.stderr]) {
-    stream.on('data', (chunk) => {
-      said += chunk
+    stream.setEncoding('utf8').on('data', (text) => {
+      said += text
     })
   }
   const [code, killedBy] = await once(child, 'close').catch((error) => {

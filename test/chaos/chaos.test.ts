@@ -19,11 +19,11 @@ class Rig {
     readonly process: ChildProcess,
     readonly directory: string,
   ) {
-    process.stdout?.on('data', (chunk: Buffer) => {
-      this.stdout += chunk.toString()
+    process.stdout?.setEncoding('utf8').on('data', (text: string) => {
+      this.stdout += text
     })
-    process.stderr?.on('data', (chunk: Buffer) => {
-      this.stderr += chunk.toString()
+    process.stderr?.setEncoding('utf8').on('data', (text: string) => {
+      this.stderr += text
     })
     this.exited = new Promise((resolve) => process.on('close', resolve))
   }

@@ -150,8 +150,8 @@ async function run(port, file, skipped) {
     suite = child
     let output = ''
     for (const stream of [child.stdout, child.stderr]) {
-      stream.on('data', (chunk) => {
-        output += chunk
+      stream.setEncoding('utf8').on('data', (text) => {
+        output += text
       })
     }
     child.on('error', fail)

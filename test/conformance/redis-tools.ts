@@ -20,8 +20,8 @@ export async function run(program: string, args: readonly string[], input = ''):
   const child = spawn(program, args, { stdio: 'pipe' })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) {
-    stream.on('data', (chunk: Buffer) => {
-      output += chunk.toString()
+    stream.setEncoding('utf8').on('data', (text: string) => {
+      output += text
     })
   }
   child.stdin.end(input)

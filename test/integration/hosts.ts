@@ -18,8 +18,8 @@ export class Program {
     const env = { PATH: process.env.PATH, CHECKPOINT_DISABLE: '1' }
     this.child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] })
     for (const stream of [this.child.stdout!, this.child.stderr!]) {
-      stream.on('data', (chunk: Buffer) => {
-        this.said += chunk.toString()
+      stream.setEncoding('utf8').on('data', (text: string) => {
+        this.said += text
       })
     }
     this.ended = once(this.child, 'exit').then(([code]) => code)

@@ -38,11 +38,11 @@ export class Child {
   readonly exited: Promise<Finished>
 
   constructor(readonly process: ChildProcess) {
-    process.stdout?.on('data', (chunk: Buffer) => {
-      this.stdout += chunk.toString()
+    process.stdout?.setEncoding('utf8').on('data', (text: string) => {
+      this.stdout += text
     })
-    process.stderr?.on('data', (chunk: Buffer) => {
-      this.stderr += chunk.toString()
+    process.stderr?.setEncoding('utf8').on('data', (text: string) => {
+      this.stderr += text
     })
     this.exited = new Promise((resolve) => {
       process.on('close', (code, signal) => {

@@ -41,8 +41,8 @@ describe('standard output of the built command', () => {
     const child = spawn(process.execPath, [cassio, '--help'], { stdio: ['ignore', 'pipe', 'pipe'] })
     child.stdout.destroy()
     let errors = ''
-    child.stderr.on('data', (chunk) => {
-      errors += chunk
+    child.stderr.setEncoding('utf8').on('data', (text) => {
+      errors += text
     })
     const [code] = await once(child, 'close')
     expect([code, errors]).toEqual([ExitCode.ok, ''])

@@ -82,8 +82,8 @@ function runJest(
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, args, { cwd: REPOSITORY, env })
     let said = ''
-    child.stderr.on('data', (bytes: Buffer) => {
-      said = (said + bytes.toString()).slice(-4_000)
+    child.stderr.setEncoding('utf8').on('data', (text: string) => {
+      said = (said + text).slice(-4_000)
     })
     child.stdout.resume()
     child.on('error', reject)

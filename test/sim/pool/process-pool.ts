@@ -96,8 +96,8 @@ export class ProcessPool<Task extends object, Result> {
     const child = fork(script, { stdio: ['ignore', 'inherit', 'pipe', 'ipc'] })
     slot.tasks = 0
     slot.errors = ''
-    child.stderr!.on('data', (bytes: Buffer) => {
-      slot.errors = (slot.errors + bytes.toString()).slice(-ERRORS_MAX)
+    child.stderr!.setEncoding('utf8').on('data', (text: string) => {
+      slot.errors = (slot.errors + text).slice(-ERRORS_MAX)
     })
     child.on('message', (outcome) => {
       if (slot.child === child) this.end(slot, outcome as Outcome<Result>)

@@ -54,8 +54,8 @@ class Locker {
     const [command, ...args] = [...wrap, process.execPath, '-e', lockerProgram, compiled, path]
     this.child = spawn(command!, args)
     for (const stream of [this.child.stdout, this.child.stderr]) {
-      stream?.on('data', (chunk) => {
-        this.output += chunk
+      stream?.setEncoding('utf8').on('data', (text) => {
+        this.output += text
         this.wake()
       })
     }
