@@ -1,5 +1,5 @@
 /** The usual size of a page. A larger need gets a page whose size is the next power of two. */
-const PAGE_BYTES = 64 * 1024
+export const PAGE_BYTES: number = 64 * 1024
 /** The limit for free pages that are kept. Others are left to the garbage collector. */
 const FREE_BYTES_MAX = 8 * 1024 * 1024
 
@@ -67,13 +67,18 @@ export class MemoryPages {
     if (this.page.isUnused) this.at = 0
   }
 
-  private begin(bytes: number): void {
-    this.page.release()
-    this.at = 0
+  /** Returns a page of at least this size that only the caller uses, until it calls `release`. */
+  take(bytes: number): MemoryPage {
     const size = bytes <= PAGE_BYTES ? PAGE_BYTES : 2 ** Math.ceil(Math.log2(bytes))
     const found = this.free.get(size)?.pop()
     if (found !== undefined) this.freeBytes -= size
-    this.page = found ?? new MemoryPage(Buffer.allocUnsafeSlow(size), this.keep)
+    return found ?? new MemoryPage(Buffer.allocUnsafeSlow(size), this.keep)
+  }
+
+  private begin(bytes: number): void {
+    this.page.release()
+    this.at = 0
+    this.page = this.take(bytes)
   }
 
   private readonly keep = (page: MemoryPage): void => {

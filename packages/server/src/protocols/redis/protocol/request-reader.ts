@@ -1,5 +1,6 @@
 import { copyBytes } from '@cassiopeia/protocol'
-import type { MemoryPage, MemoryPages } from '../../../base/common/memory-pages'
+import { type MemoryPage, type MemoryPages, PAGE_BYTES } from '../../../base/common/memory-pages'
+import { INPUT_FREE_BYTES } from '../../../base/transport/input-budget'
 import { type InlineRequest, parseInline } from './inline-request'
 
 /**
@@ -35,6 +36,11 @@ const INLINE_BYTES_MAX = 64 * 1024
 const STEP_BYTES = 4 * 1024
 /** Free space after a copied request: at most this many bytes for each byte that has arrived. */
 const GROWTH = 8
+/**
+ * A request can reach this size before the input budget stops it. Until then its memory only
+ * doubles, because any number of connections may wait there.
+ */
+const UNADMITTED_BYTES_MAX = 2 * INPUT_FREE_BYTES
 /** An idle connection keeps space for the offsets of this many arguments. */
 const KEPT_ARGUMENTS_MAX = 1024
 
@@ -199,13 +205,15 @@ export class RequestReader {
 
   /**
    * Frees the memory of earlier requests, which must no longer be in use.
-   * @param isHeld Whether the current request is still needed. Then nothing is freed.
+   * @param isHeld Whether the current request is still needed. Then its page and later ones stay.
    */
   settle(isHeld: boolean): void {
     const { used } = this
-    if (used.length === 0 || isHeld) return
     const needed = this.isOwn ? 1 : 0
-    while (used.length > needed) used.shift()!.release()
+    while (used.length > needed) {
+      if (isHeld && used[0]!.buffer.buffer === this.source.buffer) return
+      used.shift()!.release()
+    }
   }
 
   /** Drops all bytes that have arrived, and reads nothing more. */
@@ -362,9 +370,15 @@ export class RequestReader {
     this.restAt = restAt + bytes
   }
 
-  /** Reserves memory that does not change until `settle`. */
+  /** Reserves at least this much memory, which does not change until `settle`. */
   private reserve(bytes: number): Buffer {
     const { pages, used } = this
+    // A large page is not shared, because a small request of a slow client would keep all of it.
+    if (bytes > PAGE_BYTES) {
+      const page = pages.take(bytes)
+      used.push(page)
+      return page.buffer
+    }
     const at = pages.reserve(bytes)
     pages.page.retain()
     used.push(pages.page)
@@ -379,19 +393,22 @@ export class RequestReader {
   private move(bytes: number, isHeld: boolean): void {
     const { buffer, end, starts, ends } = this
     const isHeldHere = isHeld && this.expected === 0 && this.count > 0 && this.source === buffer
-    const from = isHeldHere ? starts[0]! : this.requestAt
+    // A held request that was copied before stays in its page.
+    const movesHeld = isHeldHere && !this.isOwn
+    const from = movesHeld ? starts[0]! : this.requestAt
     const needed = end - from + bytes
     // While a request is held, no more bytes are read.
     const unknown = isHeld ? 0 : needed
     const ahead = this.missingBytes === 0 ? unknown : Math.max(0, this.missingBytes - bytes)
-    const own = this.reserve(Math.max(512, needed + Math.min(ahead, needed * GROWTH)))
+    const growth = needed > UNADMITTED_BYTES_MAX ? GROWTH : 1
+    const own = this.reserve(Math.max(512, needed + Math.min(ahead, needed * growth)))
     buffer.copy(own, 0, from, end)
-    const count = isHeldHere ? this.count : this.index
+    const count = movesHeld ? this.count : this.index
     for (let i = 0; i < count; i += 1) {
       starts[i]! -= from
       ends[i]! -= from
     }
-    if (isHeldHere) this.source = own
+    if (movesHeld) this.source = own
     this.buffer = own
     this.isOwn = true
     this.end = end - from
