@@ -290,6 +290,7 @@ async function openParts(
       time,
       ports,
       tracing,
+      totalMemoryBytes: settings.memory.totalBytes,
     })
     const transactionPorts = { ...ports, time, stamper, tracing }
     const transactions = new TransactionCoordinator(serial, identity.nodeId, transactionPorts)

@@ -92,6 +92,7 @@ export class KnownCells {
     const name = cellKey(cell, 0).toString('latin1')
     this.forget(name)
     if (cell.length < cellBytesMin || hasGivenStamp(cell, 0)) return
+    if (cell.length > this.tuning.knownCellsBytes) return
     this.cells.set(name, cell)
     this.bytes += cell.length
     for (const oldest of this.cells.keys()) {

@@ -51,7 +51,7 @@ export class LastCells {
   put(name: string, last: LastCell): void {
     invariant(!this.cells.has(name), 'a round has taken the promised ballot before it')
     invariant(isLater(last.next, 0, last.cell, CELL_STAMP_AT), 'the next ballot follows the cell')
-    if (last.cell.length > CELL_BYTES_MAX) return
+    if (last.cell.length > Math.min(CELL_BYTES_MAX, this.bytesMax)) return
     this.cells.set(name, compacted(last))
     this.bytes += last.cell.length
     for (const oldest of this.cells.keys()) {

@@ -4,6 +4,9 @@ import { REMEMBERED_MAX } from './advance'
 
 const KIB = 1024
 const MIB = 1024 * KIB
+/** The size of each of the three caches of cells. They are a part of the program's memory. */
+const CACHE_BYTES_MAX = 16 * MIB
+const CACHE_SHARE_MAX = 1 / 128
 
 /** The thresholds and shortcuts of atomic operations. Only their cost depends on these. */
 export interface PaxosTuning {
@@ -55,16 +58,18 @@ export interface PaxosTuning {
   readonly promiseAgeMs: number
 }
 
-export function paxosTuning(ports: Pick<Ports, 'tuning'>): PaxosTuning {
+/** @param totalBytes The node's memory. */
+export function paxosTuning(ports: Pick<Ports, 'tuning'>, totalBytes = Infinity): PaxosTuning {
+  const cacheBytes = Math.min(CACHE_BYTES_MAX, Math.floor(totalBytes * CACHE_SHARE_MAX))
   const tuning = tuningOf(ports)
   return {
     promisesAhead: usesShortcut(ports, 'paxos.busy-keys'),
     busyChanges: tuning.threshold('paxos.busy-changes', 4, 1),
-    lastCellsBytes: tuning.threshold('paxos.last-cells-bytes', 16 * MIB, KIB),
+    lastCellsBytes: tuning.threshold('paxos.last-cells-bytes', cacheBytes, KIB),
     namesKnownCells: usesShortcut(ports, 'paxos.known-cells'),
     sendsDifferences: usesShortcut(ports, 'paxos.cell-differences'),
     largeCellBytes: tuning.threshold('paxos.large-cell-bytes', 16 * KIB, 1),
-    knownCellsBytes: tuning.threshold('paxos.known-cells-bytes', 16 * MIB, 4 * KIB),
+    knownCellsBytes: tuning.threshold('paxos.known-cells-bytes', cacheBytes, 4 * KIB),
     hasSpareReplicas: usesShortcut(ports, 'paxos.spare-replicas'),
     holdMs: tuning.threshold('paxos.hold-ms', 10, 1),
     heldCalls: tuning.threshold('paxos.held-calls', 4_096, 1),

@@ -60,6 +60,7 @@ export interface SerialServiceParts {
   readonly time: LoopTime
   readonly ports: Pick<Ports, 'timers' | 'random' | 'clock' | 'tuning'>
   readonly tracing?: Tracing | undefined
+  readonly totalMemoryBytes: number
 }
 
 /** A member that runs, or may run, a release without atomic operations. */
@@ -143,7 +144,7 @@ export class SerialService {
   constructor(private readonly parts: SerialServiceParts) {
     const { store, local, log, stamper, time, ports } = parts
     this.contended = new ContendedKeys(tuningOf(ports))
-    const tuning = paxosTuning(ports)
+    const tuning = paxosTuning(ports, parts.totalMemoryBytes)
     this.tuning = tuning
     this.known = new KnownCells(tuning)
     this.batches = new PeerBatches(parts.calls, tuning)
