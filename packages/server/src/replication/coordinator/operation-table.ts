@@ -56,8 +56,7 @@ export class OperationTable {
     operation.sequence = 0
     this.size -= 1
     if (operation instanceof WriteOperation) {
-      operation.page?.release()
-      operation.page = undefined
+      operation.clear()
       this.freeWrites.push(operation)
     } else if (operation instanceof ReadOperation) this.freeReads.push(operation)
     else this.releasePartition(operation as SliceOperation | MutationOperation)

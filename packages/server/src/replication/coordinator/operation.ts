@@ -197,6 +197,13 @@ export class WriteOperation extends Operation {
   copyKey(): Buffer {
     return Buffer.from(cellKey(this.cell, this.cellAt))
   }
+
+  /** Lets go of the cell's memory, because the instance is kept. */
+  clear(): void {
+    this.page?.release()
+    this.page = undefined
+    this.cell = NO_BYTES
+  }
 }
 
 export class ReadOperation extends Operation {
@@ -221,7 +228,7 @@ export class ReadOperation extends Operation {
   }
 }
 
-const NO_KEY = Buffer.alloc(0)
+const NO_BYTES = Buffer.alloc(0)
 const NO_CELLS: readonly never[] = Object.freeze([])
 const NO_SLICE: Slice = Object.freeze({ partition: 0, keys: NO_CELLS, ranges: NO_CELLS })
 
@@ -235,7 +242,7 @@ export abstract class PartitionOperation<Result> extends Operation {
   reject: (error: Error) => void = ignore
 
   copyKey(): Buffer {
-    return NO_KEY
+    return NO_BYTES
   }
 
   /** Drops all references to the request, because the instance is kept. */

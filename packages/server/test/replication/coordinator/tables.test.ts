@@ -152,3 +152,11 @@ describe('operation table', () => {
     expect([table.size, table.takeWrite() instanceof WriteOperation]).toEqual([0, true])
   })
 })
+
+test("operation table: a write has ended: its slot does not keep the cell's buffer", () => {
+  const table = new OperationTable()
+  const write = table.takeWrite()
+  write.cell = Buffer.alloc(1_000)
+  table.release(write)
+  expect(write.cell.length).toBe(0)
+})
