@@ -71,7 +71,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
   private readonly out: ReplyBuffer
   /** Whether the connection was ever sent a published message. */
   private isSubscriber = false
-  /** How much was written since the client had last read everything. */
+  /** How much was written since the pages were last released. */
   private behindBytes = 0
   /** See `holdMessages`. */
   private held: { readonly messages: Message[]; bytes: number } | undefined
@@ -237,7 +237,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     const isBehind = connection.bufferedBytes > 0
     const bytes = out.pendingBytes
     const isLittle = isBehind && bytes > 0 && bytes < EARLY_BYTES
-    this.behindBytes = isBehind ? this.behindBytes + bytes : 0
+    this.behindBytes += bytes
     connection.writeAll(isBehind ? out.takeCopied() : out.take())
     const waiting = connection.bufferedBytes
     if (waiting === 0) this.releaseOutput()
@@ -294,6 +294,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
   /** Called when the operating system has accepted all answers, so their memory can be reused. */
   private releaseOutput(): void {
     this.out.release()
+    this.behindBytes = 0
     this.gateway.lentMemory.settle(this, this.gateway.store)
   }
 

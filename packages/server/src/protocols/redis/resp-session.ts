@@ -11,18 +11,12 @@ import { ClientState } from './client-state'
 import { type Reply, ReplyError } from './protocol/reply'
 import { closingError } from './protocol/reply-errors'
 import { EVERY_KEY } from './protocol/reply-order'
-import { RequestReader } from './protocol/request-reader'
+import { HELD_BYTES_MAX, RequestReader } from './protocol/request-reader'
 import type { Message } from './pubsub/unread-messages'
 import { EARLY_BYTES, ReplyWriter, type ReplyWriterOwner } from './reply-writer'
 import { RequestDispatcher } from './request-dispatcher'
 import type { RespGateway } from './resp-gateway'
 import { SessionLogin, type SessionLoginOwner } from './session-login'
-
-/**
- * While a request waits for others, up to this many bytes of later requests are kept in memory.
- * More wait in the socket.
- */
-const HELD_BYTES_MAX = 16 * 1024
 
 /**
  * One connection of the Redis protocol. It decides when to read requests, when to send answers, and

@@ -15,6 +15,12 @@ export interface RequestLimits {
   readonly requestBytesMax: number
 }
 
+/**
+ * While a request waits for others, up to this many bytes of later requests are kept in memory.
+ * More wait in the socket.
+ */
+export const HELD_BYTES_MAX: number = 16 * 1024
+
 const CR = 13
 const LF = 10
 const STAR = 42
@@ -138,6 +144,9 @@ export class RequestReader {
   keep(isHeld: boolean): void {
     if (!this.isOwn && (isHeld || this.end > this.requestAt)) this.move(0, isHeld)
     const left = this.rest.length - this.restAt
+    // Later requests must not keep the page of a large one.
+    const followsLarge = this.isOwn && this.requestAt > 2 * PAGE_BYTES
+    if (followsLarge && this.heldBytes > 0) this.move(left, isHeld)
     if (left > 0) this.copyFromChunk(left, isHeld)
     this.rest = EMPTY
     this.restAt = 0
@@ -209,6 +218,7 @@ export class RequestReader {
    */
   settle(isHeld: boolean): void {
     const { used } = this
+    if (!isHeld) this.source = EMPTY
     const needed = this.isOwn ? 1 : 0
     while (used.length > needed) {
       if (isHeld && used[0]!.buffer.buffer === this.source.buffer) return
@@ -219,6 +229,7 @@ export class RequestReader {
   /** Drops all bytes that have arrived, and reads nothing more. */
   stop(): void {
     this.fault ??= 'stopped'
+    this.count = 0
     this.release()
     // Requests may still be in use, so their memory is left to the garbage collector.
     this.used.length = 0
@@ -397,8 +408,7 @@ export class RequestReader {
     const movesHeld = isHeldHere && !this.isOwn
     const from = movesHeld ? starts[0]! : this.requestAt
     const needed = end - from + bytes
-    // While a request is held, no more bytes are read.
-    const unknown = isHeld ? 0 : needed
+    const unknown = isHeld && needed >= HELD_BYTES_MAX ? 0 : needed
     const ahead = this.missingBytes === 0 ? unknown : Math.max(0, this.missingBytes - bytes)
     const growth = needed > UNADMITTED_BYTES_MAX ? GROWTH : 1
     const own = this.reserve(Math.max(512, needed + Math.min(ahead, needed * growth)))

@@ -101,6 +101,28 @@ describe('request memory', () => {
     expect(bytes).toBeLessThan(2 * MIB)
   })
 
+  test('single bytes arrive behind a request that waits: memory grows with their number', () => {
+    const bytes = allocatedBy((pages) => {
+      const session = new Session(pages, Buffer.concat([set(1), set(16 * KIB)]), () => false)
+      while (session.reader.heldBytes < 16 * KIB) session.receive(1)
+    })
+    expect(bytes).toBeLessThanOrEqual(128 * KIB)
+  })
+
+  test('a slow request follows a large one that waits: does not keep its page', () => {
+    const bytes = allocatedBy((pages) => {
+      const stream = Buffer.concat([set(600 * KIB), set(1).subarray(0, 6)])
+      for (let i = 0; i < 20; i += 1) {
+        let tries = 0
+        const session = new Session(pages, stream, () => ++tries > 1)
+        while (session.hasMore) session.receive()
+        session.serve()
+        expect(session.reader.source.length).toBe(0)
+      }
+    })
+    expect(bytes).toBeLessThan(2 * MIB)
+  })
+
   test.each([1, 2])('seed %i: connections share pages: no request changes', (seed) => {
     const random = new KeyedRandom(seed, 'shared pages')
     const pages = new MemoryPages()
