@@ -79,6 +79,17 @@ testWithHelm('chart: helm lint finds nothing', () => {
   expect([status, stdout.match(/\[(ERROR|WARNING)].*/)]).toEqual([0, null])
 })
 
+testWithHelm.each([
+  [{ memory: '512Mi' }, '131072'],
+  [{ memory: '0.5Gi' }, '131072'],
+  [{ memory: '1G' }, '131072'],
+  [{ memory: '1024Mi' }, undefined],
+  [{}, undefined],
+  [{ memory: '512Mi', env: { MALLOC_MMAP_THRESHOLD_: 65_536 } }, '65536'],
+])("chart: %j: glibc's threshold is %s", (values, threshold) => {
+  expect(variablesOf(render(values)['StatefulSet db']).MALLOC_MMAP_THRESHOLD_).toBe(threshold)
+})
+
 testWithHelm('chart: another number of replicas: only the scaler changes', () => {
   const [three, five] = [3, 5].map((replicas) =>
     render({ ...EVERYTHING, replicas, existingSecret: 'mine' }),

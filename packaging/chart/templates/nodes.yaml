@@ -18,6 +18,12 @@
 {{- with .Values.traces.endpoint }}
 {{- $_ := set $variables "OTEL_EXPORTER_OTLP_ENDPOINT" . }}
 {{- end }}
+{{- /* Below 1 GiB there is no space for the freed buffers that glibc would keep. */}}
+{{- $unit := regexFind "[A-Za-z]+" .Values.memory }}
+{{- $units := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
+{{- if lt (mulf (trimSuffix $unit .Values.memory) (get $units $unit)) $units.Gi }}
+{{- $_ := set $variables "MALLOC_MMAP_THRESHOLD_" "131072" }}
+{{- end }}
 {{- range $variable, $value := .Values.env }}
 {{- $_ := set $variables $variable $value }}
 {{- end -}}
