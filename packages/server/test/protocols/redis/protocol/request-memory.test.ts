@@ -123,6 +123,17 @@ describe('request memory', () => {
     expect(bytes).toBeLessThan(2 * MIB)
   })
 
+  test('the reader is stopped while a request waits: no request is left to copy', () => {
+    const reader = new RequestReader(LIMITS, new MemoryPages())
+    reader.feed(Buffer.concat([set(1), set(1)]))
+    expect(reader.next()).toBe(true)
+    reader.stop()
+    // A session that closes while it serves a chunk still calls this.
+    reader.keep(true)
+    expect([reader.count, reader.bytes, reader.heldBytes]).toEqual([0, 0, 0])
+    expect(reader.next()).toBe(false)
+  })
+
   test.each([1, 2])('seed %i: connections share pages: no request changes', (seed) => {
     const random = new KeyedRandom(seed, 'shared pages')
     const pages = new MemoryPages()
