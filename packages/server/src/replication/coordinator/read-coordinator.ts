@@ -300,7 +300,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     const mode = needsValue || !this.asksForVotes ? ReadMode.value : ReadMode.stamp
     invariant(!core.isPending(replica), 'a replica is asked once at a time')
     const peer = view.peers[read.members[replica]!]!
-    if (!sendRead(peer, read, mode)) return false
+    // The link to a replica that hangs can fill up while the replica still counts as live.
+    if (!sendRead(peer, read, mode)) return this.askRemote(read, wanted & ~(1 << replica))
     core.asked(replica)
     return true
   }
