@@ -93,7 +93,12 @@ export interface KeyServiceParts {
   readonly transactions: TransactionCoordinator
   readonly settings: Pick<
     NodeSettings,
-    'valueBytesMax' | 'respTimeoutMs' | 'repairLagMs' | 'operationsMax' | 'smallCollectionBytesMax'
+    | 'valueBytesMax'
+    | 'respTimeoutMs'
+    | 'repairLagMs'
+    | 'operationsMax'
+    | 'smallCollectionBytesMax'
+    | 'memoryBytesMax'
   >
   readonly headers: Headers
   readonly forms: CollectionForms
@@ -112,6 +117,9 @@ export interface KeyServiceParts {
  * (`pendingBytesMax`), even if all nodes write to it.
  */
 const CHANGE_BYTES_MAX = 4 * 1024 * 1024
+/** The same quarter for a small store, which accepts 1/16 of its memory, but at least 1 MiB. */
+const CHANGE_SHARE_MAX = 1 / 64
+const CHANGE_BYTES_MIN = 256 * 1024
 /**
  * The least that a request counts in `RequestBudget`. It keeps the number of requests in progress
  * within what the coordinator accepts (`operationsMax`).
@@ -172,9 +180,10 @@ export class KeyService {
       RESULT_BYTES_MAX,
       1,
     )
+    const shareBytes = Math.floor(settings.memoryBytesMax * CHANGE_SHARE_MAX)
     const changeBytes = tuningOf(transport).threshold(
       'keyspace.change-bytes',
-      CHANGE_BYTES_MAX,
+      Math.min(CHANGE_BYTES_MAX, Math.max(CHANGE_BYTES_MIN, shareBytes)),
       1_024,
     )
     const bytesMax = Math.min(changeBytes, settings.operationsMax * SMALLEST_BYTES)

@@ -55,3 +55,17 @@ test('key requests: an MSET without a majority: the error counts the keys that a
     expect(errorText(answer)).toMatch(/; 0 of 3 keys are set$/)
   })
 })
+
+test('key requests: pipelines of large SETs to a small store: none is refused', async () => {
+  const node = { memoryBytesMax: 16 * 1024 * 1024 }
+  await withCluster({ nodes: 1, seed: 1, node }, async (cluster) => {
+    const clients: RespClient[] = []
+    for (let i = 0; i < 8; i += 1) clients.push(await RespClient.dial(cluster))
+    const value = 'v'.repeat(50_000)
+    const asked = clients.flatMap((client, i) =>
+      Array.from({ length: 20 }, (_, k) => client.ask('SET', `${i}/${k}`, value)),
+    )
+    const answers = await cluster.run(Promise.all(asked))
+    expect(answers.find((answer) => answer !== 'OK')).toBeUndefined()
+  })
+})
