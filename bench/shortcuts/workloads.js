@@ -128,29 +128,30 @@ function stored(count, valueBytes) {
   }
 }
 
-const longList = byRedis(
-  'RPOPLPUSH within a list of 256 KiB',
+/** A collection of this size would have a cell for each element, and no large one. */
+const longString = byRedis(
+  'SETRANGE in a string of 256 KiB',
   {
     nodes: 3,
     callers: 1,
-    fill: (_, side) => side.redis().rpush('list', ...new Array(1_024).fill('v'.repeat(256))),
+    fill: (_, side) => side.redis().set('text', 'v'.repeat(256 * KIB)),
   },
-  (redis) => redis.rpoplpush('list', 'list'),
+  (redis, serial) => redis.setrange('text', 0, serial),
 )
 
 /** A busy key's rounds skip the prepare, so this one is written too seldom to be busy. */
-const manyLargeHashes = byRedis(
-  'HINCRBY in 100 hashes of 100 KiB',
+const manyLargeStrings = byRedis(
+  'SETRANGE in 100 strings of 100 KiB',
   {
     nodes: 3,
     callers: 1,
     flags: ['--shortcuts-off', 'paxos.busy-keys'],
     async fill(_, side) {
       const redis = side.redis()
-      for (let i = 0; i < 100; i += 1) await redis.hset(`h${i}`, 'pad', 'v'.repeat(100 * KIB))
+      for (let i = 0; i < 100; i += 1) await redis.set(`s${i}`, 'v'.repeat(100 * KIB))
     },
   },
-  (redis, serial) => redis.hincrby(`h${serial % 100}`, 'n', 1),
+  (redis, serial) => redis.setrange(`s${serial % 100}`, 0, serial),
 )
 
 const hotScript = (isSpread) =>
@@ -195,7 +196,7 @@ const WORKLOADS = {
   'paxos.busy-keys': byRedis('INCR of one key', { nodes: 3, callers: 1 }, (redis) =>
     redis.incr('n'),
   ),
-  'paxos.cell-differences': longList,
+  'paxos.cell-differences': longString,
   'paxos.idle-keys': byRedis(
     'a refused SET NX of a key that was busy',
     { nodes: 3, callers: 1 },
@@ -206,7 +207,7 @@ const WORKLOADS = {
     ':1\r\n'.length,
     (chunk, i) => [...['SETRANGE', `k${chunk}.${i}`, '0', 'v']],
   ),
-  'paxos.known-cells': manyLargeHashes,
+  'paxos.known-cells': manyLargeStrings,
   'paxos.leaders': {
     what: 'increment of one key; 6 SDK clients, 24 at a time, 3 nodes',
     nodes: 3,
