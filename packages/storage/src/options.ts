@@ -305,10 +305,7 @@ export function parseStoreOptions(options: StoreOptions): StoreSettings {
     memtableBytes: settings.memtableBytes || Math.min(share, MEMTABLE_BYTES_DEFAULT),
     valueFileBytesMin: settings.compression === 'none' ? settings.valueFileBytesMin : 0,
     compressBottomRun: options.compressBottomRun ?? options.compression === undefined,
-    pendingBytesMax: Math.min(
-      settings.pendingBytesMax,
-      Math.max(PENDING_BYTES_MIN, Math.floor(settings.memoryBytesMax * PENDING_SHARE)),
-    ),
+    pendingBytesMax: Math.min(settings.pendingBytesMax, pendingBytesFor(settings.memoryBytesMax)),
     partitionsMax: Math.max(settings.partitions, settings.partitionsMax),
     partitionOf: settings.partitionOf ?? (() => 0),
     earlierPartitionOf: settings.earlierPartitionOf ?? settings.partitionOf ?? (() => 0),
@@ -350,4 +347,9 @@ function integer(
   doc: string,
 ): { type: 'integer'; default: number; min: number; max: number; doc: string } {
   return { type: 'integer', default: byDefault, min, max, doc }
+}
+
+/** The largest `pendingBytesMax` that a store with this much memory uses. */
+export function pendingBytesFor(memoryBytesMax: number): number {
+  return Math.max(PENDING_BYTES_MIN, Math.floor(memoryBytesMax * PENDING_SHARE))
 }

@@ -47,6 +47,7 @@ interface PlainRequester extends Requester, BudgetWaiter {
 export class KeyRequests {
   /** How many bytes each SET in progress has taken from the node's budget for requests. */
   private readonly budgetedBytes = new Uint32Array(IN_FLIGHT_MAX)
+  private writesInProgress = 0
 
   constructor(
     private readonly requester: PlainRequester,
@@ -98,7 +99,7 @@ export class KeyRequests {
     if (size === 0) return BeginResult.no
     const hash = keyHash(request.source, request.starts[1]!, request.ends[1]!)
     if (!this.order.admits(hash)) return BeginResult.later
-    if (!this.gateway.keyService.budget.take(size, this.requester)) return BeginResult.later
+    if (!this.takeBudget(size)) return BeginResult.later
     const number = this.beginWrite(hash, size)
     this.put(this.requester, number, level, request, 1, valueIndex, size, hash, ttlMs)
     return BeginResult.yes
@@ -121,7 +122,7 @@ export class KeyRequests {
       bytes += size + OVERHEAD_BYTES
     }
     if (bytes > MANY_BYTES_MAX) return BeginResult.no
-    if (!this.gateway.keyService.budget.take(bytes, this.requester)) return BeginResult.later
+    if (!this.takeBudget(bytes)) return BeginResult.later
     const number = this.beginWrite(EVERY_KEY, bytes)
     const writes = new ManyWrites(this.requester, keys)
     for (let i = 1; i < count; i += 2) {
@@ -156,6 +157,7 @@ export class KeyRequests {
     const bytes = this.budgetedBytes[at]!
     if (bytes === 0) return
     this.budgetedBytes[at] = 0
+    this.writesInProgress -= 1
     this.gateway.node.keyService.budget.give(bytes)
   }
 
@@ -174,6 +176,10 @@ export class KeyRequests {
     return fits && mayWrite ? CELL_HEADER_BYTES + keyBytes + valueBytes : 0
   }
 
+  private takeBudget(bytes: number): boolean {
+    return this.gateway.keyService.budget.take(bytes, this.requester, this.writesInProgress > 0)
+  }
+
   /** @returns the number of a request that has taken these bytes from the budget. */
   private beginWrite(hash: number, bytes: number): number {
     const number = this.order.begin(hash, bytes)
@@ -183,6 +189,7 @@ export class KeyRequests {
       'each SET gives its bytes back before its slot is used',
     )
     this.budgetedBytes[slot] = bytes
+    this.writesInProgress += 1
     return number
   }
 

@@ -30,6 +30,7 @@ import {
   ValueKind,
   writeCell,
 } from '@cassiopeia/protocol'
+import { pendingBytesFor } from '@cassiopeia/storage'
 import type { NodeSettings } from '../../base/common/options'
 import { SERIAL, Verb } from '../../base/telemetry/request-times'
 import type { Span } from '../../base/telemetry/tracing'
@@ -117,9 +118,12 @@ export interface KeyServiceParts {
  * (`pendingBytesMax`), even if all nodes write to it.
  */
 const CHANGE_BYTES_MAX = 4 * 1024 * 1024
-/** The same quarter for a small store, which accepts 1/16 of its memory, but at least 1 MiB. */
-const CHANGE_SHARE_MAX = 1 / 64
-const CHANGE_BYTES_MIN = 256 * 1024
+/**
+ * The shares of what a small store accepts: for all changes, and for those that follow others in a
+ * pipeline. A quarter is less than one large value, which would wait until all pipelines end.
+ */
+const CHANGE_SHARE_MAX = 3 / 4
+const PIPELINED_SHARE_MAX = 1 / 4
 /**
  * The least that a request counts in `RequestBudget`. It keeps the number of requests in progress
  * within what the coordinator accepts (`operationsMax`).
@@ -180,14 +184,15 @@ export class KeyService {
       RESULT_BYTES_MAX,
       1,
     )
-    const shareBytes = Math.floor(settings.memoryBytesMax * CHANGE_SHARE_MAX)
+    const pendingBytes = pendingBytesFor(settings.memoryBytesMax)
     const changeBytes = tuningOf(transport).threshold(
       'keyspace.change-bytes',
-      Math.min(CHANGE_BYTES_MAX, Math.max(CHANGE_BYTES_MIN, shareBytes)),
+      Math.min(CHANGE_BYTES_MAX, Math.floor(pendingBytes * CHANGE_SHARE_MAX)),
       1_024,
     )
     const bytesMax = Math.min(changeBytes, settings.operationsMax * SMALLEST_BYTES)
-    this.budget = new RequestBudget(bytesMax, timers, () => time.refresh())
+    const pipelinedBytesMax = Math.min(bytesMax, Math.floor(pendingBytes * PIPELINED_SHARE_MAX))
+    this.budget = new RequestBudget(bytesMax, timers, () => time.refresh(), pipelinedBytesMax)
     this.values = new ValueBudget(outputBudget, timers, () => time.refresh())
   }
 

@@ -26,15 +26,18 @@ export class RequestBudget {
     private readonly timers: Timers,
     /** Reads the monotonic clock. */
     private readonly nowMs: () => number,
+    /** A lower limit for connections that already have a request in progress. */
+    private readonly pipelinedBytesMax: number = bytesMax,
   ) {}
 
   /**
    * @returns whether the request may begin: it is below the limit, or the only one. Then call
    * `give` when it has ended. Otherwise `waiter.goOn` is called when it may try again.
    */
-  take(bytes: number, waiter: BudgetWaiter): boolean {
+  take(bytes: number, waiter: BudgetWaiter, isPipelined = false): boolean {
     const taken = bytes + OVERHEAD_BYTES
-    if (this.bytes > 0 && this.bytes + taken > this.bytesMax) {
+    const bytesMax = isPipelined ? this.pipelinedBytesMax : this.bytesMax
+    if (this.bytes > 0 && this.bytes + taken > bytesMax) {
       this.waiting.push(waiter)
       return false
     }

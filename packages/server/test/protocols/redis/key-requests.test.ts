@@ -69,3 +69,24 @@ test('key requests: pipelines of large SETs to a small store: none is refused', 
     expect(answers.find((answer) => answer !== 'OK')).toBeUndefined()
   })
 })
+
+test('key requests: pipelines keep a small store busy: a large SET passes them', async () => {
+  const node = { memoryBytesMax: 16 * 1024 * 1024 }
+  await withCluster({ nodes: 1, seed: 1, node }, async (cluster) => {
+    const clients: RespClient[] = []
+    for (let i = 0; i < 5; i += 1) clients.push(await RespClient.dial(cluster))
+    const value = 'v'.repeat(10_000)
+    let answered = 0
+    const asked = clients.slice(1).flatMap((client, i) =>
+      Array.from({ length: 400 }, async (_, k) => {
+        expect(await client.ask('SET', `${i}/${k}`, value)).toBe('OK')
+        answered += 1
+      }),
+    )
+    await cluster.run(asked[0]!)
+    expect(await cluster.run(clients[0]!.ask('SET', 'large', 'v'.repeat(400_000)))).toBe('OK')
+    const before = answered
+    await cluster.run(Promise.all(asked))
+    expect(before).toBeLessThan(asked.length / 2)
+  })
+})
