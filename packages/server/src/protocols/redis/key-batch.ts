@@ -12,7 +12,7 @@ const REPLY_OVERHEAD_BYTES = 16
 
 /**
  * Runs a function for each key of a command, many at the same time. It starts no more of them after
- * a failure, or when the client has disconnected.
+ * a failure, or when the client has disconnected. Long lists are spread over turns.
  *
  * @returns the results in the order of the items.
  * @throws the first error, once all that were started have ended. An error of a write that may have
@@ -24,11 +24,19 @@ export async function forEach<Item, Result>(
   run: (item: Item) => Promise<Result>,
 ): Promise<Result[]> {
   const results = new Array<Result>(items.length)
+  const { parallelKeysMax, node } = session.gateway
+  const { slices } = node.transport
+  let pause: Promise<void> | undefined
   const errors = await forEachLimited(
     items.values(),
-    Math.min(session.gateway.parallelKeysMax, items.length),
+    Math.min(parallelKeysMax, items.length),
     async (item, index) => {
       results[index] = await run(item)
+      if (items.length <= parallelKeysMax || !slices.mustWait()) return
+      pause ??= slices.wait().then(() => {
+        pause = undefined
+      })
+      await pause
     },
     () => session.closed,
   )

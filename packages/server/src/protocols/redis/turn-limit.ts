@@ -1,9 +1,8 @@
 import type { Timers } from '@cassiopeia/env'
 import { CassioError, formatDuration } from '@cassiopeia/protocol'
 import type { LoopTime } from '../../base/transport/loop-time'
+import { SLICE_MS } from '../../base/transport/time-slices'
 
-/** Work that can be interrupted lets other clients be served after this long. */
-const SLICE_MS = 20
 /** Atomic work is stopped after this long. It is the default time limit of a request. */
 const ATOMIC_MS_MAX = 5_000
 

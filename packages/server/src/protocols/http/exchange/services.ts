@@ -4,9 +4,11 @@ import {
   checkNotColocated,
   checkSizes,
 } from '@cassiopeia/protocol'
+import { PAGE_BYTES_MAX } from '../../../replication/replica/page-reader'
 import type { NodeContext } from '../../../services/keys/node-context'
 import { RequestBudget } from '../../../services/keys/request-budget'
 import type { Exchange } from './exchange'
+import { CallerGone } from './http-session'
 import { decodePercent, type Parameter } from './parameters'
 
 /** How long a body waits for memory before it is refused. */
@@ -55,6 +57,20 @@ export class HttpServices {
 
   private timeoutOf(timeoutMs: number | undefined): number {
     return Math.min(timeoutMs ?? this.node.settings.respTimeoutMs, TIMEOUT_MAX_MS)
+  }
+
+  /**
+   * Reads a page of a list, once the node has memory and time for it.
+   * @throws CallerGone; what `read` throws.
+   */
+  async readPage<Page>(exchange: Exchange, read: () => Promise<Page>): Promise<Page> {
+    // A page's size is unknown until it is read.
+    await exchange.untilMemoryFor(PAGE_BYTES_MAX)
+    return exchange.session.holding(PAGE_BYTES_MAX, async () => {
+      await this.node.transport.slices.wait()
+      if (exchange.isOver) throw new CallerGone()
+      return read()
+    })
   }
 
   /**

@@ -7,7 +7,6 @@ import {
   PAGE_ITEMS_DEFAULT,
   PAGE_ITEMS_MAX,
 } from '@cassiopeia/protocol'
-import { PAGE_BYTES_MAX } from '../../../replication/replica/page-reader'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm } from '../exchange/json-forms'
 import { HttpProblem } from '../exchange/problem'
 import { type Route, route } from '../exchange/route'
@@ -70,8 +69,7 @@ export function itemRoutes(services: HttpServices): readonly Route[] {
       }
       const deadlineMs = services.deadlineMs(parameters.timeout)
       const read = () => node.call('items', params, deadlineMs, exchange.login)
-      await exchange.untilMemoryFor(PAGE_BYTES_MAX)
-      const answer = (await exchange.session.holding(PAGE_BYTES_MAX, read)) as ItemsAnswer
+      const answer = (await services.readPage(exchange, read)) as ItemsAnswer
       if (answer.found === undefined && !answer.isChanged) {
         throw new HttpProblem(404, 'the key has no value')
       }

@@ -14,7 +14,7 @@ import {
   type ScanParams,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
-import { PAGE_BYTES_MAX, PAGE_CELLS_MAX } from '../../../replication/replica/page-reader'
+import { PAGE_CELLS_MAX } from '../../../replication/replica/page-reader'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm, valueField } from '../exchange/json-forms'
 import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, LEVEL, levelOf, TIMEOUT } from '../exchange/services'
@@ -91,7 +91,7 @@ export function listRoutes(services: HttpServices): readonly Route[] {
         const params: ScanParams = { ...at, ...bounds, level, keysOnly, packed: true, limit }
         const method = isByKey ? 'scan-by-key' : 'scan'
         const read = () => node.call(method, params, services.deadlineMs(timeout), exchange.login)
-        const page = (await exchange.session.holding(PAGE_BYTES_MAX, read)) as PackedScanPage
+        const page = (await services.readPage(exchange, read)) as PackedScanPage
         // The answer begins only after the first page was read, so that earlier errors have their
         // own status.
         if (!exchange.isAnswered) exchange.begin(200, { 'Content-Type': JSON_LINES })
@@ -100,11 +100,7 @@ export function listRoutes(services: HttpServices): readonly Route[] {
         left -= lines.length
         return lines.length > 0 ? exchange.write(lines.join('')) : undefined
       }
-      while (cursor !== undefined && left > 0) {
-        // A page's size is unknown until it is read.
-        await exchange.untilMemoryFor(PAGE_BYTES_MAX)
-        await sendPage(cursor)
-      }
+      while (cursor !== undefined && left > 0) await sendPage(cursor)
       exchange.end()
     },
   })
