@@ -11,10 +11,7 @@ afterEach(() => cleanup.run())
 const IN_FLIGHT = ['CASSIO_TIMEOUT', 'CASSIO_CONNECTION', 'CASSIO_FAILED', 'CASSIO_UNAVAILABLE']
 const KEYS = Array.from({ length: 120 }, (_, i) => `kept-${i}`)
 
-/** The gossip detector's own bounds, by the clock of the node that judges. */
-const SUSPECTED_WITHIN_MS = 5_000
-const ALIVE_WITHIN_MS = 3_000
-
+// The server's liveness.slow.test.ts checks in simulated time how soon gossip notices.
 describe('processes: kill -9 of one of three', () => {
   test('cluster: one node killed under load: QUORUM continues, ALL names it, it returns (RF=3)', async () => {
     const cluster = await Cluster.start(cleanup)
@@ -31,7 +28,6 @@ describe('processes: kill -9 of one of three', () => {
     workload.run(client, 8)
     const enough = (sinceMs: number) => () => workload.succeededSince(sinceMs) >= 400
     await until('calls before the kill', enough(0))
-    const before = await client.status(witness.address)
     const killedMs = performance.now()
     await victim.kill()
 
@@ -39,7 +35,6 @@ describe('processes: kill -9 of one of three', () => {
       const status = await client.status(witness.address)
       return memberIn(status, victim.address).state === 'suspected' && status
     })
-    expect(after.uptimeMs - before.uptimeMs).toBeLessThan(SUSPECTED_WITHIN_MS)
     expect(memberIn(after, victim.address).connected).toBe(false)
     await until('calls after the kill', enough(performance.now()))
     await workload.stop()
@@ -71,13 +66,11 @@ describe('processes: kill -9 of one of three', () => {
 
     victim.start()
     await victim.untilSaid('listening')
-    const returned = await client.status(witness.address)
-    const alive = await until('the node that returned is alive', async () => {
+    await until('the node that returned is alive', async () => {
       const status = await client.status(witness.address)
       const member = memberIn(status, victim.address)
-      return member.state === 'alive' && member.generation > generation && status
+      return member.state === 'alive' && member.generation > generation
     })
-    expect(alive.uptimeMs - returned.uptimeMs).toBeLessThan(ALIVE_WITHIN_MS)
     await cluster.untilWhole()
 
     const alone = await cluster.client({

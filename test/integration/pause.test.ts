@@ -1,28 +1,17 @@
 import type { CassioError } from '@cassiopeia/client'
 import { Cluster, memberIn } from './processes'
 import { confinedTo } from './sockets'
-import { type Call, Workload } from './workload'
+import { Workload } from './workload'
 import { Cleanup, until } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-/** The client's defaults, which the bounds below are multiples of. */
-const HEDGE_AFTER_MS = 50
-const ATTEMPT_TIMEOUT_MS = 250
-const TIMEOUT_MS = 15_000
-const settings = {
-  hedgeAfterMs: HEDGE_AFTER_MS,
-  attemptTimeoutMs: ATTEMPT_TIMEOUT_MS,
-  timeoutMs: TIMEOUT_MS,
-}
+const settings = { timeoutMs: 15_000 }
 
-function slowest(calls: readonly Call[]): number {
-  return calls.reduce((most, { startedMs, endedMs }) => Math.max(most, endedMs - startedMs), 0)
-}
-
+// The client's tests of reads and writes check in simulated time how long the detour takes.
 describe('processes: SIGSTOP of one of three', () => {
-  test('cluster: a node stopped under load: QUORUM goes around it in a few hedges and attempts (RF=3)', async () => {
+  test('cluster: a node stopped under load: QUORUM goes around it, and no call fails (RF=3)', async () => {
     const cluster = await Cluster.start(cleanup)
     const [witness, , frozen] = cluster.nodes
     const workload = new Workload('paused')
@@ -33,13 +22,14 @@ describe('processes: SIGSTOP of one of three', () => {
     for (const client of clients) workload.run(client, 3)
     await until('a warm start', () => workload.succeededSince(0) >= 600)
     const stoppedMs = performance.now()
-    const calm = slowest(workload.calls)
     frozen!.pause()
     await until('the stopped node is suspected', async () => {
       const status = await clients[0]!.status(witness!.address)
       return memberIn(status, frozen!.address).state === 'suspected'
     })
     await until('calls while it is stopped', () => workload.succeededSince(stoppedMs) >= 600)
+    // No call may depend on the node's return.
+    await workload.untilPendingEnd()
     const resumedMs = performance.now()
     frozen!.resume()
     await cluster.untilWhole()
@@ -53,15 +43,6 @@ describe('processes: SIGSTOP of one of three', () => {
 
     expect(workload.failed).toEqual([])
     expect(workload.lies).toEqual([])
-    const during = workload.calls.filter((call) => call.endedMs > stoppedMs)
-    const reads = during.filter((call) => call.verb === 'get')
-    const writes = during.filter((call) => call.verb !== 'get')
-    // The node that is asked second may itself have to go around the stopped one; and a machine with
-    // other things to do shows in the calm before.
-    const slack = 2 * calm + 500
-    expect(slowest(reads)).toBeLessThan(6 * HEDGE_AFTER_MS + slack)
-    expect(slowest(writes)).toBeLessThan(2 * ATTEMPT_TIMEOUT_MS + slack)
-    expect(slowest(during)).toBeLessThan(TIMEOUT_MS / 3)
     for (const consistency of ['QUORUM', 'ALL'] as const) {
       await workload.verify(clients[0]!, consistency)
     }

@@ -5,7 +5,6 @@ export interface Call {
   readonly verb: 'set' | 'get' | 'del'
   readonly key: string
   readonly startedMs: number
-  readonly endedMs: number
   readonly error: CassioError | undefined
 }
 
@@ -28,6 +27,7 @@ export class Workload {
   /** Reads that found what they must not find. */
   readonly lies: string[] = []
   private readonly keys = new Map<string, Possible>()
+  private readonly pending = new Set<Promise<unknown>>()
   private workers: Promise<void>[] = []
   private isOver = false
 
@@ -42,6 +42,11 @@ export class Workload {
   async stop(): Promise<void> {
     this.isOver = true
     await Promise.all(this.workers)
+  }
+
+  /** Resolves when the calls that are in progress now have ended. The workers go on. */
+  async untilPendingEnd(): Promise<void> {
+    await Promise.allSettled(this.pending)
   }
 
   get failed(): Call[] {
@@ -100,14 +105,16 @@ export class Workload {
     const startedMs = performance.now()
     let error: CassioError | undefined
     try {
-      await call()
+      const answer = call()
+      this.pending.add(answer)
+      await answer.finally(() => this.pending.delete(answer))
     } catch (thrown) {
       if (!(thrown instanceof CassioError)) throw thrown
       error = thrown
       // The test is over, well or not; a closed client answers at once, for ever.
       if (error.code === 'CASSIO_CLOSED') this.isOver = true
     }
-    this.calls.push({ verb, key, startedMs, endedMs: performance.now(), error })
+    this.calls.push({ verb, key, startedMs, error })
     return error
   }
 

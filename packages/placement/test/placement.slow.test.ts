@@ -1,3 +1,4 @@
+import { leastProcessorMs } from '../../../test/processor-time'
 import {
   balance,
   minimumMovement,
@@ -58,9 +59,7 @@ test('placement: members fall below RF: the rest hold everything', () => {
 })
 
 test('placement: founding three nodes: takes a few milliseconds (below 50)', () => {
-  const started = performance.now()
-  found(membersOf(nodeIds(3)))
-  expect(performance.now() - started).toBeLessThan(50)
+  expect(leastProcessorMs(() => found(membersOf(nodeIds(3))))).toBeLessThan(50)
 })
 
 test('placement: members in another order: the same table (seed 1)', () => {

@@ -1,4 +1,5 @@
 import { makeToken, rightsOf } from '@cassiopeia/protocol'
+import { leastProcessorMs } from '../../../../../test/processor-time'
 import { credentialsIn } from '../../../src/protocols/http/exchange/credentials'
 import { withCluster } from '../../node/support'
 import { ask } from './http-client'
@@ -137,9 +138,8 @@ describe('http: access', () => {
 
   test('http: a long header that is not a token: rejected cheaply', () => {
     const authorization = `Bearer a${' '.repeat(15_000)}b`
-    const beforeMs = performance.now()
     expect(credentialsIn({ authorization }, [])?.password).toHaveLength(15_002)
-    expect(performance.now() - beforeMs).toBeLessThan(200)
+    expect(leastProcessorMs(() => credentialsIn({ authorization }, []))).toBeLessThan(20)
   })
 
   test('http: a login with a token: expires no later than the token', async () => {

@@ -1,23 +1,26 @@
+import { ReplicaQuorum } from '@cassiopeia/protocol'
 import { withCluster } from '../../node/support'
+
+const PARTITION_BITS = 12
+const OPTIONS = { nodes: 5, seed: 'watch outage', node: { partitionBits: PARTITION_BITS } }
+
+afterEach(() => jest.restoreAllMocks())
 
 describe('watch', () => {
   test('watch: many watches while a node is away: little work', async () => {
-    await withCluster({ nodes: 5, seed: 'watch outage' }, async (cluster) => {
+    await withCluster(OPTIONS, async (cluster) => {
       const { watches } = cluster.node(0)
       const open = Array.from({ length: 50 }, (_, i) =>
         watches.open({ prefix: Buffer.from(`${i}`) }),
       )
       await cluster.run(Promise.all(open))
-      const measure = async () => {
-        const before = performance.now()
-        await cluster.advance(3_000)
-        return performance.now() - before
-      }
-      const wellMs = await measure()
+      const checks = jest.spyOn(ReplicaQuorum.prototype, 'isWitnessed')
       cluster.kill(4)
-      await cluster.advance(3_000)
-      // Each watch looks four times a second whether enough nodes tell of all partitions.
-      expect((await measure()) - wellMs).toBeLessThan(1_000)
+      await cluster.advance(6_000)
+      // Each watch asks four times a second whether its nodes cover all partitions. All of that
+      // together must cost less than one pass over the partitions.
+      expect(checks).toHaveBeenCalled()
+      expect(checks.mock.calls.length).toBeLessThan(2 ** PARTITION_BITS)
     })
   })
 })
