@@ -1,8 +1,14 @@
 import { SimS3 } from '@cassiopeia/bucket'
 import { CassioClient, type ClientOptions } from '@cassiopeia/client'
 import { Simulation } from '@cassiopeia/env'
+import { decodeClusterMap, encodeClusterMap } from '@cassiopeia/protocol'
+import { readRecord } from '@cassiopeia/storage'
 import { SECRET, Site, textsIn } from '../../packages/backup/test/restore/world'
 import { startNode } from '../../packages/server/src'
+import {
+  openIdentity,
+  readIdentity,
+} from '../../packages/server/src/cluster/topology/node-identity'
 import { clusterCa } from '../../packages/server/src/testing/cluster-ca'
 import { collect } from '../../packages/server/test/node/support'
 import { frozen, putFiles, thaw } from './frozen'
@@ -56,6 +62,29 @@ describe('formats: a cluster of 0.4.0 in two datacenters', () => {
       const records = await simulation.run(readRecords(ports.disk))
       expect(records).toMatchObject(fixture.nodes[index]!.records)
     }
+  })
+
+  test('formats: a map after a new factor and a partial restore: has both', async () => {
+    const partialRestore = {
+      ...{ run: '0123456789abcdef', request: 'r', from: '/backup', point: 'a/b/c', done: 0.5 },
+      ...{ position: '["0123456789abcdef",false,0,null]', isEnded: false },
+      ...{ beganAtMs: 1_000, activeAtMs: 2_000 },
+    }
+    const fields = { factorEpoch: 2, backups: { repositories: [], partialRestore } }
+    const hex = await frozen('map-fields-1', async () => {
+      const { simulation, machines } = restoreMachines()
+      const bytes = await simulation.run(readRecord(machines[0]!.ports.disk, '/data/cluster-map'))
+      return encodeClusterMap({ ...decodeClusterMap(bytes!), ...fields }).toString('hex')
+    })
+    expect(decodeClusterMap(Buffer.from(hex, 'hex'))).toMatchObject(fields)
+  })
+
+  test('formats: a generation that began on a full disk: is not used again', async () => {
+    const { simulation, machines } = restoreMachines()
+    const { ports, disk } = machines[0]!
+    disk.put('/data/identity.generation-41', Buffer.alloc(0))
+    const known = await simulation.run(readIdentity(ports.disk, '/data'))
+    expect((await simulation.run(openIdentity('/data', known!, ports))).generation).toBe(42)
   })
 
   test('formats: a move, a transaction and hints were left open: are finished', async () => {

@@ -105,4 +105,18 @@ describe('formats: files of the commands of 0.4.0', () => {
     expect(await readFileList(directory)).toEqual([LISTED])
     expect(readState(directory)).toMatchObject(LOCAL_CLUSTER)
   })
+
+  test('formats: an export as CSV: has the types and expiry of its values', async () => {
+    const client = new MemoryClient()
+    await client.set('a', { name: '=1+1', age: 36, city: '', at: new Date(629) }, {})
+    await client.set('b', { name: 'Zoë, "Z"\n', tags: ['x'] }, { expiresAtMs: 4e12 })
+    await client.set('-c', Buffer.of(0, 255), {})
+    const text = await frozen('csv-1', async () => {
+      await run('export @new.csv --format csv', client)
+      return readFileSync(pathOf('new.csv'), 'utf8')
+    })
+    writeFileSync(pathOf('old.csv'), text)
+    const verdict = await run('import @old.csv --verify --extra', client)
+    expect(verdict).toBe('compared 3 keys: all equal\n')
+  })
 })

@@ -1,4 +1,5 @@
 import { type CassioClient, StoredValue } from '@cassiopeia/client'
+import { setMaintenance } from '../../packages/agent/src/services/maintenance'
 import { Host, TEMPLATE, World } from '../../packages/agent/test/render/world'
 import { SimHost } from '../../packages/agent/test/world'
 import { type SimulatedCluster, startCluster } from '../../packages/server/src'
@@ -75,6 +76,19 @@ async function makeRenderer() {
   return { files: filesOf(host.machine), keys: await world.cluster.run(keysOf(world.client)) }
 }
 
+/** Passes a barrier twice, and puts a service in maintenance from another host. */
+async function makeLastingKeys() {
+  await using cluster = await startOne('formats')
+  const client = await connectClient(cluster)
+  for (let i = 0; i < 2; i += 1) await cluster.run(passBarrier(client))
+  await cluster.run(setMaintenance(client, { name: 'db', host: 'h1' }, 'new disk'))
+  return await cluster.run(keysOf(client))
+}
+
+function passBarrier({ coordination }: CassioClient) {
+  return Promise.all([1, 2].map(() => coordination.barrier('barrier', 2)))
+}
+
 const fixture = () =>
   frozen('hosts-1', async () => ({ host: await makeHost(), renderer: await makeRenderer() }))
 
@@ -143,5 +157,20 @@ describe('formats: what 0.4.0 keeps for hosts and programs', () => {
     await world.advance(10_000)
     // The value before the verdict's is known only from the saved state.
     expect(host.loaded).toEqual(['a: s2 s3 s4'])
+  })
+
+  test('formats: the rounds of a barrier, and a maintenance: continue', async () => {
+    const keys = await frozen('lasting-keys-1', makeLastingKeys)
+    await using cluster = await startOne('later')
+    const client = await connectClient(cluster)
+    await cluster.advance(10_000)
+    await cluster.run(putKeys(client, keys))
+    await cluster.run(passBarrier(client))
+    expect(await cluster.run(client.get('barrier'))).toMatchObject({ round: 3 })
+    const host = new SimHost(cluster, 'h1')
+    await host.agent()
+    await host.ask('PUT /v1/agent/service/register', { Name: 'db', Port: 5432 })
+    await cluster.advance(5_000)
+    expect(await cluster.run(client.get('services/db/h1/db'))).toMatchObject({ reason: 'new disk' })
   })
 })
