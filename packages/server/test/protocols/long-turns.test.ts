@@ -1,6 +1,8 @@
 import type { SimulatedCluster } from '../../src'
+import { OutputBudget } from '../../src/base/transport/output-budget'
 import { PARALLEL_KEYS_MAX } from '../../src/protocols/redis/key-batch'
 import { Scanner } from '../../src/replication/coordinator/scanner'
+import { PAGE_BYTES_MAX } from '../../src/replication/replica/page-reader'
 import { KeyService } from '../../src/services/keys/key-service'
 import { withCluster } from '../node/support'
 import { WireClient } from '../node/wire-client'
@@ -42,13 +44,22 @@ test('turns: WATCH of many missing keys: its first and later reads are spread', 
   })
 })
 
-test('turns: many lists by HTTP arrive together: their pages are spread', async () => {
+test('turns: many lists by HTTP arrive together: they wait in turn, without memory', async () => {
   await withCluster(OPTIONS, async (cluster) => {
     const address = cluster.contactPoints[0]!
     const wires: WireClient[] = []
     for (let i = 0; i < 10; i += 1) wires.push(await WireClient.dial(cluster.simulation, address))
     const calls = countCalls(cluster, Scanner.prototype, 'answer')
     const request = `GET /v1/keys HTTP/1.1\r\nHost: ${address}\r\nConnection: close\r\n\r\n`
+    let leasedMax = 0
+    const { lease } = OutputBudget.prototype
+    jest.spyOn(OutputBudget.prototype, 'lease').mockImplementation(function (
+      this: OutputBudget,
+      ...args
+    ) {
+      lease.apply(this, args)
+      leasedMax = Math.max(leasedMax, this.bytes)
+    })
     cluster.pause(0)
     for (const wire of wires) wire.write(Buffer.from(request))
     await cluster.advance(100)
@@ -58,5 +69,6 @@ test('turns: many lists by HTTP arrive together: their pages are spread', async 
       expect(wire.text).toContain('200 OK')
     }
     expect(calls()).toEqual({ total: wires.length, perTurn: 1 })
+    expect(leasedMax).toBeLessThan((wires.length / 2) * PAGE_BYTES_MAX)
   })
 })

@@ -147,6 +147,8 @@ export class OutputBudget {
     }
     if (!this.hasFreed) this.endDeadlock()
     this.hasFreed = false
+    // A connection that was woken may have closed without taking the memory.
+    this.wake()
   }
 
   /**

@@ -3,12 +3,15 @@
  * between. `await` alone does not do that: a read that this node answers from memory resolves in
  * the same turn.
  *
- * All such work of a node shares one slice of time in each turn, in the order of its arrival. Each
- * waiter is woken by a `soon` of its own. So its promises have run, and their time is counted,
+ * The jobs of one protocol share one slice of time in each turn, and the oldest job goes first.
+ * Each waiter is woken by a `soon` of its own. So its promises have run, and their time is counted,
  * before the next waiter is considered.
  *
- * Rejected: a slice for each request, because a hundred requests would take a hundred slices in one
- * turn; and one waiter in each turn, because cheap requests would queue on a busy node.
+ * Rejected:
+ * - A slice for each job: a hundred jobs would take a hundred slices in one turn.
+ * - One waiter in each turn: cheap jobs would queue on a busy node.
+ * - Round robin: partial answers would fill the memory for answers before any was complete.
+ * - One queue for all protocols: a WATCH would become overdue behind the pages of HTTP lists.
  */
 
 import { type Ports, type Timers, tuningOf } from '@cassiopeia/env'
@@ -21,8 +24,9 @@ export const SLICE_MS = 20
 export const WAKES_MAX = 256
 
 export class TimeSlices {
-  /** A request waits at most once at a time, so the limits on requests bound this queue. */
-  private readonly waiting: (() => void)[] = []
+  /** The oldest job first. A job has at most one entry, so the limits on requests bound this. */
+  private readonly waiting: { readonly job: number; resume(): void }[] = []
+  private jobs = 0
   private readonly sliceMs: number
   /** Undefined until the first work of a turn. */
   private beganMs: number | undefined
@@ -35,15 +39,25 @@ export class TimeSlices {
     this.sliceMs = tuningOf(ports).threshold('transport.slice-ms', SLICE_MS, 0)
   }
 
-  /** Whether running work must `wait` before its next step. It never overtakes a waiter. */
-  mustWait(): boolean {
-    return this.waiting.length > 0 || !this.enterSlice()
+  /** Returns the number of a new job. A job must end, because younger ones wait for it. */
+  newJob(): number {
+    this.jobs += 1
+    return this.jobs
   }
 
-  /** Resolves after all earlier waiters, in a turn whose slice has time left. */
-  wait(): Promise<void> {
-    return new Promise((resolve) => {
-      if (this.waiting.push(resolve) <= WAKES_MAX) this.timers.soon(this.wake)
+  /** Whether a running job must `wait` before its next step. It never overtakes an older one. */
+  mustWait(job: number): boolean {
+    return (this.waiting[0]?.job ?? job) < job || !this.enterSlice()
+  }
+
+  /** Resolves when no older job waits, in a turn whose slice has time left. */
+  wait(job: number): Promise<void> {
+    return new Promise((resume) => {
+      const { waiting } = this
+      let at = waiting.length
+      while (at > 0 && waiting[at - 1]!.job > job) at -= 1
+      waiting.splice(at, 0, { job, resume })
+      if (waiting.length <= WAKES_MAX) this.timers.soon(this.wake)
     })
   }
 
@@ -51,7 +65,7 @@ export class TimeSlices {
   private readonly wake = (): void => {
     invariant(this.waiting.length > 0, 'a wake-up has a waiter')
     const hasTime = this.enterSlice()
-    if (hasTime) this.waiting.shift()!()
+    if (hasTime) this.waiting.shift()!.resume()
     if (!hasTime || this.waiting.length >= WAKES_MAX) this.timers.soon(this.wake)
   }
 

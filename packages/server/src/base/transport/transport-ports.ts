@@ -11,7 +11,6 @@ import { Flusher } from './flusher'
 import type { LoopTime } from './loop-time'
 import type { NodeTls } from './node-tls'
 import { OutputBudget } from './output-budget'
-import { TimeSlices } from './time-slices'
 
 /** The ports that the transport needs, and the objects that all links of a node share. */
 export interface TransportPorts {
@@ -24,7 +23,6 @@ export interface TransportPorts {
   readonly time: LoopTime
   readonly tuning?: Ports['tuning']
   readonly flusher: Flusher
-  readonly slices: TimeSlices
   readonly outputBudget: OutputBudget
   /** Undefined if the node has no TLS. */
   readonly tls?: NodeTls | undefined
@@ -49,7 +47,6 @@ export function transportPorts(
     time,
     tuning,
     flusher: new Flusher(timers, { tuning }),
-    slices: new TimeSlices(timers, time, { tuning }),
     outputBudget: new OutputBudget(answerBytesMax, timers),
     tls,
     tracing,

@@ -21,7 +21,6 @@ import type { NodeTls } from '../../base/transport/node-tls'
 import { OutputBudget } from '../../base/transport/output-budget'
 import { PeerCalls } from '../../base/transport/peer-calls'
 import { PeerLink, type PeerLinkOwner } from '../../base/transport/peer-link'
-import { TimeSlices } from '../../base/transport/time-slices'
 import { CHANGING_FORMAT } from './map-format'
 
 const CALL_TIMEOUT_MS = 15_000
@@ -70,7 +69,6 @@ export class Joining implements PeerLinkOwner {
       time,
       repeatedLines: this.lines,
       flusher: new Flusher(timers),
-      slices: new TimeSlices(timers, time),
       outputBudget: new OutputBudget(settings.answerBytesMax, timers),
       tls,
     }

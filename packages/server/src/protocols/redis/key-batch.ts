@@ -24,16 +24,18 @@ export async function forEach<Item, Result>(
   run: (item: Item) => Promise<Result>,
 ): Promise<Result[]> {
   const results = new Array<Result>(items.length)
-  const { parallelKeysMax, node } = session.gateway
-  const { slices } = node.transport
+  const { parallelKeysMax, slices } = session.gateway
+  const job = slices.newJob()
+  let started = 0
   let pause: Promise<void> | undefined
   const errors = await forEachLimited(
     items.values(),
     Math.min(parallelKeysMax, items.length),
     async (item, index) => {
+      started += 1
       results[index] = await run(item)
-      if (items.length <= parallelKeysMax || !slices.mustWait()) return
-      pause ??= slices.wait().then(() => {
+      if (started === items.length || !slices.mustWait(job)) return
+      pause ??= slices.wait(job).then(() => {
         pause = undefined
       })
       await pause

@@ -16,6 +16,7 @@ import type { Flusher } from '../../base/transport/flusher'
 import { LentMemory } from '../../base/transport/lent-memory'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { OutputBudget } from '../../base/transport/output-budget'
+import { TimeSlices } from '../../base/transport/time-slices'
 import { WaitQueue } from '../../replication/coordinator/wait-queue'
 import type { KeyService } from '../../services/keys/key-service'
 import type { NodeContext } from '../../services/keys/node-context'
@@ -102,6 +103,8 @@ export class RespGateway {
   readonly errors = new ErrorCounts()
   readonly timers: Timers
   readonly time: LoopTime
+  /** The time for commands with many keys. */
+  readonly slices: TimeSlices
   readonly flusher: Flusher
   readonly random: Random
   readonly outputBudget: OutputBudget
@@ -164,6 +167,7 @@ export class RespGateway {
     const { timers, time, flusher, random, outputBudget, repeatedLines } = node.transport
     this.timers = timers
     this.time = time
+    this.slices = new TimeSlices(timers, time, ports)
     this.flusher = flusher
     this.random = random
     this.outputBudget = outputBudget

@@ -173,3 +173,17 @@ describe('output budget', () => {
     expect(budget.bytes).toBe(0)
   })
 })
+
+test('output budget: a woken connection closes without taking memory: the next is woken', () => {
+  const timers = new ManualTimers()
+  const budget = new OutputBudget(2 * MIB, timers)
+  const make = () => new Reader(budget)
+  const [holder, first, second] = [make(), make(), make()]
+  holder.answer(2 * MIB)
+  expect([first.answer(MIB), second.answer(MIB)]).toEqual([false, false])
+  holder.take(1.5 * MIB)
+  first.share.close()
+  expect([first.woken, second.woken]).toEqual([1, 0])
+  timers.fire()
+  expect(second.woken).toBe(1)
+})

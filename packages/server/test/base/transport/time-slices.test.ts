@@ -29,24 +29,29 @@ test.each([
   async (ms, count, sizes) => {
     const { slices, work, workByTurn } = start()
     const names = Array.from({ length: count }, (_, i) => i)
-    for (const name of names) void slices.wait().then(() => work(name, ms))
+    for (const name of names) void slices.wait(slices.newJob()).then(() => work(name, ms))
     const turns = await workByTurn()
     expect(turns.map(({ length }) => length)).toEqual(sizes)
     expect(turns.flat()).toEqual(names)
   },
 )
 
-test('time slices: running work: continues until the slice is used up', () => {
-  const { slices, work } = start()
-  const answers = [1, 2, 3].map((step) => {
-    work(step, SLICE_MS / 2)
-    return slices.mustWait()
-  })
-  expect(answers).toEqual([false, false, true])
+test('time slices: long jobs: the oldest uses whole slices, and ends first', async () => {
+  const { slices, work, workByTurn } = start()
+  const run = async (name: string) => {
+    const job = slices.newJob()
+    for (let step = 0; step < 5; step += 1) {
+      if (slices.mustWait(job)) await slices.wait(job)
+      work(name, SLICE_MS / 2)
+    }
+  }
+  for (const name of 'ab') void run(name)
+  expect((await workByTurn()).map((names) => names.join('')).join(' ')).toBe('aa aa ab bb bb')
 })
 
-test('time slices: running work: does not overtake a waiter', () => {
+test('time slices: a running job: gives way to an older waiter only', () => {
   const { slices } = start()
-  void slices.wait()
-  expect(slices.mustWait()).toBe(true)
+  const [older, waiter, younger] = [slices.newJob(), slices.newJob(), slices.newJob()]
+  void slices.wait(waiter)
+  expect([slices.mustWait(older), slices.mustWait(younger)]).toEqual([false, true])
 })

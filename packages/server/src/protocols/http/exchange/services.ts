@@ -4,6 +4,7 @@ import {
   checkNotColocated,
   checkSizes,
 } from '@cassiopeia/protocol'
+import { TimeSlices } from '../../../base/transport/time-slices'
 import { PAGE_BYTES_MAX } from '../../../replication/replica/page-reader'
 import type { NodeContext } from '../../../services/keys/node-context'
 import { RequestBudget } from '../../../services/keys/request-budget'
@@ -41,6 +42,7 @@ export interface Received {
 /** Functions that several routes use. */
 export class HttpServices {
   private readonly bodies: RequestBudget
+  private readonly slices: TimeSlices
 
   constructor(readonly node: NodeContext) {
     const { timers, time } = node.transport
@@ -49,6 +51,7 @@ export class HttpServices {
     // node, also those by Redis. The waits for both budgets come out of the request's one timeout.
     const { httpBodies } = node.settings.memory.limits
     this.bodies = new RequestBudget(httpBodies, timers, () => time.refresh())
+    this.slices = new TimeSlices(timers, time, node.transport)
   }
 
   deadlineMs(timeoutMs: number | undefined): number {
@@ -64,13 +67,17 @@ export class HttpServices {
    * @throws CallerGone; what `read` throws.
    */
   async readPage<Page>(exchange: Exchange, read: () => Promise<Page>): Promise<Page> {
-    // A page's size is unknown until it is read.
-    await exchange.untilMemoryFor(PAGE_BYTES_MAX)
-    return exchange.session.holding(PAGE_BYTES_MAX, async () => {
-      await this.node.transport.slices.wait()
+    const { session } = exchange
+    const job = this.slices.newJob()
+    for (;;) {
+      // A page holds no memory while it waits for time, or a queue of them would use it all.
+      session.trim()
+      await this.slices.wait(job)
       if (exchange.isOver) throw new CallerGone()
-      return read()
-    })
+      // A page's size is unknown until it is read.
+      if (session.hasBudgetFor(PAGE_BYTES_MAX)) return session.holding(PAGE_BYTES_MAX, read)
+      await session.untilBudgetFrees()
+    }
   }
 
   /**
