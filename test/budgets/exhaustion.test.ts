@@ -11,7 +11,7 @@ const SHARE_MIB_MAX = 32 + 12
 const TURN_MS_MAX = 1_000
 /**
  * Requests that arrive together are parsed and begun in one turn. The largest bursts here take up
- * to a third of this on a slow machine.
+ * to half of this on a slow machine.
  */
 const BURST_MS_MAX = 2_000
 
