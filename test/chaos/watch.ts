@@ -25,6 +25,7 @@ export class Watch {
     this.peaks = Array.from({ length: plan.nodes + plan.newcomers }, (_, node) => ({
       node,
       inFlight: 0,
+      lingeringMutations: 0,
       memoryBytes: 0,
       hintBytes: 0,
     }))

@@ -105,6 +105,8 @@ export interface FinalVotes {
 export interface Peak {
   readonly node: number
   inFlight: number
+  /** Acknowledged mutations that wait for a replica. They are not part of `inFlight`. */
+  lingeringMutations: number
   memoryBytes: number
   hintBytes: number
 }

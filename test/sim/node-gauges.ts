@@ -5,6 +5,10 @@ import type { Peak } from './history'
 
 /** The parts of a node that the rig looks into. */
 interface NodeInside {
+  readonly coordinator: {
+    readonly size: number
+    readonly mutations: { readonly lingering: number }
+  }
   readonly parts: {
     readonly store: CellStore
     readonly hints: { readonly bytes: number }
@@ -70,7 +74,9 @@ export class NodeGauges {
     const { memoryBytes, diskFull } = storeOf(running).stats()
     const peak = this.peakOf(node)
     peak.memoryBytes = Math.max(peak.memoryBytes, memoryBytes)
-    peak.inFlight = Math.max(peak.inFlight, running.coordinator.size)
+    const { size, mutations } = (running as unknown as NodeInside).coordinator
+    peak.inFlight = Math.max(peak.inFlight, size - mutations.lingering)
+    peak.lingeringMutations = Math.max(peak.lingeringMutations, mutations.lingering)
     const { bytes } = partsOf(running).hints
     // What it finds is replayed however much it is: a power cut brings files back whose removal was not durable.
     if (bytes > this.found.get(node)!) peak.hintBytes = Math.max(peak.hintBytes, bytes)
@@ -84,7 +90,7 @@ export class NodeGauges {
   private peakOf(node: number): Peak {
     let peak = this.peaks.find((each) => each.node === node)
     if (peak === undefined) {
-      peak = { node, inFlight: 0, memoryBytes: 0, hintBytes: 0 }
+      peak = { node, inFlight: 0, lingeringMutations: 0, memoryBytes: 0, hintBytes: 0 }
       this.peaks.push(peak)
     }
     return peak

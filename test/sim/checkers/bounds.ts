@@ -1,3 +1,4 @@
+import { LINGERING_MAX } from '../../../packages/server/src/replication/coordinator/mutation-coordinator'
 import type { History, OperationRecord } from '../history'
 import type { Violation } from '.'
 
@@ -20,13 +21,16 @@ const MEMORY_BYTES_MIN = 1.25 * 1024 * 1024
 export function checkBounds({ plan, peaks, records }: History): Violation[] {
   const violations: Violation[] = []
   const requestsMax = ATTEMPTS * callsAtOnce(records) + REQUESTS_SLACK
-  for (const { node, inFlight, memoryBytes, hintBytes } of peaks) {
+  for (const { node, inFlight, lingeringMutations, memoryBytes, hintBytes } of peaks) {
     const judge = (what: string, value: number, most: number) => {
       if (value <= most) return
       const message = `node-${node} held ${value} ${what}, more than ${most}`
       violations.push({ rule: 'bounds', message, witnesses: [] })
     }
     judge('requests', inFlight, requestsMax)
+    // Only collections make mutations, and `records` has no call on one. While a replica is silent,
+    // each stays until its deadline, so only the node's own limit bounds them (seed 50809440617).
+    judge('acknowledged mutations', lingeringMutations, LINGERING_MAX)
     judge('bytes of memory', memoryBytes, Math.max(plan.node.memoryBytesMax, MEMORY_BYTES_MIN))
     judge('bytes of hints', hintBytes, plan.node.hintBytesMax)
   }

@@ -19,7 +19,7 @@ import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 /** A mutation keeps its stamps, so the limit of a replica that refuses it is of no use. */
 const NO_LIMIT = Buffer.alloc(STAMP_BYTES)
 /** The most acknowledged mutations that wait for a replica. Beyond it, that one gets hints. */
-const LINGERING_MAX = 4_096
+export const LINGERING_MAX = 4_096
 /** The share of `operationBytesMax` that they may hold. */
 const LINGERING_SHARE = 1 / 8
 
