@@ -6,7 +6,10 @@ import type { RespSession } from '../../../src/protocols/redis/resp-session'
 describe('key batch', () => {
   test('key batch: one write is refused, another may have been applied: the error says so', async () => {
     const work = forEach(
-      { closed: false, gateway: { parallelKeysMax: 2 } } as RespSession,
+      {
+        closed: false,
+        gateway: { parallelKeysMax: 2, slices: { newJob: () => 1 } },
+      } as RespSession,
       ['none', 'unknown'] as const,
       (applied) =>
         Promise.reject(new CassioError('CASSIO_CLOSED', 'the node is stopping', { applied })),
