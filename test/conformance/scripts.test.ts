@@ -35,6 +35,17 @@ describe('conformance: scripts', () => {
       expect([replay, found]).toEqual([replay, []])
     },
   )
+
+  testWith('redis-server')('conformance: odd numbers as the size of c0: as in Redis', async () => {
+    const redis = await RawRedis.open(await startRedis(cleanup))
+    cleanup.add(() => redis.close())
+    const sizes = '2.9 -0.5 -1 2^32 2^63 2^64 1e160 -1e160 1/0 -1/0 0/0'.split(' ')
+    const script = scriptOf(
+      sizes.map((size) => `struct.unpack('dc0', struct.pack('d', ${size}) .. 'abc')`),
+    )
+    const own = textOf(scripts(() => null, new ScriptRunner(() => 0))(script))
+    expect(own).toEqual(textsIn((await redis.reply('EVAL', script, 0)).raw))
+  })
 })
 
 /** The texts in an array, byte for byte. */

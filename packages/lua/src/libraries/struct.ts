@@ -186,19 +186,17 @@ function unpack(lua: LuaMachine): number {
 
 /** Returns the length of a text of type `c0`, which is the previous result. Removes that result. */
 function takeSize(lua: LuaMachine): number {
-  if (lua.top === 2 || Number.isNaN(sizeIn(lua))) {
-    throw new LuaError("format 'c0' needs a previous size")
-  }
-  const size = Math.trunc(sizeIn(lua))
+  const size = lua.top === 2 ? undefined : sizeIn(lua)
+  if (size === undefined) throw new LuaError("format 'c0' needs a previous size")
   lua.top -= 1
-  return size < 0 ? Number.POSITIVE_INFINITY : size
+  return Number(unsigned64(size))
 }
 
-function sizeIn(lua: LuaMachine): number {
+function sizeIn(lua: LuaMachine): number | undefined {
   const at = lua.at(-1)
   if (lua.heap.type(at) === LuaType.number) return lua.heap.number(at)
   const text = lua.heap.string(at).toString('latin1').trim()
-  return text === '' ? Number.NaN : Number(text)
+  return text === '' || Number.isNaN(Number(text)) ? undefined : Number(text)
 }
 
 function writeInteger(
