@@ -2,11 +2,15 @@ import { on } from 'node:events'
 import type { Watch } from '@cassiopeia/client'
 import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
 import { Redis } from 'ioredis'
+import { decodeCursor } from '../../packages/server/src/replication/watch/cursor'
 import { CASSIO, type NodeProcess } from '../integration/processes'
 import { Cleanup, until } from '../integration/world'
 import { exchangeProgram, startMixedCluster } from './mixed-cluster'
 
 const SEATS = 100
+/** Reasons of gaps. The first is rule 7 of `KeyVersions`. */
+const UNPROVEN = /whether an overwritten change took effect/
+const ANY_REASON = /./
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
@@ -54,22 +58,32 @@ test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber 
   const [subscriber, publisher] = [redisAt(current), redisAt(first)]
   const messages = on(subscriber, 'message')
   await subscriber.subscribe('news')
-  const check = async ({ key, watch }: typeof early, value: string, mayHaveGap = false) => {
+  const check = async ({ key, watch }: typeof early, value: string, allowedGap?: RegExp) => {
     const set = () => client.set(key, value, { consistency: 'ALL' })
     await set()
-    const cursor = await untilSet(watch, value, mayHaveGap ? set : undefined)
+    const cursor = await untilSet(watch, value, async (reason) => {
+      if (!allowedGap?.test(reason)) refuseGap(reason)
+      // That gap stands for an overwritten value, so the latest one must still come.
+      if (!UNPROVEN.test(reason)) await set()
+    })
     expect(await publisher.publish('news', value)).toBe(1)
     expect((await messages.next()).value).toEqual(['news', value])
     return cursor
   }
 
+  // A watch starts without a slow node. A restart before that node's answer would be a second loss.
+  for (let round = 0, followed = 0; followed < cluster.nodes.length; round += 1) {
+    followed = decodeCursor(await check(early, `round ${round}`)).nodes.size
+  }
   await check(early, 'beside the release')
+  // The cursor may lag behind the last write on the second node, which does not say that the write
+  // is a plain one. Only the first node's lost journal could prove that it was not refused.
   await exchangeProgram(cluster, first, CASSIO)
-  await check(early, 'after the first restart')
+  await check(early, 'after the first restart', UNPROVEN)
   // Journals are in memory, and this restart loses the second of three within seconds. The gap for
   // that comes with the node's first answer, which may follow any number of later changes.
   await exchangeProgram(cluster, second, CASSIO)
-  await check(early, 'after the second restart', true)
+  await check(early, 'after the second restart', ANY_REASON)
 
   // This watch has seen no restart, so it must have no gap.
   const late = await watchOf('late')
@@ -78,7 +92,7 @@ test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber 
     'the level has risen',
     async () => (await client.status()).featureLevel === FEATURE_LEVEL_MAX,
   )
-  await check(early, 'at the latest level', true)
+  await check(early, 'at the latest level', ANY_REASON)
   await check(late, 'at the latest level')
   await untilSet(client.watch({ key: 'late', from }), 'at the latest level')
 }, 120_000)
@@ -87,12 +101,16 @@ test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber 
 async function untilSet(
   watch: Watch,
   value: string,
-  onGap?: () => Promise<unknown>,
+  onGap: (reason: string) => Promise<void> = refuseGap,
 ): Promise<string> {
   for (;;) {
     const { value: event } = await watch.next()
-    if (event?.type === 'gap' && onGap !== undefined) await onGap()
+    if (event?.type === 'gap') await onGap(event.reason)
     else expect(event).toMatchObject({ type: 'set' })
     if (event?.type === 'set' && event.value === value) return event.cursor
   }
+}
+
+function refuseGap(reason: string): never {
+  throw new Error(`the watch has a gap: ${reason}`)
 }

@@ -115,6 +115,17 @@ test.each<[string, string, (key: Key) => Key]>([
   expect(run(new Key()).outcome).toBe(outcome)
 })
 
+// A feed continues from a cursor that is before version 5 only on replica a. The entry of an earlier
+// node may also be a refused proposal, or one that a and b have acknowledged without c.
+test.each([
+  ['a plain write', '5 6', 'a5 a6'],
+  ['an entry of an earlier node', '6 gap', 'a5? a6?'],
+])('watch: resumed after a restart: one replica repeats %s: reports "%s"', (_, outcome, shown) => {
+  const key = new Key()
+  key.lostMs.set('b', 0)
+  expect(key.show(`${shown} c6`).poll('abc', 6_000).outcome).toBe(outcome)
+})
+
 test('watch: 2,000 decided versions wait behind one without a verdict: all are reported', () => {
   const key = new Key().show('a1<0 a2 c2')
   const numbers = Array.from({ length: 2_000 }, (_, i) => i + 3)
