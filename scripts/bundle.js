@@ -3,7 +3,7 @@
  * with all that it needs and its bytecode, what threads run, the interpreter of Lua, SQLite, the
  * console, and the licenses of what is inside. Functions of other modules are then called directly,
  * not through the modules' exports: a node spends a fifth less time on each request. Run by `npm
- * run build`, after the compiler has checked the types.
+ * run build` beside the compiler, so it reads nothing that the compiler writes.
  *
  *   node scripts/bundle.js [--clean]
  *
@@ -19,6 +19,7 @@ const { buildConsole, CONSOLE } = require('./console')
 const { licensesOf } = require('./licenses')
 const { copyLua, define, external, luaInputs } = require('./lua-binary')
 const { SQLITE_BINARY, SQLITE_FILE, sqliteDefine, sqliteInputs } = require('./sqlite-binary')
+const { SOURCES, Stamp } = require('./stamp')
 
 const packages = join(__dirname, '..', 'packages')
 const source = (name, file = 'index') => join(packages, name, 'src', `${file}.ts`)
@@ -68,6 +69,7 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
         'mirror',
         'placement',
         'protocol',
+        'raft',
         'server',
         'sql',
         'storage',
@@ -124,21 +126,35 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
   writeFileSync(join(outdir, 'licenses.txt'), licensesOf(inputs))
 }
 
-function main() {
-  const outdir = join(packages, 'cli', 'bundle')
-  rmSync(outdir, { recursive: true, force: true })
-  if (process.argv.includes('--clean')) return
-  if (process.env.CASSIO_BUILD_TO_INSTALL !== undefined) {
-    bundle(outdir, { sourcemap: false })
-    return
-  }
-  bundle(outdir)
+/** @returns whether it has worked. */
+function makeBytecode() {
   const script = join(__dirname, 'code-cache.js')
   const made = spawnSync(process.execPath, [script], { stdio: 'inherit', timeout: 60_000 })
   // After the timeout the script's node stops in order, so the exit code is 0.
-  if (made.status !== 0 || made.error !== undefined) {
-    console.error('cassio has no bytecode: it works, but starts more slowly')
-  }
+  if (made.status === 0 && made.error === undefined) return true
+  console.error('cassio has no bytecode: it works, but starts more slowly')
+  return false
+}
+
+function main() {
+  const outdir = join(packages, 'cli', 'bundle')
+  const clean = () => rmSync(outdir, { recursive: true, force: true })
+  if (process.argv.includes('--clean')) return clean()
+  const isToInstall = process.env.CASSIO_BUILD_TO_INSTALL !== undefined
+  const stamp = new Stamp({
+    root: join(__dirname, '..'),
+    name: 'bundle',
+    sources: SOURCES,
+    // Only the Node that has made bytecode accepts it.
+    settings: [commitDefine(), process.version, process.arch, isToInstall],
+    outputs: ['packages/cli/bundle', 'packages/console/dist/console.html'],
+  })
+  if (stamp.isCurrent()) return
+  stamp.renew(() => {
+    clean()
+    bundle(outdir, isToInstall ? { sourcemap: false } : {})
+    return isToInstall || makeBytecode()
+  })
 }
 
 if (require.main === module) main()

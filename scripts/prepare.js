@@ -3,15 +3,9 @@
  * installs this repository from its URL or folder, and before the first `npx cassio` in a clone.
  */
 const { spawnSync } = require('node:child_process')
-const {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  realpathSync,
-  statSync,
-  unlinkSync,
-} = require('node:fs')
+const { existsSync, mkdirSync, realpathSync, unlinkSync } = require('node:fs')
 const { join, sep } = require('node:path')
+const { SOURCES, Stamp } = require('./stamp')
 
 const ROOT = realpathSync(join(__dirname, '..'))
 const { env } = process
@@ -22,42 +16,11 @@ function run(command, environment = env) {
   if (spawnSync(command, options).status !== 0) throw new Error(`${command} failed`)
 }
 
-const SOURCES = [
-  'packages',
-  'scripts',
-  'docs',
-  'package.json',
-  'package-lock.json',
-  'tsconfig.base.json',
+/** The folders that `package.json` exports or runs. */
+const OUTPUTS = [
+  'packages/cli/bundle',
+  ...['client', 'server', 'sql', 'storage'].map((name) => `dist/packages/${name}`),
 ]
-
-/** The last files that a build writes. */
-const BUILT = [
-  'packages/cli/bundle/cassio.js',
-  'dist/packages/client/package.json',
-  'dist/packages/server/package.json',
-  'dist/packages/sql/package.json',
-  'dist/packages/storage/package.json',
-]
-
-/** Made by builds and tools, or no part of what is built. */
-const LEFT_OUT = /^(node_modules|dist|bundle|test|.*\.tsbuildinfo)$/
-
-/** When a file was last changed, or the youngest one of a folder. */
-function changedAtMs(path) {
-  const status = statSync(path)
-  if (!status.isDirectory()) return status.mtimeMs
-  const names = readdirSync(path).filter((name) => !LEFT_OUT.test(name))
-  return Math.max(0, ...names.map((name) => changedAtMs(join(path, name))))
-}
-
-/** Whether a build would make what is there already. */
-function isBuilt() {
-  const built = BUILT.map((path) => join(ROOT, path))
-  if (!built.every(existsSync)) return false
-  const sources = SOURCES.map((path) => join(ROOT, path)).filter(existsSync)
-  return Math.max(...sources.map(changedAtMs)) < Math.min(...built.map(changedAtMs))
-}
 
 /** Whether npm has cloned this repository to install it from its URL. */
 function isCloneOfNpm() {
@@ -100,10 +63,15 @@ function removeLinkToClone() {
  */
 function build() {
   // `npx cassio` runs what is there, or is told by the command to build it.
-  if (env.npm_command === 'exec' || isBuilt()) return
-  installTools()
-  run('npm run build', isCloneOfNpm() ? { ...env, CASSIO_BUILD_TO_INSTALL: '1' } : env)
-  run('node scripts/pack.js --folders')
+  if (env.npm_command === 'exec') return
+  const sources = [...SOURCES, 'docs']
+  const stamp = new Stamp({ root: ROOT, name: 'prepare', sources, settings: [], outputs: OUTPUTS })
+  if (stamp.isCurrent()) return
+  stamp.renew(() => {
+    installTools()
+    run('npm run build', isCloneOfNpm() ? { ...env, CASSIO_BUILD_TO_INSTALL: '1' } : env)
+    run('node scripts/pack.js --folders')
+  })
 }
 
 try {

@@ -80,6 +80,7 @@ async function smallRepository(): Promise<string> {
     'package.json': JSON.stringify(manifest),
     'package-lock.json': JSON.stringify(lock),
     'scripts/prepare.js': await readFile(join(ROOT, 'scripts', 'prepare.js')),
+    'scripts/stamp.js': await readFile(join(ROOT, 'scripts', 'stamp.js')),
     'scripts/pack.js': `require('node:fs').writeFileSync('cassio', ${JSON.stringify(command)})`,
   }
   await mkdir(join(directory, 'scripts'))
