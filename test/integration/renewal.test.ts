@@ -1,3 +1,4 @@
+/** @jest-sandbox */
 import { mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CassioClient, inspectToken } from '@cassiopeia/client'

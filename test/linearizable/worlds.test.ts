@@ -1,4 +1,4 @@
-import { amount, fixedSeed } from '../seed'
+import { amount, chooseSeed } from '../seed'
 import { checkHistories, formatSummary } from '.'
 import { historiesOf } from './worlds'
 
@@ -9,7 +9,7 @@ test.each([
   'linearizable: operations on single keys by several nodes, through crashes and lost messages%s',
   async (_, isMoving, worlds) => {
     let keys = 0
-    for (let seed = fixedSeed(); seed < fixedSeed() + worlds; seed += 1) {
+    for (let seed = chooseSeed(); seed < chooseSeed() + worlds; seed += 1) {
       const summary = checkHistories([await historiesOf(seed, isMoving)])
       keys += summary.keys
       if (summary.linearizable < summary.keys)

@@ -1,9 +1,9 @@
-import { amount, fixedSeed } from '../../../test/seed'
+import { amount, chooseSeed } from '../../../test/seed'
 import * as api from '../src'
 import { runModel } from './model'
 import { PLANTED_BUGS, withBug } from './planted'
 
-const FIRST_SEED = fixedSeed(0)
+const FIRST_SEED = chooseSeed(0)
 
 /** What the checks say; anything else would be a bug that was planted badly. */
 const RULE =

@@ -1,6 +1,6 @@
 import { KeyedRandom, readSqliteBinary } from '@cassiopeia/env'
 import type { SqlValue } from '@cassiopeia/protocol'
-import { fixedSeed } from '../../../test/seed'
+import { chooseSeed } from '../../../test/seed'
 import type { Guard } from '../src/database'
 import { sqliteOpener } from '../src/sqlite/sqlite-database'
 import { failure, inWorld, type World } from './world'
@@ -96,7 +96,7 @@ describe('deadlines', () => {
     }))
 
   test('sql: calls with large arguments: the same results and errors as without a deadline', () => {
-    const seed = fixedSeed()
+    const seed = chooseSeed()
     const random = new KeyedRandom(seed, 'calls')
     const clock = { monotonicMs: () => 0, wallMs: () => 0 }
     const db = sqliteOpener(readSqliteBinary(), { clock, random } as never)()

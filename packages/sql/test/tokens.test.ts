@@ -1,9 +1,9 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { splitTokens, textOfTokens, tokenizeSql } from '@cassiopeia/protocol'
-import { fixedSeed } from '../../../test/seed'
+import { chooseSeed } from '../../../test/seed'
 import { failure, inWorld } from './world'
 
-const SEED = fixedSeed()
+const SEED = chooseSeed()
 const PIECES = [';', "'", '"', '`', '[', ']', '--', '/*', '*/', '(', ')', '\n', ' ', '?', 'é', 'x']
 
 const splitStatements = (sql: string) =>

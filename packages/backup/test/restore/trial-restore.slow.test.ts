@@ -2,7 +2,7 @@ import { SimS3 } from '@cassiopeia/bucket'
 import { CassioClient } from '@cassiopeia/client'
 import { copyKey, decodeFile, fileKey } from '@cassiopeia/files'
 import { sha256Hex } from '@cassiopeia/protocol'
-import { fixedSeed } from '../../../../test/seed'
+import { chooseSeed } from '../../../../test/seed'
 import { SECRET, Site } from './world'
 
 const IN_BUCKET = { files: 's3://acme/files', filesKeep: '1s' }
@@ -18,7 +18,7 @@ afterEach(() => Promise.all(sites.splice(0).map((site) => site.cluster.close()))
 /** Starts a cluster with an id of its own, whose S3 server has these objects. */
 async function start(objects: Map<string, Buffer>, node: object, from?: Site) {
   const options = { node: { valueBytesMax: 8_192, secret: SECRET } }
-  const site = await Site.start(`${fixedSeed()} ${sites.length}`, options, from)
+  const site = await Site.start(`${chooseSeed()} ${sites.length}`, options, from)
   sites.push(site)
   const { cluster } = site
   const s3 = Object.assign(new SimS3(cluster.simulation), { objects })

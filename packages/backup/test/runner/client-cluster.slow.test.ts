@@ -5,7 +5,7 @@ import { chunkKey, decodeFile, fileKey } from '@cassiopeia/files'
 import { cellKey, cellValue, isTombstone, sha256Of, unpackCells } from '@cassiopeia/protocol'
 import { startCluster, startNode } from '@cassiopeia/server'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../../../../test/integration/world'
-import { fixedSeed } from '../../../../test/seed'
+import { chooseSeed } from '../../../../test/seed'
 import { ClientCluster, openPoint, Repository, Runner, type SavedBackup, Scratch } from '../../src'
 import { all, joined, KEY } from './world'
 
@@ -16,7 +16,7 @@ afterEach(() => cleanup.run())
 test('runner: simulated nodes, two users with only the grant backup: they take turns, and 1 % of changes store under 3 %', async () => {
   const secret = 'known to the nodes and to root'
   const node = { secret, repairLagMs: 1_000 }
-  const cluster = await startCluster({ simulated: true, nodes: 3, seed: fixedSeed(), node })
+  const cluster = await startCluster({ simulated: true, nodes: 3, seed: chooseSeed(), node })
   const { contactPoints, simulation } = cluster
   const s3 = new SimS3(simulation)
   const random = simulation.random('values')
@@ -78,7 +78,7 @@ test('runner: simulated nodes, two users with only the grant backup: they take t
 
 test('runner: simulated nodes, a file with lists of hashes that is deleted after the cut: is read from the pins', async () => {
   const node = { repairLagMs: 100, valueBytesMax: 8_192 }
-  const cluster = await startCluster({ simulated: true, nodes: 3, seed: fixedSeed(), node })
+  const cluster = await startCluster({ simulated: true, nodes: 3, seed: chooseSeed(), node })
   const { contactPoints, simulation } = cluster
   await cluster.run(async () => {
     const ports = cluster.clientPorts()

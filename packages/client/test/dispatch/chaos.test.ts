@@ -1,5 +1,5 @@
 import { CassioError, cellValue, MessageType } from '@cassiopeia/protocol'
-import { amount, fixedSeed, replayCommand } from '../../../../test/seed'
+import { amount, chooseSeed, replayCommand } from '../../../../test/seed'
 import type { CassioClient } from '../../src'
 import type { FakeNode, FakeRequest } from '../fake-node'
 import { World } from '../world'
@@ -151,7 +151,7 @@ function check({ value, ms, error }: Outcome, lives: readonly Life[]): void {
 
 describe('client: chaos', () => {
   it(`client: stops, resets, restarts, refusals: attempts never overlap (${SEEDS} seeds)`, async () => {
-    const first = fixedSeed()
+    const first = chooseSeed()
     let succeeded = 0
     for (let seed = first; seed < first + SEEDS; seed += 1) {
       try {

@@ -1,12 +1,12 @@
 import { type KeyedRandom, Simulation } from '@cassiopeia/env'
 import type { CassioError } from '@cassiopeia/protocol'
-import { amount, fixedSeed, HAS_USUAL_SEEDS } from '../../../../test/seed'
+import { amount, chooseSeed, HAS_USUAL_SEEDS } from '../../../../test/seed'
 import { findAnomaly, type Transacted } from '../../../../test/serializable'
 import type { TransactionGroups } from '../../src/transactions/transaction-groups'
 import { ModelStore } from './model-store'
 
 const SEEDS = amount(60)
-const FIRST = fixedSeed()
+const FIRST = chooseSeed()
 const KEYS = 5
 const CALLS = 60
 

@@ -1,3 +1,4 @@
+/** @jest-sandbox */
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { keepHeapTight, letSmallHeapGrow } from '../../src/node/let-small-heap-grow'
 

@@ -1,3 +1,4 @@
+/** @jest-sandbox */
 import { read } from 'node:fs'
 import { NodeDisk } from '../../src/node/node-disk'
 import { enlargeThreadPool, nodeThreads, poolSize } from '../../src/node/thread-pool'

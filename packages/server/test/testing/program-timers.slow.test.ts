@@ -1,3 +1,4 @@
+/** @jest-sandbox */
 import { execFile } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'

@@ -1,6 +1,6 @@
 import { type Disk, KeyedRandom } from '@cassiopeia/env'
 import { CELL_STAMP_AT, cellKey, keyHash, stampMs } from '@cassiopeia/protocol'
-import { amount, fixedSeed } from '../../../../test/seed'
+import { amount, chooseSeed } from '../../../../test/seed'
 import {
   type CellStore,
   DIGEST_LEAVES,
@@ -89,7 +89,7 @@ async function fill(client: TestClient, prefix: string, count: number, ms: numbe
 }
 
 test('digest pages: random cells in memory, in a flush and in tables: they add up to the model', async () => {
-  for (let seed = fixedSeed(); seed < fixedSeed() + amount(6); seed += 1) {
+  for (let seed = chooseSeed(); seed < chooseSeed() + amount(6); seed += 1) {
     const { sim, node } = simulate(seed)
     const random = new KeyedRandom(seed, 'pages')
     await sim.run(async () => {

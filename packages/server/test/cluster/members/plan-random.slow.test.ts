@@ -1,7 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { fairShares, PlacementTable } from '@cassiopeia/placement'
 import { CassioError, type ClusterMap, type MapChange } from '@cassiopeia/protocol'
-import { amount, fixedSeed, replayCommand } from '../../../../../test/seed'
+import { amount, chooseSeed, replayCommand } from '../../../../../test/seed'
 import { cancelChange, planChange } from '../../../src/cluster/members/plan'
 import { PlanProgressCount, planProgress } from '../../../src/cluster/members/plan-progress'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
@@ -20,7 +20,7 @@ interface Moved {
 
 describe('plans for random changes', () => {
   it(`every target is valid, few replicas move, and all moves finish (${SEEDS} seeds)`, () => {
-    const first = fixedSeed()
+    const first = chooseSeed()
     const count = amount(SEEDS)
     const settled = { replicas: 0, least: 0 }
     const underWay = { replicas: 0, least: 0 }

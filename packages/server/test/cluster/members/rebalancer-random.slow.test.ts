@@ -1,6 +1,6 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { CassioError, type ClusterMap, type MembersRequest } from '@cassiopeia/protocol'
-import { amount, fixedSeed, replayCommand } from '../../../../../test/seed'
+import { amount, chooseSeed, replayCommand } from '../../../../../test/seed'
 import { cancelChange, planChange } from '../../../src/cluster/members/plan'
 import { RebalancerWorld } from './rebalancer-world'
 import { factsOf, foundMap, joined, makeMember } from './support'
@@ -10,7 +10,7 @@ const ROUNDS = 60
 
 describe('rebalancer under random changes', () => {
   it(`every step keeps the invariants, and all rows finish moving (${SEEDS} seeds)`, () => {
-    const first = fixedSeed()
+    const first = chooseSeed()
     let arrived = 0
     for (let seed = first; seed < first + SEEDS; seed += 1) {
       try {

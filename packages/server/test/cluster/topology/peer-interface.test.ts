@@ -1,6 +1,6 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { type CassioError, NO_STAMP } from '@cassiopeia/protocol'
-import { fixedSeed } from '../../../../../test/seed'
+import { chooseSeed } from '../../../../../test/seed'
 import type { PeerLink } from '../../../src/base/transport/peer-link'
 import { LEADER } from '../../../src/cluster/members/leader-calls'
 import type { ClusterView } from '../../../src/cluster/topology/cluster-view'
@@ -8,7 +8,7 @@ import { SERIAL_PEERS } from '../../../src/replication/paxos/serial-calls'
 import { REPAIR } from '../../../src/replication/repair/repair-calls'
 import { WATCH_PEERS } from '../../../src/replication/watch/watch-calls'
 
-const SEED = fixedSeed()
+const SEED = chooseSeed()
 const LINK = { name: 'a:1', open: true, movesPromises: true, takesDifferences: true }
 const LATEST = LINK as unknown as PeerLink
 

@@ -12,7 +12,7 @@ import {
   writeCell,
   writeStamp,
 } from '@cassiopeia/protocol'
-import { fixedSeed, GIVEN_CALL, replayCommand } from '../../../../../test/seed'
+import { chooseSeed, GIVEN_CALL, replayCommand } from '../../../../../test/seed'
 import { Counters } from '../../../src/base/common/counters'
 import { openHints } from '../../../src/replication/hints/hint-service'
 import type { HintOwner, HintSettings, Hints } from '../../../src/replication/hints/hints'
@@ -217,7 +217,7 @@ export function testCalls(
     const count = await calls()
     expect(count).toBeGreaterThan(10)
     for (const call of range(1, count + 1)) {
-      const seed = GIVEN_CALL === undefined ? fixedSeed(1_000) + call : fixedSeed()
+      const seed = GIVEN_CALL === undefined ? chooseSeed(1_000) + call : chooseSeed()
       if (GIVEN_CALL !== undefined && GIVEN_CALL !== call) continue
       try {
         await attempt(call, seed)

@@ -1,10 +1,10 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { CELL_STAMP_AT, makeSerialCell, NEVER, NO_STAMP, STAMP_BYTES } from '@cassiopeia/protocol'
-import { fixedSeed } from '../../../../../test/seed'
+import { chooseSeed } from '../../../../../test/seed'
 import { lpop, lpush, lrem, lset, rpop, rpush } from '../../../src/protocols/redis/data-types/list'
 import { applyDifference, differenceOf } from '../../../src/replication/paxos/cell-difference'
 
-const SEED = fixedSeed()
+const SEED = chooseSeed()
 const LIST = 4
 
 function cellOf(value: Buffer | undefined, tag: number, kind = LIST): Buffer {

@@ -1,8 +1,8 @@
-import { amount, fixedSeed } from '../../../../../test/seed'
+import { amount, chooseSeed } from '../../../../../test/seed'
 import { counterFault } from './counter-run'
 
 const SEEDS = amount(10)
-const FIRST_SEED = fixedSeed()
+const FIRST_SEED = chooseSeed()
 
 test('increments by several coordinators: each counts once, through crashes and lost answers', async () => {
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1) {

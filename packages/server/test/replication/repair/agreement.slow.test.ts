@@ -1,7 +1,7 @@
-import { amount, fixedSeed } from '../../../../../test/seed'
+import { amount, chooseSeed } from '../../../../../test/seed'
 import { AgreementWorld } from './agreement-world'
 
-const FIRST = fixedSeed()
+const FIRST = chooseSeed()
 const SEEDS = amount(25)
 
 test('nothing acknowledged is lost, and nothing deleted comes back', async () => {

@@ -1,5 +1,5 @@
 import type { CassioClient, Watch } from '@cassiopeia/client'
-import { fixedSeed, seeds } from '../../../../../test/seed'
+import { chooseSeed, seeds } from '../../../../../test/seed'
 import { type SimulatedCluster, startCluster } from '../../../src'
 import { connectClient } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
@@ -179,7 +179,7 @@ describe.each([1, 3])('all ways to change a number, concurrently, nodes: %s', (n
 })
 
 test('a node that is alone gets a second replica meanwhile: nothing is lost', async () => {
-  const world = await World.start(1, fixedSeed())
+  const world = await World.start(1, chooseSeed())
   const { cluster, ledger } = world
   let isMoving = true
   const pause = () => cluster.simulation.sleep(100)

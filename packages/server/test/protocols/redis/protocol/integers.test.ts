@@ -1,8 +1,8 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import { fixedSeed } from '../../../../../../test/seed'
+import { chooseSeed } from '../../../../../../test/seed'
 import { smallInteger } from '../../../../src/protocols/redis/protocol/integers'
 
-const SEED = fixedSeed()
+const SEED = chooseSeed()
 
 test(`integers: random texts: only Redis' canonical form is a small integer (seed ${SEED})`, () => {
   const random = new KeyedRandom(SEED, 'integers')
