@@ -72,20 +72,47 @@ export async function until<Found>(
  */
 const PORT_MIN = 10_000
 const PORT_MAX = 32_000
-const TRIES_MAX = 100
-/** Each of Jest's workers has a part of the range, so that two do not find the same port free. */
-const PART_SIZE = (PORT_MAX - PORT_MIN) / 8
-const PART_START = PORT_MIN + (Number(process.env.JEST_WORKER_ID ?? 0) % 8) * PART_SIZE
+/**
+ * A process owns a block of ports by listening on the first one until it ends. So a port stays
+ * reserved while its node is down, also against other workers and other runs on this machine.
+ */
+const BLOCK_SIZE = 50
+const BLOCKS = (PORT_MAX - PORT_MIN) / BLOCK_SIZE
 
-/** @returns the first of `count` free ports in a row, chosen by chance. */
+/** The unused rest of the latest block. It is global, because each test file loads this anew. */
+const UNUSED = Symbol.for('cassio.test.unused-ports')
+const globals = globalThis as { [UNUSED]?: { next: number; end: number } }
+
+/** @returns the first of `count` free ports in a row. No port is returned twice. */
 export async function freePorts(count: number): Promise<number> {
-  for (let i = 0; i < TRIES_MAX; i += 1) {
-    const base = PART_START + Math.floor(Math.random() * (PART_SIZE - count))
-    const ports = Array.from({ length: count }, (_, k) => base + k)
-    const free = await Promise.all(ports.map(isFree))
+  if (count >= BLOCK_SIZE) throw new Error(`a block has only ${BLOCK_SIZE - 1} ports`)
+  for (;;) {
+    const unused = globals[UNUSED]
+    if (unused === undefined || unused.next + count > unused.end) {
+      const guard = await reserveBlock()
+      globals[UNUSED] = { next: guard + 1, end: guard + BLOCK_SIZE }
+      continue
+    }
+    const base = unused.next
+    unused.next += count
+    const free = await Promise.all(Array.from({ length: count }, (_, k) => isFree(base + k)))
     if (free.every(Boolean)) return base
   }
-  throw new Error(`no ${count} free ports in a row after ${TRIES_MAX} tries`)
+}
+
+/** @returns the block's first port. */
+async function reserveBlock(): Promise<number> {
+  // Processes begin at different blocks, so that a new one rarely gets those of one that has ended.
+  for (let i = 0; i < BLOCKS; i += 1) {
+    const port = PORT_MIN + ((process.pid * 31 + i) % BLOCKS) * BLOCK_SIZE
+    const server = createServer((socket) => socket.destroy()).unref()
+    const isOurs = await new Promise<boolean>((resolve) => {
+      server.once('error', () => resolve(false))
+      server.listen({ port, host: LOCAL_HOST, exclusive: true }, () => resolve(true))
+    })
+    if (isOurs) return port
+  }
+  throw new Error(`other programs hold all blocks of ports from ${PORT_MIN} to ${PORT_MAX}`)
 }
 
 export function isFree(port: number): Promise<boolean> {
