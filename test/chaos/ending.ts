@@ -198,7 +198,12 @@ export class Ending {
   private async writeVotes(keys: readonly string[]): Promise<void> {
     const { history } = this
     await this.each(keys, async (key) => {
-      history.finalVotes.push(await this.votesOf(key))
+      // A replica has only one second for its vote, which a stall can outlast.
+      const hasVotes = await this.until(FINAL_TIMEOUT_MS, async () => {
+        history.finalVotes.push(await this.votesOf(key))
+        return undefined
+      })
+      if (!hasVotes) throw new Error(this.waitsFor)
     })
     for (const [index, status] of await this.cluster.statuses(this.observer)) {
       history.finalNodes.push({

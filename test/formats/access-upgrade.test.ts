@@ -9,7 +9,14 @@ import {
   type Secret,
 } from '../integration/processes'
 import { Workload } from '../integration/workload'
-import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
+import {
+  Cleanup,
+  CLIENT_DEADLINES,
+  FAILING_DEADLINE_MS,
+  freePorts,
+  LOCAL_HOST,
+  until,
+} from '../integration/world'
 import { exchangeProgram, releasedCaller, releasedClient, startMixedCluster } from './mixed-cluster'
 
 const cleanup = new Cleanup()
@@ -156,7 +163,7 @@ describe('processes: upgrade to users and TLS', () => {
     const refusal = /accepts only connections with TLS/
     await expect(releasedClient(mixed, cleanup)).rejects.toThrow(refusal)
     await until('the open connections of the old SDK are refused', () =>
-      connected.get('http').then(
+      connected.get('http', { timeoutMs: FAILING_DEADLINE_MS }).then(
         () => false,
         ({ message }: Error) => refusal.test(message),
       ),
@@ -179,7 +186,11 @@ describe('processes: upgrade to users and TLS', () => {
     const flags = ['--contact', present.address, '--secret-file', secret.file]
     const ca = (await cassio(['cert', 'ca', ...flags.slice(2)], cleanup)).stdout
     const login = { user: 'ryan', password: 'jiang', tls: { ca } }
-    const ryan = new released.sdk.CassioClient({ contactPoints: cluster.addresses, ...login })
+    const ryan = new released.sdk.CassioClient({
+      contactPoints: cluster.addresses,
+      ...login,
+      ...CLIENT_DEADLINES,
+    })
     cleanup.add(() => ryan.disconnect())
     await ryan.connect()
     const limits = { requestsPerSecond: 1 }

@@ -28,16 +28,17 @@ test('processes: collections of f8d857f6 become large under load, and its SDK se
   const plan = { release: 'f8d857f6', flags: ['--partition-bits', '10'] } as const
   const mixed = await startMixedCluster(cleanup, 3, plan)
   const { cluster } = mixed
-  const redisAt = ({ address }: NodeProcess) => {
-    // A command whose connection is lost fails, and is not sent again.
-    const options = { autoResendUnfulfilledCommands: false, commandTimeout: 3_000 }
+  const redisAt = ({ address }: NodeProcess, options = {}) => {
     const redis = new Redis(`redis://${address}`, options).on('error', () => {})
     cleanup.add(() => redis.disconnect())
     return redis
   }
-  const all = cluster.nodes.map(redisAt)
-  const [redis] = all as [Redis]
-  await fill(redis)
+  // A command whose connection is lost fails, and is not sent again.
+  const once = { autoResendUnfulfilledCommands: false, commandTimeout: 3_000 }
+  const all = cluster.nodes.map((node) => redisAt(node, once))
+  const filler = redisAt(cluster.nodes[0]!)
+  await fill(filler)
+  filler.disconnect()
   const old = await releasedClient(mixed, cleanup)
   const mirror = old.mirror<Record<string, string>>('c/hash')
   cleanup.add(() => mirror.close())
@@ -64,6 +65,9 @@ test('processes: collections of f8d857f6 become large under load, and its SDK se
   await callsGoOn()
   isOver = true
   await Promise.all(workers)
+  // A command that has timed out may still wait in its node. A PING is answered after it.
+  for (const each of all) await until('the last writes have ended', () => each.ping())
+  const redis = redisAt(cluster.nodes[0]!)
 
   // Each of these pairs makes its collection large, and leaves the same contents.
   const watch = old.watch({ key: 'c/set' })
@@ -87,4 +91,4 @@ test('processes: collections of f8d857f6 become large under load, and its SDK se
 
   expect(await redis.rpush('c/list', ...numbers(1_000).map(job))).toBe(JOBS + 1_000)
   expect(await redis.lindex('c/list', JOBS - 1)).toBe(job(JOBS - 1))
-}, 180_000)
+})

@@ -1,5 +1,5 @@
 import { startCluster } from '@cassiopeia/server'
-import { Cleanup } from '../integration/world'
+import { Cleanup, CLIENT_DEADLINES } from '../integration/world'
 import { RELEASES, unpackReleased } from './released'
 
 const cleanup = new Cleanup()
@@ -13,7 +13,7 @@ test('released SDKs: a cluster with two datacenters: each stays in the one that 
   for (const release of RELEASES) {
     const { sdk } = await unpackReleased(await cleanup.directory(), release)
     for (const own of [[east!], west]) {
-      const client = new sdk.CassioClient({ contactPoints: own.slice(0, 1) })
+      const client = new sdk.CassioClient({ contactPoints: own.slice(0, 1), ...CLIENT_DEADLINES })
       cleanup.add(() => client.disconnect())
       await client.connect()
       await client.set(release, own.length)

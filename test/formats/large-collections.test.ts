@@ -1,7 +1,7 @@
 import { temporaryDirectory } from '@cassiopeia/env'
 import { startCluster } from '@cassiopeia/server'
 import { Redis } from 'ioredis'
-import { Cleanup, until } from '../integration/world'
+import { Cleanup, CLIENT_DEADLINES, DEADLINE_MS, until } from '../integration/world'
 import { RELEASES, unpackReleased } from './released'
 
 const MEDIUM = Object.fromEntries(
@@ -13,7 +13,7 @@ afterEach(() => cleanup.run())
 test.each(RELEASES)(
   'SDK of %s: large collections: values are as before, and lists go on',
   async (release) => {
-    const cluster = await startCluster({ nodes: 1 })
+    const cluster = await startCluster({ nodes: 1, node: { respTimeoutMs: DEADLINE_MS } })
     cleanup.add(() => cluster.close())
     const { contactPoints } = cluster
     const redis = new Redis(`redis://${contactPoints[0]}`)
@@ -28,7 +28,7 @@ test.each(RELEASES)(
     const directory = await temporaryDirectory('released')
     cleanup.add(() => directory.remove())
     const { sdk } = await unpackReleased(directory.path, release)
-    const client = new sdk.CassioClient({ contactPoints })
+    const client = new sdk.CassioClient({ contactPoints, ...CLIENT_DEADLINES })
     cleanup.add(() => client.disconnect())
     await client.connect()
     // The first release knows no data types, and gets their bytes.
@@ -66,5 +66,4 @@ test.each(RELEASES)(
     expect(mirror.getEntry('huge')).toMatchObject({ value: undefined, error: expect.anything() })
     for await (const each of watch) if (each.type === 'set' && each.key === 'huge') break
   },
-  60_000,
 )

@@ -1,7 +1,7 @@
 import { CassioError } from '@cassiopeia/client'
 import { Cluster, type ClusterPlan, type NodeProcess, type Secret } from '../integration/processes'
 import type { Caller } from '../integration/workload'
-import type { Cleanup } from '../integration/world'
+import { CLIENT_DEADLINES, type Cleanup, NODE_DEADLINE_FLAGS } from '../integration/world'
 import { type Release, type Released, unpackReleased } from './released'
 
 /** Real clusters in which some nodes run the released version and others the present build. */
@@ -22,7 +22,8 @@ export async function startMixedCluster(
   secret?: Secret,
 ): Promise<MixedCluster> {
   const released = await unpackReleased(await cleanup.directory(), release)
-  const cluster = await Cluster.plan(cleanup, plan, secret)
+  const flags = [...NODE_DEADLINE_FLAGS, ...(plan.flags ?? [])]
+  const cluster = await Cluster.plan(cleanup, { ...plan, flags }, secret)
   for (const node of cluster.nodes.slice(0, releasedNodes)) node.program = released.program
   await cluster.startAll()
   return { cluster, released }
@@ -52,7 +53,7 @@ export async function releasedClient(
   cleanup: Cleanup,
 ): Promise<InstanceType<Released['sdk']['CassioClient']>> {
   const { addresses: contactPoints, secret } = cluster
-  const client = new released.sdk.CassioClient({ contactPoints, secret })
+  const client = new released.sdk.CassioClient({ contactPoints, secret, ...CLIENT_DEADLINES })
   cleanup.add(() => client.disconnect())
   await client.connect()
   return client

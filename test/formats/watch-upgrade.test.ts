@@ -37,7 +37,7 @@ test('processes: two replicas run 641741d: a view of the third node shows only w
   await client.sql.write("INSERT INTO copies SELECT key || ' ' || value FROM seats", seats)
   const { rows } = await client.sql.queryValues('SELECT line FROM copies')
   expect(rows.flat().sort()).toEqual(winners.sort())
-}, 120_000)
+})
 
 test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber go on', async () => {
   const plan = { release: 'f8d857f6', flags: ['--partition-bits', '10'] } as const
@@ -95,7 +95,7 @@ test('processes: two nodes are upgraded from f8d857f6: a watch and a subscriber 
   await check(early, 'at the latest level', ANY_REASON)
   await check(late, 'at the latest level')
   await untilSet(client.watch({ key: 'late', from }), 'at the latest level')
-}, 120_000)
+})
 
 /** Reads a watch up to a value. Earlier values may come twice; a gap may only with `onGap`. */
 async function untilSet(

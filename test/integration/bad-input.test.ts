@@ -72,8 +72,9 @@ async function busyCluster(frameTimeoutMs = FRAME_TIMEOUT_MS) {
       expect(workload.lies).toEqual([])
       expect([target!.isRunning, target!.pid]).toEqual([true, pidBefore])
       expect(target!.log.filter(({ level }) => level === 'error')).toEqual([])
-      const { clients } = await client.status(target!.address)
-      expect(clients).toBe(1)
+      await until('one client is left', async () => {
+        return (await client.status(target!.address)).clients === 1
+      })
       expect(await residentGrowth()).toBeLessThan(growthMax)
     },
   }
@@ -103,10 +104,15 @@ class WireClient {
     this.flush()
   }
 
+  /** Dials again, as the SDK does, if a stall has outlasted the node's short handshake timeout. */
   static async open(address: string): Promise<WireClient> {
-    const client = new WireClient(await RawConnection.open(address, cleanup))
-    await until('a welcome', () => client.isWelcome)
-    return client
+    let client: WireClient | undefined
+    return until('a welcome', async () => {
+      if (client === undefined || client.connection.isClosed) {
+        client = new WireClient(await RawConnection.open(address, cleanup))
+      }
+      return client.isWelcome && client
+    })
   }
 
   /** A GET at ONE; `flush` sends it. */

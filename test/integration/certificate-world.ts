@@ -4,7 +4,7 @@ import { nodePorts, silentLogger } from '@cassiopeia/env'
 import { type AuditEntry, parseAddress } from '@cassiopeia/protocol'
 import { type NodeOptions, startNode } from '@cassiopeia/server'
 import type { Openssl } from '../../packages/env/test/node/openssl'
-import { type Cleanup, freePorts, LOCAL_HOST, until } from './world'
+import { type Cleanup, CLIENT_DEADLINES, freePorts, LOCAL_HOST, until } from './world'
 
 export const SECRET = 'a-secret-that-is-long-enough'
 
@@ -47,7 +47,7 @@ export async function startWithFiles(
       return node.reloadTls()
     },
     client: async (given: ClientOptions) => {
-      const made = new CassioClient({ contactPoints: [address], timeoutMs: 20_000, ...given })
+      const made = new CassioClient({ contactPoints: [address], ...CLIENT_DEADLINES, ...given })
       cleanup.add(() => made.disconnect())
       await made.connect()
       return made

@@ -15,7 +15,7 @@ import {
   Openssl,
 } from '../../packages/env/test/node/openssl'
 import { SECRET, startWithFiles } from './certificate-world'
-import { Cleanup, until } from './world'
+import { Cleanup, DEADLINE_MS, until } from './world'
 
 /** The end of client certificates, in every protocol, on real sockets. */
 
@@ -57,7 +57,7 @@ describeWithOpenssl('client certificates', () => {
       { do: 'grant', kind: 'channels', prefix: Buffer.alloc(0) },
     ]
     const edit = { do: 'change-user', name: 'ann', rules }
-    await world.node.onClientCall('access', edit, world.node.nowMs() + 10_000)
+    await world.node.onClientCall('access', edit, world.node.nowMs() + DEADLINE_MS)
     const { host, port } = world
     const callers = (tls: ConnectionOptions) => {
       const agent = new Agent({ keepAlive: true, ...tls })

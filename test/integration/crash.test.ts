@@ -99,7 +99,7 @@ describe('processes: kill -9 of all at once', () => {
       const cluster = await Cluster.start(cleanup, { flags })
       const writers: Writer[] = []
       for (let round = 1; round <= rounds; round += 1) {
-        const client = await cluster.client({ timeoutMs: 20_000 })
+        const client = await cluster.client()
         const writer = new Writer(client, random, valueBytesMax)
         writers.push(writer)
         writer.start(round, 48)
@@ -114,7 +114,7 @@ describe('processes: kill -9 of all at once', () => {
         expect(writer.acknowledged.size).toBeGreaterThan(0)
 
         await cluster.startAll()
-        const reader = await cluster.client({ timeoutMs: 20_000 })
+        const reader = await cluster.client()
         // The first level settles what was left half done, the second finds it everywhere.
         for (const each of writers) await verify(reader, each, 'QUORUM')
         for (const each of writers) await verify(reader, each, 'ALL')

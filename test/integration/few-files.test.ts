@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { Child, ROOT } from './processes'
 import { RawConnection } from './sockets'
-import { Cleanup, freePorts, LOCAL_HOST, until } from './world'
+import { Cleanup, CLIENT_DEADLINES, freePorts, LOCAL_HOST, until } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -29,7 +29,7 @@ onUnix(
     cleanup.add(() => node.kill())
     await until('the node has formed its cluster', () => node.stdout.includes('"formed"'))
 
-    const client = new CassioClient({ contactPoints: [address] })
+    const client = new CassioClient({ contactPoints: [address], ...CLIENT_DEADLINES })
     cleanup.add(() => client.disconnect())
     await client.connect()
     const idle = await Promise.all(
@@ -51,7 +51,7 @@ onUnix(
       await Promise.all(keys.map((key) => client.set(key, value)))
     }
     expect(await client.get('0-0')).toEqual(value)
-    expect(node.stderr).toContain('"event":"flushed"')
+    await until('a table is written', () => node.stderr.includes('"event":"flushed"'))
     const refusals = node.stderr.match(/connection refused: too many/g) ?? []
     expect(refusals.length).toBeLessThan(5)
     node.signal('SIGTERM')

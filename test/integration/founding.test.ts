@@ -1,7 +1,7 @@
 import type { CassioError } from '@cassiopeia/client'
 import { Cluster, cassio } from './processes'
 import { confinedTo } from './sockets'
-import { Cleanup, freePorts, LOCAL_HOST, until } from './world'
+import { Cleanup, FAILING_DEADLINE_MS, freePorts, LOCAL_HOST, until } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -22,17 +22,24 @@ describe('processes: founding and identity', () => {
     second!.start()
     await Promise.all([first!.untilSaid('listening'), second!.untilSaid('listening')])
 
-    const early = cluster.newClient({
-      contactPoints: [first!.address, second!.address],
-      connectTimeoutMs: 1_500,
-    })
-    const connecting = errorOf(early.connect())
+    const contactPoints = [first!.address, second!.address]
+    const observer = cluster.newClient({ contactPoints })
+    observer.connect().catch(() => {})
     // Until both are connected to each other, each of them misses the other one too.
-    const status = await until('only one is missing', async () => {
-      const { missing, members, clusterId } = await early.status(first!.address)
-      return missing.length === 1 && { missing, members, clusterId }
-    })
-    expect(status).toEqual({ missing: [late!.address], members: [], clusterId: '' })
+    for (const address of contactPoints) {
+      const status = await until('only one is missing', async () => {
+        const { missing, members, clusterId } = await observer.status(address)
+        return missing.length === 1 && { missing, members, clusterId }
+      })
+      expect(status).toEqual({ missing: [late!.address], members: [], clusterId: '' })
+    }
+    await observer.disconnect()
+
+    const timeoutMs = FAILING_DEADLINE_MS
+    const early = cluster.newClient({ contactPoints, timeoutMs, connectTimeoutMs: timeoutMs })
+    const connecting = errorOf(early.connect())
+    const get = ['get', 'key', '--contact', first!.address, '--timeout-ms', String(timeoutMs)]
+    const command = cassio(get, cleanup)
     const calls = [early.get('key'), early.set('key', 1), early.del('key')]
     for (const error of await Promise.all(calls.map(errorOf))) {
       expect(error.code).toBe('CASSIO_UNAVAILABLE')
@@ -43,8 +50,7 @@ describe('processes: founding and identity', () => {
     const failure = await connecting
     expect(failure.code).toBe('CASSIO_UNAVAILABLE')
     expect(failure.message).toContain(late!.address)
-    const command = ['get', 'key', '--contact', first!.address, '--timeout-ms', '500']
-    const { code, stdout, stderr } = await cassio(command, cleanup)
+    const { code, stdout, stderr } = await command
     expect([code, stdout]).toEqual([2, ''])
     expect(stderr).toContain('CASSIO_UNAVAILABLE')
     expect(stderr).toContain(late!.address)
@@ -133,14 +139,18 @@ describe('processes: founding and identity', () => {
       expect.objectContaining({ code: 'CASSIO_IDENTITY', peer: wiped!.address }),
     ])
     // Whoever reads the wiped node's own log learns it too, and is told once by each of the others.
-    const told = wiped!.log.filter(({ code }) => code === 'CASSIO_IDENTITY')
+    const told = await until('both refusals are in its log', () => {
+      const lines = wiped!.log.filter(({ code }) => code === 'CASSIO_IDENTITY')
+      return lines.length >= 2 && lines
+    })
     expect(told.map(({ peer }) => peer).sort()).toEqual([first!.address, second!.address].sort())
     for (const { reason } of told) expect(reason).toContain(before.nodeId)
 
     // The others go on without it, and know that it is not there.
     await client.set('key', 'other')
     expect(await client.get('key')).toBe('other')
-    const unavailable = await errorOf(client.get('key', { consistency: 'ALL' }))
+    const all = { consistency: 'ALL', timeoutMs: FAILING_DEADLINE_MS } as const
+    const unavailable = await errorOf(client.get('key', all))
     expect(unavailable.code).toBe('CASSIO_UNAVAILABLE')
     // The wiped node may have been asked last, and says what itself waits for.
     const reasons = [unavailable.message, ...unavailable.causes.map(({ message }) => message)]

@@ -28,8 +28,11 @@ function service(line: string, ...command: string[]) {
 test('service: a program reports, and gets a signal: it drains first; its exit code', async () => {
   const follower = cassio(cleanup, ['services', 'web', '--follow', '--all', '--json', ...contact])
   await follower.says('"ready"')
+  // The program ends only when 'draining' was seen: a stalled follower may skip a brief status.
+  const seen = join(await cleanup.directory(), 'seen')
   const program = `
-    process.on('SIGTERM', () => process.exit(7))
+    const endIfSeen = () => fs.existsSync(${JSON.stringify(seen)}) && process.exit(7)
+    process.on('SIGTERM', () => setInterval(endIfSeen, 10))
     fetch(process.env.CASSIO_CHECK_URL + '/pass', { method: 'PUT' })
     setTimeout(() => {}, 120_000)`
   const flags = 'web --port 80 --tag v2 --check ttl:2m --check run:true --drain 100ms'
@@ -39,7 +42,10 @@ test('service: a program reports, and gets a signal: it drains first; its exit c
   expect((await run('service --maintenance on web new disk --host h1')).code).toBe(0)
   await follower.says('"reason":"new disk"')
   expect(await run('services web --json')).toMatchObject({ code: 1, out: '' })
-  expect(await web.stop('SIGTERM')).toBe(7)
+  const ended = web.stop('SIGTERM')
+  await follower.says('"draining"')
+  writeFileSync(seen, '')
+  expect(await ended).toBe(7)
   await follower.says('"delete"')
   expect(follower.said).toMatch(/"set".*"draining"\}\n\{"event":"delete".*\n$/)
   expect(await follower.stop('SIGINT')).toBe(0)

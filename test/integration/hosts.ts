@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { resolve } from 'node:path'
-import { type Cleanup, freePorts, LOCAL_HOST, until } from './world'
+import { type Cleanup, COMMAND_DEADLINES, freePorts, LOCAL_HOST, until } from './world'
 
 /** Real processes for the tests of services and agents. */
 
@@ -15,7 +15,7 @@ export class Program {
 
   constructor(cleanup: Cleanup, program: string, args: readonly string[], cwd?: string) {
     // No variable of the user may point a program elsewhere, and none may look for updates.
-    const env = { PATH: process.env.PATH, CHECKPOINT_DISABLE: '1' }
+    const env = { PATH: process.env.PATH, CHECKPOINT_DISABLE: '1', ...COMMAND_DEADLINES }
     this.child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] })
     for (const stream of [this.child.stdout!, this.child.stderr!]) {
       stream.setEncoding('utf8').on('data', (text: string) => {

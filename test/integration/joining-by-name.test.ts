@@ -42,5 +42,4 @@ testOnLinux(
       rmSync(folder, { recursive: true })
     }
   },
-  30_000,
 )

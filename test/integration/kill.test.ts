@@ -2,7 +2,7 @@ import { CassioError } from '@cassiopeia/client'
 import { Cluster, memberIn } from './processes'
 import { confinedTo } from './sockets'
 import { Workload } from './workload'
-import { Cleanup, until } from './world'
+import { Cleanup, FAILING_DEADLINE_MS, until } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -43,18 +43,15 @@ describe('processes: kill -9 of one of three', () => {
     expect(workload.failed.filter(({ startedMs }) => startedMs > killedMs)).toEqual([])
     expect(workload.failed.filter(({ error }) => !IN_FLIGHT.includes(error!.code))).toEqual([])
 
-    for (const call of [
-      () => client.set('all', 'x', { consistency: 'ALL' }),
-      () => client.get(KEYS[0]!, { consistency: 'ALL' }),
-      () => client.del('all', { consistency: 'ALL' }),
-    ]) {
-      const error = await call().then(unexpected, (thrown: CassioError) => thrown)
-      expect(error).toBeInstanceOf(CassioError)
-      expect(error.code).toBe('CASSIO_UNAVAILABLE')
-      expect(error.message).toContain(victim.address)
-      expect(error.causes.map(({ node }) => node)).toContain(victim.address)
-      expect(error.applied).toBe('none')
-    }
+    const all = { consistency: 'ALL', timeoutMs: FAILING_DEADLINE_MS } as const
+    const [read, ...writes] = await Promise.all([
+      errorOf(client.get(KEYS[0]!, all)),
+      errorOf(client.set('all', 'x', all)),
+      errorOf(client.del(KEYS[1]!, all)),
+    ])
+    expect(read.applied).toBe('none')
+    for (const error of [read, ...writes]) expectRefusal(error, victim.address)
+    expect(await client.get('all')).toBeUndefined()
     for (const key of KEYS) {
       expect(await client.get(key, { consistency: 'ONE' })).toBe(`${key}-before`)
     }
@@ -100,10 +97,8 @@ describe('processes: kill -9 of one of three', () => {
       const status = await client.status(left!.address)
       return dead.every((node) => memberIn(status, node.address).state === 'suspected')
     })
-    const error = await client.set('key', 'other').then(unexpected, (thrown: CassioError) => thrown)
-    expect(error.code).toBe('CASSIO_UNAVAILABLE')
-    for (const { address } of dead) expect(error.message).toContain(address)
-    expect(error.applied).toBe('none')
+    const error = await errorOf(client.set('key', 'other', { timeoutMs: FAILING_DEADLINE_MS }))
+    for (const { address } of dead) expectRefusal(error, address)
     expect(await client.get('key', { consistency: 'ONE' })).toBe('value')
     await client.set('lonely', 'value', { consistency: 'ONE' })
 
@@ -113,6 +108,22 @@ describe('processes: kill -9 of one of three', () => {
     expect(await client.get('lonely', { consistency: 'ALL' })).toBe('value')
   })
 })
+
+/**
+ * The SDK repeats a call that lacks replicas until its deadline. If an attempt of a write is in
+ * flight at that moment, the SDK cannot know the outcome. So the tests also read what was written.
+ */
+function expectRefusal(error: CassioError, dead: string): void {
+  expect(error).toBeInstanceOf(CassioError)
+  expect(error.causes.map(({ node }) => node)).toContain(dead)
+  if (error.code === 'CASSIO_TIMEOUT' && error.applied === 'unknown') return
+  expect([error.code, error.applied]).toEqual(['CASSIO_UNAVAILABLE', 'none'])
+  expect(error.message).toContain(dead)
+}
+
+function errorOf(call: Promise<unknown>): Promise<CassioError> {
+  return call.then(unexpected, (error: CassioError) => error)
+}
 
 function unexpected(): never {
   throw new Error('it should have been refused')

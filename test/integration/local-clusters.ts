@@ -11,7 +11,8 @@ export async function placeForCluster(
   name = 'cluster',
 ): Promise<{ data: string; base: number; flags: string[] }> {
   const data = join(await cleanup.directory(), name)
-  const base = await freePorts(3)
+  // `cluster add` takes the port after those of the three founders.
+  const base = await freePorts(4)
   cleanup.add(async () => {
     for (const pid of (await pidsIn(data)).filter(isRunning)) process.kill(pid, 'SIGKILL')
   })

@@ -7,8 +7,6 @@ import { Cleanup, until } from './world'
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-const settings = { timeoutMs: 15_000 }
-
 // The client's tests of reads and writes check in simulated time how long the detour takes.
 describe('processes: SIGSTOP of one of three', () => {
   test('cluster: a node stopped under load: QUORUM goes around it, and no call fails (RF=3)', async () => {
@@ -17,7 +15,7 @@ describe('processes: SIGSTOP of one of three', () => {
     const workload = new Workload('paused')
     // One client begins at each node, one of them at the node that will be stopped.
     const clients = await Promise.all(
-      cluster.addresses.map((address) => cluster.client({ ...settings, contactPoints: [address] })),
+      cluster.addresses.map((address) => cluster.client({ contactPoints: [address] })),
     )
     for (const client of clients) workload.run(client, 3)
     await until('a warm start', () => workload.succeededSince(0) >= 600)
@@ -52,7 +50,7 @@ describe('processes: SIGSTOP of one of three', () => {
   test('deadlines: requests that wait in a stopped node: are dropped when it resumes (RF=3)', async () => {
     const cluster = await Cluster.start(cleanup)
     const [witness, , frozen] = cluster.nodes
-    const client = await cluster.client(settings)
+    const client = await cluster.client()
     const trapped = await cluster.client({
       contactPoints: [frozen!.address],
       ports: confinedTo(frozen!.address),

@@ -1,6 +1,6 @@
-import { Cluster, memberIn } from './processes'
+import { Cluster, explainFully, memberIn } from './processes'
 import { confinedTo } from './sockets'
-import { Cleanup, until } from './world'
+import { Cleanup, FAILING_DEADLINE_MS, until } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -27,7 +27,7 @@ describe('processes: five nodes', () => {
     for (const [i, key] of KEYS.entries()) {
       if (i % 20 > 1 && !gone.includes(key)) continue
       const { replicas, partition, epoch } = client.where(key)
-      const explanation = await client.explain(key)
+      const explanation = await explainFully(client, key)
       expect(explanation).toMatchObject({ partition, epoch })
       const voters = explanation.votes.map(({ address }) => address)
       expect(voters.sort()).toEqual(replicas.map(({ address }) => address).sort())
@@ -100,13 +100,13 @@ describe('processes: five nodes', () => {
     expect(found.sort()).toEqual([...some].sort())
     const check = async (key: string) => {
       const isReplica = client.where(key).replicas.some(({ address }) => address === dead.address)
-      const { votes } = await client.explain(key)
+      const { votes } = await explainFully(client, key, dead.address)
       const silent = votes.filter(({ state }) => state === 'silent')
       expect(silent.map(({ address }) => address)).toEqual(isReplica ? [dead.address] : [])
       // A call that misses a replica goes on until its time is up.
       const options = {
         consistency: 'ALL',
-        ...(isReplica ? { timeoutMs: PATIENT_MS } : {}),
+        ...(isReplica ? { timeoutMs: FAILING_DEADLINE_MS } : {}),
       } as const
       const outcome = await client.get(key, options).then(
         (value) => value,

@@ -46,7 +46,8 @@ describe('processes: ports that are taken', () => {
   test.each([0, 1, 2])(
     'cluster start: port %d of three is taken: names it, suggests free ports, leaves nothing running',
     async (index) => {
-      const base = await freePorts(3)
+      // The command suggests the three ports from base + 10, which no other test may take.
+      const base = await freePorts(13)
       await occupyPort(base + index, cleanup)
       const data = join(await cleanup.directory(), 'cluster')
       for (const how of ['--detach', '--shell']) {

@@ -2,8 +2,20 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import { CassioClient, type ClientOptions, type NodeStatus } from '@cassiopeia/client'
-import { type Cleanup, freePorts, LOCAL_HOST, until } from './world'
+import {
+  CassioClient,
+  type ClientOptions,
+  type Explanation,
+  type NodeStatus,
+} from '@cassiopeia/client'
+import {
+  type Cleanup,
+  CLIENT_DEADLINES,
+  COMMAND_DEADLINES,
+  freePorts,
+  LOCAL_HOST,
+  until,
+} from './world'
 
 /** Real `cassio` processes, from the build: `npm run build` comes first. */
 
@@ -99,13 +111,14 @@ export function startCassio(
   return spawnNode([options.program ?? CASSIO, ...args], options, cleanup)
 }
 
-/** Runs `cassio` to its end. */
+/** Runs `cassio` to its end, with long deadlines unless `--timeout-ms` is given. */
 export function cassio(
   args: readonly string[],
   cleanup: Cleanup,
   options: SpawnOptions = {},
 ): Promise<Finished> {
-  return startCassio(args, cleanup, options).exited
+  const variables = { ...COMMAND_DEADLINES, ...options.environment }
+  return startCassio(args, cleanup, { ...options, environment: variables }).exited
 }
 
 /** Runs a script that was not written for this project's modules alone, in the project's root. */
@@ -317,7 +330,7 @@ export class Cluster {
   newClient(options: ClientOptions = {}): CassioClient {
     const client = new CassioClient({
       contactPoints: this.addresses,
-      connectTimeoutMs: 10_000,
+      ...CLIENT_DEADLINES,
       ...(this.secret === undefined ? {} : { secret: this.secret }),
       ...options,
     })
@@ -329,12 +342,32 @@ export class Cluster {
   async client(options: ClientOptions = {}): Promise<CassioClient> {
     const client = this.newClient(options)
     await client.connect()
-    if (options.ports !== undefined) return client
+    if (options.ports === undefined) await this.untilConnected(client)
+    return client
+  }
+
+  /** Waits until a client reaches each node that runs. It redials a lost node after a pause. */
+  async untilConnected(client: CassioClient): Promise<void> {
     for (const { address, isRunning } of this.nodes) {
       if (isRunning) await until(`a connection to ${address}`, () => client.status(address))
     }
-    return client
   }
+}
+
+/**
+ * Explains a key with the votes of all replicas but `dead`. A replica has only one second for its
+ * vote, and a late one says nothing about what the replica holds.
+ */
+export function explainFully(
+  client: Pick<CassioClient, 'explain'>,
+  key: string,
+  dead?: string,
+): Promise<Explanation> {
+  return until(`all replicas vote on ${key}`, async () => {
+    const explanation = await client.explain(key)
+    const silent = explanation.votes.filter(({ verdict }) => verdict === 'silent')
+    return silent.every(({ address }) => address === dead) && explanation
+  })
 }
 
 /** What a node's status says of another. */

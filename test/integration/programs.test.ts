@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { identityOf, isRunning } from '../../packages/cli/src/local-cluster/process-identity'
 import { CASSIO, Program, startNode } from './hosts'
-import { Cleanup, LOCAL_HOST, until } from './world'
+import { Cleanup, CLIENT_DEADLINES, LOCAL_HOST, until } from './world'
 
 /** The commands that write files for other programs, and that start and stop them. */
 
@@ -95,7 +95,7 @@ testIf(canMount, 'this user cannot mount')(
 )
 
 test('render: whole numbers beyond 2^53 in keys and SQL: all digits stay', async () => {
-  const client = new CassioClient({ contactPoints: [contact] })
+  const client = new CassioClient({ contactPoints: [contact], ...CLIENT_DEADLINES })
   cleanup.add(() => client.disconnect())
   await client.connect()
   await client.set('big/id', { id: 2n ** 53n + 1n })

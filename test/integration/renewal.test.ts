@@ -6,7 +6,7 @@ import { createAuthority, createClientCertificate, secretAuthorities } from '@ca
 import { unpackReleased } from '../formats/released'
 import { cassio, Program } from './hosts'
 import { CASSIO } from './processes'
-import { Cleanup, freePorts, LOCAL_HOST, until } from './world'
+import { Cleanup, CLIENT_DEADLINES, freePorts, LOCAL_HOST, until } from './world'
 
 // The tests spend most of their time waiting for an expiry, so they run together.
 const cleanup = new Cleanup()
@@ -14,8 +14,13 @@ afterAll(() => cleanup.run())
 
 const SECRET = 'a secret that is long enough'
 const DAY_MS = 86_400_000
-/** How long a token or certificate is valid. It leaves room for a slow machine. */
-const LIFE_MS = 6_000
+/**
+ * How long a token or certificate is valid. A program renews it up to a second after two thirds of
+ * this time, which leaves four seconds for a stall.
+ */
+const LIFE_MS = 15_000
+/** The life of a token whose end a client must survive, whether or not it was replaced in time. */
+const SHORT_LIFE_MS = 3_000
 const PLACE = ['--host', 'h1', '--address', LOCAL_HOST]
 const LISTEN = ['--listen', `${LOCAL_HOST}:0`, '--dns', 'off']
 
@@ -34,7 +39,7 @@ async function startSecureNode(program: string) {
     ...['--tls-ca', write('clients.crt', authority.cert), '--audit-log', join(directory, 'audit')],
   ])
   await node.says('"formed"')
-  const root = new CassioClient({ contactPoints: [contact], secret: SECRET, timeoutMs: 20_000 })
+  const root = new CassioClient({ contactPoints: [contact], secret: SECRET, ...CLIENT_DEADLINES })
   cleanup.add(() => root.disconnect())
   await root.connect()
   await root.access.addUser('web', { grants: [{ kind: 'write', prefix: '' }], byCertificate: true })
@@ -171,7 +176,7 @@ test.concurrent('renewal: a node of 0.2.0: a token is replaced before it ends, a
   const { contact, ca, root } = await startSecureNode(program)
   const issued: string[] = []
   const token = async () => {
-    const ttlMs = issued.length === 0 ? LIFE_MS / 2 : DAY_MS
+    const ttlMs = issued.length === 0 ? SHORT_LIFE_MS : DAY_MS
     issued.push((await root.access.issueToken({ user: 'web', ttlMs })).token)
     return issued.at(-1)!
   }
@@ -179,7 +184,7 @@ test.concurrent('renewal: a node of 0.2.0: a token is replaced before it ends, a
     contactPoints: [contact],
     token,
     tls: { ca },
-    timeoutMs: 20_000,
+    ...CLIENT_DEADLINES,
   })
   cleanup.add(() => client.disconnect())
   await client.connect()

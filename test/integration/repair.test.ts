@@ -1,4 +1,4 @@
-import { Cluster, cassio } from './processes'
+import { Cluster, cassio, explainFully } from './processes'
 import { Cleanup } from './world'
 
 const cleanup = new Cleanup()
@@ -31,7 +31,7 @@ describe('processes: cassio repair', () => {
     expect(without.code).toBe(1)
     expect(without.stdout).toContain(`0 of ${PARTITIONS} partitions verified`)
     expect(without.stdout).toContain(victim.address)
-    expect(await client.explain(KEYS[0]!)).toMatchObject({
+    expect(await explainFully(client, KEYS[0]!, victim.address)).toMatchObject({
       outcome: 'tombstone',
       purge: {
         state: 'waiting',
@@ -41,6 +41,7 @@ describe('processes: cassio repair', () => {
 
     victim.start()
     await cluster.untilWhole()
+    await cluster.untilConnected(client)
     const partitions = new Set(KEYS.map((key) => client.where(key).partition)).size
     const one = await repair(cluster, '--json', '--key', KEYS[0]!, KEYS[1]!)
     expect(JSON.parse(one.stdout)).toMatchObject({ total: 2, verified: 2, differed: 2, cells: 2 })
@@ -62,10 +63,10 @@ describe('processes: cassio repair', () => {
     const after = await comparisons()
     expect([after.partial - before.partial, after.full > before.full]).toEqual([0, true])
     for (const key of KEYS.slice(1)) {
-      const { votes } = await client.explain(key)
+      const { votes } = await explainFully(client, key)
       expect(votes.map(({ verdict }) => verdict)).toEqual(['newest', 'newest', 'newest'])
     }
-    const { outcome, purge } = await client.explain(KEYS[0]!)
+    const { outcome, purge } = await explainFully(client, KEYS[0]!)
     // Whoever was quick has forgotten it.
     expect(['tombstone proven', 'none ']).toContain(`${outcome} ${purge?.state ?? ''}`)
     expect(await client.get(KEYS[0]!)).toBeUndefined()
@@ -85,6 +86,7 @@ describe('processes: cassio repair', () => {
     await expect(repairing).rejects.toMatchObject({ code: 'CASSIO_ABORTED' })
     cluster.nodes[2]!.resume()
     await cluster.untilWhole()
+    await cluster.untilConnected(client)
     expect(await client.repair()).toMatchObject({ verified: PARTITIONS, failures: [] })
   })
 })

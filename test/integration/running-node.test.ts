@@ -26,7 +26,7 @@ describe('processes: a running node', () => {
     expect([members.length, members.some(({ id }) => id === old)]).toEqual([2, false])
     expect(await client.getMany(keys)).toEqual(keys)
     expect((await leaver!.stop()).code).toBe(0)
-  }, 60_000)
+  })
 
   test('log-level and profile: a node obeys, and an earlier one is named', async () => {
     const directory = await cleanup.directory()
@@ -56,8 +56,8 @@ describe('processes: a running node', () => {
     const { nodes, samples } = JSON.parse(bytes.toString())
     expect([nodes[0].callFrame.functionName, samples.length > 0]).toEqual(['(root)', true])
     expect([refused.stderr, existsSync(none)]).toEqual([expect.stringMatching('upgrade it'), false])
-    expect(node!.log).toContainEqual(
-      expect.objectContaining({ level: 'debug', protocol: 'native' }),
-    )
-  }, 60_000)
+    await until('a request is logged', () => {
+      return node!.log.some(({ level, protocol }) => level === 'debug' && protocol === 'native')
+    })
+  })
 })

@@ -1,5 +1,5 @@
 import { Cluster, runScript } from './processes'
-import { Cleanup, freePorts, LOCAL_HOST } from './world'
+import { Cleanup, CLIENT_DEADLINES, freePorts, LOCAL_HOST, PATIENCE_MS } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -13,7 +13,8 @@ const LOADING = [
 const ROUND_TRIP = `
 async function main() {
   const dispose = Symbol.asyncDispose ?? Symbol.for('nodejs.asyncDispose')
-  const client = new CassioClient({ contactPoints: process.env.CONTACT.split(',') })
+  const contactPoints = process.env.CONTACT.split(',')
+  const client = new CassioClient({ contactPoints, ...${JSON.stringify(CLIENT_DEADLINES)} })
   try {
     await client.connect()
     const { acknowledged } = await client.set('sdk', { nested: [1, 'two', null] })
@@ -38,13 +39,10 @@ const client = new CassioClient({ contactPoints, connectTimeoutMs: 400 })
 client.connect().then(() => console.log('connected'))
 `
 
-/** Far more than the script needs, far less than forever: what hangs is killed by this. */
-const HANG_MS = 15_000
-
 async function withoutHang<Result>(work: Promise<Result>): Promise<Result> {
   let timer: NodeJS.Timeout | undefined
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error('the script does not end')), HANG_MS)
+    timer = setTimeout(() => reject(new Error('the script does not end')), PATIENCE_MS)
   })
   try {
     return await Promise.race([work, late])

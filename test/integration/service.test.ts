@@ -124,7 +124,7 @@ describe('processes: a node as a service', () => {
     await chmod(data, 0o777)
     const node = startCassio(args, cleanup)
     await untilFormed(node)
-    expect(node.stderr).toContain('others can write to the data directory')
+    await until('the warning', () => node.stderr.includes('others can write to the data directory'))
   })
 
   const hasScript = process.platform === 'linux' && existsSync('/usr/bin/script') ? test : test.skip

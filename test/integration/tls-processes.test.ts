@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { exchangeProgram, releasedClient, startMixedCluster } from '../formats/mixed-cluster'
 import { CASSIO, ROOT } from './processes'
-import { Cleanup, until } from './world'
+import { Cleanup, DEADLINE_MS, PATIENCE_MS, until } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -16,7 +16,7 @@ test('tls: a released cluster is upgraded, requires TLS, and loses a node: no wr
   await writeFile(secret.file, secret.text, { mode: 0o600 })
   const mixed = await startMixedCluster(cleanup, 2, {}, secret)
   const { cluster } = mixed
-  const client = await cluster.client({ timeoutMs: 20_000 })
+  const client = await cluster.client()
   const upgraded = cluster.addresses[2]
   let isDone = false
   const load = (async () => {
@@ -54,7 +54,7 @@ test('tls: a released cluster is upgraded, requires TLS, and loses a node: no wr
   })
   isDone = true
   await load
-}, 120_000)
+})
 
 test('tls: a node and a client without a secret: node:tls is not loaded', () => {
   const script = `
@@ -63,7 +63,8 @@ test('tls: a node and a client without a secret: node:tls is not loaded', () => 
     const isLoaded = () => process.moduleLoadList.includes('NativeModule tls')
     async function use(secret) {
       const cluster = await startCluster({ nodes: 1, node: { secret, partitionBits: 10 } })
-      const client = new CassioClient({ contactPoints: cluster.contactPoints, secret })
+      const { contactPoints } = cluster
+      const client = new CassioClient({ contactPoints, secret, connectTimeoutMs: ${DEADLINE_MS} })
       await client.connect()
       await client.disconnect()
       await cluster.close()
@@ -71,6 +72,6 @@ test('tls: a node and a client without a secret: node:tls is not loaded', () => 
     }
     use(undefined).then(() => use('sesame'))`
   // A script that is given by -e has all of Node's modules as globals, but loads none.
-  const output = execFileSync(process.execPath, ['-e', script], { cwd: ROOT, timeout: 60_000 })
+  const output = execFileSync(process.execPath, ['-e', script], { cwd: ROOT, timeout: PATIENCE_MS })
   expect(String(output)).toBe('false true ')
 })

@@ -13,13 +13,18 @@ import { parseAddress } from '@cassiopeia/protocol'
 import { type NodeOptions, startCluster } from '@cassiopeia/server'
 import { Redis } from 'ioredis'
 import { RawConnection } from './sockets'
-import { Cleanup, LOCAL_HOST, until } from './world'
+import { Cleanup, CLIENT_DEADLINES, DEADLINE_MS, LOCAL_HOST, until } from './world'
 
 /** Nodes in this process, on real sockets, with the TLS clients that people use. */
 
 const secret = 'a-secret-that-is-long-enough'
 const PYTHON = process.env.CASSIO_TEST_PYTHON
 const MB = 1_000_000
+const NODE_DEADLINES = {
+  handshakeTimeoutMs: DEADLINE_MS,
+  frameTimeoutMs: DEADLINE_MS,
+  respTimeoutMs: DEADLINE_MS,
+}
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
@@ -39,7 +44,7 @@ function run(program: string, args: readonly (string | number)[], input = ''): P
 
 async function start(nodes = 1, options: Partial<NodeOptions> = {}) {
   const node = { secret, tls: 'required', sync: 'none', partitionBits: 10, ...options } as const
-  const cluster = await startCluster({ nodes, node })
+  const cluster = await startCluster({ nodes, node: { ...NODE_DEADLINES, ...node } })
   cleanup.add(() => cluster.close())
   const ca = await cluster.ca()
   const caFile = join(await cleanup.directory(), 'ca.crt')
@@ -47,7 +52,7 @@ async function start(nodes = 1, options: Partial<NodeOptions> = {}) {
   const address = cluster.contactPoints[0]!
   const { port } = parseAddress(address)
   const client = async (given: ClientOptions) => {
-    const made = new CassioClient({ contactPoints: [address], timeoutMs: 20_000, ...given })
+    const made = new CassioClient({ contactPoints: [address], ...CLIENT_DEADLINES, ...given })
     cleanup.add(() => made.disconnect())
     await made.connect()
     return made
@@ -287,7 +292,7 @@ describe('tls: connections', () => {
     await node.onClientCall(
       'access',
       { do: 'add-user', name: 'ryan', rules },
-      node.nowMs() + 10_000,
+      node.nowMs() + DEADLINE_MS,
     )
     const ca = authority.cert
     const ryan = await client({

@@ -10,7 +10,14 @@ import {
 } from '../formats/mixed-cluster'
 import { unpackReleased } from '../formats/released'
 import { placeForCluster } from './local-clusters'
-import { CASSIO, type Cluster, cassio, type NodeProcess, startCassio } from './processes'
+import {
+  CASSIO,
+  type Cluster,
+  cassio,
+  explainFully,
+  type NodeProcess,
+  startCassio,
+} from './processes'
 import { type Caller, Workload } from './workload'
 import { Cleanup, freePorts, LOCAL_HOST, until } from './world'
 
@@ -25,6 +32,13 @@ const KEYS = Array.from({ length: 30 }, (_, i) => `kept-${i}`)
  * matter here: what these clients ask for can be done twice.
  */
 const REPEATED = /^\w+ CASSIO_(UNAVAILABLE|OVERLOADED|CLOSED|STAMP_AHEAD)/
+
+/** Warnings that a late start or a stall causes. */
+const TIMING_EVENTS = [
+  'peer not reached',
+  'peer does not answer: it gets no requests',
+  'slow request',
+]
 
 /** A Redis client of one node, which repeats what was not done, or not answered. */
 function redisClient({ address }: NodeProcess): Caller {
@@ -64,11 +78,7 @@ async function expectEverywhere(
   const work = async () => {
     for (let next = left.pop(); next !== undefined; next = left.pop()) {
       const [key, value] = next
-      const verdicts = await until(`all replicas tell of ${key}`, async () => {
-        const votes = (await client.explain(key)).votes.map(({ verdict }) => verdict)
-        // A busy machine's replica may be late, which tells nothing of what it has.
-        return !votes.includes('silent') && votes
-      })
+      const verdicts = (await explainFully(client, key)).votes.map(({ verdict }) => verdict)
       expect([key, verdicts]).toEqual([key, ['newest', 'newest', 'newest']])
       expect([key, await client.get(key, { consistency: 'ALL' })]).toEqual([key, value])
     }
@@ -105,7 +115,7 @@ async function expectEachCallWorks(client: CassioClient, { addresses }: Cluster)
 
   const { replicas, partition } = client.where('call:3')
   expect(replicas.map(({ address }) => address).sort()).toEqual(addresses)
-  expect(await client.explain('call:3')).toMatchObject({ partition, outcome: 'value' })
+  expect(await explainFully(client, 'call:3')).toMatchObject({ partition, outcome: 'value' })
   expect(client.clusterMap()).toMatchObject({ members: Array(3).fill({ state: 'normal' }) })
   for (const address of addresses) expect(await client.status(address)).toMatchObject({ address })
   expect(await client.repair({ partitions: [partition] })).toMatchObject({
@@ -231,7 +241,7 @@ describe('processes: upgrade of a released cluster', () => {
     await untilHintsAreDelivered(present, cluster)
     await expectEverywhere(present, expected)
     const complaints = cluster.nodes.flatMap(({ log }) => {
-      return log.filter(({ level, event }) => level !== 'info' && event !== 'peer not reached')
+      return log.filter(({ level, event }) => level !== 'info' && !TIMING_EVENTS.includes(event))
     })
     expect(complaints).toEqual([])
     const after = await releasedClient(mixed, cleanup)
@@ -248,11 +258,15 @@ describe('processes: upgrade of a released cluster', () => {
     const { cluster } = mixed
     const [, released, present] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess]
     await expectEachCallWorks(await releasedClient(mixed, cleanup), cluster)
-    await expectEachCallWorks(await cluster.client(), cluster)
+    const first = await cluster.client()
+    await expectEachCallWorks(first, cluster)
+    // A stalled replica may have missed those writes, which would add to the cells counted below.
+    await first.repair({
+      partitions: ['call:1', 'call:2'].map((key) => first.where(key).partition),
+    })
     const deleted = 'deleted'
     for (const victim of [released, present]) {
-      // A busy machine takes a while to reconnect, and ALL needs the victim.
-      const client = await cluster.client({ timeoutMs: 20_000 })
+      const client = await cluster.client()
       await client.set(deleted, 'before', { consistency: 'ALL' })
       const values = new Map(KEYS.map((key) => [key, `${key} without ${victim.address}`]))
       await exchangeProgram(cluster, victim, victim.program, async () => {

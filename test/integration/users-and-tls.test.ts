@@ -8,7 +8,7 @@ import { connect } from 'node:tls'
 import { parseAddress } from '@cassiopeia/protocol'
 import { placeForCluster } from './local-clusters'
 import { CASSIO, Cluster, runScript } from './processes'
-import { Cleanup, until } from './world'
+import { Cleanup, COMMAND_DEADLINES, until } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -23,7 +23,7 @@ const hasTools =
 /** Returns a function that runs a line in the system's shell, as a user in `directory` would. */
 function terminalIn(directory: string) {
   symlinkSync(CASSIO, join(directory, 'cassio'))
-  const env = { PATH: `${directory}:${process.env.PATH}` }
+  const env = { PATH: `${directory}:${process.env.PATH}`, ...COMMAND_DEADLINES }
   return (line: string) =>
     new Promise<string>((resolve) => {
       const child = execFile('sh', ['-c', line], { cwd: directory, env }, (error, out, errors) => {

@@ -9,7 +9,21 @@ export const LOCAL_HOST = '127.0.0.1'
 
 const LOOK_EVERY_MS = 15
 /** Whatever has not come about by then will not: far above what a slow machine needs. */
-export const PATIENCE_MS = 20_000
+export const PATIENCE_MS = 90_000
+/** The deadline of a call that must succeed. It outlasts the stalls of a busy machine. */
+export const DEADLINE_MS = 60_000
+/** The deadline of a call that must fail, and that the SDK repeats until its time is up. */
+export const FAILING_DEADLINE_MS = 5_000
+
+/** Options of the SDK, also of released ones. Both are 5 s by default. */
+export const CLIENT_DEADLINES = Object.freeze({
+  timeoutMs: DEADLINE_MS,
+  connectTimeoutMs: DEADLINE_MS,
+})
+/** Variables of the command, which otherwise gives up connecting after 2 s. */
+export const COMMAND_DEADLINES = Object.freeze({ CASSIO_TIMEOUT_MS: String(DEADLINE_MS) })
+/** Flags of a node, which otherwise gives a request by Redis or HTTP 5 s. */
+export const NODE_DEADLINE_FLAGS = Object.freeze(['--resp-timeout-ms', String(DEADLINE_MS)])
 
 /** Runs what tests have put into it, the last first, whether or not they passed. */
 export class Cleanup {

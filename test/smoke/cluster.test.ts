@@ -5,17 +5,15 @@ import type { CassioClient } from '@cassiopeia/client'
 import { parseAddress } from '@cassiopeia/protocol'
 import { Redis } from 'ioredis'
 import { Cluster, cassio, startCassio } from '../integration/processes'
-import { Cleanup, LOCAL_HOST, until } from '../integration/world'
-
-const TIMEOUT_MS = 20_000
+import { Cleanup, LOCAL_HOST, NODE_DEADLINE_FLAGS, until } from '../integration/world'
 
 const cleanup = new Cleanup()
 let cluster: Cluster
 let client: CassioClient
 
 beforeAll(async () => {
-  cluster = await Cluster.start(cleanup)
-  client = await cluster.client({ timeoutMs: TIMEOUT_MS })
+  cluster = await Cluster.start(cleanup, { flags: NODE_DEADLINE_FLAGS })
+  client = await cluster.client()
 })
 afterAll(() => cleanup.run())
 
@@ -145,6 +143,6 @@ test('smoke: kill -9 of one node, then of all: no acknowledged write is lost', a
   await client.set('kill/meanwhile', 2)
   await cluster.killAll()
   await cluster.startAll()
-  const after = await cluster.client({ timeoutMs: TIMEOUT_MS })
+  const after = await cluster.client()
   expect([await after.get('kill/before'), await after.get('kill/meanwhile')]).toEqual([1, 2])
 })

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { Cluster, cassio } from '../integration/processes'
-import { Cleanup } from '../integration/world'
+import { Cleanup, CLIENT_DEADLINES } from '../integration/world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -22,7 +22,7 @@ test('smoke: TLS is required and a user has one grant: all else is refused', asy
   const password = (await asRoot('users add ann')).trim()
   await asRoot('grant ann write orders/')
 
-  const login = { contactPoints: cluster.addresses, user: 'ann', password, timeoutMs: 20_000 }
+  const login = { contactPoints: cluster.addresses, user: 'ann', password, ...CLIENT_DEADLINES }
   const { stdout: ca } = await cassio(['cert', 'ca', '--secret-file', secret.file], cleanup)
   const ann = new CassioClient({ ...login, tls: { ca } })
   cleanup.add(() => ann.disconnect())

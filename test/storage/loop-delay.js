@@ -4,6 +4,9 @@
  * first):
  *
  *   node test/storage/loop-delay.js [--seconds 10] [--keys 1000000] [--value 100] [--memory MIB]
+ *     [--flushes 0]
+ *
+ * The load lasts for `--seconds`, and then until the store has made `--flushes` flushes.
  *
  * Prints percentiles of the time between two turns, counted for each turn, with and (on Linux)
  * without what the thread waited for a processor, and of the delay of a timer as
@@ -29,6 +32,7 @@ const { values: flags } = parseArgs({
     keys: { type: 'string', default: '1000000' },
     value: { type: 'string', default: '100' },
     memory: { type: 'string', default: '256' },
+    flushes: { type: 'string', default: '0' },
   },
 })
 const [seconds, keys, valueBytes] = [flags.seconds, flags.keys, flags.value].map(Number)
@@ -93,7 +97,7 @@ async function main() {
   let beforeMs = startMs
   let before = store.stats()
   let beforeWaitedMs = waitedMs()
-  while (beforeMs - startMs < seconds * 1_000) {
+  while (beforeMs - startMs < seconds * 1_000 || store.stats().flushes < Number(flags.flushes)) {
     const giveMs = performance.now()
     for (let i = 0; i < A_TURN && inFlight < IN_FLIGHT_MAX; i += 1) {
       inFlight += 1
@@ -139,7 +143,7 @@ async function main() {
     'delay of a timer',
     (share) => (share === 1 ? delay.max : delay.percentile(share * 100)) / 1e6,
   )
-  const rate = Math.round(given / seconds)
+  const rate = Math.round((given * 1_000) / (beforeMs - startMs))
   const { flushes, compactions, throttledMs, runs } = stats
   console.log(`${rate} writes/s of ${keys} keys, ${turns.count} turns, ${flushes} flushes,`)
   console.log(`${compactions} compactions, ${runs} runs, ${Math.round(throttledMs)} ms throttled`)

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 
 /** How long a turn takes is for a quiet machine to say; here only that the figures come. */
 test('loop delay: small: prints percentiles of turns and the longest of them', () => {
-  const args = ['--seconds', '4', '--keys', '20000', '--memory', '4']
+  const args = ['--seconds', '1', '--flushes', '1', '--keys', '20000', '--memory', '4']
   const output = execFileSync(process.execPath, [join(__dirname, 'loop-delay.js'), ...args], {
     encoding: 'utf8',
   })
