@@ -3,7 +3,8 @@ import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { Cleanup } from '../integration/world'
 
-const TIMEOUT_MS = 300_000
+/** The longest comparison takes a minute of processor time. */
+const TIMEOUT_MS = 900_000
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
 import { cassio, startCassio } from '../integration/processes'
-import { Cleanup, until } from '../integration/world'
+import { CLIENT_DEADLINES, Cleanup, until } from '../integration/world'
 import { startSeaweed, testWithSeaweed } from './seaweed'
 
 const cleanup = new Cleanup()
@@ -25,7 +25,7 @@ testWithSeaweed(
       cleanup.directory(),
     ])
     cleanup.add(() => cluster.close())
-    const client = new CassioClient({ contactPoints: cluster.contactPoints, timeoutMs: 20_000 })
+    const client = new CassioClient({ contactPoints: cluster.contactPoints, ...CLIENT_DEADLINES })
     cleanup.add(() => client.disconnect())
     await client.connect()
     await client.files.put(randomBytes(9_000_000))
@@ -56,5 +56,4 @@ testWithSeaweed(
     const listed = kept.map(({ point }) => ({ point, verified: true, fileBytes: 9_000_000 }))
     expect([code, linesOf(stdout)]).toMatchObject([0, listed])
   },
-  120_000,
 )

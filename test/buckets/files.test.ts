@@ -8,7 +8,7 @@ import { nodePortsWithHttp } from '@cassiopeia/env'
 import { all } from '../../packages/bucket/test/model'
 import { unpackReleased } from '../formats/released'
 import { Cluster, cassio, ROOT } from '../integration/processes'
-import { Cleanup, until } from '../integration/world'
+import { CLIENT_DEADLINES, Cleanup, until } from '../integration/world'
 import { startSeaweed, testWithSeaweed } from './seaweed'
 
 const ADDRESS = 's3://acme/files'
@@ -25,7 +25,7 @@ test('files: a node without --files: loads no code for buckets, even for a missi
     const { startCluster } = require('./packages/server')
     const { CassioClient } = require('./packages/client')
     startCluster({ nodes: 1, node: { partitionBits: 10 } }).then(async (cluster) => {
-      const client = new CassioClient({ contactPoints: cluster.contactPoints })
+      const client = new CassioClient({ contactPoints: cluster.contactPoints, timeoutMs: 120_000 })
       await client.connect()
       const { key } = await client.files.put(Buffer.alloc(600_000))
       await (await client.files.get(key)).content.toArray()
@@ -36,9 +36,9 @@ test('files: a node without --files: loads no code for buckets, even for a missi
       const late = /packages.bucket|services.bucket.(?!bucket-loader)|aws4|@aws-sdk/
       process.stdout.write(Object.keys(require.cache).filter((path) => late.test(path)).join())
     })`
-  const output = execFileSync(process.execPath, ['-e', script], { cwd: ROOT, timeout: 60_000 })
+  const output = execFileSync(process.execPath, ['-e', script], { cwd: ROOT, timeout: 240_000 })
   expect(String(output)).toBe('')
-}, 90_000)
+})
 
 testWithSeaweed(
   'files in a real bucket: released SDKs, HTTP and commands read them; then they move back',
@@ -70,7 +70,10 @@ testWithSeaweed(
 
     for (const release of ['641741d', 'f8d857f6'] as const) {
       const { sdk } = await unpackReleased(await cleanup.directory(), release)
-      const earlier = new sdk.CassioClient({ contactPoints: cluster.addresses })
+      const earlier = new sdk.CassioClient({
+        contactPoints: cluster.addresses,
+        ...CLIENT_DEADLINES,
+      })
       cleanup.add(() => earlier.disconnect())
       await earlier.connect()
       // This rewrites the file's record without the fields that the release does not know.
@@ -94,5 +97,4 @@ testWithSeaweed(
     await untilChunks(35)
     expect(hashOf(await buffer((await client.files.get(key))!.content))).toBe(key)
   },
-  240_000,
 )

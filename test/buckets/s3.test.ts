@@ -8,33 +8,29 @@ import { startSeaweed, testWithSeaweed } from './seaweed'
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-testWithSeaweed(
-  's3: a real server: signatures, ranges, pages and errors',
-  async () => {
-    const seaweed = await startSeaweed(cleanup)
-    const ports = nodePortsWithHttp()
-    const open = (address: string, more = {}) =>
-      openBucket(address, ports, { variables: { ...seaweed.variables, ...more } })
-    const bucket = open('s3://acme/a prefix+ü')
-    // SeaweedFS goes on listing a folder after its last object was deleted.
-    await compareWithModel(bucket, seededRandom('s3').u32(), 200, { listsEmptyFolders: true })
+testWithSeaweed('s3: a real server: signatures, ranges, pages and errors', async () => {
+  const seaweed = await startSeaweed(cleanup)
+  const ports = nodePortsWithHttp()
+  const open = (address: string, more = {}) =>
+    openBucket(address, ports, { variables: { ...seaweed.variables, ...more } })
+  const bucket = open('s3://acme/a prefix+ü')
+  // SeaweedFS goes on listing a folder after its last object was deleted.
+  await compareWithModel(bucket, seededRandom('s3').u32(), 200, { listsEmptyFolders: true })
 
-    const pack = randomBytes(16 * 1024 * 1024)
-    await bucket.put('pack', pack)
-    expect((await bucket.get('pack'))!.equals(pack)).toBe(true)
+  const pack = randomBytes(16 * 1024 * 1024)
+  await bucket.put('pack', pack)
+  expect((await bucket.get('pack'))!.equals(pack)).toBe(true)
 
-    const names = Array.from({ length: 1_010 }, (_, i) => `many/${i}`)
-    const put = (name: string) => bucket.put(name, Buffer.of())
-    expect(await forEachLimited(names.values(), 8, put)).toEqual([])
-    expect((await all(bucket.list('many/'))).map(({ name }) => name).sort()).toEqual(names.sort())
+  const names = Array.from({ length: 1_010 }, (_, i) => `many/${i}`)
+  const put = (name: string) => bucket.put(name, Buffer.of())
+  expect(await forEachLimited(names.values(), 8, put)).toEqual([])
+  expect((await all(bucket.list('many/'))).map(({ name }) => name).sort()).toEqual(names.sort())
 
-    const wrongKey = open('s3://acme', { AWS_SECRET_ACCESS_KEY: 'wrong' })
-    await expect(wrongKey.get('pack')).rejects.toThrow(/SignatureDoesNotMatch/)
-    await expect(open('s3://missing').get('pack')).rejects.toThrow(/NoSuchBucket/)
-    seaweed.pause()
-    await expect(bucket.get('pack', { timeoutMs: 100 })).rejects.toMatchObject({
-      code: 'CASSIO_BUCKET_UNAVAILABLE',
-    })
-  },
-  120_000,
-)
+  const wrongKey = open('s3://acme', { AWS_SECRET_ACCESS_KEY: 'wrong' })
+  await expect(wrongKey.get('pack')).rejects.toThrow(/SignatureDoesNotMatch/)
+  await expect(open('s3://missing').get('pack')).rejects.toThrow(/NoSuchBucket/)
+  seaweed.pause()
+  await expect(bucket.get('pack', { timeoutMs: 100 })).rejects.toMatchObject({
+    code: 'CASSIO_BUCKET_UNAVAILABLE',
+  })
+})

@@ -20,7 +20,8 @@ let meter: () => Promise<Cost>
 
 function useNode(secret?: string): void {
   beforeAll(async () => {
-    node = await MeasuredNode.start({ secret })
+    // Only budgets may close connections here, however long a test takes.
+    node = await MeasuredNode.start({ secret, handshakeTimeoutMs: 600_000 })
   })
   beforeEach(async () => {
     meter = await node.meter()

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { CassioClient } from '@cassiopeia/client'
 import { cassio, Program, startNode } from '../integration/hosts'
-import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
+import { CLIENT_DEADLINES, Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
 
 /**
  * Programs that were written for Consul, unchanged, against `cassio agent`. All of them follow the
@@ -209,7 +209,7 @@ const installed = Object.keys(FOLLOWERS).filter((name) => {
     }
     const started = await startNode(cleanup)
     node = started.node
-    const client = new CassioClient({ contactPoints: [started.contact] })
+    const client = new CassioClient({ contactPoints: [started.contact], ...CLIENT_DEADLINES })
     await client.connect()
     await client.set('config/motd', 'hello')
     await client.disconnect()

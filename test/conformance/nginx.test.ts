@@ -56,7 +56,7 @@ describe('conformance: rendered files', () => {
       const check = ['--check', `http://${LOCAL_HOST}:${ports[i]}/health`, '--every', '200ms']
       startCassio(['service', 'web', ...place, ...check, ...contact], cleanup)
     }
-    const services = client.mirror('services/')
+    const services = client.mirror<{ host: string; status: string }>('services/')
     await until('four services', () => services.isReady && services.size === 4)
     await client.set('config/motd', 'a"; }')
     await client.set('config/status', 200)
@@ -75,15 +75,17 @@ describe('conformance: rendered files', () => {
       await until('nginx has ended', () => !existsSync(path('nginx.pid')))
     })
     const url = `http://${LOCAL_HOST}:${port}`
-    const render = startCassio(
-      [
-        ...['render', path('web.liquid'), path('web.conf'), '--host', 'proxy', ...contact],
-        ...['--check', `nginx ${nginx.join(' ')} -t`, '--wait', '1s', '--spread', '0'],
-        ...['--signal', 'HUP', '--pid-file', path('nginx.pid')],
-        ...['--probe', `${url}/probe`, '--probe-for', '1s'],
-      ],
-      cleanup,
-    )
+    const startRender = () =>
+      startCassio(
+        [
+          ...['render', path('web.liquid'), path('web.conf'), '--host', 'proxy', ...contact],
+          ...['--check', `nginx ${nginx.join(' ')} -t`, '--wait', '1s', '--spread', '0'],
+          ...['--signal', 'HUP', '--pid-file', path('nginx.pid')],
+          ...['--probe', `${url}/probe`, '--probe-for', '1s'],
+        ],
+        cleanup,
+      )
+    const render = startRender()
     const ask = (route = '/') => fetch(url + route, { headers: { connection: 'close' } })
     const servedBy = (wanted: string) =>
       until(`only ${wanted} answer`, async () => {
@@ -111,8 +113,14 @@ describe('conformance: rendered files', () => {
     await client.set('config/status', 200)
     await said(render, 'is current')
 
+    // Each check fails in its own time, and a running renderer may follow them one by one.
+    render.signal('SIGTERM')
+    await render.exited
     failing.add(1).add(2).add(3)
-    await said(render, 'has shrunk from 3 to 0')
+    await until('all checks have failed', () =>
+      [...services].every(([, { host, status }]) => host === 'h9' || status !== 'passing'),
+    )
+    await said(startRender(), 'has shrunk from 3 to 0')
     expect(read('web.conf')).toBe(good)
     await servedBy('123')
   })
@@ -175,6 +183,7 @@ describe('conformance: rendered files', () => {
     const agent = startCassio(['agent', '--config', path('agent.yaml'), ...contact], cleanup)
     await until('the file is there', () => read('out') === 'ssd hello')
     await client.set('config/motd', 'a;b')
+    await said(agent, '\n')
     const { listen } = JSON.parse(agent.stdout)
     const metrics = async () => (await fetch(`http://${listen}/metrics`)).text()
     await until('it is reported', async () => (await metrics()).includes('reason="template"} 1'))

@@ -96,12 +96,12 @@ const USES = {
   redlock: async () => {
     const client = new Redis(url)
     const redlock = new Redlock([client], { retryCount: 0 })
-    const lock = await redlock.acquire(['lock'], 10_000)
-    const other = await redlock.acquire(['lock'], 10_000).then(
+    const lock = await redlock.acquire(['lock'], 300_000)
+    const other = await redlock.acquire(['lock'], 300_000).then(
       () => 'both',
       () => 'one holder',
     )
-    const extended = await lock.extend(10_000)
+    const extended = await lock.extend(300_000)
     await extended.release()
     const found = [other, await client.exists('lock')]
     client.disconnect()

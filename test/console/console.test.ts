@@ -4,6 +4,7 @@ import { makeToken } from '@cassiopeia/protocol'
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
 import { Redis } from 'ioredis'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
+import { CLIENT_DEADLINES } from '../integration/world'
 import { describeWithChromium, startChromium } from './chromium'
 
 const { buildConsole } = require('../../scripts/console') as { buildConsole(): unknown }
@@ -40,7 +41,11 @@ describeWithChromium('console', () => {
       startChromium(),
       startCluster({ nodes: 3, node: { secret: SECRET } }),
     ])
-    client = new CassioClient({ contactPoints: cluster.contactPoints, secret: SECRET })
+    client = new CassioClient({
+      contactPoints: cluster.contactPoints,
+      secret: SECRET,
+      ...CLIENT_DEADLINES,
+    })
     await client.connect()
     origin = `http://${cluster.contactPoints[0]}`
   })

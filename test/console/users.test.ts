@@ -12,6 +12,7 @@ import {
 } from '@cassiopeia/env'
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
 import type { Browser, Page } from 'playwright-core'
+import { DEADLINE_MS } from '../integration/world'
 import { describeWithChromium, startChromium } from './chromium'
 
 const { buildConsole } = require('../../scripts/console') as { buildConsole(): unknown }
@@ -108,6 +109,7 @@ describeWithChromium('console: users', () => {
 
   async function logIn(name: string, password = PASSWORD, at = origin): Promise<Page> {
     const page = await browser.newPage()
+    page.setDefaultTimeout(DEADLINE_MS)
     await page.goto(`${at}/`)
     await page.getByLabel('Name').fill(name)
     await page.getByLabel('Password').fill(password)

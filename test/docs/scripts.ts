@@ -2,6 +2,7 @@ import { execFile, spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CASSIO } from '../integration/processes'
+import { COMMAND_DEADLINES } from '../integration/world'
 import { inPlace, type Place } from './place'
 import type { Snippet } from './snippets'
 
@@ -29,7 +30,7 @@ export function missingPrograms(): string[] {
 }
 
 /** A command that has not ended by then waits for something. */
-const PATIENCE_S = '60'
+const PATIENCE_S = '200'
 
 /** Runs the commands of the manual's pages. */
 export class Scripts {
@@ -47,6 +48,7 @@ export class Scripts {
       REAL_PATH: PATH,
       HOME: place.folder,
       NO_COLOR: '1',
+      ...COMMAND_DEADLINES,
       CASSIO_CONTACT: place.contactPoints.join(','),
       OUR_PORT: place.contactPoints[0]!.split(':')[1],
     }

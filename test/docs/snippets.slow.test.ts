@@ -1,7 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
 import { parseAllDocuments } from 'yaml'
-import { Cleanup, freePorts } from '../integration/world'
+import { CLIENT_DEADLINES, Cleanup, freePorts } from '../integration/world'
 import { inPlace, type Place } from './place'
 import { checkTypes, runProgram } from './programs'
 import { missingPrograms, Scripts } from './scripts'
@@ -64,8 +64,7 @@ describe('pages: on a cluster', () => {
     const cluster = await startCluster()
     cleanup.add(() => cluster.close())
     const { contactPoints } = cluster
-    // Some machines are many times slower for minutes.
-    client = new CassioClient({ contactPoints, timeoutMs: 60_000 })
+    client = new CassioClient({ contactPoints, ...CLIENT_DEADLINES })
     cleanup.add(() => client.disconnect())
     await client.connect()
     place = { contactPoints, freePort: await freePorts(1), folder: await cleanup.directory() }

@@ -3,7 +3,7 @@ import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isRunning, pidsIn, placeForCluster } from '../integration/local-clusters'
 import { CASSIO, Child, ROOT } from '../integration/processes'
-import { Cleanup, until } from '../integration/world'
+import { Cleanup, COMMAND_DEADLINES, until } from '../integration/world'
 import { textOf } from './links'
 import { TUTORIAL } from './snippets'
 
@@ -68,8 +68,10 @@ class Reader {
       this.secondTerminal = this.start(`exec ${command}`)
       return this.untilSecondTerminalShows(expected)
     }
-    const { code, stdout, stderr } = await this.start(this.complete(command)).exited
     const fails = expected.startsWith('error ')
+    // A command that fails may wait for its deadline first.
+    const variables = fails ? {} : COMMAND_DEADLINES
+    const { code, stdout, stderr } = await this.start(this.complete(command), variables).exited
     // Standard error has progress, which the page leaves out, and errors.
     this.output = fails ? stderr : stdout
     if ((code !== 0) !== fails || (expected !== '' && !shows(this.output, expected))) {
@@ -88,9 +90,14 @@ class Reader {
       })
   }
 
-  private start(command: string): Child {
+  private start(command: string, variables: object = COMMAND_DEADLINES): Child {
     const path = [join(this.folder, 'programs'), dirname(process.execPath), process.env.PATH]
-    const env = { PATH: path.join(':'), HOME: this.folder, NO_COLOR: '1' }
+    const env = {
+      PATH: path.join(':'),
+      HOME: this.folder,
+      NO_COLOR: '1',
+      ...variables,
+    }
     const options = { cwd: this.folder, env }
     const child = new Child(spawn('bash', ['--norc', '-c', command], options))
     child.process.stdin!.end()

@@ -4,7 +4,13 @@ import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { isRunning, pidsIn, placeForCluster } from '../integration/local-clusters'
 import { Child, type Finished, ROOT } from '../integration/processes'
-import { Cleanup, LOCAL_HOST, until } from '../integration/world'
+import {
+  CLIENT_DEADLINES,
+  Cleanup,
+  COMMAND_DEADLINES,
+  LOCAL_HOST,
+  until,
+} from '../integration/world'
 import { oneFile, testWithOneFile } from './one-file'
 
 const { commitOf } = require('../../scripts/commit') as { commitOf(): string | undefined }
@@ -26,7 +32,12 @@ class Machine {
   /** Runs `./cassio` to its end. */
   async cassio(args: readonly string[], input = ''): Promise<Finished> {
     const { directory } = this
-    const env = { PATH: '/none', HOME: join(directory, 'home'), CASSIO_MEMTABLE_BYTES: '64KiB' }
+    const env = {
+      PATH: '/none',
+      HOME: join(directory, 'home'),
+      CASSIO_MEMTABLE_BYTES: '64KiB',
+      ...COMMAND_DEADLINES,
+    }
     const process = spawn('./cassio', args, { cwd: directory, env, stdio: 'pipe' })
     const child = new Child(process)
     cleanup.add(() => child.kill())
@@ -62,7 +73,7 @@ testWithOneFile('one file: a cluster without Node: verbs, shell, flushes and mer
   const console = await fetch(`http://${contact}/`)
   expect(await console.text()).toContain('<title>Cassiopeia</title>')
 
-  const client = new CassioClient({ contactPoints: [contact] })
+  const client = new CassioClient({ contactPoints: [contact], ...CLIENT_DEADLINES })
   cleanup.add(() => client.disconnect())
   await client.connect()
   const value = Buffer.alloc(1_000, 'x')

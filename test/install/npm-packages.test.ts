@@ -7,7 +7,7 @@ import { startCluster } from '@cassiopeia/server'
 import { build, transform } from 'esbuild'
 import { linksIn } from '../docs/links'
 import { Child } from '../integration/processes'
-import { Cleanup } from '../integration/world'
+import { CLIENT_DEADLINES, Cleanup, DEADLINE_MS } from '../integration/world'
 import { describeExamples } from './examples'
 
 /**
@@ -53,10 +53,14 @@ async function emptyProject(): Promise<string> {
   return directory
 }
 
+function optionsFor({ contactPoints }: { contactPoints: readonly string[] }) {
+  return { contactPoints, ...CLIENT_DEADLINES }
+}
+
 /** One node, which has the value 'jiang'. */
 async function clusterWithKey() {
   const cluster = await startCluster({ nodes: 1 })
-  const client = new CassioClient({ contactPoints: cluster.contactPoints })
+  const client = new CassioClient(optionsFor(cluster))
   await client.connect()
   await client.set('ryan', 'jiang')
   await client.disconnect()
@@ -129,7 +133,7 @@ describe('npm packages', () => {
     await install(directory, [packed.client!])
     await using cluster = await clusterWithKey()
     const ask = `
-      const client = new CassioClient({ contactPoints: ${JSON.stringify(cluster.contactPoints)} })
+      const client = new CassioClient(${JSON.stringify(optionsFor(cluster))})
       client.connect().then(() => client.get('ryan')).then(console.log).then(() => client.disconnect())`
     const imported = `import { CassioClient } from '@cassiopeia/client'; ${ask}`
     expect(await node(directory, '--input-type=module', '-e', imported)).toBe('jiang\n')
@@ -144,7 +148,7 @@ describe('npm packages', () => {
     const program = `
       import { CassioClient, CassioError } from '@cassiopeia/client'
       import { sqlite } from '@cassiopeia/sql'
-      const client = new CassioClient({ contactPoints: ${JSON.stringify(cluster.contactPoints)} })
+      const client = new CassioClient(${JSON.stringify(optionsFor(cluster))})
       const view = await client.sql.view(sqlite, { tables: { r: 'r' } })
       const error = await view.write('wrong').catch((error) => error)
       console.log(view.query('SELECT key FROM r')[0].key, error instanceof CassioError)
@@ -212,6 +216,7 @@ describe('npm packages', () => {
     await install(directory, [packed.cli!], '--global', '--prefix', directory)
     await using cluster = await clusterWithKey()
     const args = ['get', 'ryan', '--contact', cluster.contactPoints[0]!]
+    args.push('--timeout-ms', `${DEADLINE_MS}`)
     expect(await run(directory, join(directory, 'bin', 'cassio'), args)).toBe('"jiang"\n')
   })
 

@@ -39,7 +39,8 @@ function build(): { path: string; isThere: boolean } {
   if (existsSync(path)) return { path, isThere: true }
   mkdirSync(CACHE, { recursive: true })
   for (const old of readdirSync(CACHE)) {
-    if (old !== name) rmSync(join(CACHE, old), { recursive: true })
+    // Another worker may be removing it, too.
+    if (old !== name) rmSync(join(CACHE, old), { recursive: true, force: true })
   }
   const args = [join(ROOT, 'scripts', 'binary.js'), '--out', path]
   const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })

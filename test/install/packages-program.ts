@@ -13,7 +13,7 @@ async function main(): Promise<void> {
 
 async function askRealCluster(): Promise<unknown> {
   const cluster = await startCluster({ nodes: 1 })
-  const client = new CassioClient({ contactPoints: cluster.contactPoints })
+  const client = new CassioClient({ contactPoints: cluster.contactPoints, timeoutMs: 120_000 })
   await client.connect()
   await client.set('ryan', 'jiang')
   const value = await client.get('ryan')

@@ -62,4 +62,4 @@ test("agent: a keyspace in each datacenter: Consul's clients see both, also duri
   } finally {
     await cluster.close()
   }
-}, 60_000)
+})

@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type ClusterOptions, type LoopbackCluster, startCluster } from '@cassiopeia/server'
+import { COMMAND_DEADLINES } from '../../../../test/integration/world'
 import { main } from '../../src/main'
 import { fakeIo } from '../fake-io'
 
@@ -33,6 +34,8 @@ export class CommandWorld {
   cluster!: LoopbackCluster
 
   async start(options: ClusterOptions = {}): Promise<void> {
+    // Commands read their flags' variables from the process, not from the given environment.
+    Object.assign(process.env, COMMAND_DEADLINES)
     const node = { secret: SECRET, sync: 'none', ...options.node } as const
     this.cluster = await startCluster({ nodes: 1, ...options, node })
   }
@@ -55,6 +58,7 @@ export class CommandWorld {
   }
 
   async close(): Promise<void> {
+    delete process.env.CASSIO_TIMEOUT_MS
     await this.cluster?.close()
     rmSync(this.directory, { recursive: true, force: true })
   }

@@ -1,10 +1,11 @@
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { CassioError } from '@cassiopeia/protocol'
+import { freePorts } from '../../../../test/integration/world'
 import { LOCAL_HOST, portsFrom, requireFreePorts, takenPorts } from '../../src/local-cluster/ports'
 
 const servers: Server[] = []
 
-function listen(port = 0): Promise<number> {
+function listen(port: number): Promise<number> {
   const server = createServer()
   servers.push(server)
   return new Promise((resolve, reject) => {
@@ -33,14 +34,15 @@ describe('ports', () => {
   })
 
   test('a port with a listener: counts as taken until the listener closes', async () => {
-    const ports = [await listen(), await listen()]
+    const ports = [await listen(await freePorts(1)), await listen(await freePorts(1))]
     expect(await takenPorts(ports)).toEqual(ports)
     await closeAll()
     expect(await takenPorts(ports)).toEqual([])
   })
 
   test('taken ports: the error names them, and suggests a free range', async () => {
-    const taken = await listen()
+    // The suggestion is ten ports higher, and no other process may take it meanwhile.
+    const taken = await listen(await freePorts(11))
     const error = await requireFreePorts([taken]).catch((thrown) => thrown)
     expect(error).toBeInstanceOf(CassioError)
     expect(error.code).toBe('CASSIO_ADDRESS_IN_USE')

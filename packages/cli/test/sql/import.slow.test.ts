@@ -7,6 +7,7 @@ import { gzipSync } from 'node:zlib'
 import { CassioClient } from '@cassiopeia/client'
 import { CassioError } from '@cassiopeia/protocol'
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
+import { CLIENT_DEADLINES } from '../../../../test/integration/world'
 import { plainStyle } from '../../src/output/style'
 import { parseArguments } from '../../src/shell/arguments'
 import { splitWords } from '../../src/shell/parse'
@@ -48,7 +49,7 @@ let standardInput: Buffer
 
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 1 })
-  client = new CassioClient({ contactPoints: cluster.contactPoints, timeoutMs: 60_000 })
+  client = new CassioClient({ contactPoints: cluster.contactPoints, ...CLIENT_DEADLINES })
   await client.connect()
   folder = mkdtempSync(join(tmpdir(), 'cassio-import-'))
 })

@@ -1,6 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
 import { sqlite } from '@cassiopeia/sql'
+import { CLIENT_DEADLINES } from '../../../../test/integration/world'
 import { plainStyle } from '../../src/output/style'
 import { parseArguments } from '../../src/shell/arguments'
 import { splitWords } from '../../src/shell/parse'
@@ -24,7 +25,7 @@ describe("sql: tables, columns and parameters with the names of an object's own 
 
   beforeAll(async () => {
     cluster = await startCluster({ nodes: 1 })
-    client = new CassioClient({ contactPoints: cluster.contactPoints })
+    client = new CassioClient({ contactPoints: cluster.contactPoints, ...CLIENT_DEADLINES })
     await client.connect()
     await shell('--schema', 'schema.sql')
   })

@@ -1,6 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
+import { CLIENT_DEADLINES } from '../../../../test/integration/world'
 import { errorToJson } from '../../src/output/error'
 import { plainStyle } from '../../src/output/style'
 import { parseArguments } from '../../src/shell/arguments'
@@ -23,7 +24,7 @@ describe('cassio sql', () => {
 
   beforeAll(async () => {
     cluster = await startCluster({ nodes: 1 })
-    client = new CassioClient({ contactPoints: cluster.contactPoints })
+    client = new CassioClient({ contactPoints: cluster.contactPoints, ...CLIENT_DEADLINES })
     await client.connect()
     expect(await run('--schema utf8.sql --plan')).toBe('would add table items\n')
     expect(await run('--schema utf8.sql')).toBe('added table items\n')

@@ -1,4 +1,5 @@
 import { nodePorts } from '@cassiopeia/env'
+import { CLIENT_DEADLINES, freePorts } from '../../../../test/integration/world'
 import { CassioClient } from '../../src'
 import { type FakeCluster, FakeNode, type FakeSession } from '../fake-node'
 import { clusterMap, nodeId } from '../world'
@@ -12,7 +13,7 @@ describe('client: over loopback', () => {
     const address = `127.0.0.1:${listener.address.port}`
     const map = clusterMap(['n1'])
     cluster.map = { ...map, members: map.members.map((member) => ({ ...member, address })) }
-    const client = new CassioClient({ contactPoints: [address] })
+    const client = new CassioClient({ contactPoints: [address], ...CLIENT_DEADLINES })
     await client.connect()
     await client.setMany(Array.from({ length: 500 }, (_, n) => [`key-${n}`, { n }]))
     expect(await client.get('key-7')).toEqual({ n: 7 })
@@ -31,10 +32,7 @@ describe('client: over loopback', () => {
   })
 
   it('client: no node listens: the error names address and reason', async () => {
-    const { network } = nodePorts()
-    const listener = await network.listen({ host: '127.0.0.1', port: 0 }, () => {})
-    const { port } = listener.address
-    await listener.close()
+    const port = await freePorts(1)
     const contactPoints = [`127.0.0.1:${port}`]
     const client = new CassioClient({ contactPoints, connectTimeoutMs: 200 })
     await expect(client.connect()).rejects.toMatchObject({

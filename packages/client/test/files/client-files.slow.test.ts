@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { startCluster } from '@cassiopeia/server'
+import { CLIENT_DEADLINES } from '../../../../test/integration/world'
 import { CassioClient, type FileContent } from '../../src'
 
 const UPLOAD = 'a'.repeat(32)
@@ -29,7 +30,7 @@ describe('client: files', () => {
   const key = createHash('sha256').update(bytes).digest('hex')
   beforeAll(async () => {
     cluster = await startCluster({ nodes: 3 })
-    client = new CassioClient({ contactPoints: cluster.contactPoints })
+    client = new CassioClient({ contactPoints: cluster.contactPoints, ...CLIENT_DEADLINES })
     await client.connect()
   })
   afterAll(async () => {
@@ -172,7 +173,7 @@ describe('client: files', () => {
     const blob = client.files.put(new Blob(['x']) as never)
     await expect(blob).rejects.toThrow('bytes, text, or a stream of them')
     const source = Readable.from(portions(bytes))
-    const other = new CassioClient({ contactPoints: cluster.contactPoints })
+    const other = new CassioClient({ contactPoints: cluster.contactPoints, ...CLIENT_DEADLINES })
     await other.connect()
     await other.disconnect()
     await expect(other.files.put(source, { upload: UPLOAD })).rejects.toThrow()

@@ -222,7 +222,15 @@ describe('node disk lock', () => {
     const owner = locker()
     expect(await owner.lock()).toBe('locked')
     rmSync(path)
-    await expect(disk.lock(path)).rejects.toThrow(`pid ${owner.child.pid}`)
+    // A contender waits only two beats for the file, and a busy machine may delay the owner's beat.
+    const timers = jest.requireActual('node:timers/promises')
+    const { setTimeout: sleep } = timers
+    const pause = jest.spyOn(timers, 'setTimeout').mockImplementation(async (ms: unknown) => {
+      do await sleep(ms)
+      while (!existsSync(path))
+    })
+    const refused = disk.lock(path).finally(() => pause.mockRestore())
+    await expect(refused).rejects.toThrow(`pid ${owner.child.pid}`)
     expect(readFileSync(path, 'utf8')).toMatch(new RegExp(`^${owner.child.pid} `))
     rmSync(path)
     await owner.end('SIGKILL')

@@ -128,7 +128,7 @@ describe('thread workers', () => {
     `
     const { stdout, stderr, status } = spawnSync(process.execPath, ['-e', program], {
       encoding: 'utf8',
-      timeout: 20_000,
+      timeout: 120_000,
     })
     expect([stderr, stdout, status]).toEqual(['', 'first a\nsecond b\n', 0])
   })

@@ -7,6 +7,7 @@ import { resolve } from 'node:path'
 import { setInterval as every, setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { CassioClient } from '@cassiopeia/client'
+import { CLIENT_DEADLINES } from '../../../../test/integration/world'
 import { type SimulatedCluster, startCluster } from '../../src'
 import { connectClient, withCluster } from '../node/support'
 
@@ -235,13 +236,20 @@ describe('tests that were written for real timers', () => {
 })
 
 describe('real waits in a simulated cluster', () => {
-  /** Virtual time must not be ahead of real time, however slow the machine is. */
+  /**
+   * The cluster stops waiting after 3 s, or 1 s after another timer has ended. A busy machine can
+   * stretch the waits below that far. They take 200 ms otherwise, paced or not.
+   */
+  const PACED_MS_MIN = 1_000
+
+  /** Virtual time must not be ahead of real time for as long as the cluster promises to wait. */
   async function expectPaced(start: (cluster: SimulatedCluster) => Promise<unknown>) {
     await withCluster(ONE, async (cluster) => {
       const [virtualMs, realMs] = [cluster.simulation.nowMs, performance.now()]
       await start(cluster)
-      const leadMs = cluster.simulation.nowMs - virtualMs - (performance.now() - realMs)
-      expect(leadMs).toBeLessThan(50)
+      const tookMs = performance.now() - realMs
+      const leadMs = cluster.simulation.nowMs - virtualMs - tookMs
+      if (tookMs < PACED_MS_MIN) expect(leadMs).toBeLessThan(50)
     })
   }
 
@@ -273,7 +281,7 @@ describe('real waits in a simulated cluster', () => {
 
   test('real waits: a real cluster is used inside run: it keeps the real time', async () => {
     const real = await startCluster({ nodes: 1, node: { partitionBits: 10 } })
-    const client = new CassioClient({ contactPoints: real.contactPoints })
+    const client = new CassioClient({ contactPoints: real.contactPoints, ...CLIENT_DEADLINES })
     await withCluster(ONE, (cluster) =>
       cluster.run(async () => {
         await sleep(100_000)

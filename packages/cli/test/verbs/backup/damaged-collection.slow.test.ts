@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { CassioClient, StoredValue } from '@cassiopeia/client'
 import { cellSize } from '@cassiopeia/protocol'
 import { storedList } from '@cassiopeia/server'
+import { CLIENT_DEADLINES } from '../../../../../test/integration/world'
 import { GenerationCursor } from '../../../../backup/src/contents/generations'
 import { CommandWorld, SECRET } from '../../access/command-world'
 
@@ -16,7 +17,11 @@ describe('cassio restore: a collection was damaged when it was saved', () => {
 
   beforeAll(async () => {
     await world.start({ node: { partitionBits: 10 } })
-    const client = new CassioClient({ contactPoints: world.cluster.contactPoints, secret: SECRET })
+    const client = new CassioClient({
+      contactPoints: world.cluster.contactPoints,
+      secret: SECRET,
+      ...CLIENT_DEADLINES,
+    })
     await client.connect()
     const staged = client.stage('list')
     const page = new StoredValue('dataType', storedList([Buffer.alloc(1e6)]))

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { CassioClient, StoredValue } from '@cassiopeia/client'
 import { CassioError } from '@cassiopeia/protocol'
 import { startCluster, storedList } from '@cassiopeia/server'
+import { CLIENT_DEADLINES } from '../../../../../test/integration/world'
 import { runLine } from './run-line'
 
 const FIXTURE = join(__dirname, '../../../../../test/formats/export-2.jsonl')
@@ -59,7 +60,7 @@ describe('transfer: collections above 4 MiB', () => {
 
   beforeAll(async () => {
     cluster = await startCluster({ nodes: 1, node: { sync: 'none' } })
-    client = new CassioClient({ contactPoints: cluster.contactPoints, timeoutMs: 20_000 })
+    client = new CassioClient({ contactPoints: cluster.contactPoints, ...CLIENT_DEADLINES })
     folder = mkdtempSync(join(tmpdir(), 'cassio-collections-'))
     await client.connect()
     await write('a/jobs', ELEMENTS)

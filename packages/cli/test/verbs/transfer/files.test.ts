@@ -20,6 +20,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
+import { CLIENT_DEADLINES } from '../../../../../test/integration/world'
 import { renderFileProgress } from '../../../src/output/transfer'
 import { runLine } from './run-line'
 
@@ -31,7 +32,7 @@ describe('transfer: put and fetch', () => {
   const key = createHash('sha256').update(bytes).digest('hex')
   beforeAll(async () => {
     cluster = await startCluster({ nodes: 1 })
-    client = new CassioClient({ contactPoints: cluster.contactPoints })
+    client = new CassioClient({ contactPoints: cluster.contactPoints, ...CLIENT_DEADLINES })
     await client.connect()
     directory = mkdtempSync(join(tmpdir(), 'cassio-files-'))
     writeFileSync(join(directory, 'a.png'), bytes)

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
+import { CLIENT_DEADLINES } from '../../../../../test/integration/world'
 import { runLine } from './run-line'
 
 const keyOf = (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex')
@@ -22,7 +23,7 @@ describe('transfer: files to a folder and back', () => {
 
   beforeAll(async () => {
     cluster = await startCluster({ nodes: 1 })
-    client = new CassioClient({ contactPoints: cluster.contactPoints })
+    client = new CassioClient({ contactPoints: cluster.contactPoints, ...CLIENT_DEADLINES })
     await client.connect()
   })
   afterAll(async () => {
@@ -81,7 +82,7 @@ describe('transfer: files to a folder and back', () => {
     await client.disconnect()
     await cluster.close()
     cluster = await startCluster({ nodes: 1 })
-    client = new CassioClient({ contactPoints: cluster.contactPoints })
+    client = new CassioClient({ contactPoints: cluster.contactPoints, ...CLIENT_DEADLINES })
     await client.connect()
     await client.files.put(small)
     for (let night = 0; night < 2; night += 1) {

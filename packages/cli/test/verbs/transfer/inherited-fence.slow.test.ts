@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
+import { CLIENT_DEADLINES } from '../../../../../test/integration/world'
 import { CommandWorld, SECRET } from '../../access/command-world'
 
 const world = new CommandWorld()
@@ -8,7 +9,11 @@ let client: CassioClient
 beforeAll(async () => {
   await world.start({ node: { partitionBits: 10 } })
   await world.run('keyspace shop --create')
-  client = new CassioClient({ contactPoints: world.cluster.contactPoints, secret: SECRET })
+  client = new CassioClient({
+    contactPoints: world.cluster.contactPoints,
+    secret: SECRET,
+    ...CLIENT_DEADLINES,
+  })
   await client.connect()
 })
 afterAll(async () => {

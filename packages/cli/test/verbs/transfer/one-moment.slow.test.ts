@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { CassioClient, type ClientOptions, StoredValue } from '@cassiopeia/client'
 import { startCluster, storedList } from '@cassiopeia/server'
+import { CLIENT_DEADLINES } from '../../../../../test/integration/world'
 import { runLine } from './run-line'
 
 const FIXTURE = join(__dirname, '../../../../../test/formats/export-fences.jsonl')
@@ -25,7 +26,7 @@ describe('export: one moment', () => {
 
   async function connect(options: Partial<ClientOptions>): Promise<CassioClient> {
     const { contactPoints } = cluster
-    clients.push(new CassioClient({ contactPoints, timeoutMs: 20_000, ...options }))
+    clients.push(new CassioClient({ contactPoints, ...CLIENT_DEADLINES, ...options }))
     await clients.at(-1)!.connect()
     return clients.at(-1)!
   }

@@ -4,6 +4,7 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } f
 import { connect as connectTcp } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { CassioClient } from '@cassiopeia/client'
+import { CLIENT_DEADLINES } from '../../../../../test/integration/world'
 import { type ClusterOptions, type LoopbackCluster, startCluster } from '../../../src'
 import { SCHEMA } from '../../services/sql/support'
 
@@ -44,7 +45,11 @@ async function withNode(
   body: (caller: Caller, cluster: LoopbackCluster, client: CassioClient) => Promise<void>,
 ): Promise<void> {
   const cluster = await startCluster({ nodes: 1, node: { secret: SECRET, ...node } })
-  const client = new CassioClient({ contactPoints: [...cluster.contactPoints], secret: SECRET })
+  const client = new CassioClient({
+    contactPoints: [...cluster.contactPoints],
+    secret: SECRET,
+    ...CLIENT_DEADLINES,
+  })
   const caller = new Caller(connect(`http://${cluster.contactPoints[0]}`))
   try {
     await client.connect()
