@@ -17,16 +17,19 @@ const { rollUpTypes } = require('./packages/types')
 const ROOT = join(__dirname, '..')
 const OUT = join(ROOT, 'dist', 'packages')
 const LAUNCHER = ['cassio.js', 'load-bundle.js']
+const LIBRARIES = {
+  client: { threads: false },
+  server: { threads: true },
+  sql: { threads: false },
+  storage: { threads: true },
+}
 
 /** A package of modules, for `import`, `require` and bundlers. */
-async function makeLibrary(name, { threads }) {
+async function makeLibrary(name, { threads }, allTypes) {
   const directory = makeFolder(name)
-  const [inputs, types] = await Promise.all([
-    bundleModules(name, directory, { threads }),
-    rollUpTypes(name),
-  ])
+  const [inputs, types] = await Promise.all([bundleModules(name, directory, { threads }), allTypes])
   const write = (file, text) => fs.writeFileSync(join(directory, file), text)
-  write('index.d.ts', types)
+  write('index.d.ts', types[name])
   write('index.d.mts', "export * from './index.js'\n")
   write('licenses.txt', licensesOf(inputs))
   writeManifest(name, directory, {
@@ -134,12 +137,10 @@ function pack(directories) {
 }
 
 async function main() {
-  const libraries = await Promise.all([
-    makeLibrary('client', { threads: false }),
-    makeLibrary('server', { threads: true }),
-    makeLibrary('sql', { threads: false }),
-    makeLibrary('storage', { threads: true }),
-  ])
+  const types = rollUpTypes(Object.keys(LIBRARIES))
+  const libraries = await Promise.all(
+    Object.entries(LIBRARIES).map(([name, options]) => makeLibrary(name, options, types)),
+  )
   if (!process.argv.includes('--folders')) pack([...libraries, makeCommand('cli')])
 }
 

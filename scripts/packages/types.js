@@ -2,9 +2,9 @@
  * Rolls the types of a package up into one file, which needs no other packages, and no types for
  * Node.
  */
+const { once } = require('node:events')
 const { join } = require('node:path')
-const { rollup } = require('rollup')
-const { dts } = require('rollup-plugin-dts')
+const { isMainThread, parentPort, Worker, workerData } = require('node:worker_threads')
 
 const packages = join(__dirname, '..', '..', 'packages')
 const declarations = (name) => join(packages, name, 'dist', 'index.d.ts')
@@ -36,7 +36,9 @@ const ownPackages = {
 }
 
 /** @returns the text of `index.d.ts`, from what the compiler wrote. */
-async function rollUpTypes(name) {
+async function rollUp(name) {
+  const { rollup } = require('rollup')
+  const { dts } = require('rollup-plugin-dts')
   const bundle = await rollup({
     input: declarations(name),
     external: (id) => id.startsWith('node:'),
@@ -50,5 +52,16 @@ async function rollUpTypes(name) {
     .replaceAll(/^import /gm, '// @ts-ignore\n$&')
   return `${NODE_TYPES}\n${text}`
 }
+
+/**
+ * Returns that text for each package, by name. The work takes seconds, so a thread does it while
+ * the caller bundles the code.
+ */
+async function rollUpTypes(names) {
+  const [texts] = await once(new Worker(__filename, { workerData: names }), 'message')
+  return Object.fromEntries(names.map((name, i) => [name, texts[i]]))
+}
+
+if (!isMainThread) void Promise.all(workerData.map(rollUp)).then((it) => parentPort.postMessage(it))
 
 module.exports = { rollUpTypes }
