@@ -23,4 +23,3 @@ export function deepOnly<const Case>(...cases: Case[]): Case[] {
 
 /** Defines a test that only the search runs. The gate counts it as skipped. */
 export const deepTest: jest.It = byTier(test.skip, test)
-export const deepDescribe: jest.Describe = byTier(describe.skip, describe)

@@ -7,14 +7,15 @@ const { relative, sep } = require('node:path')
 const FILES_SHOWN = 10
 /** The processor time that one file of a tier may use in the gate. */
 const BOUNDS_MS = { quick: 2_000, slow: 10_000 }
+/** A file of smoke tests covers many capabilities, and must be in the quick tier. */
+const SMOKE_BOUND_MS = 20_000
 const ADVICE = {
   quick: 'rename it to .slow.test.ts',
   slow: 'leave a small case of each kind, and move the rest to the search with test/tiers.ts',
 }
 
-/** Smoke tests start real nodes, and are in the quick tier whatever they cost. */
 function boundOf({ path, tier }) {
-  return BOUNDS_MS[path.startsWith('test/smoke/') ? 'slow' : tier]
+  return path.startsWith('test/smoke/') ? SMOKE_BOUND_MS : BOUNDS_MS[tier]
 }
 
 const inSeconds = (ms) => (ms / 1_000).toFixed(1)

@@ -1,5 +1,10 @@
 /** The variables that decide which cases a test runs: see `test/seed.ts`. */
-const VARIABLES = ['CASSIO_TEST_DEEP', 'CASSIO_TEST_AMOUNT', 'CASSIO_TEST_SEED']
+const VARIABLES = [
+  'CASSIO_TEST_DEEP',
+  'CASSIO_TEST_WORLD',
+  'CASSIO_TEST_AMOUNT',
+  'CASSIO_TEST_SEED',
+]
 
 /** Returns the shell command that runs a file, or its test with this `title`, as `env` says. */
 function jestCommand(env, path, title) {

@@ -62,4 +62,4 @@ class SharedEnvironment {
   }
 }
 
-module.exports = { NEEDS_SANDBOX, SharedEnvironment, saveProcess, saveProperties }
+module.exports = { NEEDS_SANDBOX, SharedEnvironment }

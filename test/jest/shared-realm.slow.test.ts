@@ -42,7 +42,16 @@ const FILES = {
       jest.doMock('./helper', () => 7)
       expect(require('./helper')).toBe(7)
     })`,
-  'h-rejects': `test('drops a rejection', async () => {
+  'h-guarded': `test('loads a module while the clock must not be read', () => {
+      Date.now = () => { throw new Error('guarded') }
+      try {
+        expect(require('./packages/thing/src/late').late).toBe(true)
+      } finally {
+        Date.now = now
+      }
+    })
+    const { now } = Date`,
+  'i-rejects': `test('drops a rejection', async () => {
       void Promise.reject(new Error('dropped'))
       await new Promise((resolve) => setImmediate(resolve))
     })`,
@@ -59,6 +68,7 @@ beforeAll(async () => {
   const write = (name: string, text: string) => writeFileSync(join(directory, name), text)
   mkdirSync(join(directory, 'packages/thing/src'), { recursive: true })
   write('packages/thing/src/thing.ts', 'export class Thing { answer() { return 42 } }')
+  write('packages/thing/src/late.ts', 'export const late = true')
   write('helper.ts', 'export const state = { count: 0 }')
   for (const [name, text] of Object.entries(FILES)) write(`${name}.test.ts`, text)
   write(
@@ -93,7 +103,8 @@ test.each([
   ['a module is mocked: refused', 'e-mocks', /jest.doMock needs the sandbox/],
   ['a test is concurrent: refused', 'f-concurrent', /test.concurrent needs the sandbox/],
   ['a file asks for the sandbox: it can mock', 'g-sandbox', /^$/],
-  ['a rejection is not handled: the file fails', 'h-rejects', /dropped/],
+  ['a rejection is not handled: the file fails', 'i-rejects', /dropped/],
+  ['a module is compiled inside a simulation: it loads', 'h-guarded', /^$/],
 ])('shared realm: %s', (_, file, message) => {
   expect(results.find(({ name }) => name.includes(file))?.message).toMatch(message)
 })
