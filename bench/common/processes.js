@@ -1,15 +1,23 @@
 const { createServer } = require('node:net')
 
-/** Ports that were free a moment ago, on each of the hosts. */
+/**
+ * Ports that were free a moment ago, on each of the hosts. This process keeps listening on the port
+ * below each, so that no other benchmark chooses it, also while its node is down.
+ */
 async function freePorts(count, hosts = ['127.0.0.1']) {
   const ports = []
   while (ports.length < count) {
     // The system gives higher ports to any process that asks, also before a node has taken its own.
-    const port = 3_100 + Math.floor(Math.random() * 2_800)
+    const port = 3_101 + 2 * Math.floor(Math.random() * 1_400)
+    const guard = await listening(port - 1, '127.0.0.1').catch((error) => {
+      if (error.code !== 'EADDRINUSE') throw error
+    })
+    if (guard === undefined) continue
+    guard.unref()
     const tried = await Promise.allSettled(hosts.map((host) => listening(port, host)))
     const held = tried.flatMap(({ value }) => value ?? [])
     const failure = tried.find(({ reason }) => reason && reason.code !== 'EADDRINUSE')
-    if (held.length === hosts.length && !ports.includes(port)) ports.push(port)
+    if (held.length === hosts.length) ports.push(port)
     await Promise.all(held.map((server) => new Promise((done) => server.close(done))))
     if (failure !== undefined) throw failure.reason
   }

@@ -1,4 +1,5 @@
-import { createServer } from 'node:net'
+import { once } from 'node:events'
+import { createServer, type Server } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { KeyedRandom, temporaryDirectory } from '@cassiopeia/env'
 import { chooseSeed, replayCommand } from '../seed'
@@ -87,24 +88,28 @@ export async function until<Found>(
 const PORT_MIN = 10_000
 const PORT_MAX = 32_000
 /**
- * A process owns a block of ports by listening on the first one until it ends. So a port stays
- * reserved while its node is down, also against other workers and other runs on this machine.
+ * The range begins with one guard port for each block of the ports after them. A process owns a
+ * block by listening on its guard until it ends. So a port stays reserved while its node is down,
+ * also against other workers and other runs on this machine.
  */
 const BLOCK_SIZE = 50
-const BLOCKS = (PORT_MAX - PORT_MIN) / BLOCK_SIZE
+const BLOCKS = Math.floor((PORT_MAX - PORT_MIN) / (BLOCK_SIZE + 1))
 
-/** The unused rest of the latest block. It is global, because each test file loads this anew. */
+interface PortRange {
+  next: number
+  readonly end: number
+}
+
+/** The unused rest of the latest blocks. It is global, because each test file loads this anew. */
 const UNUSED = Symbol.for('cassio.test.unused-ports')
-const globals = globalThis as { [UNUSED]?: { next: number; end: number } }
+const globals = globalThis as { [UNUSED]?: PortRange }
 
 /** @returns the first of `count` free ports in a row. No port is returned twice. */
 export async function freePorts(count: number): Promise<number> {
-  if (count >= BLOCK_SIZE) throw new Error(`a block has only ${BLOCK_SIZE - 1} ports`)
   for (;;) {
     const unused = globals[UNUSED]
     if (unused === undefined || unused.next + count > unused.end) {
-      const guard = await reserveBlock()
-      globals[UNUSED] = { next: guard + 1, end: guard + BLOCK_SIZE }
+      globals[UNUSED] = await reserveBlocks(Math.ceil(count / BLOCK_SIZE))
       continue
     }
     const base = unused.next
@@ -114,19 +119,29 @@ export async function freePorts(count: number): Promise<number> {
   }
 }
 
-/** @returns the block's first port. */
-async function reserveBlock(): Promise<number> {
-  // Processes begin at different blocks, so that a new one rarely gets those of one that has ended.
-  for (let i = 0; i < BLOCKS; i += 1) {
-    const port = PORT_MIN + ((process.pid * 31 + i) % BLOCKS) * BLOCK_SIZE
-    const server = createServer((socket) => socket.destroy()).unref()
-    const isOurs = await new Promise<boolean>((resolve) => {
-      server.once('error', () => resolve(false))
-      server.listen({ port, host: LOCAL_HOST, exclusive: true }, () => resolve(true))
-    })
-    if (isOurs) return port
+/** Reserves adjacent blocks. */
+async function reserveBlocks(count: number): Promise<PortRange> {
+  const places = BLOCKS - count + 1
+  for (let i = 0; i < places; i += 1) {
+    // Processes begin at different blocks, so that a new one rarely gets those of one that has ended.
+    const first = (process.pid * 31 + i) % places
+    const guards = await Promise.all(
+      Array.from({ length: count }, (_, k) => listenOn(PORT_MIN + first + k)),
+    )
+    const next = PORT_MIN + BLOCKS + first * BLOCK_SIZE
+    if (!guards.includes(undefined)) return { next, end: next + count * BLOCK_SIZE }
+    await Promise.all(guards.map((guard) => guard && once(guard.close(), 'close')))
   }
-  throw new Error(`other programs hold all blocks of ports from ${PORT_MIN} to ${PORT_MAX}`)
+  throw new Error(`no ${count * BLOCK_SIZE} ports in a row are left below ${PORT_MAX}`)
+}
+
+/** @returns undefined if the port is taken. */
+function listenOn(port: number): Promise<Server | undefined> {
+  return new Promise((resolve) => {
+    const server = createServer((socket) => socket.destroy()).unref()
+    server.once('error', () => resolve(undefined))
+    server.listen({ port, host: LOCAL_HOST, exclusive: true }, () => resolve(server))
+  })
 }
 
 export function isFree(port: number): Promise<boolean> {
