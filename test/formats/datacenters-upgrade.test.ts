@@ -1,16 +1,19 @@
+import { FeatureLevel } from '@cassiopeia/protocol'
 import { startCluster } from '@cassiopeia/server'
-import { Cleanup, CLIENT_DEADLINES } from '../integration/world'
-import { RELEASES, unpackReleased } from './released'
+import { CLIENT_DEADLINES, Cleanup } from '../integration/world'
+import { RELEASE_LEVELS, RELEASES, type Release, unpackReleased } from './released'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
+
+const isBeforeDatacenters = (release: Release) => RELEASE_LEVELS[release] < FeatureLevel.datacenters
 
 test('released SDKs: a cluster with two datacenters: each stays in the one that it asks', async () => {
   const datacenters = { east: 1, west: 2 }
   const cluster = await startCluster({ datacenters, node: { partitionBits: 10 } })
   cleanup.add(() => cluster.close())
   const [east, ...west] = cluster.contactPoints as string[]
-  for (const release of RELEASES) {
+  for (const release of RELEASES.filter(isBeforeDatacenters)) {
     const { sdk } = await unpackReleased(await cleanup.directory(), release)
     for (const own of [[east!], west]) {
       const client = new sdk.CassioClient({ contactPoints: own.slice(0, 1), ...CLIENT_DEADLINES })

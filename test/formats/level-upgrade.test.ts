@@ -4,8 +4,9 @@ import { placeForCluster } from '../integration/local-clusters'
 import { CASSIO, type Cluster, cassio, type NodeProcess } from '../integration/processes'
 import { Workload } from '../integration/workload'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
+import { byTier, deepTest } from '../tiers'
 import { exchangeProgram, releasedCaller, releasedClient, startMixedCluster } from './mixed-cluster'
-import { RELEASES } from './released'
+import { RELEASE_LEVELS, RELEASES } from './released'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -22,14 +23,15 @@ async function untilLevel(client: CassioClient, { addresses }: Cluster, level: n
 }
 
 describe('processes: upgrade to the latest feature level', () => {
-  test.each(RELEASES)(
+  test.each(byTier(['f8d857f6', 'cd335eaf'], RELEASES))(
     'from %s, node by node: it rises last, and no call fails',
     async (release) => {
       const mixed = await startMixedCluster(cleanup, 3, { release, flags })
       const { cluster, released } = mixed
       const [first, second, third] = cluster.nodes as Three
       const client = await cluster.client()
-      const level = release === '9d8b6093' ? 1 : 0
+      const level = RELEASE_LEVELS[release]
+      const isRaised = level < FEATURE_LEVEL_MAX
       if (level > 0) await untilLevel(client, cluster, level)
       const workloads = [new Workload('old'), new Workload('present')] as const
       workloads[0].run(await releasedCaller(mixed, cleanup), 1)
@@ -44,13 +46,14 @@ describe('processes: upgrade to the latest feature level', () => {
       await exchangeProgram(cluster, first, CASSIO, callsGoOn)
       await exchangeProgram(cluster, second, CASSIO, callsGoOn)
       const { stdout } = await cassio(['status', '--contact', first.address], cleanup)
-      expect(stdout).toContain(
-        `feature level ${level}, held back:\n  ${third.address} runs an earlier`,
-      )
+      const heldBack = `, held back:\n  ${third.address} runs an earlier`
+      expect(stdout).toContain(`feature level ${level}${isRaised ? heldBack : '\n'}`)
       await exchangeProgram(cluster, third, CASSIO, callsGoOn)
       await untilLevel(client, cluster, FEATURE_LEVEL_MAX)
 
-      await exchangeProgram(cluster, third, CASSIO, async () => {
+      // A node can go back unless the level has risen.
+      await exchangeProgram(cluster, third, isRaised ? CASSIO : released.program, async () => {
+        if (!isRaised) return
         third.program = released.program
         third.start()
         const { code, stderr } = await third.exited
@@ -66,7 +69,7 @@ describe('processes: upgrade to the latest feature level', () => {
       }
 
       // The first release cannot join any cluster.
-      if (release === '5c8dd95') return
+      if (release === '5c8dd95' || !isRaised) return
       const listen = ['--listen', `${LOCAL_HOST}:${await freePorts(1)}`]
       const join = ['--join', first.address, '--data', await cleanup.directory()]
       const newcomer = await cassio(['node', ...listen, ...join], cleanup, released)
@@ -76,44 +79,49 @@ describe('processes: upgrade to the latest feature level', () => {
     },
   )
 
-  test('with --feature-level-max 0: all nodes go back to f8d857f6, which reads all', async () => {
-    const mixed = await startMixedCluster(cleanup, 1, { release: 'f8d857f6', flags })
-    const { cluster, released } = mixed
-    const [first] = cluster.nodes as Three
-    // One limited member is enough.
-    first.flagsOfBuild = ['--feature-level-max', '0']
-    await exchangeProgram(cluster, first, CASSIO)
-    const client = await cluster.client()
-    // Only the leader answers this, so there is one that could raise the level.
-    await client.members()
+  deepTest(
+    'with --feature-level-max 0: all nodes go back to f8d857f6, which reads all',
+    async () => {
+      const mixed = await startMixedCluster(cleanup, 1, { release: 'f8d857f6', flags })
+      const { cluster, released } = mixed
+      const [first] = cluster.nodes as Three
+      // One limited member is enough.
+      first.flagsOfBuild = ['--feature-level-max', '0']
+      await exchangeProgram(cluster, first, CASSIO)
+      const client = await cluster.client()
+      // Only the leader answers this, so there is one that could raise the level.
+      await client.members()
 
-    // 0.3.0 has added a mark for an inherited fence, and tags in stamps that a client gives.
-    const lease = await client.lease('web')
-    await lease.set('inherited', 'by the lease')
-    await client.transaction(async (transaction) => transaction.del('inherited'))
-    await client.set('inherited', 'by another', { ifAbsent: true })
-    await lease.release()
-    await client.set('stamped', 'given', { timestamp: Date.now() })
-    await client.increment('counter', 7)
-    await (await client.coordination.lock('lock')).release()
-    expect(await client.status(first.address)).toMatchObject({
-      epoch: 1,
-      featureLevel: 0,
-      featureLevelBlockers: [{ address: first.address, reason: 'limited' }],
-    })
-    await client.disconnect()
+      // 0.3.0 has added a mark for an inherited fence, and tags in stamps that a client gives.
+      const lease = await client.lease('web')
+      await lease.set('inherited', 'by the lease')
+      await client.transaction(async (transaction) => transaction.del('inherited'))
+      await client.set('inherited', 'by another', { ifAbsent: true })
+      await lease.release()
+      await client.set('stamped', 'given', { timestamp: Date.now() })
+      await client.increment('counter', 7)
+      await (await client.coordination.lock('lock')).release()
+      expect(await client.status(first.address)).toMatchObject({
+        epoch: 1,
+        featureLevel: 0,
+        featureLevelBlockers: [{ address: first.address, reason: 'limited' }],
+      })
+      await client.disconnect()
 
-    for (const node of cluster.nodes) await exchangeProgram(cluster, node, released.program)
-    const old = await releasedClient(mixed, cleanup)
-    const values = await old.getMany(['inherited', 'stamped', 'counter'], { consistency: 'ALL' })
-    expect(values).toEqual(['by another', 'given', 7])
-    await old.update('inherited', (value) => `${value}, changed`)
-    expect(await old.get('inherited')).toBe('by another, changed')
-    expect(await old.increment('counter')).toBe(8)
-    await (await old.coordination.lock('lock')).release()
-    const errors = cluster.nodes.flatMap(({ log }) => log.filter(({ level }) => level === 'error'))
-    expect(errors).toEqual([])
-  })
+      for (const node of cluster.nodes) await exchangeProgram(cluster, node, released.program)
+      const old = await releasedClient(mixed, cleanup)
+      const values = await old.getMany(['inherited', 'stamped', 'counter'], { consistency: 'ALL' })
+      expect(values).toEqual(['by another', 'given', 7])
+      await old.update('inherited', (value) => `${value}, changed`)
+      expect(await old.get('inherited')).toBe('by another, changed')
+      expect(await old.increment('counter')).toBe(8)
+      await (await old.coordination.lock('lock')).release()
+      const errors = cluster.nodes.flatMap(({ log }) =>
+        log.filter(({ level }) => level === 'error'),
+      )
+      expect(errors).toEqual([])
+    },
+  )
 
   test('a local cluster: held back by the flag, raised without it, and then for good', async () => {
     const { data, base } = await placeForCluster(cleanup)

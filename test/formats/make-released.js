@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
  * Makes `test/formats/released/COMMIT`: the `cassio` command and the SDK of a release, from git and
- * npm. The console, Lua and SQLite are left out. Needs a clone that has the commit:
+ * npm. The console, Lua, SQLite and AWS's library are left out. Needs a clone that has the commit:
  *
  *   node test/formats/make-released.js 641741d
  */
@@ -75,8 +75,9 @@ function bundle(tree) {
     platform: 'node',
     target: 'node20',
     define,
-    external: [...external, '@sqlite.org/sqlite-wasm', '@sqlite.org/sqlite-wasm/*'],
-    minifyWhitespace: true,
+    external: [...external, '@sqlite.org/sqlite-wasm', '@sqlite.org/sqlite-wasm/*', '@aws-sdk/*'],
+    minify: true,
+    keepNames: true,
     legalComments: 'none',
     alias: Object.fromEntries(packages.map((name) => [`@cassiopeia/${name}`, source(name)])),
     metafile: true,

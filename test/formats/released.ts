@@ -3,9 +3,16 @@ import { dirname, join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import type * as sdk from '@cassiopeia/client'
 
-/** The commits that were released: 0.1.0, 0.1.1, 0.2.0 and 0.3.0. */
-export const RELEASES = Object.freeze(['5c8dd95', '641741d', 'f8d857f6', '9d8b6093'] as const)
-export type Release = (typeof RELEASES)[number]
+/** The commits that were released, from 0.1.0 to 0.4.0, each with its highest feature level. */
+export const RELEASE_LEVELS = Object.freeze({
+  '5c8dd95': 0,
+  '641741d': 0,
+  f8d857f6: 0,
+  '9d8b6093': 1,
+  cd335eaf: 5,
+})
+export type Release = keyof typeof RELEASE_LEVELS
+export const RELEASES: readonly Release[] = Object.keys(RELEASE_LEVELS) as Release[]
 
 /** A released version as users have it. */
 export interface Released {
