@@ -16,7 +16,57 @@ export interface KnownFailure {
   readonly cause: string
 }
 
-export const KNOWN_FAILURES: readonly KnownFailure[] = []
+export const KNOWN_FAILURES: readonly KnownFailure[] = [
+  {
+    file: 'test/sim/overload/overload.test.ts',
+    test: 'overload: writes of the SDK at 10 times the maximum: 80 % of it is done, the rest refused, and it ends',
+    seed: 1,
+    symptom: /^only [5-7]\d % is done$/,
+    cause: 'Not traced. The SDK begins with far more calls than the nodes can take.',
+  },
+  {
+    file: 'test/sim/overload/overload.test.ts',
+    test: 'overload: writes of the SDK at 10 times the maximum: 80 % of it is done, the rest refused, and it ends',
+    seed: 3,
+    symptom: /Expected: 0\s+Received: 1[0-4]\d\d$/,
+    cause: 'Not traced. About a thousand writes end with another error than a clean refusal.',
+  },
+  {
+    file: 'test/sim/overload/overload.test.ts',
+    test: 'overload: HTTP at 10 times the maximum: 80 % of it is done, the rest refused, and it ends',
+    seed: 2,
+    symptom: /^a refusal takes 2[0-4]\d\d ms$/,
+    cause: 'Not traced. The limit is 2,000 ms.',
+  },
+  {
+    file: 'test/sim/overload/stall.test.ts',
+    test: 'stall: disks stall: the writes cost little more than with a client that just waits',
+    seed: 1,
+    symptom: /Expected: < 1\.5\s+Received: +1\.[5-8]/,
+    cause: 'The SDK sends late writes again, and the nodes do them twice.',
+  },
+  {
+    file: 'packages/server/test/replication/transactions/keyspaces.slow.test.ts',
+    test: 'transactions: forwarded within the home, with an undeclared key of another home: a local read sees it',
+    seed: 1,
+    symptom: /Expected: "1"\s+Received: null/,
+    cause:
+      'All declared keys are at home, so `OtherNodes.askMeetingNode` forwards a contended ' +
+      'transaction without `Home.visit`. `changedBy` in `KeyService.transact` then returns no ' +
+      'keys, and no node applies rule 2 of paxos/home.ts to the undeclared one. A read at ' +
+      'LOCAL_QUORUM misses the change until the decided cell has spread.',
+  },
+  {
+    file: 'packages/server/test/node/unset-clock.test.ts',
+    test: 'unset clock: a node starts in 1970: it serves nothing, and begins once its clock is set',
+    seed: 1,
+    symptom: /^1?\d of 20 increments were served$/,
+    cause:
+      "`answerSerial` forwards a change to the key's leader without checking `servingRefusal`, " +
+      'so a node with a wrong clock refuses only the keys that it leads itself. The leader ' +
+      'carries out the others, although guarantees.md says that such a node serves nothing.',
+  },
+]
 
 export function knownFailuresOf(test: string): KnownFailure[] {
   return KNOWN_FAILURES.filter((known) => known.test === test)

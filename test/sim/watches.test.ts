@@ -1,14 +1,17 @@
 import { ChangeVotes } from '../../packages/server/src/replication/watch/change-votes'
 import { FeedScope } from '../../packages/server/src/replication/watch/feed-scope'
 import { Watches } from '../../packages/server/src/replication/watch/watches'
-import { IS_SEARCH, replayCommand, seeds } from '../seed'
+import { replayCommand, seeds } from '../seed'
+import { byTier, deepOnly, deepTest } from '../tiers'
 import { drawSites } from './follower-sites'
 import { replace } from './planted/planted-bug'
 import { faultsOf, runWatchWorld } from './watch-world'
 
+const PLANTED_SEEDS_MAX = 10
+
 describe('watches: nodes crash, are cut off and pause', () => {
   test("watches: no acknowledged change is missed without a gap, and each key's changes are in order", async () => {
-    for (const seed of seeds(2)) {
+    for (const seed of seeds(byTier(1, 2))) {
       const world = await runWatchWorld(seed)
       expect(world.told.every((events) => events.length > 50)).toBe(true)
       const replay = replayCommand(seed)
@@ -17,7 +20,7 @@ describe('watches: nodes crash, are cut off and pause', () => {
   }, 7_200_000)
 
   test.each([
-    { replicationFactor: 3, isHard: false },
+    ...deepOnly({ replicationFactor: 3, isHard: false }),
     { replicationFactor: 1, isHard: true },
   ] as const)(
     'watches: members change, %j: watches of keys miss nothing',
@@ -32,8 +35,7 @@ describe('watches: nodes crash, are cut off and pause', () => {
     7_200_000,
   )
 
-  const costly = IS_SEARCH ? test : test.skip
-  costly.each(seeds(1))(
+  deepTest.each(seeds(1))(
     'watches: two datacenters, a keyspace with hash tags: seed %d',
     async (seed) => {
       const world = await runWatchWorld(seed, undefined, drawSites(seed))
@@ -54,8 +56,12 @@ describe('watches: nodes crash, are cut off and pause', () => {
         },
     )
     try {
-      const world = await runWatchWorld(2, { replicationFactor: 1, isHard: false })
-      expect(faultsOf(world)).not.toEqual([])
+      let faults: readonly string[] = []
+      // The bug shows only if a watched key moves.
+      for (let seed = 1; seed <= PLANTED_SEEDS_MAX && faults.length === 0; seed += 1) {
+        faults = faultsOf(await runWatchWorld(seed, { replicationFactor: 1, isHard: false }))
+      }
+      expect(faults).not.toEqual([])
     } finally {
       takeOut()
     }

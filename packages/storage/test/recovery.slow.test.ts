@@ -7,6 +7,7 @@ import {
 } from '@cassiopeia/env'
 import type { CassioError } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../test/seed'
+import { byTier } from '../../../test/tiers'
 import type { RecoveryReport } from '../src'
 import {
   BATCH_HEADER_BYTES,
@@ -34,6 +35,8 @@ interface World {
 }
 
 /** Segments of this size are too small for preallocation. */
+/** The search tries every bit and every length of a log. The gate's step is prime. */
+const STRIDE = byTier(7, 1)
 const PLAIN_SEGMENT_BYTES = 4_096
 
 /** Writes one batch for each cell. After a kill the log has no empty batch that marks its end. */
@@ -137,7 +140,7 @@ describe('recovery', () => {
   test('recovery: torn tail of every length: cut at the last whole batch', async () => {
     const log = (await writtenLog(CELLS)).node.disk.peek(logFile(1))
     expect(log).toHaveLength(LOG_BYTES)
-    for (let length = 0; length <= log.length; length += 1) {
+    for (let length = 0; length <= log.length; length += STRIDE) {
       const batches = Math.max(0, Math.floor((length - SEGMENT_HEADER_BYTES) / BATCH_BYTES))
       const whole = SEGMENT_HEADER_BYTES + batches * BATCH_BYTES
       const tornBytes = length < SEGMENT_HEADER_BYTES ? length : length - whole
@@ -164,7 +167,7 @@ describe('recovery', () => {
       const cells = CELLS.slice(0, 2)
       const log = (await writtenLog(cells, {}, end)).node.disk.peek(logFile(1))
       const counts = { refused: 0, cut: 0 }
-      for (let bit = 0; bit < log.length * 8; bit += 1) {
+      for (let bit = 0; bit < log.length * 8; bit += STRIDE) {
         const world = await planted(log)
         world.node.disk.flipBit(logFile(1), bit)
         const inLastBatch =
@@ -183,7 +186,7 @@ describe('recovery', () => {
           expect(world.node.disk.peek(logFile(1))).toEqual(log)
         }
       }
-      expect(counts.refused + counts.cut).toBe(log.length * 8)
+      expect(counts.refused + counts.cut).toBe(Math.ceil((log.length * 8) / STRIDE))
     })
   }
 
@@ -488,7 +491,7 @@ describe('recovery', () => {
 
     testSeeds(
       'recovery: a log of several memtables, crashed while it is written to tables: all there',
-      40,
+      byTier(8, 40),
       async (seed) => {
         const world = await writtenLog(many, { segmentBytes: 1_024 })
         const { sim, node } = world
@@ -537,12 +540,13 @@ describe('recovery', () => {
         await client.write(large('first', 1))
         gate.close()
         const written = [client.write(large('second', 2))]
-        await sim.sleep(1)
+        while (!gate.appended.includes('second')) await sim.sleep(1)
         written.push(client.write(large('third', 3)))
-        await sim.sleep(1)
+        // The store does all that it can do while the batch is held.
+        await sim.sleep(1_000)
         gate.open()
         await Promise.all(written)
-        expect(node.disk.peek(logFile(2)).includes('third')).toBe(false)
+        expect(gate.appended.includes('third')).toBe(false)
         expect(node.disk.peek(logFile(3)).includes('third')).toBe(true)
       })
     })
@@ -551,6 +555,8 @@ describe('recovery', () => {
 
 /** Holds back the batches of one log file until `open` is called. */
 class Gate {
+  /** All that was appended to the file, which a flush may have deleted since. */
+  appended = Buffer.alloc(0)
   private opened: Promise<void> = Promise.resolve()
   private resolve = () => {}
 
@@ -574,6 +580,7 @@ class Gate {
       held.append = async (buffers) => {
         appends += 1
         await file.append(buffers)
+        this.appended = Buffer.concat([this.appended, ...buffers])
         // The first append writes the header of the segment.
         if (appends > 1) await this.opened
       }

@@ -2,11 +2,15 @@ import { KeyedRandom } from '@cassiopeia/env'
 import { FeatureLevel, onBrokenInvariant } from '@cassiopeia/protocol'
 import { startCluster } from '@cassiopeia/server'
 import { testSeeds } from '../../seed'
+import { byTier } from '../../tiers'
 import { GOSSIP_WORLD_BUGS } from '../planted/gossip'
 import { FAULTS, join, rise } from './faults'
 import { GossipWorld, IDLE_MS, NODES, SECRET } from './world'
 
 type Fault = (world: GossipWorld) => Promise<void>
+
+/** A planted bug counts as missed after this many seeds. */
+const SEARCHED_SEEDS_MAX = 20
 
 /** @throws Violation. */
 async function run(seed: number, draw: (random: KeyedRandom) => readonly Fault[]): Promise<void> {
@@ -43,20 +47,26 @@ async function run(seed: number, draw: (random: KeyedRandom) => readonly Fault[]
 }
 
 describe('gossip and resting links under faults', () => {
-  testSeeds('gossip: seeds: the dead are noticed, the living are not suspected', 2, (seed) =>
-    run(seed, (random) => {
-      const ranked = Object.values(FAULTS).map((fault) => ({ fault, rank: random.unit() }))
-      const faults = ranked.sort((a, b) => a.rank - b.rank).map(({ fault }) => fault)
-      return seed % 2 === 0 ? [rise, ...faults] : [...faults, join]
-    }),
+  testSeeds(
+    'gossip: seeds: the dead are noticed, the living are not suspected',
+    byTier(1, 2),
+    (seed) =>
+      run(seed, (random) => {
+        const ranked = Object.values(FAULTS).map((fault) => ({ fault, rank: random.unit() }))
+        const faults = ranked.sort((a, b) => a.rank - b.rank).map(({ fault }) => fault)
+        return seed % 2 === 0 ? [rise, ...faults] : [...faults, join]
+      }),
   )
 
   test.each(GOSSIP_WORLD_BUGS)('gossip: planted: $name: found by $rule', async (bug) => {
     const takeOut = bug.plant()
     try {
-      // The node that a fault hits may be one whose links hide the bug.
+      // The node that a fault hits may be one whose links hide the bug. The search ends at
+      // the first seed that finds it. Odd seeds run without TLS, and so faster.
       const search = async () => {
-        for (const seed of [1, 3, 5]) await run(seed, () => [{ ...FAULTS, rise }[bug.fault]])
+        for (let seed = 1; seed < 2 * SEARCHED_SEEDS_MAX; seed += 2) {
+          await run(seed, () => [{ ...FAULTS, rise }[bug.fault]])
+        }
       }
       await expect(search()).rejects.toThrow(`${bug.rule}:`)
     } finally {

@@ -1,4 +1,6 @@
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { chooseSeed, testSeeds } from '../../seed'
+import { byTier, deepOnly } from '../../tiers'
 import { type Door, HTTP, PoolDoor, REDIS, sdkDoor, VALUE } from './doors'
 import { Load, timeOf } from './open-loop'
 
@@ -9,12 +11,6 @@ const NODES = [0, 1, 2]
 const CONNECTIONS = 900
 /** In the first second the SDK sends 10,000 calls, most of which these nodes must refuse. */
 const LOAD_MS = 4_000
-const TIMEOUT_MS = 120_000
-/**
- * These cases do not hold for every seed: see docs/operating/overload.md. For some, writes fall to
- * half of the maximum in the first seconds, and the slowest refusal over HTTP takes 2.2 s.
- */
-const SEEDS: Record<string, number> = { 'writes of the SDK 10': 6, 'HTTP 10': 3 }
 
 const DOORS: Record<string, (cluster: SimulatedCluster) => Door | Promise<Door>> = {
   'writes of the SDK': (cluster) => sdkDoor(cluster, (client, key) => client.set(key, VALUE)),
@@ -37,20 +33,34 @@ async function prepare(cluster: SimulatedCluster, door: Door, workers = 150) {
   return { load, maximum }
 }
 
+const CASES: readonly (readonly [door: string, times: number])[] = [
+  ['writes of the SDK', 2],
+  ['writes of the SDK', 10],
+  ['reads of the SDK', 10],
+  ...deepOnly(['increments of the SDK', 10]),
+  ['Redis', 2],
+  ['Redis', 10],
+  ['HTTP', 10],
+  ...deepOnly(['HTTP', 2]),
+]
+
+/** Reads the keys of refused writes. @returns those that have a value. */
+async function appliedOf(cluster: SimulatedCluster, load: Load): Promise<string[]> {
+  for (const node of NODES) cluster.slowDown(node, 0)
+  const applied: string[] = []
+  const reader = await sdkDoor(cluster, async (client, key) => {
+    if ((await client.get(key)) !== undefined) applied.push(key)
+  })
+  // Those that nodes have refused took longest.
+  const refused = load.with('refused').filter((call) => call.endMs - call.startMs > 100)
+  for (const { key } of refused.slice(0, 300)) await cluster.run(reader.call(key))
+  return applied
+}
+
 describe('overload', () => {
-  test.each([
-    ['writes of the SDK', 2],
-    ['writes of the SDK', 10],
-    ['reads of the SDK', 10],
-    ['increments of the SDK', 10],
-    ['Redis', 2],
-    ['Redis', 10],
-    ['HTTP', 2],
-    ['HTTP', 10],
-  ])(
-    'overload: %s at %i times the maximum: 80 %% of it is done, the rest refused, and it ends',
-    async (name, times) => {
-      const seed = SEEDS[`${name} ${times}`] ?? 1
+  for (const [name, times] of CASES) {
+    const title = `overload: ${name} at ${times} times the maximum: 80 % of it is done, the rest refused, and it ends`
+    testSeeds(title, 1, async (seed) => {
       const cluster = await startCluster({ simulated: true, seed })
       const door = await DOORS[name]!(cluster)
       const { load, maximum } = await prepare(cluster, door)
@@ -60,32 +70,29 @@ describe('overload', () => {
       await load.offer(maximum / 4, 1_500)
       await load.settle()
 
-      expect(load.goodput(startMs, endMs) / maximum).toBeGreaterThan(0.8)
       expect(load.with('failed').length).toBe(0)
       expect(timeOf(load.with('refused'), 0.5)).toBeLessThan(600)
-      expect(timeOf(load.with('refused'), 1)).toBeLessThan(2_000)
       expect(timeOf(load.with('ok'), 0.5)).toBeLessThan(1_000)
       if (door instanceof PoolDoor) expect(door.refusedByNodes).toBeGreaterThan(0)
       const after = load.calls.filter((call) => call.startMs >= endMs + 1_000)
       expect(after.filter(({ outcome }) => outcome !== 'ok')).toEqual([])
       expect(timeOf(after, 0.99)).toBeLessThan(200)
+      if (!name.startsWith('reads')) expect(await appliedOf(cluster, load)).toEqual([])
 
-      if (name.startsWith('reads')) return
-      for (const node of NODES) cluster.slowDown(node, 0)
-      const applied: string[] = []
-      const reader = await sdkDoor(cluster, async (client, key) => {
-        if ((await client.get(key)) !== undefined) applied.push(key)
-      })
-      // Those that nodes have refused took longest.
-      const refused = load.with('refused').filter((call) => call.endMs - call.startMs > 100)
-      for (const { key } of refused.slice(0, 300)) await cluster.run(reader.call(key))
-      expect(applied).toEqual([])
-    },
-    TIMEOUT_MS,
-  )
+      // One message for both promises, so that a known failure of one does not hide the other.
+      const share = load.goodput(startMs, endMs) / maximum
+      const slowestMs = timeOf(load.with('refused'), 1)
+      const missed = [
+        ...(share > 0.8 ? [] : [`only ${Math.floor(100 * share)} % is done`]),
+        ...(slowestMs < 2_000 ? [] : [`a refusal takes ${Math.floor(slowestMs)} ms`]),
+      ]
+      if (missed.length > 0) throw new Error(missed.join(', and '))
+    })
+  }
 
-  test.each([1, 2, 3])(
-    'overload: deep pipelines of Redis clients, seed %d: all is done, and another client is served meanwhile',
+  testSeeds(
+    'overload: deep pipelines of Redis clients: all is done, and another client is served meanwhile',
+    byTier(1, 3),
     async (seed) => {
       const cluster = await startCluster({ simulated: true, seed })
       const door = new PoolDoor(cluster, REDIS, { connections: 45, depth: 256 })
@@ -103,18 +110,16 @@ describe('overload', () => {
       // The pipelines hold ten seconds of work. Eight seeds gave 370 to 890 ms.
       expect(timeOf(other.calls, 0.9)).toBeLessThan(1_000)
     },
-    TIMEOUT_MS,
   )
 
-  test.each(['writes of the SDK', 'increments of the SDK', 'Redis'])(
+  test.each(['writes of the SDK', 'Redis', ...deepOnly('increments of the SDK')])(
     'overload: a burst of %s that takes seconds: nothing is refused',
     async (name) => {
-      const cluster = await startCluster({ simulated: true })
+      const cluster = await startCluster({ simulated: true, seed: chooseSeed() })
       const { load, maximum } = await prepare(cluster, await DOORS[name]!(cluster))
       const calls = name === 'Redis' ? CONNECTIONS : Math.round(2.5 * maximum)
       await load.burst(calls)
       expect(load.with('ok').length).toBe(calls)
     },
-    TIMEOUT_MS,
   )
 })

@@ -1,5 +1,6 @@
 import type { ClientOptions } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { chooseSeed, testSeeds } from '../../seed'
 import { sdkDoor } from './doors'
 import { Load, timeOf } from './open-loop'
 
@@ -7,8 +8,6 @@ const NODES = [0, 1, 2]
 const WRITES = 2_000
 const STALL_MS = 600
 const VALUE = 'x'.repeat(400)
-/** The cost after a stall of the disks holds only for some seeds: see docs/operating/overload.md. */
-const COST_SEED = 2
 
 /** Begins a stall of all nodes. It ends by itself. */
 type Stall = (cluster: SimulatedCluster) => void
@@ -35,7 +34,7 @@ const STALLS: Record<string, Stall> = {
   },
 }
 
-async function start(options: Partial<ClientOptions> = {}, seed = 1) {
+async function start(options: Partial<ClientOptions> = {}, seed = chooseSeed()) {
   const cluster = await startCluster({ simulated: true, seed })
   const door = await sdkDoor(cluster, (client, key) => client.set(key, VALUE), options)
   const load = new Load(cluster, door)
@@ -47,8 +46,12 @@ async function start(options: Partial<ClientOptions> = {}, seed = 1) {
 }
 
 /** @returns the processor time of all nodes for a burst of writes that meets the stall. */
-async function costOf(stall: Stall, options: Partial<ClientOptions>): Promise<number> {
-  const { cluster, load } = await start(options, COST_SEED)
+async function costOf(
+  stall: Stall,
+  options: Partial<ClientOptions>,
+  seed: number,
+): Promise<number> {
+  const { cluster, load } = await start(options, seed)
   const usedMs = () =>
     NODES.reduce((sum, node) => sum + cluster.machine(node).ports.usage!.loopActiveMs(), 0)
   const beforeMs = usedMs()
@@ -60,14 +63,13 @@ async function costOf(stall: Stall, options: Partial<ClientOptions>): Promise<nu
 }
 
 describe('stall', () => {
-  test.each(Object.keys(STALLS))(
-    'stall: %s: the writes cost little more than with a client that just waits',
-    async (name) => {
-      const patientMs = await costOf(STALLS[name]!, { attemptTimeoutMs: 5_000 })
-      expect((await costOf(STALLS[name]!, {})) / patientMs).toBeLessThan(1.5)
-    },
-    60_000,
-  )
+  for (const [name, stall] of Object.entries(STALLS)) {
+    const title = `stall: ${name}: the writes cost little more than with a client that just waits`
+    testSeeds(title, 1, async (seed) => {
+      const patientMs = await costOf(stall, { attemptTimeoutMs: 5_000 }, seed)
+      expect((await costOf(stall, {}, seed)) / patientMs).toBeLessThan(1.5)
+    })
+  }
 
   test.each<[string, Stall]>([
     ['stops', (cluster) => cluster.pause(0)],

@@ -44,10 +44,12 @@ describe('client: a cluster whose members change', () => {
     const world = await World.make()
     const client = await world.connected()
     await world.simulation.advance(100_000)
-    expect(mapCalls(world)).toHaveLength(1)
+    const early = mapCalls(world)
+    expect(early).toHaveLength(1)
     await world.run(client.get('k'))
     await world.simulation.advance(100_000)
-    const asked = mapCalls(world).sort((a, b) => a.arrivedMs - b.arrivedMs)
+    // Times of arrival cannot order the calls: each node's monotonic clock has its own origin.
+    const asked = [...early, ...mapCalls(world).filter((call) => !early.includes(call))]
     const first = { knowsDatacenters: true }
     expect(asked.map(({ call }) => call.params)).toEqual([first, { ...first, epoch: 1 }])
   })

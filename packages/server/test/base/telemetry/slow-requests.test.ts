@@ -16,6 +16,8 @@ describe('slow requests', () => {
   test('slow requests: a replica hangs: logged once with its key, and kept for SLOWLOG', async () => {
     const node = { slowRequestMs: 20, hedgeMinMs: 50 }
     await withCluster({ nodes: 3, seed: 'slow', node }, async (cluster) => {
+      // A slow packet would make the quick request slow.
+      cluster.simulation.setLink({ tailProbability: 0 })
       const redis = await RespClient.dial(cluster, 0)
       const ask = (...words: string[]) => cluster.run(redis.ask(...words))
       await ask('SET', 'quick', '1')
@@ -23,8 +25,14 @@ describe('slow requests', () => {
 
       const name = `slow\n${'x'.repeat(200)}`
       cluster.pause(1)
-      // One of them asks it.
-      for (let i = 0; i < 3; i += 1) await ask('GET', name)
+      // Measured latencies decide which replica a read asks first, so the other one is late, too.
+      for (let i = 0; i < 3; i += 1) {
+        cluster.pause(2)
+        const read = redis.ask('GET', name)
+        await cluster.advance(30)
+        cluster.resume(2)
+        await cluster.run(read)
+      }
       cluster.resume(1)
       const shown = name.slice(0, 120)
       const [line, ...others] = linesOf(cluster)

@@ -92,16 +92,18 @@ describe('http: conditions', () => {
       cluster.pause(1)
       cluster.pause(2)
       const read = await ask(cluster, 'GET', '/v1/keys/k?timeout=200ms')
-      const { causes } = JSON.parse(read.body) as { causes: { node: string }[] }
-      expect([read.status, causes.map(({ node }) => node)]).toEqual([
-        504,
-        [cluster.contactPoints[1], cluster.contactPoints[2]],
-      ])
       const beganMs = clock.wallMs()
       const late = await ask(cluster, 'GET', '/v1/keys/k?consistency=SERIAL&timeout=200ms')
       const tookMs = clock.wallMs() - beganMs
+      // A cluster with paused nodes cannot close, which would hide a failed assertion.
       cluster.resume(1)
       cluster.resume(2)
+      const { causes } = JSON.parse(read.body) as { causes: { node: string }[] }
+      // Node ids decide the order of the replicas.
+      expect([read.status, causes.map(({ node }) => node).sort()]).toEqual([
+        504,
+        [cluster.contactPoints[1], cluster.contactPoints[2]],
+      ])
       expect([late.status, tookMs < 500]).toEqual([504, true])
     })
   })

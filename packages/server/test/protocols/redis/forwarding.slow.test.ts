@@ -2,17 +2,22 @@ import { CassioError } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
 import { PeerCalls } from '../../../src/base/transport/peer-calls'
 import { withCluster } from '../../node/support'
-import { type Internal, partsOf } from '../../replication/transactions/internals'
+import { type Internal, meetingNodeIn, partsOf } from '../../replication/transactions/internals'
 import { errorText, RespClient } from './resp-client'
 
-const ORIGIN = 2
 const COUNT = "redis.call('INCR', KEYS[1])"
 const PUBLISHING = `local n = ${COUNT} return {n, redis.call('PUBLISH', 'news', n)}`
 const PADDED = `${COUNT} return string.rep(string.rep('x', 1000), ARGV[1])`
 
 interface Scene {
   readonly cluster: SimulatedCluster
-  /** A client of the node that passes all changes on. */
+  /** The node that passes all changes on. */
+  readonly origin: number
+  /** The node that executes them. Node ids decide which one that is. */
+  readonly meeting: number
+  /** The node that does neither. */
+  readonly third: number
+  /** A client of `origin`. */
   readonly client: RespClient
   /** How many calls have been passed on. */
   readonly passed: () => number
@@ -36,8 +41,11 @@ function withPassing(
     return call.call(this, peer, method, method === 'resp' ? rewrite(params) : params, timeoutMs)
   })
   return withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
-    partsOf(cluster, ORIGIN).serial.isContended = () => true
-    await body({ cluster, client: await RespClient.dial(cluster, ORIGIN), passed: () => passed })
+    const meeting = meetingNodeIn(cluster)
+    const [third, origin] = [(meeting + 1) % 3, (meeting + 2) % 3]
+    partsOf(cluster, origin).serial.isContended = () => true
+    const client = await RespClient.dial(cluster, origin)
+    await body({ cluster, origin, meeting, third, client, passed: () => passed })
     expect(passed).toBeGreaterThan(0)
   })
 }
@@ -59,9 +67,9 @@ async function subscribe(cluster: SimulatedCluster, node: number) {
   }
 }
 
-async function dialMany(cluster: SimulatedCluster, count: number): Promise<RespClient[]> {
+async function dialMany(cluster: SimulatedCluster, node: number, count: number) {
   const clients: RespClient[] = []
-  while (clients.length < count) clients.push(await RespClient.dial(cluster, ORIGIN))
+  while (clients.length < count) clients.push(await RespClient.dial(cluster, node))
   return clients
 }
 
@@ -79,8 +87,8 @@ describe('passing on: order', () => {
   })
 
   test('the link breaks while a command waits at the other node: it never follows the next one', async () => {
-    await withPassing(async ({ cluster, client, passed }) => {
-      const { transactions } = partsOf(cluster, 0)
+    await withPassing(async ({ cluster, origin, meeting, client, passed }) => {
+      const { transactions } = partsOf(cluster, meeting)
       const { run } = Object.getPrototypeOf(transactions)
       jest.spyOn(transactions, 'run').mockImplementationOnce(async (...given) => {
         await cluster.simulation.sleep(1_000)
@@ -89,7 +97,7 @@ describe('passing on: order', () => {
       const asked = [client.ask('RPUSH', 'list', 'first'), client.ask('RPUSH', 'list', 'second')]
       await cluster.advance(50)
       expect(passed()).toBe(1)
-      cluster.simulation.resetConnections(cluster.machine(0), cluster.machine(ORIGIN))
+      cluster.simulation.resetConnections(cluster.machine(meeting), cluster.machine(origin))
       const [first] = await cluster.run(Promise.all(asked))
       expect(errorText(first!)).toMatch(/may have been applied$/)
       await cluster.advance(2_000)
@@ -98,8 +106,8 @@ describe('passing on: order', () => {
   })
 
   test('SCRIPT FLUSH before EVALSHA is passed on: the script still runs', async () => {
-    await withPassing(async ({ cluster, client }) => {
-      const other = await RespClient.dial(cluster, ORIGIN)
+    await withPassing(async ({ cluster, origin, client }) => {
+      const other = await RespClient.dial(cluster, origin)
       const sha1 = String(await cluster.run(client.ask('SCRIPT', 'LOAD', `return ${COUNT}`)))
       const asked = Array.from({ length: 8 }, () => client.ask('EVALSHA', sha1, 1, 'n'))
       await cluster.run(asked[0]!.then(() => other.ask('SCRIPT', 'FLUSH')))
@@ -110,8 +118,8 @@ describe('passing on: order', () => {
 
 describe('passing on: large answers', () => {
   test('80 answers of 900 KB at the same time: all arrive, and each script counts once', async () => {
-    await withPassing(async ({ cluster, client }) => {
-      const clients = await dialMany(cluster, 80)
+    await withPassing(async ({ cluster, origin, client }) => {
+      const clients = await dialMany(cluster, origin, 80)
       const asked = clients.map((each) => each.ask('EVAL', PADDED, 1, 'n', 900))
       const sizes = (await cluster.run(Promise.all(asked))).map((each) => String(each).length)
       expect(new Set(sizes)).toEqual(new Set([900_000]))
@@ -120,8 +128,8 @@ describe('passing on: large answers', () => {
   })
 
   test('commands still run after their time is up: later answers are not declined', async () => {
-    await withPassing(async ({ cluster, client }) => {
-      const { transactions } = partsOf(cluster, 0)
+    await withPassing(async ({ cluster, origin, meeting, client }) => {
+      const { transactions } = partsOf(cluster, meeting)
       const { run } = Object.getPrototypeOf(transactions)
       const late = jest.spyOn(transactions, 'run').mockImplementation(async (...given) => {
         run.apply(transactions, given).catch(() => {})
@@ -131,7 +139,7 @@ describe('passing on: large answers', () => {
       for (let i = 0; i < 10; i += 1) await padded()
       late.mockRestore()
       await cluster.advance(100)
-      const here = jest.spyOn(partsOf(cluster, ORIGIN).transactions.commits, 'commit')
+      const here = jest.spyOn(partsOf(cluster, origin).transactions.commits, 'commit')
       expect(String(await padded())).toHaveLength(900_000)
       expect(here).not.toHaveBeenCalled()
     })
@@ -150,8 +158,8 @@ describe('passing on: large answers', () => {
 
   test('a node of an earlier version asks: no script that counts is reported as not applied', async () => {
     const earlier = ({ origin: _, ...params }: Internal) => params
-    const body = async ({ cluster, client }: Scene) => {
-      const clients = await dialMany(cluster, 6)
+    const body = async ({ cluster, origin, client }: Scene) => {
+      const clients = await dialMany(cluster, origin, 6)
       const asked = clients.map((each) => each.ask('EVAL', PADDED, 1, 'n', 15_000))
       const errors = (await cluster.run(Promise.all(asked))).filter((each) => each instanceof Error)
       expect(errors).not.toEqual([])
@@ -164,9 +172,9 @@ describe('passing on: large answers', () => {
 
 describe('passing on: messages', () => {
   test("PUBLISH in a script: counts the subscribers of the client's node, and arrives once", async () => {
-    await withPassing(async ({ cluster, client }) => {
-      const inboxes = [await subscribe(cluster, ORIGIN), await subscribe(cluster, ORIGIN)]
-      inboxes.push(await subscribe(cluster, 0))
+    await withPassing(async ({ cluster, origin, meeting, client }) => {
+      const inboxes = [await subscribe(cluster, origin), await subscribe(cluster, origin)]
+      inboxes.push(await subscribe(cluster, meeting))
       const hidden = PUBLISHING.replace("'PUBLISH'", "'PUB' .. 'LISH'")
       expect(await cluster.run(client.ask('EVAL', PUBLISHING, 1, 'n'))).toEqual([1, 2])
       expect(await cluster.run(client.ask('EVAL', hidden, 1, 'n'))).toEqual([2, 2])
@@ -175,10 +183,10 @@ describe('passing on: messages', () => {
   })
 
   test('a script fails after PUBLISH, alone or within EXEC: nothing is sent', async () => {
-    await withPassing(async ({ cluster, client }) => {
-      const inbox = await subscribe(cluster, 1)
+    await withPassing(async ({ cluster, meeting, third, client }) => {
+      const inbox = await subscribe(cluster, third)
       const failing = ['EVAL', "redis.call('PUBLISH', 'news', 'x') error('no')", 1, 'n']
-      for (const each of [client, await RespClient.dial(cluster, 0)]) {
+      for (const each of [client, await RespClient.dial(cluster, meeting)]) {
         for (const words of [failing, ['MULTI'], failing, ['EXEC']]) {
           await cluster.run(each.ask(...words))
         }
@@ -204,12 +212,12 @@ describe('passing on: messages', () => {
 
 describe("passing on: the client's node decides", () => {
   test('its limit for values holds, although the other node has a higher one', async () => {
-    await withPassing(async ({ cluster }) => {
-      cluster.kill(ORIGIN)
-      await cluster.run(cluster.restart(ORIGIN, { valueBytesMax: 2_048 }))
+    await withPassing(async ({ cluster, origin }) => {
+      cluster.kill(origin)
+      await cluster.run(cluster.restart(origin, { valueBytesMax: 2_048 }))
       await cluster.advance(2_000)
-      partsOf(cluster, ORIGIN).serial.isContended = () => true
-      const client = await RespClient.dial(cluster, ORIGIN)
+      partsOf(cluster, origin).serial.isContended = () => true
+      const client = await RespClient.dial(cluster, origin)
       const answer = await cluster.run(client.ask('APPEND', 'text', 'x'.repeat(3_000)))
       expect(errorText(answer)).toMatch(/CASSIO_VALUE_TOO_LARGE/)
     })
@@ -233,8 +241,8 @@ describe("passing on: the client's node decides", () => {
   })
 
   test('XREADGROUP has waited: it gets at most 1,000 entries, and the error of a wait', async () => {
-    await withPassing(async ({ cluster, client }) => {
-      const source = await RespClient.dial(cluster, 0)
+    await withPassing(async ({ cluster, meeting, client }) => {
+      const source = await RespClient.dial(cluster, meeting)
       const read = () =>
         client.ask('XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 's', '>')
       await cluster.run(source.ask('XGROUP', 'CREATE', 's', 'g', 0, 'MKSTREAM'))

@@ -26,6 +26,8 @@ const CROSSING: Readonly<Record<number, readonly ConsistencyLevel[]>> = {
 let cluster: SimulatedCluster
 beforeAll(async () => {
   cluster = await startSites(ROUND_TRIP_MS / 2, { readRepairPercent: 100 })
+  // The tests count round trips by the time taken, and a slow packet would look like one more.
+  cluster.simulation.setLink({ tailProbability: 0 })
 })
 afterAll(() => cluster.close())
 

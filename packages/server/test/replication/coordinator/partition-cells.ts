@@ -8,6 +8,7 @@ import {
   cellValue,
   colocatedKey,
   isTombstone,
+  STAMP_BYTES,
   tokenOfPartition,
   ValueKind,
   writeCell,
@@ -83,6 +84,11 @@ export class PartitionCells {
 }
 
 const QUORUM: (typeof ConsistencyLevel)[keyof typeof ConsistencyLevel] = ConsistencyLevel.QUORUM
+
+/** False until a node that has just started has reserved time for its stamps. */
+export function canStamp(node: Node): boolean {
+  return node.coordinator.shared.stamper.stamp(Buffer.alloc(STAMP_BYTES), 0)
+}
 
 export function unstampedCell(key: Buffer, value: string | Buffer | null): Buffer {
   const bytes = Buffer.from(value ?? '')

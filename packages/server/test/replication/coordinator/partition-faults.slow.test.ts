@@ -10,7 +10,7 @@ import type { Node } from '../../../src/node/node'
 import type { SliceAnswer, SliceRange } from '../../../src/replication/replica/slice'
 import type { SimulatedCluster } from '../../../src/testing/simulated-cluster'
 import { withCluster } from '../../node/support'
-import { nameOf, PartitionCells } from './partition-cells'
+import { canStamp, nameOf, PartitionCells } from './partition-cells'
 
 const NAMES = [...'abcdefghijklmnop']
 const PARTITIONS = [3, 200, 511, 700, 901, 1_000]
@@ -74,7 +74,7 @@ class World {
     while (!this.isOver) {
       const node = this.cluster.node(this.pick(this.running))
       const { cells, history } = this.pick(this.partitions)
-      const isRead = this.random.chance(0.6)
+      const isRead = this.random.chance(0.6) || !canStamp(node)
       const work = isRead ? this.slice(node, cells, history) : this.mutate(node, cells, history)
       // The operations of a node that is killed never end.
       await Promise.race([work, this.sleep(300)])

@@ -2,6 +2,7 @@ import type { SimulatedCluster } from '../../../src'
 import { ImmediateChanges } from '../../../src/replication/paxos/immediate-changes'
 import { withCluster } from '../../node/support'
 import { errorText, RespClient } from '../../protocols/redis/resp-client'
+import type { Internal } from '../transactions/internals'
 
 /** Runs a test on a node whose counter `n` is 1, and checks that it has used the shortcut. */
 async function withCounter(body: (cluster: SimulatedCluster, redis: RespClient) => Promise<void>) {
@@ -41,11 +42,12 @@ test('immediate changes: others arrive while the store writes: each gets its own
 
 test('immediate changes: the disk stalls: a timeout with an unknown outcome, applied once', async () => {
   await withCounter(async (cluster, redis) => {
-    const { faults } = cluster.machine(0).disk
-    faults.slowFactor = 300_000
+    // `slowFactor` multiplies a random latency, which may still end before the deadline.
+    const disk: Internal = cluster.machine(0).ports.disk
+    const stall = jest.spyOn(disk, 'latencyMs').mockReturnValue(60_000)
     const answer = await cluster.run(redis.ask('INCR', 'n'))
-    faults.clear()
-    await cluster.advance(1_000_000)
+    stall.mockRestore()
+    await cluster.advance(60_000)
     expect(errorText(answer)).toMatch(/^ERR CASSIO_TIMEOUT .*may have been applied$/)
     expect(await cluster.run(redis.ask('INCR', 'n'))).toBe(3)
   })

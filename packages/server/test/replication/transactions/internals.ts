@@ -7,6 +7,13 @@ export function partsOf(cluster: SimulatedCluster, node: number): Internal {
   return (cluster.node(node) as Internal).parts
 }
 
+/** Returns the node to which the others forward the changes of contended keys of keyspace 0. */
+export function meetingNodeIn(cluster: SimulatedCluster): number {
+  return cluster.contactPoints.findIndex(
+    (_, node) => partsOf(cluster, node).serial.meetingNodeFor({ keys: [] }) === undefined,
+  )
+}
+
 /** Writes the same under several keys at once, through a node. */
 export function writeAll(parts: Internal, keys: readonly string[]): Promise<unknown> {
   const value = { bytes: Buffer.from('new'), kind: 1, expiryMs: 0 }

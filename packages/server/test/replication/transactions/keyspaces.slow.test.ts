@@ -1,9 +1,10 @@
 import { keyspacePrefix, ValueKind } from '@cassiopeia/protocol'
+import { testSeeds } from '../../../../../test/seed'
 import type { TransactionView } from '../../../src/replication/transactions/transaction-view'
 import { TwoPhaseCommit } from '../../../src/replication/transactions/two-phase-commit'
 import type { RespClient } from '../../protocols/redis/resp-client'
 import { loseDecided, withScene } from '../paxos/home-scene'
-import { partsOf } from './internals'
+import { meetingNodeIn, partsOf } from './internals'
 
 afterEach(() => jest.restoreAllMocks())
 
@@ -20,7 +21,9 @@ test('transactions: keyspaces with different homes: each needs only the homes of
     )
     await cluster.run(sdk.disconnect())
     await cluster.advance(1_000)
-    const [east, west] = [await scene.dial('east'), await scene.dial('west')]
+    // The meeting node forwards no contended transaction. The next test takes another node.
+    const east = await scene.dial('east', meetingNodeIn(cluster))
+    const west = await scene.dial('west')
     const both = (client: RespClient) => multi(client, 'INCR a', 'SELECT 1', 'INCR a', 'SELECT 0')
     await cluster.run(west.ask('SET', 'a', 10))
     expect(await cluster.run(both(west))).toEqual([11, 'OK', 1, 'OK'])
@@ -44,6 +47,31 @@ test('transactions: keyspaces with different homes: each needs only the homes of
     expect(await scene.trips(() => multi(west, 'INCR a', 'INCR b'))).toEqual([[5, 1], 0])
   })
 })
+
+testSeeds(
+  'transactions: forwarded within the home, with an undeclared key of another home: a local read sees it',
+  1,
+  async (seed) => {
+    await withScene(
+      async (scene, cluster) => {
+        const sdk = await scene.sdk('east')
+        await cluster.run(
+          sdk.keyspaces.create('near', { factors: { east: 2, west: 1 }, home: ['west'] }),
+        )
+        await cluster.run(sdk.disconnect())
+        await cluster.advance(1_000)
+        const origin = 1 - meetingNodeIn(cluster)
+        const east = await scene.dial('east', origin)
+        loseDecided(cluster)
+        partsOf(cluster, origin).serial.noteContended(Buffer.from('a'))
+        const script = "EVAL return(redis.call('INCR','undeclared')) 0"
+        expect(await cluster.run(multi(east, 'INCR a', 'SELECT 1', script))).toEqual([1, 'OK', 1])
+        expect(await cluster.run(east.ask('GET', 'undeclared'))).toBe('1')
+      },
+      { seed, datacenters: { east: 2, west: 1 } },
+    )
+  },
+)
 
 test('transactions: their node is stuck and a keyspace is purged: the other keeps each commit', async () => {
   await withScene(

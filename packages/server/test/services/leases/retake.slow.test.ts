@@ -128,6 +128,15 @@ describe('a lease with retake', () => {
         await cluster.advance(20_000)
         expect([await values(), signal.aborted]).toEqual([{ a: 'second' }, false])
         kill(cluster, 'second')
+        if (level === 0) {
+          // Here the client judges keys by their values. If it took the name between the end of the
+          // other session and the sweep, it would leave `a` to that session. So it waits for both.
+          const web = cluster.simulation.processes.find(({ name }) => name === 'web')!
+          web.pause()
+          await cluster.advance(2 * TTL_MS)
+          expect(await values()).toEqual({})
+          web.resume()
+        }
         await cluster.advance(15_000)
         expect(await values()).toEqual({ a: 'web', b: 'web', c: 'web' })
         expect(events).toEqual(['lost', 'CASSIO_LOCKED', []])

@@ -49,6 +49,8 @@ const namesIn = ({ traceId }: Pick<Recorded, 'traceId'>, { spans }: TestCollecto
 describe('traces: the tree of spans', () => {
   test('three nodes: each kind of call reaches the replicas, and no span has a key or value', () =>
     withTraces({}, async ({ cluster, client, tracer, collector, traced, treeOf: tree }) => {
+      // A slow packet would make the SDK or a node hedge a read, which adds spans.
+      cluster.simulation.setLink({ tailProbability: 0 })
       expect(await tree(() => client.set('private-key', 'private-value'))).toEqual([
         '> put',
         '  commit',
