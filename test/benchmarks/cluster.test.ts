@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { resolve } from 'node:path'
+import { deepTest } from '../tiers'
 
 const TIMEOUT_MS = 300_000
 
@@ -14,7 +15,7 @@ function run(...args: string[]): string {
   })
 }
 
-test(
+deepTest(
   'benchmarks: convergence, small: a node catches up by hints, and by comparing replicas',
   () => {
     const output = run('bench/convergence.js', '--writes', '100', '--value-bytes', '10', '--json')
@@ -36,7 +37,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: SQL, small: on real threads all rows and events come, and an endless query ends',
   () => {
     const { results } = JSON.parse(run('bench/sql.js', '--small', '--json')) as {
@@ -48,7 +49,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: SQL inserts, small: all rows are stored, and a claim takes memory',
   () => {
     const { rowBytes } = JSON.parse(run('bench/sql-inserts.js', '--small', '--json')) as {
@@ -59,7 +60,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: scan, small: every key comes once, before and after a flush',
   () => {
     const { results } = JSON.parse(run('bench/scan.js', '--small', '--json')) as {
@@ -77,7 +78,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: gateway, small: every request is answered',
   () => {
     const output = run('bench/gateway.js', '--small', '--rounds', '1')
@@ -86,7 +87,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: transfer, small: a file comes into a cluster, is equal, and comes out of it again',
   () => {
     const { keys, seconds } = JSON.parse(run('bench/transfer.js', '--small', '--json')) as {
@@ -100,7 +101,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: files, small: what comes back is what was sent',
   () => {
     const { mib, figures } = JSON.parse(run('bench/files.js', '--small', '--json')) as {
@@ -117,17 +118,20 @@ test(
   TIMEOUT_MS,
 )
 
-test('benchmarks: hosts, small: changes reach the followers of the nodes and of an agent', () => {
-  const { results } = JSON.parse(run('bench/hosts.js', '--small', '--json')) as {
-    results: { agent: { residentMib: number }; delayMs: { median: number } }[]
-  }
-  expect(results).toHaveLength(3)
-  for (const { agent, delayMs } of results) {
-    expect(Math.min(agent.residentMib, delayMs.median)).toBeGreaterThan(0)
-  }
-})
+deepTest(
+  'benchmarks: hosts, small: changes reach the followers of the nodes and of an agent',
+  () => {
+    const { results } = JSON.parse(run('bench/hosts.js', '--small', '--json')) as {
+      results: { agent: { residentMib: number }; delayMs: { median: number } }[]
+    }
+    expect(results).toHaveLength(3)
+    for (const { agent, delayMs } of results) {
+      expect(Math.min(agent.residentMib, delayMs.median)).toBeGreaterThan(0)
+    }
+  },
+)
 
-test(
+deepTest(
   'benchmarks: idle, small: the cost of a lone node and of one of three, beside Redis if installed',
   () => {
     const { results } = JSON.parse(run('bench/idle.js', '--small', '--json')) as {
@@ -177,7 +181,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: collections, small: each command has a figure for each size, and so has a queue',
   () => {
     const { commands, queue } = JSON.parse(run('bench/collections.js', '--small', '--json'))
@@ -197,7 +201,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: TLS, small: requests and connections have figures with and without it',
   () => {
     const rows = run('bench/tls.js', '--small').split('\n')
@@ -208,7 +212,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: rendered files, small: a delay is measured, and no host stays broken',
   () => {
     const output = run('bench/render.js', '--small')
@@ -218,7 +222,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: repair-cost, small: every repair ends, and flushes nothing',
   () => {
     const { repairs, merged } = JSON.parse(run('bench/repair-cost.js', '--small', '--json')) as {
@@ -231,7 +235,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: backup, small: after all disks are lost, the accounts add up as before',
   () => {
     const { drill } = JSON.parse(run('bench/backup.js', '--small', '--only', 'drill', '--json'))
@@ -242,7 +246,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: soak, small: every program is served, and finds its data right',
   () => {
     const { periods, wrong } = JSON.parse(run('bench/soak.js', '--small', '--json'))
@@ -252,7 +256,7 @@ test(
   TIMEOUT_MS,
 )
 
-test('benchmarks: versions, small: each turn has a figure for both clusters', () => {
+deepTest('benchmarks: versions, small: each turn has a figure for both clusters', () => {
   const flags = ['--small', '--nodes', '3', '--turns', '1', '--json']
   const { rows } = JSON.parse(run('bench/versions.js', ...flags))
   const turns = [[expect.any(Number), expect.any(Number)]]

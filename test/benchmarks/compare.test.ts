@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { Cleanup } from '../integration/world'
+import { deepTest } from '../tiers'
 
 /** The longest comparison takes a minute of processor time. */
 const TIMEOUT_MS = 900_000
@@ -32,7 +33,7 @@ interface Results {
   readonly failures: readonly unknown[]
 }
 
-test(
+deepTest(
   'benchmarks: comparison, small: every group has figures of ours and of the peers that are here',
   () => {
     // Cassandra alone would take longer to start than all else together.
@@ -93,7 +94,7 @@ test(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: comparison: --checkout measures the nodes and the SDK of that folder',
   async () => {
     const checkout = await cleanup.directory()

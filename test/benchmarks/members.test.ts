@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { resolve } from 'node:path'
+import { deepTest } from '../tiers'
 
 const TIMEOUT_MS = 600_000
 
@@ -10,7 +11,7 @@ interface Results {
   readonly phases: Readonly<Record<string, { readonly calls: number }>>
 }
 
-test(
+deepTest(
   'benchmarks: members, small: a node is added, another one replaced, and every replica is whole in the end',
   () => {
     const output = execFileSync(process.execPath, ['bench/members.js', '--small', '--json'], {

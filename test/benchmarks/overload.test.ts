@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { resolve } from 'node:path'
+import { deepTest } from '../tiers'
 
 const TIMEOUT_MS = 600_000
 
@@ -15,7 +16,7 @@ interface Results {
   readonly stall: { readonly usual: { readonly failed: number } }
 }
 
-test(
+deepTest(
   'benchmarks: overload, small: every client writes, and the writes of a stall succeed',
   () => {
     const output = execFileSync(process.execPath, ['bench/overload.js', '--small', '--json'], {

@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { resolve } from 'node:path'
+import { deepTest } from '../tiers'
 
 const STORAGE_TIMEOUT_MS = 300_000
 
@@ -88,7 +89,7 @@ function amplification(choice: string): Record<string, string> {
   )
 }
 
-test(
+deepTest(
   'benchmarks: storage, small: has every figure of every store, and ratios',
   () => {
     const output = run('bench/storage.js', '--small', '--json')
@@ -136,7 +137,7 @@ test(
   STORAGE_TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'benchmarks: large values, small: has figures of nodes and of the store',
   () => {
     // Our nodes with such values are part of the comparison with peers.
@@ -163,12 +164,15 @@ test('benchmarks: short ranges, small: has a figure for each read and state', ()
   expect(figures.filter((micros) => micros > 0).length).toBe(20)
 })
 
-test.each(['cold-gets', 'sparse-scans'])('benchmarks: %s, small: counts the bytes read', (name) => {
-  const { results } = JSON.parse(run(`bench/${name}.js`, '--small', '--json')) as {
-    results: { readBytes: number }[]
-  }
-  expect(results[0]!.readBytes).toBeGreaterThan(0)
-})
+deepTest.each(['cold-gets', 'sparse-scans'])(
+  'benchmarks: %s, small: counts the bytes read',
+  (name) => {
+    const { results } = JSON.parse(run(`bench/${name}.js`, '--small', '--json')) as {
+      results: { readBytes: number }[]
+    }
+    expect(results[0]!.readBytes).toBeGreaterThan(0)
+  },
+)
 
 test('benchmarks: store files, small: the store has the files that it should have', () => {
   const { results } = JSON.parse(run('bench/store-files.js', '--small', '--json')) as {
@@ -188,7 +192,7 @@ test('benchmarks: storage: --help lists every flag, and a wrong one is refused',
   ).toThrow('--only knows put, batch, durable, get-memory, get')
 })
 
-test('benchmarks: SDK, small: one node and three give a rate of sets and gets', () => {
+deepTest('benchmarks: SDK, small: one node and three give a rate of sets and gets', () => {
   const results = JSON.parse(run('bench/sdk.js', '--small', '--json')) as {
     nodes: number
     sets: number[]
@@ -200,7 +204,7 @@ test('benchmarks: SDK, small: one node and three give a rate of sets and gets', 
   }
 })
 
-test('benchmarks: placement: prints the table of balance and movement', () => {
+deepTest('benchmarks: placement: prints the table of balance and movement', () => {
   const output = run('bench/placement-balance.js')
   expect(output).toContain('moved/minimum')
   expect(output).toContain('partitionOf')

@@ -5,6 +5,7 @@ import { ROUTE_NEEDS } from '../../packages/server/src/cluster/access/needs/http
 import { COMMANDS } from '../../packages/server/src/protocols/redis/commands'
 import { cellOf } from '../../packages/server/test/node/wire-client'
 import { ON_KEYS } from '../../packages/server/test/protocols/redis/permissions/examples'
+import { byTier } from '../tiers'
 import { Http2Caller, NativeCaller, RedisCaller, type Words } from './callers'
 import { KIB, MeasuredNode, MIB, times, unique } from './measured-node'
 
@@ -30,6 +31,8 @@ const KEPT_MIB_MAX = 32 + 16
 const TURN_MS_MAX = 1_500
 /** Memory is measured after this many kinds of requests, and for each only if it has grown. */
 const KINDS_TOGETHER = 8
+/** The gate sends one of this many groups of kinds, and the search sends all. */
+const STRIDE = byTier(12, 1)
 
 /** Sends a round of requests of one kind. Larger rounds bring a limit within reach sooner. */
 type Round = (repeats: number) => Promise<unknown>
@@ -49,7 +52,7 @@ afterAll(() => node.close())
 /** @returns a line for each kind of request that exceeds a bound. */
 async function faultsOf(kinds: readonly Kind[]): Promise<string[]> {
   const faults: string[] = []
-  for (let at = 0; at < kinds.length; at += KINDS_TOGETHER) {
+  for (let at = 0; at < kinds.length; at += KINDS_TOGETHER * STRIDE) {
     const some = kinds.slice(at, at + KINDS_TOGETHER)
     // The first time, memory may grow because code is loaded or a memtable is replaced.
     if (!(await isSuspect(some)) || !(await isSuspect(some))) continue

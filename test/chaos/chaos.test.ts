@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Cleanup, until } from '../integration/world'
+import { deepTest } from '../tiers'
 import type { ChaosReport } from './report'
 
 const RUN_TIMEOUT_MS = 900_000
@@ -59,7 +60,7 @@ class Rig {
 }
 
 describe('chaos: real processes', () => {
-  test(
+  deepTest(
     'faults for 20 s: no rule is broken, all becomes equal, nothing is left',
     async () => {
       const rig = await Rig.start('--minutes', '0.35', '--seed', '11', '--json')
@@ -86,7 +87,9 @@ describe('chaos: real processes', () => {
     'interrupted: everything that it has started ends',
     async () => {
       const rig = await Rig.start('--minutes', '30', '--seed', '12')
-      await until('it runs', () => rig.stderr.includes('callers begin'), START_PATIENCE_MS)
+      const hasBegun = () => rig.stderr.includes('callers begin')
+      await until('it runs', () => hasBegun() || rig.process.exitCode !== null, START_PATIENCE_MS)
+      expect(rig.stderr).toContain('callers begin')
       if (process.platform === 'linux') expect(rig.nodes).toHaveLength(5)
       rig.process.kill('SIGINT')
       expect(await rig.exited).toBe(130)

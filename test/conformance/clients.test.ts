@@ -5,6 +5,7 @@ import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { Cluster } from '../integration/processes'
 import { Cleanup, until } from '../integration/world'
+import { byTier } from '../tiers'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -99,48 +100,51 @@ const CLIENTS = [
 ] as const
 
 describe('conformance: clients of Redis', () => {
-  test.each(CLIENTS)('%s: keys in all partitions, pipelines, scans, expiry', async (_, connect) => {
-    const cluster = await Cluster.start(cleanup)
-    const client = await connect(cluster.addresses[0]!)
-    const other = await connect(cluster.addresses[1]!)
-    expect(await client.call('MSET', ...NAMES.flatMap((name, i) => [name, `${i}`]))).toBe('OK')
-    expect(await other.call('MGET', ...NAMES, 'none')).toEqual([
-      ...NAMES.map((_name, i) => `${i}`),
-      null,
-    ])
-    // A key is written once more behind the others: whoever pipelines reads what was written last.
-    const pipeline = [
-      ...NAMES.map((name) => ['SET', name, 'new']),
-      ['SET', 'user:7', 'newer'],
-      ...NAMES.map((name) => ['GET', name]),
-    ]
-    expect(await client.callAll(pipeline)).toEqual([
-      ...NAMES.map(() => 'OK'),
-      'OK',
-      ...NAMES.map((name) => (name === 'user:7' ? 'newer' : 'new')),
-    ])
-    expect((await other.scan('user:*')).sort()).toEqual([...NAMES].sort())
-    expect((await other.scan('user:?')).sort()).toEqual(NAMES.slice(0, 10))
-    expect(await client.call('EXPIRE', 'user:1', '1000')).toBe(1)
-    expect(await other.call('TTL', 'user:1')).toBeGreaterThan(900)
-    expect(await other.call('PEXPIREAT', 'user:1', '1')).toBe(1)
-    expect(await client.call('GET', 'user:1')).toBeNull()
-    expect(await client.call('DEL', ...NAMES)).toBe(NAMES.length - 1)
-    await client.transact([
-      ['SET', 'a', '1'],
-      ['INCR', 'a'],
-      ['SET', 'b', '1'],
-    ])
-    expect(await client.call('MGET', 'a', 'b')).toEqual(['2', '1'])
+  test.each(byTier(CLIENTS.slice(-2), [...CLIENTS]))(
+    '%s: keys in all partitions, pipelines, scans, expiry',
+    async (_, connect) => {
+      const cluster = await Cluster.start(cleanup)
+      const client = await connect(cluster.addresses[0]!)
+      const other = await connect(cluster.addresses[1]!)
+      expect(await client.call('MSET', ...NAMES.flatMap((name, i) => [name, `${i}`]))).toBe('OK')
+      expect(await other.call('MGET', ...NAMES, 'none')).toEqual([
+        ...NAMES.map((_name, i) => `${i}`),
+        null,
+      ])
+      // A key is written once more behind the others: whoever pipelines reads what was written last.
+      const pipeline = [
+        ...NAMES.map((name) => ['SET', name, 'new']),
+        ['SET', 'user:7', 'newer'],
+        ...NAMES.map((name) => ['GET', name]),
+      ]
+      expect(await client.callAll(pipeline)).toEqual([
+        ...NAMES.map(() => 'OK'),
+        'OK',
+        ...NAMES.map((name) => (name === 'user:7' ? 'newer' : 'new')),
+      ])
+      expect((await other.scan('user:*')).sort()).toEqual([...NAMES].sort())
+      expect((await other.scan('user:?')).sort()).toEqual(NAMES.slice(0, 10))
+      expect(await client.call('EXPIRE', 'user:1', '1000')).toBe(1)
+      expect(await other.call('TTL', 'user:1')).toBeGreaterThan(900)
+      expect(await other.call('PEXPIREAT', 'user:1', '1')).toBe(1)
+      expect(await client.call('GET', 'user:1')).toBeNull()
+      expect(await client.call('DEL', ...NAMES)).toBe(NAMES.length - 1)
+      await client.transact([
+        ['SET', 'a', '1'],
+        ['INCR', 'a'],
+        ['SET', 'b', '1'],
+      ])
+      expect(await client.call('MGET', 'a', 'b')).toEqual(['2', '1'])
 
-    const sdk = await cluster.client()
-    await sdk.set('from the SDK', { a: [1] })
-    expect(await client.call('GET', 'from the SDK')).toBe('{"a":[1]}')
-    await client.call('SET', 'from Redis', 'naïve')
-    expect(await sdk.get('from Redis')).toBe('naïve')
-    expect(await client.call('FLUSHALL')).toBe('OK')
-    expect(await sdk.get('from Redis')).toBeUndefined()
-  })
+      const sdk = await cluster.client()
+      await sdk.set('from the SDK', { a: [1] })
+      expect(await client.call('GET', 'from the SDK')).toBe('{"a":[1]}')
+      await client.call('SET', 'from Redis', 'naïve')
+      expect(await sdk.get('from Redis')).toBe('naïve')
+      expect(await client.call('FLUSHALL')).toBe('OK')
+      expect(await sdk.get('from Redis')).toBeUndefined()
+    },
+  )
 
   test.each(CLIENTS)('%s: by password: served with the right one only', async (_, connect) => {
     const text = `secret-${randomBytes(12).toString('hex')}`
@@ -162,7 +166,7 @@ describe('conformance: clients of Redis', () => {
     }
   })
 
-  test.each(CLIENTS)(
+  test.each(byTier(CLIENTS.slice(-1), [...CLIENTS]))(
     '%s: a node that is killed and comes back: found again',
     async (_, connect) => {
       const cluster = await Cluster.start(cleanup)

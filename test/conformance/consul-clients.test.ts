@@ -5,6 +5,7 @@ import { cassio, Program } from '../integration/hosts'
 import { Cluster } from '../integration/processes'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
 import { amount } from '../seed'
+import { IS_DEEP } from '../tiers'
 
 /** Consul's client libraries, unchanged, against two agents and three nodes. */
 
@@ -28,10 +29,9 @@ function testIf(needs: string, program: string, args: string[]): jest.It {
   return status === 0 ? test : leftOut(needs)
 }
 
-const testGo =
-  amount(1) > 1
-    ? testIf('Go 1.26.7 or later and its module proxy', 'go', ['mod', 'download'])
-    : leftOut('time to compile Go: npm run test:deep -- --only consul')
+const testGo = IS_DEEP
+  ? testIf('Go 1.26.7 or later and its module proxy', 'go', ['mod', 'download'])
+  : leftOut('time to compile Go: npm run test:deep -- consul')
 const testPython = testIf('py-consul', PYTHON, ['-c', 'from consul import Consul'])
 
 const cleanup = new Cleanup()

@@ -5,6 +5,7 @@ import { KeyedRandom } from '@cassiopeia/env'
 import { type Child, Cluster, startCassio } from '../integration/processes'
 import { Cleanup, until } from '../integration/world'
 import { chooseSeed } from '../seed'
+import { byTier } from '../tiers'
 import { RawRedis, startRedis, testWith } from './redis-tools'
 
 const cleanup = new Cleanup()
@@ -122,7 +123,7 @@ describe('import: from a running Redis', () => {
     },
   )
 
-  testWith('redis-server')(
+  byTier(test.skip, testWith('redis-server'))(
     'collections above 4 MiB, and consumer groups of small and large streams: all is copied',
     async () => {
       await start()

@@ -2,6 +2,7 @@ import { KeyedRandom } from '@cassiopeia/env'
 import { Cluster } from '../integration/processes'
 import { Cleanup } from '../integration/world'
 import { amount, chooseSeed } from '../seed'
+import { byTier } from '../tiers'
 import { comparable } from './compare'
 import { oddRequest } from './odd-requests'
 import { RawRedis, startRedis, testWith } from './redis-tools'
@@ -13,9 +14,9 @@ afterEach(() => cleanup.run())
  * The limit for small collections, and the number of requests. With 0 all collections are large.
  */
 const RUNS = [
-  ['8KiB', amount(1_500)],
-  ['0', amount(1_000)],
-  ['30', amount(1_000)],
+  ['8KiB', amount(byTier(500, 1_500))],
+  ['0', amount(byTier(300, 1_000))],
+  ['30', amount(byTier(300, 1_000))],
 ] as const
 const SEED = String(chooseSeed())
 

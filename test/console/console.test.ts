@@ -5,6 +5,7 @@ import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
 import { Redis } from 'ioredis'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
 import { CLIENT_DEADLINES } from '../integration/world'
+import { deepOnly } from '../tiers'
 import { describeWithChromium, startChromium } from './chromium'
 
 const { buildConsole } = require('../../scripts/console') as { buildConsole(): unknown }
@@ -370,42 +371,45 @@ describeWithChromium('console', () => {
     }
   })
 
-  test.each(['light', 'dark'] as const)('console: %s: no fault that axe finds', async (scheme) => {
-    await client.set('ryan', 'jiang')
-    await page.emulateMedia({ colorScheme: scheme })
-    const axe = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8')
-    const check = async () => {
-      await page.evaluate(`${axe}; undefined`)
-      const found = (await page.evaluate('axe.run()')) as {
-        passes: { id: string }[]
-        violations: { id: string; nodes: { html: string; failureSummary: string }[] }[]
+  test.each(['light', ...deepOnly('dark')] as const)(
+    'console: %s: no fault that axe finds',
+    async (scheme) => {
+      await client.set('ryan', 'jiang')
+      await page.emulateMedia({ colorScheme: scheme })
+      const axe = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8')
+      const check = async () => {
+        await page.evaluate(`${axe}; undefined`)
+        const found = (await page.evaluate('axe.run()')) as {
+          passes: { id: string }[]
+          violations: { id: string; nodes: { html: string; failureSummary: string }[] }[]
+        }
+        expect(found.violations.flatMap(({ id, nodes }) => [id, ...nodes])).toEqual([])
+        expect(found.passes.map(({ id }) => id)).toContain('color-contrast')
       }
-      expect(found.violations.flatMap(({ id, nodes }) => [id, ...nodes])).toEqual([])
-      expect(found.passes.map(({ id }) => id)).toContain('color-contrast')
-    }
-    await page.goto(`${origin}/`)
-    await page.getByRole('heading', { name: 'Log in' }).waitFor()
-    await check()
-    await logIn()
-    await check()
-    await openKey('ryan')
-    await page.getByRole('region', { name: 'Table of replicas' }).waitFor()
-    await check()
-    await page.getByRole('button', { name: 'Show placement' }).click()
-    await page.getByRole('img', { name: 'ryan is held by' }).waitFor()
-    await check()
-    await page.getByRole('link', { name: 'Changes' }).click()
-    await page.getByRole('heading', { name: 'Changes' }).waitFor()
-    await check()
-    const { key } = await client.files.put('content', { name: 'a.txt' })
-    await page.getByRole('link', { name: 'Files' }).click()
-    await page.getByRole('link', { name: 'a.txt' }).waitFor()
-    await check()
-    await client.files.delete(key)
-    await page.getByRole('link', { name: 'Users' }).click()
-    await page.getByText('There are no other users yet.').waitFor()
-    await check()
-  })
+      await page.goto(`${origin}/`)
+      await page.getByRole('heading', { name: 'Log in' }).waitFor()
+      await check()
+      await logIn()
+      await check()
+      await openKey('ryan')
+      await page.getByRole('region', { name: 'Table of replicas' }).waitFor()
+      await check()
+      await page.getByRole('button', { name: 'Show placement' }).click()
+      await page.getByRole('img', { name: 'ryan is held by' }).waitFor()
+      await check()
+      await page.getByRole('link', { name: 'Changes' }).click()
+      await page.getByRole('heading', { name: 'Changes' }).waitFor()
+      await check()
+      const { key } = await client.files.put('content', { name: 'a.txt' })
+      await page.getByRole('link', { name: 'Files' }).click()
+      await page.getByRole('link', { name: 'a.txt' }).waitFor()
+      await check()
+      await client.files.delete(key)
+      await page.getByRole('link', { name: 'Users' }).click()
+      await page.getByText('There are no other users yet.').waitFor()
+      await check()
+    },
+  )
 
   test('console: traffic: rates of the members, or a note for a node that counts none', async () => {
     await page.route('**/v1/traffic', (route) => route.fulfill({ status: 404 }))

@@ -70,8 +70,11 @@ export function checkTypes(snippets: readonly Snippet[]): Promise<string> {
   writeFileSync(join(FOLDER, 'tsconfig.json'), JSON.stringify(settings))
   const tsc = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
   return new Promise((resolve) => {
-    execFile(process.execPath, [tsc, '-p', FOLDER], { cwd: FOLDER }, (error, stdout, stderr) =>
-      resolve(error === null ? '' : stdout + stderr),
+    execFile(
+      process.execPath,
+      [tsc, '-p', FOLDER, '--checkers', '1'],
+      { cwd: FOLDER },
+      (error, stdout, stderr) => resolve(error === null ? '' : stdout + stderr),
     )
   })
 }

@@ -10,13 +10,14 @@ import {
 } from '../integration/processes'
 import { Workload } from '../integration/workload'
 import {
-  Cleanup,
   CLIENT_DEADLINES,
+  Cleanup,
   FAILING_DEADLINE_MS,
   freePorts,
   LOCAL_HOST,
   until,
 } from '../integration/world'
+import { deepTest } from '../tiers'
 import { exchangeProgram, releasedCaller, releasedClient, startMixedCluster } from './mixed-cluster'
 
 const cleanup = new Cleanup()
@@ -80,98 +81,106 @@ async function expectUsersAreRefused(cluster: Cluster, upgraded: NodeProcess, se
 }
 
 describe('processes: upgrade to users and TLS', () => {
-  test('a cluster of 641741d, node by node: no call fails, and access is never wider', async () => {
-    const secret = await newSecret()
-    const mixed = await startMixedCluster(cleanup, 3, { release: '641741d', flags: FLAGS }, secret)
-    const { cluster, released } = mixed
-    const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess]
-    // At level 0 the switches of WELCOME decide.
-    first.flagsOfBuild = ['--feature-level-max', '0']
-    const client = await cluster.client()
-    const [old, present] = [new Workload('old'), new Workload('present')]
-    old.run(await releasedCaller(mixed, cleanup), 1)
-    present.run(client, 1)
+  deepTest(
+    'a cluster of 641741d, node by node: no call fails, and access is never wider',
+    async () => {
+      const secret = await newSecret()
+      const mixed = await startMixedCluster(
+        cleanup,
+        3,
+        { release: '641741d', flags: FLAGS },
+        secret,
+      )
+      const { cluster, released } = mixed
+      const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess]
+      // At level 0 the switches of WELCOME decide.
+      first.flagsOfBuild = ['--feature-level-max', '0']
+      const client = await cluster.client()
+      const [old, present] = [new Workload('old'), new Workload('present')]
+      old.run(await releasedCaller(mixed, cleanup), 1)
+      present.run(client, 1)
 
-    const oldCassio = (...args: string[]) =>
-      cassio([...args, '--secret-file', secret.file], cleanup, { program: released.program })
-    const printed = await Promise.all([oldCassio('token'), oldCassio('token', '--read-only')])
-    const tokens = printed.map(({ stdout }) => stdout.trim())
-    const bearers = [secret.text, ...tokens, 'wrong']
-    await client.set('http', 'before')
-    const statuses = await statusesAt(first.address, bearers)
-    expect(statuses.map(([, write]) => write)).toEqual([204, 204, 403, 401])
-    const expectSameAccess = async () => {
-      for (const address of cluster.addresses) {
-        expect(await statusesAt(address, bearers)).toEqual(statuses)
+      const oldCassio = (...args: string[]) =>
+        cassio([...args, '--secret-file', secret.file], cleanup, { program: released.program })
+      const printed = await Promise.all([oldCassio('token'), oldCassio('token', '--read-only')])
+      const tokens = printed.map(({ stdout }) => stdout.trim())
+      const bearers = [secret.text, ...tokens, 'wrong']
+      await client.set('http', 'before')
+      const statuses = await statusesAt(first.address, bearers)
+      expect(statuses.map(([, write]) => write)).toEqual([204, 204, 403, 401])
+      const expectSameAccess = async () => {
+        for (const address of cluster.addresses) {
+          expect(await statusesAt(address, bearers)).toEqual(statuses)
+        }
+        for (const token of tokens) {
+          expect(await statusOf(first.address, token, 'GET', 'v1/users')).toBe(403)
+          expect(await statusOf(first.address, token, 'POST', 'v1/users')).toBe(403)
+        }
       }
-      for (const token of tokens) {
-        expect(await statusOf(first.address, token, 'GET', 'v1/users')).toBe(403)
-        expect(await statusOf(first.address, token, 'POST', 'v1/users')).toBe(403)
+      const plainPeersOf = async ({ address }: NodeProcess) =>
+        (await client.status(address)).tls?.plain.peers
+
+      await exchangeProgram(cluster, first, CASSIO, () => untilCallsGoOn(old, present))
+      await expectUsersAreRefused(cluster, first, secret)
+      await exchangeProgram(cluster, second, CASSIO, () => untilCallsGoOn(old, present))
+      await expectUsersAreRefused(cluster, second, secret)
+      await expectSameAccess()
+      for (const node of [first, second]) {
+        await until('only the old node is plain', async () => (await plainPeersOf(node)) === 1)
       }
-    }
-    const plainPeersOf = async ({ address }: NodeProcess) =>
-      (await client.status(address)).tls?.plain.peers
+      await exchangeProgram(cluster, third, CASSIO, async () => {
+        // A member that is down may still be an old one.
+        await expect(client.access.addUser('ryan')).rejects.toThrow(third.address)
+      })
+      for (const node of cluster.nodes) {
+        await until('no node is plain', async () => (await plainPeersOf(node)) === 0)
+      }
 
-    await exchangeProgram(cluster, first, CASSIO, () => untilCallsGoOn(old, present))
-    await expectUsersAreRefused(cluster, first, secret)
-    await exchangeProgram(cluster, second, CASSIO, () => untilCallsGoOn(old, present))
-    await expectUsersAreRefused(cluster, second, secret)
-    await expectSameAccess()
-    for (const node of [first, second]) {
-      await until('only the old node is plain', async () => (await plainPeersOf(node)) === 1)
-    }
-    await exchangeProgram(cluster, third, CASSIO, async () => {
-      // A member that is down may still be an old one.
-      await expect(client.access.addUser('ryan')).rejects.toThrow(third.address)
-    })
-    for (const node of cluster.nodes) {
-      await until('no node is plain', async () => (await plainPeersOf(node)) === 0)
-    }
+      const grants = [{ kind: 'write', prefix: 'ryan' }] as const
+      const { password } = await client.access.addUser('ryan', { grants })
+      const { stdout: ca } = await cassio(['cert', 'ca', '--secret-file', secret.file], cleanup)
+      const ryan = cluster.newClient({ secret: undefined, user: 'ryan', password, tls: { ca } })
+      await ryan.connect()
+      await ryan.set('ryan', 'jiang')
+      await expect(ryan.get('http')).rejects.toMatchObject({ code: 'CASSIO_FORBIDDEN' })
+      await expectSameAccess()
+      await untilCallsGoOn(old, present)
+      await until('the old SDK is plain', async () => (await client.status()).tls?.plain.sdk === 1)
+      await expectNoFailure(old, client)
 
-    const grants = [{ kind: 'write', prefix: 'ryan' }] as const
-    const { password } = await client.access.addUser('ryan', { grants })
-    const { stdout: ca } = await cassio(['cert', 'ca', '--secret-file', secret.file], cleanup)
-    const ryan = cluster.newClient({ secret: undefined, user: 'ryan', password, tls: { ca } })
-    await ryan.connect()
-    await ryan.set('ryan', 'jiang')
-    await expect(ryan.get('http')).rejects.toMatchObject({ code: 'CASSIO_FORBIDDEN' })
-    await expectSameAccess()
-    await untilCallsGoOn(old, present)
-    await until('the old SDK is plain', async () => (await client.status()).tls?.plain.sdk === 1)
-    await expectNoFailure(old, client)
+      // An old node is refused: as a newcomer, and on the data of a member.
+      const listen = [
+        '--listen',
+        `${LOCAL_HOST}:${await freePorts(1)}`,
+        '--data',
+        await cleanup.directory(),
+      ]
+      const newcomer = await oldCassio('node', ...listen, '--join', first.address)
+      expect(newcomer.stdout).not.toContain('"formed"')
+      expect(newcomer.stdout + newcomer.stderr).toMatch(/knows neither users nor TLS: upgrade it/)
+      await exchangeProgram(cluster, third, CASSIO, async () => {
+        third.program = released.program
+        third.start()
+        const { code, stderr } = await third.exited
+        expect([code === 0, third.hasSaid('formed')]).toEqual([false, false])
+        expect(stderr).toMatch(/format 3/)
+      })
 
-    // An old node is refused: as a newcomer, and on the data of a member.
-    const listen = [
-      '--listen',
-      `${LOCAL_HOST}:${await freePorts(1)}`,
-      '--data',
-      await cleanup.directory(),
-    ]
-    const newcomer = await oldCassio('node', ...listen, '--join', first.address)
-    expect(newcomer.stdout).not.toContain('"formed"')
-    expect(newcomer.stdout + newcomer.stderr).toMatch(/knows neither users nor TLS: upgrade it/)
-    await exchangeProgram(cluster, third, CASSIO, async () => {
-      third.program = released.program
-      third.start()
-      const { code, stderr } = await third.exited
-      expect([code === 0, third.hasSaid('formed')]).toEqual([false, false])
-      expect(stderr).toMatch(/format 3/)
-    })
-
-    const connected = await releasedClient(mixed, cleanup)
-    expect(await client.access.setTlsMode('required')).toMatchObject({ pending: [] })
-    const refusal = /accepts only connections with TLS/
-    await expect(releasedClient(mixed, cleanup)).rejects.toThrow(refusal)
-    await until('the open connections of the old SDK are refused', () =>
-      connected.get('http', { timeoutMs: FAILING_DEADLINE_MS }).then(
-        () => false,
-        ({ message }: Error) => refusal.test(message),
-      ),
-    )
-    await untilCallsGoOn(present)
-    expect(await ryan.get('ryan')).toBe('jiang')
-    await expectNoFailure(present, client)
-  })
+      const connected = await releasedClient(mixed, cleanup)
+      expect(await client.access.setTlsMode('required')).toMatchObject({ pending: [] })
+      const refusal = /accepts only connections with TLS/
+      await expect(releasedClient(mixed, cleanup)).rejects.toThrow(refusal)
+      await until('the open connections of the old SDK are refused', () =>
+        connected.get('http', { timeoutMs: FAILING_DEADLINE_MS }).then(
+          () => false,
+          ({ message }: Error) => refusal.test(message),
+        ),
+      )
+      await untilCallsGoOn(present)
+      expect(await ryan.get('ryan')).toBe('jiang')
+      await expectNoFailure(present, client)
+    },
+  )
 
   test('a cluster of f8d857f6 with users: limits wait for the level, and its SDK gets their code', async () => {
     const secret = await newSecret()

@@ -1,7 +1,9 @@
+import { setTimeout as pause } from 'node:timers/promises'
 import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
 import { Redis } from 'ioredis'
 import { CASSIO, type NodeProcess } from '../integration/processes'
 import { Cleanup, until } from '../integration/world'
+import { byTier, IS_DEEP } from '../tiers'
 import { exchangeProgram, releasedClient, startMixedCluster } from './mixed-cluster'
 
 const cleanup = new Cleanup()
@@ -9,8 +11,8 @@ afterEach(() => cleanup.run())
 
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => i)
 const job = (i: number) => `job ${i} `.padEnd(1_000, '.')
-/** The list has almost 4 MiB, the others more than 8 KiB. */
-const JOBS = 4_000
+/** Each has more than 8 KiB. In the search, the list has almost 4 MiB. */
+const JOBS = byTier(100, 4_000)
 const ITEMS = 1_000
 
 async function fill(redis: Redis): Promise<void> {
@@ -50,6 +52,8 @@ test('processes: collections of f8d857f6 become large under load, and its SDK se
     for (let i = 0; !isOver; i += 1) {
       const field = `load ${node} ${i}`
       if (await each.hset('c/hash', field, 1).catch(() => 0)) acknowledged.push(field)
+      // Without pauses the workers take all processor time while the nodes restart.
+      if (!IS_DEEP) await pause(10)
     }
   })
   const callsGoOn = async () => {

@@ -1,7 +1,8 @@
 import { temporaryDirectory } from '@cassiopeia/env'
 import { startCluster } from '@cassiopeia/server'
 import { Redis } from 'ioredis'
-import { Cleanup, CLIENT_DEADLINES, DEADLINE_MS, until } from '../integration/world'
+import { CLIENT_DEADLINES, Cleanup, DEADLINE_MS, until } from '../integration/world'
+import { byTier } from '../tiers'
 import { RELEASES, unpackReleased } from './released'
 
 const MEDIUM = Object.fromEntries(
@@ -10,7 +11,7 @@ const MEDIUM = Object.fromEntries(
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-test.each(RELEASES)(
+test.each(byTier(['5c8dd95', 'f8d857f6'], RELEASES))(
   'SDK of %s: large collections: values are as before, and lists go on',
   async (release) => {
     const cluster = await startCluster({ nodes: 1, node: { respTimeoutMs: DEADLINE_MS } })

@@ -11,6 +11,7 @@ import {
   LOCAL_HOST,
   until,
 } from '../integration/world'
+import { byTier } from '../tiers'
 import { oneFile, testWithOneFile } from './one-file'
 
 const { commitOf } = require('../../scripts/commit') as { commitOf(): string | undefined }
@@ -102,12 +103,15 @@ testWithOneFile('one file: prints its version and the licenses of what it contai
   }
 })
 
-testWithOneFile('benchmarks: start: has each figure of the npm command and of the file', () => {
-  const args = ['bench/start.js', '--small', '--json', '--file', oneFile]
-  const { results } = JSON.parse(
-    execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' }),
-  )
-  for (const [figures] of [results.npm, results.file]) {
-    expect(figures).toMatchObject({ commandMs: expect.any(Number), nodeMs: expect.any(Number) })
-  }
-})
+byTier(test.skip, testWithOneFile)(
+  'benchmarks: start: has each figure of the npm command and of the file',
+  () => {
+    const args = ['bench/start.js', '--small', '--json', '--file', oneFile]
+    const { results } = JSON.parse(
+      execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' }),
+    )
+    for (const [figures] of [results.npm, results.file]) {
+      expect(figures).toMatchObject({ commandMs: expect.any(Number), nodeMs: expect.any(Number) })
+    }
+  },
+)

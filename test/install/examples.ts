@@ -4,6 +4,7 @@ import { basename, join } from 'node:path'
 import { startCluster } from '@cassiopeia/server'
 import { Child, ROOT } from '../integration/processes'
 import { Cleanup, freePorts, until } from '../integration/world'
+import { deepTest } from '../tiers'
 
 /** Tests of the projects in `examples/`. They belong to the file that packs the packages. */
 
@@ -113,13 +114,16 @@ export function describeExamples(): void {
       await expectCleanStop(worker)
     })
 
-    test('simulated-test: passes, and fails with the bug that its README suggests', async () => {
-      const project = await install('simulated-test')
-      expect(await run(project, 'npm test')).toMatch(/ pass 2$/m)
-      const path = join(project, 'seats.js')
-      const source = await readFile(path, 'utf8')
-      await writeFile(path, source.replace(/^.*t\.get\(`ticket.*$/m, ''))
-      await expect(run(project, 'npm test')).rejects.toThrow('AssertionError')
-    })
+    deepTest(
+      'simulated-test: passes, and fails with the bug that its README suggests',
+      async () => {
+        const project = await install('simulated-test')
+        expect(await run(project, 'npm test')).toMatch(/ pass 2$/m)
+        const path = join(project, 'seats.js')
+        const source = await readFile(path, 'utf8')
+        await writeFile(path, source.replace(/^.*t\.get\(`ticket.*$/m, ''))
+        await expect(run(project, 'npm test')).rejects.toThrow('AssertionError')
+      },
+    )
   })
 }

@@ -8,6 +8,7 @@ import { build, transform } from 'esbuild'
 import { linksIn } from '../docs/links'
 import { Child } from '../integration/processes'
 import { CLIENT_DEADLINES, Cleanup, DEADLINE_MS } from '../integration/world'
+import { deepOnly, deepTest } from '../tiers'
 import { describeExamples } from './examples'
 
 /**
@@ -245,7 +246,7 @@ describe('npm packages', () => {
     expect(await run(directory, command, ['help', 'node'])).toContain('--sync-interval-ms')
   })
 
-  test('the URL of a repository, installed for all: has the command', async () => {
+  deepTest('the URL of a repository, installed for all: has the command', async () => {
     const repository = await smallRepository()
     const directory = await emptyProject()
     const flags = ['--global', '--prefix', directory]
@@ -263,7 +264,7 @@ describe('npm packages', () => {
     expect(await readFile(join(clone, 'builds'), 'utf8')).toBe('built\n')
   })
 
-  test('npx with the URL of a repository: builds and runs the command', async () => {
+  deepTest('npx with the URL of a repository: builds and runs the command', async () => {
     const repository = await smallRepository()
     const directory = await emptyProject()
     const cache = join(directory, 'empty-cache')
@@ -271,23 +272,36 @@ describe('npm packages', () => {
     expect(await run(directory, 'npx', [...flags, 'cassio'])).toBe('built\n')
   })
 
-  test.each(['esm', 'cjs'] as const)('%s: the packages work together', async (format) => {
-    const { code } = await transform(await readFile(PROGRAM), { loader: 'ts', format })
-    // What Node is told of the program's text must not concern that of its threads.
-    const type = format === 'esm' ? 'module' : 'commonjs'
-    await expectAnswers(project, `--input-type=${type}`, '--eval', code)
-  })
+  test.each(['cjs', ...deepOnly('esm')] as const)(
+    '%s: the packages work together',
+    async (format) => {
+      const { code } = await transform(await readFile(PROGRAM), { loader: 'ts', format })
+      // What Node is told of the program's text must not concern that of its threads.
+      const type = format === 'esm' ? 'module' : 'commonjs'
+      await expectAnswers(project, `--input-type=${type}`, '--eval', code)
+    },
+  )
 
-  test.each(['esm', 'cjs'] as const)('%s: the packages work in a bundle', async (format) => {
-    const directory = await emptyProject()
-    const outfile = join(directory, format === 'esm' ? 'bundle.mjs' : 'bundle.cjs')
-    await writeFile(join(project, 'program.mts'), await readFile(PROGRAM))
-    const entryPoints = [join(project, 'program.mts')]
-    await build({ entryPoints, outfile, format, bundle: true, platform: 'node', logLevel: 'error' })
-    await expectAnswers(directory, outfile)
-  })
+  test.each(['esm', ...deepOnly('cjs')] as const)(
+    '%s: the packages work in a bundle',
+    async (format) => {
+      const directory = await emptyProject()
+      const outfile = join(directory, format === 'esm' ? 'bundle.mjs' : 'bundle.cjs')
+      await writeFile(join(project, 'program.mts'), await readFile(PROGRAM))
+      const entryPoints = [join(project, 'program.mts')]
+      await build({
+        entryPoints,
+        outfile,
+        format,
+        bundle: true,
+        platform: 'node',
+        logLevel: 'error',
+      })
+      await expectAnswers(directory, outfile)
+    },
+  )
 
-  test.each([false, true])(
+  test.each([false, ...deepOnly(true)])(
     'strict types, all checked; with those of Node: %s',
     async (withNode) => {
       for (const file of ['program.mts', 'program.cts']) {

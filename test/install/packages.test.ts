@@ -14,6 +14,7 @@ import {
 import { join } from 'node:path'
 import { type Child, Cluster, ROOT } from '../integration/processes'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
+import { deepTest } from '../tiers'
 import { DebianRoot, whyNoDebianRoot } from './debian-root'
 import { oneFile, testWithOneFile } from './one-file'
 
@@ -25,8 +26,8 @@ afterEach(() => cleanup.run())
 const SETTINGS = '/etc/cassiopeia/cassiopeia.yaml'
 
 /** `test` if there is nothing against it; else a test that is left out, and a line that says why. */
-function testUnless(reason: string | undefined): jest.It {
-  if (reason === undefined) return testWithOneFile
+function testUnless(reason: string | undefined, tier = test): jest.It {
+  if (reason === undefined) return tier === test ? testWithOneFile : tier
   process.stderr.write(`left out, since ${reason}\n`)
   return test.skip
 }
@@ -116,7 +117,7 @@ testUnless(noRoot)('deb: a bare machine is set up, upgraded with its data, and l
   expect(readdirSync(root.path('var/lib/cassiopeia'))).not.toEqual([])
 })
 
-testUnless(noRoot)('deb: a bare machine joins a cluster that runs', async () => {
+testUnless(noRoot, deepTest)('deb: a bare machine joins a cluster that runs', async () => {
   const { root, listen, setUp } = await bareMachine()
   const secret = { text: 'that of the first machine', file: root.path('copy') }
   writeFileSync(secret.file, secret.text)
@@ -147,31 +148,42 @@ testUnless(noRoot)('deb: a bare machine joins a cluster that runs', async () => 
   await node.stop()
 })
 
-testUnless(noRoot ?? noRpm)('rpm: installed, upgraded with its data, and removed', async () => {
-  const root = await DebianRoot.make(cleanup)
-  mkdirSync(root.path('var/lib/rpm'))
-  // Debian's packages have what it needs, but RPM does not know them.
-  const rpm = async (...args: readonly string[]) =>
-    root.runBeside('rpm', '--root', root.directory, '--dbpath', '/var/lib/rpm', '--nodeps', ...args)
-  await rpm('--install', await pack('rpm', '0.1.0'))
-  const listen = `${LOCAL_HOST}:${await freePorts(1)}`
-  await root.run('sed', '-i', `s/127.0.0.1:9000/${listen}/`, SETTINGS)
-  const asNode = 'setpriv --reuid cassiopeia --regid cassiopeia --init-groups'
-  const node = new InstalledNode(root, `${asNode} cassio node --config ${SETTINGS}`)
-  await node.start()
-  await root.run('cassio', 'set', 'ryan', 'jiang')
-  await node.stop()
+testUnless(noRoot ?? noRpm, deepTest)(
+  'rpm: installed, upgraded with its data, and removed',
+  async () => {
+    const root = await DebianRoot.make(cleanup)
+    mkdirSync(root.path('var/lib/rpm'))
+    // Debian's packages have what it needs, but RPM does not know them.
+    const rpm = async (...args: readonly string[]) =>
+      root.runBeside(
+        'rpm',
+        '--root',
+        root.directory,
+        '--dbpath',
+        '/var/lib/rpm',
+        '--nodeps',
+        ...args,
+      )
+    await rpm('--install', await pack('rpm', '0.1.0'))
+    const listen = `${LOCAL_HOST}:${await freePorts(1)}`
+    await root.run('sed', '-i', `s/127.0.0.1:9000/${listen}/`, SETTINGS)
+    const asNode = 'setpriv --reuid cassiopeia --regid cassiopeia --init-groups'
+    const node = new InstalledNode(root, `${asNode} cassio node --config ${SETTINGS}`)
+    await node.start()
+    await root.run('cassio', 'set', 'ryan', 'jiang')
+    await node.stop()
 
-  await rpm('--upgrade', await pack('rpm', '0.2.0'))
-  await node.start()
-  expect((await root.run('cassio', 'get', 'ryan')).stdout).toBe('"jiang"\n')
-  await node.stop()
+    await rpm('--upgrade', await pack('rpm', '0.2.0'))
+    await node.start()
+    expect((await root.run('cassio', 'get', 'ryan')).stdout).toBe('"jiang"\n')
+    await node.stop()
 
-  await rpm('--erase', 'cassiopeia')
-  expect(existsSync(root.path('usr/bin/cassio'))).toBe(false)
-  expect(readFileSync(root.path(`${SETTINGS}.rpmsave`), 'utf8')).toContain(listen)
-  expect(readdirSync(root.path('var/lib/cassiopeia'))).not.toEqual([])
-})
+    await rpm('--erase', 'cassiopeia')
+    expect(existsSync(root.path('usr/bin/cassio'))).toBe(false)
+    expect(readFileSync(root.path(`${SETTINGS}.rpmsave`), 'utf8')).toContain(listen)
+    expect(readdirSync(root.path('var/lib/cassiopeia'))).not.toEqual([])
+  },
+)
 
 /** A container's first process: with pids of its own, on a root that cannot be written, as a user without a name. */
 class Container {

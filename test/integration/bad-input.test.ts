@@ -14,6 +14,7 @@ import {
   Request,
   unpack,
 } from '@cassiopeia/protocol'
+import { deepTest } from '../tiers'
 import { Cluster, type NodeProcess } from './processes'
 import { RawConnection } from './sockets'
 import { Workload } from './workload'
@@ -228,25 +229,28 @@ describe('processes: strangers on the port', () => {
     await expectUndisturbed(READER_BYTES_MAX)
   })
 
-  test('node: a client that keeps sending and reads late: gets every answer, others undisturbed (RF=3)', async () => {
-    const { target, client, residentGrowth, expectUndisturbed } = await busyCluster(30_000)
-    await client.set('large', Buffer.alloc(VALUE_BYTES, 'x'))
-    const late = await WireClient.open(target.address)
-    late.connection.socket.pause()
-    const count = 4 * BURST
-    for (let i = 0; i < count; i += 1) {
-      late.askFor('large')
-      late.flush()
-      // An answer to somebody else comes in between: each request is in a turn of its own.
-      await client.status(target.address)
-    }
-    expect(await residentGrowth()).toBeLessThan(READER_BYTES_MAX)
-    late.connection.socket.resume()
-    await until('all answers', () => late.hasAnswers(count))
-    expect([late.found.length, late.refused]).toEqual([count, []])
-    expect(new Set(late.found).size).toBe(1)
-    late.connection.socket.destroy()
-    await until('it has gone', async () => (await client.status(target.address)).clients === 1)
-    await expectUndisturbed(READER_BYTES_MAX)
-  })
+  deepTest(
+    'node: a client that keeps sending and reads late: gets every answer, others undisturbed (RF=3)',
+    async () => {
+      const { target, client, residentGrowth, expectUndisturbed } = await busyCluster(30_000)
+      await client.set('large', Buffer.alloc(VALUE_BYTES, 'x'))
+      const late = await WireClient.open(target.address)
+      late.connection.socket.pause()
+      const count = 4 * BURST
+      for (let i = 0; i < count; i += 1) {
+        late.askFor('large')
+        late.flush()
+        // An answer to somebody else comes in between: each request is in a turn of its own.
+        await client.status(target.address)
+      }
+      expect(await residentGrowth()).toBeLessThan(READER_BYTES_MAX)
+      late.connection.socket.resume()
+      await until('all answers', () => late.hasAnswers(count))
+      expect([late.found.length, late.refused]).toEqual([count, []])
+      expect(new Set(late.found).size).toBe(1)
+      late.connection.socket.destroy()
+      await until('it has gone', async () => (await client.status(target.address)).clients === 1)
+      await expectUndisturbed(READER_BYTES_MAX)
+    },
+  )
 })

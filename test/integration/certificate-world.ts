@@ -4,7 +4,7 @@ import { nodePorts, silentLogger } from '@cassiopeia/env'
 import { type AuditEntry, parseAddress } from '@cassiopeia/protocol'
 import { type NodeOptions, startNode } from '@cassiopeia/server'
 import type { Openssl } from '../../packages/env/test/node/openssl'
-import { type Cleanup, CLIENT_DEADLINES, freePorts, LOCAL_HOST, until } from './world'
+import { CLIENT_DEADLINES, type Cleanup, freePorts, LOCAL_HOST, until } from './world'
 
 export const SECRET = 'a-secret-that-is-long-enough'
 

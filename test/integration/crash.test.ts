@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type CassioClient, CassioError } from '@cassiopeia/client'
 import type { KeyedRandom } from '@cassiopeia/env'
+import { byTier } from '../tiers'
 import { Cluster } from './processes'
 import { Cleanup, seededRandom, until } from './world'
 
@@ -84,12 +85,12 @@ async function verify(client: CassioClient, writer: Writer, level: 'QUORUM' | 'A
 
 describe('processes: kill -9 of all at once', () => {
   test.each([
-    { what: 'small values', rounds: 4, valueBytesMax: 200, acks: 1_500, flags: [] },
+    { what: 'small values', rounds: byTier(1, 4), valueBytesMax: 200, acks: 1_500, flags: [] },
     {
       what: 'values up to 800 KiB, many segments',
-      rounds: 3,
+      rounds: byTier(1, 3),
       valueBytesMax: 800 * 1024,
-      acks: 250,
+      acks: byTier(60, 250),
       flags: ['--segment-bytes', String(4 * 1024 * 1024)],
     },
   ])(

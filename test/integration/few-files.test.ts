@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { Child, ROOT } from './processes'
 import { RawConnection } from './sockets'
-import { Cleanup, CLIENT_DEADLINES, freePorts, LOCAL_HOST, until } from './world'
+import { CLIENT_DEADLINES, Cleanup, freePorts, LOCAL_HOST, until } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())

@@ -1,3 +1,4 @@
+import { deepTest } from '../tiers'
 import { Cluster, explainFully, memberIn } from './processes'
 import { confinedTo } from './sockets'
 import { Cleanup, FAILING_DEADLINE_MS, until } from './world'
@@ -77,43 +78,46 @@ describe('processes: five nodes', () => {
     for (const key of third) expect(entries.get(key)).toBe(`value of ${key}`)
   })
 
-  test('cluster: any one of five killed: QUORUM serves all keys, scans find all (N=5, RF=3)', async () => {
-    const cluster = await Cluster.start(cleanup, { nodes: NODES, rf: RF })
-    const client = await cluster.client({ attemptTimeoutMs: PATIENT_MS })
-    const some = KEYS.slice(0, 300)
-    await client.setMany(
-      some.map((key) => [key, key]),
-      { consistency: 'ALL' },
-    )
-    const dead = cluster.nodes[3]!
-    await dead.kill()
-    const living = cluster.nodes.filter((node) => node !== dead)
-    for (const { address } of living) {
-      await until(`${address} suspects the dead node`, async () => {
-        return memberIn(await client.status(address), dead.address).state === 'suspected'
-      })
-    }
-    expect(await client.getMany(some)).toEqual(some)
-    await client.setMany(some.map((key) => [key, `${key} again`]))
-    const found: string[] = []
-    for await (const key of client.keys()) found.push(key)
-    expect(found.sort()).toEqual([...some].sort())
-    const check = async (key: string) => {
-      const isReplica = client.where(key).replicas.some(({ address }) => address === dead.address)
-      const { votes } = await explainFully(client, key, dead.address)
-      const silent = votes.filter(({ state }) => state === 'silent')
-      expect(silent.map(({ address }) => address)).toEqual(isReplica ? [dead.address] : [])
-      // A call that misses a replica goes on until its time is up.
-      const options = {
-        consistency: 'ALL',
-        ...(isReplica ? { timeoutMs: FAILING_DEADLINE_MS } : {}),
-      } as const
-      const outcome = await client.get(key, options).then(
-        (value) => value,
-        (error) => error.code,
+  deepTest(
+    'cluster: any one of five killed: QUORUM serves all keys, scans find all (N=5, RF=3)',
+    async () => {
+      const cluster = await Cluster.start(cleanup, { nodes: NODES, rf: RF })
+      const client = await cluster.client({ attemptTimeoutMs: PATIENT_MS })
+      const some = KEYS.slice(0, 300)
+      await client.setMany(
+        some.map((key) => [key, key]),
+        { consistency: 'ALL' },
       )
-      expect(outcome).toBe(isReplica ? 'CASSIO_UNAVAILABLE' : `${key} again`)
-    }
-    await Promise.all(some.slice(0, 50).map(check))
-  })
+      const dead = cluster.nodes[3]!
+      await dead.kill()
+      const living = cluster.nodes.filter((node) => node !== dead)
+      for (const { address } of living) {
+        await until(`${address} suspects the dead node`, async () => {
+          return memberIn(await client.status(address), dead.address).state === 'suspected'
+        })
+      }
+      expect(await client.getMany(some)).toEqual(some)
+      await client.setMany(some.map((key) => [key, `${key} again`]))
+      const found: string[] = []
+      for await (const key of client.keys()) found.push(key)
+      expect(found.sort()).toEqual([...some].sort())
+      const check = async (key: string) => {
+        const isReplica = client.where(key).replicas.some(({ address }) => address === dead.address)
+        const { votes } = await explainFully(client, key, dead.address)
+        const silent = votes.filter(({ state }) => state === 'silent')
+        expect(silent.map(({ address }) => address)).toEqual(isReplica ? [dead.address] : [])
+        // A call that misses a replica goes on until its time is up.
+        const options = {
+          consistency: 'ALL',
+          ...(isReplica ? { timeoutMs: FAILING_DEADLINE_MS } : {}),
+        } as const
+        const outcome = await client.get(key, options).then(
+          (value) => value,
+          (error) => error.code,
+        )
+        expect(outcome).toBe(isReplica ? 'CASSIO_UNAVAILABLE' : `${key} again`)
+      }
+      await Promise.all(some.slice(0, 50).map(check))
+    },
+  )
 })

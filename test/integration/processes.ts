@@ -9,8 +9,8 @@ import {
   type NodeStatus,
 } from '@cassiopeia/client'
 import {
-  type Cleanup,
   CLIENT_DEADLINES,
+  type Cleanup,
   COMMAND_DEADLINES,
   freePorts,
   LOCAL_HOST,

@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { identityOf, isRunning } from '../../packages/cli/src/local-cluster/process-identity'
 import { CASSIO, Program, startNode } from './hosts'
-import { Cleanup, CLIENT_DEADLINES, LOCAL_HOST, until } from './world'
+import { CLIENT_DEADLINES, Cleanup, LOCAL_HOST, until } from './world'
 
 /** The commands that write files for other programs, and that start and stop them. */
 

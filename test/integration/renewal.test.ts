@@ -6,7 +6,7 @@ import { createAuthority, createClientCertificate, secretAuthorities } from '@ca
 import { unpackReleased } from '../formats/released'
 import { cassio, Program } from './hosts'
 import { CASSIO } from './processes'
-import { Cleanup, CLIENT_DEADLINES, freePorts, LOCAL_HOST, until } from './world'
+import { CLIENT_DEADLINES, Cleanup, freePorts, LOCAL_HOST, until } from './world'
 
 // The tests spend most of their time waiting for an expiry, so they run together.
 const cleanup = new Cleanup()

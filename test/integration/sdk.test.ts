@@ -1,5 +1,5 @@
 import { Cluster, runScript } from './processes'
-import { Cleanup, CLIENT_DEADLINES, freePorts, LOCAL_HOST, PATIENCE_MS } from './world'
+import { CLIENT_DEADLINES, Cleanup, freePorts, LOCAL_HOST, PATIENCE_MS } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())

@@ -13,7 +13,7 @@ import { parseAddress } from '@cassiopeia/protocol'
 import { type NodeOptions, startCluster } from '@cassiopeia/server'
 import { Redis } from 'ioredis'
 import { RawConnection } from './sockets'
-import { Cleanup, CLIENT_DEADLINES, DEADLINE_MS, LOCAL_HOST, until } from './world'
+import { CLIENT_DEADLINES, Cleanup, DEADLINE_MS, LOCAL_HOST, until } from './world'
 
 /** Nodes in this process, on real sockets, with the TLS clients that people use. */
 

@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { deepOnly } from '../tiers'
 
 const ROOT = join(__dirname, '..', '..')
 
@@ -34,7 +35,7 @@ describe('types: in a project of its own, after npm run build', () => {
   afterAll(() => rmSync(project, { recursive: true, force: true }))
 
   // TypeScript 6 and later load no types that the project does not name.
-  test.each(['es2020', 'esnext'])(
+  test.each(['es2020', ...deepOnly('esnext')])(
     '%s, strict, without settings for Node: are complete',
     (target) => {
       writeFileSync(join(project, 'program.mts'), PROGRAM)

@@ -9,6 +9,7 @@ import {
   startMixedCluster,
 } from '../formats/mixed-cluster'
 import { unpackReleased } from '../formats/released'
+import { deepTest } from '../tiers'
 import { placeForCluster } from './local-clusters'
 import {
   CASSIO,
@@ -19,7 +20,7 @@ import {
   startCassio,
 } from './processes'
 import { type Caller, Workload } from './workload'
-import { Cleanup, freePorts, LOCAL_HOST, until } from './world'
+import { Cleanup, FAILING_DEADLINE_MS, freePorts, LOCAL_HOST, until } from './world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -153,55 +154,58 @@ const VALUES: readonly (readonly [string, unknown])[] = [
 ]
 
 describe('processes: upgrade of a released cluster', () => {
-  test('node by node under load, and one back: no call fails, nothing is lost or returns', async () => {
-    // What a node missed comes by hints, or not at all.
-    const mixed = await startMixedCluster(cleanup, 3, { flags: ['--anti-entropy', 'false'] })
-    const { cluster, released } = mixed
-    const client = await cluster.client()
-    const workload = new Workload('load')
-    workload.run(client, 3)
-    workload.run(await releasedCaller(mixed, cleanup), 3)
-    const redis = new Workload('redis')
-    for (const node of cluster.nodes) redis.run(redisClient(node), 1)
-    const callsGoOn = async () => {
-      const sinceMs = performance.now()
-      await until('calls go on', () => {
-        return workload.succeededSince(sinceMs) >= 150 && redis.succeededSince(sinceMs) >= 30
-      })
-    }
-    await callsGoOn()
-
-    const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess]
-    const steps = [
-      [first, CASSIO],
-      [second, CASSIO],
-      // A node can go back only until all are upgraded. From then on a write that is sent again is
-      // completed as an atomic operation, whose cell the release cannot read.
-      [first, released.program],
-      [third, CASSIO],
-      [first, CASSIO],
-    ] as const
-    const expected = new Map<string, string | undefined>()
-    for (const [step, [node, program]] of steps.entries()) {
-      await exchangeProgram(cluster, node, program, async () => {
-        for (const [i, key] of KEYS.entries()) {
-          const turn = (i + step) % 3
-          if (turn === 0) expected.set(key, `${key}-${step}`)
-          if (turn === 1) expected.set(key, undefined)
-          if (turn === 0) await client.set(key, `${key}-${step}`)
-          if (turn === 1) await client.del(key)
-        }
-        await callsGoOn()
-      })
-      await untilHintsAreDelivered(client, cluster)
-      await expectEverywhere(client, expected)
+  deepTest(
+    'node by node under load, and one back: no call fails, nothing is lost or returns',
+    async () => {
+      // What a node missed comes by hints, or not at all.
+      const mixed = await startMixedCluster(cleanup, 3, { flags: ['--anti-entropy', 'false'] })
+      const { cluster, released } = mixed
+      const client = await cluster.client()
+      const workload = new Workload('load')
+      workload.run(client, 3)
+      workload.run(await releasedCaller(mixed, cleanup), 3)
+      const redis = new Workload('redis')
+      for (const node of cluster.nodes) redis.run(redisClient(node), 1)
+      const callsGoOn = async () => {
+        const sinceMs = performance.now()
+        await until('calls go on', () => {
+          return workload.succeededSince(sinceMs) >= 150 && redis.succeededSince(sinceMs) >= 30
+        })
+      }
       await callsGoOn()
-    }
-    await Promise.all([workload.stop(), redis.stop()])
-    expect([...workload.failed, ...redis.failed]).toEqual([])
-    for (const each of [workload, redis]) await each.verify(client, 'ALL')
-    expect([...workload.lies, ...redis.lies]).toEqual([])
-  })
+
+      const [first, second, third] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess]
+      const steps = [
+        [first, CASSIO],
+        [second, CASSIO],
+        // A node can go back only until all are upgraded. From then on a write that is sent again is
+        // completed as an atomic operation, whose cell the release cannot read.
+        [first, released.program],
+        [third, CASSIO],
+        [first, CASSIO],
+      ] as const
+      const expected = new Map<string, string | undefined>()
+      for (const [step, [node, program]] of steps.entries()) {
+        await exchangeProgram(cluster, node, program, async () => {
+          for (const [i, key] of KEYS.entries()) {
+            const turn = (i + step) % 3
+            if (turn === 0) expected.set(key, `${key}-${step}`)
+            if (turn === 1) expected.set(key, undefined)
+            if (turn === 0) await client.set(key, `${key}-${step}`)
+            if (turn === 1) await client.del(key)
+          }
+          await callsGoOn()
+        })
+        await untilHintsAreDelivered(client, cluster)
+        await expectEverywhere(client, expected)
+        await callsGoOn()
+      }
+      await Promise.all([workload.stop(), redis.stop()])
+      expect([...workload.failed, ...redis.failed]).toEqual([])
+      for (const each of [workload, redis]) await each.verify(client, 'ALL')
+      expect([...workload.lies, ...redis.lies]).toEqual([])
+    },
+  )
 
   test('data of released nodes, one of them killed: is complete, and all calls of an old SDK work', async () => {
     // Small files, so that there are tables, and what a node missed comes by hints alone.
@@ -251,7 +255,7 @@ describe('processes: upgrade of a released cluster', () => {
     await expectEachCallWorks(after, cluster)
   })
 
-  test('repair between both versions: each gives the other what it missed', async () => {
+  deepTest('repair between both versions: each gives the other what it missed', async () => {
     const flags = ['--anti-entropy', 'false', '--hint-bytes-max', '0', '--repair-lag-ms', '10']
     const plan = { flags: [...flags, '--partition-bits', '10'] }
     const mixed = await startMixedCluster(cleanup, 2, plan)
@@ -285,26 +289,29 @@ describe('processes: upgrade of a released cluster', () => {
     }
   })
 
-  test('more nodes than replicas, and a secret: both versions put each key in the same places', async () => {
-    const file = join(await cleanup.directory(), 'secret')
-    const secret = { text: 'known to old and new', file }
-    await writeFile(file, secret.text, { mode: 0o600 })
-    const plan = { nodes: 5, flags: ['--anti-entropy', 'false', '--partition-bits', '10'] }
-    const mixed = await startMixedCluster(cleanup, 3, plan, secret)
-    const { cluster } = mixed
-    const clients = [await releasedClient(mixed, cleanup), await cluster.client()]
-    const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`)
-    for (const [i, client] of clients.entries()) {
-      await client.setMany(keys.map((key) => [key, i]))
-      for (const each of clients) expect(new Set(await each.getMany(keys))).toEqual(new Set([i]))
-    }
-    const [old, present] = clients.map((client) => {
-      return keys.map((key) => client.where(key).replicas.map(({ address }) => address))
-    })
-    expect(present).toEqual(old)
-    // Replicas of either version compare what they hold with each other.
-    expect(await clients[1]!.repair()).toMatchObject({ verified: 1_024, failures: [] })
-  })
+  deepTest(
+    'more nodes than replicas, and a secret: both versions put each key in the same places',
+    async () => {
+      const file = join(await cleanup.directory(), 'secret')
+      const secret = { text: 'known to old and new', file }
+      await writeFile(file, secret.text, { mode: 0o600 })
+      const plan = { nodes: 5, flags: ['--anti-entropy', 'false', '--partition-bits', '10'] }
+      const mixed = await startMixedCluster(cleanup, 3, plan, secret)
+      const { cluster } = mixed
+      const clients = [await releasedClient(mixed, cleanup), await cluster.client()]
+      const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`)
+      for (const [i, client] of clients.entries()) {
+        await client.setMany(keys.map((key) => [key, i]))
+        for (const each of clients) expect(new Set(await each.getMany(keys))).toEqual(new Set([i]))
+      }
+      const [old, present] = clients.map((client) => {
+        return keys.map((key) => client.where(key).replicas.map(({ address }) => address))
+      })
+      expect(present).toEqual(old)
+      // Replicas of either version compare what they hold with each other.
+      expect(await clients[1]!.repair()).toMatchObject({ verified: 1_024, failures: [] })
+    },
+  )
 
   test('atomic operations: refused until all are upgraded; an old SDK reads their values', async () => {
     const mixed = await startMixedCluster(cleanup, 1)
@@ -327,7 +334,7 @@ describe('processes: upgrade of a released cluster', () => {
     await client.del('watched')
     // It may come back as it was.
     await exchangeProgram(cluster, cluster.nodes[0]!, CASSIO, async () => {
-      const meanwhile = client.set('lock', 'a', { ifAbsent: true })
+      const meanwhile = client.set('lock', 'a', { ifAbsent: true, timeoutMs: FAILING_DEADLINE_MS })
       await expect(meanwhile).rejects.toThrow(/has no atomic operations: upgrade it/)
     })
     const present = await cluster.client()
@@ -350,61 +357,67 @@ describe('processes: upgrade of a released cluster', () => {
     expect(await present.set('lock', 'b', { ifAbsent: true })).toMatchObject({ applied: true })
   })
 
-  test('members join and leave once all are upgraded: old and new clients notice nothing', async () => {
-    const mixed = await startMixedCluster(cleanup, 1, { flags: ['--partition-bits', '10'] })
-    const { cluster } = mixed
-    const [old, present] = cluster.nodes as [NodeProcess, NodeProcess]
-    const newcomer = `${LOCAL_HOST}:${await freePorts(1)}`
-    const directory = await cleanup.directory()
-    const join = () => {
-      const from = ['--join', present.address, '--data', directory]
-      return startCassio(['node', '--listen', newcomer, ...from], cleanup)
-    }
-    const refused = await join().exited
-    expect(refused.stdout).toMatch(new RegExp(`earlier version: upgrade ${old.address} first`))
+  deepTest(
+    'members join and leave once all are upgraded: old and new clients notice nothing',
+    async () => {
+      const mixed = await startMixedCluster(cleanup, 1, { flags: ['--partition-bits', '10'] })
+      const { cluster } = mixed
+      const [old, present] = cluster.nodes as [NodeProcess, NodeProcess]
+      const newcomer = `${LOCAL_HOST}:${await freePorts(1)}`
+      const directory = await cleanup.directory()
+      const join = () => {
+        const from = ['--join', present.address, '--data', directory]
+        return startCassio(['node', '--listen', newcomer, ...from], cleanup)
+      }
+      const refused = await join().exited
+      expect(refused.stdout).toMatch(new RegExp(`earlier version: upgrade ${old.address} first`))
 
-    await exchangeProgram(cluster, old, CASSIO)
-    const workload = new Workload('load')
-    workload.run(await cluster.client(), 2)
-    workload.run(await releasedCaller(mixed, cleanup), 2)
-    const joined = join()
-    await until('the newcomer serves', () => joined.stdout.includes('"formed"'))
-    const change = (...wish: string[]) => {
-      return cassio(['members', ...wish, '--yes', '--wait', '--contact', newcomer], cleanup)
-    }
-    expect(await change('--add', newcomer)).toMatchObject({ code: 0 })
-    expect(await change('--drain', old.address)).toMatchObject({ code: 0 })
-    expect(await old.exited).toMatchObject({ code: 0 })
-    const sinceMs = performance.now()
-    await until('calls go on', () => workload.succeededSince(sinceMs) >= 100)
-    await workload.stop()
-    expect(workload.failed).toEqual([])
-    const client = cluster.newClient({ contactPoints: [newcomer] })
-    await client.connect()
-    await workload.verify(client, 'ALL')
-    expect(workload.lies).toEqual([])
-  })
+      await exchangeProgram(cluster, old, CASSIO)
+      const workload = new Workload('load')
+      workload.run(await cluster.client(), 2)
+      workload.run(await releasedCaller(mixed, cleanup), 2)
+      const joined = join()
+      await until('the newcomer serves', () => joined.stdout.includes('"formed"'))
+      const change = (...wish: string[]) => {
+        return cassio(['members', ...wish, '--yes', '--wait', '--contact', newcomer], cleanup)
+      }
+      expect(await change('--add', newcomer)).toMatchObject({ code: 0 })
+      expect(await change('--drain', old.address)).toMatchObject({ code: 0 })
+      expect(await old.exited).toMatchObject({ code: 0 })
+      const sinceMs = performance.now()
+      await until('calls go on', () => workload.succeededSince(sinceMs) >= 100)
+      await workload.stop()
+      expect(workload.failed).toEqual([])
+      const client = cluster.newClient({ contactPoints: [newcomer] })
+      await client.connect()
+      await workload.verify(client, 'ALL')
+      expect(workload.lies).toEqual([])
+    },
+  )
 
-  test("a local cluster: the old and new commands start, query and stop each other's cluster", async () => {
-    const { program } = await unpackReleased(await cleanup.directory())
-    const { data, base, flags } = await placeForCluster(cleanup)
-    const contact = ['--contact', `${LOCAL_HOST}:${base}`]
-    const present = (...args: string[]) => cassio(args, cleanup)
-    const released = (...args: string[]) => cassio(args, cleanup, { program })
-    const done = { code: 0 }
+  deepTest(
+    "a local cluster: the old and new commands start, query and stop each other's cluster",
+    async () => {
+      const { program } = await unpackReleased(await cleanup.directory())
+      const { data, base, flags } = await placeForCluster(cleanup)
+      const contact = ['--contact', `${LOCAL_HOST}:${base}`]
+      const present = (...args: string[]) => cassio(args, cleanup)
+      const released = (...args: string[]) => cassio(args, cleanup, { program })
+      const done = { code: 0 }
 
-    expect(await released('cluster', 'start', ...flags, '--detach')).toMatchObject(done)
-    expect(await present('set', 'ryan', 'jiang', ...contact)).toMatchObject(done)
-    expect(await present('cluster', 'status', '--data', data)).toMatchObject(done)
-    expect(await present('cluster', 'stop', '--data', data)).toMatchObject(done)
+      expect(await released('cluster', 'start', ...flags, '--detach')).toMatchObject(done)
+      expect(await present('set', 'ryan', 'jiang', ...contact)).toMatchObject(done)
+      expect(await present('cluster', 'status', '--data', data)).toMatchObject(done)
+      expect(await present('cluster', 'stop', '--data', data)).toMatchObject(done)
 
-    expect(await present('cluster', 'start', '--data', data, '--detach')).toMatchObject(done)
-    expect(await released('get', 'ryan', ...contact)).toMatchObject({
-      ...done,
-      stdout: '"jiang"\n',
-    })
-    expect(await released('status', ...contact)).toMatchObject(done)
-    expect(await released('repair', ...contact)).toMatchObject(done)
-    expect(await released('cluster', 'stop', '--data', data)).toMatchObject(done)
-  })
+      expect(await present('cluster', 'start', '--data', data, '--detach')).toMatchObject(done)
+      expect(await released('get', 'ryan', ...contact)).toMatchObject({
+        ...done,
+        stdout: '"jiang"\n',
+      })
+      expect(await released('status', ...contact)).toMatchObject(done)
+      expect(await released('repair', ...contact)).toMatchObject(done)
+      expect(await released('cluster', 'stop', '--data', data)).toMatchObject(done)
+    },
+  )
 })

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { connect } from 'node:tls'
 import { parseAddress } from '@cassiopeia/protocol'
+import { deepTest } from '../tiers'
 import { placeForCluster } from './local-clusters'
 import { CASSIO, Cluster, runScript } from './processes'
 import { Cleanup, COMMAND_DEADLINES, until } from './world'
@@ -79,7 +80,7 @@ describe('users and TLS, as a person sets them up', () => {
     expect(await type(`${ryan} get orders/2`)).toBe('"pen"')
   })
 
-  test('a new secret, node by node, then tls require: no write fails', async () => {
+  deepTest('a new secret, node by node, then tls require: no write fails', async () => {
     const directory = await cleanup.directory()
     const type = terminalIn(directory)
     await type('cassio secret > old && cassio secret > new')

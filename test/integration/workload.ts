@@ -1,4 +1,6 @@
+import { setTimeout as pause } from 'node:timers/promises'
 import { type CassioClient, CassioError } from '@cassiopeia/client'
+import { byTier } from '../tiers'
 
 /** One call as its caller saw it. */
 export interface Call {
@@ -16,6 +18,8 @@ export interface Caller {
 }
 
 const KEYS_PER_WORKER = 4
+/** Workers without pauses take all processor time for as long as a test runs. */
+const PAUSE_MS = byTier(5, 0)
 
 /**
  * Workers that set, get and del at QUORUM, each on keys of its own and one call at a time, so that
@@ -82,6 +86,7 @@ export class Workload {
       await this.timed('get', key, async () => {
         this.judge(key, possible, await client.get(key))
       })
+      if (PAUSE_MS > 0) await pause(PAUSE_MS)
     }
   }
 

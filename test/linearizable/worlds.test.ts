@@ -1,9 +1,10 @@
 import { amount, chooseSeed } from '../seed'
+import { byTier } from '../tiers'
 import { checkHistories, formatSummary } from '.'
 import { historiesOf } from './worlds'
 
 test.each([
-  ['', false, amount(5)],
+  ['', false, amount(byTier(2, 5))],
   [', and replicas that are replaced', true, amount(20)],
 ])(
   'linearizable: operations on single keys by several nodes, through crashes and lost messages%s',

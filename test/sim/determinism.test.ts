@@ -1,8 +1,9 @@
 import { withGuards } from '@cassiopeia/env'
+import { deepOnly } from '../tiers'
 import { runSeed } from './run'
 
 /** Further on, so that they are not the seeds of the swarm. */
-const SEEDS = [90_001, 90_002]
+const SEEDS = [90_001, ...deepOnly(90_002)]
 const TIMEOUT_MS = 600_000
 
 test(

@@ -1,10 +1,11 @@
-import { HAS_USUAL_SEEDS, seeds, testSeeds } from '../seed'
+import { seeds, testSeeds } from '../seed'
+import { byTier, HAS_ALL_SEEDS } from '../tiers'
 import { runFiles } from './files/files-run'
 
 describe('simulation: files: whole or not at all, whatever happens', () => {
   const rare = { resumed: 0, mended: 0 }
 
-  test.each(seeds(3))('simulation: files: seed %i', async (seed) => {
+  test.each(seeds(byTier(1, 3)))('simulation: files: seed %i', async (seed) => {
     try {
       const { puts, reads, resumed, mended } = await runFiles(seed)
       rare.resumed += resumed
@@ -25,6 +26,6 @@ describe('simulation: files: whole or not at all, whatever happens', () => {
 
   // A single seed may have no fault during an upload.
   test('simulation: files: some uploads were resumed, and some mended', () => {
-    if (HAS_USUAL_SEEDS) expect(Math.min(rare.resumed, rare.mended)).toBeGreaterThan(0)
+    if (HAS_ALL_SEEDS) expect(Math.min(rare.resumed, rare.mended)).toBeGreaterThan(0)
   })
 })

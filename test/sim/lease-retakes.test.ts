@@ -1,6 +1,7 @@
 import { LeaseMemory } from '../../packages/client/src/leases/lease-memory'
 import { FenceRules } from '../../packages/server/src/services/leases/fence-rules'
 import { seeds } from '../seed'
+import { byTier } from '../tiers'
 import { replace } from './leases/planted-bugs'
 import { runRetakeWorld } from './leases/retake-world'
 
@@ -23,7 +24,7 @@ const PLANTED_BUGS: [string, () => () => void, RegExp][] = [
 ]
 
 describe('a lease takes itself again while programs are cut off and nodes fail', () => {
-  test.each(seeds(2))(
+  test.each(seeds(byTier(1, 2)))(
     'retake: seed %d: the keys end as the program and its rival have left them',
     async (seed) => expect(await runRetakeWorld(seed)).toEqual([]),
     120_000,

@@ -1,4 +1,5 @@
-import { IS_SEARCH, seeds } from '../seed'
+import { seeds } from '../seed'
+import { byTier, deepTest } from '../tiers'
 import { CHECKERS, violationsOf } from './leases/checkers'
 import { PLANTED_BUGS, planOf } from './leases/planted-bugs'
 import { drawPlan, runLeaseWorld } from './leases/world'
@@ -7,7 +8,7 @@ const PLANTED_SEEDS_MAX = 10
 
 /** `node test/sim/leases/seeds.js FIRST COUNT` runs more seeds, and replays one. */
 describe('leases: programs, nodes, links, clocks and disks fail', () => {
-  test.each(seeds(2))(
+  test.each(seeds(byTier(1, 2)))(
     'leases: seed %d: all promises hold',
     async (seed) => {
       const history = await runLeaseWorld(drawPlan(seed))
@@ -18,8 +19,7 @@ describe('leases: programs, nodes, links, clocks and disks fail', () => {
     120_000,
   )
 
-  const costly = IS_SEARCH ? test : test.skip
-  costly.each(seeds(1))(
+  deepTest.each(seeds(1))(
     'leases: two datacenters, a keyspace: seed %d: all promises hold',
     async (seed) => {
       expect(violationsOf(await runLeaseWorld(drawPlan(seed, true)))).toEqual([])

@@ -1,4 +1,5 @@
-import { amount, IS_SEARCH, seeds } from '../seed'
+import { seeds } from '../seed'
+import { deepTest } from '../tiers'
 import { drawSites } from './follower-sites'
 import { runMirrorWorld } from './mirrors/mirror-world'
 import { runModelWorld } from './mirrors/model-world'
@@ -32,8 +33,7 @@ describe('simulation: mirrors', () => {
     expect([acknowledged > 50, checks > 1_000]).toEqual([true, true])
   })
 
-  const costly = IS_SEARCH ? test : test.skip
-  costly.each(seeds(1))(
+  deepTest.each(seeds(1))(
     'mirrors: two datacenters with faults: seed %i',
     async (seed) => {
       const { faults, harms, checks } = await runMirrorWorld(seed, drawSites(seed))
@@ -47,9 +47,7 @@ describe('simulation: mirrors', () => {
     expect(await isFound(plant, MODEL_SEEDS_MAX, runModelWorld)).toBe(true)
   })
 
-  // Each takes several clusters, so they run only when more seeds are asked for.
-  const slow = amount(1) > 1 ? test : test.skip
-  slow.each(FEED_BUGS)('mirrors: planted bug in nodes: %s: found', async (_name, plant) => {
+  deepTest.each(FEED_BUGS)('mirrors: planted bug in nodes: %s: found', async (_name, plant) => {
     const run = async (seed: number) => [...(await runMirrorWorld(seed)).faults]
     expect(await isFound(plant, CLUSTER_SEEDS_MAX, run)).toBe(true)
   })

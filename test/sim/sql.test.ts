@@ -1,4 +1,5 @@
 import { seeds } from '../seed'
+import { byTier, deepTest } from '../tiers'
 import { runClusterWorld } from './sql/cluster-world'
 import { TRANSFERS } from './sql/judge'
 import { runModelWorld } from './sql/model-world'
@@ -11,11 +12,14 @@ const replay = (seed: number) => `CASSIO_TEST_SEED=${seed} npx jest test/sim/sql
 const PLANTED_SEEDS_MAX = 20
 
 describe('simulation: SQL', () => {
-  test.each(seeds(2))('sql: many writers on a store in memory: seed %i', async (seed) => {
-    const { faults, acknowledged, totalsChecked } = await runModelWorld(seed, TRANSFERS)
-    expect([replay(seed), faults.slice(0, 3)]).toEqual([replay(seed), []])
-    expect([acknowledged > 200, totalsChecked > 30]).toEqual([true, true])
-  })
+  test.each(seeds(byTier(1, 2)))(
+    'sql: many writers on a store in memory: seed %i',
+    async (seed) => {
+      const { faults, acknowledged, totalsChecked } = await runModelWorld(seed, TRANSFERS)
+      expect([replay(seed), faults.slice(0, 3)]).toEqual([replay(seed), []])
+      expect([acknowledged > 200, totalsChecked > 30]).toEqual([true, true])
+    },
+  )
 
   test.each(seeds(1))('sql: a cluster with kills, partitions and gaps: seed %i', async (seed) => {
     const { faults, acknowledged, totalsChecked } = await runClusterWorld(seed, TRANSFERS)
@@ -23,7 +27,7 @@ describe('simulation: SQL', () => {
     expect([acknowledged > 50, totalsChecked > 10]).toEqual([true, true])
   })
 
-  test.each(seeds(2))(
+  test.each(seeds(byTier(1, 2)))(
     'sql: UNIQUE and AUTOINCREMENT on a store in memory: seed %i',
     async (seed) => {
       const { faults, acknowledged, violations } = await runModelWorld(seed, UNIQUE)
@@ -32,7 +36,7 @@ describe('simulation: SQL', () => {
     },
   )
 
-  test.each(seeds(1))(
+  deepTest.each(seeds(1))(
     'sql: UNIQUE and AUTOINCREMENT in a cluster with faults: seed %i',
     async (seed) => {
       const { faults, acknowledged, violations } = await runClusterWorld(seed, UNIQUE)

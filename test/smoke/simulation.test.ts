@@ -3,11 +3,16 @@ import {
   ATOMIC_SEEDS,
   MEMBER_SEEDS,
   makePlan,
+  type Plan,
   PROTOCOL_SEEDS,
   TRANSACTION_SEEDS,
 } from '../sim/plan'
 import { formatFailure } from '../sim/report'
 import { runPlan } from '../sim/run'
+import { IS_DEEP } from '../tiers'
+
+const isShort = ({ quietMs, chaosMs, operations, workloads }: Plan) =>
+  quietMs === 0 && chaosMs < 7_000 && operations.length <= 4 && (workloads?.pauseMs ?? 100) >= 80
 
 test.each([
   ['plain reads and writes', 1],
@@ -17,7 +22,9 @@ test.each([
   ['clients of every protocol', PROTOCOL_SEEDS],
 ])('smoke: a simulated cluster with faults and %s: no rule is broken', async (_, firstSeed) => {
   let plan = makePlan(firstSeed)
-  while (plan.nodes !== 3 || plan.kinds.length < 3) plan = makePlan(plan.seed + 1)
+  while (plan.nodes !== 3 || plan.kinds.length < 3 || !(IS_DEEP || isShort(plan))) {
+    plan = makePlan(plan.seed + 1)
+  }
   const result = await runPlan(plan)
   if (result.violations.length > 0) throw new Error(formatFailure(result))
   const { records, calls, faults } = result.history

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { Cluster, cassio } from '../integration/processes'
-import { Cleanup, CLIENT_DEADLINES } from '../integration/world'
+import { CLIENT_DEADLINES, Cleanup } from '../integration/world'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())

@@ -3,12 +3,13 @@ import { rm } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Cleanup, seededRandom } from '../integration/world'
 import { amount } from '../seed'
+import { byTier, IS_DEEP } from '../tiers'
 import { startScript, whenSaid } from './children'
 import { drawRound, type KillPlan, LAST_ROUND } from './kill-plan'
 import { type GivenWrite, WriteHistory } from './write-history'
 
 /** Kills, each while something is under way. */
-const KILLS = amount(60)
+const KILLS = amount(byTier(5, 60))
 const KEYS = 1_000
 /** Far above what a round takes on a slow machine. */
 const ROUND_MS_MAX = 10_000
@@ -150,7 +151,8 @@ test(
     const names = readdirSync(`${directory}/store`).filter((name) => !/^(LOCK\.|owner-)/.test(name))
     expect(names).toEqual(['MANIFEST', 'commit-log', 'tables'])
     expect(run.counts.get('acknowledged writes')).toBeGreaterThan(KILLS)
-    expect(run.counts.get('openings with tables')).toBeGreaterThan(KILLS / 2)
+    // In the first rounds the store may be killed before its first flush.
+    if (IS_DEEP) expect(run.counts.get('openings with tables')).toBeGreaterThan(KILLS / 2)
   },
   60_000 + KILLS * ROUND_MS_MAX,
 )

@@ -1,11 +1,13 @@
 import { Cleanup } from '../integration/world'
+import { byTier, IS_DEEP } from '../tiers'
 import { startScript } from './children'
 import type { MemoryPlan, MemoryReport } from './memory-plan'
 
 const MIB = 1024 * 1024
 const BUDGET_BYTES = 16 * MIB
-const LOAD_BYTES = 20 * BUDGET_BYTES
-const KEYS = 400_000
+const BUDGETS = byTier(2, 20)
+const LOAD_BYTES = BUDGETS * BUDGET_BYTES
+const KEYS = BUDGETS * 20_000
 
 /**
  * What a process takes beside the budget, whatever it holds. Measured with Node 20 on Linux: 40 MiB
@@ -20,7 +22,7 @@ const DRIFT_BYTES = 96 * MIB
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-test('store: loaded with 20 times its memory budget: stays within it, and has all data', async () => {
+test(`store: loaded with ${BUDGETS} times its memory budget: stays within it, and has all data`, async () => {
   const plan: MemoryPlan = {
     directory: `${await cleanup.directory()}/store`,
     memoryBytesMax: BUDGET_BYTES,
@@ -40,10 +42,11 @@ test('store: loaded with 20 times its memory budget: stays within it, and has al
       `${Math.round(report.loadMs)} ms\n`,
   )
   expect(report.given).toBeGreaterThanOrEqual(LOAD_BYTES)
-  expect(samples).toBeGreaterThan(100)
+  expect(samples).toBeGreaterThan(5 * BUDGETS)
   expect(report.scanned).toBeGreaterThan(0)
-  expect(store.flushes).toBeGreaterThan(20)
-  expect(store.compactions).toBeGreaterThan(2)
+  expect(store.flushes).toBeGreaterThan(BUDGETS)
+  // Whether a compaction ends within a short load depends on the schedule.
+  if (IS_DEEP) expect(store.compactions).toBeGreaterThan(2)
 
   expect(report.wrong).toBe(0)
   expect(report.found).toBe(report.expected)

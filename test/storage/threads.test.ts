@@ -1,4 +1,5 @@
 import { Cleanup, PATIENCE_MS } from '../integration/world'
+import { deepTest } from '../tiers'
 import { startScript } from './children'
 
 /** A worker for flushes and one for compaction. */
@@ -57,7 +58,7 @@ test.each([
   expect(started).toBeLessThanOrEqual(THREADS_MAX)
 })
 
-test('store: threads: compaction leaves the main thread free', async () => {
+deepTest('store: threads: compaction leaves the main thread free', async () => {
   const { mainSeconds, allSeconds } = await run('share')
   // Where the system does not tell of threads there is nothing to compare.
   if (mainSeconds === undefined || Number.isNaN(mainSeconds)) return

@@ -1,6 +1,7 @@
 import { type KeyedRandom, readSqliteBinary, Simulation } from '@cassiopeia/env'
 import type { SqlValue } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../test/seed'
+import { byTier } from '../../../test/tiers'
 import type { SqlEngine } from '../src'
 import type { Database } from '../src/database'
 import { isConverted, keyPart, parseKeyPart } from '../src/key-parts'
@@ -147,34 +148,37 @@ function sorted(rows: readonly (readonly SqlValue[])[]): string[] {
 }
 
 describe('sql: compared with plain SQLite', () => {
-  testSeeds('sql: any types, keys and new schemas: all views have the same values', 10, (seed) =>
-    inWorld(
-      async (world) => {
-        const table = new Comparison(world, world.random)
-        const { seen } = await world.sql.applySchema({ sql: table.sql })
-        const other = world.open()
-        const followed = [
-          { sql: 'SELECT * FROM t', params: [] },
-          { sql: 'SELECT k, g FROM t WHERE a = ?', params: [1] },
-          { sql: 'SELECT a FROM t WHERE k = ?', params: ['1'] },
-        ].map((query) => ({ ...query, replay: new Replay() }))
-        for (const { sql, params, replay } of followed) {
-          await other.subscribe({ sql, params, after: seen }, replay.listener)
-        }
-        for (let round = 0; round < 4; round += 1) {
-          if (round > 0) await table.changeSchema()
-          for (let i = 0; i < 15; i += 1) await table.write()
-          await world.sleep(1_000)
-          await table.expectSame([world.sql, other])
+  testSeeds(
+    'sql: any types, keys and new schemas: all views have the same values',
+    byTier(2, 10),
+    (seed) =>
+      inWorld(
+        async (world) => {
+          const table = new Comparison(world, world.random)
+          const { seen } = await world.sql.applySchema({ sql: table.sql })
+          const other = world.open()
+          const followed = [
+            { sql: 'SELECT * FROM t', params: [] },
+            { sql: 'SELECT k, g FROM t WHERE a = ?', params: [1] },
+            { sql: 'SELECT a FROM t WHERE k = ?', params: ['1'] },
+          ].map((query) => ({ ...query, replay: new Replay() }))
           for (const { sql, params, replay } of followed) {
-            const expected = [table.sql, sql, table.rows(sql, params), []]
-            expect([table.sql, sql, sorted(replay.rows), replay.faults]).toEqual(expected)
+            await other.subscribe({ sql, params, after: seen }, replay.listener)
           }
-        }
-        await table.expectSame([world.open()])
-      },
-      { schema: '', seed },
-    ),
+          for (let round = 0; round < 4; round += 1) {
+            if (round > 0) await table.changeSchema()
+            for (let i = 0; i < 15; i += 1) await table.write()
+            await world.sleep(1_000)
+            await table.expectSame([world.sql, other])
+            for (const { sql, params, replay } of followed) {
+              const expected = [table.sql, sql, table.rows(sql, params), []]
+              expect([table.sql, sql, sorted(replay.rows), replay.faults]).toEqual(expected)
+            }
+          }
+          await table.expectSame([world.open()])
+        },
+        { schema: '', seed },
+      ),
   )
 
   test('sql: two values of a key: have the same part exactly if SQLite finds them equal', () => {

@@ -1,5 +1,6 @@
 import type { SqlTableEvent } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../test/seed'
+import { byTier } from '../../../test/tiers'
 import { failure, inWorld, Replay, SHOP, unordered } from './world'
 
 const orders = (column: string) => `CREATE TABLE o (id INTEGER PRIMARY KEY, ${column})`
@@ -225,7 +226,7 @@ describe('sql: changes of a schema', () => {
 
   testSeeds(
     'sql: any stored values and schemas: a view that has seen all equals a new one',
-    4,
+    byTier(1, 4),
     (seed) =>
       inWorld(
         async (world) => {

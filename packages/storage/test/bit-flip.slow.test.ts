@@ -1,5 +1,6 @@
 import type { CassioError } from '@cassiopeia/protocol'
 import { IS_EXHAUSTIVE } from '../../../test/seed'
+import { byTier } from '../../../test/tiers'
 import {
   answersOf,
   type DamageWorld,
@@ -75,7 +76,7 @@ describe('bit flips', () => {
         level ? [1, 2, 2] : [1, 1, 1],
       )
       for (const { path, parts, entry } of level ? tables.slice(1) : tables) {
-        const tried = await eachBit(entry.info.bytes, 17, async (bit) => {
+        const tried = await eachBit(entry.info.bytes, byTier(101, 17), async (bit) => {
           const disk = world.disk.copy()
           disk.flipBit(path, bit)
           const part = parts.find(({ from, to }) => from <= bit >>> 3 && bit >>> 3 < to)!
@@ -98,7 +99,7 @@ describe('bit flips', () => {
         for (const path of paths) {
           const { length } = world.disk.find(path)
           let cut = 0
-          const tried = await eachBit(length, 5, async (bit) => {
+          const tried = await eachBit(length, byTier(29, 5), async (bit) => {
             const disk = world.disk.copy()
             disk.flipBit(path, bit)
             const inTail = path === paths.at(-1) && bit >>> 3 >= tailAt(world.disk.find(path), end)

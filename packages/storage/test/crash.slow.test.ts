@@ -8,6 +8,7 @@ import {
   stampMs,
 } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../test/seed'
+import { byTier } from '../../../test/tiers'
 import { MeteredDisk } from '../src/jobs/metered-disk'
 import { testPoints } from './crash-points'
 import { CrashWorkload, expectIntact, TINY } from './crash-workload'
@@ -76,7 +77,7 @@ describe('crash', () => {
   ] as const) {
     testPoints(
       `crash: at each I/O call: opens with all that was acknowledged (${crash})`,
-      { calls: callsOfWorkload, sample: 45, seeds },
+      { calls: callsOfWorkload, sample: byTier(12, 45), seeds },
       async (call, seed) => {
         const { run } = await crashAt(call, seed, crash)
         expect(run.problems).toEqual([])
@@ -87,7 +88,7 @@ describe('crash', () => {
 
   testPoints(
     'crash: again during the opening after a crash: opens the next time',
-    { calls: callsOfWorkload, sample: 45 },
+    { calls: callsOfWorkload, sample: byTier(12, 45) },
     async (call, seed) => {
       const { sim, node, run } = await crashAt(call, seed, undefined)
       for (const calls of [1 + (seed % 7), 1 + (call % 61)]) {
@@ -105,7 +106,7 @@ describe('crash', () => {
 
   testSeeds(
     'crash: at any moment of writes, flushes and compactions all at once: nothing is lost',
-    60,
+    byTier(15, 60),
     async (seed) => {
       const { sim, node } = simulate(seed)
       const random = sim.random('moment')
@@ -143,7 +144,7 @@ describe('disk faults', () => {
       testPoints(
         `disk faults: ${fault} at each I/O call ${permanent ? 'and all later ones' : 'once'}: ` +
           'no hang, no false answer, nothing acknowledged is lost',
-        { calls: callsOfWorkload, sample: 40 },
+        { calls: callsOfWorkload, sample: byTier(8, 40) },
         async (call, seed) => {
           const { node, run } = newRun(seed)
           node.disk.faults.failCall(call, fault, { permanent })

@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { KeyedRandom, nodePorts, type SimProcess, type Simulation } from '@cassiopeia/env'
 import { testSeeds } from '../../../test/seed'
+import { byTier } from '../../../test/tiers'
 import { digestsOf, leavesOf, request } from './digest/digest-support'
 import {
   askModel,
@@ -157,7 +158,7 @@ function simulated(sim: Simulation, node: SimProcess): Environment {
 describe('store: lockstep', () => {
   testSeeds(
     'store: random operations on a simulated disk: as the model (300 steps)',
-    25,
+    byTier(6, 25),
     async (seed) => {
       const { sim, node } = simulate(seed)
       await sim.run(() => lockstep(new KeyedRandom(seed, 'lockstep'), 300, [simulated(sim, node)]))
@@ -166,7 +167,7 @@ describe('store: lockstep', () => {
 
   testSeeds(
     'store: the same operations under two sets of options: the same answers (200 steps)',
-    8,
+    byTier(2, 8),
     async (seed) => {
       const { sim, node } = simulate(seed)
       const environments = [node, sim.process('other')].map((each) => simulated(sim, each))
@@ -176,7 +177,7 @@ describe('store: lockstep', () => {
 
   testSeeds(
     'store: random operations on a real disk: as the model (200 steps)',
-    2,
+    byTier(1, 2),
     async (seed) => {
       const parent = mkdtempSync(`${tmpdir()}/cassio-store-`)
       const ports = nodePorts()
@@ -197,7 +198,7 @@ describe('store: lockstep', () => {
 
   testSeeds(
     'store: crashes at any moment: a prefix survives, with all that was acknowledged',
-    25,
+    byTier(10, 25),
     (seed) => new CrashRun(seed).run(),
   )
 })

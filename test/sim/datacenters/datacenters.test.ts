@@ -1,3 +1,4 @@
+import { deepOnly } from '../../tiers'
 import type { FaultKind } from '../faults'
 import {
   DATACENTER_SEEDS,
@@ -19,14 +20,16 @@ const isMixed = ({ operations }: Plan) => operations.flat().some(({ condition })
 const has = ({ kinds }: Plan, kind: FaultKind) => kinds.includes(kind)
 const isNear = ({ sites }: Plan) => sites!.latencyMs < 40
 
-test.each<[string, number, (plan: Plan) => boolean]>([
+type Case = [title: string, firstSeed: number, isWanted: (plan: Plan) => boolean]
+
+test.each<Case>([
   ['a datacenter is lost', MEMBER_SEEDS, (plan) => isMixed(plan) && has(plan, 'loseSite')],
   ['traffic', PROTOCOL_SEEDS, (plan) => hasWorkload(plan, 'traffic')],
-  [
+  ...deepOnly<Case>([
     'everything at once, while the home moves',
     EVERYTHING_SEEDS,
     (plan) => isMixed(plan) && isNear(plan) && has(plan, 'home') && plan.kinds.length <= 3,
-  ],
+  ]),
 ])(
   'simulation: datacenters: %s: all rules hold',
   async (_, kind, isWanted) => {

@@ -1,9 +1,10 @@
 import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
-import { HAS_USUAL_SEEDS, replayCommand, seeds } from '../../seed'
+import { replayCommand, seeds } from '../../seed'
+import { byTier, HAS_ALL_SEEDS } from '../../tiers'
 import { LEVEL_WORLD_BUGS } from '../planted/levels'
 import { runLevelWorld } from './run'
 
-const SEEDS = 25
+const SEEDS = byTier(4, 25)
 /** Each planted bug is found within this many seeds, several times what it takes. */
 const SEEDS_TO_FIND = 150
 
@@ -29,7 +30,7 @@ describe('feature level: an upgrade under faults', () => {
       }
       for (const what of world.seen) seen.add(what)
     }
-    if (HAS_USUAL_SEEDS) expect(EXPECTED.filter((what) => !seen.has(what))).toEqual([])
+    if (HAS_ALL_SEEDS) expect(EXPECTED.filter((what) => !seen.has(what))).toEqual([])
   }, 7_200_000)
 
   test.each(LEVEL_WORLD_BUGS)(

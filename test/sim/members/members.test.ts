@@ -1,12 +1,20 @@
-import { MEMBER_SEEDS } from '../plan'
+import { byTier } from '../../tiers'
+import { MEMBER_SEEDS, makePlan } from '../plan'
 import { range, runSwarm } from '../swarm'
 
 /** Always the same; thousands are for `npm run simulate -- --members`. */
-const SEEDS = 5
+const SEEDS = byTier(1, 5)
+
+function firstSmallJoin(): number {
+  for (let seed = MEMBER_SEEDS + 1; ; seed += 1) {
+    const { nodes, quietMs, kinds } = makePlan(seed)
+    if (nodes === 3 && quietMs === 0 && kinds.includes('add')) return seed
+  }
+}
 
 test('simulation: seeds in which members change keep every promise', async () => {
-  const seeds = range(MEMBER_SEEDS + 1, MEMBER_SEEDS + SEEDS)
-  const { summary, failures } = await runSwarm({ seeds })
+  const seeds = byTier([firstSmallJoin()], [...range(MEMBER_SEEDS + 1, MEMBER_SEEDS + SEEDS)])
+  const { summary, failures } = await runSwarm(seeds)
   process.stderr.write(`\nsimulation, members change: ${summary}\n`)
   if (failures.length > 0) throw new Error(failures.join('\n\n'))
   expect(summary.seeds).toBe(SEEDS)

@@ -113,27 +113,25 @@ async function ruleBrokenBy(bug: ClusterBug, plan: Plan): Promise<string | undef
 
 /** Runs the tests that must notice the bug, with the bug in each of their worlds, until one fails. */
 async function findByTests(bug: TestedBug): Promise<PlantedFinding> {
-  const { name, runsMax = 1 } = bug
+  const once = { name: bug.name, runs: 1, runsMax: 1 }
   let note = ''
-  for (let runs = 1; runs <= runsMax; runs += 1) {
-    let passed = 0
-    for (const suite of bug.suites) {
-      const tests = await runSuite(suite, { ...bug, planted: name })
-      const failed = tests.find(({ status }) => status === 'failed')
-      passed += tests.filter(({ status }) => status === 'passed').length
-      if (failed === undefined) continue
-      const by = failed.fullName
-      const [without] = await runSuite(suite, { tests: patternOf(by) })
-      if (without?.status === 'passed') {
-        const seed = /(call \d+ of \d+, )?seed \d+/.exec(failed.failureMessages.join('\n'))
-        return { name, found: true, runs, runsMax, where: seed?.[0] ?? '', by }
-      }
-      note = `'${by}' fails without the bug, too`
+  let passed = 0
+  for (const suite of bug.suites) {
+    const tests = await runSuite(suite, { ...bug, planted: bug.name })
+    const failed = tests.find(({ status }) => status === 'failed')
+    passed += tests.filter(({ status }) => status === 'passed').length
+    if (failed === undefined) continue
+    const by = failed.fullName
+    const [without] = await runSuite(suite, { ...bug, tests: patternOf(by) })
+    if (without?.status === 'passed') {
+      const seed = /(call \d+ of \d+, )?seed \d+/.exec(failed.failureMessages.join('\n'))
+      return { ...once, found: true, where: seed?.[0] ?? '', by }
     }
-    // Else a test that has been renamed would let the bug pass for one that is not noticed.
-    if (passed === 0 && note === '') throw new Error(`no test of '${name}' has run`)
+    note = `'${by}' fails without the bug, too`
   }
-  return { name, found: false, runs: runsMax, runsMax, where: '', by: note }
+  // Else a test that has been renamed would let the bug pass for one that is not noticed.
+  if (passed === 0 && note === '') throw new Error(`no test of '${bug.name}' has run`)
+  return { ...once, found: false, where: '', by: note }
 }
 
 /** For a test of this very name. */

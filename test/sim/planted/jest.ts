@@ -17,7 +17,7 @@ export interface TestResult {
 export interface SuiteOptions {
   /** Which of its tests, as a pattern; default all. */
   readonly tests?: string
-  /** How many times as many seeds as usual. */
+  /** See `TestedBug`. */
   readonly seedsFactor?: number
   /** The bug to be planted, if any. */
   readonly planted?: string
@@ -62,7 +62,7 @@ function readReport(path: string, said: string): string {
 /** @returns the end of what it said. */
 function runJest(
   suite: string,
-  { tests, seedsFactor = 1, planted }: SuiteOptions,
+  { tests, seedsFactor, planted }: SuiteOptions,
   outputFile: string,
 ): Promise<string> {
   const args = [
@@ -77,7 +77,8 @@ function runJest(
   const env = {
     ...process.env,
     ...(planted === undefined ? {} : { [PLANTED_VARIABLE]: planted }),
-    CASSIO_TEST_AMOUNT: String(seedsFactor),
+    CASSIO_TEST_DEEP: seedsFactor === undefined ? '' : '1',
+    CASSIO_TEST_AMOUNT: String(seedsFactor ?? 1),
   }
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, args, { cwd: REPOSITORY, env })

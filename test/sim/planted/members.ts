@@ -14,11 +14,16 @@ import { AntiEntropy } from '../../../packages/server/src/replication/repair/ant
 import { MovedDifferences } from '../../../packages/server/src/replication/repair/moved-differences'
 import { RepairState } from '../../../packages/server/src/replication/repair/repair-state'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
+import type { Plan } from '../plan'
 import { all, LOST, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 const DELETES = ['packages/server/test/replication/streaming/deletes']
 
 /** Bugs in what happens while members change. */
+/** The gate looks for some of these bugs, and large plans take half a minute. */
+const isSmall = ({ nodes, quietMs, kinds }: Plan) =>
+  nodes <= 3 && quietMs === 0 && kinds.length <= 5
+
 export const MEMBER_BUGS: readonly PlantedBug[] = [
   {
     // Runs allow refusals while nodes restart.
@@ -71,6 +76,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
   {
     name: 'a cluster map is used before it is durable',
     needs: ['drain', 'powerCut'],
+    fits: isSmall,
     seedsMax: 10,
     rules: ['epochs-rise', 'versions-rise', 'restart', 'fatal'],
     plant: () =>
@@ -192,6 +198,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
   {
     name: 'what a node held of a partition stays when it leaves and joins',
     needs: ['drain'],
+    fits: isSmall,
     seedsMax: 10,
     rules: ['stray-cells', ...LOST],
     plant: () => replace(StoreEngine, 'drop', () => () => Promise.resolve()),

@@ -40,10 +40,8 @@ export interface TestedBug extends Planted {
   readonly suites: readonly string[]
   /** Which of their tests, as a pattern; default all. */
   readonly tests?: string
-  /** How many times as many seeds the tests take as they usually do. */
+  /** If given, the tests run whole, with this many times their seeds. Else they run as in the gate. */
   readonly seedsFactor?: number
-  /** How often the suites are run: some draw where they begin. Default 1. */
-  readonly runsMax?: number
 }
 
 export type PlantedBug = ClusterBug | TestedBug

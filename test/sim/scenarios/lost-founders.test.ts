@@ -2,8 +2,9 @@ import { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom, type SimProcess, Simulation } from '@cassiopeia/env'
 import { type Node, type NodeOptions, startNode } from '@cassiopeia/server'
 import { seeds } from '../../seed'
+import { byTier } from '../../tiers'
 
-const SEEDS = seeds(6)
+const SEEDS = seeds(byTier(2, 6))
 
 interface Shape {
   readonly founders: number

@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { byTier, IS_DEEP } from '../../tiers'
 import type { Plan } from '../plan'
 import { FIRST_SEED, plansFor, plantedBug } from '../planted/find'
 import { type ClusterBug, isClusterBug } from '../planted/planted-bug'
@@ -12,13 +13,14 @@ import { shrink } from './shrinker'
 const TIMEOUT_MS = 600_000
 /** What a person can follow. */
 const SIZE_MAX = 50
-/** Of the runs that shrinking may take: enough for this bug, little enough for a test. */
-const RUNS_MAX = 120
+/** Of the runs that shrinking may take: the search has enough for this bug, the gate takes a few steps. */
+const RUNS_MAX = byTier(4, 120)
 
 async function firstFailing(bug: ClusterBug): Promise<RunResult> {
   for (const plan of plansFor(bug, FIRST_SEED)) {
     // The quiet time is shrunk last: most runs would repeat it, at twice the cost.
     if (plan.quietMs > 0) continue
+    if (!IS_DEEP && (plan.nodes > 3 || plan.operations.length > 3)) continue
     const result = await runPlan(plan)
     if (result.violations.some(({ rule }) => bug.rules.includes(rule))) return result
   }
@@ -39,7 +41,9 @@ test(
       const shrunk = (await shrink(plan, rule, { runsMax: RUNS_MAX }))!
       expect(shrunk.violation.rule).toBe(rule)
       const { operations, faults } = sizeOf(shrunk.plan)
-      expect(operations + faults).toBeLessThanOrEqual(SIZE_MAX)
+      const before = sizeOf(plan)
+      const sizeMax = byTier(before.operations + before.faults - 1, SIZE_MAX)
+      expect(operations + faults).toBeLessThanOrEqual(sizeMax)
 
       writeRepro(path, reproOf(plan, shrunk))
       const again = await runPlan(readRepro(path).plan)

@@ -1,3 +1,4 @@
+import { deepOnly } from '../../../../test/tiers'
 import { Template } from '../../src/render/template'
 import { FILE, type Host, World } from './world'
 
@@ -314,12 +315,11 @@ describe('render', () => {
     expect(await host.text()).toBe(`a:${ALL}`)
   })
 
-  const cases = [
+  const cases: (readonly [string, string, string])[] = [
     ['check', 'typo', 'false'],
-    ['check', 'poison', 'false'],
     ['check $FILE', 'b', 'false'],
     ['check', 'poison', 'true'],
-    ['check $FILE', 'b', 'true'],
+    ...deepOnly(['check', 'poison', 'false'], ['check $FILE', 'b', 'true']),
   ]
   test.each(cases)(
     'a power cut after each step of %s with %s, in place %s: the renderer recovers',

@@ -1,5 +1,6 @@
 import { describeScheme } from '@cassiopeia/protocol'
 import { seeds } from '../../../../test/seed'
+import { deepTest } from '../../../../test/tiers'
 import { SimulatedSet } from './simulated-set'
 
 const SEEDS = seeds(1)
@@ -26,7 +27,7 @@ async function acceptLoss(set: SimulatedSet): Promise<void> {
 }
 
 describe.each(SEEDS)('scaler, seed %i', (seed) => {
-  test('replicas changes during a drain, and the scaler is often killed: no loss', async () => {
+  deepTest('replicas changes during a drain, and the scaler is often killed: no loss', async () => {
     const set = await installed(seed, 5)
     const random = set.simulation.random('kills')
     set.setReplicas(3)
@@ -57,19 +58,22 @@ describe.each(SEEDS)('scaler, seed %i', (seed) => {
     await expectNoLoss(set)
   })
 
-  test('two volumes of five are lost: it accepts no loss, and waits until one is back', async () => {
-    const set = await installed(seed, 5)
-    const giveBack = set.loseVolume(1)
-    set.loseVolume(4)
-    await set.until(() => set.messages('Warning').length > 0)
-    expect(set.messages('Warning')[0]).toMatch(/--replace \w+=\w+ --replace \S+ --accept-loss$/)
-    expect(set.members().filter((each) => each.endsWith('joined'))).toHaveLength(2)
-    giveBack()
-    await set.settle()
-    await expectNoLoss(set)
-  })
+  deepTest(
+    'two volumes of five are lost: it accepts no loss, and waits until one is back',
+    async () => {
+      const set = await installed(seed, 5)
+      const giveBack = set.loseVolume(1)
+      set.loseVolume(4)
+      await set.until(() => set.messages('Warning').length > 0)
+      expect(set.messages('Warning')[0]).toMatch(/--replace \w+=\w+ --replace \S+ --accept-loss$/)
+      expect(set.members().filter((each) => each.endsWith('joined'))).toHaveLength(2)
+      giveBack()
+      await set.settle()
+      await expectNoLoss(set)
+    },
+  )
 
-  test.each([
+  deepTest.each([
     { replicas: 3, lost: [1, 2], survivor: 0 },
     { replicas: 4, lost: [0, 1, 2], survivor: 3 },
   ])('the volumes $lost of $replicas are lost: recover and its advice mend that', async (shape) => {
@@ -94,36 +98,39 @@ describe.each(SEEDS)('scaler, seed %i', (seed) => {
     await set.settle()
   })
 
-  test('a second set of the same name: is added, scaled and drained by its own scaler', async () => {
-    const east = await installed(seed, 2, 2)
-    const status = () => east.node(0).reports.status()
-    east.site = { datacenter: 'east' }
-    east.setReplicas()
-    await east.until(() => status().members.every(({ datacenter }) => datacenter === 'east'))
+  deepTest(
+    'a second set of the same name: is added, scaled and drained by its own scaler',
+    async () => {
+      const east = await installed(seed, 2, 2)
+      const status = () => east.node(0).reports.status()
+      east.site = { datacenter: 'east' }
+      east.setReplicas()
+      await east.until(() => status().members.every(({ datacenter }) => datacenter === 'east'))
 
-    const west = new SimulatedSet(east.simulation, 1, 'db-nodes.west.invalid')
-    west.site = { datacenter: 'west', join: east }
-    west.setReplicas(2)
-    await west.settle()
-    expect(describeScheme(status().scheme!)).toBe('east=2 (home), west=1')
-    // The founders also start with the values that keep them from founding another cluster.
-    east.site = { datacenter: 'east', join: west }
-    east.restart(1)
-    east.setReplicas()
-    await east.settle()
+      const west = new SimulatedSet(east.simulation, 1, 'db-nodes.west.invalid')
+      west.site = { datacenter: 'west', join: east }
+      west.setReplicas(2)
+      await west.settle()
+      expect(describeScheme(status().scheme!)).toBe('east=2 (home), west=1')
+      // The founders also start with the values that keep them from founding another cluster.
+      east.site = { datacenter: 'east', join: west }
+      east.restart(1)
+      east.setReplicas()
+      await east.settle()
 
-    // One pod is fewer than the home's factor, and enough for west.
-    west.setReplicas(1)
-    await west.settle()
-    west.site = { ...west.site, leave: true }
-    west.setReplicas()
-    await west.until(() => west.api.pods === 0 && status().members.length === 2)
-    expect(describeScheme(status().scheme!)).toBe('east=2 (home)')
-    await expectNoLoss(east)
-    const changes = east.api.events.filter(({ reason }) => reason === 'ChangingMembers')
-    expect(changes.map(({ message }) => message)).toEqual(['placing db-0, db-1 in east'])
-    expect([...east.messages('Warning'), ...west.messages('Warning')]).toEqual([])
-  })
+      // One pod is fewer than the home's factor, and enough for west.
+      west.setReplicas(1)
+      await west.settle()
+      west.site = { ...west.site, leave: true }
+      west.setReplicas()
+      await west.until(() => west.api.pods === 0 && status().members.length === 2)
+      expect(describeScheme(status().scheme!)).toBe('east=2 (home)')
+      await expectNoLoss(east)
+      const changes = east.api.events.filter(({ reason }) => reason === 'ChangingMembers')
+      expect(changes.map(({ message }) => message)).toEqual(['placing db-0, db-1 in east'])
+      expect([...east.messages('Warning'), ...west.messages('Warning')]).toEqual([])
+    },
+  )
 
   test('three nodes with one replica shrink to one: the voters keep their majority', async () => {
     const set = await installed(seed, 3, 1)

@@ -8,6 +8,7 @@ import { CassioClient } from '@cassiopeia/client'
 import { CassioError } from '@cassiopeia/protocol'
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
 import { CLIENT_DEADLINES } from '../../../../test/integration/world'
+import { deepOnly } from '../../../../test/tiers'
 import { plainStyle } from '../../src/output/style'
 import { parseArguments } from '../../src/shell/arguments'
 import { splitWords } from '../../src/shell/parse'
@@ -111,8 +112,10 @@ describe('cassio sql --import: SQLite', () => {
 
   testWithSqlite.each<[string, () => string]>([
     ['its file', () => shop],
-    ['its file, compressed', () => file('shop.gz', gzipSync(readFileSync(shop)))],
-    ['its dump', () => file('dump', dump())],
+    ...deepOnly<[string, () => string]>(
+      ['its file, compressed', () => file('shop.gz', gzipSync(readFileSync(shop)))],
+      ['its dump', () => file('dump', dump())],
+    ),
     [
       'the script that made it, saved by Windows',
       () => {

@@ -1,3 +1,4 @@
+import { byTier } from '../../../../test/tiers'
 import { connectClient, withCluster } from './support'
 
 /** I/O calls of a start, and some more. */
@@ -7,7 +8,7 @@ const KEYS = Array.from({ length: 40 }, (_, i) => `key-${i}`)
 
 // A store that failed while the hints were being opened left a node that answered nothing, for ever.
 test('start: the disk fails at any call: the node starts completely, or not at all', async () => {
-  for (let call = 1; call <= CALLS; call += 1) {
+  for (let call = 1; call <= CALLS; call += byTier(7, 1)) {
     // With so little memory there is something to flush as soon as the store is open.
     const node = { partitionBits: 10, memtableBytes: 4_096 }
     await withCluster({ nodes: 3, seed: call, node }, async (cluster) => {

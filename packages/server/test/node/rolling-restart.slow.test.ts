@@ -1,12 +1,13 @@
 import { CassioClient } from '@cassiopeia/client'
 import type { Timers } from '@cassiopeia/env'
 import type { CassioError } from '@cassiopeia/protocol'
+import { deepOnly } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import { until } from '../../src/testing/until'
 import { connectClient, failure, withCluster } from './support'
 
 /** A node that is down for 8 s is suspected by the others. */
-const DOWN_MS = [500, 8_000]
+const DOWN_MS = [500, ...deepOnly(8_000)]
 const PAUSE_MS = 50
 
 function pause(timers: Timers, ms: number): Promise<void> {

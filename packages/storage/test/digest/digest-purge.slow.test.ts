@@ -1,6 +1,7 @@
 import { KeyedRandom, type SimProcess, type Simulation } from '@cassiopeia/env'
 import { STAMP_BYTES, STAMP_COUNTER_MAX, writeStamp } from '@cassiopeia/protocol'
 import { amount, HAS_USUAL_SEEDS, testSeeds } from '../../../../test/seed'
+import { byTier } from '../../../../test/tiers'
 import { EXPIRY_MARGIN_MS, NEVER_PROVEN, type TombstoneProof } from '../../src'
 import { randomOptions, writeGroup } from '../lockstep-support'
 import { Model, makeCell, openClient, PARTITIONS, simulate, type TestClient } from '../support'
@@ -9,7 +10,7 @@ import { ALL, digestsOf, leavesOf } from './digest-support'
 const PARTS = 4
 const LAST_TAG = Buffer.alloc(8, 0xff)
 /** Seeds for each part. There are several parts, so that none takes long. */
-const SEEDS = 35
+const SEEDS = byTier(6, 35)
 
 /** Tombstones removed and merges done, summed over all seeds. */
 const done = { purged: 0, merged: 0 }

@@ -1,4 +1,5 @@
 import { cellKey } from '@cassiopeia/protocol'
+import { byTier } from '../../../../test/tiers'
 import type { CellStore } from '../../src'
 import { makeCell, openClient, simulate } from '../support'
 
@@ -49,7 +50,7 @@ test('close during snapshot: the log is released once, whenever the folders are 
 
 describe.each(Object.keys(WORKS))('close during %s', (name) => {
   test.each(['group', 'none'] as const)('%s: both succeed, and nothing is lost', async (sync) => {
-    for (let seed = 1; seed <= 60; seed += 1) {
+    for (let seed = 1; seed <= byTier(15, 60); seed += 1) {
       const { sim, node } = simulate(seed)
       const cells = Array.from({ length: 20 }, (_, i) => makeCell({ key: `key-${i}`, ms: 1 + i }))
       await sim.run(async () => {

@@ -1,6 +1,7 @@
 import type { KeyedRandom, SimProcess, Simulation } from '@cassiopeia/env'
 import { cellKey, keyHash, reconcile } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../test/seed'
+import { byTier } from '../../../../test/tiers'
 import { NEVER_PROVEN } from '../../src'
 import { TINY } from '../crash-workload'
 import {
@@ -175,7 +176,7 @@ describe('drop', () => {
 
   testSeeds(
     'drop: crashes amid drops, writes, flushes and compactions: each partition is whole or gone, once dropped gone',
-    25,
+    byTier(5, 25),
     async (seed) => {
       const { sim, node } = simulate(seed)
       const run = new DropRun(sim, node)

@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../test/tiers'
 import { NEVER_PROVEN } from '../../src'
 import { decodeManifest } from '../../src/manifest/format'
 import { readRecord } from '../../src/record-file'
@@ -44,32 +45,35 @@ describe('store: many files', () => {
     })
   })
 
-  test('store: thousands of segments with large values: merges gather them in few files', async () => {
-    const { sim, node } = simulate(1)
-    await sim.run(async () => {
-      const sizes = { segmentBytes: 1_024, memtableBytes: 64 * 1_024, valueFileBytesMin: 50 }
-      const options = { ...TINY, ...sizes, sync: 'none' } as const
-      const client = await openClient(node.ports, options)
-      const model = new Model()
-      const cells = Array.from({ length: 16_000 }, (_, i) =>
-        makeCell({ key: `${i}-key`, ms: 1 + i, value: `${i}`.padEnd(100, 'v') }),
-      )
-      for (const cell of cells) model.write(cell)
-      await writeAll(client, cells, 8)
-      await client.store.close()
-      const { tables, valueFiles } = decodeManifest(
-        (await readRecord(node.ports.disk, '/data/MANIFEST'))!,
-      )
-      const data = tables.filter(({ info }) => info.kind === TableKind.data)
-      const pairs = data.reduce((sum, { info }) => sum + (info.values?.length ?? 0), 0)
-      // Without gathering there are about 2,000 files and 12,000 pairs.
-      expect(valueFiles.length).toBeLessThan(1_000)
-      expect(pairs).toBeLessThan(8_000)
-      const reopened = await openClient(node.ports, options)
-      await expectSame(reopened, model)
-      await reopened.store.close()
-    })
-  })
+  deepTest(
+    'store: thousands of segments with large values: merges gather them in few files',
+    async () => {
+      const { sim, node } = simulate(1)
+      await sim.run(async () => {
+        const sizes = { segmentBytes: 1_024, memtableBytes: 64 * 1_024, valueFileBytesMin: 50 }
+        const options = { ...TINY, ...sizes, sync: 'none' } as const
+        const client = await openClient(node.ports, options)
+        const model = new Model()
+        const cells = Array.from({ length: 16_000 }, (_, i) =>
+          makeCell({ key: `${i}-key`, ms: 1 + i, value: `${i}`.padEnd(100, 'v') }),
+        )
+        for (const cell of cells) model.write(cell)
+        await writeAll(client, cells, 8)
+        await client.store.close()
+        const { tables, valueFiles } = decodeManifest(
+          (await readRecord(node.ports.disk, '/data/MANIFEST'))!,
+        )
+        const data = tables.filter(({ info }) => info.kind === TableKind.data)
+        const pairs = data.reduce((sum, { info }) => sum + (info.values?.length ?? 0), 0)
+        // Without gathering there are about 2,000 files and 12,000 pairs.
+        expect(valueFiles.length).toBeLessThan(1_000)
+        expect(pairs).toBeLessThan(8_000)
+        const reopened = await openClient(node.ports, options)
+        await expectSame(reopened, model)
+        await reopened.store.close()
+      })
+    },
+  )
 
   test('store: a snapshot of many tables: writes go on while these are linked', async () => {
     const { sim, node } = simulate(1)

@@ -1,5 +1,6 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { testSeeds } from '../../../../test/seed'
+import { byTier } from '../../../../test/tiers'
 import { decodeFooter, FOOTER_BYTES } from '../../src/table/format'
 import { TableCursor } from '../../src/table/table-cursor'
 import { openTableFile, readFilter, readIndex } from '../../src/table/table-file'
@@ -126,7 +127,7 @@ describe('table damage', () => {
       expect(table.info.blocks).toBeGreaterThan(1)
       const bytes = Buffer.from(table.bytes)
       // In format 2 every bit is tried. Compression keeps the blocks, which are as before, short.
-      await eachBit(bytes.length, format === 2 ? 1 : 5, async (bit) => {
+      await eachBit(bytes.length, byTier(7, 1) * (format === 2 ? 1 : 5), async (bit) => {
         bytes[bit >>> 3]! ^= 1 << (bit & 7)
         const { wrong, unknown, damages, error, verified } = await readAll(table, bytes)
         bytes[bit >>> 3]! ^= 1 << (bit & 7)

@@ -2,6 +2,7 @@ import { KeyedRandom } from '@cassiopeia/env'
 import { fairShares, PlacementTable } from '@cassiopeia/placement'
 import { CassioError, type ClusterMap, type MapChange } from '@cassiopeia/protocol'
 import { amount, chooseSeed, replayCommand } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import { cancelChange, planChange } from '../../../src/cluster/members/plan'
 import { PlanProgressCount, planProgress } from '../../../src/cluster/members/plan-progress'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
@@ -21,7 +22,7 @@ interface Moved {
 describe('plans for random changes', () => {
   it(`every target is valid, few replicas move, and all moves finish (${SEEDS} seeds)`, () => {
     const first = chooseSeed()
-    const count = amount(SEEDS)
+    const count = amount(byTier(3, SEEDS))
     const settled = { replicas: 0, least: 0 }
     const underWay = { replicas: 0, least: 0 }
     for (let seed = first; seed < first + count; seed += 1) {

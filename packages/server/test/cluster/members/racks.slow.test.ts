@@ -1,4 +1,5 @@
 import type { ClusterMap, MembersRequest } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import { cancelChange, planChange } from '../../../src/cluster/members/plan'
 import { nextHolders } from '../../../src/cluster/members/row-moves'
 import { connectClient, withCluster } from '../../node/support'
@@ -85,34 +86,37 @@ describe('racks during moves', () => {
     expect(world.map.rows.size).toBe(0)
   })
 
-  it('a rack loses power while a node is added to each rack: all keys can be read', async () => {
-    let founded = 0
-    const node = {
-      partitionBits: 10,
-      antiEntropy: false,
-      get rack() {
-        founded += 1
-        return `rack-${(founded - 1) % 3}`
-      },
-    }
-    await withCluster({ nodes: 3, node }, async (cluster) => {
-      const racks = [0, 1, 2].map((index) => cluster.node(index).context.settings.rack)
-      expect(new Set(racks).size).toBe(3)
-      for (const rack of racks) await cluster.run(cluster.startNewcomer({ rack }))
-      const client = await connectClient(cluster)
-      const keys = Array.from({ length: 200 }, (_, index) => `key-${index}`)
-      await cluster.run(client.setMany(keys.map((key) => [key, 'value'])))
-      const add = cluster.contactPoints.slice(3)
-      await cluster.run(client.members({ action: 'change', wish: { add } }))
-      const mapOf = () => cluster.node(1).coordinator.shared.view!.map
-      const { epoch } = mapOf()
-      await cluster.simulation.runUntil(() => mapOf().epoch > epoch + 8, 20_000)
-      expect(fullest(mapOf())).toBe(1)
+  deepTest(
+    'a rack loses power while a node is added to each rack: all keys can be read',
+    async () => {
+      let founded = 0
+      const node = {
+        partitionBits: 10,
+        antiEntropy: false,
+        get rack() {
+          founded += 1
+          return `rack-${(founded - 1) % 3}`
+        },
+      }
+      await withCluster({ nodes: 3, node }, async (cluster) => {
+        const racks = [0, 1, 2].map((index) => cluster.node(index).context.settings.rack)
+        expect(new Set(racks).size).toBe(3)
+        for (const rack of racks) await cluster.run(cluster.startNewcomer({ rack }))
+        const client = await connectClient(cluster)
+        const keys = Array.from({ length: 200 }, (_, index) => `key-${index}`)
+        await cluster.run(client.setMany(keys.map((key) => [key, 'value'])))
+        const add = cluster.contactPoints.slice(3)
+        await cluster.run(client.members({ action: 'change', wish: { add } }))
+        const mapOf = () => cluster.node(1).coordinator.shared.view!.map
+        const { epoch } = mapOf()
+        await cluster.simulation.runUntil(() => mapOf().epoch > epoch + 8, 20_000)
+        expect(fullest(mapOf())).toBe(1)
 
-      for (const index of [0, 3]) cluster.powerCut(index)
-      await cluster.advance(15_000)
-      const values = await cluster.run(Promise.all(keys.map((key) => client.get(key))))
-      expect(new Set(values)).toEqual(new Set(['value']))
-    })
-  })
+        for (const index of [0, 3]) cluster.powerCut(index)
+        await cluster.advance(15_000)
+        const values = await cluster.run(Promise.all(keys.map((key) => client.get(key))))
+        expect(new Set(values)).toEqual(new Set(['value']))
+      })
+    },
+  )
 })

@@ -1,11 +1,12 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { CassioError, type ClusterMap, type MembersRequest } from '@cassiopeia/protocol'
 import { amount, chooseSeed, replayCommand } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import { cancelChange, planChange } from '../../../src/cluster/members/plan'
 import { RebalancerWorld } from './rebalancer-world'
 import { factsOf, foundMap, joined, makeMember } from './support'
 
-const SEEDS = amount(12)
+const SEEDS = amount(byTier(2, 12))
 const ROUNDS = 60
 
 describe('rebalancer under random changes', () => {

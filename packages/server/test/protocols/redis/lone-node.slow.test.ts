@@ -1,3 +1,5 @@
+import { seeds } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { ReservedTime } from '../../../src/base/clock/reserved-time'
 import { connectClient, keyHeldBy, withCluster } from '../../node/support'
@@ -73,7 +75,7 @@ describe('lone node', () => {
     })
   })
 
-  test.each([1, 2, 3, 4, 5, 6])(
+  test.each(seeds(byTier(1, 6)))(
     'lone node: pipelines of any size, memtables that are flushed, kills: what was acknowledged is there (seed %d)',
     async (seed) => {
       const node = {

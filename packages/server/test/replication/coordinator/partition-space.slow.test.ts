@@ -1,3 +1,4 @@
+import { deepOnly } from '../../../../../test/tiers'
 import type { Node } from '../../../src/node/node'
 import { LocalRepairPeer } from '../../../src/replication/repair/local-repair-peer'
 import { withCluster } from '../../node/support'
@@ -16,26 +17,29 @@ function statsOf(node: Node) {
   return node.coordinator.shared.store.stats()
 }
 
-it.each([1, 3])('partitions: a queue on %i nodes: its tombstones are purged', async (nodes) => {
-  const node = { ...SMALL_STORE, repairIntervalMs: 8_000, repairLagMs: 1_000 }
-  await withCluster({ nodes, seed: 1, node }, async (cluster) => {
-    const cells = PartitionCells.of(cluster.node(0), PARTITION)
-    const BATCHES = 36
-    const BACKLOG = 6
-    for (let batch = 0; batch < BATCHES; batch += 1) {
-      await cluster.run(writeBatch(cells, cluster.node(0), batch, 'a job'))
-      if (batch >= BACKLOG)
-        await cluster.run(writeBatch(cells, cluster.node(0), batch - BACKLOG, null))
-      await cluster.advance(1_000)
-    }
-    for (let i = 0; i < nodes; i += 1) {
-      const { tombstones, cells: versions } = statsOf(cluster.node(i))
-      // A tombstone waits for a comparison, and then for the store: at most two intervals.
-      expect(tombstones).toBeLessThan(16 * BATCH)
-      expect(versions - tombstones).toBeLessThan(16 * BATCH)
-    }
-  })
-})
+it.each([1, ...deepOnly(3)])(
+  'partitions: a queue on %i nodes: its tombstones are purged',
+  async (nodes) => {
+    const node = { ...SMALL_STORE, repairIntervalMs: 8_000, repairLagMs: 1_000 }
+    await withCluster({ nodes, seed: 1, node }, async (cluster) => {
+      const cells = PartitionCells.of(cluster.node(0), PARTITION)
+      const BATCHES = 36
+      const BACKLOG = 6
+      for (let batch = 0; batch < BATCHES; batch += 1) {
+        await cluster.run(writeBatch(cells, cluster.node(0), batch, 'a job'))
+        if (batch >= BACKLOG)
+          await cluster.run(writeBatch(cells, cluster.node(0), batch - BACKLOG, null))
+        await cluster.advance(1_000)
+      }
+      for (let i = 0; i < nodes; i += 1) {
+        const { tombstones, cells: versions } = statsOf(cluster.node(i))
+        // A tombstone waits for a comparison, and then for the store: at most two intervals.
+        expect(tombstones).toBeLessThan(16 * BATCH)
+        expect(versions - tombstones).toBeLessThan(16 * BATCH)
+      }
+    })
+  },
+)
 
 it('partitions: reads pass 10,000 tombstones: they are purged long before their turn', async () => {
   const node = { ...SMALL_STORE, repairIntervalMs: 36_000_000 }

@@ -1,5 +1,6 @@
 import { ReplicaOutcome } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import { WINDOW_BYTES_MAX, WINDOW_HINTS_MAX } from '../../../src/replication/hints/hint-replay'
 import { HintWorld, MEMBER, OTHER, range } from './support'
 
@@ -274,7 +275,7 @@ describe('hint replay', () => {
 
   testSeeds(
     'hint replay: members that come, go, refuse and are slow: nothing is lost',
-    25,
+    byTier(6, 25),
     async (seed) => {
       const world = await newWorld(seed)
       const random = world.sim.random('member')

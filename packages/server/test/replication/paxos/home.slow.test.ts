@@ -1,4 +1,5 @@
 import type { CassioError } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import { ClientSession } from '../../../src/protocols/native/client-session'
 import type { HomeCall } from '../../../src/replication/paxos/home-call'
 import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
@@ -326,7 +327,7 @@ test('home: HTTP outside: counters and conditions follow local writes', async ()
   })
 })
 
-test('home: it moves while both sides count: no number is lost or given twice', async () => {
+deepTest('home: it moves while both sides count: no number is lost or given twice', async () => {
   await withScene(
     async (scene, cluster) => {
       let isMoving = true

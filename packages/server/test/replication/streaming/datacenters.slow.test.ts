@@ -2,6 +2,7 @@ import type { CassioClient } from '@cassiopeia/client'
 import { sleep } from '@cassiopeia/env'
 import { describeScheme, type MembersRequest, type MoveReport } from '@cassiopeia/protocol'
 import { amount, IS_EXHAUSTIVE } from '../../../../../test/seed'
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { isMoving } from '../../../src/cluster/members/move-watch'
 import { connectClient, withCluster } from '../../node/support'
@@ -68,25 +69,28 @@ async function keysOn(cluster: SimulatedCluster, index: number, prefix: string):
 }
 
 describe('rows that move between datacenters', () => {
-  it('west is added and made the home under load: the data crosses once, and no write is lost', async () => {
-    await withCluster({ nodes: FACTOR, latencyMs: 40, seed: 1, node }, async (cluster) => {
-      const [keys, bytes] = [100 * FACTOR, 30_000]
-      await beforeWest(cluster, keys, bytes, FACTOR)
-      const client = await clientIn(cluster, 'west')
-      const change = (requested: MembersRequest) =>
-        underLoad(cluster, client, cluster.members.change(requested))
-      const [sent, fromMs] = [cluster.bytesBetween(), cluster.simulation.nowMs]
-      await change(addWest(FACTOR))
-      expect(cluster.bytesBetween() - sent).toBeLessThan(1.3 * keys * bytes)
-      expect(cluster.simulation.nowMs - fromMs).toBeLessThan(20_000)
-      for (const index of cluster.nodesIn('west')) {
-        expect(await keysOn(cluster, index, 'key')).toBe(keys)
-        expect(cluster.node(index).context.counters.partitionsProven).toBeGreaterThan(1_000)
-      }
-      await change({ home: ['west'] })
-      expect(schemeOf(cluster)).toBe(`east=${FACTOR}, west=${FACTOR} (home)`)
-    })
-  })
+  deepTest(
+    'west is added and made the home under load: the data crosses once, and no write is lost',
+    async () => {
+      await withCluster({ nodes: FACTOR, latencyMs: 40, seed: 1, node }, async (cluster) => {
+        const [keys, bytes] = [100 * FACTOR, 30_000]
+        await beforeWest(cluster, keys, bytes, FACTOR)
+        const client = await clientIn(cluster, 'west')
+        const change = (requested: MembersRequest) =>
+          underLoad(cluster, client, cluster.members.change(requested))
+        const [sent, fromMs] = [cluster.bytesBetween(), cluster.simulation.nowMs]
+        await change(addWest(FACTOR))
+        expect(cluster.bytesBetween() - sent).toBeLessThan(1.3 * keys * bytes)
+        expect(cluster.simulation.nowMs - fromMs).toBeLessThan(20_000)
+        for (const index of cluster.nodesIn('west')) {
+          expect(await keysOn(cluster, index, 'key')).toBe(keys)
+          expect(cluster.node(index).context.counters.partitionsProven).toBeGreaterThan(1_000)
+        }
+        await change({ home: ['west'] })
+        expect(schemeOf(cluster)).toBe(`east=${FACTOR}, west=${FACTOR} (home)`)
+      })
+    },
+  )
 
   it('130 ms each way and 100 kB/s: west is filled, and no node is suspected', async () => {
     const options = { ...node, replicationFactor: 1 }

@@ -1,9 +1,7 @@
+import { deepOnly } from '../../../../../test/tiers'
 import { MovingWorld } from './moving-world'
 
-test.each([
-  [1, false],
-  [2, true],
-])(
+test.each<[number, boolean]>([...deepOnly<[number, boolean]>([1, false]), [2, true]])(
   'rows move at random under load: nothing is lost (seed %i, crashes: %s)',
   async (seed, crashes) => {
     const world = new MovingWorld(seed, { crashes })

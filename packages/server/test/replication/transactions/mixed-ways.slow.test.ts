@@ -1,5 +1,6 @@
 import type { CassioClient, Watch } from '@cassiopeia/client'
 import { chooseSeed, seeds } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import { type SimulatedCluster, startCluster } from '../../../src'
 import { connectClient } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
@@ -128,7 +129,7 @@ async function gather(watch: Watch, told: Map<string, number[]>): Promise<void> 
 }
 
 const upTo = (count: number) => Array.from({ length: count }, (_, i) => i + 1)
-const SEEDS = seeds(2)
+const SEEDS = seeds(byTier(1, 2))
 
 describe.each([1, 3])('all ways to change a number, concurrently, nodes: %s', (nodes) => {
   test.each(SEEDS)('nothing is lost, and watches see the last version: seed %s', async (seed) => {

@@ -1,5 +1,6 @@
 import { CassioClient, type ClientOptions, type Watch, type WatchOptions } from '@cassiopeia/client'
 import { ReplicaQuorum } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster, SimulatedClusterOptions } from '../../../src'
 import { ChangeJournal } from '../../../src/replication/watch/change-journal'
 import { connectClient, failure, withCluster } from '../../node/support'
@@ -125,7 +126,7 @@ describe('watches in datacenters', () => {
     )
   })
 
-  test('the home moves under writes: no change is missed', async () => {
+  deepTest('the home moves under writes: no change is missed', async () => {
     await withSites(
       { datacenters: { east: 2, west: 2 }, latencyMs: 10 },
       ({ cluster, east, west, sleep }) =>

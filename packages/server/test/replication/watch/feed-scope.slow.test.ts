@@ -9,6 +9,7 @@ import {
   keyHash,
 } from '@cassiopeia/protocol'
 import { replace } from '../../../../../test/sim/planted/planted-bug'
+import { deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
 import { applyChange } from '../../../src/cluster/topology/map-change'
@@ -349,8 +350,8 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
   const map = { ...makeMap('abc', 1), featureLevel: 2 }
   const viewOf = (each: ClusterMap) => new ClusterView(each, map.seats[0]!, new Map())
 
-  test.each([
-    ['no journal is lost', false, 'missed'],
+  test.each<readonly [string, boolean, string]>([
+    ...deepOnly(['no journal is lost', false, 'missed']),
     ['the first replica restarts', true, 'gap'],
   ])('the factor rises after a cursor, and %s: the change or a gap', async (_, isLost, event) => {
     const body = async (scene: Scene) => {
@@ -364,8 +365,8 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
     expect(await play(1, body, { isPrefix: true })).toEqual([event])
   })
 
-  test.each([
-    ['no journal is lost', false, 'missed'],
+  test.each<readonly [string, boolean, string]>([
+    ...deepOnly(['no journal is lost', false, 'missed']),
     ['the only replica restarts', true, 'gap'],
   ])('the factor falls and rises after a cursor, and %s', async (_, isLost, event) => {
     const body = async (scene: Scene) => {
@@ -404,8 +405,8 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
     expect(await play(3, body, { isPrefix: true })).toEqual(['gap'])
   })
 
-  test.each([
-    ['the same feed', false],
+  test.each<readonly [string, boolean]>([
+    ...deepOnly(['the same feed', false]),
     ['a feed from its cursor', true],
   ])('a former replica restarts after a part of its journal: %s has a gap', async (_, isNew) => {
     const body = async (scene: Scene) => {

@@ -1,3 +1,5 @@
+import { seeds } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { withCluster } from '../../node/support'
 import type { Answer } from '../../protocols/redis/reply-parser'
@@ -54,7 +56,7 @@ async function raceWithChanges(
 }
 
 describe('resp keyspace', () => {
-  test.each([1, 2, 3])(
+  test.each(seeds(byTier(1, 3)))(
     'resp: EXPIRE, PERSIST and GETEX while the key is set: no acknowledged write vanishes (seed %d)',
     async (seed) => {
       await withCluster({ nodes: 3, seed }, async (cluster) => {
@@ -67,7 +69,7 @@ describe('resp keyspace', () => {
     },
   )
 
-  test.each([4, 6])(
+  test.each(seeds(byTier(1, 6)))(
     'resp: the same while links are cut, a node stops for a while, and repairs continue (seed %d)',
     async (seed) => {
       const node = { repairIntervalMs: 5_000, partitionBits: 10, respTimeoutMs: 1_000 }

@@ -1,6 +1,8 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
+import { seeds } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster, SimulatedClusterOptions } from '../../../src'
 import { connectClient, failure, withCluster } from '../../node/support'
 import { insert, Reader, SCHEMA } from './support'
@@ -125,32 +127,34 @@ describe('sql: through the SDK', () => {
       cluster.resume(0)
     }))
 
-  test.each([1, 2])('sql: seed %i: subscriptions equal their queries after kills', (seed) =>
-    withSql(
-      async (client, cluster) => {
-        const random = new KeyedRandom(seed, 'changes')
-        const queries = [ALL, 'SELECT count(*) AS id FROM items', `${ALL} LIMIT 3`]
-        const readers = queries.map((sql) => new Reader(client.sql.subscribe(sql)))
-        for (let round = 0; round < 3; round += 1) {
-          for (let step = 0; step < 12; step += 1) {
-            if (step === 6) cluster.kill(round)
-            const id = random.u32() % 8
-            const sql =
-              random.unit() < 0.3
-                ? `DELETE FROM items WHERE id = ${id}`
-                : `REPLACE INTO items (id, name) VALUES (${id}, '${round} ${step}')`
-            await cluster.run(client.sql.write(sql).catch(() => {}))
+  test.each(seeds(byTier(1, 2)))(
+    'sql: seed %i: subscriptions equal their queries after kills',
+    (seed) =>
+      withSql(
+        async (client, cluster) => {
+          const random = new KeyedRandom(seed, 'changes')
+          const queries = [ALL, 'SELECT count(*) AS id FROM items', `${ALL} LIMIT 3`]
+          const readers = queries.map((sql) => new Reader(client.sql.subscribe(sql)))
+          for (let round = 0; round < 3; round += 1) {
+            for (let step = 0; step < 12; step += 1) {
+              if (step === 6) cluster.kill(round)
+              const id = random.u32() % 8
+              const sql =
+                random.unit() < 0.3
+                  ? `DELETE FROM items WHERE id = ${id}`
+                  : `REPLACE INTO items (id, name) VALUES (${id}, '${round} ${step}')`
+              await cluster.run(client.sql.write(sql).catch(() => {}))
+            }
+            await cluster.run(cluster.restart(round))
+            await cluster.advance(20_000)
+            for (const [i, sql] of queries.entries()) {
+              expect(readers[i]!.rows).toEqual(await cluster.run(client.sql.query(sql)))
+            }
           }
-          await cluster.run(cluster.restart(round))
-          await cluster.advance(20_000)
-          for (const [i, sql] of queries.entries()) {
-            expect(readers[i]!.rows).toEqual(await cluster.run(client.sql.query(sql)))
-          }
-        }
-        expect(readers[0]!.events.length).toBeGreaterThan(10)
-      },
-      { seed },
-    ),
+          expect(readers[0]!.events.length).toBeGreaterThan(10)
+        },
+        { seed },
+      ),
   )
 
   test('sql: a node is cut off from the cluster, not from the client: subscriptions move', () =>

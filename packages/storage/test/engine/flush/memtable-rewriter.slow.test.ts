@@ -1,5 +1,6 @@
 import type { SimProcess } from '@cassiopeia/env'
 import { testSeeds } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import { NEVER_PROVEN, PROVEN_ALONE } from '../../../src'
 import { testPoints } from '../../crash-points'
 import { digestsOf, leavesOf, request } from '../../digest/digest-support'
@@ -209,7 +210,7 @@ describe('rewrite', () => {
 
   testPoints(
     'rewrite: a crash at any I/O call: what was durable is there',
-    { calls: async () => 600, sample: 80, seeds: 3 },
+    { calls: async () => 600, sample: byTier(25, 80), seeds: 3 },
     crashAndCheck,
   )
 })

@@ -1,6 +1,7 @@
 import { KeyedRandom, type Timers } from '@cassiopeia/env'
 import { cellKey } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import { MemtableCursor } from '../../../src/engine/scan/memtable-cursor'
 import { ScanSpan } from '../../../src/engine/scan/scan-span'
 import { Arena } from '../../../src/memtable/arena'
@@ -156,7 +157,7 @@ describe('memtable cursor', () => {
   test('memtable cursor: cells written while it walks: the old or the new, whole, once', async () => {
     const { sim, node } = simulate(1)
     await sim.run(async () => {
-      for (const count of [100, 2_000]) {
+      for (const count of [100, byTier(400, 2_000)]) {
         const world = new World(node.ports.timers)
         const keys = Array.from({ length: count }, (_, i) => `key-${10_000 + i}`)
         for (const key of keys) world.add(1, key, 1)
