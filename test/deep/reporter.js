@@ -1,15 +1,25 @@
 /**
- * A reporter for Jest that prints each test as it ends. Jest's own waits for the end of the file,
- * which a search that is stopped at its time limit does not reach.
+ * A reporter for Jest that prints each test as it ends, in the lines that `run-jobs.js` reads.
+ * Jest's own waits for the end of the file, which a job that is stopped does not reach.
  */
+const { relative } = require('node:path')
+const { jestCommand } = require('../jest/jest-command')
+
 module.exports = class EachTest {
   onTestCaseResult({ path }, { status, fullName, failureMessages }) {
     if (status === 'passed') console.log(`passed: ${fullName}`)
-    if (status === 'failed')
-      console.log(`FAILED: ${path}: ${fullName}\n${failureMessages.join('\n')}`)
+    if (status !== 'failed') return
+    console.log(`FAILED: ${path}: ${fullName}\n${failureMessages.join('\n')}`)
+    console.log(`replay: ${jestCommand(process.env, relative('', path), fullName)}`)
   }
 
-  onTestFileResult({ path }, { testExecError, failureMessage }) {
-    if (testExecError !== undefined) console.log(`FAILED: ${path}\n${failureMessage}`)
+  onTestFileResult({ path }, { testExecError, failureMessage, testResults }) {
+    // With the gate's share of a file, most skipped tests are those that other stages run.
+    const skipped = testResults.filter(({ status }) => status === 'pending')
+    if (process.env.CASSIO_TEST_DEEP)
+      for (const { fullName } of skipped) console.log(`left out: ${fullName}`)
+    if (testExecError === undefined) return
+    console.log(`FAILED: ${path}\n${failureMessage}`)
+    console.log(`replay: ${jestCommand(process.env, relative('', path))}`)
   }
 }

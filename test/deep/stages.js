@@ -1,146 +1,170 @@
-/** The searches of `npm run test:deep`, in the order in which they run. */
-const { randomInt } = require('node:crypto')
-const { readdirSync, readFileSync } = require('node:fs')
+/**
+ * The stages of the search, and the jobs of which one pass consists.
+ *
+ * A stage has a `name`, a `weight` that gives it its share of the time, and the `unit` of what it
+ * counts. `jobs()` lists its jobs, and `count(line)` says how many units a line of output reports.
+ *
+ * A job has a `name` that is unique in its stage, and `command(seed)`, which returns `args` and
+ * `env` for Node. If `isRandom`, each seed makes it try something new. A job that runs a test file
+ * has that file's `path`.
+ */
 const { join } = require('node:path')
+const { ROOT, simulatedFolders, testFilesThatImport } = require('./test-files')
 
-const ROOT = join(__dirname, '../..')
-const SEED_MAX = 1_000_000_000
-/** A simulation begins no seed after this share of its time, so that it can print its summary. */
-const SIMULATE_SHARE = 0.8
-/** Few files get a new seed together, so that a short stage still samples all parts. */
-const FILES_PER_JOB = 3
 /** The kinds of simulated runs that have a flag. */
 const KINDS = ['members', 'atomic', 'transactions', 'protocols', 'everything']
+/** A pass simulates each kind in this many jobs, each of which begins seeds for a minute. */
+const JOBS_PER_KIND = 5
+/** A pass tries the planted bugs in this many parts, each of which takes a few minutes. */
+const PLANTED_SHARDS = 40
 
-/**
- * A stage has a `name`, a `weight` that gives it its share of the time, and a generator
- * `commands({ jobs, leftMs })` of `{ args, env }` for Node. In their output, lines that match
- * `passed` are counted, and a line that matches `failed` fails the stage.
- */
-const JEST_LINES = { passed: /^passed: /, failed: /^FAILED: /, unit: 'tests passed' }
-
-const faults = {
-  ...JEST_LINES,
-  name: 'faults',
-  weight: 5,
-  *commands({ jobs }) {
-    const files = testFilesWith(/\b(testPoints|eachBit)\(/)
-    yield { args: jestArgs(files, jobs), env: { CASSIO_TEST_AMOUNT: 'all' } }
-  },
+const FUZZED = {
+  ...Object.fromEntries(
+    ['native', 'resp', 'http', 'tokens', 'disk'].map((name) => [name, [`test/fuzz/${name}.`]]),
+  ),
+  dns: ['packages/agent/test/dns/resolve.'],
+  backups: ['parsers', 'verify'].map((name) => `packages/backup/test/repository/${name}.`),
 }
 
-const consul = {
-  ...JEST_LINES,
-  name: 'consul',
-  weight: 2,
-  *commands() {
-    const files = ['test/conformance/consul-clients.test.ts']
-    yield { args: jestArgs(files, 1), env: { CASSIO_TEST_AMOUNT: '10' } }
-  },
+const numbersTo = (count) => Array.from({ length: count }, (_, i) => i + 1)
+const linesLike = (pattern) => (line) => Number(pattern.test(line))
+const randomFiles = () =>
+  testFilesThatImport('test/seed.ts').filter((path) => !path.startsWith('test/jest/'))
+
+function jestArgs(files) {
+  return [
+    '--max-semi-space-size=64',
+    require.resolve('jest/bin/jest'),
+    `--reporters=${join(__dirname, 'reporter.js')}`,
+    ...['--runInBand', '--forceExit', '--runTestsByPath', ...files],
+  ]
 }
 
-const kubernetes = {
-  ...JEST_LINES,
-  name: 'kubernetes',
-  weight: 4,
-  unit: 'steps passed',
-  *commands() {
-    yield { args: ['test/deep/kubernetes/run.js'] }
-  },
+/** A stage that runs each of some test files whole, with this `CASSIO_TEST_AMOUNT`. */
+function jestStage(name, { weight, files, amount = '1', isRandom = true }) {
+  const jobOf = (path) => ({
+    name: path,
+    path,
+    isRandom,
+    command: (seed) => ({
+      args: jestArgs([path]),
+      env: {
+        CASSIO_TEST_DEEP: '1',
+        CASSIO_TEST_AMOUNT: amount,
+        ...(isRandom && { CASSIO_TEST_SEED: `${seed}` }),
+      },
+    }),
+  })
+  const count = linesLike(/^passed: /)
+  return { name, weight, unit: 'tests', count, jobs: () => files().map(jobOf) }
 }
 
-const seeds = {
-  ...JEST_LINES,
-  name: 'seeds',
-  weight: 5,
-  *commands({ jobs }) {
-    const all = testFilesWith(/from '[./a-z]*\/seed'/).filter((path) => !/^test\/jest/.test(path))
-    for (;;) {
-      const left = [...all]
-      while (left.length > 0) {
-        const length = Math.min(left.length, jobs * FILES_PER_JOB)
-        const files = Array.from({ length }, () => left.splice(randomInt(left.length), 1)[0])
-        const env = { CASSIO_TEST_SEED: `${randomInt(SEED_MAX)}`, CASSIO_TEST_AMOUNT: '2' }
-        yield { args: jestArgs(files, jobs), env }
-      }
-    }
-  },
+function fuzzStage([name, prefixes]) {
+  const files = () => randomFiles().filter((path) => prefixes.some((it) => path.startsWith(it)))
+  return jestStage(`fuzz-${name}`, { weight: 1, files, amount: '10' })
 }
 
-/** Runs the tests of one parser with new seeds until its time is over. */
-function fuzz(name, ...files) {
-  return {
-    ...JEST_LINES,
-    name: `fuzz-${name}`,
-    weight: 1,
-    *commands() {
-      for (;;) {
-        const env = { CASSIO_TEST_SEED: `${randomInt(SEED_MAX)}`, CASSIO_TEST_AMOUNT: '10' }
-        yield { args: jestArgs(files, 1), env }
-      }
-    },
-  }
-}
-
-function simulation(name, ...flags) {
+function simulationStage(name, ...flags) {
+  const command = (seed) => ({
+    args: [
+      ...['test/sim/simulate.js', ...flags, '--seeds', `${seed}..`],
+      ...['--minutes', '1', '--jobs', '1', '--no-shrink'],
+    ],
+  })
   return {
     name,
     weight: 1,
-    failed: /^replay: |^seed \d+ failed/,
-    *commands({ jobs, leftMs }) {
-      const minutes = ((leftMs * SIMULATE_SHARE) / 60_000).toFixed(3)
-      const more = ['--minutes', minutes, '--jobs', `${jobs}`, '--no-shrink']
-      yield { args: ['test/sim/simulate.js', ...flags, ...more] }
-    },
+    unit: 'seeds',
+    count: (line) => Number(/^(\d+) seeds \(/.exec(line)?.[1] ?? 0),
+    jobs: () => numbersTo(JOBS_PER_KIND).map((i) => ({ name: `${i}`, isRandom: true, command })),
   }
+}
+
+/** Runs the gate's tests of each folder that uses the simulator: see `other-worlds.js`. */
+const worlds = {
+  name: 'worlds',
+  weight: 4,
+  unit: 'tests',
+  count: linesLike(/^passed: /),
+  jobs: () =>
+    [...simulatedFolders()].map(([folder, files]) => ({
+      name: folder,
+      path: `${folder}/`,
+      isRandom: true,
+      command: (seed) => ({ args: jestArgs(files), env: { CASSIO_TEST_WORLD: `${seed}` } }),
+    })),
 }
 
 const planted = {
   name: 'planted',
   weight: 5,
-  passed: /^found /,
-  failed: /^NOT FOUND /,
-  unit: 'bugs found',
-  *commands({ jobs }) {
-    yield { args: ['test/sim/sensitivity.js', '--shuffle', '--jobs', `${jobs}`] }
-  },
+  unit: 'bugs',
+  count: linesLike(/^found /),
+  jobs: () =>
+    numbersTo(PLANTED_SHARDS)
+      .map((i) => `${i}/${PLANTED_SHARDS}`)
+      .map((name) => ({
+        name,
+        command: () => ({ args: ['test/sim/sensitivity.js', '--shard', name] }),
+      })),
 }
 
-function jestArgs(files, jobs) {
-  const jest = require.resolve('jest/bin/jest')
-  const reporter = join(__dirname, 'reporter.js')
-  return [jest, `--reporters=${reporter}`, `--maxWorkers=${jobs}`, '--runTestsByPath', ...files]
+const kubernetes = {
+  name: 'kubernetes',
+  weight: 2,
+  unit: 'steps',
+  count: linesLike(/^passed: /),
+  jobs: () => [{ name: 'chart', command: () => ({ args: ['test/deep/kubernetes/run.js'] }) }],
 }
 
-function testFilesWith(pattern) {
-  const packages = readdirSync(join(ROOT, 'packages')).map((name) => `packages/${name}`)
-  return [...packages, 'test']
-    .flatMap((folder) =>
-      readdirSync(join(ROOT, folder), { recursive: true }).map((path) => join(folder, path)),
-    )
-    .filter((path) => path.endsWith('.test.ts') && !path.includes('node_modules'))
-    .filter((path) => pattern.test(readFileSync(join(ROOT, path), 'utf8')))
-}
-
-/** Stages that never finish come last, and get the time that the others leave. */
 const STAGES = [
-  faults,
-  consul,
-  kubernetes,
+  jestStage('full', {
+    weight: 15,
+    files: () => testFilesThatImport('test/tiers.ts'),
+    isRandom: false,
+  }),
+  jestStage('seeds', { weight: 8, files: randomFiles, amount: '2' }),
+  worlds,
+  jestStage('faults', {
+    weight: 5,
+    files: () =>
+      testFilesThatImport(
+        'packages/storage/test/crash-points.ts',
+        'packages/storage/test/each-bit.ts',
+      ),
+    amount: 'all',
+    isRandom: false,
+  }),
   planted,
-  simulation('simulate'),
-  ...KINDS.map((kind) => simulation(kind, `--${kind}`)),
-  simulation('datacenters', '--datacenters'),
-  ...KINDS.map((kind) => simulation(`datacenters-${kind}`, '--datacenters', `--${kind}`)),
-  ...['native', 'resp', 'http', 'tokens', 'disk'].map((name) =>
-    fuzz(name, `test/fuzz/${name}.test.ts`),
-  ),
-  fuzz('dns', 'packages/agent/test/dns/resolve.test.ts'),
-  fuzz(
-    'backups',
-    ...['parsers', 'verify'].map((name) => `packages/backup/test/repository/${name}.test.ts`),
-  ),
-  seeds,
+  simulationStage('simulate'),
+  ...KINDS.map((kind) => simulationStage(kind, `--${kind}`)),
+  simulationStage('datacenters', '--datacenters'),
+  ...KINDS.map((kind) => simulationStage(`datacenters-${kind}`, '--datacenters', `--${kind}`)),
+  ...Object.entries(FUZZED).map(fuzzStage),
+  jestStage('consul', {
+    weight: 2,
+    files: () => ['test/conformance/consul-clients.test.ts'],
+    amount: '10',
+    isRandom: false,
+  }),
+  kubernetes,
 ]
 
-module.exports = { ROOT, STAGES }
+/** Returns all jobs of a pass, each with its `stage` and a unique `id`. */
+function jobsOf(stages) {
+  return stages.flatMap((stage) =>
+    stage.jobs().map((job) => ({ ...job, stage, id: `${stage.name} ${job.name}` })),
+  )
+}
+
+/**
+ * Whether a job belongs to an area. An area is a stage, the start of the names of several stages
+ * (`fuzz`), a package, a folder of `test`, or the start of a test file's path.
+ */
+function isInArea({ stage, path = '' }, area) {
+  const [, folder] = path.split('/')
+  if (area.includes('/')) return path.startsWith(area.replace(/^\.\//, ''))
+  return stage.name === area || stage.name.startsWith(`${area}-`) || folder === area
+}
+
+module.exports = { ROOT, STAGES, isInArea, jobsOf }

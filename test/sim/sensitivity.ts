@@ -17,6 +17,7 @@ const HELP = `Plants each known bug in the database, and says how soon the rig f
                    tests) or 'tests' (scenarios and unit tests) must find
   --seeds-max N    seeds within which clusters must show each, instead of its own bound
   --first-seed N   where the seeds begin. Default ${FIRST_SEED}
+  --shard I/N      only the I-th of N parts of the bugs
   --shuffle        in random order, for a run that may be stopped early
   --json           the findings as JSON on stdout, everything else on stderr
 
@@ -99,7 +100,8 @@ function lineOf({ name, found, runs, runsMax, where, by, rig, wallMs }: Row): st
   const took = `${runs} of ${runsMax}`.padStart(11)
   const head = `${found ? 'found    ' : 'NOT FOUND'} ${rig.padEnd(7)} ${took}  ${name}`
   const tail = [by, where, inWords(wallMs)].filter((part) => part !== '').join(', ')
-  return `${head}\n${' '.repeat(31)}${tail}`
+  const replay = `npm run simulate:sensitivity -- --name '${name.replaceAll("'", "'\\''")}'`
+  return `${head}\n${' '.repeat(31)}${tail}${found ? '' : `\nreplay: ${replay}`}`
 }
 
 function summaryOf(rows: readonly Row[]): string {
@@ -124,7 +126,7 @@ function parse(argv: readonly string[]): SensitivityOptions | undefined {
   }
   const isWanted = (bug: PlantedBug) =>
     bug.name.includes(name) && (rig === undefined || (bug.rig ?? 'cluster') === rig)
-  const bugs = PLANTED_BUGS.filter(isWanted)
+  const bugs = shardOf(PLANTED_BUGS.filter(isWanted), values.shard)
   if (bugs.length === 0) throw new UsageError('no planted bug is called so')
   const seedsMax = values['seeds-max']
   const jobs = wholeNumber('jobs', values.jobs ?? '1')
@@ -136,6 +138,12 @@ function parse(argv: readonly string[]): SensitivityOptions | undefined {
     seedsMax: seedsMax === undefined ? undefined : wholeNumber('seeds-max', seedsMax),
     json: values.json ?? false,
   }
+}
+
+function shardOf<Item>(items: readonly Item[], text = '1/1'): Item[] {
+  const [shard = 0, shards = 0] = /^(\d+)\/(\d+)$/.exec(text)?.slice(1).map(Number) ?? []
+  if (shard < 1 || shard > shards) throw new UsageError('--shard is I/N, with I from 1 to N')
+  return items.filter((_, i) => i % shards === shard - 1)
 }
 
 function shuffled<Item>(items: readonly Item[]): Item[] {
@@ -153,6 +161,7 @@ function parseValues(argv: readonly string[]) {
         rig: { type: 'string' },
         'seeds-max': { type: 'string' },
         'first-seed': { type: 'string' },
+        shard: { type: 'string' },
         shuffle: { type: 'boolean' },
         json: { type: 'boolean' },
         help: { type: 'boolean', short: 'h' },

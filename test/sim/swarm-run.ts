@@ -125,7 +125,8 @@ export class SwarmRun {
     const { seed, rules, text } = failure
     this.failures.push(failure)
     const { length: count } = this.failures
-    this.out(count <= FAILURES_SHOWN ? `${text}\n` : `seed ${seed} failed: ${rules.join(', ')}`)
+    const brief = `seed ${seed} failed: ${rules.join(', ')}\nreplay: ${replayCommand(seed)}`
+    this.out(count <= FAILURES_SHOWN ? `${text}\n` : brief)
     const rule = rules.find((each) => !RIG_RULES.includes(each))
     const { shrink, out } = this.options
     if (!shrink || rule === undefined || this.shrunkRules.has(rule)) return
