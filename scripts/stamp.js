@@ -61,13 +61,14 @@ class Stamp {
   }
 }
 
-/** What all steps read. The lock file stands for the installed packages. */
+/** What all steps read. npm's own record stands for the installed packages. */
 const SOURCES = [
   'packages',
   'scripts',
   'LICENSE',
   'package.json',
   'package-lock.json',
+  'node_modules/.package-lock.json',
   'tsconfig.base.json',
 ]
 
