@@ -10,6 +10,7 @@ const { availableParallelism, tmpdir } = require('node:os')
 const { join, resolve } = require('node:path')
 const { parseArgs } = require('node:util')
 const { hashOfFiles, SOURCES } = require('../../scripts/stamp')
+const { killLocalClusters } = require('./leftovers')
 const { Pass } = require('./pass')
 const { runJobs } = require('./run-jobs')
 const { isInArea, jobsOf, ROOT, STAGES } = require('./stages')
@@ -133,6 +134,7 @@ async function search(settings) {
   try {
     await runJobs(pass, shuffled(jobs), { totalMs, slots, cwd: ROOT, env, signal, onOutcome })
   } finally {
+    killLocalClusters(directory)
     fs.rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
   }
   const summary = summarize(pass, jobs, allJobs)

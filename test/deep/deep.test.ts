@@ -1,9 +1,11 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { join } from 'node:path'
-import { isRunning } from '../integration/local-clusters'
+import { dirname, join } from 'node:path'
+import { isRunning, pidsIn, placeForCluster } from '../integration/local-clusters'
+import { cassio } from '../integration/processes'
 import { Cleanup, until } from '../integration/world'
 
+const { killLocalClusters } = require('./leftovers')
 const { Pass } = require('./pass')
 const { runJobs } = require('./run-jobs')
 const { isInArea, jobsOf, ROOT, STAGES } = require('./stages')
@@ -71,6 +73,24 @@ test('deep: a job is stopped after a failure: the failure counts, and its worker
   const { failures, jobsLeft } = summarize(await running, jobs, jobs)
   expect([failures.length, jobsLeft]).toEqual([1, 2])
   await until('the worker has ended', () => !isRunning(Number(failures[0].replay)))
+})
+
+test('deep: a job of Jest: its tests are counted', async () => {
+  const job = jobsOf(STAGES).find(({ id }: { id: string }) => /^seeds .*values\/json-text/.test(id))
+  // A random job would be repeated until the time is over.
+  const once = { ...job, isRandom: false }
+  const { count, replays } = (await run([once], { cwd: ROOT, env: process.env })).recordOf(job)
+  expect([count > 0, replays]).toEqual([true, []])
+})
+
+test('deep: a stopped job has left a local cluster: its nodes are killed', async () => {
+  const { data, flags } = await placeForCluster(cleanup)
+  await cassio(['cluster', 'start', '--nodes', '1', '--detach', ...flags], cleanup)
+  const [pid] = await pidsIn(data)
+  killLocalClusters(`${dirname(data)}-other`)
+  expect(isRunning(pid!)).toBe(true)
+  killLocalClusters(dirname(data))
+  await until('the node has ended', () => !isRunning(pid!))
 })
 
 test('deep: a stored pass: the next run does only what is left, and keeps the failures', async () => {

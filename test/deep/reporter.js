@@ -5,21 +5,25 @@
 const { relative } = require('node:path')
 const { jestCommand } = require('../jest/jest-command')
 
+/** Tests run in this process, and replace `console` while they do. */
+const write = process.stdout.write.bind(process.stdout)
+const print = (line) => write(`${line}\n`)
+
 module.exports = class EachTest {
   onTestCaseResult({ path }, { status, fullName, failureMessages }) {
-    if (status === 'passed') console.log(`passed: ${fullName}`)
+    if (status === 'passed') print(`passed: ${fullName}`)
     if (status !== 'failed') return
-    console.log(`FAILED: ${path}: ${fullName}\n${failureMessages.join('\n')}`)
-    console.log(`replay: ${jestCommand(process.env, relative('', path), fullName)}`)
+    print(`FAILED: ${path}: ${fullName}\n${failureMessages.join('\n')}`)
+    print(`replay: ${jestCommand(process.env, relative('', path), fullName)}`)
   }
 
   onTestFileResult({ path }, { testExecError, failureMessage, testResults }) {
     // With the gate's share of a file, most skipped tests are those that other stages run.
     const skipped = testResults.filter(({ status }) => status === 'pending')
     if (process.env.CASSIO_TEST_DEEP)
-      for (const { fullName } of skipped) console.log(`left out: ${fullName}`)
+      for (const { fullName } of skipped) print(`left out: ${fullName}`)
     if (testExecError === undefined) return
-    console.log(`FAILED: ${path}\n${failureMessage}`)
-    console.log(`replay: ${jestCommand(process.env, relative('', path))}`)
+    print(`FAILED: ${path}\n${failureMessage}`)
+    print(`replay: ${jestCommand(process.env, relative('', path))}`)
   }
 }

@@ -54,7 +54,7 @@ async function runJob(job, { cwd, env, signal }) {
     cwd,
     env: { ...env, ...variables },
     stdio: ['ignore', 'pipe', 'pipe'],
-    // A process group of its own lets one signal end the workers and nodes, too.
+    // A process group of its own lets one signal end its workers too.
     detached: true,
   })
   const stop = () => {

@@ -56,7 +56,7 @@ function formatSummary({ stages, stopped, incomplete, failures, jobs, jobsLeft }
   return [
     rows.map((row) => row.map(pad).join('  ')).join('\n'),
     section(
-      'Stopped before their end. They start first next time:',
+      'Stopped before their end. They start first in the next run that has more time than this:',
       stopped.map((it) => `${it.job}: after ${inMinutes(it.afterMs)} minutes`),
     ),
     section('Not done, because this machine lacks a program. Their logs name it:', incomplete),

@@ -36,7 +36,9 @@ function modulesIn(folder) {
   })
 }
 
-/** Returns the test files that import one of `modules`, also through helpers. Paths begin at ROOT. */
+/**
+ * Returns the test files that import one of `modules`, also through helpers. Paths begin at ROOT.
+ */
 function testFilesThatImport(...modules) {
   importers ??= readImporters()
   const reached = new Set(modules)
