@@ -123,7 +123,8 @@ export async function freePorts(count: number): Promise<number> {
 async function reserveBlocks(count: number): Promise<PortRange> {
   const places = BLOCKS - count + 1
   for (let i = 0; i < places; i += 1) {
-    // Processes begin at different blocks, so that a new one rarely gets those of one that has ended.
+    // Processes begin at different blocks, so that a new one rarely gets those of one that has
+    // ended.
     const first = (process.pid * 31 + i) % places
     const guards = await Promise.all(
       Array.from({ length: count }, (_, k) => listenOn(PORT_MIN + first + k)),

@@ -3,8 +3,8 @@
  *
  * swc turns each export into a getter, and each `index.ts` adds another getter on top. V8 does not
  * inline them, which costs simulations a tenth of their time. So a module that has loaded replaces
- * its exports by their values. It keeps the getters of values that may still change: all of a module
- * with `export let`, and those that a cycle of imports has not initialized yet.
+ * its exports by their values. It keeps the getters of values that may still change: all of a
+ * module with `export let`, and those that a cycle of imports has not initialized yet.
  */
 const FOOTER = `
 {

@@ -5,7 +5,9 @@ const { default: runFile } = require('jest-circus/runner')
 /** Linux reports times in ticks of this length, whatever the kernel's own rate is. */
 const TICK_MS = 10
 
-/** Returns the processor time of this process. On Linux it includes the children that have ended. */
+/**
+ * Returns the processor time of this process. On Linux it includes the children that have ended.
+ */
 function processorMs() {
   const { user, system } = process.cpuUsage()
   const ownMs = (user + system) / 1_000

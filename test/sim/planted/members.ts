@@ -19,11 +19,11 @@ import { all, LOST, type PlantedBug, replace, replaceGetter } from './planted-bu
 
 const DELETES = ['packages/server/test/replication/streaming/deletes']
 
-/** Bugs in what happens while members change. */
 /** The gate looks for some of these bugs, and large plans take half a minute. */
 const isSmall = ({ nodes, quietMs, kinds }: Plan) =>
   nodes <= 3 && quietMs === 0 && kinds.length <= 5
 
+/** Bugs in what happens while members change. */
 export const MEMBER_BUGS: readonly PlantedBug[] = [
   {
     // Runs allow refusals while nodes restart.

@@ -40,7 +40,9 @@ export interface TestedBug extends Planted {
   readonly suites: readonly string[]
   /** Which of their tests, as a pattern; default all. */
   readonly tests?: string
-  /** If given, the tests run whole, with this many times their seeds. Else they run as in the gate. */
+  /**
+   * If given, the tests run whole, with this many times their seeds. Else they run as in the gate.
+   */
   readonly seedsFactor?: number
 }
 

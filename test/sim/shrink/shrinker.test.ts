@@ -13,7 +13,7 @@ import { shrink } from './shrinker'
 const TIMEOUT_MS = 600_000
 /** What a person can follow. */
 const SIZE_MAX = 50
-/** Of the runs that shrinking may take: the search has enough for this bug, the gate takes a few steps. */
+/** The runs that shrinking may take: enough for this bug in the search, and a few in the gate. */
 const RUNS_MAX = byTier(4, 120)
 
 async function firstFailing(bug: ClusterBug): Promise<RunResult> {
