@@ -111,8 +111,7 @@ describe('conformance: clients of Redis', () => {
         ...NAMES.map((_name, i) => `${i}`),
         null,
       ])
-      // A key is written once more behind the others: whoever pipelines reads what was written
-      // last.
+      // A key is written once more behind the others: whoever pipelines reads what was written last.
       const pipeline = [
         ...NAMES.map((name) => ['SET', name, 'new']),
         ['SET', 'user:7', 'newer'],

@@ -178,8 +178,7 @@ describe('processes: upgrade of a released cluster', () => {
       const steps = [
         [first, CASSIO],
         [second, CASSIO],
-        // A node can go back only until all are upgraded. From then on a write that is sent again
-        // is
+        // A node can go back only until all are upgraded. From then on a write that is sent again is
         // completed as an atomic operation, whose cell the release cannot read.
         [first, released.program],
         [third, CASSIO],
