@@ -6,6 +6,7 @@ import {
   PROTOCOL_VERSION,
   pack,
 } from '@cassiopeia/protocol'
+import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { failure } from '../../node/support'
 import { cellOf, WireClient } from '../../node/wire-client'
@@ -66,7 +67,7 @@ describe('requests of a user that no SDK sends', () => {
         }
         const answers = new Set<string>()
         let id = 0
-        for (let round = 0; round < 8; round += 1) {
+        for (let round = 0; round < byTier(3, 8); round += 1) {
           for (const moreMs of [9_900, 4_900]) {
             id += 1
             DOORS[door]!(wire, id, Math.floor(cluster.node(0).wallMs() + aheadMs() + moreMs))

@@ -1,5 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import { seeds } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import { certified, FILES, OWN_CA, underLoad, writeFiles } from '../../base/transport/tls-support'
 import { failure } from '../../node/support'
 import { type Stage, startEverything, withStage } from './renewal-support'
@@ -49,30 +50,32 @@ describe('a login ends, and the credentials are fixed', () => {
 })
 
 describe('credentials come from functions', () => {
-  test('renewal: tokens of 6 s for half a minute: nothing notices', () =>
+  test('renewal: tokens of 6 s, one after the other: nothing notices', () =>
     withStage(async (stage) => {
       const token = jest.fn(async () => `${stage.issue(6_000)}\n`)
       const client = await stage.connect({ token })
       const all = await startEverything(stage, client)
-      const numbers = Array.from({ length: 10 }, (_, index) => index + 1)
+      const last = byTier(4, 10)
+      const numbers = Array.from({ length: last }, (_, index) => index + 1)
       for (const number of numbers) {
         await busy(stage, client, 2_500)
         await stage.change(number)
       }
       expect(all.reports).toEqual([])
-      expect([all.watched, all.latest()]).toEqual([numbers, [10, 10, 10, 10]])
-      expect(token.mock.calls.length).toBeGreaterThan(5)
-      expect(token.mock.calls.length).toBeLessThan(12)
+      expect([all.watched, all.latest()]).toEqual([numbers, Array(4).fill(last)])
+      expect(token.mock.calls.length).toBeGreaterThan(last / 2)
+      expect(token.mock.calls.length).toBeLessThan(last + 2)
     }))
 
   test('renewal: tokens are replaced and revoked at once: no call fails', () =>
     withStage(async (stage) => {
       const { cluster, root } = stage
+      const rounds = byTier(2, 3)
       let token = stage.issue()
       const client = await stage.connect({ token: () => token })
       const all = await startEverything(stage, client)
       await underLoad(cluster, client, async () => {
-        for (let round = 0; round < 3; round += 1) {
+        for (let round = 0; round < rounds; round += 1) {
           const old = token
           token = stage.issue()
           const revoked = root.access.revokeToken(old)
@@ -83,7 +86,7 @@ describe('credentials come from functions', () => {
       })
       await stage.change(1)
       expect(all.reporters('')).toEqual(['nodeLost'])
-      expect([all.latest(), await cluster.run(root.get('count'))]).toEqual([[1, 1, 1, 1], 3])
+      expect([all.latest(), await cluster.run(root.get('count'))]).toEqual([[1, 1, 1, 1], rounds])
     }))
 
   test.each<[string, (old: string) => string | Promise<string>, string]>([
@@ -133,7 +136,8 @@ describe('credentials come from functions', () => {
         return latest
       }
       const all = await startEverything(stage, await stage.connect({ token }))
-      const numbers = Array.from({ length: 8 }, (_, index) => index + 1)
+      const last = byTier(4, 8)
+      const numbers = Array.from({ length: last }, (_, index) => index + 1)
       for (const number of numbers) {
         if (random.chance(0.4)) await stage.revoke(latest)
         await cluster.advance(random.below(400))
@@ -146,7 +150,7 @@ describe('credentials come from functions', () => {
       expect([
         all.latest().filter((_, at) => at !== 1),
         await cluster.run(root.get('leased')),
-      ]).toEqual([[8, 8, 8], 1])
+      ]).toEqual([[last, last, last], 1])
       if (!all.watched.includes('gap')) expect(all.watched).toEqual(numbers)
       expect([all.reporters('ended watch'), all.rows.error]).toEqual([[], undefined])
     }),

@@ -1,3 +1,4 @@
+import { byTier } from '../../../../../test/tiers'
 import { connectClient, failure, withCluster } from '../../node/support'
 
 // Fewer partitions move sooner.
@@ -192,7 +193,7 @@ describe('members', () => {
         }
       }
       await cluster.run(readAll().catch(() => {}))
-      await cluster.advance(60_000)
+      await cluster.advance(byTier(20_000, 60_000))
       await cluster.run(readAll())
       expect(cluster.node(1).counters.partitionsJoined).toBeGreaterThan(0)
     })

@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { afterUse, isUsed } from '../../../src/cluster/members/recovery'
 import { connectClient, failure, withCluster } from '../../node/support'
@@ -61,23 +62,26 @@ describe('recovery', () => {
     })
   })
 
-  it('recovery: enough nodes are left for all replicas: the same command places them again', async () => {
-    await withCluster({ nodes: 7, seed: 2, node }, async (cluster) => {
-      const client = await connectClient(cluster)
-      await cluster.run(client.setMany(KEYS.map((key) => [key, key])))
-      const { members } = await cluster.run(client.status())
-      const voters = members.filter(({ isVoter }) => isVoter).slice(0, 3)
-      const lost = voters.map(({ address }) => cluster.contactPoints.indexOf(address))
-      for (const index of lost) cluster.kill(index)
-      const left = cluster.contactPoints.findIndex((_, index) => !lost.includes(index))
-      await cluster.run(cluster.restart(left, { recover: true }))
-      await cluster.advance(RECOVERED_MS)
-      await cluster.run(cluster.members.change({ replicationFactor: 3, acceptLoss: true }))
-      await cluster.advance(1_000)
-      const after = await cluster.run(client.status(cluster.contactPoints[left]))
-      expect(after.members.reduce((sum, { partitions }) => sum + partitions, 0)).toBe(3 * 1024)
-    })
-  })
+  deepTest(
+    'recovery: enough nodes are left for all replicas: the same command places them again',
+    async () => {
+      await withCluster({ nodes: 7, seed: 2, node }, async (cluster) => {
+        const client = await connectClient(cluster)
+        await cluster.run(client.setMany(KEYS.map((key) => [key, key])))
+        const { members } = await cluster.run(client.status())
+        const voters = members.filter(({ isVoter }) => isVoter).slice(0, 3)
+        const lost = voters.map(({ address }) => cluster.contactPoints.indexOf(address))
+        for (const index of lost) cluster.kill(index)
+        const left = cluster.contactPoints.findIndex((_, index) => !lost.includes(index))
+        await cluster.run(cluster.restart(left, { recover: true }))
+        await cluster.advance(RECOVERED_MS)
+        await cluster.run(cluster.members.change({ replicationFactor: 3, acceptLoss: true }))
+        await cluster.advance(1_000)
+        const after = await cluster.run(client.status(cluster.contactPoints[left]))
+        expect(after.members.reduce((sum, { partitions }) => sum + partitions, 0)).toBe(3 * 1024)
+      })
+    },
+  )
 
   it('recovery: still in the settings when all lose power: no node is removed, no write is lost', async () => {
     await withCluster({ nodes: 3, seed: 3, node }, async (cluster) => {

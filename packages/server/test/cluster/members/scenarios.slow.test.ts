@@ -1,10 +1,11 @@
 import type { CassioClient } from '@cassiopeia/client'
+import { byTier, deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, failure, withCluster } from '../../node/support'
 
 // Each has the name of what has gone wrong elsewhere, or can: a change of members that loses data or brings it back.
 
-const KEYS = 100
+const KEYS = byTier(50, 100)
 const node = { partitionBits: 10 }
 /** Moves last some seconds. */
 const slow = { ...node, moveBytesPerSecondMax: 1024 }
@@ -60,7 +61,7 @@ function isMoving(cluster: SimulatedCluster, index = 0): boolean {
 }
 
 describe('members: scenarios', () => {
-  it('move-shows-nothing: reads during a move: find every key', async () => {
+  deepTest('move-shows-nothing: reads during a move: find every key', async () => {
     await withCluster({ nodes: 3, seed: 1, node }, async (cluster) => {
       const client = await connectClient(cluster)
       await fill(cluster, client, 'here')
@@ -166,18 +167,21 @@ describe('members: scenarios', () => {
     })
   })
 
-  it('purged-before-it-came: keys are deleted while they are copied: none comes back', async () => {
-    await withCluster({ nodes: 3, seed: 14, node: slow }, async (cluster) => {
-      const client = await connectClient(cluster)
-      await fill(cluster, client, 'old')
-      await during(cluster, cluster.add(), async (round) => {
-        await client.del(keyOf(round % KEYS))
-        if (round % KEYS === 0) await client.repair()
+  deepTest(
+    'purged-before-it-came: keys are deleted while they are copied: none comes back',
+    async () => {
+      await withCluster({ nodes: 3, seed: 14, node: slow }, async (cluster) => {
+        const client = await connectClient(cluster)
+        await fill(cluster, client, 'old')
+        await during(cluster, cluster.add(), async (round) => {
+          await client.del(keyOf(round % KEYS))
+          if (round % KEYS === 0) await client.repair()
+        })
+        await cluster.run(client.repair())
+        expect(await valuesOf(cluster, client)).toEqual([undefined])
       })
-      await cluster.run(client.repair())
-      expect(await valuesOf(cluster, client)).toEqual([undefined])
-    })
-  })
+    },
+  )
 
   it('log-brings-it-back: a partition leaves a node and returns: deleted keys stay deleted', async () => {
     await withCluster({ nodes: 3, seed: 7, node }, async (cluster) => {

@@ -6,6 +6,7 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
+import { IS_DEEP } from '../../../../../test/tiers'
 import type { Node } from '../../../src/node/node'
 import type { SliceAnswer, SliceRange } from '../../../src/replication/replica/slice'
 import type { SimulatedCluster } from '../../../src/testing/simulated-cluster'
@@ -210,6 +211,6 @@ testSeeds('partitions: replicas move under load: no read goes back', 1, (seed) =
     await world.layFault()
     await cluster.add()
     await world.sleep(500)
-    await cluster.drain(seed % 4)
+    if (IS_DEEP) await cluster.drain(seed % 4)
   }),
 )

@@ -26,6 +26,15 @@ async function setAll(door: Door, keys: readonly string[], value: string): Promi
   expect(answers.filter(({ error, tookMs }) => error !== undefined || tookMs > 50)).toEqual([])
 }
 
+/** Polls, because a status costs too much to be made after each event. */
+async function untilHintsAreDelivered(index: number): Promise<void> {
+  const untilMs = cluster.simulation.nowMs + 60_000
+  while (cluster.node(index).reports.status().hints.bytes > 0) {
+    expect(cluster.simulation.nowMs).toBeLessThan(untilMs)
+    await cluster.advance(50)
+  }
+}
+
 test('remote writes: one at a time: each value crosses the link once, by any receiver', async () => {
   cluster = await startSites()
   const door = new Door(cluster, WEST)
@@ -135,7 +144,7 @@ test('hints: a datacenter was cut off: one hint crosses the link, at the limited
   expect(cluster.bytesBetween('west', 'east') - before).toBeLessThan(400 * 1_300)
   // The replica that was down has got hints of its own.
   await cluster.run(() => cluster.restart(EAST))
-  await cluster.simulation.runUntil(() => reports.status().hints.bytes === 0, 60_000)
+  await untilHintsAreDelivered(WEST)
   expect(await copiesOf(cluster, keys[399]!)).toEqual(Array(6).fill(value))
 })
 
@@ -169,7 +178,7 @@ test('remote writes: the link is too slow: little is sent twice, and hints bring
   cluster = await startSites()
   const [from, to] = [WEST, EAST].map((index) => cluster.machine(index).name)
   cluster.simulation.setLink({ bytesPerMs: 1_000 }, from, to)
-  const { counters, reports } = cluster.node(WEST)
+  const { counters } = cluster.node(WEST)
   const keys = keysOf(200).filter((key) => receiverOf(WEST, key) === EAST)
   const value = 'v'.repeat(100_000)
   const before = cluster.bytesBetween()
@@ -179,7 +188,7 @@ test('remote writes: the link is too slow: little is sent twice, and hints bring
   }
   expect(counters.hintsKept).toBeGreaterThan(0)
   await cluster.advance(5_000)
-  await cluster.simulation.runUntil(() => reports.status().hints.bytes === 0, 60_000)
+  await untilHintsAreDelivered(WEST)
   expect((cluster.bytesBetween() - before) / (keys.length * value.length)).toBeLessThan(1.3)
   expect(await copiesOf(cluster, keys.at(-1)!)).toEqual(Array(6).fill(value))
 })

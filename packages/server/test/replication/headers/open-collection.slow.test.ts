@@ -1,6 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { ValueKind } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import { type Collection, forEachElement } from '../../../src/replication/headers/collection'
 import { Header } from '../../../src/replication/headers/header'
 import type { TransactionKeys } from '../../../src/services/keys/transaction-keys'
@@ -35,8 +36,10 @@ function* everything(collection: Collection) {
   return found
 }
 
+const SEEDS = byTier(2, 6)
+
 describe.each(['sole', 'right', 'wrong', 'none'] as const)('guesses %s', (guesses) => {
-  testSeeds('large collections: random transactions: agree with a map', 6, async (seed) => {
+  testSeeds('large collections: random transactions: agree with a map', SEEDS, async (seed) => {
     const random = new KeyedRandom(seed, 'test')
     const below = (count: number) => random.u32() % count
     const world = await empty({ guesses, listedBytesMax: below(200), shortScanElements: below(30) })

@@ -1,5 +1,6 @@
 import { sleep, type Timers } from '@cassiopeia/env'
 import { CassioError, ConsistencyLevel, HEADER_KIND } from '@cassiopeia/protocol'
+import { byTier } from '../../../../../test/tiers'
 import { listedBytesOf } from '../../../src/replication/headers/header'
 import type { SerialService } from '../../../src/replication/paxos/serial-service'
 import type { SimulatedCluster } from '../../../src/testing/simulated-cluster'
@@ -411,7 +412,7 @@ scenario(
       await scene.repeat(1, () => ['HINCRBY', KEY, 'b', 1], 100),
       await scene.repeat(2, (turn) => ['HSET', KEY, `field${turn}`, turn], 100),
     ]
-    for (const replicationFactor of [1, 3]) {
+    for (const replicationFactor of [1, byTier(2, 3)]) {
       await cluster.run(cluster.members.change({ replicationFactor }))
       await cluster.advance(200)
     }

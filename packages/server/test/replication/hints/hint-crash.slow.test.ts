@@ -1,6 +1,7 @@
 import type { DiskFault } from '@cassiopeia/env'
 import { ReplicaOutcome } from '@cassiopeia/protocol'
-import { testSeeds } from '../../../../../test/seed'
+import { IS_EXHAUSTIVE, testSeeds } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import { HintWorld, MEMBER, OTHER, range, testCalls } from './support'
 
 /** Does all that hints do to their disk, in two lives of the process, and says what may be relied on. */
@@ -97,6 +98,9 @@ async function callsOfWorkload(): Promise<number> {
   return work.world.node.disk.ioCalls + 5
 }
 
+/** The stride is odd, so that both even and odd calls are tried. */
+const CALLS = { count: callsOfWorkload, stride: IS_EXHAUSTIVE ? 1 : byTier(3, 1) }
+
 /** Lets the workload go on up to an I/O call, and then ends the process. */
 async function crashAt(call: number, seed: number, how: 'kill' | 'power'): Promise<Workload> {
   const work = new Workload(seed)
@@ -111,7 +115,7 @@ async function crashAt(call: number, seed: number, how: 'kill' | 'power'): Promi
 describe('hint crash', () => {
   testCalls(
     'hint crash: killed at each I/O call: what was written is delivered',
-    callsOfWorkload,
+    CALLS,
     async (call, seed) => {
       const work = await crashAt(call, seed, 'kill')
       await work.finish()
@@ -121,7 +125,7 @@ describe('hint crash', () => {
 
   testCalls(
     'hint crash: power lost at each I/O call: what was synced is delivered, and no wrong cell',
-    callsOfWorkload,
+    CALLS,
     async (call, seed) => {
       const work = await crashAt(call, seed, 'power')
       await work.finish()
@@ -131,7 +135,7 @@ describe('hint crash', () => {
 
   testSeeds(
     'hint crash: again and again in the middle of a replay: all is delivered',
-    10,
+    byTier(3, 10),
     async (seed) => {
       const world = new HintWorld(seed)
       const random = world.sim.random('crash')
@@ -159,7 +163,7 @@ describe('hint disk faults', () => {
       testCalls(
         `hint disk faults: ${fault} at each I/O call ${permanent ? 'and all later ones' : 'once'}: ` +
           'nothing fails, what is not delivered is told',
-        callsOfWorkload,
+        CALLS,
         async (call, seed) => {
           const work = new Workload(seed)
           const { world } = work

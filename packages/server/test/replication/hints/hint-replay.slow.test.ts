@@ -275,7 +275,7 @@ describe('hint replay', () => {
 
   testSeeds(
     'hint replay: members that come, go, refuse and are slow: nothing is lost',
-    byTier(6, 25),
+    byTier(2, 25),
     async (seed) => {
       const world = await newWorld(seed)
       const random = world.sim.random('member')
@@ -310,21 +310,23 @@ describe('hint replay', () => {
     },
   )
 
-  test('hint replay: 100,000 missed writes: replayed in seconds, with bounded memory', async () => {
+  test('hint replay: many missed writes: replayed in seconds, with bounded memory', async () => {
     const world = await newWorld()
-    for (const i of range(0, 100)) {
-      world.keep(i * 1_000, i * 1_000 + 1_000, { valueBytes: 100 })
+    const count = byTier(25_000, 100_000)
+    const valueBytes = byTier(500, 100)
+    for (const i of range(0, count / 1_000)) {
+      world.keep(i * 1_000, i * 1_000 + 1_000, { valueBytes })
       await world.sim.advance(10)
     }
     await world.sim.advance(100)
-    expect(world.counters.hintsKept).toBe(100_000)
+    expect(world.counters.hintsKept).toBe(count)
     expect(world.hintFiles().length).toBeGreaterThan(1)
-    expect(world.hints.bytes).toBeLessThan(100_000 * 150)
+    expect(world.hints.bytes).toBeLessThan(count * (valueBytes + 50))
     const before = world.sim.nowMs
     world.owner.connect(MEMBER)
     await world.drained()
-    expect(world.sim.nowMs - before).toBeLessThan(2_000)
-    expect(world.owner.sent).toEqual(range(0, 100_000))
+    expect(world.sim.nowMs - before).toBeLessThan(count / 50)
+    expect(world.owner.sent).toEqual(range(0, count))
     expect(world.owner.inFlightMost).toBe(WINDOW_HINTS_MAX)
     expect(world.hintFiles()).toEqual([])
   })

@@ -207,18 +207,20 @@ export function range(from: number, to: number): number[] {
   return Array.from({ length: to - from }, (_, i) => from + i)
 }
 
-/** A test that runs `attempt` for each I/O call; a failure says which, and how to replay it. */
+/** A test that runs `attempt` for every `stride`th I/O call. A failure says how to replay it. */
 export function testCalls(
   name: string,
-  calls: () => Promise<number>,
+  calls: { count(): Promise<number>; stride: number },
   attempt: (call: number, seed: number) => Promise<void>,
 ): void {
   test(name, async () => {
-    const count = await calls()
+    const count = await calls.count()
     expect(count).toBeGreaterThan(10)
     for (const call of range(1, count + 1)) {
       const seed = GIVEN_CALL === undefined ? chooseSeed(1_000) + call : chooseSeed()
-      if (GIVEN_CALL !== undefined && GIVEN_CALL !== call) continue
+      // The offset follows from the name, so that tests of one workload try different calls.
+      const isSampled = (call + name.length) % calls.stride === 0
+      if (GIVEN_CALL === undefined ? !isSampled : GIVEN_CALL !== call) continue
       try {
         await attempt(call, seed)
       } catch (error) {

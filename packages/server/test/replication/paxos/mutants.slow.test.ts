@@ -8,6 +8,9 @@ import { SerialWorld } from './serial-world'
 /** Seeds within which each of these must be found. */
 const SEEDS_MAX = 200
 
+/** The search for a bug in these methods begins at a seed that has found it, and wraps around. */
+const FIRST_SEEDS: Readonly<Record<string, number>> = { keep: 62 }
+
 type Methods = Record<string, unknown>
 
 const { takeBefore } = KeyQueue.prototype
@@ -46,7 +49,8 @@ test.each(MUTANTS)('%s: found', async (_name, on, method, mutant) => {
   const original = methods[method]!
   methods[method] = mutant
   try {
-    for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
+    for (let tried = 0; tried < SEEDS_MAX; tried += 1) {
+      const seed = 1 + (((FIRST_SEEDS[method] ?? 1) - 1 + tried) % SEEDS_MAX)
       if ((await counterFault(seed)) !== undefined) return
     }
     throw new Error(`not found in ${SEEDS_MAX} seeds`)

@@ -1,10 +1,13 @@
 import type { CassioClient } from '@cassiopeia/client'
+import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, failure, withCluster } from '../../node/support'
 import { partsOf } from '../transactions/internals'
 
 const TIMEOUT_MS = 120_000
 const OUTAGE_MS = 15_000
+/** Repairs and moves cost by the partition. */
+const partitionBits = byTier(10, 12)
 const KEYS = Array.from({ length: 10 }, (_, i) => `new${i}`)
 
 interface Outage {
@@ -15,7 +18,7 @@ interface Outage {
 }
 
 function withClients(count: number, body: (outage: Outage) => Promise<void>) {
-  return withCluster({ nodes: count, seed: 1 }, async (cluster) => {
+  return withCluster({ nodes: count, seed: 1, node: { partitionBits } }, async (cluster) => {
     const client = await connectClient(cluster, { timeoutMs: TIMEOUT_MS })
     const other = await connectClient(cluster, { name: 'other' })
     await cluster.advance(OUTAGE_MS)
@@ -41,52 +44,55 @@ async function restartAll({ cluster, nodes }: Outage): Promise<void> {
   await cluster.run(Promise.all(nodes.map((node) => cluster.restart(node))))
 }
 
-describe.each([
-  [3, false],
-  [3, true],
-  [1, true],
-])('repeated write: %d nodes, restarted: %s', (count, restarts) => {
-  test('its first attempt is lost, and other keys are purged: it succeeds', async () => {
-    await withClients(count, async (outage) => {
-      const { cluster, client, other, nodes } = outage
-      cluster.partition([[...nodes, 'other'], ['client']])
-      const writes = Promise.all([...KEYS.map((key) => client.set(key, 1)), client.increment('n')])
-      await cluster.run(other.del('another'))
-      await purge(outage)
-      if (restarts) await restartAll(outage)
-      cluster.heal()
-      await cluster.run(writes, TIMEOUT_MS)
-      for (const key of [...KEYS, 'n']) expect(await cluster.run(other.get(key))).toBe(1)
-    })
-  })
-
-  test('its value was accepted, and the tombstone purged: it fails immediately', async () => {
-    await withClients(count, async (outage) => {
-      const { cluster, client, other, nodes } = outage
-      for (const node of nodes)
-        cluster.simulation.cut(cluster.machine(node).name, 'client', 'one-way')
-      const write = failure(client.set('job', 1))
-      await cluster.advance(50)
-      cluster.partition([[...nodes, 'other'], ['client']])
-      const { stamp } = (await cluster.run(other.getEntry('job')))!
-      expect((await cluster.run(other.del('job', { ifStamp: stamp }))).applied).toBe(true)
-      await purge(outage)
-      if (restarts) await restartAll(outage)
-      cluster.heal()
-      const healedMs = cluster.simulation.nowMs
-      expect(await cluster.run(write, TIMEOUT_MS)).toMatchObject({
-        code: 'CASSIO_TIMEOUT',
-        applied: 'unknown',
-        isFinal: true,
+describe.each<readonly [number, boolean]>([...deepOnly([3, false]), [3, true], [1, true]])(
+  'repeated write: %d nodes, restarted: %s',
+  (count, restarts) => {
+    test('its first attempt is lost, and other keys are purged: it succeeds', async () => {
+      await withClients(count, async (outage) => {
+        const { cluster, client, other, nodes } = outage
+        cluster.partition([[...nodes, 'other'], ['client']])
+        const writes = Promise.all([
+          ...KEYS.map((key) => client.set(key, 1)),
+          client.increment('n'),
+        ])
+        await cluster.run(other.del('another'))
+        await purge(outage)
+        if (restarts) await restartAll(outage)
+        cluster.heal()
+        await cluster.run(writes, TIMEOUT_MS)
+        for (const key of [...KEYS, 'n']) expect(await cluster.run(other.get(key))).toBe(1)
       })
-      expect(cluster.simulation.nowMs - healedMs).toBeLessThan(15_000)
-      expect(await cluster.run(other.get('job'))).toBeUndefined()
     })
-  })
-})
+
+    test('its value was accepted, and the tombstone purged: it fails immediately', async () => {
+      await withClients(count, async (outage) => {
+        const { cluster, client, other, nodes } = outage
+        for (const node of nodes)
+          cluster.simulation.cut(cluster.machine(node).name, 'client', 'one-way')
+        const write = failure(client.set('job', 1))
+        await cluster.advance(50)
+        cluster.partition([[...nodes, 'other'], ['client']])
+        const { stamp } = (await cluster.run(other.getEntry('job')))!
+        expect((await cluster.run(other.del('job', { ifStamp: stamp }))).applied).toBe(true)
+        await purge(outage)
+        if (restarts) await restartAll(outage)
+        cluster.heal()
+        const healedMs = cluster.simulation.nowMs
+        expect(await cluster.run(write, TIMEOUT_MS)).toMatchObject({
+          code: 'CASSIO_TIMEOUT',
+          applied: 'unknown',
+          isFinal: true,
+        })
+        expect(cluster.simulation.nowMs - healedMs).toBeLessThan(15_000)
+        expect(await cluster.run(other.get('job'))).toBeUndefined()
+      })
+    })
+  },
+)
 
 test('repeated write: its coordinator dies just after a move: it succeeds', async () => {
-  await withCluster({ nodes: 3, seed: 1, node: { repairLagMs: 100 } }, async (cluster) => {
+  const node = { partitionBits, repairLagMs: 100 }
+  await withCluster({ nodes: 3, seed: 1, node }, async (cluster) => {
     const client = await connectClient(cluster, { timeoutMs: TIMEOUT_MS })
     await cluster.advance(OUTAGE_MS)
     await cluster.run(cluster.add(), 600_000)

@@ -1,4 +1,5 @@
 import { type CassioError, type StoredValue, ValueKind } from '@cassiopeia/protocol'
+import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import type { KeyState } from '../../../src/replication/paxos/advance'
 import { TurnQueue } from '../../../src/replication/paxos/turn-queue'
@@ -74,11 +75,12 @@ test('turns: each node runs transactions and single rounds on a key: all commit'
   await withScene(async (_, cluster) => {
     const both = (parts: Internal) =>
       Promise.all([growBoth(parts, 60_000), growFirst(parts, 60_000)])
-    expect(await contend(cluster, NODES, 2, both)).toBe(12)
+    const times = byTier(1, 2)
+    expect(await contend(cluster, NODES, times, both)).toBe(6 * times)
     const { serial, time } = partsOf(cluster, 0)
     const read = KEYS.map((key) => serial.read(key, time.refresh() + 5_000))
     const found: KeyState[] = await cluster.run(Promise.all(read))
-    expect(found.map(({ value }) => value?.bytes.length)).toEqual([24, 12])
+    expect(found.map(({ value }) => value?.bytes.length)).toEqual([12 * times, 6 * times])
   }, WIDE)
 })
 

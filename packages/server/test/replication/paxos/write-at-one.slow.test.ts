@@ -1,4 +1,5 @@
 import type { CassioClient } from '@cassiopeia/client'
+import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
@@ -8,24 +9,27 @@ type Step = (client: CassioClient, cluster: SimulatedCluster) => Promise<unknown
 /** Returns what is left of 'new', which only node 2 had while the others served `meanwhile`. */
 async function valueAfter(meanwhile: Step): Promise<unknown> {
   let value: unknown
-  await withCluster({ nodes: 3, seed: 7 }, async (cluster) => {
-    const client = await connectClient(cluster)
-    await cluster.run(client.set('k', 'old', { consistency: 'ALL' }))
-    cluster.partition([
-      [0, 1],
-      [2, 'client'],
-    ])
-    await cluster.advance(15_000)
-    await cluster.run(client.set('k', 'new', { consistency: 'ONE' }))
-    cluster.heal()
-    cluster.partition([[0, 1], [2]])
-    await cluster.advance(15_000)
-    await meanwhile(client, cluster)
-    cluster.heal()
-    await cluster.advance(30_000)
-    value = await cluster.run(client.get('k', { consistency: 'ALL' }))
-    await cluster.run(client.disconnect())
-  })
+  await withCluster(
+    { nodes: 3, seed: 7, node: { partitionBits: byTier(10, 12) } },
+    async (cluster) => {
+      const client = await connectClient(cluster)
+      await cluster.run(client.set('k', 'old', { consistency: 'ALL' }))
+      cluster.partition([
+        [0, 1],
+        [2, 'client'],
+      ])
+      await cluster.advance(15_000)
+      await cluster.run(client.set('k', 'new', { consistency: 'ONE' }))
+      cluster.heal()
+      cluster.partition([[0, 1], [2]])
+      await cluster.advance(15_000)
+      await meanwhile(client, cluster)
+      cluster.heal()
+      await cluster.advance(30_000)
+      value = await cluster.run(client.get('k', { consistency: 'ALL' }))
+      await cluster.run(client.disconnect())
+    },
+  )
   return value
 }
 
@@ -35,10 +39,13 @@ function byRedis(...words: string[]): Step {
 
 test.each<[string, Step]>([
   ['ifAbsent', (client, cluster) => cluster.run(client.set('k', 'other', { ifAbsent: true }))],
-  ['ifStamp', (client, cluster) => cluster.run(client.del('k', { ifStamp: '1' }))],
+  ...deepOnly<[string, Step]>([
+    'ifStamp',
+    (client, cluster) => cluster.run(client.del('k', { ifStamp: '1' })),
+  ]),
   ['SERIAL', (client, cluster) => cluster.run(client.get('k', { consistency: 'SERIAL' }))],
   ['SET NX', byRedis('SET', 'k', 'other', 'NX')],
-  ['SETNX', byRedis('SETNX', 'k', 'other')],
+  ...deepOnly<[string, Step]>(['SETNX', byRedis('SETNX', 'k', 'other')]),
   ['LPOP of a string', byRedis('LPOP', 'k')],
 ])(
   'write at ONE: the majority has missed it, and %s changes nothing: it stays',

@@ -26,6 +26,16 @@ const KINDS: Readonly<Record<string, readonly Kind[]>> = {
   take: ['partial'],
 }
 
+/** The search for a bug in these methods begins at a seed that has found it, and wraps around. */
+const FIRST_SEEDS: Readonly<Record<string, number>> = {
+  copyAll: 23,
+  copyLater: 31,
+  encode: 12,
+  prepare: 5,
+  sync: 20,
+  verdictOn: 5,
+}
+
 type Methods = Record<string, (...args: never[]) => unknown>
 
 /** Lets cells of one kind pass every repair cutoff. */
@@ -135,7 +145,8 @@ test.each(MUTANTS)('%s: found', async (_name, on, method, make) => {
   const original = methods[method]!
   methods[method] = make(original as never) as (...args: never[]) => unknown
   try {
-    for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
+    for (let tried = 0; tried < SEEDS_MAX; tried += 1) {
+      const seed = 1 + (((FIRST_SEEDS[method] ?? 1) - 1 + tried) % SEEDS_MAX)
       const world = new AgreementWorld(seed, KINDS[method])
       try {
         await world.run()

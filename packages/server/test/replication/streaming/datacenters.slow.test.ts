@@ -2,7 +2,7 @@ import type { CassioClient } from '@cassiopeia/client'
 import { sleep } from '@cassiopeia/env'
 import { describeScheme, type MembersRequest, type MoveReport } from '@cassiopeia/protocol'
 import { amount, IS_EXHAUSTIVE } from '../../../../../test/seed'
-import { deepTest } from '../../../../../test/tiers'
+import { byTier, deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { isMoving } from '../../../src/cluster/members/move-watch'
 import { connectClient, withCluster } from '../../node/support'
@@ -143,7 +143,7 @@ describe('rows that move between datacenters', () => {
 
   it('west is removed: the writes that only west has acknowledged reach the home', async () => {
     const options = { ...node, hintBytesMax: 0, antiEntropy: false }
-    const datacenters = { east: 3, west: 3 }
+    const datacenters = { east: 3, west: byTier(1, 3) }
     await withCluster({ datacenters, latencyMs: 40, seed: 3, node: options }, async (cluster) => {
       const client = await clientIn(cluster, 'west')
       await writeWhileCut(cluster, client, 'west')

@@ -1,5 +1,6 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { isTombstone, unpackCells } from '@cassiopeia/protocol'
+import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import type { ClusterView } from '../../../src/cluster/topology/cluster-view'
 import { AntiEntropy } from '../../../src/replication/repair/anti-entropy'
@@ -25,7 +26,7 @@ const NODE = {
 const NODES = [0, 1, 2, 3]
 const [LEAVER, JOINER] = [0, 3]
 /** Time for replicas to agree on what is there. */
-const AGREEMENT_MS = 8_000
+const AGREEMENT_MS = byTier(5_000, 8_000)
 
 interface Story {
   readonly cluster: SimulatedCluster
@@ -39,8 +40,8 @@ interface Story {
 /** What is left on a node of the story's keys, and what a client reads, in the end. */
 type Ending = Readonly<Record<string, string | null | undefined>>
 
-async function tell(story: (parts: Story) => Promise<Ending>): Promise<Ending> {
-  let ending: Ending = {}
+async function tell<Result>(story: (parts: Story) => Promise<Result>): Promise<Result> {
+  let ending!: Result
   await withCluster({ nodes: NODES.length, seed: 1, node: NODE }, async (cluster) => {
     const client = await connectClient(cluster, { timeoutMs: 5_000 })
     const rebalancer = new ManualRebalancer(cluster)
@@ -84,7 +85,7 @@ async function endingOf({ cluster, client }: Story, node: number, key: string): 
 }
 
 describe('a node comes back to a partition that it gave away', () => {
-  const comeBack = (key: 'deleted' | 'kept', plant?: (parts: Story) => void) =>
+  const comeBack = (plant?: (parts: Story) => void) =>
     tell(async (parts) => {
       const { client, cluster, rebalancer, keys, partitions } = parts
       const [deleted, kept] = keys
@@ -97,24 +98,31 @@ describe('a node comes back to a partition that it gave away', () => {
       await deleteForGood(parts, deleted!)
       rebalancer.begin(JOINER, LEAVER, partitions)
       await rebalancer.finish()
-      return endingOf(parts, LEAVER, key === 'deleted' ? deleted! : kept!)
+      return {
+        deleted: await endingOf(parts, LEAVER, deleted!),
+        kept: await endingOf(parts, LEAVER, kept!),
+      }
     })
 
+  let sound: ReturnType<typeof comeBack> | undefined
+  /** Both tests share the run without a bug. */
+  const comeBackOnce = () => (sound ??= comeBack())
+
   test('it was emptied: keys that were deleted meanwhile stay deleted', async () => {
-    expect(await comeBack('deleted')).toEqual({ onNode: undefined, read: undefined })
+    expect((await comeBackOnce()).deleted).toEqual({ onNode: undefined, read: undefined })
     const neverEmptied = ({ cluster }: Story) => {
       for (const node of NODES) storeOf(cluster, node).drop = async () => {}
     }
-    expect(await comeBack('deleted', neverEmptied)).toMatchObject({ onNode: 'old' })
+    expect((await comeBack(neverEmptied)).deleted).toMatchObject({ onNode: 'old' })
   })
 
   test('it has forgotten its proofs: it still gets cells as old as those', async () => {
-    expect(await comeBack('kept')).toEqual({ onNode: 'old', read: 'old' })
+    expect((await comeBackOnce()).kept).toEqual({ onNode: 'old', read: 'old' })
     const ending = await planting(
       RepairCutoffs.prototype,
       'forget',
       () => ({ value: () => {} }),
-      () => comeBack('kept'),
+      async () => (await comeBack()).kept,
     )
     expect(ending.onNode).toBeUndefined()
   })

@@ -1,4 +1,5 @@
 import { cellKey } from '@cassiopeia/protocol'
+import { byTier } from '../../../../../test/tiers'
 import { connectClient, failure, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
 import { type Internal, partsOf, writeAll } from './internals'
@@ -254,7 +255,7 @@ test('a replica hangs: a read of a key that is being changed does not wait for i
       return took.sort((x, y) => x - y)
     }
     const measure = async () => {
-      const untilMs = simulation.nowMs + 4_000
+      const untilMs = simulation.nowMs + byTier(1_500, 4_000)
       const [took] = await cluster.run(Promise.all([lookAll(untilMs), increments(a, untilMs)]))
       return { reads: took!.length, median: took![took!.length >> 1]!, longest: took!.at(-1)! }
     }

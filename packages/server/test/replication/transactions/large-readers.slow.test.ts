@@ -1,3 +1,4 @@
+import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { RecordSlots } from '../../../src/replication/transactions/record-slots'
 import { connectClient, withCluster } from '../../node/support'
@@ -61,7 +62,7 @@ function sumOf(values: unknown): unknown {
 
 afterEach(() => jest.restoreAllMocks())
 
-test.each(Object.keys(READERS))(
+test.each(byTier(['EXEC', 'a script', 'the SDK'], Object.keys(READERS)))(
   'transactions: %s reads 400 accounts beside busy writers: finishes with the right sum',
   async (door) => {
     await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {

@@ -8,11 +8,13 @@ import { Ledger, SET_STEP } from './ledger'
 import { type Caller, PLAIN_SETS, RAISE_MANY, RAISE_ONE, READ_AS_ONE, READ_EACH } from './ways'
 
 const ROUNDS = 10
+/** A round costs several times as much with replicas. */
+const REPLICATED_ROUNDS = byTier(4, ROUNDS)
 /**
- * Of some 200 calls, by the number of nodes. An atomic operation may fail that has reached one of several replicas when a plain
+ * Of some 20 calls a round, by the number of nodes. An atomic operation may fail that has reached one of several replicas when a plain
  * write comes to the others: nobody knows whether it was done.
  */
-const FAILED_MAX: Readonly<Record<number, number>> = { 1: 0, 3: 5 }
+const FAILED_MAX: Readonly<Record<number, number>> = { 1: 0, 3: REPLICATED_ROUNDS / 2 }
 
 /** The last one is also set, now and then. */
 const SINGLES = ['a', 'b', 'reset']
@@ -34,23 +36,25 @@ class World {
   private constructor(
     readonly cluster: SimulatedCluster,
     readonly sdks: readonly CassioClient[],
+    readonly rounds: number,
   ) {}
 
   static async start(nodes: number, seed: number): Promise<World> {
-    const cluster = await startCluster({ simulated: true, nodes, seed })
+    const node = { partitionBits: byTier(10, 12) }
+    const cluster = await startCluster({ simulated: true, nodes, seed, node })
     const sdks = [
       await connectClient(cluster, { name: 'one' }),
       await connectClient(cluster, { name: 'two' }),
     ]
     await cluster.run(sdks[0]!.setMany(ALL_KEYS.map((key) => [key, 0])))
-    return new World(cluster, sdks)
+    return new World(cluster, sdks, nodes === 1 ? ROUNDS : REPLICATED_ROUNDS)
   }
 
   /** All ways at once, each by a caller of its own. @param pause Between the calls of each. @param goesOn After some rounds. */
   async mix(pause = async () => {}, goesOn = () => false): Promise<void> {
     const steps = [...this.raises(), ...this.reads(), this.sets(), this.raisesAlone()]
     const work = async (step: Step, caller: Caller) => {
-      for (let round = 0; round < ROUNDS || goesOn(); round += 1) {
+      for (let round = 0; round < this.rounds || goesOn(); round += 1) {
         await step(caller).catch((error) => this.errors.push(error))
         await pause()
       }
@@ -151,7 +155,7 @@ describe.each([1, 3])('all ways to change a number, concurrently, nodes: %s', (n
     await cluster.simulation.runUntil(isWhole, 10_000)
     // One that reached too few replicas at first may be told early, and is made again after what came between.
     for (const values of told.values()) expect(values.at(-1)).toBe(Math.max(...values))
-    expect(told.get(ALONE)).toEqual(upTo(ROUNDS))
+    expect(told.get(ALONE)).toEqual(upTo(world.rounds))
     await cluster.run(Promise.all([watch.return(), gathered]))
     await cluster.close()
   })
@@ -183,7 +187,7 @@ test('a node that is alone gets a second replica meanwhile: nothing is lost', as
   const world = await World.start(1, chooseSeed())
   const { cluster, ledger } = world
   let isMoving = true
-  const pause = () => cluster.simulation.sleep(100)
+  const pause = () => cluster.simulation.sleep(byTier(250, 100))
   const mixed = world.mix(pause, () => isMoving)
   await cluster.advance(50)
   const newcomer = await cluster.run(cluster.startNewcomer())

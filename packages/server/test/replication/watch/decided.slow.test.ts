@@ -11,6 +11,7 @@ import {
   WriteMode,
   writeCell,
 } from '@cassiopeia/protocol'
+import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
 import type { WatchCursor } from '../../../src/replication/watch/cursor'
@@ -19,6 +20,7 @@ import { encodeRequest, RespClient } from '../../protocols/redis/resp-client'
 import { partsOf } from '../transactions/internals'
 
 const NODES = [0, 1, 2]
+const SEATS = byTier(40, 150)
 const ALL_KEYS = { prefix: Buffer.alloc(0) }
 
 afterEach(() => jest.restoreAllMocks())
@@ -101,7 +103,7 @@ test.each([
     const random = simulation.random('guests')
     const winners: string[] = []
     await cluster.run(async () => {
-      for (let seat = 0; seat < 150; seat += 1) {
+      for (let seat = 0; seat < SEATS; seat += 1) {
         const claims = guests.map(async (redis, guest) => {
           await simulation.sleep(random.unit() * 6)
           const answer = await redis.ask('SET', `seat:${seat}`, guest, 'NX')
@@ -111,7 +113,7 @@ test.each([
       }
     })
     await cluster.advance(5_000)
-    expect(winners).toHaveLength(150)
+    expect(winners).toHaveLength(SEATS)
     expect(events.sort()).toEqual(winners.sort())
     expect([...mirror].map((entry) => entry.join('=')).sort()).toEqual(winners)
   })

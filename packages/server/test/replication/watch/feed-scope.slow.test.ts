@@ -9,7 +9,7 @@ import {
   keyHash,
 } from '@cassiopeia/protocol'
 import { replace } from '../../../../../test/sim/planted/planted-bug'
-import { deepOnly } from '../../../../../test/tiers'
+import { byTier, deepOnly, IS_DEEP } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
 import { applyChange } from '../../../src/cluster/topology/map-change'
@@ -23,6 +23,9 @@ import { BITS, makeMap } from '../../cluster/members/support'
 import { connectClient, withCluster } from '../../node/support'
 
 afterEach(() => jest.restoreAllMocks())
+
+/** A factor at which one lost journal is no gap. Each further replica moves all rows once more. */
+const SAFE_FACTOR = byTier(2, 3)
 
 /** A watch of one key through one node, which is not one of the key's replicas. */
 class Scene {
@@ -187,7 +190,7 @@ const SCENES: readonly (readonly [string, () => Promise<string[]>, string[], () 
 
 describe('watch of one key', () => {
   test('watch of one key: a replica is replaced while a cursor is kept: no gap on another node', async () => {
-    const events = await play(3, async (scene) => {
+    const events = await play(SAFE_FACTOR, async (scene) => {
       scene.stop()
       await scene.set('before')
       const heir = await scene.cluster.run(scene.cluster.replace(scene.replicas[0]!))
@@ -297,9 +300,9 @@ describe.each([
     expect(await play(1, body, terms)).toEqual(expected)
   })
 
-  test.each([
+  test.each<readonly [number, string]>([
     [1, 'gap'],
-    [3, 'missed'],
+    ...('isPrefix' in terms || IS_DEEP ? [[SAFE_FACTOR, 'missed'] as const] : []),
   ])(
     `${name}: one of %d replicas leaves after a cursor: the event is '%s'`,
     async (factor, event) => {
@@ -358,7 +361,7 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
       const [first] = scene.replicas as [number]
       scene.stop()
       await scene.set('missed')
-      await scene.setFactor(3)
+      await scene.setFactor(SAFE_FACTOR)
       if (isLost) await scene.cluster.run(scene.cluster.restart(first))
       await scene.watch(0, scene.cursor)
     }
@@ -374,11 +377,11 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
       await scene.setFactor(1)
       const [only] = scene.replicas as [number]
       await scene.set('missed')
-      await scene.setFactor(3)
+      await scene.setFactor(SAFE_FACTOR)
       if (isLost) await scene.cluster.run(scene.cluster.restart(only))
       await scene.watch(0, scene.cursor)
     }
-    expect(await play(3, body, { isPrefix: true })).toEqual([event])
+    expect(await play(SAFE_FACTOR, body, { isPrefix: true })).toEqual([event])
   })
 
   const portsOf = ({ cluster }: Scene) =>
@@ -393,7 +396,7 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
       await scene.setFactor(1)
       const [only] = scene.replicas as [number]
       await scene.set('missed')
-      await scene.setFactor(3)
+      await scene.setFactor(SAFE_FACTOR)
       await cluster.run(cluster.restart(only))
       const stale = jest.spyOn(portsOf(scene), 'view').mockReturnValue(old)
       portsOf(scene).timers.after(600, () => {
@@ -402,7 +405,7 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
       })
       await scene.watch(0, scene.cursor)
     }
-    expect(await play(3, body, { isPrefix: true })).toEqual(['gap'])
+    expect(await play(SAFE_FACTOR, body, { isPrefix: true })).toEqual(['gap'])
   })
 
   test.each<readonly [string, boolean]>([
@@ -414,9 +417,10 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
       const [only] = scene.replicas as [number]
       const [onlySeat] = rowOfKey(cluster.node(0).context.view, Buffer.from(scene.key)).holders
       scene.stop()
-      for (let i = 0; i <= ANSWER_BYTES_MAX / 1_000; i += 1) await scene.set('x'.repeat(1_000))
+      const bytes = byTier(16_000, 1_000)
+      for (let i = 0; i <= ANSWER_BYTES_MAX / bytes; i += 1) await scene.set('x'.repeat(bytes))
       await scene.set('missed')
-      await scene.setFactor(3)
+      await scene.setFactor(SAFE_FACTOR)
       const ports = portsOf(scene)
       const { ask } = ports
       let pages = 0
@@ -444,7 +448,7 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
       const cursor = { ...scene.watcher!.take().cursor, scope: 'key' } as const
       scene.stop()
       await scene.set('missed')
-      await scene.setFactor(3)
+      await scene.setFactor(SAFE_FACTOR)
       await scene.cluster.run(scene.cluster.restart(first))
       await scene.watch(0, scene.cluster.node(0).watches.textOf(cursor))
     }

@@ -1,9 +1,10 @@
 import { getEventListeners } from 'node:events'
 import type { CassioClient, Watch, WatchEvent } from '@cassiopeia/client'
+import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, failure, withCluster } from '../../node/support'
 
-const three = { nodes: 3, seed: 'watch' }
+const three = { nodes: 3, seed: 'watch', node: { partitionBits: byTier(10, 12) } }
 
 /** What a watch tells, gathered while the test goes on. */
 class Told {
@@ -159,10 +160,7 @@ describe('watch', () => {
     })
   })
 
-  test.each([
-    [70_000, 30_000],
-    [300_000, 1_000],
-  ])(
+  test.each<readonly [number, number]>([[70_000, 30_000], ...deepOnly([300_000, 1_000])])(
     'watch: its program is paused for %d ms: continues, and reports a gap for anything missed',
     async (ms, timeoutMs) => {
       await withCluster(three, async (cluster) => {
