@@ -1,5 +1,6 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { amount, HAS_USUAL_SEEDS, seeds } from '../seed'
+import { byTier } from '../tiers'
 import { checkKey } from '.'
 import { hasOrder } from './brute-force'
 import { formatKeyOperation, type KeyOperation } from './key-operation'
@@ -64,7 +65,7 @@ test.each<[string, number, Partial<Shape>]>([
 ])(
   'linearizable: 8 clients, 500 operations, %s: passes within %d steps, one wrong answer does not',
   (_, stepsMax, shape) => {
-    for (const seed of seeds(3)) {
+    for (const seed of seeds(byTier(1, 3))) {
       const random = new KeyedRandom(seed, 'linearizable')
       const history = randomHistory(random, { ...LONG, ...shape })
       const options = { stepsMax, mayPlainActAgain: shape.plain !== undefined }

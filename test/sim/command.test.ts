@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { byTier } from '../tiers'
 import { parseOptions } from './options'
 
 const SCRIPT = join(__dirname, 'simulate.js')
@@ -18,14 +19,15 @@ test(
   'simulate: failing seeds: exit code 1, the seeds as JSON, the broken rule and how to replay',
   () => {
     const bug = 'a read is content with one vote less'
+    const count = byTier(2, 3)
     const { status, stdout, stderr } = simulate(
-      ...['--seeds', '500000..500002', '--jobs', '2', '--double', '1'],
+      ...['--seeds', `500000..${500_000 + count - 1}`, '--jobs', '2', '--double', '1'],
       ...['--plant', bug, '--no-shrink', '--json'],
     )
     expect([status, stderr]).toEqual([1, expect.stringContaining('failed')])
     const { failures, effort, doubled, rules } = JSON.parse(stdout)
     expect(failures.length).toBeGreaterThan(0)
-    expect([effort.seeds, doubled]).toEqual([3, 3])
+    expect([effort.seeds, doubled]).toEqual([count, count])
     expect(Object.keys(rules).length).toBeGreaterThan(0)
     expect(stderr).toContain(`npm run simulate -- --seed ${failures[0].seed} --trace`)
     expect(readdirSync(directory)).toEqual([])

@@ -1,6 +1,7 @@
 import { LockRule } from '../../packages/agent/src/locks/lock-rule'
 import { Sessions } from '../../packages/agent/src/locks/sessions'
 import { testSeeds } from '../seed'
+import { byTier } from '../tiers'
 import type { CheckerName } from './consul-locks/checkers'
 import { LOCK } from './consul-locks/program'
 import { type Plan, runLocks } from './consul-locks/world'
@@ -20,7 +21,7 @@ const CUT_OFF: Partial<Plan> = {
 }
 
 testSeeds("consul's locks: agents and nodes fail: no two holders", 1, async (seed) => {
-  const { violations, tenures } = await runLocks(seed)
+  const { violations, tenures } = await runLocks(seed, byTier({ rounds: 1 }, {}))
   expect(violations).toEqual([])
   expect(tenures.length).toBeGreaterThan(2)
 })
@@ -32,7 +33,7 @@ testSeeds("consul's locks: an agent is cut off: its holder learns first", 1, asy
 testSeeds("consul's locks: one node fails: no holder loses its lock", 1, async (seed) => {
   const faults = ['kill a node', 'cut the power of a node', 'pause a node'] as const
   const plan = { faults, rounds: 1, faultMsMax: 20_000, ttlMs: 15_000, mishaps: 0 }
-  const { violations, tenures } = await runLocks(seed, plan)
+  const { violations, tenures } = await runLocks(seed, { ...plan, ...byTier(LOCKERS, {}) })
   expect([violations, tenures.filter(({ wasLost }) => wasLost)]).toEqual([[], []])
 })
 

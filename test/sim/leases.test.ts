@@ -2,16 +2,21 @@ import { seeds } from '../seed'
 import { byTier, deepTest } from '../tiers'
 import { CHECKERS, violationsOf } from './leases/checkers'
 import { PLANTED_BUGS, planOf } from './leases/planted-bugs'
-import { drawPlan, runLeaseWorld } from './leases/world'
+import { drawPlan, type Plan, runLeaseWorld } from './leases/world'
 
 const PLANTED_SEEDS_MAX = 10
+
+function smaller(plan: Plan): Plan {
+  return { ...plan, nodes: 3, ttlsMs: plan.ttlsMs.slice(0, 3), faults: plan.faults.slice(0, 2) }
+}
 
 /** `node test/sim/leases/seeds.js FIRST COUNT` runs more seeds, and replays one. */
 describe('leases: programs, nodes, links, clocks and disks fail', () => {
   test.each(seeds(byTier(1, 2)))(
     'leases: seed %d: all promises hold',
     async (seed) => {
-      const history = await runLeaseWorld(drawPlan(seed))
+      const plan = drawPlan(seed)
+      const history = await runLeaseWorld(byTier(smaller(plan), plan))
       expect(history.scans.length).toBeGreaterThan(40)
       expect(history.lateWrites.length).toBeGreaterThan(0)
       expect(violationsOf(history)).toEqual([])

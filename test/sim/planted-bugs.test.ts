@@ -1,17 +1,32 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { byTier } from '../tiers'
+import type { Plan } from './plan'
 import { FIRST_SEED, findInClusters } from './planted/find'
 import { testFileOf } from './planted/jest'
 import { type ClusterBug, isClusterBug } from './planted/planted-bug'
 import { PLANTED_BUGS } from './planted-bugs'
+import { isSmallPlan } from './small-plan'
 
 const TIMEOUT_MS = 600_000
 /** What takes more seeds, and what other tests must find, is for `npm run simulate:sensitivity`. */
 const QUICK_SEEDS_MAX = 10
 
+/** Small plans seldom show this bug, so they would take longer to find it. */
+const IN_ANY_PLAN = 'what a node held of a partition stays when it leaves and joins'
+
+/** Limits the search for a bug to small plans with at most one workload, under a light load. */
+function inSmallPlans(bug: ClusterBug): ClusterBug {
+  if (bug.name === IN_ANY_PLAN) return bug
+  const isLight = ({ workloads: load }: Plan) =>
+    load === undefined || (load.names.length === 1 && load.workers <= 3 && load.pauseMs >= 50)
+  const fits = (plan: Plan) => isSmallPlan(plan) && isLight(plan) && bug.fits?.(plan) !== false
+  return { ...bug, fits }
+}
+
 describe('simulation: planted bugs are found', () => {
   const quick = PLANTED_BUGS.filter(isClusterBug).filter((bug) => bug.seedsMax <= QUICK_SEEDS_MAX)
-  const table = quick.map((bug) => [bug.name, bug] as const)
+  const table = quick.map((bug) => [bug.name, byTier(inSmallPlans(bug), bug)] as const)
 
   async function isFound(name: string, bug: ClusterBug): Promise<void> {
     const { found, runs, by, where } = await findInClusters(bug, { firstSeed: FIRST_SEED })

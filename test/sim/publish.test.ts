@@ -1,12 +1,13 @@
 import { Announcer } from '../../packages/server/src/protocols/redis/pubsub/announcer'
 import { QuietNodes } from '../../packages/server/src/protocols/redis/pubsub/quiet-nodes'
 import { replayCommand, seeds } from '../seed'
+import { byTier } from '../tiers'
 import { replace } from './planted/planted-bug'
 import { runPublishWorld } from './publish-world'
 
 describe('publish: nodes restart, join, are cut off and pause', () => {
   test('publish: a confirmed subscriber gets every message, in order, and SUBSCRIBE does not hang', async () => {
-    for (const seed of seeds(2)) {
+    for (const seed of seeds(byTier(1, 2))) {
       const replay = replayCommand(seed)
       expect([replay, await runPublishWorld(seed)]).toEqual([replay, []])
     }

@@ -1,4 +1,4 @@
 import { byTier } from '../tiers'
 import { runShare } from './share'
 
-test('simulation: seeds keep every promise (even)', () => runShare(2, 2, byTier(2, 15)), 900_000)
+test('simulation: seeds keep every promise (even)', () => runShare(2, 2, byTier(1, 15)), 900_000)

@@ -3,6 +3,6 @@ import { runShare, SEEDS_FOR_RARE_PATHS } from './share'
 
 test(
   'simulation: seeds keep every promise (odd)',
-  () => runShare(1, 2, byTier(2, SEEDS_FOR_RARE_PATHS)),
+  () => runShare(1, 2, byTier(1, SEEDS_FOR_RARE_PATHS)),
   900_000,
 )

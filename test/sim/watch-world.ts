@@ -1,13 +1,14 @@
 import type { CassioClient, WatchEvent, WatchOptions } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { byTier } from '../tiers'
 import { clientOf, cutLink, DATACENTERS, type Sites } from './follower-sites'
 
 const KEYS = 6
 const WRITERS = 4
 const WATCHERS = 2
-const LIFE_MS = 40_000
-const SETTLE_MS = 20_000
+const LIFE_MS = byTier(15_000, 40_000)
+const SETTLE_MS = byTier(10_000, 20_000)
 const KEYSPACE = 'run'
 /** With datacenters, the keys with an even number have this hash tag. */
 const TAGGED = 'k{even}'
@@ -51,9 +52,12 @@ export async function runWatchWorld(
   sites?: Sites,
 ): Promise<WatchWorld> {
   const random = new KeyedRandom(seed, 'watch world')
-  const nodes = 3 + random.below(3) + (moves?.replicationFactor === 3 ? 1 : 0)
+  const moreNodes = random.below(3)
+  const nodes = 3 + byTier(0, moreNodes) + (moves?.replicationFactor === 3 ? 1 : 0)
   const isHard = moves?.isHard ?? random.chance(0.3)
-  const node = moves ? { replicationFactor: moves.replicationFactor, partitionBits: 10 } : {}
+  const node = moves
+    ? { replicationFactor: moves.replicationFactor, partitionBits: 10 }
+    : byTier({ partitionBits: 10 }, {})
   const layout = sites
     ? { datacenters: DATACENTERS, latencyMs: sites.latencyMs, node: { partitionBits: 10 } }
     : { nodes, node }

@@ -1,17 +1,19 @@
 import { ChangeVotes } from '../../packages/server/src/replication/watch/change-votes'
 import { FeedScope } from '../../packages/server/src/replication/watch/feed-scope'
 import { Watches } from '../../packages/server/src/replication/watch/watches'
-import { replayCommand, seeds } from '../seed'
+import { chooseSeed, replayCommand, seeds } from '../seed'
 import { byTier, deepOnly, deepTest } from '../tiers'
 import { drawSites } from './follower-sites'
 import { replace } from './planted/planted-bug'
 import { faultsOf, runWatchWorld } from './watch-world'
 
 const PLANTED_SEEDS_MAX = 10
+/** The gate's runs are short. This is the first whose faults show the bugs planted at the end. */
+const GATE_SEED = 4
 
 describe('watches: nodes crash, are cut off and pause', () => {
   test("watches: no acknowledged change is missed without a gap, and each key's changes are in order", async () => {
-    for (const seed of seeds(byTier(1, 2))) {
+    for (const seed of byTier([chooseSeed(GATE_SEED)], seeds(2))) {
       const world = await runWatchWorld(seed)
       expect(world.told.every((events) => events.length > 50)).toBe(true)
       const replay = replayCommand(seed)
@@ -97,7 +99,15 @@ describe('watches: nodes crash, are cut off and pause', () => {
   ])('watches: planted bug: %s: found', async (_what, plant) => {
     const planted = plant()
     try {
-      expect(faultsOf(await runWatchWorld(1))).not.toEqual([])
+      let faults: readonly string[] = []
+      for (
+        let seed = byTier(GATE_SEED, 1);
+        seed <= byTier(PLANTED_SEEDS_MAX, 1) && faults.length === 0;
+        seed += 1
+      ) {
+        faults = faultsOf(await runWatchWorld(seed))
+      }
+      expect(faults).not.toEqual([])
     } finally {
       planted.mockRestore()
     }

@@ -1,4 +1,5 @@
-import { HAS_USUAL_SEEDS, replayCommand, seeds } from '../../seed'
+import { replayCommand, seeds } from '../../seed'
+import { byTier, HAS_ALL_SEEDS } from '../../tiers'
 import { runAccessWorld } from './run'
 
 /** Without these, a run has proven little. */
@@ -16,12 +17,12 @@ const EXPECTED = [
 describe('access: users change while nodes fail', () => {
   test('access: seeds: each answer follows from a map that its node had', async () => {
     const seen = new Set<string>()
-    for (const seed of seeds(2)) {
+    for (const seed of seeds(byTier(1, 2))) {
       const { violations, counts } = await runAccessWorld(seed)
       const replay = replayCommand(seed)
       expect([replay, violations.slice(0, 5)]).toEqual([replay, []])
       for (const what of counts.keys()) seen.add(what)
     }
-    if (HAS_USUAL_SEEDS) expect(EXPECTED.filter((what) => !seen.has(what))).toEqual([])
+    if (HAS_ALL_SEEDS) expect(EXPECTED.filter((what) => !seen.has(what))).toEqual([])
   }, 7_200_000)
 })

@@ -1,4 +1,4 @@
-import { deepOnly } from '../../tiers'
+import { deepOnly, IS_DEEP } from '../../tiers'
 import type { FaultKind } from '../faults'
 import {
   DATACENTER_SEEDS,
@@ -19,11 +19,16 @@ const NODES_MAX = 3
 const isMixed = ({ operations }: Plan) => operations.flat().some(({ condition }) => condition)
 const has = ({ kinds }: Plan, kind: FaultKind) => kinds.includes(kind)
 const isNear = ({ sites }: Plan) => sites!.latencyMs < 40
+const isShort = ({ chaosMs, node }: Plan) => chaosMs < 8_000 && node.repairIntervalMs >= 5_000
 
 type Case = [title: string, firstSeed: number, isWanted: (plan: Plan) => boolean]
 
 test.each<Case>([
-  ['a datacenter is lost', MEMBER_SEEDS, (plan) => isMixed(plan) && has(plan, 'loseSite')],
+  [
+    'a datacenter is lost',
+    MEMBER_SEEDS,
+    (plan) => isMixed(plan) && has(plan, 'loseSite') && (IS_DEEP || isShort(plan)),
+  ],
   ['traffic', PROTOCOL_SEEDS, (plan) => hasWorkload(plan, 'traffic')],
   ...deepOnly<Case>([
     'everything at once, while the home moves',

@@ -2,9 +2,10 @@ import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
 import { replayCommand, seeds } from '../../seed'
 import { byTier, HAS_ALL_SEEDS } from '../../tiers'
 import { LEVEL_WORLD_BUGS } from '../planted/levels'
+import { range } from '../swarm'
 import { runLevelWorld } from './run'
 
-const SEEDS = byTier(4, 25)
+const SEEDS = byTier(3, 25)
 /** Each planted bug is found within this many seeds, several times what it takes. */
 const SEEDS_TO_FIND = 150
 
@@ -38,7 +39,7 @@ describe('feature level: an upgrade under faults', () => {
     async (bug) => {
       const takeOut = bug.plant()
       try {
-        for (let seed = 1; seed <= SEEDS_TO_FIND; seed += 1) {
+        for (const seed of new Set([byTier(bug.likelySeed ?? 1, 1), ...range(1, SEEDS_TO_FIND)])) {
           const { violations } = await runLevelWorld(seed)
           if (!violations.some((each) => each.startsWith(bug.rule))) continue
           process.stderr.write(`planted: ${bug.name}: found by seed ${seed}\n`)

@@ -1,5 +1,6 @@
 import { byTier } from '../../tiers'
 import { MEMBER_SEEDS, makePlan } from '../plan'
+import { isSmallPlan } from '../small-plan'
 import { range, runSwarm } from '../swarm'
 
 /** Always the same; thousands are for `npm run simulate -- --members`. */
@@ -7,8 +8,8 @@ const SEEDS = byTier(1, 5)
 
 function firstSmallJoin(): number {
   for (let seed = MEMBER_SEEDS + 1; ; seed += 1) {
-    const { nodes, quietMs, kinds } = makePlan(seed)
-    if (nodes === 3 && quietMs === 0 && kinds.includes('add')) return seed
+    const plan = makePlan(seed)
+    if (isSmallPlan(plan) && plan.kinds.includes('add')) return seed
   }
 }
 

@@ -1,6 +1,7 @@
 import type { Mirror, MirrorOptions } from '@cassiopeia/client'
 import { KeyedRandom, sleep } from '@cassiopeia/env'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { byTier } from '../../tiers'
 import { clientOf, DATACENTERS, type Sites } from '../follower-sites'
 import { Harms } from './harms'
 import { type Copy, Ledger } from './ledger'
@@ -9,13 +10,13 @@ import { serveRelay } from './relay'
 const PREFIX = 'm/'
 const FILE = '/var/mirror'
 const WRITERS = 3
-const LIFE_MS = 50_000
+const LIFE_MS = byTier(20_000, 50_000)
 const CHECK_MS = 400
 /** After the last fault, all mirrors must be fresher than this within `SETTLE_MS_MAX`. */
 const FRESH_MS = 10_000
 const SETTLE_MS_MAX = 90_000
 /** No scan without a gap comes before the first comparison, where it would hide a missed one. */
-const RESCAN_MS = 600_000
+const RESCAN_MS = byTier(200_000, 600_000)
 
 export interface MirrorResult {
   readonly faults: readonly string[]
@@ -84,7 +85,8 @@ export class Follower {
  */
 export async function runMirrorWorld(seed: number, sites?: Sites): Promise<MirrorResult> {
   const random = new KeyedRandom(seed, 'mirror world')
-  const nodes = 3 + random.below(2)
+  const moreNodes = random.below(2)
+  const nodes = 3 + byTier(0, moreNodes)
   const node = { partitionBits: 10, ...(sites && { defaultLevel: sites.level }) }
   const size = sites ? { datacenters: DATACENTERS, latencyMs: sites.latencyMs } : { nodes }
   const cluster = await startCluster({ ...size, simulated: true, seed: `mirror ${seed}`, node })

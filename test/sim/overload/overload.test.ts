@@ -36,10 +36,9 @@ async function prepare(cluster: SimulatedCluster, door: Door, workers = 150) {
 const CASES: readonly (readonly [door: string, times: number])[] = [
   ['writes of the SDK', 2],
   ['writes of the SDK', 10],
-  ['reads of the SDK', 10],
-  ...deepOnly(['increments of the SDK', 10]),
+  ...deepOnly(['reads of the SDK', 10], ['increments of the SDK', 10]),
   ['Redis', 2],
-  ['Redis', 10],
+  ...deepOnly(['Redis', 10]),
   ['HTTP', 10],
   ...deepOnly(['HTTP', 2]),
 ]

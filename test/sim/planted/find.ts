@@ -10,6 +10,7 @@ import {
   TRANSACTION_SEEDS,
 } from '../plan'
 import { PLANTED_BUGS } from '../planted-bugs'
+import { workloadsOf } from '../protocols/draw-protocols'
 import { runPlan } from '../run'
 import { PLANTED_VARIABLE, runSuite } from './jest'
 import { type ClusterBug, isClusterBug, type PlantedBug, type TestedBug } from './planted-bug'
@@ -67,6 +68,8 @@ export function* plansFor(bug: ClusterBug, firstSeed: number): Generator<Plan> {
   const from =
     workload !== undefined ? PROTOCOL_SEEDS : kind === undefined ? usual : FIRST_SEEDS[kind]
   for (let seed = firstSeed + from + (hasDatacenters ? DATACENTER_SEEDS : 0); ; seed += 1) {
+    const canSkipEarly = workload !== undefined && !hasDatacenters
+    if (canSkipEarly && !workloadsOf(seed).names.includes(workload)) continue
     const plan = makePlan(seed)
     if (nodes !== undefined && plan.nodes !== nodes) continue
     const isTooCalm = plan.mood === 'calm' && !hasDatacenters

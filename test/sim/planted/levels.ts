@@ -20,6 +20,8 @@ export interface LevelBug {
   readonly name: string
   /** The rule of `test/sim/levels` that it breaks. */
   readonly rule: string
+  /** The seed to try first, because it is known to show the bug. Default 1. */
+  readonly likelySeed?: number
   plant(): () => void
 }
 
@@ -28,6 +30,7 @@ export const LEVEL_WORLD_BUGS: readonly LevelBug[] = [
   {
     name: 'a member that is down is not asked',
     rule: 'manifests-first',
+    likelySeed: 2,
     plant: () =>
       replace(
         LevelCore,
@@ -70,6 +73,7 @@ export const LEVEL_WORLD_BUGS: readonly LevelBug[] = [
   {
     name: 'a join between the two steps is ignored',
     rule: 'manifests-first',
+    likelySeed: 4,
     plant: () =>
       replace(
         LevelRaiser,
@@ -84,6 +88,7 @@ export const LEVEL_WORLD_BUGS: readonly LevelBug[] = [
   {
     name: 'recover takes the level from its own map',
     rule: 'level-falls',
+    likelySeed: 7,
     plant: () =>
       replace(
         LevelRaiser,

@@ -46,14 +46,8 @@ export function withProtocols(plan: Plan): Plan {
   const random = new KeyedRandom(plan.seed, 'plan:protocols')
   const alone = drawLoneWorkload(plan)
   const hasBackups = alone === 'backups'
-  const all = Object.keys(WORKLOADS).filter(
-    (name) => name !== 'backups' && !DATACENTER_WORKLOADS.includes(name),
-  )
-  const draw = () => all[random.below(all.length)]!
-  const drawn = [...new Set(random.chance(PAIR_SHARE) ? [draw(), draw()] : [draw()])]
-  const names = alone === undefined ? drawn : [alone]
-  const workers = Math.round(random.between(...WORKERS))
-  const pauseMs = Math.round(PAUSE_MS.min * (PAUSE_MS.max / PAUSE_MS.min) ** random.unit())
+  const workloads = drawWorkloads(random, alone)
+  const { names } = workloads
   const mayBeCalm = plan.mood !== 'members' && !hasBackups
   const mustBeCalm = plan.mood === 'calm' || alone === 'traffic'
   const isCalm = mustBeCalm || (mayBeCalm && random.chance(CALM_SHARE))
@@ -80,8 +74,25 @@ export function withProtocols(plan: Plan): Plan {
     operations: plan.operations.map((calls) =>
       calls.filter(({ key }) => key === plan.keys[0]).slice(0, PLAIN_CALLS_MAX),
     ),
-    workloads: { names, workers, pauseMs },
+    workloads,
   }
+}
+
+/** Returns the workloads of a seed without datacenters, far faster than its whole plan is drawn. */
+export function workloadsOf(seed: number): PlannedWorkloads {
+  return drawWorkloads(new KeyedRandom(seed, 'plan:protocols'), drawLoneWorkload({ seed }))
+}
+
+function drawWorkloads(random: KeyedRandom, alone: string | undefined): PlannedWorkloads {
+  const all = Object.keys(WORKLOADS).filter(
+    (name) => name !== 'backups' && !DATACENTER_WORKLOADS.includes(name),
+  )
+  const draw = () => all[random.below(all.length)]!
+  const drawn = [...new Set(random.chance(PAIR_SHARE) ? [draw(), draw()] : [draw()])]
+  const names = alone === undefined ? drawn : [alone]
+  const workers = Math.round(random.between(...WORKERS))
+  const pauseMs = Math.round(PAUSE_MS.min * (PAUSE_MS.max / PAUSE_MS.min) ** random.unit())
+  return { names, workers, pauseMs }
 }
 
 /** Shortens a plan, leaves some of its faults out, and gives its nodes room for workloads. */
@@ -98,7 +109,7 @@ export function forWorkloads(plan: Plan, isKept: (kind: FaultKind) => boolean): 
 }
 
 /** Draws whether a run has one of the workloads that need it for themselves. */
-function drawLoneWorkload({ seed, sites }: Plan): string | undefined {
+function drawLoneWorkload({ seed, sites }: Pick<Plan, 'seed' | 'sites'>): string | undefined {
   if (new KeyedRandom(seed, 'plan:backups').chance(BACKUP_SHARE)) return 'backups'
   if (sites === undefined || sites.hasNoScheme) return undefined
   let draw = new KeyedRandom(seed, 'plan:lone').unit()

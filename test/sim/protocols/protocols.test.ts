@@ -2,36 +2,36 @@ import { byTier, deepOnly, IS_DEEP } from '../../tiers'
 import { hasWorkload, makePlan, type Plan, PROTOCOL_SEEDS } from '../plan'
 import { formatFailure } from '../report'
 import { runPlan } from '../run'
+import { isSmallPlan } from '../small-plan'
+import { type PlannedWorkloads, workloadsOf } from './draw-protocols'
 import { DATACENTER_WORKLOADS, WORKLOADS } from './workloads'
-
-/** The gate takes short runs of three nodes under a light load, with two workloads if possible. */
-function isOfTier({ nodes, chaosMs, workloads }: Plan): boolean {
-  const { names, pauseMs } = workloads!
-  const isShared = names.length === 2 || names.includes('backups')
-  return byTier(nodes === 3 && chaosMs < 6_500 && pauseMs >= 80 && isShared, nodes >= 3)
-}
-
-function firstPlan(isWanted: (plan: Plan) => boolean): Plan {
-  for (let seed = PROTOCOL_SEEDS; ; seed += 1) {
-    const plan = makePlan(seed)
-    if (isOfTier(plan) && isWanted(plan)) return plan
-  }
-}
 
 /** A run has several workloads, so one run serves the tests of all of them. */
 const runs = new Map<Plan, ReturnType<typeof runPlan>>()
 
-/** Whether no run has had one of the plan's workloads yet, or only one workload is left. */
-function isNew(plan: Plan): boolean {
+/** The gate takes light loads, and pairs of workloads that no run has had yet if possible. */
+function suitsGate({ names, workers, pauseMs }: PlannedWorkloads): boolean {
+  if (workers !== 3 || pauseMs < 80) return false
+  if (names.includes('backups')) return true
   const left = NAMES.filter((name) => ![...runs.keys()].some((each) => hasWorkload(each, name)))
-  const { names } = plan.workloads!
   const pairable = left.filter((name) => name !== 'backups')
-  return pairable.length < 2 || names.every((name) => left.includes(name))
+  if (pairable.length < 2) return names.length === 1
+  return names.length === 2 && names.every((name) => left.includes(name))
 }
 
-function runWith(isWanted: (plan: Plan) => boolean): ReturnType<typeof runPlan> {
-  const plan =
-    [...runs.keys()].find(isWanted) ?? firstPlan((it) => isWanted(it) && (IS_DEEP || isNew(it)))
+function firstPlan(name: string, mood: string): Plan {
+  for (let seed = PROTOCOL_SEEDS; ; seed += 1) {
+    const workloads = workloadsOf(seed)
+    if (!workloads.names.includes(name) || !(IS_DEEP || suitsGate(workloads))) continue
+    const plan = makePlan(seed)
+    const isOfTier = byTier(isSmallPlan(plan) && plan.kinds.length >= 2, plan.nodes >= 3)
+    if (isOfTier && plan.mood === mood) return plan
+  }
+}
+
+function runWith(name: string, mood: string): ReturnType<typeof runPlan> {
+  const isWanted = (plan: Plan) => plan.mood === mood && hasWorkload(plan, name)
+  const plan = [...runs.keys()].find(isWanted) ?? firstPlan(name, mood)
   if (!runs.has(plan)) runs.set(plan, runPlan(plan))
   return runs.get(plan)!
 }
@@ -40,7 +40,7 @@ const NAMES = Object.keys(WORKLOADS).filter((name) => !DATACENTER_WORKLOADS.incl
 
 describe.each(NAMES)('simulation: workload %s', (name) => {
   test.each([...deepOnly('calm'), 'mixed'])('a %s run: all rules hold', async (mood) => {
-    const result = await runWith((plan) => plan.mood === mood && hasWorkload(plan, name))
+    const result = await runWith(name, mood)
     if (result.violations.length > 0) throw new Error(formatFailure(result))
     const calls = result.history.calls.filter(({ workload }) => workload === name)
     expect(calls.filter(({ outcome }) => mood !== 'calm' || outcome === 'ok')).not.toEqual([])

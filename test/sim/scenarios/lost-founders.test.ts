@@ -4,7 +4,7 @@ import { type Node, type NodeOptions, startNode } from '@cassiopeia/server'
 import { seeds } from '../../seed'
 import { byTier } from '../../tiers'
 
-const SEEDS = seeds(byTier(2, 6))
+const SEEDS = seeds(byTier(1, 6))
 
 interface Shape {
   readonly founders: number

@@ -1,4 +1,5 @@
 import { seeds } from '../../seed'
+import { deepTest } from '../../tiers'
 import { Pods } from './pods'
 
 const [SEED] = seeds(1) as [number]
@@ -42,18 +43,22 @@ describe(`lost volumes (seed ${SEED})`, () => {
     expect([pods.clusterIds.size, await pods.lostKeys()]).toEqual([1, []])
   }, 60_000)
 
-  test('two of five: the loss must be accepted, and no pod is ready before it has its data', async () => {
-    const pods = await Pods.install(SEED, 5)
-    const olds = [0, 1].map((index) => pods.idOf(index))
-    for (const index of [0, 1]) pods.loseVolume(index)
-    for (const index of [0, 1]) pods.start(index)
-    await untilJoined(pods, [0, 1])
-    const replace = olds.map((old, index) => ({ old, by: pods.idOf(index) }))
-    await expect(pods.change({ replace })).rejects.toThrow('--accept-loss')
-    await pods.change({ replace, acceptLoss: true })
-    await untilRefilled(pods, [0, 1])
-    expect([pods.clusterIds.size, await pods.lostKeys()]).toEqual([1, []])
-  }, 60_000)
+  deepTest(
+    'two of five: the loss must be accepted, and no pod is ready before it has its data',
+    async () => {
+      const pods = await Pods.install(SEED, 5)
+      const olds = [0, 1].map((index) => pods.idOf(index))
+      for (const index of [0, 1]) pods.loseVolume(index)
+      for (const index of [0, 1]) pods.start(index)
+      await untilJoined(pods, [0, 1])
+      const replace = olds.map((old, index) => ({ old, by: pods.idOf(index) }))
+      await expect(pods.change({ replace })).rejects.toThrow('--accept-loss')
+      await pods.change({ replace, acceptLoss: true })
+      await untilRefilled(pods, [0, 1])
+      expect([pods.clusterIds.size, await pods.lostKeys()]).toEqual([1, []])
+    },
+    60_000,
+  )
 
   test('three founders of five: no second cluster under partitions and restarts, and --recover refills them', async () => {
     const pods = await Pods.install(SEED, 5)

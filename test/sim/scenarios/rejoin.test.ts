@@ -2,6 +2,7 @@ import type { SimProcess } from '@cassiopeia/env'
 import { parseNodeOptions } from '../../../packages/server/src/base/common/options'
 import { eraseIfLeft } from '../../../packages/server/src/node/rejoin'
 import { seeds } from '../../seed'
+import { deepOnly } from '../../tiers'
 import { Pods } from './pods'
 
 const [SEED] = seeds(1) as [number]
@@ -17,12 +18,12 @@ async function untilRejoined(pods: Pods, index: number, old: string): Promise<vo
 }
 
 describe(`rejoin (seed ${SEED})`, () => {
-  test('two pods are drained, a founder among them: they join as new nodes, and can be added', async () => {
-    const pods = await Pods.install(SEED, 5)
-    const olds = [2, 4].map((index) => pods.idOf(index))
+  test('pods are drained, a founder among them: they join as new nodes, and can be added', async () => {
+    const drained = [2, ...deepOnly(4)]
+    const pods = await Pods.install(SEED, 3 + drained.length)
+    const olds = drained.map((index) => pods.idOf(index))
     await pods.change({ drain: olds })
-    await untilRejoined(pods, 2, olds[0]!)
-    await untilRejoined(pods, 4, olds[1]!)
+    for (const [at, index] of drained.entries()) await untilRejoined(pods, index, olds[at]!)
     await pods.change({ add: [pods.idOf(2)] })
     await pods.untilMoved()
     expect([pods.clusterIds.size, await pods.lostKeys()]).toEqual([1, []])

@@ -3,7 +3,7 @@ import { startCluster } from '@cassiopeia/server'
 import { seeds } from '../../seed'
 import { byTier } from '../../tiers'
 
-const NODES = 5
+const NODES = byTier(4, 5)
 const STABLE = Array.from({ length: 120 }, (_, i) => `stable ${String(i).padStart(3, '0')}`)
 
 /**
@@ -51,7 +51,7 @@ test.each(seeds(byTier(1, 2)))(
       }
       const writing = async () => {
         while (!isOver) {
-          await pause(5)
+          await pause(byTier(15, 5))
           const key = `other ${random.below(500)}`
           await succeeds(random.chance(0.3) ? client.del(key) : client.set(key, 'y'.repeat(60)))
         }
@@ -61,7 +61,7 @@ test.each(seeds(byTier(1, 2)))(
       }
       const work = [scanning('partition'), scanning('key'), writing(), writing(), deleting()]
       const done = cluster.run(Promise.all(work))
-      for (let round = 0; round < 3; round += 1) {
+      for (let round = 0; round < byTier(2, 3); round += 1) {
         const victim = random.below(NODES)
         await cluster.advance(300)
         cluster.kill(victim)

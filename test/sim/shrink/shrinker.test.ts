@@ -6,6 +6,7 @@ import type { Plan } from '../plan'
 import { FIRST_SEED, plansFor, plantedBug } from '../planted/find'
 import { type ClusterBug, isClusterBug } from '../planted/planted-bug'
 import { type RunResult, runPlan } from '../run'
+import { isSmallPlan } from '../small-plan'
 import { sizeOf } from './edits'
 import { readRepro, reproOf, writeRepro } from './repro'
 import { shrink } from './shrinker'
@@ -20,7 +21,7 @@ async function firstFailing(bug: ClusterBug): Promise<RunResult> {
   for (const plan of plansFor(bug, FIRST_SEED)) {
     // The quiet time is shrunk last: most runs would repeat it, at twice the cost.
     if (plan.quietMs > 0) continue
-    if (!IS_DEEP && (plan.nodes > 3 || plan.operations.length > 3)) continue
+    if (!IS_DEEP && !isSmallPlan(plan)) continue
     const result = await runPlan(plan)
     if (result.violations.some(({ rule }) => bug.rules.includes(rule))) return result
   }

@@ -2,11 +2,12 @@ import { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom, sleep } from '@cassiopeia/env'
 import { startCluster } from '@cassiopeia/server'
 import { sqlite, type ViewEngine } from '@cassiopeia/sql'
+import { byTier } from '../../tiers'
 import type { Checker, Scenario } from './scenario'
 
 const HOSTS = ['view0', 'view1']
 const WRITERS = 6
-const CALM_MS = 2_000
+const CALM_MS = byTier(1_000, 2_000)
 /** After the last fault, the views must have all writes within this time. */
 const SETTLE_MS_MAX = 120_000
 
@@ -24,7 +25,7 @@ export async function runClusterWorld<Checks extends Checker>(
   const { simulation, contactPoints } = cluster
   const { timers } = cluster.clientPorts('judge')
   const nodes = [...contactPoints.keys()]
-  const last = () => sleep(timers, 300 + random.below(6_000))
+  const last = () => sleep(timers, 300 + random.below(byTier(3_000, 6_000)))
   const restart = async (some: readonly number[], pause?: Promise<void>) => {
     for (const each of some) cluster.kill(each)
     await pause
@@ -77,7 +78,7 @@ export async function runClusterWorld<Checks extends Checker>(
     if (scenario.changesSchemaInCluster) writing.push(judge.changeSchema())
     for (let i = 0; i < harms.length; i += 1) {
       await harms[(seed + i) % harms.length]!(random.below(nodes.length))
-      await sleep(timers, random.below(3_000))
+      await sleep(timers, random.below(byTier(1_500, 3_000)))
     }
     isWriting = false
     await Promise.all(writing)
