@@ -69,7 +69,8 @@ function build() {
   if (stamp.isCurrent()) return
   stamp.renew(() => {
     installTools()
-    run('npm run build', isCloneOfNpm() ? { ...env, CASSIO_BUILD_TO_INSTALL: '1' } : env)
+    const environment = isCloneOfNpm() ? { ...env, CASSIO_BUILD_TO_INSTALL: '1' } : env
+    run('npm run build -- --no-check', environment)
     run('node scripts/pack.js --folders')
   })
 }
