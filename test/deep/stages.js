@@ -9,6 +9,7 @@
  * has that file's `path`.
  */
 const { join } = require('node:path')
+const { V8_FLAGS } = require('../jest/v8-flags')
 const { ROOT, simulatedFolders, testFilesThatImport } = require('./test-files')
 
 /** The kinds of simulated runs that have a flag. */
@@ -33,7 +34,7 @@ const randomFiles = () =>
 
 function jestArgs(files) {
   return [
-    '--max-semi-space-size=64',
+    ...V8_FLAGS,
     require.resolve('jest/bin/jest'),
     `--reporters=${join(__dirname, 'reporter.js')}`,
     ...['--runInBand', '--forceExit', '--runTestsByPath', ...files],

@@ -1,7 +1,9 @@
 /**
  * A reporter for Jest that ends a run with each tier's processor time, its slowest files, and all
  * files above the tier's bound. It fails nothing, because processor time varies with the machine.
+ * With CASSIO_TEST_COSTS=FILE it also writes the times of all files and tests there, as JSON.
  */
+const { writeFileSync } = require('node:fs')
 const { relative, sep } = require('node:path')
 
 const FILES_SHOWN = 10
@@ -50,14 +52,17 @@ module.exports = class CostsReporter {
     const files = testResults
       // A file that could not be loaded has no time.
       .filter(({ perfStats }) => perfStats.processorMs !== undefined)
-      .map(({ testFilePath, displayName, numPassingTests, numFailingTests, perfStats }) => ({
+      .map(({ testFilePath, displayName, perfStats, ...result }) => ({
         path: relative(this.rootDir, testFilePath).replaceAll(sep, '/'),
         tier: displayName.name,
-        tests: numPassingTests + numFailingTests,
+        tests: result.numPassingTests + result.numFailingTests,
         ms: perfStats.processorMs,
         productLoadMs: perfStats.productLoadMs,
+        elapsedMs: perfStats.runtime,
+        elapsedMsOfTests: result.testResults.map(({ fullName, duration }) => [fullName, duration]),
       }))
-    const { CASSIO_TEST_DEEP, CASSIO_TEST_AMOUNT } = process.env
+    const { CASSIO_TEST_DEEP, CASSIO_TEST_AMOUNT, CASSIO_TEST_COSTS } = process.env
+    if (CASSIO_TEST_COSTS) writeFileSync(CASSIO_TEST_COSTS, JSON.stringify(files))
     const hasBounds = !CASSIO_TEST_DEEP && !CASSIO_TEST_AMOUNT
     for (const tier of Object.keys(BOUNDS_MS)) {
       const ofTier = files.filter((file) => file.tier === tier)

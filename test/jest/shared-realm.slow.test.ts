@@ -55,6 +55,13 @@ const FILES = {
       void Promise.reject(new Error('dropped'))
       await new Promise((resolve) => setImmediate(resolve))
     })`,
+  // The reporter's timer fires every second, and so before this one.
+  'j-guarded-long': `test('waits while timers must not be set', async () => {
+      const real = setTimeout
+      globalThis.setTimeout = () => { throw new Error('guarded') }
+      await new Promise((resolve) => real(resolve, 1_300))
+      globalThis.setTimeout = real
+    })`,
 }
 
 const cleanup = new Cleanup()
@@ -105,6 +112,7 @@ test.each([
   ['a file asks for the sandbox: it can mock', 'g-sandbox', /^$/],
   ['a rejection is not handled: the file fails', 'i-rejects', /dropped/],
   ['a module is compiled inside a simulation: it loads', 'h-guarded', /^$/],
+  ['the reporter ticks inside a simulation: the file passes', 'j-guarded-long', /^$/],
 ])('shared realm: %s', (_, file, message) => {
   expect(results.find(({ name }) => name.includes(file))?.message).toMatch(message)
 })
