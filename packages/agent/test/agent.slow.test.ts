@@ -1,5 +1,6 @@
 import { grant, passwordOf, SECRET, withAccess } from '../../server/test/cluster/access/support'
 import { connectClient, withCluster } from '../../server/test/node/support'
+import { ANY_SIZE } from './any-size'
 import { dnsQuery, dnsResult, type Reply, SimHost, THREE } from './world'
 
 const WEB = 'GET /v1/health/service/web'
@@ -36,9 +37,9 @@ test('agent: blocking queries: only a change of their service ends them', async 
 })
 
 test('agent: cut off: errors before its first full copy; afterwards stale data with its age', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const host = new SimHost(cluster, 'h1')
-    const cut = () => cluster.partition([[0, 1, 2], ['h1']])
+    const cut = () => cluster.partition([[...cluster.contactPoints.keys()], ['h1']])
     const lookUp = () => dnsResult(host.askDns(dnsQuery('web.service.consul', 1)))
     cut()
     const agent = await host.agent({ directory: '/agent' })
@@ -72,7 +73,7 @@ test('agent: cut off: errors before its first full copy; afterwards stale data w
 })
 
 test('agent: requests of web pages, commands and bad names: all are refused', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const host = new SimHost(cluster, 'h1')
     await host.agent({ services: [host.define({ id: 'own' })] })
     const status = async (...args: Parameters<SimHost['ask']>) => (await host.ask(...args)).status
@@ -102,7 +103,7 @@ test('agent: requests of web pages, commands and bad names: all are refused', as
 })
 
 test('agent: registered by HTTP: reports, maintenance, and removal when overdue', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const host = new SimHost(cluster, 'h1')
     await host.agent()
     const listed = async (line: string, body?: object) => {
@@ -126,7 +127,7 @@ test('agent: registered by HTTP: reports, maintenance, and removal when overdue'
 })
 
 test('agent: keys: it reads only mirrored prefixes, and writes only writable ones', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const client = await connectClient(cluster)
     const entries = { 'config/a/b': 'one', 'config/c': { n: 2 }, secret: 'x', 'services/x': 1 }
     await cluster.run(client.setMany(Object.entries(entries)))
@@ -168,7 +169,7 @@ test('agent: a name without a grant: 403, and its other services stay', async ()
     expect((await host.ask('GET /v1/catalog/services')).json).toEqual({ web: [] })
     const other = await new SimHost(cluster, 'h2').agent({ mirror: ['config/'] }, login)
     expect((await cluster.run(other.failed)).code).toBe('CASSIO_FORBIDDEN')
-  })
+  }, ANY_SIZE)
 })
 
 test('agent: two relays, and one ends: followers continue; a wrong token is refused', async () => {
@@ -199,7 +200,7 @@ test('agent: two relays, and one ends: followers continue; a wrong token is refu
     await cluster.run(relays[1]!.close())
     await cluster.advance(30_000)
     expect(agent.status().copies[0]!.staleMs).toBeGreaterThan(30_000)
-  })
+  }, ANY_SIZE)
 })
 
 test("agent: a relay's token and certificate are renewed: followers come back", async () => {
@@ -242,11 +243,11 @@ test('agent: a service of its settings has no grant: the others are still kept c
     host.code = 503
     await cluster.advance(2_000)
     expect((await host.ask(`${WEB}?passing`)).json).toEqual([])
-  })
+  }, ANY_SIZE)
 })
 
 test('agent: a request with a body to a relay: refused, and the body is not kept', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const host = new SimHost(cluster, 'h1')
     await host.agent({ relay: { listen: { host: 'localhost', port: 8502 } } })
     await cluster.advance(1_000)
@@ -257,7 +258,7 @@ test('agent: a request with a body to a relay: refused, and the body is not kept
 })
 
 test('agent: all keys are deleted: it says so, restores its own, and then reads none', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const client = await connectClient(cluster)
     const host = new SimHost(cluster, 'h1')
     const own = host.client()
@@ -285,7 +286,7 @@ test('agent: all keys are deleted: it says so, restores its own, and then reads 
 })
 
 test('agent: a restart or a crash: reports to ttl checks count for the rest of their time', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const host = new SimHost(cluster, 'h1')
     const options = { directory: '/agent', services: [host.define({ check: 'ttl:20s' })] }
     const agent = await host.agent(options)

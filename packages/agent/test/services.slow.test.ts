@@ -3,6 +3,7 @@ import type { SimulatedCluster } from '../../server/src'
 import { grant, passwordOf, SECRET, withAccess } from '../../server/test/cluster/access/support'
 import { connectClient, withCluster } from '../../server/test/node/support'
 import { Registration, type Service, setMaintenance } from '../src'
+import { ANY_SIZE } from './any-size'
 import { SimHost, THREE } from './world'
 
 const CHECK = { check: 'http://localhost:8080/health', every: '1s', timeout: '500ms' }
@@ -82,7 +83,7 @@ test('service: cut off for longer than its lease: it registers again', async () 
 })
 
 test('service: a successor starts while it drains: the successor stays listed', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const seen = await statuses(cluster, await connectClient(cluster))
     const host = new SimHost(cluster, 'h1')
     const first = register(host, CHECK)
@@ -98,7 +99,7 @@ test('service: a successor starts while it drains: the successor stays listed', 
 })
 
 test('service: a ttl check: critical until a report, and again without one', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const seen = await statuses(cluster, await connectClient(cluster))
     const host = new SimHost(cluster, 'h1')
     await host.agent({ services: [host.define({ check: 'ttl:3s' })] })
@@ -125,11 +126,11 @@ test('service: a user that may only write services/web/: it registers web, and n
     await cluster.advance(8_000)
     expect([seen, refused]).toEqual([['passing'], ['CASSIO_FORBIDDEN']])
     expect([web.wasRegistered, db.wasRegistered]).toEqual([true, false])
-  })
+  }, ANY_SIZE)
 })
 
 test('service: two processes with one id: the older waits until the newer has ended', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const seen = await statuses(cluster, await connectClient(cluster))
     const host = new SimHost(cluster, 'h1')
     register(host, CHECK)
@@ -144,7 +145,7 @@ test('service: two processes with one id: the older waits until the newer has en
 })
 
 test('service: its record is deleted or overwritten: it returns, with one write', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const client = await connectClient(cluster)
     const seen = await statuses(cluster, client)
     const { key } = register(new SimHost(cluster, 'h1'), CHECK)
@@ -162,7 +163,7 @@ test('service: its record is deleted or overwritten: it returns, with one write'
       await cluster.advance(12_000)
       expect(seen).toEqual([status, 'passing'])
     }
-    cluster.partition([[0, 1, 2, 'client'], ['h1']])
+    cluster.partition([[...cluster.contactPoints.keys(), 'client'], ['h1']])
     await cluster.advance(12_000)
     expect(seen.at(-1)).toBe('gone')
     await cluster.run(client.set(key, { status: 'written meanwhile' }))
@@ -188,11 +189,11 @@ test('service: its user may write but not read: a deleted record returns in a mi
     await cluster.run(root.del(key))
     await cluster.advance(70_000)
     expect(seen).toEqual(['passing', 'gone', 'passing'])
-  })
+  }, ANY_SIZE)
 })
 
 test('service: an agent has the same instance: no flapping, and the other one follows', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const seen = await statuses(cluster, await connectClient(cluster))
     const host = new SimHost(cluster, 'h1')
     const agent = await host.agent({ services: [host.define({})] })
@@ -213,7 +214,7 @@ test('service: an agent has the same instance: no flapping, and the other one fo
 })
 
 test('service: maintenance under another spelling of its name: it begins and ends', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const client = await connectClient(cluster)
     const seen = await statuses(cluster, client)
     await cluster.run(setMaintenance(client, { name: 'WEB', host: 'h1' }, 'new disk'))

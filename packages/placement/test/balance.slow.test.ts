@@ -1,3 +1,4 @@
+import { byTier } from '../../../test/tiers'
 import {
   balance,
   type MembershipPreview,
@@ -11,6 +12,9 @@ import { joins, joinsAndLeaves, membersOf, nodeIds, OPTIONS, SeededRandom } from
 
 const FULLEST_MAX = 1.03
 const MOVED_MAX = 1.01
+const NODES = byTier(30, 100)
+const NODES_IN_RACKS = byTier(25, 60)
+const CHANGES = byTier(20, 100)
 
 /** Checks each change against the bounds, and prints the worst of them and some samples. */
 function checkAndPrint(title: string, previews: MembershipPreview[], samples: number[]): void {
@@ -33,32 +37,32 @@ function checkAndPrint(title: string, previews: MembershipPreview[], samples: nu
   process.stdout.write(`${[...lines, worst].join('\n')}\n\n`)
 }
 
-test('balance: 3 to 100 nodes, one join at a time: bounds hold at each change (2^12, RF=3)', () => {
-  const changes = joins(membersOf(nodeIds(100)), 3, 100)
+test(`balance: 3 to ${NODES} nodes, one join at a time: bounds hold at each change (2^12, RF=3)`, () => {
+  const changes = joins(membersOf(nodeIds(NODES)), 3, NODES)
   const previews = [...previewMembership(undefined, changes, OPTIONS)]
-  checkAndPrint('3 to 100 nodes, one at a time', previews, [3, 5, 12, 25, 50, 100])
+  checkAndPrint(`3 to ${NODES} nodes, one at a time`, previews, [3, 5, 12, 25, 50, 100])
 })
 
 test.each([1])(
-  'balance: 100 random joins and leaves: bounds hold at each (2^12, RF=3, seed %i)',
+  `balance: ${CHANGES} random joins and leaves: bounds hold at each (2^12, RF=3, seed %i)`,
   (seed) => {
-    const bounds = { start: 25, least: 10, most: 60, count: 100 }
+    const bounds = { start: 25, least: 10, most: 60, count: CHANGES }
     const changes = joinsAndLeaves(new SeededRandom(seed), membersOf(nodeIds(130, seed)), bounds)
     const previews = [...previewMembership(undefined, changes, OPTIONS)]
-    checkAndPrint(`100 random joins and leaves, 10 to 60 nodes, seed ${seed}`, previews, [])
+    checkAndPrint(`${CHANGES} random joins and leaves, 10 to 60 nodes, seed ${seed}`, previews, [])
   },
 )
 
 test.each([2, 3, 5])(
-  'balance: 3 to 60 nodes in %i racks: bounds hold at each change (2^12, RF=3)',
+  `balance: 3 to ${NODES_IN_RACKS} nodes in %i racks: bounds hold at each change (2^12, RF=3)`,
   (racks) => {
     const changes = joins(
-      membersOf(nodeIds(60), (i) => `rack-${i % racks}`),
+      membersOf(nodeIds(NODES_IN_RACKS), (i) => `rack-${i % racks}`),
       3,
-      60,
+      NODES_IN_RACKS,
     )
     const previews = [...previewMembership(undefined, changes, OPTIONS)]
-    checkAndPrint(`3 to 60 nodes in ${racks} racks`, previews, [5, 12, 25, 50])
+    checkAndPrint(`3 to ${NODES_IN_RACKS} nodes in ${racks} racks`, previews, [5, 12, 25, 50])
   },
 )
 

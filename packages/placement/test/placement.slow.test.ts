@@ -1,4 +1,5 @@
 import { leastProcessorMs } from '../../../test/processor-time'
+import { byTier, deepOnly } from '../../../test/tiers'
 import {
   balance,
   minimumMovement,
@@ -76,9 +77,9 @@ test('placement: members in another order: the same table (seed 1)', () => {
   }
 })
 
-test('placement: the same members again: the same table (30 changes, 5 racks, seed 2)', () => {
+test('placement: the same members again: the same table (5 racks, seed 2)', () => {
   const all = membersOf(nodeIds(50), (i) => `rack-${i % 5}`)
-  const bounds = { start: 8, least: 3, most: 14, count: 30 }
+  const bounds = { start: 8, least: 3, most: 14, count: byTier(10, 30) }
   let table: PlacementTable | undefined
   for (const members of joinsAndLeaves(new SeededRandom(2), all, bounds)) {
     table = nextPlacement(table, members, OPTIONS)
@@ -100,17 +101,13 @@ test('placement: a node joins: it takes the partitions that are most similar to 
   expect(sums.held / held).toBeGreaterThan(sums.other / (table.partitionCount - held) + 0.1)
 })
 
-test.each([
-  [3, ['1+1+1']],
-  [4, ['1+1+1']],
-  [5, ['1+1+1']],
-])(
+test.each([[3, ['1+1+1']], [4, ['1+1+1']], ...deepOnly<[number, string[]]>([5, ['1+1+1']])])(
   'placement: %i racks, random joins and leaves: racks share no partition (seed 3)',
   (racks, shapes) => {
     const all = membersOf(nodeIds(90), (i) => `rack-${i % racks}`)
     // The first members of each rack never leave, so there are always racks enough.
     const fixed = all.slice(0, racks)
-    const bounds = { start: 10, least: 1, most: 25, count: 30 }
+    const bounds = { start: 10, least: 1, most: 25, count: byTier(10, 30) }
     const changes = joinsAndLeaves(new SeededRandom(3), all.slice(racks), bounds)
     const withFixed = changes.map((members) => [...fixed, ...members])
     let worst = 0
@@ -231,19 +228,19 @@ test('placement: partition bits other than the table has: refused', () => {
 
 test('placement: one join at a time to 20 nodes at 2^16 partitions: balanced', () => {
   const options = { ...OPTIONS, partitionBits: 16 }
-  const changes = joins(membersOf(nodeIds(20)), 18, 20)
+  const changes = joins(membersOf(nodeIds(20)), byTier(19, 18), 20)
   for (const preview of previewMembership(undefined, changes, options)) {
     expect(preview.fullest).toBeLessThan(1.001)
     expect(preview.moved).toBeLessThanOrEqual(1.01 * preview.movedMinimum)
   }
 })
 
-test('placement: racks of unequal size, random joins and leaves: rules hold (seeds 5, 6)', () => {
-  for (const seed of [5, 6]) {
+test('placement: racks of unequal size, random joins and leaves: rules hold (from seed 5)', () => {
+  for (const seed of [5, ...deepOnly(6)]) {
     const random = new SeededRandom(seed)
     const fixed = membersOf(nodeIds(5, seed), (i) => `rack-${i}`)
     const all = membersOf(nodeIds(60, seed + 100), () => `rack-${random.below(5)}`)
-    const bounds = { start: 3, least: 1, most: 12, count: 30 }
+    const bounds = { start: 3, least: 1, most: 12, count: byTier(10, 30) }
     const changes = joinsAndLeaves(random, all, bounds).map((members) => [...fixed, ...members])
     for (const preview of previewMembership(undefined, changes, OPTIONS)) {
       expect(rackShapes(preview.table, [...fixed, ...all])).toEqual(['1+1+1'])

@@ -8,9 +8,15 @@ import {
   type SqlValue,
 } from '@cassiopeia/protocol'
 import { SqlEngine, type SqlOptions, type SqlPorts } from '../src'
+import { compile } from '../src/sqlite/host'
 import { MemoryStore } from './memory-store'
 
 const SQLITE = readSqliteBinary()
+/**
+ * V8 shares machine code between modules with the same bytes while one of them is alive. This
+ * export keeps one alive, so that SQLite is not optimized again after each garbage collection.
+ */
+export const KEPT_MODULE: object = compile(SQLITE)
 
 export const SHOP = `
   CREATE TABLE users (id INTEGER PRIMARY KEY, name TEXT NOT NULL, score INTEGER DEFAULT 0) STRICT;

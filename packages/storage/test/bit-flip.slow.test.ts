@@ -76,7 +76,7 @@ describe('bit flips', () => {
         level ? [1, 2, 2] : [1, 1, 1],
       )
       for (const { path, parts, entry } of level ? tables.slice(1) : tables) {
-        const tried = await eachBit(entry.info.bytes, byTier(101, 17), async (bit) => {
+        const tried = await eachBit(entry.info.bytes, byTier(211, 17), async (bit) => {
           const disk = world.disk.copy()
           disk.flipBit(path, bit)
           const part = parts.find(({ from, to }) => from <= bit >>> 3 && bit >>> 3 < to)!
@@ -121,7 +121,7 @@ describe('bit flips', () => {
 
   test('bit flips: the manifest: refused', async () => {
     const world = await damageWorld('close')
-    const tried = await eachBit(world.disk.find(MANIFEST).length, 1, async (bit) => {
+    const tried = await eachBit(world.disk.find(MANIFEST).length, byTier(7, 1), async (bit) => {
       const disk = world.disk.copy()
       disk.flipBit(MANIFEST, bit)
       await expectRefused(disk, MANIFEST)

@@ -22,7 +22,14 @@ function newRun(seed: number): { sim: Simulation; node: SimProcess; run: CrashWo
   return { sim, node, run: new CrashWorkload(sim, node) }
 }
 
-async function callsOfWorkload(): Promise<number> {
+let callsCounted: Promise<number> | undefined
+
+function callsOfWorkload(): Promise<number> {
+  callsCounted ??= countCalls()
+  return callsCounted
+}
+
+async function countCalls(): Promise<number> {
   const { node, run } = newRun(1)
   await run.runToEnd()
   return node.disk.ioCalls + CALLS_MORE
@@ -77,7 +84,7 @@ describe('crash', () => {
   ] as const) {
     testPoints(
       `crash: at each I/O call: opens with all that was acknowledged (${crash})`,
-      { calls: callsOfWorkload, sample: byTier(12, 45), seeds },
+      { calls: callsOfWorkload, sample: byTier(6, 45), seeds },
       async (call, seed) => {
         const { run } = await crashAt(call, seed, crash)
         expect(run.problems).toEqual([])
@@ -88,7 +95,7 @@ describe('crash', () => {
 
   testPoints(
     'crash: again during the opening after a crash: opens the next time',
-    { calls: callsOfWorkload, sample: byTier(12, 45) },
+    { calls: callsOfWorkload, sample: byTier(6, 45) },
     async (call, seed) => {
       const { sim, node, run } = await crashAt(call, seed, undefined)
       for (const calls of [1 + (seed % 7), 1 + (call % 61)]) {
@@ -106,7 +113,7 @@ describe('crash', () => {
 
   testSeeds(
     'crash: at any moment of writes, flushes and compactions all at once: nothing is lost',
-    byTier(15, 60),
+    byTier(8, 60),
     async (seed) => {
       const { sim, node } = simulate(seed)
       const random = sim.random('moment')
@@ -144,7 +151,7 @@ describe('disk faults', () => {
       testPoints(
         `disk faults: ${fault} at each I/O call ${permanent ? 'and all later ones' : 'once'}: ` +
           'no hang, no false answer, nothing acknowledged is lost',
-        { calls: callsOfWorkload, sample: byTier(8, 40) },
+        { calls: callsOfWorkload, sample: byTier(3, 40) },
         async (call, seed) => {
           const { node, run } = newRun(seed)
           node.disk.faults.failCall(call, fault, { permanent })

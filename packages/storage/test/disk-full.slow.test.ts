@@ -1,6 +1,7 @@
 import type { Disk, DiskFile, SimProcess, Simulation } from '@cassiopeia/env'
 import { type CassioError, cellKey } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../test/seed'
+import { byTier } from '../../../test/tiers'
 import { type KeyValueStore, openStore, type StorePorts } from '../src'
 import { testPoints } from './crash-points'
 import {
@@ -148,7 +149,7 @@ describe('disk full: the log', () => {
   }
 
   test('disk full: crash while it is full, at each free byte: nothing refused appears', async () => {
-    for (let free = 0; free < 400; free += 7) {
+    for (let free = 0; free < 400; free += byTier(21, 7)) {
       const { sim, node } = simulate(free + 1)
       const written = newWritten()
       await sim.run(async () => {
@@ -247,7 +248,7 @@ describe('disk full: tables', () => {
 
   test('disk full: closed while a flush waits for space: settles, at every amount of free space', async () => {
     // From no space at all to space for the table but not for the manifest.
-    for (let free = 0; free < 2_600; free += 13) {
+    for (let free = 0; free < 2_600; free += byTier(65, 13)) {
       const { sim, node } = simulate(free + 1)
       const written = newWritten()
       await sim.run(
@@ -549,7 +550,7 @@ describe('disk full: removals', () => {
   }
 
   const aloneName = 'disk full: removals alone: refused before flushes and merges lack room'
-  testSeeds(aloneName, 5, async (seed) => {
+  testSeeds(aloneName, byTier(1, 5), async (seed) => {
     const { sim, node } = simulate(seed)
     node.disk.faults.quotaBytes = 3 * MIB
     await sim.run(
@@ -630,7 +631,7 @@ describe('disk full: at any call', () => {
 
   testPoints(
     'disk full: ENOSPC from an I/O call on, then room: recovers by itself, or failed for good',
-    { calls: callsOfWorkload, sample: 60 },
+    { calls: callsOfWorkload, sample: byTier(12, 60) },
     async (call, seed) => {
       const { sim, node } = simulate(seed)
       const written = newWritten()

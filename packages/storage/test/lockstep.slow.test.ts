@@ -2,7 +2,6 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { KeyedRandom, nodePorts, type SimProcess, type Simulation } from '@cassiopeia/env'
 import { testSeeds } from '../../../test/seed'
-import { byTier } from '../../../test/tiers'
 import { digestsOf, leavesOf, request } from './digest/digest-support'
 import {
   askModel,
@@ -19,6 +18,7 @@ import {
   writeGroup,
 } from './lockstep-support'
 import { Model, openClient, simulate, type TestClient, type TestOptions } from './support'
+import { byTier } from '../../../test/tiers'
 
 /** Where a store under test runs. */
 interface Environment {
@@ -158,7 +158,7 @@ function simulated(sim: Simulation, node: SimProcess): Environment {
 describe('store: lockstep', () => {
   testSeeds(
     'store: random operations on a simulated disk: as the model (300 steps)',
-    byTier(6, 25),
+    byTier(2, 25),
     async (seed) => {
       const { sim, node } = simulate(seed)
       await sim.run(() => lockstep(new KeyedRandom(seed, 'lockstep'), 300, [simulated(sim, node)]))
@@ -167,7 +167,7 @@ describe('store: lockstep', () => {
 
   testSeeds(
     'store: the same operations under two sets of options: the same answers (200 steps)',
-    byTier(2, 8),
+    byTier(1, 8),
     async (seed) => {
       const { sim, node } = simulate(seed)
       const environments = [node, sim.process('other')].map((each) => simulated(sim, each))
@@ -175,30 +175,26 @@ describe('store: lockstep', () => {
     },
   )
 
-  testSeeds(
-    'store: random operations on a real disk: as the model (200 steps)',
-    byTier(1, 2),
-    async (seed) => {
-      const parent = mkdtempSync(`${tmpdir()}/cassio-store-`)
-      const ports = nodePorts()
-      try {
-        await lockstep(new KeyedRandom(seed, 'lockstep'), 200, [
-          {
-            open: (options) => openClient(ports, options),
-            directory: `${parent}/data`,
-            wallMs: () => ports.clock.wallMs(),
-            sleep: (ms) => new Promise((resolve) => ports.timers.after(ms, resolve)),
-          },
-        ])
-      } finally {
-        rmSync(parent, { recursive: true })
-      }
-    },
-  )
+  testSeeds('store: random operations on a real disk: as the model', byTier(1, 2), async (seed) => {
+    const parent = mkdtempSync(`${tmpdir()}/cassio-store-`)
+    const ports = nodePorts()
+    try {
+      await lockstep(new KeyedRandom(seed, 'lockstep'), byTier(80, 200), [
+        {
+          open: (options) => openClient(ports, options),
+          directory: `${parent}/data`,
+          wallMs: () => ports.clock.wallMs(),
+          sleep: (ms) => new Promise((resolve) => ports.timers.after(ms, resolve)),
+        },
+      ])
+    } finally {
+      rmSync(parent, { recursive: true })
+    }
+  })
 
   testSeeds(
     'store: crashes at any moment: a prefix survives, with all that was acknowledged',
-    byTier(10, 25),
+    byTier(4, 25),
     (seed) => new CrashRun(seed).run(),
   )
 })

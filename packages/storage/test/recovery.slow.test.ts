@@ -491,7 +491,7 @@ describe('recovery', () => {
 
     testSeeds(
       'recovery: a log of several memtables, crashed while it is written to tables: all there',
-      byTier(8, 40),
+      byTier(4, 40),
       async (seed) => {
         const world = await writtenLog(many, { segmentBytes: 1_024 })
         const { sim, node } = world

@@ -1,4 +1,5 @@
 import { type CassioError, cellKey, keyHash } from '@cassiopeia/protocol'
+import { byTier } from '../../../test/tiers'
 import { NEVER_PROVEN, openStore } from '../src'
 import {
   describeCells,
@@ -518,7 +519,7 @@ describe('store: opening and closing', () => {
     ['a snapshot', (client) => client.store.snapshot('/snapshot')],
   ] satisfies [string, (client: TestClient) => Promise<unknown>][]) {
     test(`store: close during ${what}, at any moment: it ends or says closed, nothing is lost`, async () => {
-      for (let moment = 0; moment < 30; moment += 1) {
+      for (let moment = 0; moment < 30; moment += byTier(4, 1)) {
         const { sim, node } = simulate(moment)
         await sim.run(async () => {
           const options = { memtableBytes: 4_096, tableBytes: 4_096, blockBytes: 512 }

@@ -2,6 +2,7 @@ import type { SimulatedCluster } from '../../../server/src'
 import { grant, passwordOf, withAccess } from '../../../server/test/cluster/access/support'
 import { connectClient, withCluster } from '../../../server/test/node/support'
 import type { AgentOptions } from '../../src'
+import { ANY_SIZE } from '../any-size'
 import { SimHost, THREE } from '../world'
 
 const KEY = '/v1/kv/app/k'
@@ -81,7 +82,7 @@ test('consul: a lock through two agents: one holder, and other clients see the v
 })
 
 test('consul: a session ends: by its TTL, a check, or its agent; its keys are freed', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const [h1, h2] = [await Host.start(cluster, 'h1'), await Host.start(cluster, 'h2')]
     const client = await connectClient(cluster)
     const isAlive = async (id: string) =>
@@ -125,7 +126,7 @@ test('consul: a session ends: by its TTL, a check, or its agent; its keys are fr
 })
 
 test('consul: the copies of an agent stand still: locks and semaphores are still right', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const [h1, h2] = await relayAndFollower(cluster)
     const [a] = [await h1.session(), await h2.session()]
     await cluster.advance(6_000)
@@ -148,7 +149,7 @@ test('consul: the copies of an agent stand still: locks and semaphores are still
 })
 
 test('consul: the copies stand still: the holder of a semaphore learns of its loss', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const [h1, h2] = await relayAndFollower(cluster)
     const a = await h2.session({ Behavior: 'delete' })
     await cluster.advance(6_000)
@@ -165,7 +166,7 @@ test('consul: the copies stand still: the holder of a semaphore learns of its lo
 })
 
 test('consul: a copy has the list of a semaphore but no records: the cluster answers', async () => {
-  await withCluster(THREE, async (cluster) => {
+  await withCluster(ANY_SIZE, async (cluster) => {
     const [h1, h2] = await relayAndFollower(cluster)
     const a = await h1.session()
     await h1.ask('PUT /v1/kv/app/s/.lock?cas=0', [a])
@@ -180,7 +181,7 @@ test('consul: a copy has the list of a semaphore but no records: the cluster ans
 test.each(['_consul/keys/app/k', '_consul/', 'app/', ''])(
   'consul: another client deletes the keys %j: the holder learns at once',
   async (prefix) => {
-    await withCluster(THREE, async (cluster) => {
+    await withCluster(ANY_SIZE, async (cluster) => {
       const [h1, h2] = [await Host.start(cluster, 'h1'), await Host.start(cluster, 'h2')]
       const client = await connectClient(cluster)
       const a = await h1.session()
@@ -260,5 +261,5 @@ test('consul: an agent without the grant for locks: keys work, and sessions name
       expect((await host.ask('GET /v1/kv/app/?recurse&consistent')).json).toHaveLength(1)
     }
     expect((await h3.ask(`DELETE ${KEY}`)).json).toBe(true)
-  })
+  }, ANY_SIZE)
 })

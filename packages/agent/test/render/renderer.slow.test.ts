@@ -1,4 +1,4 @@
-import { deepOnly } from '../../../../test/tiers'
+import { byTier, deepOnly } from '../../../../test/tiers'
 import { Template } from '../../src/render/template'
 import { FILE, type Host, World } from './world'
 
@@ -363,14 +363,15 @@ describe('render', () => {
     },
   )
 
+  const HOSTS = byTier(8, 40)
   test.each([
-    ['nothing', {}, 40, 40, 40],
-    ['a probe', PROBE, 40, 40, 0],
-    ['both', { ...PROBE, spread: '30s' }, 1, 5, 0],
-  ])('one bad value on 40 hosts, with %s', async (_, fields, least, most, broken) => {
+    ['nothing', {}, HOSTS, HOSTS, HOSTS],
+    ['a probe', PROBE, HOSTS, HOSTS, 0],
+    ['both', { ...PROBE, spread: '30s' }, 1, byTier(2, 5), 0],
+  ])(`one bad value on ${HOSTS} hosts, with %s`, async (_, fields, least, most, broken) => {
     const world = await World.start()
     const hosts: Host[] = []
-    for (let i = 0; i < 40; i += 1) hosts.push(await world.host(fields))
+    for (let i = 0; i < HOSTS; i += 1) hosts.push(await world.host(fields))
     await world.advance(4_000)
     await world.set('config/mode', 'poison')
     await world.advance(1_500)

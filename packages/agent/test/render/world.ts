@@ -30,7 +30,8 @@ export class World {
 
   /** Begins with the mode "a", and the servers s1 to s4. */
   static async start(seed: number | string = 1): Promise<World> {
-    const cluster = await startCluster({ simulated: true, nodes: 1, seed })
+    const node = { partitionBits: 10 }
+    const cluster = await startCluster({ simulated: true, nodes: 1, seed, node })
     const world = new World(cluster, clientOn(cluster, cluster.clientPorts()))
     await cluster.run(world.client.connect())
     await world.set('config/mode', 'a')

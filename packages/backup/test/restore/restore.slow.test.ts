@@ -5,7 +5,7 @@ import { chunkKey, decodeFile, fileKey } from '@cassiopeia/files'
 import { CassioError } from '@cassiopeia/protocol'
 import { storedList } from '@cassiopeia/server'
 import { chooseSeed } from '../../../../test/seed'
-import { deepOnly } from '../../../../test/tiers'
+import { byTier, deepOnly } from '../../../../test/tiers'
 import { connectClient, failure } from '../../../server/test/node/support'
 import { RespClient } from '../../../server/test/protocols/redis/resp-client'
 import type { SavedPoint } from '../../src'
@@ -75,7 +75,7 @@ describe(`restore (seed ${SEED})`, () => {
     ]
     for (const command of commands) expect(await redis(command)).not.toBeInstanceOf(Error)
     await old.run(async () => {
-      await client.setMany(numbered('key/', 200))
+      await client.setMany(numbered('key/', byTier(20, 200)))
       await client.set(Buffer.of(0xfe, 0), Buffer.of(1, 2), { expiresAtMs: FAR_MS })
       await client.set('object', { a: [1, 2n] })
       await writeLongList(old, 'long')

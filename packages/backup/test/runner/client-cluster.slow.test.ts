@@ -15,7 +15,7 @@ afterEach(() => cleanup.run())
 
 test('runner: simulated nodes, two users with only the grant backup: they take turns, and 1 % of changes store under 3 %', async () => {
   const secret = 'known to the nodes and to root'
-  const node = { secret, repairLagMs: 1_000 }
+  const node = { secret, repairLagMs: 1_000, partitionBits: 10 }
   const cluster = await startCluster({ simulated: true, nodes: 3, seed: chooseSeed(), node })
   const { contactPoints, simulation } = cluster
   const s3 = new SimS3(simulation)

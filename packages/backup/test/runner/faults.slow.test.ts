@@ -1,12 +1,13 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../test/seed'
+import { byTier } from '../../../../test/tiers'
 import type { SavedBackup } from '../../src/runner/runner'
 import { runSchedule } from '../../src/runner/schedule'
 import { HOUR_MS, World } from './world'
 
 test('runner: killed at every request: listed points are complete, and the next run tidies up', async () => {
   let kills = 0
-  for (let isDone = false; !isDone; kills++) {
+  for (let isDone = false; !isDone; kills += byTier(3, 1)) {
     const world = new World()
     const { cluster, s3, simulation } = world
     const options = { keepMs: HOUR_MS, isFull: true, packBytes: 4_000 }
@@ -44,7 +45,7 @@ test('runner: killed at every request: listed points are complete, and the next 
 
 test('runner: paused for hours at every request, while another one goes on: it does no harm', async () => {
   let pauses = 0
-  for (let wasPaused = true; wasPaused; pauses++) {
+  for (let wasPaused = true; wasPaused; pauses += byTier(3, 1)) {
     const world = new World()
     const { cluster, s3, simulation } = world
     const options = { keepMs: 1, isFull: pauses % 2 === 0, packBytes: 4_000 }
@@ -126,7 +127,7 @@ test('schedule: two runners: take one point at each interval between them', asyn
 
 testSeeds(
   'schedule: a faulty bucket, an absent cluster, lost locks: it goes on',
-  3,
+  byTier(1, 3),
   async (seed) => {
     const world = new World(seed)
     const { cluster, s3 } = world

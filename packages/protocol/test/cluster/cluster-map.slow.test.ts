@@ -2,6 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { unpackReleased } from '../../../../test/formats/released'
+import { byTier } from '../../../../test/tiers'
 import {
   type ClusterMap,
   decodeClusterMap,
@@ -124,6 +125,8 @@ describe('cluster map as the released version reads it', () => {
   })
 })
 
+const ROUNDS = byTier(400, 2_000)
+
 describe(`cluster map, damaged (seed ${SEED})`, () => {
   const random = new SeededRandom(SEED)
   const maps = Array.from({ length: 8 }, () => drawMap(random))
@@ -142,7 +145,7 @@ describe(`cluster map, damaged (seed ${SEED})`, () => {
 
   it('some bytes changed: refused, or another sound map', () => {
     let refused = 0
-    for (let round = 0; round < 2_000; round += 1) {
+    for (let round = 0; round < ROUNDS; round += 1) {
       const bytes = Buffer.from(encodeClusterMap(random.pick(maps)))
       // Most of it is numbers of partitions and seats; what gives it its shape is in front and behind.
       const near = random.pick([64, 512, bytes.length])
@@ -154,25 +157,25 @@ describe(`cluster map, damaged (seed ${SEED})`, () => {
       if (map === undefined) refused += 1
       else expect(isSound(map)).toBe(true)
     }
-    expect(refused).toBeGreaterThan(500)
-    expect(refused).toBeLessThan(2_000)
+    expect(refused).toBeGreaterThan(ROUNDS / 4)
+    expect(refused).toBeLessThan(ROUNDS)
   })
 
   it('any part replaced by something else: refused, or another sound map', () => {
     let refused = 0
-    for (let round = 0; round < 2_000; round += 1) {
+    for (let round = 0; round < ROUNDS; round += 1) {
       const fields = unpack(encodeClusterMap(random.pick(maps))) as { before?: unknown }
       replaceSomething(fields, random)
       const map = decodedOrRefused(() => decodeClusterMap(pack(fields)))
       if (map === undefined) refused += 1
       else expect(isSound(map)).toBe(true)
     }
-    expect(refused).toBeGreaterThan(1_000)
+    expect(refused).toBeGreaterThan(ROUNDS / 2)
   })
 
   it('changes of a map, any part replaced: refused, or another change', () => {
     let refused = 0
-    for (let round = 0; round < 2_000; round += 1) {
+    for (let round = 0; round < ROUNDS; round += 1) {
       const map = random.pick(maps)
       const fields = unpack(encodeMapChange(drawChange(random, map)))
       replaceSomething(fields, random)
@@ -180,7 +183,7 @@ describe(`cluster map, damaged (seed ${SEED})`, () => {
       if (change === undefined) refused += 1
       else expect(decodeMapChange(encodeMapChange(change), map)).toEqual(change)
     }
-    expect(refused).toBeGreaterThan(500)
+    expect(refused).toBeGreaterThan(ROUNDS / 4)
   })
 
   it('a later format: the error says so', () => {

@@ -15,6 +15,7 @@ import {
   ReplicaRequest,
   Request,
 } from '@cassiopeia/protocol'
+import { deepOnly } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import { errorText, RespClient } from '../protocols/redis/resp-client'
 import { connectClient, withCluster } from './support'
@@ -676,7 +677,7 @@ describe('peer session', () => {
 })
 
 describe('node under attack', () => {
-  it.each([1, 2, 3])(
+  it.each([1, ...deepOnly(2, 3)])(
     'node under attack: mutated frames from strangers, clients and peers: another client works on undisturbed (seed %d)',
     async (seed) => {
       const cluster = await withCluster(

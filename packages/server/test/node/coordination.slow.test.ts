@@ -13,7 +13,7 @@ function withClients(
   seed: number,
   body: (cluster: SimulatedCluster, clients: CassioClient[]) => Promise<void>,
 ): Promise<unknown> {
-  return withCluster({ nodes: 3, seed }, async (cluster) => {
+  return withCluster({ nodes: 3, seed, node: { partitionBits: 10 } }, async (cluster) => {
     const clients = await connectAll(cluster)
     await body(cluster, clients)
     await cluster.run(Promise.all(clients.map((client) => client.disconnect())))

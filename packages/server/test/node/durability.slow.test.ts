@@ -6,7 +6,7 @@ import { connectClient, withCluster } from './support'
 import { cellOf, WireClient } from './wire-client'
 
 describe('durability', () => {
-  it.each(seeds(byTier(2, 5)))(
+  it.each(seeds(byTier(1, 5)))(
     'durability: every machine loses power at once: all acknowledged writes are read back (seed %d)',
     async (seed) => {
       const cluster = await withCluster(
@@ -48,7 +48,7 @@ describe('durability', () => {
     },
   )
 
-  it.each(seeds(byTier(2, 4)))(
+  it.each(seeds(byTier(1, 4)))(
     'durability: one writer, one key, power cuts: what is read is never older than what was acknowledged (seed %d)',
     async (seed) => {
       await withCluster({ nodes: 3, seed }, async (cluster) => {

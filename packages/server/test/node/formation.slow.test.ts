@@ -1,6 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom, type Ports, Simulation } from '@cassiopeia/env'
 import { type CassioError, MessageType, pack } from '@cassiopeia/protocol'
+import { byTier } from '../../../../test/tiers'
 import { type Node, type NodeOptions, startCluster, startNode } from '../../src'
 import { connectClient, failure, withCluster } from './support'
 import { cellOf, WireClient } from './wire-client'
@@ -414,8 +415,10 @@ describe('start', () => {
     const calls = healthy.machine(0).disk.ioCalls
     await healthy.close()
     expect(calls).toBeGreaterThan(10)
-    for (const fault of ['EIO', 'ENOSPC', 'short-write'] as const) {
-      for (let call = 1; call <= calls; call += 1) {
+    const faults = ['EIO', 'ENOSPC', 'short-write'] as const
+    for (const [turn, fault] of faults.entries()) {
+      // In the gate each call fails in one way, and the ways take turns.
+      for (let call = byTier(1 + turn, 1); call <= calls; call += byTier(faults.length, 1)) {
         const founders = new Founders(9)
         const { simulation } = founders
         const machine = founders.process(0)

@@ -1,5 +1,6 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { ConsistencyLevel, decodeResult, MessageType } from '@cassiopeia/protocol'
+import { byTier, deepOnly } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import { connectClient, failure, keyHeldBy, withCluster } from './support'
 import { cellOf, WireClient } from './wire-client'
@@ -158,7 +159,7 @@ describe('liveness', () => {
     })
   })
 
-  it.each([1, 2])(
+  it.each([1, ...deepOnly(2)])(
     'liveness: damaged, split and reset links between nodes: no wrong value, and all is well after (seed %d)',
     async (seed) => {
       const cluster = await withCluster({ nodes: 3, seed }, async (cluster) => {
@@ -227,7 +228,7 @@ describe('liveness', () => {
 
 describe('close', () => {
   it('close: requests in flight are answered, the node ends, and nothing is left to do', async () => {
-    for (let seed = 1; seed <= 8; seed += 1) {
+    for (let seed = 1; seed <= byTier(2, 8); seed += 1) {
       await withCluster({ nodes: 3, seed }, async (cluster) => {
         const random = new KeyedRandom(seed, 'close')
         const wire = await WireClient.connect(cluster.simulation, cluster.contactPoints[0]!)

@@ -1,5 +1,6 @@
 import { decodeResult, MessageType } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
+import { byTier, deepOnly } from '../../../../test/tiers'
 import { connectClient, withCluster } from './support'
 import { WireClient } from './wire-client'
 
@@ -13,7 +14,10 @@ describe('scan', () => {
   it('scan: values far larger than a page: every key once, in bounded pages', async () => {
     await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
       const client = await connectClient(cluster)
-      const names = Array.from({ length: 60 }, (_, i) => `key ${String(i).padStart(2, '0')}`)
+      const names = Array.from(
+        { length: byTier(16, 60) },
+        (_, i) => `key ${String(i).padStart(2, '0')}`,
+      )
       for (const name of names) await cluster.run(client.set(name, Buffer.alloc(400_000, 1)))
       const seen: string[] = []
       await cluster.run(async () => {
@@ -80,7 +84,7 @@ describe('scan', () => {
     },
   )
 
-  it.each([1, 2])(
+  it.each([1, ...deepOnly(2)])(
     'scan: random keys, deletes and page sizes, one replica behind: agrees with get (seed %d)',
     async (seed) => {
       await withCluster({ nodes: 4, seed, node: { partitionBits: 10 } }, async (cluster) => {

@@ -49,6 +49,8 @@ export class WireClient {
     this.messages.push({ type, body: Buffer.from(buffer.subarray(from, to)) })
   })
   private readonly connection: Connection
+  /** Tests poll `text` after every event, so it is decoded again only after a new chunk. */
+  private decoded: { lastChunk?: Buffer; text: string } = { text: '' }
 
   constructor(
     private readonly simulation: Simulation,
@@ -89,7 +91,11 @@ export class WireClient {
   }
 
   get text(): string {
-    return Buffer.concat(this.raw).toString('latin1')
+    const lastChunk = this.raw.at(-1)
+    if (lastChunk !== this.decoded.lastChunk) {
+      this.decoded = { lastChunk, text: Buffer.concat(this.raw).toString('latin1') }
+    }
+    return this.decoded.text
   }
 
   get nowMs(): number {

@@ -15,7 +15,7 @@ const realSetTimeout = setTimeout
 const realSetImmediate = setImmediate
 /** Jest gives each test file a copy of `Date`, taken before any run. */
 const today = () => new globalThis.Date()
-const ONE = { nodes: 1, virtualDate: true }
+const ONE = { nodes: 1, virtualDate: true, node: { partitionBits: 10 } }
 
 const pause = (ms: number) => new Promise((done) => setTimeout(done, ms))
 

@@ -1,6 +1,7 @@
 import { KeyedRandom, readSqliteBinary, Simulation } from '@cassiopeia/env'
 import type { SqlStatement, SqlValue } from '@cassiopeia/protocol'
 import { seeds } from '../../../../test/seed'
+import { byTier } from '../../../../test/tiers'
 import type { Database } from '../../src/database'
 import { sqliteOpener } from '../../src/sqlite/sqlite-database'
 import { inWorld, unordered } from '../world'
@@ -76,7 +77,7 @@ test.each(CASES)(
         const random = new KeyedRandom(seed, target)
         const views = [world.sql, world.open(), world.open()]
         world.store.delayMs = 30
-        for (let step = 0; step < 250; step += 1) {
+        for (let step = 0; step < byTier(100, 250); step += 1) {
           const statements = Array.from({ length: 1 + random.below(2) }, () => draw(random, target))
           const got = await views[random.below(3)]!.write({ statements }).then(
             ({ results }) => results.map(({ rowsAffected }) => rowsAffected),

@@ -11,6 +11,7 @@ import {
   writeStamp,
 } from '@cassiopeia/protocol'
 import { HAS_USUAL_SEEDS, testSeeds } from '../../../../test/seed'
+import { byTier } from '../../../../test/tiers'
 import { PurgeTimes, type TombstoneProof } from '../../src'
 import { withDelayedMerges } from '../engine/compact/delayed-merges'
 import { randomOptions } from '../lockstep-support'
@@ -25,6 +26,7 @@ import {
 } from '../support'
 
 const LAST_TAG = Buffer.alloc(8, 0xff)
+const SEEDS = byTier(5, 25)
 const done = { purged: 0, sideMerges: 0 }
 
 /**
@@ -146,13 +148,15 @@ function hashOf(key: string): number {
 }
 
 describe('expired values', () => {
-  testSeeds('expired values: late cells, late merges and power cuts: none comes back', 25, (seed) =>
-    new Replica(seed).run(),
+  testSeeds(
+    'expired values: late cells, late merges and power cuts: none comes back',
+    SEEDS,
+    (seed) => new Replica(seed).run(),
   )
 
   test('expired values: the random runs have purged, and merged on two threads', () => {
     if (!HAS_USUAL_SEEDS) return
-    expect(done.purged).toBeGreaterThan(1_000)
-    expect(done.sideMerges).toBeGreaterThan(5)
+    expect(done.purged).toBeGreaterThan(40 * SEEDS)
+    expect(done.sideMerges).toBeGreaterThan(SEEDS / 5)
   })
 })

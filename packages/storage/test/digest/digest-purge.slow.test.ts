@@ -10,7 +10,7 @@ import { ALL, digestsOf, leavesOf } from './digest-support'
 const PARTS = 4
 const LAST_TAG = Buffer.alloc(8, 0xff)
 /** Seeds for each part. There are several parts, so that none takes long. */
-const SEEDS = byTier(6, 35)
+const SEEDS = byTier(2, 35)
 
 /** Tombstones removed and merges done, summed over all seeds. */
 const done = { purged: 0, merged: 0 }

@@ -176,7 +176,7 @@ describe('drop', () => {
 
   testSeeds(
     'drop: crashes amid drops, writes, flushes and compactions: each partition is whole or gone, once dropped gone',
-    byTier(5, 25),
+    byTier(2, 25),
     async (seed) => {
       const { sim, node } = simulate(seed)
       const run = new DropRun(sim, node)

@@ -1,5 +1,6 @@
 import type { CassioError } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../test/seed'
+import { byTier } from '../../../../test/tiers'
 import { NEVER_PROVEN } from '../../src'
 import {
   describeCells,
@@ -131,7 +132,7 @@ describe('snapshot', () => {
 
   testSeeds(
     'snapshot: amid writes, flushes and merges: all that was acknowledged before, and a prefix',
-    25,
+    byTier(6, 25),
     async (seed) => {
       const { sim, node } = simulate(seed)
       const random = sim.random('snapshot')
@@ -190,7 +191,7 @@ describe('snapshot', () => {
         })
         return { ...world, client }
       }
-      for (let calls = 1; ; calls += 1) {
+      for (let calls = 1; ; calls += byTier(3, 1)) {
         const { sim, node, client } = await prepare(calls)
         const limit = node.disk.ioCalls + calls
         let done = false

@@ -1,5 +1,6 @@
 import type { DiskFault, KeyedRandom } from '@cassiopeia/env'
 import { testSeeds } from '../../../../test/seed'
+import { byTier } from '../../../../test/tiers'
 import type { JobResult, MergeJob, MergeProgress, TableRef } from '../../src/jobs/job'
 import { comparePositions, type Position } from '../../src/table/position'
 import type { TableInfo } from '../../src/table/table-info'
@@ -67,7 +68,7 @@ async function randomSetting(world: JobWorld, random: KeyedRandom, size = 200): 
 }
 
 describe('merge job', () => {
-  testSeeds('merge job: any tables: as the model', 60, async (seed) => {
+  testSeeds('merge job: any tables: as the model', byTier(15, 60), async (seed) => {
     const world = new JobWorld(seed)
     await world.sim.run(async () => {
       const setting = await randomSetting(world, world.sim.random('setting'))
@@ -89,7 +90,7 @@ describe('merge job', () => {
 
   testSeeds(
     'merge job: a crash after any progress: nothing lost, nothing risen',
-    60,
+    byTier(15, 60),
     async (seed) => {
       const world = new JobWorld(seed)
       await world.sim.run(async () => {

@@ -1,5 +1,6 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { testSeeds } from '../../../../test/seed'
+import { byTier } from '../../../../test/tiers'
 import { BlockCache } from '../../src/table/block-cache'
 import { Find } from '../../src/table/table'
 import { openTableFile } from '../../src/table/table-file'
@@ -56,42 +57,46 @@ function absentee(random: KeyedRandom, entries: readonly Entry[]): Entry | undef
 }
 
 describe('table', () => {
-  testSeeds('table: random cells: found as a model has them, sync and async', 8, async (seed) => {
-    for (const shape of SHAPES) {
-      const { sim, node } = simulate(seed)
-      const random = new KeyedRandom(seed, 'cells')
-      const { disk } = node.ports
-      const entries = randomEntries(random, shape)
-      await sim.run(async () => {
-        const info = await writeTable(disk, 3, entries, {
-          blockBytes: [512, 4096, 32_768][random.below(3)]!,
-          compression: random.chance(0.5) ? 'none' : 'deflate',
-          filterBitsPerKey: random.below(3) * 5,
-          ...randomFormat(random),
-        })
-        const cache = new BlockCache([0, 20_000, 200_000, 10_000_000][random.below(4)]!, 512)
-        const { table, damages } = await openTable(disk, info, cache)
-        for (let i = 0; i < 200; i += 1) {
-          const wanted = entries[random.below(entries.length)]!
-          expect(isCell(findSync(table, wanted), wanted)).toBe(true)
-          const missing = absentee(random, entries)
-          if (missing !== undefined) expect(findSync(table, missing)).toBeUndefined()
-        }
-        // Starts many reads at once, which the disk completes in any order.
-        await Promise.all(
-          Array.from({ length: 100 }, async () => {
+  testSeeds(
+    'table: random cells: found as a model has them, sync and async',
+    byTier(3, 8),
+    async (seed) => {
+      for (const shape of SHAPES) {
+        const { sim, node } = simulate(seed)
+        const random = new KeyedRandom(seed, 'cells')
+        const { disk } = node.ports
+        const entries = randomEntries(random, shape)
+        await sim.run(async () => {
+          const info = await writeTable(disk, 3, entries, {
+            blockBytes: [512, 4096, 32_768][random.below(3)]!,
+            compression: random.chance(0.5) ? 'none' : 'deflate',
+            filterBitsPerKey: random.below(3) * 5,
+            ...randomFormat(random),
+          })
+          const cache = new BlockCache([0, 20_000, 200_000, 10_000_000][random.below(4)]!, 512)
+          const { table, damages } = await openTable(disk, info, cache)
+          for (let i = 0; i < 200; i += 1) {
             const wanted = entries[random.below(entries.length)]!
-            expect(isCell(await findAsync(table, wanted), wanted)).toBe(true)
+            expect(isCell(findSync(table, wanted), wanted)).toBe(true)
             const missing = absentee(random, entries)
-            if (missing !== undefined) expect(await findAsync(table, missing)).toBeUndefined()
-          }),
-        )
-        expect(damages).toEqual([])
-        table.release()
-        expect(cache.bytes - cache.blockBytes).toBe(0)
-      })
-    }
-  })
+            if (missing !== undefined) expect(findSync(table, missing)).toBeUndefined()
+          }
+          // Starts many reads at once, which the disk completes in any order.
+          await Promise.all(
+            Array.from({ length: 100 }, async () => {
+              const wanted = entries[random.below(entries.length)]!
+              expect(isCell(await findAsync(table, wanted), wanted)).toBe(true)
+              const missing = absentee(random, entries)
+              if (missing !== undefined) expect(await findAsync(table, missing)).toBeUndefined()
+            }),
+          )
+          expect(damages).toEqual([])
+          table.release()
+          expect(cache.bytes - cache.blockBytes).toBe(0)
+        })
+      }
+    },
+  )
 
   test('table: many tables and a small cache: within its budget but for one lookup', async () => {
     const { sim, node } = simulate(1)
@@ -151,35 +156,39 @@ describe('table', () => {
     })
   })
 
-  testSeeds('table: keys whose hashes agree: each is found, none in vain', 5, async (seed) => {
-    const { sim, node } = simulate(seed)
-    const { disk } = node.ports
-    const random = new KeyedRandom(seed, 'keys')
-    const hashes = Array.from({ length: 1 + random.below(4) }, () => random.below(2 ** 31))
-    const alike = (each: Entry) => ({ ...each, hash: hashes[each.key.length % hashes.length]! })
-    for (const make of [tombstones, (count: number) => numbered(count, 0)]) {
-      const entries = make(400).map(alike)
-      await sim.run(async () => {
-        const info = await writeTable(disk, 1, entries, {
-          blockBytes: 512,
-          ...randomFormat(random),
-        })
-        // If the cache has space for only one block, a lookup that needs two must still end.
-        for (const bytesMax of [0, 1_000_000]) {
-          const { table } = await openTable(disk, info, new BlockCache(bytesMax, 512))
-          for (let i = 0; i < 500; i += 1) {
-            const wanted = entries[random.below(entries.length)]!
-            expect(isCell(findSync(table, wanted), wanted)).toBe(true)
-            expect(isCell(await findAsync(table, wanted), wanted)).toBe(true)
-            const missing = absentee(random, entries)
-            if (missing !== undefined) expect(findSync(table, alike(missing))).toBeUndefined()
+  testSeeds(
+    'table: keys whose hashes agree: each is found, none in vain',
+    byTier(2, 5),
+    async (seed) => {
+      const { sim, node } = simulate(seed)
+      const { disk } = node.ports
+      const random = new KeyedRandom(seed, 'keys')
+      const hashes = Array.from({ length: 1 + random.below(4) }, () => random.below(2 ** 31))
+      const alike = (each: Entry) => ({ ...each, hash: hashes[each.key.length % hashes.length]! })
+      for (const make of [tombstones, (count: number) => numbered(count, 0)]) {
+        const entries = make(400).map(alike)
+        await sim.run(async () => {
+          const info = await writeTable(disk, 1, entries, {
+            blockBytes: 512,
+            ...randomFormat(random),
+          })
+          // If the cache has space for only one block, a lookup that needs two must still end.
+          for (const bytesMax of [0, 1_000_000]) {
+            const { table } = await openTable(disk, info, new BlockCache(bytesMax, 512))
+            for (let i = 0; i < 500; i += 1) {
+              const wanted = entries[random.below(entries.length)]!
+              expect(isCell(findSync(table, wanted), wanted)).toBe(true)
+              expect(isCell(await findAsync(table, wanted), wanted)).toBe(true)
+              const missing = absentee(random, entries)
+              if (missing !== undefined) expect(findSync(table, alike(missing))).toBeUndefined()
+            }
+            table.release()
           }
-          table.release()
-        }
-        await disk.unlink(pathOf(1))
-      })
-    }
-  })
+          await disk.unlink(pathOf(1))
+        })
+      }
+    },
+  )
 
   test('table: a delete table in memory: its index counts with what searches need', async () => {
     const { sim, node } = simulate(1)

@@ -1,4 +1,5 @@
 import { encodeCall, MessageType } from '@cassiopeia/protocol'
+import { deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { PAGE_BYTES_MAX } from '../../../src/replication/replica/page-reader'
 import { connectClient, withCluster } from '../../node/support'
@@ -37,8 +38,7 @@ describe.each([1, 3])('unread answers, %d nodes', (nodes) => {
   test.each([
     ['GET', 21],
     ['GETEX', 21],
-    ['GETEX', 22],
-    ['GETEX', 23],
+    ...deepOnly<[string, number]>(['GETEX', 22], ['GETEX', 23]),
   ])(
     'many Redis clients, %s, seed %d: stay within the budget, and are dropped when others need it',
     async (command, seed) => {
@@ -139,9 +139,9 @@ describe.each([1, 3])('unread answers, %d nodes', (nodes) => {
       }
       await advance(cluster, 1_000)
       for (const client of clients) client.resume()
+      const texts = names.map(textOf)
       const answers = clients.map((client) => Promise.all(names.map(() => client.next())))
-      for (const each of await cluster.run(Promise.all(answers)))
-        expect(each).toEqual(names.map(textOf))
+      for (const each of await cluster.run(Promise.all(answers))) expect(each).toEqual(texts)
       expect(cluster.node(0).context.transport.outputBudget.bytes).toBe(0)
     })
   })

@@ -4,7 +4,7 @@ import { WireClient } from '../../node/wire-client'
 import { ask, parseAnswers } from './http-client'
 
 const one = { nodes: 1, seed: 'http connections' }
-const three = { nodes: 3, seed: 'http connections' }
+const three = { nodes: 3, seed: 'http connections', node: { partitionBits: 10 } }
 
 function request(first: string, body = '', more = ''): string {
   const length = body === '' ? '' : `Content-Length: ${body.length}\r\n`

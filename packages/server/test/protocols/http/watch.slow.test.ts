@@ -1,10 +1,11 @@
+import { byTier } from '../../../../../test/tiers'
 import { encodeCursor } from '../../../src/replication/watch/cursor'
 import { Watches } from '../../../src/replication/watch/watches'
 import { connectClient, withCluster } from '../../node/support'
 import { WireClient } from '../../node/wire-client'
 import { ask, linesOf, parseAnswers } from './http-client'
 
-const three = { nodes: 3, seed: 'http watch' }
+const three = { nodes: 3, seed: 'http watch', node: { partitionBits: 10 } }
 
 interface ServerSent {
   readonly id?: string
@@ -128,7 +129,8 @@ describe('http: watch', () => {
   })
 
   test('http: a client that does not read: memory is bounded, and it gets a gap', async () => {
-    await withCluster({ ...three, node: { valueBytesMax: 1024 * 1024 } }, async (cluster) => {
+    const options = { ...three, nodes: byTier(1, 3), node: { valueBytesMax: 1024 * 1024 } }
+    await withCluster(options, async (cluster) => {
       const wire = await WireClient.dial(cluster.simulation, cluster.contactPoints[0]!)
       wire.write(Buffer.from('GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n'))
       await cluster.simulation.runUntil(() => wire.text.includes('heartbeat'), 10_000)

@@ -3,9 +3,12 @@ import { encodeRequest, expectAnswers, RespClient } from './resp-client'
 
 const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong kind of value'
 
+/** Fewer partitions than by default let a cluster start sooner. */
+const FEW = { partitionBits: 10 }
+
 describe('resp: hashes, lists, sets and sorted sets', () => {
   test('resp: each command on a value of its type, and on one of another', async () => {
-    await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
+    await withCluster({ nodes: 3, seed: 1, node: FEW }, async (cluster) => {
       const client = await RespClient.dial(cluster)
       await expectAnswers(cluster, client, [
         ['HSET h a 1 b 2', 2],
@@ -86,7 +89,7 @@ describe('resp: hashes, lists, sets and sorted sets', () => {
   })
 
   test('resp: elements move from list to list, and within one', async () => {
-    await withCluster({ nodes: 3, seed: 3 }, async (cluster) => {
+    await withCluster({ nodes: 3, seed: 3, node: FEW }, async (cluster) => {
       const client = await RespClient.dial(cluster)
       await expectAnswers(cluster, client, [
         ['RPUSH a 1 2 3', 3],
@@ -113,7 +116,7 @@ describe('resp: hashes, lists, sets and sorted sets', () => {
   })
 
   test('resp: blocked clients get elements pushed at any node, and each element goes to one', async () => {
-    await withCluster({ nodes: 3, seed: 4 }, async (cluster) => {
+    await withCluster({ nodes: 3, seed: 4, node: FEW }, async (cluster) => {
       const workers = await Promise.all([0, 1, 2].map((node) => RespClient.dial(cluster, node)))
       const source = await RespClient.dial(cluster, 1)
       const taken = workers.map(async (worker) => {
@@ -157,7 +160,7 @@ describe('resp: hashes, lists, sets and sorted sets', () => {
 
   // Replicas send large values only to a node that does not have them.
   test('resp: a large hash that clients of all nodes change: no change is lost', async () => {
-    await withCluster({ nodes: 3, seed: 10 }, async (cluster) => {
+    await withCluster({ nodes: 3, seed: 10, node: FEW }, async (cluster) => {
       const clients = await Promise.all([0, 1, 2].map((node) => RespClient.dial(cluster, node)))
       await cluster.run(clients[0]!.ask('HSET', 'h', 'large', 'x'.repeat(100_000)))
       const change = async (client: RespClient) => {
@@ -180,7 +183,7 @@ describe('resp: hashes, lists, sets and sorted sets', () => {
     ['BZPOPMIN q 0', 'ZADD q 1 job', 'ZCARD q'],
     ['BZPOPMAX q 0', 'ZADD q 1 job', 'ZCARD q'],
   ])('resp: a client blocked in %s disconnects: nothing is popped', async (wait, add, count) => {
-    await withCluster({ nodes: 3, seed: 5 }, async (cluster) => {
+    await withCluster({ nodes: 3, seed: 5, node: FEW }, async (cluster) => {
       const source = await RespClient.dial(cluster)
       for (const leave of ['end', 'destroy'] as const) {
         const worker = await RespClient.dial(cluster)
@@ -199,7 +202,7 @@ describe('resp: hashes, lists, sets and sorted sets', () => {
   })
 
   test('resp: a client half-closes after its requests: available elements are popped, without blocking', async () => {
-    await withCluster({ nodes: 3, seed: 6 }, async (cluster) => {
+    await withCluster({ nodes: 3, seed: 6, node: FEW }, async (cluster) => {
       const client = await RespClient.dial(cluster)
       const requests = [
         'RPUSH q a',
@@ -224,7 +227,7 @@ describe('resp: hashes, lists, sets and sorted sets', () => {
   ])(
     'resp: a client blocked in %s leaves at any moment: an element is delivered or stays',
     async (pop, add, read, all) => {
-      await withCluster({ nodes: 3, seed: 7 }, async (cluster) => {
+      await withCluster({ nodes: 3, seed: 7, node: FEW }, async (cluster) => {
         const source = await RespClient.dial(cluster)
         const outcomes = new Set<string>()
         for (let afterMs = 0; afterMs < 12; afterMs += 0.5) {
@@ -251,7 +254,7 @@ describe('resp: hashes, lists, sets and sorted sets', () => {
   )
 
   test('resp: a client pops an element, and closes before the answer: it is put back', async () => {
-    await withCluster({ nodes: 3, seed: 8 }, async (cluster) => {
+    await withCluster({ nodes: 3, seed: 8, node: FEW }, async (cluster) => {
       const source = await RespClient.dial(cluster)
       // The answer has not been sent by then.
       for (const node of [0, 1, 2]) cluster.machine(node).disk.faults.slowFactor = 50
@@ -273,7 +276,7 @@ describe('resp: hashes, lists, sets and sorted sets', () => {
   })
 
   test('resp: a node stops while clients wait: they get what comes, or are disconnected', async () => {
-    await withCluster({ nodes: 3, seed: 9 }, async (cluster) => {
+    await withCluster({ nodes: 3, seed: 9, node: FEW }, async (cluster) => {
       const source = await RespClient.dial(cluster, 1)
       const waits = ['BLPOP q 0', 'BLMOVE none other LEFT RIGHT 0', 'XREAD BLOCK 0 STREAMS s 0']
       const outcomes = new Set<string>()

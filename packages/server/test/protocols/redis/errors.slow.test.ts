@@ -1,4 +1,5 @@
 import { CassioError, ERROR_CODES, type ErrorCode } from '@cassiopeia/protocol'
+import { IS_DEEP } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { replyErrorOf, unrepeatable } from '../../../src/protocols/redis/protocol/reply-errors'
 import { withCluster } from '../../node/support'
@@ -31,8 +32,10 @@ describe('resp: errors', () => {
   })
 
   test('resp: a node stops while it carries out a request: the error says if it may have been applied', async () => {
-    await withCluster({ nodes: 3, seed: 3 }, async (cluster) => {
+    await withCluster({ nodes: 3, seed: 3, node: { partitionBits: 10 } }, async (cluster) => {
       const other = await RespClient.dial(cluster, 1)
+      const isStopping = 'ERR CASSIO_CLOSED the node is stopping'
+      const both = [isStopping, `${isStopping}; it may have been applied`]
       const told = new Set<string>()
       for (let afterMs = 0; afterMs < 10; afterMs += 1) {
         const client = await RespClient.dial(cluster, 0, `client-${afterMs}`)
@@ -52,11 +55,10 @@ describe('resp: errors', () => {
         const found = await cluster.run(other.ask('GET', `n${afterMs}`))
         expect([answer, isOpen || found]).toEqual([answer, isOpen || null])
         told.add(answer)
+        if (!IS_DEEP && both.every((each) => told.has(each))) break
         await cluster.run(cluster.restart(0))
         await cluster.advance(3_000)
       }
-      const isStopping = 'ERR CASSIO_CLOSED the node is stopping'
-      const both = [isStopping, `${isStopping}; it may have been applied`]
       expect([...told]).toEqual(expect.arrayContaining(both))
     })
   })
@@ -102,7 +104,7 @@ describe('resp: errors', () => {
   ])(
     'resp: %s while most replicas are lost: a retryable error means that it was not applied',
     async (_, stepMs, requests) => {
-      await withCluster({ nodes: 3, seed: 2 }, async (cluster) => {
+      await withCluster({ nodes: 3, seed: 2, node: { partitionBits: 10 } }, async (cluster) => {
         const answers = new Set<string>()
         for (let afterMs = stepMs; afterMs <= 6 * stepMs; afterMs += stepMs) {
           const client = await RespClient.dial(cluster, 0, `client-${afterMs}`)

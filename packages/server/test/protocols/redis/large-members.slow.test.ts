@@ -1,5 +1,6 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { chooseSeed } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { withCluster } from '../../node/support'
 import type { Answer } from './reply-parser'
@@ -77,6 +78,7 @@ async function askSomehow(ask: Ask, words: Words, way: number): Promise<Answer> 
 
 describe('large hashes and sets through Redis', () => {
   test(`large hashes and sets: random commands: the replies of the small form: CASSIO_TEST_SEED=${seed}`, async () => {
+    const steps = byTier(100, 200)
     const replies: unknown[][] = []
     for (const [nodes, node] of [
       [1, ALL_SMALL],
@@ -89,8 +91,8 @@ describe('large hashes and sets through Redis', () => {
         await ask('RPUSH', 'list', 2, 1)
         await ask('SET', 'text', 'a')
         const own: unknown[] = []
-        for (let i = 0; i < 200; i += 1) {
-          if (i === 100) await ask('HELLO', 3)
+        for (let i = 0; i < steps; i += 1) {
+          if (i === steps / 2) await ask('HELLO', 3)
           const words = randomCommand(random)
           own.push([
             words.join(' '),

@@ -87,7 +87,7 @@ describe('lone node', () => {
         const random = cluster.simulation.random('workload')
         const acked = new Map<string, number>()
         let last = 0
-        for (let life = 0; life < 4; life += 1) {
+        for (let life = 0; life < byTier(2, 4); life += 1) {
           const work = Array.from({ length: 4 }, async (_, connection) => {
             const client = await RespClient.dial(cluster, 0, `redis-${connection}`)
             while (!client.closed) {

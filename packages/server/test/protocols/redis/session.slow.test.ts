@@ -1,3 +1,4 @@
+import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, withCluster } from '../../node/support'
 import type { Answer } from './reply-parser'
@@ -23,7 +24,7 @@ describe('resp session', () => {
       const model = new Map<string, string>()
       const requests: (string | number)[][] = []
       const expected: unknown[] = []
-      for (let i = 0; i < 3_000; i += 1) {
+      for (let i = 0; i < byTier(600, 3_000); i += 1) {
         const key = `k${random.below(40)}`
         const kind = random.below(10)
         if (kind < 4) {
@@ -297,51 +298,54 @@ describe('resp session', () => {
   })
 
   test('resp: with a secret: little is revealed before AUTH, and AUTH must come soon', async () => {
-    await withCluster({ nodes: 3, seed: 8, node: { secret: SECRET } }, async (cluster) => {
-      const sdk = await connectClient(cluster, { secret: SECRET })
-      const client = await RespClient.dial(cluster)
-      const wrong = /^WRONGPASS invalid username-password pair/
-      for (const [request, expected] of [
-        [['GET', 'k'], /^NOAUTH Authentication required\.$/],
-        [['SET', 'k', 'v'], /^NOAUTH /],
-        [['PING'], /^NOAUTH /],
-        [['FOO'], /^NOAUTH /],
-        [['HELLO', '3'], /^NOAUTH .*HELLO must be called/],
-        [['AUTH', 'wrong'], wrong],
-        [['AUTH', `${SECRET} `], wrong],
-        [['AUTH', 'admin', SECRET], wrong],
-        [['HELLO', '3', 'AUTH', 'default', 'wrong'], wrong],
-      ] as const) {
-        expect(errorText(await cluster.run(client.ask(...request)))).toMatch(expected)
-      }
-      expect(await cluster.run(client.ask('AUTH', SECRET))).toBe('OK')
-      expect(await cluster.run(client.ask('SET', 'k', 'v'))).toBe('OK')
-      expect(await cluster.run(sdk.get('k'))).toBe('v')
-      await cluster.advance(60_000)
-      expect(await cluster.run(client.ask('GET', 'k'))).toBe('v')
+    await withCluster(
+      { nodes: byTier(2, 3), seed: 8, node: { secret: SECRET } },
+      async (cluster) => {
+        const sdk = await connectClient(cluster, { secret: SECRET })
+        const client = await RespClient.dial(cluster)
+        const wrong = /^WRONGPASS invalid username-password pair/
+        for (const [request, expected] of [
+          [['GET', 'k'], /^NOAUTH Authentication required\.$/],
+          [['SET', 'k', 'v'], /^NOAUTH /],
+          [['PING'], /^NOAUTH /],
+          [['FOO'], /^NOAUTH /],
+          [['HELLO', '3'], /^NOAUTH .*HELLO must be called/],
+          [['AUTH', 'wrong'], wrong],
+          [['AUTH', `${SECRET} `], wrong],
+          [['AUTH', 'admin', SECRET], wrong],
+          [['HELLO', '3', 'AUTH', 'default', 'wrong'], wrong],
+        ] as const) {
+          expect(errorText(await cluster.run(client.ask(...request)))).toMatch(expected)
+        }
+        expect(await cluster.run(client.ask('AUTH', SECRET))).toBe('OK')
+        expect(await cluster.run(client.ask('SET', 'k', 'v'))).toBe('OK')
+        expect(await cluster.run(sdk.get('k'))).toBe('v')
+        await cluster.advance(60_000)
+        expect(await cluster.run(client.ask('GET', 'k'))).toBe('v')
 
-      // The delays of wrong passwords add up to more than the time to log in.
-      const unsure = await RespClient.dial(cluster, 1)
-      for (let i = 0; i < 7; i += 1) {
-        expect(errorText(await cluster.run(unsure.ask('AUTH', 'wrong')))).toMatch(/^WRONGPASS/)
-      }
-      expect(await cluster.run(unsure.ask('AUTH', SECRET))).toBe('OK')
+        // The delays of wrong passwords add up to more than the time to log in.
+        const unsure = await RespClient.dial(cluster, 1)
+        for (let i = 0; i < 7; i += 1) {
+          expect(errorText(await cluster.run(unsure.ask('AUTH', 'wrong')))).toMatch(/^WRONGPASS/)
+        }
+        expect(await cluster.run(unsure.ask('AUTH', SECRET))).toBe('OK')
 
-      // A pipeline that begins with AUTH, as clients send it.
-      const second = await RespClient.dial(cluster, 1)
-      const answers = await pipeline(cluster, second, [
-        ['HELLO', 3, 'AUTH', 'default', SECRET],
-        ['GET', 'k'],
-        ['RESET'],
-        ['GET', 'k'],
-      ])
-      expect(answers.slice(1, 3)).toEqual(['v', 'RESET'])
-      expect(errorText(answers[3]!)).toMatch(/^NOAUTH /)
-      // After RESET it is a stranger again.
-      expect(errorText(await cluster.run(second.next()))).toMatch(/Authentication took too long/)
-      await cluster.simulation.runUntil(() => second.closed)
-      await cluster.run(sdk.disconnect())
-    })
+        // A pipeline that begins with AUTH, as clients send it.
+        const second = await RespClient.dial(cluster, 1)
+        const answers = await pipeline(cluster, second, [
+          ['HELLO', 3, 'AUTH', 'default', SECRET],
+          ['GET', 'k'],
+          ['RESET'],
+          ['GET', 'k'],
+        ])
+        expect(answers.slice(1, 3)).toEqual(['v', 'RESET'])
+        expect(errorText(answers[3]!)).toMatch(/^NOAUTH /)
+        // After RESET it is a stranger again.
+        expect(errorText(await cluster.run(second.next()))).toMatch(/Authentication took too long/)
+        await cluster.simulation.runUntil(() => second.closed)
+        await cluster.run(sdk.disconnect())
+      },
+    )
   })
 
   test('resp: before AUTH: eleven words, 16 KiB or endless requests close the connection', async () => {

@@ -1,6 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { CELL_STAMP_AT, ConsistencyLevel } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import { partitionOfPrefix, prefixOf } from '../../../src/services/collections/generation-keys'
 import { withCluster } from '../../node/support'
 import { unstampedCell } from '../../replication/coordinator/partition-cells'
@@ -112,8 +113,9 @@ describe('generation sweeper', () => {
       const ask = await askerOf(cluster)
       const model = new Map<string, Set<string>>()
       const pick = () => `k${random.below(6)}`
-      for (let step = 0; step < 70; step += 1) {
-        if (step === 35) {
+      const steps = byTier(30, 70)
+      for (let step = 0; step < steps; step += 1) {
+        if (step === steps / 2) {
           const node = 1 + random.below(3)
           cluster.kill(node)
           await cluster.advance(3_000)

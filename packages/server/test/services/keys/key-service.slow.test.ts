@@ -1,5 +1,5 @@
 import { seeds } from '../../../../../test/seed'
-import { byTier } from '../../../../../test/tiers'
+import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { withCluster } from '../../node/support'
 import type { Answer } from '../../protocols/redis/reply-parser'
@@ -62,7 +62,8 @@ describe('resp keyspace', () => {
       await withCluster({ nodes: 3, seed }, async (cluster) => {
         cluster.skewClock(0, -1_000)
         cluster.skewClock(2, 1_000)
-        const { wrong, changes } = await raceWithChanges(cluster, ['a', 'b'], 150)
+        const writes = byTier(40, 150)
+        const { wrong, changes } = await raceWithChanges(cluster, ['a', 'b'], writes)
         expect(wrong).toEqual([])
         expect(changes).toBeGreaterThan(100)
       })
@@ -100,7 +101,7 @@ describe('resp keyspace', () => {
     await withCluster({ nodes: 3, seed: 4, node }, async (cluster) => {
       const client = await RespClient.dial(cluster)
       await cluster.run(client.ask('MSET', 'a', 1, 'b', 2))
-      await cluster.advance(60_000)
+      await cluster.advance(byTier(10_000, 60_000))
       const [verified] = [0, 1, 2].map((i) => cluster.node(i).counters.partitionsProven)
       expect(verified).toBeGreaterThan(0)
       expect(await cluster.run(client.ask('EXPIRE', 'a', 100))).toBe(1)
@@ -112,7 +113,7 @@ describe('resp keyspace', () => {
     })
   })
 
-  test.each([1, 2])(
+  test.each([1, ...deepOnly(2)])(
     'resp: a node is paused for long during EXPIRE: the old value does not overwrite a new one (seed %d)',
     async (seed) => {
       const node = { respTimeoutMs: 60_000 }

@@ -2,6 +2,7 @@ import { keyspaceIdOfKey, keyspaceNumber } from '@cassiopeia/protocol'
 import { collect } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
 import { BLOCK, startWorld } from './support'
+import { byTier, deepOnly } from '../../../../../test/tiers'
 
 const QUICK_REPAIR = { repairIntervalMs: 2_000, repairLagMs: 200 }
 
@@ -39,7 +40,7 @@ it('blocks: a node was down while a number was reused: keeps no cell, hint or pr
 
 it('blocks: the power fails at any step of a purge: the next keyspace begins empty', async () => {
   const { cluster, client, run, create, stored, close } = await startWorld(1)
-  for (let delayMs = 0; delayMs < 24; delayMs += 2) {
+  for (let delayMs = 0; delayMs < 24; delayMs += byTier(4, 2)) {
     const key = await create(`round${delayMs}`)
     await run(client.set(key('a'), 1))
     expect(await stored(0, 1)).toEqual([key('a')])
@@ -77,7 +78,7 @@ it('blocks: purged under load, also while it moves: requests end, and nothing st
   const options = { ...QUICK_REPAIR, smallCollectionBytesMax: 1_024 }
   const { cluster, client, run, create, stored, close } = await startWorld(4, options)
   const failures = new Set<string>()
-  for (const round of [0, 1, 2]) {
+  for (const round of [...deepOnly(0, 1), 2]) {
     const key = await create('busy', { replicationFactor: 2 + (round % 2) })
     const redis = await RespClient.dial(cluster)
     await run(redis.ask('SELECT', 'busy'))

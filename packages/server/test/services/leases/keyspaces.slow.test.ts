@@ -1,5 +1,6 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { inKeyspace, LEASE_KEY_PREFIX, ValueKind } from '@cassiopeia/protocol'
+import { deepOnly } from '../../../../../test/tiers'
 import { type SimulatedCluster, startCluster } from '../../../src'
 import { CellSpreader } from '../../../src/replication/paxos/cell-spreader'
 import type { SerialService } from '../../../src/replication/paxos/serial-service'
@@ -100,7 +101,7 @@ describe('leases: keyspaces', () => {
     expect(retaking.fence).toBeGreaterThan(fence)
   })
 
-  test.each(['LOCAL_QUORUM', 'ONE'] as const)(
+  test.each(['LOCAL_QUORUM', ...deepOnly('ONE')] as const)(
     'coordination: outside the home of a keyspace at %s with a time to live: all recipes hold',
     async (level) => {
       await start(SITES, 'east')

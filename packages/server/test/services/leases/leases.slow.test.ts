@@ -1,5 +1,6 @@
 import type { CassioClient, WatchEvent } from '@cassiopeia/client'
 import { cellKey, LEASE_KEY_PREFIX, ReplicaOutcome } from '@cassiopeia/protocol'
+import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { ClusterOptions, SimulatedCluster } from '../../../src'
 import { ABILITIES } from '../../../src/node/abilities'
 import { Node } from '../../../src/node/node'
@@ -15,7 +16,8 @@ function withLeases(
   nodes = 3,
   node: ClusterOptions['node'] = {},
 ): Promise<unknown> {
-  return withCluster({ nodes, node, seed: 'leases' }, async (cluster) => {
+  const options = { nodes, node: { partitionBits: 10, ...node }, seed: 'leases' }
+  return withCluster(options, async (cluster) => {
     await body(cluster, await connect(cluster, 'reader'))
   })
 }
@@ -53,36 +55,38 @@ describe('leases', () => {
       { leasesMax: 5 },
     ))
 
-  test.each([1, 3])('leases: %d nodes: keys stay while the holder lives, then go', (nodes) =>
-    withLeases(async (cluster, client) => {
-      const { lease, onLost } = await hold(cluster, 'web', 'h1/web', ['a', 'b', 'c'])
-      await cluster.run(lease.del('c'))
-      await cluster.advance(10_000)
-      expect(await keysIn(cluster, client)).toEqual(['a', 'b'])
-      expect(await cluster.run(client.leases())).toEqual([
-        {
-          name: 'h1/web',
-          state: 'held',
-          fence: lease.fence,
-          ttlMs: 3_000,
-          user: 'default',
-          keys: 3,
-        },
-      ])
-      expect(metricOf(cluster, 'cassiopeia_leases_held')).toBe(1)
-      kill(cluster, 'web')
-      await cluster.advance(1_900)
-      expect(await keysIn(cluster, client)).toEqual(['a', 'b'])
-      await cluster.advance(2_500)
-      expect(await keysIn(cluster, client)).toEqual([])
-      expect(metricOf(cluster, 'cassiopeia_leases_ended_total{cause="silent"}')).toBe(1)
-      expect(metricOf(cluster, 'cassiopeia_lease_keys_deleted_total')).toBe(2)
-      await cluster.advance(8_000)
-      // Only the keys of the keepers are left.
-      const hidden = await keysIn(cluster, client, LEASE_KEY_PREFIX)
-      expect(hidden.filter((key) => !/\0(k0|k1|n[012]|u)$/.test(key))).toEqual([])
-      expect(onLost).not.toHaveBeenCalled()
-    }, nodes),
+  test.each([...deepOnly(1), 3])(
+    'leases: %d nodes: keys stay while the holder lives, then go',
+    (nodes) =>
+      withLeases(async (cluster, client) => {
+        const { lease, onLost } = await hold(cluster, 'web', 'h1/web', ['a', 'b', 'c'])
+        await cluster.run(lease.del('c'))
+        await cluster.advance(10_000)
+        expect(await keysIn(cluster, client)).toEqual(['a', 'b'])
+        expect(await cluster.run(client.leases())).toEqual([
+          {
+            name: 'h1/web',
+            state: 'held',
+            fence: lease.fence,
+            ttlMs: 3_000,
+            user: 'default',
+            keys: 3,
+          },
+        ])
+        expect(metricOf(cluster, 'cassiopeia_leases_held')).toBe(1)
+        kill(cluster, 'web')
+        await cluster.advance(1_900)
+        expect(await keysIn(cluster, client)).toEqual(['a', 'b'])
+        await cluster.advance(2_500)
+        expect(await keysIn(cluster, client)).toEqual([])
+        expect(metricOf(cluster, 'cassiopeia_leases_ended_total{cause="silent"}')).toBe(1)
+        expect(metricOf(cluster, 'cassiopeia_lease_keys_deleted_total')).toBe(2)
+        await cluster.advance(8_000)
+        // Only the keys of the keepers are left.
+        const hidden = await keysIn(cluster, client, LEASE_KEY_PREFIX)
+        expect(hidden.filter((key) => !/\0(k0|k1|n[012]|u)$/.test(key))).toEqual([])
+        expect(onLost).not.toHaveBeenCalled()
+      }, nodes),
   )
 
   test('leases: release and disconnect: the keys are gone when they resolve', () =>
@@ -135,38 +139,42 @@ describe('leases', () => {
     }))
 
   test('leases: keys that were deleted, and created again by others: the end of the lease leaves them', () =>
-    withLeases(async (cluster, client) => {
-      const { lease } = await hold(cluster, 'web', 'web', [
-        'absent',
-        'changed',
-        'expired',
-        'own',
-        'stolen',
-      ])
-      await cluster.run(async () => {
-        for (const key of ['absent', 'changed', 'own']) await lease.del(key)
-        await client.transaction(async (transaction) => transaction.del('stolen'))
-        await client.set('expired', 0, {
-          ifStamp: (await client.getEntry('expired'))!.stamp,
-          ttlMs: 100,
+    withLeases(
+      async (cluster, client) => {
+        const { lease } = await hold(cluster, 'web', 'web', [
+          'absent',
+          'changed',
+          'expired',
+          'own',
+          'stolen',
+        ])
+        await cluster.run(async () => {
+          for (const key of ['absent', 'changed', 'own']) await lease.del(key)
+          await client.transaction(async (transaction) => transaction.del('stolen'))
+          await client.set('expired', 0, {
+            ifStamp: (await client.getEntry('expired'))!.stamp,
+            ttlMs: 100,
+          })
+          await cluster.simulation.sleep(200)
+          for (const key of ['absent', 'expired', 'own'])
+            await client.set(key, 1, { ifAbsent: true })
+          await client.transaction(async (transaction) => {
+            for (const key of ['changed', 'stolen']) transaction.set(key, 1)
+          })
+          // By then the key's record has dropped its operations.
+          await cluster.simulation.sleep(61_000)
+          await client.increment('changed')
+          await lease.set('own', 2)
+          // The inherited fence still refuses older tokens.
+          const stale = await failure(client.set('absent', 2, { fence: lease.fence - 1n }))
+          expect(stale.code).toBe('CASSIO_FENCED')
+          await lease.release()
         })
-        await cluster.simulation.sleep(200)
-        for (const key of ['absent', 'expired', 'own']) await client.set(key, 1, { ifAbsent: true })
-        await client.transaction(async (transaction) => {
-          for (const key of ['changed', 'stolen']) transaction.set(key, 1)
-        })
-        // By then the key's record has dropped its operations.
-        await cluster.simulation.sleep(61_000)
-        await client.increment('changed')
-        await lease.set('own', 2)
-        // The inherited fence still refuses older tokens.
-        const stale = await failure(client.set('absent', 2, { fence: lease.fence - 1n }))
-        expect(stale.code).toBe('CASSIO_FENCED')
-        await lease.release()
-      })
-      await cluster.advance(10_000)
-      expect(await keysIn(cluster, client)).toEqual(['absent', 'changed', 'expired', 'stolen'])
-    }))
+        await cluster.advance(10_000)
+        expect(await keysIn(cluster, client)).toEqual(['absent', 'changed', 'expired', 'stolen'])
+      },
+      byTier(1, 3),
+    ))
 
   test('leases: a write with the fence of an ended lease: refused, also if the key had no value', () =>
     withLeases(async (cluster, client) => {

@@ -2,19 +2,20 @@ import type { CassioClient } from '@cassiopeia/client'
 import { KeyedRandom } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
 import { seeds } from '../../../../../test/seed'
-import { byTier } from '../../../../../test/tiers'
+import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster, SimulatedClusterOptions } from '../../../src'
 import { connectClient, failure, withCluster } from '../../node/support'
 import { insert, Reader, SCHEMA } from './support'
 
 const ALL = 'SELECT id, name FROM items ORDER BY id'
+const FEW_PARTITIONS = { partitionBits: 10 }
 
 /** The client sends its SQL to node 0 for as long as that works. */
 function withSql(
   body: (client: CassioClient, cluster: SimulatedCluster) => Promise<void>,
   options: Omit<SimulatedClusterOptions, 'simulated'> = {},
 ) {
-  return withCluster({ seed: 'sql', ...options }, async (cluster) => {
+  return withCluster({ seed: 'sql', node: FEW_PARTITIONS, ...options }, async (cluster) => {
     const client = await clientOf(cluster, 0)
     await cluster.run(client.sql.applySchema(SCHEMA))
     await body(client, cluster)
@@ -93,20 +94,22 @@ describe('sql: through the SDK', () => {
       expect(await cluster.run(client.sql.query(ALL))).toHaveLength(2)
     }))
 
-  test.each([0, 1, 3, 6])('sql: its node dies %i ms into a write: it never runs twice', (ms) =>
-    withSql(async (client, cluster) => {
-      await cluster.run(client.sql.write('INSERT INTO wages VALUES (1, 0)'))
-      const outcome = client.sql.write('UPDATE wages SET amount = amount + 1').then(
-        () => [1],
-        (error: CassioError) => (error.applied === 'unknown' ? [0, 1] : [0]),
-      )
-      await cluster.advance(ms)
-      cluster.kill(0)
-      const allowed = await cluster.run(outcome)
-      await cluster.advance(15_000)
-      const [row] = await cluster.run(client.sql.query('SELECT amount FROM wages'))
-      expect(allowed).toContain(row!.amount)
-    }),
+  test.each([1, 6, ...deepOnly(0, 3)])(
+    'sql: its node dies %i ms into a write: it never runs twice',
+    (ms) =>
+      withSql(async (client, cluster) => {
+        await cluster.run(client.sql.write('INSERT INTO wages VALUES (1, 0)'))
+        const outcome = client.sql.write('UPDATE wages SET amount = amount + 1').then(
+          () => [1],
+          (error: CassioError) => (error.applied === 'unknown' ? [0, 1] : [0]),
+        )
+        await cluster.advance(ms)
+        cluster.kill(0)
+        const allowed = await cluster.run(outcome)
+        await cluster.advance(15_000)
+        const [row] = await cluster.run(client.sql.query('SELECT amount FROM wages'))
+        expect(allowed).toContain(row!.amount)
+      }),
   )
 
   test('sql: the node of a subscription dies: only the differences are reported', () =>
@@ -135,7 +138,7 @@ describe('sql: through the SDK', () => {
           const random = new KeyedRandom(seed, 'changes')
           const queries = [ALL, 'SELECT count(*) AS id FROM items', `${ALL} LIMIT 3`]
           const readers = queries.map((sql) => new Reader(client.sql.subscribe(sql)))
-          for (let round = 0; round < 3; round += 1) {
+          for (let round = 0; round < byTier(2, 3); round += 1) {
             for (let step = 0; step < 12; step += 1) {
               if (step === 6) cluster.kill(round)
               const id = random.u32() % 8
@@ -187,7 +190,7 @@ describe('sql: through the SDK', () => {
     }))
 
   test('sql: a view: opens with the first request, and closes ten minutes after its last use', () =>
-    withCluster({ nodes: 1 }, async (cluster) => {
+    withCluster({ nodes: 1, node: FEW_PARTITIONS }, async (cluster) => {
       const threads = watchThreads(cluster, 0)
       const client = await connectClient(cluster)
       await cluster.run(client.set('a', 1))
@@ -204,7 +207,7 @@ describe('sql: through the SDK', () => {
     }))
 
   test('sql: the thread dies: a new one takes over, and subscriptions continue', () =>
-    withCluster({ nodes: 1 }, async (cluster) => {
+    withCluster({ nodes: 1, node: FEW_PARTITIONS }, async (cluster) => {
       const threads = watchThreads(cluster, 0)
       const client = await connectClient(cluster)
       await cluster.run(client.sql.applySchema(SCHEMA))
@@ -218,7 +221,7 @@ describe('sql: through the SDK', () => {
     }))
 
   test('sql: the thread is stuck in a statement: it is ended, and a new one takes over', () =>
-    withCluster({ nodes: 1 }, async (cluster) => {
+    withCluster({ nodes: 1, node: FEW_PARTITIONS }, async (cluster) => {
       const threads = watchThreads(cluster, 0)
       const client = await connectClient(cluster)
       await cluster.run(client.sql.query('SELECT 1'))

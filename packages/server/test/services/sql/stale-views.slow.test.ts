@@ -11,7 +11,7 @@ function withViews(
   kind: string,
   body: (near: CassioClient, far: Writer, cluster: SimulatedCluster) => Promise<void>,
 ) {
-  return withCluster({ seed: 'stale views' }, async (cluster) => {
+  return withCluster({ seed: 'stale views', node: { partitionBits: 10 } }, async (cluster) => {
     const connect = (name: string, node: number) =>
       connectClient(cluster, { name, contactPoints: [cluster.contactPoints[node]!] })
     const [near, far] = [await connect('near', 0), await connect('far', 2)]

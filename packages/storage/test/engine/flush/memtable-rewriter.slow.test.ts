@@ -97,7 +97,7 @@ describe('rewrite', () => {
 
   testSeeds(
     'rewrite: a flush or a digest is asked for meanwhile: all that was given is in tables',
-    40,
+    byTier(6, 40),
     async (seed) => {
       const { sim, node } = simulate(seed)
       const random = sim.random('moment')
@@ -210,7 +210,7 @@ describe('rewrite', () => {
 
   testPoints(
     'rewrite: a crash at any I/O call: what was durable is there',
-    { calls: async () => 600, sample: byTier(25, 80), seeds: 3 },
+    { calls: async () => 600, sample: byTier(12, 80), seeds: 3 },
     crashAndCheck,
   )
 })

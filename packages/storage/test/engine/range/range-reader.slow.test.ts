@@ -9,6 +9,7 @@ import {
   isTombstone,
 } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
+import { byTier } from '../../../../../test/tiers'
 import { NEVER_PROVEN, openStore, type ShortRange } from '../../../src'
 import { randomOptions } from '../../lockstep-support'
 import { makeCell, simulate } from '../../support'
@@ -66,7 +67,7 @@ function randomRange(random: KeyedRandom): ShortRange {
 describe('short ranges', () => {
   testSeeds(
     'short ranges: writes, flushes, merges and drops meanwhile: each page is one state of the model',
-    10,
+    byTier(3, 10),
     async (seed) => {
       const { sim, node } = simulate(seed)
       const random = new KeyedRandom(seed, 'ranges')

@@ -1,3 +1,4 @@
+import { IS_DEEP } from '../../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../../src'
 import { withCluster } from '../../../node/support'
 import { createKeyspaces } from '../../keyspace-support'
@@ -24,10 +25,16 @@ const WAYS: Readonly<Record<string, (words: string[]) => string[][]>> = {
   'in a transaction': (words) => [['MULTI'], words, ['EXEC']],
 }
 
+/** The gate sends every request by itself, and a quarter of them in each of the other ways. */
+function requestsFor(way: string): string[][] {
+  const turn = Object.keys(WAYS).indexOf(way)
+  return REQUESTS.filter((_, i) => IS_DEEP || turn === 0 || i % 4 === turn)
+}
+
 /** Sends each request to fresh keys. @returns its answers, and the keys that it leaves. */
 async function answersOf(caller: Caller, way: string): Promise<Answer[]> {
   const all: Answer[] = []
-  for (const words of REQUESTS) {
+  for (const words of requestsFor(way)) {
     const types = words.flatMap((word) => /^([shlezx])(\d|\*.*)?$/.exec(word)?.[1] ?? [])
     await fill(caller, '', types.length === 0 ? 'sh' : types.join(''))
     const answers: Answer[] = []

@@ -1,6 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { HEADER_KIND } from '@cassiopeia/protocol'
 import { amount, chooseSeed } from '../../../../../../../test/seed'
+import { byTier } from '../../../../../../../test/tiers'
 import type { Caller } from '../../../../../src/protocols/redis/command'
 import { COMMANDS } from '../../../../../src/protocols/redis/commands'
 import { parsePopRequest } from '../../../../../src/protocols/redis/commands/pop-operations'
@@ -206,7 +207,7 @@ describe('large lists', () => {
       const both = new BothForms({ guesses, listedBytesMax, shortScanElements: 16 })
       await both.exec(['set', 'text', 'x'])
       const next = randomCommands(random, 12, 60)
-      for (let i = 0; i < amount(300); i += 1) {
+      for (let i = 0; i < amount(byTier(120, 300)); i += 1) {
         await both.exec(...numbered(random.chance(0.2) ? 3 : 1).map(next))
         if (i % 20 === 0) for (const key of ['a', 'b']) await both.check(key)
       }

@@ -1,6 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { DataType } from '@cassiopeia/protocol'
 import { seeds, testSeeds } from '../../../../../../../test/seed'
+import { byTier, deepOnly } from '../../../../../../../test/tiers'
 import type { Caller } from '../../../../../src/protocols/redis/command'
 import { COMMANDS } from '../../../../../src/protocols/redis/commands'
 import { SORTED_SET_FORM } from '../../../../../src/protocols/redis/data-types/large/sorted-set/form'
@@ -164,7 +165,7 @@ describe('large sorted sets', () => {
         shortScanElements: random.chance(0.5) ? 4 : 2_048,
       })
       const small = new Keys({ smallCollectionBytesMax: Number.POSITIVE_INFINITY })
-      for (let step = 0; step < 150; step += 1) {
+      for (let step = 0; step < byTier(50, 150); step += 1) {
         const words = randomCommand(random, shape)
         const [found, wanted] = [await large.text(...words), await small.text(...words)]
         if (found !== wanted) expect([step, words[0], found]).toEqual([step, words[0], wanted])
@@ -191,26 +192,29 @@ describe('large sorted sets', () => {
     expect(await keys.text('ZCARD', 'set')).toMatch(/^-WRONGTYPE/)
   })
 
-  test.each([100, 20_000])('%d members: commands touch a few cells', async (count) => {
-    const keys = new Keys()
-    const random = new KeyedRandom(seeds(1)[0]!, 'scores')
-    await keys.load('z', count)
-    const total = { read: 0, written: 0 }
-    for (let i = 0; i < 500; i += 1) {
-      const { read, written } = await keys.cost('ZADD', 'z', random.below(count), `new:${i}`)
-      total.read += read
-      total.written += written
-    }
-    expect(total.read / 500).toBeLessThan(1.2)
-    expect(total.written / 500).toBeLessThan(1.2)
-    const readBy = async (...words: Word[]) => (await keys.cost(...words)).read
-    expect(await readBy('ZSCORE', 'z', 'member:70')).toBe(1)
-    expect(await readBy('ZRANK', 'z', 'member:70')).toBeLessThanOrEqual(4)
-    expect(await readBy('ZCOUNT', 'z', 10, count - 10)).toBeLessThanOrEqual(5)
-    expect(await readBy('ZRANGE', 'z', count / 2, count / 2)).toBeLessThanOrEqual(3)
-    expect(await readBy('ZRANGEBYSCORE', 'z', '-inf', '+inf', 'LIMIT', count, 1)).toBeLessThan(4)
-    expect(await readBy('ZPOPMAX', 'z')).toBeLessThanOrEqual(6)
-  })
+  test.each([100, byTier(8_000, 20_000)])(
+    '%d members: commands touch a few cells',
+    async (count) => {
+      const keys = new Keys()
+      const random = new KeyedRandom(seeds(1)[0]!, 'scores')
+      await keys.load('z', count)
+      const total = { read: 0, written: 0 }
+      for (let i = 0; i < 500; i += 1) {
+        const { read, written } = await keys.cost('ZADD', 'z', random.below(count), `new:${i}`)
+        total.read += read
+        total.written += written
+      }
+      expect(total.read / 500).toBeLessThan(1.2)
+      expect(total.written / 500).toBeLessThan(1.2)
+      const readBy = async (...words: Word[]) => (await keys.cost(...words)).read
+      expect(await readBy('ZSCORE', 'z', 'member:70')).toBe(1)
+      expect(await readBy('ZRANK', 'z', 'member:70')).toBeLessThanOrEqual(4)
+      expect(await readBy('ZCOUNT', 'z', 10, count - 10)).toBeLessThanOrEqual(5)
+      expect(await readBy('ZRANGE', 'z', count / 2, count / 2)).toBeLessThanOrEqual(3)
+      expect(await readBy('ZRANGEBYSCORE', 'z', '-inf', '+inf', 'LIMIT', count, 1)).toBeLessThan(4)
+      expect(await readBy('ZPOPMAX', 'z')).toBeLessThanOrEqual(6)
+    },
+  )
 
   test('a queue behind one job that stays: its cells and its reads do not grow', async () => {
     const keys = new Keys()
@@ -296,7 +300,7 @@ describe('large sorted sets', () => {
     await expect(keys.page('z', Buffer.of(1), NO_LIMITS)).rejects.toThrow('cursor')
   })
 
-  test.each([1_025, 2_100, 2_000_000])(
+  test.each([1_025, ...deepOnly(2_100), 2_000_000])(
     '4 MiB of members with %d bytes that differ at their end: convert, and keep their order',
     async (length) => {
       const keys = new Keys()

@@ -1,6 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { collectionSizeOf, decodeValue, ValueKind } from '@cassiopeia/protocol'
 import { amount, chooseSeed } from '../../../../../../../test/seed'
+import { byTier } from '../../../../../../../test/tiers'
 import { STREAM_FORM } from '../../../../../src/protocols/redis/data-types/large/stream-form'
 import { StoredStream } from '../../../../../src/protocols/redis/data-types/stored-stream'
 import { formatId } from '../../../../../src/protocols/redis/data-types/stream-id'
@@ -8,7 +9,7 @@ import { entriesIn } from '../stream-entries'
 import { StreamRunner, type Words } from './stream-runner'
 
 const seed = chooseSeed()
-const STEPS = amount(250)
+const STEPS = amount(byTier(100, 250))
 const SMALL = { smallCollectionBytesMax: Number.POSITIVE_INFINITY }
 const LONG = 'n'.repeat(1_100)
 
