@@ -92,10 +92,11 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     plant: () => replace(MovedPromises, 'handOver', () => async () => {}),
   },
   {
+    // Seeds find it too seldom: after a move, another node must decide below the remembered ballot.
     rig: 'tests',
     name: 'promises stay behind, and a remembered ballot is used with other replicas',
-    suites: ['test/linearizable/worlds'],
-    tests: 'replaced',
+    suites: ['packages/server/test/replication/paxos/moved-promises'],
+    tests: 'remembers a ballot',
     plant: () => {
       const back = replace(MovedPromises, 'handOver', () => async () => {})
       const undo = replace(

@@ -93,6 +93,7 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
     rig: 'tests',
     name: 'a coordinator that was stopped stamps a write after its deadline',
     suites: ['test/sim/scenarios/late-stamp'],
+    tests: 'before its timers',
     plant: () => replace(WriteCoordinator, 'isTooLate', () => () => false),
   },
   {

@@ -1,5 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
 
 /** Node 0's clock is behind by this much, so that other nodes' versions stand above what it stamps. */
 const BEHIND_MS = 2_500
@@ -17,8 +18,8 @@ async function clientOf(cluster: SimulatedCluster, name: string, node: number) {
   return client
 }
 
-/** @returns undefined when the write was over before the pause. */
-async function readAfterPause(pauseAfterMs: number): Promise<unknown> {
+/** Starts a cluster in which node 0 lacks a version of the key that is above its own stamps. */
+async function startWithNewerVersion() {
   // The log is written by another thread, so that there is a time between asking and having.
   // And nothing may bring node 0 the first version meanwhile, or its clock would rise above that.
   const quiet = { inlineWriteBytesMax: 0, hintBytesMax: 0, antiEntropy: false }
@@ -40,7 +41,12 @@ async function readAfterPause(pauseAfterMs: number): Promise<unknown> {
   await cluster.advance(1_300)
   simulation.heal('node-0', 'node-1')
   await cluster.advance(700)
+  return { cluster, simulation, ours, theirs }
+}
 
+/** @returns undefined when the write was over before the pause. */
+async function readAfterPause(pauseAfterMs: number): Promise<unknown> {
+  const { cluster, simulation, ours, theirs } = await startWithNewerVersion()
   cluster.machine(0).disk.faults.slowFactor = 20
   const late = ours.set('key', 'late', { timeoutMs: 100 }).catch((error: Error) => error)
   await cluster.advance(pauseAfterMs)
@@ -81,4 +87,38 @@ test('scenario: a coordinator paused during a write does not stamp it after its 
     expect([pauseAfterMs, read]).toEqual([pauseAfterMs, 'second'])
   }
   expect(paused).toBeGreaterThan(8)
+})
+
+afterEach(() => jest.restoreAllMocks())
+
+// After the pauses above, the deadline's timer may end the write before the disk answers. Here the
+// disk's answer is held back, and delivered before any timer fires.
+test('scenario: a paused coordinator gets the answer of its disk before its timers: no late stamp', async () => {
+  const { cluster, simulation, ours, theirs } = await startWithNewerVersion()
+  const { counters, transport } = cluster.node(0).context
+  const onWritten = jest.spyOn(WriteCoordinator.prototype, 'onWritten')
+  onWritten.mockImplementationOnce(() => {})
+  const late = ours.set('key', 'late', { timeoutMs: 100 }).catch((error: Error) => error)
+  await cluster.advance(50)
+  cluster.pause(0)
+  expect(onWritten).toHaveBeenCalledTimes(1)
+  const coordinator = onWritten.mock.contexts[0] as WriteCoordinator
+  const [ticket, newest] = onWritten.mock.calls[0]!
+  expect(newest).toBeUndefined()
+  expect(await cluster.run(late)).toMatchObject({ code: 'CASSIO_TIMEOUT', applied: 'unknown' })
+
+  await cluster.run(theirs.set('key', 'second'))
+  await cluster.advance(LATE_MS)
+  const { restamps } = counters
+  cluster.resume(0)
+  transport.time.refresh()
+  coordinator.onWritten(ticket, undefined, 0)
+  // The write has come as far as the decision about a second stamp.
+  expect(counters.restamps).toBe(restamps + 1)
+
+  simulation.heal('node-0', 'node-2')
+  await cluster.advance(3_000)
+  expect(await cluster.run(theirs.get('key', { consistency: 'ALL' }))).toBe('second')
+  await cluster.run(Promise.all([ours.disconnect(), theirs.disconnect()]))
+  await cluster.close()
 })

@@ -5,6 +5,7 @@ import {
   keyHash,
   ReplicaOutcome,
   ReplicaQuorum,
+  stampMs,
   stampText,
   ValueKind,
   WriteMode,
@@ -15,7 +16,13 @@ import type { Stamper } from '../../../src/base/clock/stamper'
 import { Counters } from '../../../src/base/common/counters'
 import type { Effect, KeyState, Task } from '../../../src/replication/paxos/advance'
 import { perform } from '../../../src/replication/paxos/commands'
-import { type RoundResult, runNextRound, runRound } from '../../../src/replication/paxos/round'
+import {
+  type Electorate,
+  type RoundResult,
+  runNextRound,
+  runRound,
+} from '../../../src/replication/paxos/round'
+import { SerialCoordinator } from '../../../src/replication/paxos/serial-coordinator'
 import type { SerialPeer } from '../../../src/replication/paxos/serial-peer'
 import { SerialReplica } from '../../../src/replication/paxos/serial-replica'
 import {
@@ -154,6 +161,67 @@ test(
     expect(numberOf(await turn(5_005))).toBe('3')
   }),
 )
+
+/**
+ * Returns a function that increments the key through a coordinator of its own.
+ * @param clockMs The time of the first ballot. Each further one is `stepMs` above all it has seen.
+ */
+function incrementerOf(
+  { timers, random }: Ports,
+  electorate: () => Electorate,
+  { tag, clockMs, stepMs }: { tag: number; clockMs: number; stepMs: number },
+) {
+  let nextMs = clockMs
+  const coordinator = new SerialCoordinator({
+    electorate,
+    stamper: {
+      stamp: (target, at) => {
+        ballotOf(nextMs, tag).copy(target, at)
+        nextMs += stepMs
+        return true
+      },
+      observe: (stamps, at) => {
+        nextMs = Math.max(nextMs, stampMs(stamps, at) + stepMs)
+      },
+      whenReady: () => {},
+      refusal: () => undefined,
+      servingRefusal: undefined,
+      isTooFarAhead: () => false,
+    },
+    timers,
+    random,
+    time: { nowMs: 0, refresh: () => 0 },
+    wallMs: () => clockMs,
+  })
+  return async () => {
+    const [task] = workOf(count, true).tasks()
+    const answer = await coordinator.run(KEY, PARTITION, task!, 1_000)
+    return (answer as { number: string }).number
+  }
+}
+
+// Two guards prevent this loss, and each is enough: the promise moves to the new replica, and the
+// coordinator forgets its ballot when the row changes.
+test('moved promises: a coordinator remembers a ballot from the former replicas: no increment is lost', async () => {
+  const simulation = new Simulation({ seed: 1, epochMs: 0 })
+  const { ports } = simulation.process('node')
+  await simulation.run(async () => {
+    const [a, b, e, d] = ['a', 'b', 'e', 'd'].map((name) => makeNode(name, ports))
+    // Only A and B get the cell at 5,000, and promise the next ballot, 5,100.
+    let row = among([a!, b!, e!], { e: 'accept' })
+    const ours = incrementerOf(ports, () => row, { tag: 1, clockMs: 5_000, stepMs: 100 })
+    expect(await ours()).toBe('1')
+
+    await replace(d!, [a!, e!])
+    // The other coordinator's ballots lie between these two, and it prepares them without B.
+    row = { ...among([b!, e!, d!], { b: 'prepare' }), epoch: 2, version: 2 }
+    const theirs = incrementerOf(ports, () => row, { tag: 2, clockMs: 5_001, stepMs: 1 })
+    expect(await theirs()).toBe('2')
+
+    row = { ...among([b!, e!, d!]), epoch: 2, version: 2 }
+    expect(await ours()).toBe('3')
+  })
+})
 
 test(
   'moved promises: the node that takes them over syncs them before it confirms',
