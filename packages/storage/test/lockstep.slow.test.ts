@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { KeyedRandom, nodePorts, type SimProcess, type Simulation } from '@cassiopeia/env'
 import { testSeeds } from '../../../test/seed'
+import { byTier } from '../../../test/tiers'
 import { digestsOf, leavesOf, request } from './digest/digest-support'
 import {
   askModel,
@@ -18,7 +19,6 @@ import {
   writeGroup,
 } from './lockstep-support'
 import { Model, openClient, simulate, type TestClient, type TestOptions } from './support'
-import { byTier } from '../../../test/tiers'
 
 /** Where a store under test runs. */
 interface Environment {

@@ -1,8 +1,8 @@
 import { keyspaceIdOfKey, keyspaceNumber } from '@cassiopeia/protocol'
+import { byTier, deepOnly } from '../../../../../test/tiers'
 import { collect } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
 import { BLOCK, startWorld } from './support'
-import { byTier, deepOnly } from '../../../../../test/tiers'
 
 const QUICK_REPAIR = { repairIntervalMs: 2_000, repairLagMs: 200 }
 
