@@ -1,8 +1,8 @@
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import { chooseSeed, testSeeds } from '../../seed'
-import { byTier, deepOnly } from '../../tiers'
 import { type Door, HTTP, PoolDoor, REDIS, sdkDoor, VALUE } from './doors'
 import { Load, timeOf } from './open-loop'
+import { byTier, deepOnly } from '../../tiers'
 
 /** With processors this much slower, three nodes take 1,000 to 2,000 requests a second. */
 const SLOW = 100
@@ -36,7 +36,8 @@ async function prepare(cluster: SimulatedCluster, door: Door, workers = 150) {
 const CASES: readonly (readonly [door: string, times: number])[] = [
   ['writes of the SDK', 2],
   ['writes of the SDK', 10],
-  ...deepOnly(['reads of the SDK', 10], ['increments of the SDK', 10]),
+  ['reads of the SDK', 10],
+  ...deepOnly(['increments of the SDK', 10]),
   ['Redis', 2],
   ...deepOnly(['Redis', 10]),
   ['HTTP', 10],

@@ -1,6 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
+import { byTier } from '../../tiers'
 
 /** Node 0's clock is behind by this much, so that other nodes' versions stand above what it stamps. */
 const BEHIND_MS = 2_500
@@ -80,13 +81,13 @@ async function readAfterPause(pauseAfterMs: number): Promise<unknown> {
 test('scenario: a coordinator paused during a write does not stamp it after its deadline', async () => {
   // Only for a few of these milliseconds is the node where it hurts: all that the write lasts.
   let paused = 0
-  for (let pauseAfterMs = 1; pauseAfterMs <= 40; pauseAfterMs += 1) {
+  for (let pauseAfterMs = 1; pauseAfterMs <= 40; pauseAfterMs += byTier(3, 1)) {
     const read = await readAfterPause(pauseAfterMs)
     if (read === undefined) continue
     paused += 1
     expect([pauseAfterMs, read]).toEqual([pauseAfterMs, 'second'])
   }
-  expect(paused).toBeGreaterThan(8)
+  expect(paused).toBeGreaterThan(byTier(2, 8))
 })
 
 afterEach(() => jest.restoreAllMocks())

@@ -8,6 +8,7 @@ import {
   sleep,
 } from '@cassiopeia/env'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { byTier } from '../../../../test/tiers'
 import { type RenderEvent, Renderer } from '../../src/render/renderer'
 import { type FileSettings, readFileSettings } from '../../src/render/settings'
 import { Template } from '../../src/render/template'
@@ -30,7 +31,7 @@ export class World {
 
   /** Begins with the mode "a", and the servers s1 to s4. */
   static async start(seed: number | string = 1): Promise<World> {
-    const node = { partitionBits: 10 }
+    const node = { partitionBits: byTier(10, 12) }
     const cluster = await startCluster({ simulated: true, nodes: 1, seed, node })
     const world = new World(cluster, clientOn(cluster, cluster.clientPorts()))
     await cluster.run(world.client.connect())

@@ -6,6 +6,7 @@ import { cellKey, cellValue, isTombstone, sha256Of, unpackCells } from '@cassiop
 import { startCluster, startNode } from '@cassiopeia/server'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../../../../test/integration/world'
 import { chooseSeed } from '../../../../test/seed'
+import { byTier } from '../../../../test/tiers'
 import { ClientCluster, openPoint, Repository, Runner, type SavedBackup, Scratch } from '../../src'
 import { all, joined, KEY } from './world'
 
@@ -15,7 +16,7 @@ afterEach(() => cleanup.run())
 
 test('runner: simulated nodes, two users with only the grant backup: they take turns, and 1 % of changes store under 3 %', async () => {
   const secret = 'known to the nodes and to root'
-  const node = { secret, repairLagMs: 1_000, partitionBits: 10 }
+  const node = { secret, repairLagMs: 1_000, partitionBits: byTier(10, 12) }
   const cluster = await startCluster({ simulated: true, nodes: 3, seed: chooseSeed(), node })
   const { contactPoints, simulation } = cluster
   const s3 = new SimS3(simulation)

@@ -1,4 +1,5 @@
 import type { CassioClient, Held } from '@cassiopeia/client'
+import { byTier } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import { connectClient, failure, withCluster } from './support'
 
@@ -13,11 +14,14 @@ function withClients(
   seed: number,
   body: (cluster: SimulatedCluster, clients: CassioClient[]) => Promise<void>,
 ): Promise<unknown> {
-  return withCluster({ nodes: 3, seed, node: { partitionBits: 10 } }, async (cluster) => {
-    const clients = await connectAll(cluster)
-    await body(cluster, clients)
-    await cluster.run(Promise.all(clients.map((client) => client.disconnect())))
-  })
+  return withCluster(
+    { nodes: 3, seed, node: { partitionBits: byTier(10, 12) } },
+    async (cluster) => {
+      const clients = await connectAll(cluster)
+      await body(cluster, clients)
+      await cluster.run(Promise.all(clients.map((client) => client.disconnect())))
+    },
+  )
 }
 
 describe('coordination', () => {

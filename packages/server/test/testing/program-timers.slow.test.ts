@@ -8,6 +8,7 @@ import { setInterval as every, setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { CassioClient } from '@cassiopeia/client'
 import { CLIENT_DEADLINES } from '../../../../test/integration/world'
+import { byTier } from '../../../../test/tiers'
 import { type SimulatedCluster, startCluster } from '../../src'
 import { connectClient, withCluster } from '../node/support'
 
@@ -15,7 +16,7 @@ const realSetTimeout = setTimeout
 const realSetImmediate = setImmediate
 /** Jest gives each test file a copy of `Date`, taken before any run. */
 const today = () => new globalThis.Date()
-const ONE = { nodes: 1, virtualDate: true, node: { partitionBits: 10 } }
+const ONE = { nodes: 1, virtualDate: true, node: { partitionBits: byTier(10, 12) } }
 
 const pause = (ms: number) => new Promise((done) => setTimeout(done, ms))
 

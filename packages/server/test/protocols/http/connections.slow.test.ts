@@ -1,10 +1,11 @@
+import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { withCluster } from '../../node/support'
 import { WireClient } from '../../node/wire-client'
 import { ask, parseAnswers } from './http-client'
 
 const one = { nodes: 1, seed: 'http connections' }
-const three = { nodes: 3, seed: 'http connections', node: { partitionBits: 10 } }
+const three = { nodes: 3, seed: 'http connections', node: { partitionBits: byTier(10, 12) } }
 
 function request(first: string, body = '', more = ''): string {
   const length = body === '' ? '' : `Content-Length: ${body.length}\r\n`

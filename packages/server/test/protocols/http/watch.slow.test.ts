@@ -5,7 +5,7 @@ import { connectClient, withCluster } from '../../node/support'
 import { WireClient } from '../../node/wire-client'
 import { ask, linesOf, parseAnswers } from './http-client'
 
-const three = { nodes: 3, seed: 'http watch', node: { partitionBits: 10 } }
+const three = { nodes: 3, seed: 'http watch', node: { partitionBits: byTier(10, 12) } }
 
 interface ServerSent {
   readonly id?: string

@@ -1,10 +1,11 @@
+import { byTier } from '../../../../../test/tiers'
 import { withCluster } from '../../node/support'
 import { encodeRequest, expectAnswers, RespClient } from './resp-client'
 
 const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong kind of value'
 
 /** Fewer partitions than by default let a cluster start sooner. */
-const FEW = { partitionBits: 10 }
+const FEW = { partitionBits: byTier(10, 12) }
 
 describe('resp: hashes, lists, sets and sorted sets', () => {
   test('resp: each command on a value of its type, and on one of another', async () => {

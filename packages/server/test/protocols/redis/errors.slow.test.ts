@@ -1,5 +1,5 @@
 import { CassioError, ERROR_CODES, type ErrorCode } from '@cassiopeia/protocol'
-import { IS_DEEP } from '../../../../../test/tiers'
+import { byTier, IS_DEEP } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { replyErrorOf, unrepeatable } from '../../../src/protocols/redis/protocol/reply-errors'
 import { withCluster } from '../../node/support'
@@ -32,35 +32,38 @@ describe('resp: errors', () => {
   })
 
   test('resp: a node stops while it carries out a request: the error says if it may have been applied', async () => {
-    await withCluster({ nodes: 3, seed: 3, node: { partitionBits: 10 } }, async (cluster) => {
-      const other = await RespClient.dial(cluster, 1)
-      const isStopping = 'ERR CASSIO_CLOSED the node is stopping'
-      const both = [isStopping, `${isStopping}; it may have been applied`]
-      const told = new Set<string>()
-      for (let afterMs = 0; afterMs < 10; afterMs += 1) {
-        const client = await RespClient.dial(cluster, 0, `client-${afterMs}`)
-        const asked = client.ask('INCR', `n${afterMs}`)
-        await cluster.advance(afterMs)
-        // A node that stops waits a while for what is in flight.
-        const setPace = (factor: number) => {
-          for (const node of [1, 2]) cluster.machine(node).disk.faults.slowFactor = factor
+    await withCluster(
+      { nodes: 3, seed: 3, node: { partitionBits: byTier(10, 12) } },
+      async (cluster) => {
+        const other = await RespClient.dial(cluster, 1)
+        const isStopping = 'ERR CASSIO_CLOSED the node is stopping'
+        const both = [isStopping, `${isStopping}; it may have been applied`]
+        const told = new Set<string>()
+        for (let afterMs = 0; afterMs < 10; afterMs += 1) {
+          const client = await RespClient.dial(cluster, 0, `client-${afterMs}`)
+          const asked = client.ask('INCR', `n${afterMs}`)
+          await cluster.advance(afterMs)
+          // A node that stops waits a while for what is in flight.
+          const setPace = (factor: number) => {
+            for (const node of [1, 2]) cluster.machine(node).disk.faults.slowFactor = factor
+          }
+          setPace(100_000)
+          const stopped = cluster.node(0).close()
+          const answer = errorText(await cluster.run(asked))
+          await cluster.run(stopped)
+          setPace(1)
+          await cluster.advance(60_000)
+          const isOpen = /^(no error|closed$|.* it may have been applied$)/.test(answer)
+          const found = await cluster.run(other.ask('GET', `n${afterMs}`))
+          expect([answer, isOpen || found]).toEqual([answer, isOpen || null])
+          told.add(answer)
+          if (!IS_DEEP && both.every((each) => told.has(each))) break
+          await cluster.run(cluster.restart(0))
+          await cluster.advance(3_000)
         }
-        setPace(100_000)
-        const stopped = cluster.node(0).close()
-        const answer = errorText(await cluster.run(asked))
-        await cluster.run(stopped)
-        setPace(1)
-        await cluster.advance(60_000)
-        const isOpen = /^(no error|closed$|.* it may have been applied$)/.test(answer)
-        const found = await cluster.run(other.ask('GET', `n${afterMs}`))
-        expect([answer, isOpen || found]).toEqual([answer, isOpen || null])
-        told.add(answer)
-        if (!IS_DEEP && both.every((each) => told.has(each))) break
-        await cluster.run(cluster.restart(0))
-        await cluster.advance(3_000)
-      }
-      expect([...told]).toEqual(expect.arrayContaining(both))
-    })
+        expect([...told]).toEqual(expect.arrayContaining(both))
+      },
+    )
   })
 
   test('resp: some keys of a request are unavailable: the client repeats only what was not done', async () => {
@@ -104,26 +107,29 @@ describe('resp: errors', () => {
   ])(
     'resp: %s while most replicas are lost: a retryable error means that it was not applied',
     async (_, stepMs, requests) => {
-      await withCluster({ nodes: 3, seed: 2, node: { partitionBits: 10 } }, async (cluster) => {
-        const answers = new Set<string>()
-        for (let afterMs = stepMs; afterMs <= 6 * stepMs; afterMs += stepMs) {
-          const client = await RespClient.dial(cluster, 0, `client-${afterMs}`)
-          await cluster.run(client.ask('DEL', 'n', 'm'))
-          for (const request of requests.slice(0, -1)) await cluster.run(client.ask(...request))
-          const asked = client.ask(...requests.at(-1)!)
-          await cluster.advance(afterMs)
-          cluster.kill(1)
-          cluster.kill(2)
-          const answer = await cluster.run(asked)
-          await Promise.all([1, 2].map((node) => cluster.run(cluster.restart(node))))
-          await cluster.advance(5_000)
-          const isRepeated = REPEATED.test(errorText(answer))
-          const found = await cluster.run(client.ask('GET', 'n'))
-          expect([afterMs, isRepeated && found]).toEqual([afterMs, isRepeated && null])
-          answers.add(answer instanceof Error ? answer.message.split(' ', 1)[0]! : 'done')
-        }
-        expect([...answers]).toEqual(expect.arrayContaining(['ERR', 'done']))
-      })
+      await withCluster(
+        { nodes: 3, seed: 2, node: { partitionBits: byTier(10, 12) } },
+        async (cluster) => {
+          const answers = new Set<string>()
+          for (let afterMs = stepMs; afterMs <= 6 * stepMs; afterMs += stepMs) {
+            const client = await RespClient.dial(cluster, 0, `client-${afterMs}`)
+            await cluster.run(client.ask('DEL', 'n', 'm'))
+            for (const request of requests.slice(0, -1)) await cluster.run(client.ask(...request))
+            const asked = client.ask(...requests.at(-1)!)
+            await cluster.advance(afterMs)
+            cluster.kill(1)
+            cluster.kill(2)
+            const answer = await cluster.run(asked)
+            await Promise.all([1, 2].map((node) => cluster.run(cluster.restart(node))))
+            await cluster.advance(5_000)
+            const isRepeated = REPEATED.test(errorText(answer))
+            const found = await cluster.run(client.ask('GET', 'n'))
+            expect([afterMs, isRepeated && found]).toEqual([afterMs, isRepeated && null])
+            answers.add(answer instanceof Error ? answer.message.split(' ', 1)[0]! : 'done')
+          }
+          expect([...answers]).toEqual(expect.arrayContaining(['ERR', 'done']))
+        },
+      )
     },
   )
 })

@@ -16,7 +16,7 @@ function withLeases(
   nodes = 3,
   node: ClusterOptions['node'] = {},
 ): Promise<unknown> {
-  const options = { nodes, node: { partitionBits: 10, ...node }, seed: 'leases' }
+  const options = { nodes, node: { partitionBits: byTier(10, 12), ...node }, seed: 'leases' }
   return withCluster(options, async (cluster) => {
     await body(cluster, await connect(cluster, 'reader'))
   })

@@ -8,7 +8,7 @@ import { connectClient, failure, withCluster } from '../../node/support'
 import { insert, Reader, SCHEMA } from './support'
 
 const ALL = 'SELECT id, name FROM items ORDER BY id'
-const FEW_PARTITIONS = { partitionBits: 10 }
+const FEW_PARTITIONS = { partitionBits: byTier(10, 12) }
 
 /** The client sends its SQL to node 0 for as long as that works. */
 function withSql(

@@ -1,5 +1,6 @@
 import type { CassioClient, SqlView } from '@cassiopeia/client'
 import { sqlite } from '@cassiopeia/sql'
+import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, failure, withCluster } from '../../node/support'
 import { insert, SCHEMA } from './support'
@@ -11,15 +12,22 @@ function withViews(
   kind: string,
   body: (near: CassioClient, far: Writer, cluster: SimulatedCluster) => Promise<void>,
 ) {
-  return withCluster({ seed: 'stale views', node: { partitionBits: 10 } }, async (cluster) => {
-    const connect = (name: string, node: number) =>
-      connectClient(cluster, { name, contactPoints: [cluster.contactPoints[node]!] })
-    const [near, far] = [await connect('near', 0), await connect('far', 2)]
-    await cluster.run(near.sql.applySchema(SCHEMA))
-    await cluster.advance(1_000)
-    await cluster.run(far.sql.query('SELECT * FROM items'))
-    await body(near, kind === 'a node' ? far.sql : await cluster.run(far.sql.view(sqlite)), cluster)
-  })
+  return withCluster(
+    { seed: 'stale views', node: { partitionBits: byTier(10, 12) } },
+    async (cluster) => {
+      const connect = (name: string, node: number) =>
+        connectClient(cluster, { name, contactPoints: [cluster.contactPoints[node]!] })
+      const [near, far] = [await connect('near', 0), await connect('far', 2)]
+      await cluster.run(near.sql.applySchema(SCHEMA))
+      await cluster.advance(1_000)
+      await cluster.run(far.sql.query('SELECT * FROM items'))
+      await body(
+        near,
+        kind === 'a node' ? far.sql : await cluster.run(far.sql.view(sqlite)),
+        cluster,
+      )
+    },
+  )
 }
 
 describe.each(['a node', 'a client'])('sql: the view of %s', (kind) => {
